@@ -1,1 +1,1 @@
-"""IBM MQ itself, without frames: its words and ranges, the texts it prints, and its algorithm."""
+"""IBM MQ itself, without Spark: its attributes, MQSC, its output formats and its algorithm."""

@@ -16,7 +16,7 @@ from clwl_spark.mq.syntax import LONGEST_MESSAGE
 
 Value = bool | int | str
 Words = Mapping[str, Value | None]
-"""A word as MQ writes it -> the stored value."""
+"""A value as MQ writes it -> the stored value."""
 
 
 class Role(Enum):
@@ -48,11 +48,9 @@ class Attribute:
     """One attribute of one type of object.
 
     Attributes:
-        column: its column in the lake.
         keyword: its MQSC keyword; '' if the value is derived from something else.
         values: the values that the column can hold. `syntax` has those that commands can set.
         default: the value that null is equal to when rows are compared.
-        role: how clwl uses it.
         comment: the column's description.
         effect: for a caveat, how it can change an answer.
         optional: tables of earlier releases or other programs may lack the column.
@@ -71,7 +69,7 @@ class Attribute:
 
     @property
     def words(self) -> Words:
-        """The words that MQ accepts; empty for numbers and text."""
+        """The enumerated values that MQ accepts; empty for numbers and text."""
         return self.values if isinstance(self.values, dict) else {}
 
     @property
@@ -93,24 +91,29 @@ def _declare(
 
 
 def _rule(name: str, values: range | Words | Text, default: Value, comment: str) -> Attribute:
+    """Declare an attribute that the workload rules read; null means its default."""
     return _declare(Role.RULE, name, values, default, comment)
 
 
 def _setting(name: str, values: range | Words | Text, default: Value, comment: str) -> Attribute:
+    """Declare an attribute that planning can read, and whose null it interprets itself."""
     return _declare(Role.SETTING, name, values, default, comment)
 
 
 def _delivery(name: str, values: range | Words | Text, default: Value, comment: str) -> Attribute:
+    """Declare an attribute that decides whether a message gets through, but not its route."""
     return _declare(Role.DELIVERY, name, values, default, f"{comment}; null = not captured")
 
 
 def _count(name: str, values: range | Text, comment: str) -> Attribute:
+    """Declare a status value that changes over time, such as a queue's depth."""
     return _declare(Role.COUNT, name, values, -1 if isinstance(values, range) else "", comment)
 
 
 def _caveat(
     name: str, values: Words | Text, comment: str, effect: str, use: str = "Not modelled"
 ) -> Attribute:
+    """Declare an attribute that planning ignores, and that gives a warning if it is set."""
     comment = f"{comment}; otherwise blank. {use}"
     return replace(_declare(Role.CAVEAT, name, values, "", comment), effect=effect, checked=False)
 
@@ -121,26 +124,29 @@ def _required(*attributes: Attribute) -> tuple[Attribute, ...]:
 
 
 def _unchecked(attribute: Attribute) -> Attribute:
+    """Return an attribute whose column has no CHECK constraint."""
     return replace(attribute, checked=False)
 
 
-def _words(words: Iterable[str], harmless: str = "") -> Words:
+def _enum(words: Iterable[str], harmless: str = "") -> Words:
+    """Map each allowed value to itself, and each `harmless` one to blank."""
     names = words.split() if isinstance(words, str) else map(str, words)
     return {**dict.fromkeys(harmless.split(), ""), **{x: x for x in names}}
 
 
 def _inherited(words: Words) -> Words:
+    """Also allow ASPARENT, which is stored as null."""
     return {**words, "ASPARENT": None}
 
 
 _SWITCH: Final[Words] = {"ENABLED": True, "DISABLED": False}
-_DISABLED: Final = _words("DISABLED", harmless="ENABLED")
-_REACH: Final = _inherited(_words(v.Reach))
-_DELIVER_TO: Final = _inherited(_words("ALL ALLDUR ALLAVAIL"))
+_DISABLED: Final = _enum("DISABLED", harmless="ENABLED")
+_REACH: Final = _inherited(_enum(v.Reach))
+_DELIVER_TO: Final = _inherited(_enum("ALL ALLDUR ALLAVAIL"))
 _DIGIT: Final = range(v.MAX_RANK + 1)
 _NUMBER: Final = range(10**9)
 # z/OS cuts INITIALIZING to ten characters.
-_STATUSES: Final[Words] = {**_words(v.STATUS_TIERS), "INITIALIZI": "INITIALIZING"}
+_STATUSES: Final[Words] = {**_enum(v.STATUS_TIERS), "INITIALIZI": "INITIALIZING"}
 
 _RANK: Final = _rule("CLWLRANK", _DIGIT, 0, "CLWLRANK, 0-9; null = 0")
 _PRIORITY: Final = _rule("CLWLPRTY", _DIGIT, 0, "CLWLPRTY, 0-9; null = 0")
@@ -168,7 +174,7 @@ _BACKLOG: Final = _count(
 _CHANNEL_CAVEATS: Final = (
     _caveat("MSGEXIT", Text.LIST, "MSGEXIT, the message exits",
             "the exit can redirect or suppress messages, and clwl does not run it"),
-    _caveat("USEDLQ", _words("NO", harmless="YES"), "USEDLQ if it is NO",
+    _caveat("USEDLQ", _enum("NO", harmless="YES"), "USEDLQ if it is NO",
             "a message that cannot be delivered stops the channel and is not dead-lettered",
             "With NO, an undeliverable message blocks the channel"),
 )
@@ -176,16 +182,16 @@ _DECLARED: Final[dict[str, tuple[Attribute, ...]]] = {
     "queue_managers": (
         *_required(
             _setting("QMID", Text.FREE, "", "QMID, the unique ID of the queue manager"),
-            _rule("CLWLUSEQ", _words("LOCAL ANY"), "LOCAL", "CLWLUSEQ; null = LOCAL"),
+            _rule("CLWLUSEQ", _enum("LOCAL ANY"), "LOCAL", "CLWLUSEQ; null = LOCAL"),
             _rule("CLWLMRUC", range(1, v.DEFAULT_MRUC + 1), v.DEFAULT_MRUC,
                   "CLWLMRUC; null = 999999999"),
-            _rule("DEFCLXQ", _words(v.DefaultTransmissionQueue), "SCTQ", "DEFCLXQ; null = SCTQ"),
+            _rule("DEFCLXQ", _enum(v.DefaultTransmissionQueue), "SCTQ", "DEFCLXQ; null = SCTQ"),
             _rule("DEFXMITQ", Text.NAME, "", "DEFXMITQ, default transmission queue; blank = none"),
             _setting("QSGNAME", Text.NAME, "", "Queue-sharing group"),
         ),
         _setting("DEADQ", Text.NAME, "",
                  "DEADQ, the dead-letter queue; blank = none, null = not stated"),
-        _setting("SQQMNAME", _words(v.SharedQueueManagerName), "USE",
+        _setting("SQQMNAME", _enum(v.SharedQueueManagerName), "USE",
                  "SQQMNAME (z/OS); null = USE"),
         _setting("IGQ", _SWITCH, False, "IGQ(ENABLED), intra-group queuing (z/OS); null = false"),
         _setting(":queues_complete", _SWITCH, True,
@@ -194,7 +200,7 @@ _DECLARED: Final[dict[str, tuple[Attribute, ...]]] = {
                 "the exit can send a message to any destination, and clwl does not run it"),
         _caveat("CHADEXIT", Text.FREE, "CHADEXIT, the channel auto-definition exit",
                 "the exit can change automatically defined cluster channels"),
-        _caveat("PSMODE", _words("DISABLED COMPAT", harmless="ENABLED"),
+        _caveat("PSMODE", _enum("DISABLED COMPAT", harmless="ENABLED"),
                 "PSMODE if it is DISABLED or COMPAT",
                 "publish/subscribe is restricted there, so publications may not be delivered"),
         _caveat("PSCLUS", _DISABLED, "PSCLUS if it is DISABLED",
@@ -214,7 +220,7 @@ _DECLARED: Final[dict[str, tuple[Attribute, ...]]] = {
             _rule("SUSPEND:suspended", {"YES": True, "NO": False}, False,
                   "The queue manager is suspended in this cluster; null = false"),
             _CONNAME,
-            _setting("QMTYPE", _words(v.QmType), "NORMAL",
+            _setting("QMTYPE", _enum(v.QmType), "NORMAL",
                      "REPOS = full repository of this cluster"),
         ),
         *_CHANNEL_CAVEATS,
@@ -223,30 +229,30 @@ _DECLARED: Final[dict[str, tuple[Attribute, ...]]] = {
     "channel_status": (*_STATUS, _BACKLOG),
     "queues": (
         *_required(
-            _rule(":qtype", _words(v.QueueType), "QLOCAL", "QTYPE"),
+            _rule(":qtype", _enum(v.QueueType), "QLOCAL", "QTYPE"),
             _rule("PUT:put_enabled", _SWITCH, True, "PUT(ENABLED); null = true"),
             _RANK,
             _PRIORITY,
-            _rule("CLWLUSEQ", _words(v.UseQueue), "QMGR", "CLWLUSEQ; null = QMGR"),
-            _rule("DEFBIND", _words(v.DefBind), "OPEN", "DEFBIND; null = OPEN"),
+            _rule("CLWLUSEQ", _enum(v.UseQueue), "QMGR", "CLWLUSEQ; null = QMGR"),
+            _rule("DEFBIND", _enum(v.DefBind), "OPEN", "DEFBIND; null = OPEN"),
             _rule("TARGET", Text.NAME, "", "TARGET of a QALIAS"),
             _rule("RNAME", Text.NAME, "", "RNAME of a QREMOTE; blank = a queue manager alias"),
             _rule("RQMNAME", Text.NAME, "", "RQMNAME of a QREMOTE"),
             _rule("XMITQ", Text.NAME, "", "XMITQ of a QREMOTE"),
-            _rule("USAGE", _words(v.Usage), "NORMAL", "USAGE; null = NORMAL"),
+            _rule("USAGE", _enum(v.Usage), "NORMAL", "USAGE; null = NORMAL"),
             _rule("CLCHNAME", Text.CHANNEL_PATTERN, "",
                   "CLCHNAME: channels that use this transmission queue"),
-            _unchecked(_setting("QSGDISP", _words("QMGR COPY GROUP SHARED PRIVATE"), "QMGR",
+            _unchecked(_setting("QSGDISP", _enum("QMGR COPY GROUP SHARED PRIVATE"), "QMGR",
                                 "QSGDISP (z/OS)")),
         ),
-        _setting("TARGTYPE", _words(v.TargetType), "QUEUE", "TARGTYPE of a QALIAS; null = QUEUE"),
+        _setting("TARGTYPE", _enum(v.TargetType), "QUEUE", "TARGTYPE of a QALIAS; null = QUEUE"),
         _setting("STREAMQ", Text.NAME, "",
                  "STREAMQ, the queue that gets a copy of each message; blank = none"),
-        _setting("STRMQOS", _words(v.StreamQuality), "BESTEF", "STRMQOS; null = BESTEF"),
+        _setting("STRMQOS", _enum(v.StreamQuality), "BESTEF", "STRMQOS; null = BESTEF"),
         _caveat("GET:qget", _DISABLED, "GET if it is DISABLED",
                 "no application or channel can take messages from it, so they stay there",
                 "Such a queue has no reader, and no channel can send from it"),
-        _caveat("SCOPE:qscope", _words("CELL", harmless="QMGR"), "SCOPE if it is CELL",
+        _caveat("SCOPE:qscope", _enum("CELL", harmless="QMGR"), "SCOPE if it is CELL",
                 "a name service can make it known to other queue managers"),
         # NOTRIGGER is null, so that a queue's row equals the one that an earlier release stored.
         _setting("TRIGGER:triggered", {"YES": True, "NO": None}, False,
@@ -257,21 +263,21 @@ _DECLARED: Final[dict[str, tuple[Attribute, ...]]] = {
     "topics": (
         *_required(
             _rule("TOPICSTR", Text.FREE, "", "TOPICSTR"),
-            _rule("CLROUTE", _words(v.ClusterRoute), "DIRECT", "CLROUTE; null = DIRECT"),
+            _rule("CLROUTE", _enum(v.ClusterRoute), "DIRECT", "CLROUTE; null = DIRECT"),
             _rule("PUB:pub_enabled", _inherited(_SWITCH), True, "PUB(ENABLED); null = ASPARENT"),
             _setting("SUB:sub_enabled", _inherited(_SWITCH), True, "SUB(ENABLED); null = ASPARENT"),
-            _rule("PROXYSUB", _words(v.ProxySub), "FIRSTUSE", "PROXYSUB; null = FIRSTUSE"),
+            _rule("PROXYSUB", _enum(v.ProxySub), "FIRSTUSE", "PROXYSUB; null = FIRSTUSE"),
         ),
         _setting("PUBSCOPE:pub_scope", _REACH, "", "PUBSCOPE; null = ASPARENT"),
         _setting("SUBSCOPE:sub_scope", _REACH, "", "SUBSCOPE; null = ASPARENT"),
-        _setting("WILDCARD", _words(v.WildcardOperation), "PASSTHRU", "WILDCARD; null = PASSTHRU"),
-        _caveat("MCAST", _words("ENABLED ONLY", harmless="ASPARENT DISABLED"),
+        _setting("WILDCARD", _enum(v.WildcardOperation), "PASSTHRU", "WILDCARD; null = PASSTHRU"),
+        _caveat("MCAST", _enum("ENABLED ONLY", harmless="ASPARENT DISABLED"),
                 "MCAST if it is ENABLED or ONLY",
                 "multicast clients exchange publications directly, without a queue manager"),
-        _caveat("CLSTATE", _words("PENDING INVALID ERROR", harmless="ACTIVE"),
+        _caveat("CLSTATE", _enum("PENDING INVALID ERROR", harmless="ACTIVE"),
                 "CLSTATE if it is not ACTIVE",
                 "the cluster does not use this definition until it is ACTIVE"),
-        _delivery("USEDLQ", _inherited(_words("YES NO")), "", "USEDLQ unless it is ASPARENT"),
+        _delivery("USEDLQ", _inherited(_enum("YES NO")), "", "USEDLQ unless it is ASPARENT"),
         _delivery("PMSGDLV", _DELIVER_TO, "", "PMSGDLV unless it is ASPARENT"),
         _delivery("NPMSGDLV", _DELIVER_TO, "", "NPMSGDLV unless it is ASPARENT"),
     ),
@@ -284,15 +290,15 @@ _DECLARED: Final[dict[str, tuple[Attribute, ...]]] = {
             _rule("DESTQMGR:dest_qmgr", Text.NAME, "",
                   "Destination queue manager; for a PROXY, the queue manager it represents"),
         ),
-        _unchecked(_rule("WSCHEMA", _words(v.WildcardSchema), "TOPIC",
+        _unchecked(_rule("WSCHEMA", _enum(v.WildcardSchema), "TOPIC",
                          "WSCHEMA: TOPIC (wildcards match levels) or CHAR; null = TOPIC")),
-        _setting("SUBSCOPE:sub_scope", _words(v.Reach), "",
+        _setting("SUBSCOPE:sub_scope", _enum(v.Reach), "",
                  "SUBSCOPE; null = inherited from the topic"),
         _caveat("SELECTOR", Text.FREE, "SELECTOR, the message selector",
                 "it receives only the publications that match"),
-        _caveat("SUBLEVEL", _words("0 2 3 4 5 6 7 8 9", harmless="1"), "SUBLEVEL if it is not 1",
+        _caveat("SUBLEVEL", _enum("0 2 3 4 5 6 7 8 9", harmless="1"), "SUBLEVEL if it is not 1",
                 "subscriptions at the highest level intercept publications from the others"),
-        _caveat("REQONLY", _words("YES", harmless="NO"), "REQONLY if it is YES",
+        _caveat("REQONLY", _enum("YES", harmless="NO"), "REQONLY if it is YES",
                 "it receives only retained publications, on request"),
     ),
     "views": _required(
@@ -325,8 +331,8 @@ _DECLARED: Final[dict[str, tuple[Attribute, ...]]] = {
     "listeners": (
         _delivery("PORT", range(1 << 16), 0, "PORT; 0 = the default, usually 1414"),
         _delivery("IPADDR", Text.FREE, "", "IPADDR; blank = all addresses"),
-        _delivery("CONTROL", _words("MANUAL QMGR STARTONLY"), "MANUAL", "CONTROL"),
-        _delivery("STATUS", _words("RUNNING STARTING STOPPING STOPPED RETRYING"), "",
+        _delivery("CONTROL", _enum("MANUAL QMGR STARTONLY"), "MANUAL", "CONTROL"),
+        _delivery("STATUS", _enum("RUNNING STARTING STOPPING STOPPED RETRYING"), "",
                   "STATUS in DISPLAY LSSTATUS"),
     ),
     "queue_status": _required(
@@ -471,15 +477,17 @@ class Declaration:
 
 
 def _to(*values: str) -> Test:
+    """Build a test that an attribute is changed to one of these values."""
     return lambda x: x.new in values
 
 
 def _was_blank(x: Alteration) -> bool:
+    """Return whether the attribute was blank before the change."""
     return not x.old
 
 
 def _raised(*unlimited: str) -> Test:
-    """Build the test for a limit. `unlimited` are the values that stand for the highest one."""
+    """Build a test that a limit is not lowered. The `unlimited` values count as the highest."""
 
     def is_raised(x: Alteration) -> bool:
         if x.new in (*unlimited, "999999999"):
@@ -491,21 +499,22 @@ def _raised(*unlimited: str) -> Test:
 
 
 def _at_most(usual: int) -> Test:
-    """Build the test for an interval, which is safe if it is lowered or stays short."""
-    return lambda x: x.new.isdecimal() and int(x.new) <= max(usual, _number(x.old))
+    """Build a test that an interval is lowered, or stays at or below `usual`."""
+    return lambda x: x.new.isdecimal() and int(x.new) <= max(usual, _int_or_zero(x.old))
 
 
 def _at_least(usual: int, unlimited: str) -> Test:
-    return lambda x: _raised(unlimited)(x) or _number(x.new) >= usual
+    """Build a test that a limit is raised, or stays at or above `usual`."""
+    return lambda x: _raised(unlimited)(x) or _int_or_zero(x.new) >= usual
 
 
-def _number(value: str) -> int:
+def _int_or_zero(value: str) -> int:
     return int(value) if value.isdecimal() else 0
 
 
 def _requeues(x: Alteration) -> bool:
     """Return whether a message that readers keep backing out still has somewhere to go."""
-    was, now = (_number(y("BOTHRESH")) for y in (x.before, x.after))
+    was, now = (_int_or_zero(y("BOTHRESH")) for y in (x.before, x.after))
     if not now:
         return not was
     is_raised = 0 < was <= now and x.before("BOQNAME") == x.after("BOQNAME")
@@ -513,15 +522,18 @@ def _requeues(x: Alteration) -> bool:
 
 
 def _has_trigger_priority(x: Alteration) -> bool:
-    return _number(x.after("DEFPRTY")) >= _number(x.after("TRIGMPRI"))
+    """Return whether a message of default priority reaches TRIGMPRI after the change."""
+    return _int_or_zero(x.after("DEFPRTY")) >= _int_or_zero(x.after("TRIGMPRI"))
 
 
 def _still_triggers(x: Alteration) -> bool:
+    """Return whether triggering was not in use, or only changes from FIRST to EVERY."""
     was_off = x.before("TRIGGER") == "FALSE" or x.before("TRIGTYPE") == "NONE"
     return was_off or not x.before("INITQ") or (x.old, x.new) == ("FIRST", "EVERY")
 
 
-def _shares_enough(x: Alteration) -> bool:
+def _is_sharecnv_safe(x: Alteration) -> bool:
+    """Return whether SHARECNV is raised, or stays above 0 with unlimited channel instances."""
     is_unlimited = x.before("MAXINST") == x.before("MAXINSTC") == "999999999"
     return _raised()(x) or (is_unlimited and x.new != "0")
 
@@ -538,25 +550,28 @@ def _retries_briefly(other: str) -> Test:
     return is_brief
 
 
-def _each(keywords: str, declaration: Declaration) -> dict[str, Declaration]:
+def _for_each_keyword(keywords: str, declaration: Declaration) -> dict[str, Declaration]:
     return dict.fromkeys(keywords.split(), declaration)
 
 
 def _harmless(keywords: str) -> dict[str, Declaration]:
-    return _each(keywords, Declaration(Risk.HARMLESS))
+    """Declare attributes or commands that cannot stop messages."""
+    return _for_each_keyword(keywords, Declaration(Risk.HARMLESS))
 
 
 def _modelled(keywords: str, **details: Any) -> dict[str, Declaration]:  # noqa: ANN401
+    """Declare attributes or commands whose effect the comparison of flows shows."""
     danger = "no flow in these files shows what uses the object"
-    return _each(keywords, Declaration(Risk.MODELLED, danger, **details))
+    return _for_each_keyword(keywords, Declaration(Risk.MODELLED, danger, **details))
 
 
 def _can_stop(keywords: str, danger: str, **details: Any) -> dict[str, Declaration]:  # noqa: ANN401
-    return _each(keywords, Declaration(Risk.CAN_STOP, danger, **details))
+    """Declare attributes or commands that can stop messages in the way that `danger` says."""
+    return _for_each_keyword(keywords, Declaration(Risk.CAN_STOP, danger, **details))
 
 
 _LONGEST: Final = str(LONGEST_MESSAGE)
-_OF_ANY_OBJECT: Final = _harmless("DESCR OTELPCTL OTELTRAC")
+_COMMON_CHANGES: Final = _harmless("DESCR OTELPCTL OTELTRAC")
 _PERSISTENCE: Final = _can_stop(
     "DEFPSIST",
     "a restart or a channel failure loses non-persistent messages, and a temporary queue rejects "
@@ -625,7 +640,7 @@ _CHANGES: Final[dict[str, dict[str, Declaration]]] = {
         **_can_stop("MRTMR", _HOLDS_UP, is_safe=_retries_briefly("MRRTY")),
         **_can_stop("MAXINST MAXINSTC", "further clients are refused with 2537", is_safe=_raised()),
         **_can_stop("SHARECNV", "clients need more channel instances, or lose features",
-                    is_safe=_shares_enough),
+                    is_safe=_is_sharecnv_safe),
         **_can_stop("MAXMSGL", _TOO_LONG, is_safe=_raised("0", _LONGEST), steers=True),
         **_can_stop("NPMSPEED", "a channel failure loses non-persistent messages",
                     is_safe=_to("NORMAL")),
@@ -721,17 +736,17 @@ _COMMANDS: Final[dict[str, Declaration]] = {
     **_can_stop("STOP_SERVICE", "the program may be what reads or triggers a queue",
                 confirm="DISPLAY SVSTATUS({}) ALL"),
 }
-"""By verb, object type and TYPE. DEFINE, ALTER and DELETE are judged by their attributes."""
+"""By verb, object type and TYPE. DEFINE, ALTER and DELETE are assessed by their attributes."""
 # fmt: on
 
 
 def declaration_of(kind: str, keyword: str) -> Declaration:
     """Return what changing an attribute of a queue, channel, qmgr or other object can do."""
-    return _CHANGES.get(kind, {}).get(keyword) or _OF_ANY_OBJECT.get(keyword) or Declaration()
+    return _CHANGES.get(kind, {}).get(keyword) or _COMMON_CHANGES.get(keyword) or Declaration()
 
 
 def steering(kind: str) -> frozenset[str]:
-    """Return the keywords of a kind of object that are declared with `steers`."""
+    """Return the attributes that can change the path of a put that does not name the object."""
     return frozenset(x for x, declaration in _CHANGES[kind].items() if declaration.steers)
 
 

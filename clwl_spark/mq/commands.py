@@ -23,7 +23,7 @@ _PARAMETER: Final = re.compile(rf"(?:{QUOTED}|\S)++")
 _MISREAD_LINE: Final = re.compile(r"[\s*]|DEF|ALT|DEL", re.IGNORECASE)
 """Starts of a continuation line that would be trimmed, or read as a comment or a new command."""
 
-_BLANKS_COUNT: Final = ("TOPICSTR", "SELECTOR", "USERDATA")
+_KEEPS_BLANKS: Final = ("TOPICSTR", "SELECTOR", "USERDATA")
 """Variable-length strings, in which ' ' is a blank and not the empty string."""
 
 _RISKS: Final = {
@@ -66,23 +66,17 @@ def stored_parameter(keyword: str, value: str | bool) -> str:  # noqa: FBT001
     """Return a parameter whose value is already in MQSC syntax. A Boolean is a flag, like SHARE."""
     if isinstance(value, bool):
         return keyword if value else f"NO{keyword}"
-    if keyword in _BLANKS_COUNT and value == "' '":
+    if keyword in _KEEPS_BLANKS and value == "' '":
         value = "''"
     return f"{keyword}({' '.join(value.splitlines())})"
 
 
 def command(verb: str, object_type: str, name: object, *flags: str, **attributes: object) -> str:
-    """Build any command.
+    """Build an MQSC command on one line.
 
-    Args:
-        verb: such as ALTER or PING.
-        object_type: such as QLOCAL or CHANNEL.
-        name: the object's name, or None for QMGR and AUTHREC.
-        *flags: finished parameters, such as REPLACE.
-        **attributes: values by MQSC keyword, as `parameter` takes them. None is left out.
-
-    Raises:
-        ValueError: the name, or a channel's CHLTYPE, is missing.
+    `name` is None for QMGR and AUTHREC. `flags` are finished parameters, such as REPLACE.
+    `attributes` are values by keyword, as `parameter` takes them; None is left out. A missing
+    name, or a channel without CHLTYPE, raises `ValueError`.
     """
     if not name and object_type not in _UNNAMED:
         raise ValueError(f"{verb} {object_type} needs a name")
@@ -96,7 +90,6 @@ def command(verb: str, object_type: str, name: object, *flags: str, **attributes
 
 
 def define(object_type: str, name: str, *flags: str, **attributes: object) -> str:
-    """Build a DEFINE command."""
     return command("DEFINE", object_type, name, *flags, **attributes)
 
 
@@ -105,14 +98,13 @@ def alter(object_type: str, name: str | None = None, /, **attributes: object) ->
     return command("ALTER", object_type, name, **attributes)
 
 
-def display(object_type: str, name: str | None = None, *shown: str, **filters: object) -> str:
-    """Build a DISPLAY command. The name can be generic, and `shown` are keywords such as ALL."""
-    text = command("DISPLAY", object_type, name, *shown, **filters)
+def display(object_type: str, name: str | None = None, *keywords: str, **filters: object) -> str:
+    """Build a DISPLAY command. The name can be generic, and `keywords` are such as ALL."""
+    text = command("DISPLAY", object_type, name, *keywords, **filters)
     return text.replace(spelled(name), name, 1) if name and _GENERIC.fullmatch(name) else text
 
 
 def start_channel(channel: str) -> str:
-    """Build a START CHANNEL command."""
     return command("START", "CHANNEL", channel)
 
 
@@ -123,12 +115,12 @@ def stop_channel(channel: str, *, to: str = "", status: str = "STOPPED") -> str:
 
 
 def suspend(cluster: str) -> str:
-    """Build a SUSPEND QMGR command."""
+    """Build a SUSPEND QMGR command for a cluster."""
     return command("SUSPEND", "QMGR", None, CLUSTER=cluster or ...)
 
 
 def resume(cluster: str) -> str:
-    """Build a RESUME QMGR command."""
+    """Build a RESUME QMGR command for a cluster."""
     return command("RESUME", "QMGR", None, CLUSTER=cluster or ...)
 
 
@@ -146,7 +138,7 @@ def with_warning(text: str) -> str:
 
 
 def comment(text: str) -> str:
-    """Return any text as comment lines."""
+    """Format any text as MQSC comment lines."""
     return "\n".join(f"* {line}" for line in textwrap.wrap(text, LINE_LENGTH - 2))
 
 
@@ -179,12 +171,12 @@ def wrapped(text: str) -> str:
         if len(f"{line} {word} +") <= LINE_LENGTH:
             line += f" {word}"
         else:
-            *full, line = f"{line} +", *_split(word)
+            *full, line = f"{line} +", *_split_parameter(word)
             lines += full
     return "\n".join([*lines, line])
 
 
-def _split(word: str) -> Iterator[str]:
+def _split_parameter(word: str) -> Iterator[str]:
     """Spread one parameter over as many lines as it needs. The last leaves room for " +"."""
     width, indent = LINE_LENGTH - len(_INDENT) - 2, _INDENT
     while len(word) > width:

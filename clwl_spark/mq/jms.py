@@ -11,7 +11,7 @@ _SCHEMES: Final = ("queue://", "topic://")
 
 
 class Destination(NamedTuple):
-    """What a put names."""
+    """The object name, object queue manager and object type that a put names."""
 
     object_name: str
     object_qmgr: str = ""
@@ -23,8 +23,7 @@ def destination(
 ) -> Destination:
     """Split a name that is a JMS URI. Any other name is returned as it is.
 
-    Raises:
-        UsageError: the URI is incomplete, or contradicts the other arguments.
+    Raise `UsageError` if the URI is incomplete, or contradicts the other arguments.
     """
     if not name.startswith(_SCHEMES):
         return Destination(name, object_qmgr, object_type)
@@ -44,11 +43,7 @@ def destination(
 
 
 def queue_name(name: str) -> str:
-    """Return a queue's name, where a put cannot name a queue manager or a topic.
-
-    Raises:
-        UsageError: the URI names one.
-    """
+    """Return the queue in a name or URI. Raise `UsageError` if it has a queue manager or topic."""
     found = destination(name)
     if found != Destination(found.object_name):
         raise UsageError(
@@ -64,10 +59,10 @@ def expand_uri(options: object) -> None:
     It also sets `object_qmgr` and `object_type`, if the class has them.
     """
     if str(getattr(options, "object_name", "")).startswith(_SCHEMES):
-        given = {x: getattr(options, x) for x in Destination._fields if hasattr(options, x)}
-        others = {x: y for x, y in given.items() if y and x != "object_name"}
-        found = destination(given["object_name"], **others)
-        for name in given:
+        fields = {x: getattr(options, x) for x in Destination._fields if hasattr(options, x)}
+        others = {x: y for x, y in fields.items() if y and x != "object_name"}
+        found = destination(fields["object_name"], **others)
+        for name in fields:
             object.__setattr__(options, name, getattr(found, name))
 
 

@@ -10,7 +10,7 @@ from clwl_spark.mq.syntax import QUOTED
 
 MASK: Final = "***"
 
-_NAMED_LIKE_ONE: Final = re.compile(r"PASSW|PASSPH|PWD|SECRET|PASS$")
+_SECRET_LIKE_KEYWORD: Final = re.compile(r"PASSW|PASSPH|PWD|SECRET|PASS$")
 _MISSPELT: Final = ("PASSWORD", "LDAPPWD", "STARTARG", "STOPARG")
 _COMMAND_LINES: Final = ("APPLICID", "STARTCMD", "STOPCMD")
 """A program, which can be followed by arguments."""
@@ -24,7 +24,7 @@ _OPENS: Final = re.compile(r"\s*+[(\[{=]|\s*+:\s*+\S|\s++['\"]|['\"]\w")
 _IS_COMMAND: Final = re.compile(
     r"(?i)\s*(?:(?:DEF|ALT|SET)\w*\s+\w+\s*\(|ALT\w*\s+QMGR)|\s*\w+\s*\("
 )
-_OF_PROCESS: Final = re.compile(r"(?i)\bPRO(?:CESS)?\s*\(.*\bUSERDATA")
+_PROCESS_USERDATA: Final = re.compile(r"(?i)\bPRO(?:CESS)?\s*\(.*\bUSERDATA")
 _IN_JSON: Final = re.compile(r'("(\w+)"\s*+:\s*+")((?:[^"\\]|\\.)*+)')
 _IN_TEXT: Final = re.compile(
     r"(?i)((?:passw(?:or)?d|pwd|secret|api_?key)\s*+=\s*+|(?<!\w)--?(?:passw(?:or)?d|pwd?)\s++)"
@@ -38,30 +38,33 @@ def is_secret(keyword: str) -> bool:
     """Return whether an upper-case keyword holds a secret, or is a misspelling of one."""
     if keyword in syntax.KEYWORDS:
         return keyword in syntax.SECRETS
-    return bool(_NAMED_LIKE_ONE.search(keyword) or get_close_matches(keyword, _MISSPELT, 1, 0.8))
+    return bool(
+        _SECRET_LIKE_KEYWORD.search(keyword) or get_close_matches(keyword, _MISSPELT, 1, 0.8)
+    )
 
 
 def without_passwords(text: str) -> str:
     """Mask the secrets in a command or a part of one. After a malformed secret, nothing is kept."""
     if '"' in text:
-        text = _IN_JSON.sub(_masked_json, text)
-    return _IN_TEXT.sub(rf"\1\2{MASK}", _masked(text)[0])
+        text = _IN_JSON.sub(_mask_json_field, text)
+    return _IN_TEXT.sub(rf"\1\2{MASK}", _mask_parameters(text)[0])
 
 
 def ends_in_secret(text: str) -> bool:
     """Return whether a line stops before the end of a secret, so that the next may continue it."""
-    return _masked(text)[1]
+    return _mask_parameters(text)[1]
 
 
-def _masked_json(match: re.Match[str]) -> str:
+def _mask_json_field(match: re.Match[str]) -> str:
     return match[1] + MASK if match[3].strip() and is_secret(match[2].upper()) else match[0]
 
 
-def _masked(text: str) -> tuple[str, bool]:
+def _mask_parameters(text: str) -> tuple[str, bool]:
+    """Return MQSC with its secrets masked, and whether it ends inside a secret."""
     kept, done, is_well_formed = [], 0, None
     for word in _WORD.finditer(text):
         keyword, at = word[0].upper(), word.end()
-        is_data = keyword == "USERDATA" and _OF_PROCESS.search(text)
+        is_data = keyword == "USERDATA" and _PROCESS_USERDATA.search(text)
         if at <= done or not (is_secret(keyword) or is_data or keyword in _COMMAND_LINES):
             continue
         value = _VALUE.match(text, at)
@@ -72,7 +75,7 @@ def _masked(text: str) -> tuple[str, bool]:
         elif not (value or _OPENS.match(text, at) or _IS_COMMAND.match(text)):
             continue
         if value and (is_well_formed or _PARAMETERS.fullmatch(text, value.end())):
-            kept += [text[done : value.start(1)], _masked_value(keyword, value[1])]
+            kept += [text[done : value.start(1)], _mask_value(keyword, value[1])]
             done = value.end(1)
         elif not _ENDS_NAME.match(text, at):
             rest = text[at:].rstrip()
@@ -82,11 +85,13 @@ def _masked(text: str) -> tuple[str, bool]:
 
 
 def _is_in_value(start: str) -> bool:
+    """Return whether the start of a command ends inside quotes or parentheses."""
     bare = re.sub(QUOTED, "", start)
     return "'" in bare or bare.count("(") > bare.count(")")
 
 
-def _masked_value(keyword: str, value: str) -> str:
+def _mask_value(keyword: str, value: str) -> str:
+    """Mask a value. For a command line, keep the program and mask its arguments."""
     program, _, arguments = value.strip("' ").partition(" ")
     if keyword in _COMMAND_LINES:
         return f"'{program} {MASK}'" if arguments else value

@@ -1,4 +1,11 @@
-"""The syntax of MQSC: quoting, and which parameters and values each command takes."""
+"""The syntax of MQSC: quoting, and which parameters and values each command takes.
+
+A command is allowed if any platform or release from 5.3 to 9.4 allows it. The parsers take their
+keywords from here, and `read.strict` checks commands against the rest.
+
+Sources: IBM's MQSC reference (syntax diagrams, and the tables of DEFINE queues and DEFINE CHANNEL),
+its IBM i command reference (ranges), and the MQ_*_LENGTH constants of its client library.
+"""
 
 import re
 from collections import defaultdict
@@ -9,10 +16,6 @@ from numbers import Integral
 from typing import Any, Final
 
 from clwl_spark.mq import vocabulary as v
-
-# MERGED quoting:
-# Quote names and values for MQSC commands, and remove the quotes again.
-
 
 UNQUOTED: Final = re.compile(r"[A-Z0-9._/%]+")
 """Text that MQ reads unchanged without quotes."""
@@ -37,7 +40,7 @@ def spelled(value: object) -> str:
 
 
 def cook(value: str) -> str:
-    """Give a value as MQ keeps it: quoted as it is, unquoted in upper case, blank as ''."""
+    """Return a value as MQ stores it: without its quotes, or in upper case if it has none."""
     value = value.strip()
     if len(value) > 1 and value[0] == "'" and value[-1] == "'":
         return value[1:-1].replace("''", "'").rstrip()
@@ -45,7 +48,7 @@ def cook(value: str) -> str:
 
 
 def cook_list(value: str) -> list[str]:
-    """Give the members of a list value (NAMES of a name list), blanks and repeats left out."""
+    """Return the distinct, non-blank items of a list value such as NAMES, as MQ stores them."""
     names = [cook(item) for item in LIST_ITEM.findall(value)]
     return list(dict.fromkeys(name for name in names if name))
 
@@ -53,17 +56,6 @@ def cook_list(value: str) -> list[str]:
 def split_conname(conname: str | None) -> list[str]:
     """Return the addresses in a CONNAME for comparison: in order, in lower case, without blanks."""
     return [x for x in (conname or "").lower().replace(" ", "").split(",") if x]
-
-
-# MERGED syntax:
-# The rules of MQSC: which parameters each command takes, with which values.
-#
-# A command is allowed if any platform or release from 5.3 to 9.4 allows it. The readers take their
-# keywords from here, and `read.strict` checks commands against the rest.
-#
-# Sources: IBM's MQSC reference (syntax diagrams, and the tables of DEFINE queues and DEFINE
-# CHANNEL),
-# its IBM i command reference (ranges), and the MQ_*_LENGTH constants of its client library.
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,14 +115,16 @@ _LEVEL: Final = "OFF LOW MEDIUM HIGH"
 
 
 def _text(length: int) -> Parameter:
+    """Declare a text value of at most this length."""
     return Parameter(length=length)
 
 
-def _either(numbers: range, words: str) -> Parameter:
+def _number_or_word(numbers: range, words: str) -> Parameter:
     return Parameter(tuple(words.split()), numbers)
 
 
 def _row(keywords: str, values: _Values = _ANY, **details: Any) -> _Rows:  # noqa: ANN401
+    """Declare one parameter for each of the blank-separated keywords, with the same values."""
     if isinstance(values, range):
         values = Parameter(numbers=values)
     elif not isinstance(values, Parameter):
@@ -139,14 +133,16 @@ def _row(keywords: str, values: _Values = _ANY, **details: Any) -> _Rows:  # noq
 
 
 def _with(rows: _Rows, **details: Any) -> _Rows:  # noqa: ANN401
+    """Set the same fields, such as `on`, in a group of parameter declarations."""
     return [(x, replace(y, **details)) for x, y in rows]
 
 
 def _read_only(keywords: str) -> _Rows:
+    """Declare attributes that only DISPLAY shows, including ALTDATE and ALTTIME."""
     return _row(f"ALTDATE ALTTIME {keywords}", verbs="DISPLAY")
 
 
-def _object(name: Parameter = _NAME) -> _Rows:
+def _object_options(name: Parameter = _NAME) -> _Rows:
     """Return the options of the commands for any named object."""
     return [
         *_row("LIKE", name),  # The pages of some ALTER commands describe it too.
@@ -189,12 +185,12 @@ TYPE_KEYWORDS: Final = {
 # fmt: off
 _TABLE: Final[dict[str, _Rows]] = {
     "queue": [
-        *_object(), *_DESCR, *_CUSTOM, *_DISPOSITION,
+        *_object_options(), *_DESCR, *_CUSTOM, *_DISPOSITION,
         *_row("FORCE", _FLAG),
         *_row("AUTHREC", _YES_NO, verbs="DELETE"),
         *_row("PURGE", _FLAG, verbs="DELETE", on="QLOCAL"),
         *_row("PUT", _SWITCH),
-        *_row("CAPEXPRY", _either(_POSITIVE, "NOLIMIT")),
+        *_row("CAPEXPRY", _number_or_word(_POSITIVE, "NOLIMIT")),
         *_row("DEFPRESP", "SYNC ASYNC"),
         *_row("DEFPRTY", _DIGIT),
         *_row("DEFPSIST", _YES_NO),
@@ -215,7 +211,7 @@ _TABLE: Final[dict[str, _Rows]] = {
             *_row("BOQNAME INITQ PROCESS STREAMQ", _NAME),
             *_row("BOTHRESH MAXDEPTH QSVCINT RETINTVL", _COUNT),
             *_row("MAXMSGL", _SIZE),
-            *_row("MAXFSIZE", _either(range(20, 267_386_881), "DEFAULT")),
+            *_row("MAXFSIZE", _number_or_word(range(20, 267_386_881), "DEFAULT")),
             *_row("QDEPTHHI QDEPTHLO", range(101)),
             *_row("QDPHIEV QDPLOEV QDPMAXEV", _SWITCH),
             *_row("QSVCIEV", "NONE HIGH OK"),
@@ -247,7 +243,7 @@ _TABLE: Final[dict[str, _Rows]] = {
                     " MEDIALOG MSGAGE OPPROCS PSID QMID QTIME QTYPE QUEUE TPIPE TYPE UNCOM"),
     ],
     "channel": [
-        *_object(_CHANNEL_NAME), *_DESCR, *_DISPOSITION,
+        *_object_options(_CHANNEL_NAME), *_DESCR, *_DISPOSITION,
         *_row("CHLTYPE", TYPES["channel"], verbs="DEFINE ALTER DELETE START STOP"),
         *_row("CHLTABLE", "QMGRTBL CLNTTBL", verbs="DELETE"),
         *_row("TRPTYPE", "TCP LU62 NETBIOS SPX DECNET UDP"),
@@ -261,7 +257,7 @@ _TABLE: Final[dict[str, _Rows]] = {
             *_row("COMPHDR", "NONE SYSTEM", is_list=True),
             *_row("COMPMSG", "NONE RLE ZLIBFAST ZLIBHIGH LZ4FAST LZ4HIGH ANY", is_list=True),
             *_row("HBINT", range(10**6)),
-            *_row("KAINT", _either(range(10**5), "AUTO")),
+            *_row("KAINT", _number_or_word(range(10**5), "AUTO")),
             *_row("RCVEXIT RCVDATA SENDEXIT SENDDATA", _text(999), is_list=True),
             *_row("SCYEXIT", _text(128)),
             *_row("SCYDATA", _text(32), is_secret=True),
@@ -351,8 +347,8 @@ _TABLE: Final[dict[str, _Rows]] = {
             *_row("DEFCLXQ", v.DefaultTransmissionQueue),
             *_row("SQQMNAME", v.SharedQueueManagerName),
             *_row("MAXMSGL", range(32 << 10, LONGEST_MESSAGE + 1)),
-            *_row("MAXPROPL", _either(_SIZE, "NOLIMIT")),
-            *_row("MARKINT", _either(_COUNT, "NOLIMIT")),
+            *_row("MAXPROPL", _number_or_word(_SIZE, "NOLIMIT")),
+            *_row("MARKINT", _number_or_word(_COUNT, "NOLIMIT")),
             *_row("MAXHANDS PSRTYCNT SSLRKEYC TREELIFE TRIGINT", _COUNT),
             *_row("MAXUMSGS", _POSITIVE),
             *_row("ACCTINT STATINT", range(1, 604_801)),
@@ -381,14 +377,14 @@ _TABLE: Final[dict[str, _Rows]] = {
                     " SPLCAP SSLKEYL SYNCPT TYPE VERSION XRCAP"),
     ],
     "topic": [
-        *_object(), *_DESCR, *_CUSTOM, *_DISPOSITION,
+        *_object_options(), *_DESCR, *_CUSTOM, *_DISPOSITION,
         *_row("AUTHREC", _YES_NO, verbs="DELETE"),
         *_row("TOPICSTR", _text(10_240), is_fixed=True, needs_text=True, required_on=ALL_TYPES),
         *_row("TYPE", "LOCAL"),
         *_row("CLUSTER COMMINFO MDURMDL MNDURMDL", _NAME),
         *_row("CLROUTE", v.ClusterRoute),
-        *_row("CAPEXPRY", _either(_POSITIVE, "NOLIMIT ASPARENT")),
-        *_row("DEFPRTY", _either(_DIGIT, "ASPARENT")),
+        *_row("CAPEXPRY", _number_or_word(_POSITIVE, "NOLIMIT ASPARENT")),
+        *_row("DEFPRTY", _number_or_word(_DIGIT, "ASPARENT")),
         *_row("DEFPRESP", "SYNC ASYNC ASPARENT"),
         *_row("DEFPSIST DURSUB USEDLQ", "YES NO ASPARENT"),
         *_row("MCAST", f"{_SWITCH} ONLY ASPARENT"),
@@ -402,7 +398,7 @@ _TABLE: Final[dict[str, _Rows]] = {
         *_read_only("CLSTATE CLUSDATE CLUSQMGR CLUSTIME QMID TOPIC"),
     ],
     "sub": [
-        *_object(_ANY),
+        *_object_options(_ANY),
         *_with([
             *_row("TOPICSTR SELECTOR", _text(10_240)),
             *_row("TOPICOBJ", _NAME),
@@ -414,22 +410,22 @@ _TABLE: Final[dict[str, _Rows]] = {
         *_row("SUBID", verbs="ALTER DELETE"),
         *_row("DEST DESTQMGR", _NAME),
         *_row("DESTCORL PUBACCT PUBAPPID SUBUSER USERDATA"),
-        *_row("EXPIRY", _either(_COUNT, "UNLIMITED")),
+        *_row("EXPIRY", _number_or_word(_COUNT, "UNLIMITED")),
         *_row("PSPROP", "NONE COMPAT MSGPROP RFH2"),
-        *_row("PUBPRTY", _either(_DIGIT, "ASPUB ASQDEF")),
+        *_row("PUBPRTY", _number_or_word(_DIGIT, "ASPUB ASQDEF")),
         *_row("REQONLY", _YES_NO),
         *_row("VARUSER", "ANY FIXED"),
         *_read_only("ACTCONN CRDATE CRTIME DISTYPE DURABLE LMSGDATE LMSGTIME NUMMSGS RESMDATE"
                     " RESMTIME SELTYPE SUB SUBID SUBNAME SUBTYPE"),
     ],
     "namelist": [
-        *_object(), *_DESCR, *_DISPOSITION,
+        *_object_options(), *_DESCR, *_DISPOSITION,
         *_row("NAMES", _text(v.NAME_LENGTH), is_list=True),
         *_row("NLTYPE", "NONE QUEUE Q CLUSTER AUTHINFO"),
         *_read_only("NAMCOUNT NAMELIST TYPE"),
     ],
     "listener": [
-        *_object(), *_DESCR, *_CONTROL,
+        *_object_options(), *_DESCR, *_CONTROL,
         *_row("TRPTYPE", TYPES["listener"], is_fixed=True),
         *_row("PORT", _PORT, on="TCP"),
         *_row("IPADDR", on="TCP"),
@@ -441,14 +437,14 @@ _TABLE: Final[dict[str, _Rows]] = {
         *_read_only("LISTENER"),
     ],
     "process": [
-        *_object(), *_DESCR, *_DISPOSITION,
+        *_object_options(), *_DESCR, *_DISPOSITION,
         *_row("APPLTYPE"),
         *_row("APPLICID", _text(256)),
         *_row("USERDATA", _text(128)),
         *_row("ENVRDATA", _text(128), is_secret=True),
     ],
     "service": [
-        *_object(), *_DESCR, *_CONTROL,
+        *_object_options(), *_DESCR, *_CONTROL,
         *_row("REPLACE", _FLAG, verbs="ALTER"),
         *_row("SERVTYPE", "COMMAND SERVER"),
         *_row("STARTCMD STOPCMD STDOUT STDERR", _text(255)),
@@ -456,7 +452,7 @@ _TABLE: Final[dict[str, _Rows]] = {
         *_row("IGNSTATE", _YES_NO, verbs="START STOP"),
     ],
     "authinfo": [
-        *_object(), *_DESCR, *_DISPOSITION,
+        *_object_options(), *_DESCR, *_DISPOSITION,
         *_row("AUTHTYPE", TYPES["authinfo"], required_on=ALL_TYPES),
         *_with([
             *_row("CHCKCLNT CHCKLOCL", "NONE OPTIONAL REQUIRED REQDADM"),
@@ -527,19 +523,20 @@ CANNOT_NAME: Final = {
 """Keyword -> the names that it cannot have as its value."""
 
 
-def _by_command() -> dict[tuple[str, str, str], dict[str, Parameter]]:
-    found: dict[tuple[str, str, str], dict[str, Parameter]] = defaultdict(dict)
+def _index_by_command() -> dict[tuple[str, str, str], dict[str, Parameter]]:
+    """Index the parameters by (verb, kind, subtype) and keyword."""
+    index: dict[tuple[str, str, str], dict[str, Parameter]] = defaultdict(dict)
     for kind, rows in _TABLE.items():
         for keyword, x in rows:
             for verb in x.verbs.split():
                 for subtype in ("", *(x.on.split() or TYPES.get(kind, ()))):
-                    own = found[verb, kind, subtype]
-                    if subtype or not x.on or keyword not in own:
-                        own |= {keyword: x, f"NO{keyword}": x} if x.is_flag else {keyword: x}
-    return {x: {"CMDSCOPE": _ANY, **own} for x, own in found.items()}
+                    by_keyword = index[verb, kind, subtype]
+                    if subtype or not x.on or keyword not in by_keyword:
+                        by_keyword |= {keyword: x, f"NO{keyword}": x} if x.is_flag else {keyword: x}
+    return {x: {"CMDSCOPE": _ANY, **by_keyword} for x, by_keyword in index.items()}
 
 
-_BY_COMMAND: Final = _by_command()
+_BY_COMMAND: Final = _index_by_command()
 
 
 def parameters(verb: str, kind: str, subtype: str = "") -> Mapping[str, Parameter]:
@@ -564,8 +561,10 @@ def read_only(kind: str, subtype: str = "") -> frozenset[str]:
 
 def needs_force(kind: str, changed: Mapping[str, object]) -> set[str]:
     """Return those of an ALTER's attributes that need FORCE. SHARE is False for NOSHARE."""
-    own = parameters("ALTER", kind)
-    return {x for x, y in changed.items() if x in own and own[x].needs_force and y is not True}
+    allowed = parameters("ALTER", kind)
+    return {
+        x for x, y in changed.items() if x in allowed and allowed[x].needs_force and y is not True
+    }
 
 
 _EVERY: Final = [x for rows in _TABLE.values() for x in rows]

@@ -1,4 +1,6 @@
-"""MQ's words: enumerations, ranges and defaults. No frames, no session.
+"""MQ's enumerations, ranges and defaults.
+
+The docstrings of the string enumerations appear in the reference pages.
 
 Source: CONTRACT, "Topology" (ranges, defaults); SEMANTICS P1 (nulls), rules 8-11 (status tiers).
 """
@@ -299,19 +301,19 @@ _MQI_AUTHORITIES: Final = {
 }
 
 
-def expanded_authorities(objtype: str, words: Iterable[str]) -> frozenset[str]:
+def expanded_authorities(objtype: str, authorities: Iterable[str]) -> frozenset[str]:
     """Replace ALL, ALLMQI and ALLADM by the authorities that they give to a type of object."""
     mqi, admin = _MQI_AUTHORITIES.get(objtype, {"INQ"}), {"CHG", "CLR", "DLT", "DSP"}
     if objtype not in ("QUEUE", "TOPIC"):
         admin = {"CHG", "CTRL", "DLT", "DSP"}
     groups = {"ALLMQI": mqi, "ALLADM": admin, "ALL": mqi | admin, "NONE": set[str]()}
-    return frozenset(x for word in words if word for x in groups.get(word, {word}))
+    return frozenset(x for word in authorities if word for x in groups.get(word, {word}))
 
 
 DEFAULT_STATUS: Final = "INACTIVE"
 DEFAULT_WEIGHT: Final = 50
 LARGEST_STEP: Final = 1000
-"""What one choice adds to a channel's factor where its CLWLWGHT is 1; else its whole part of it."""
+"""One choice adds LARGEST_STEP div CLWLWGHT to a channel's factor."""
 DEFAULT_MRUC: Final = 999_999_999
 MAX_RANK: Final = 9
 MAX_WEIGHT: Final = 99
@@ -331,7 +333,7 @@ REASON_TEXTS: Final[dict[int, str]] = {x.value: f"MQRC_{x.name}" for x in Reason
 
 
 def reason_text(code: int) -> str:
-    """An MQRC with its name, where that is known."""
+    """Format a reason code with its MQRC name, if clwl knows the name."""
     return f"{code} {REASON_TEXTS.get(code, '')}".rstrip()
 
 

@@ -1,4 +1,4 @@
-"""Every table of the lake, declared: columns, types, keys, ranges and what they mean.
+"""The declarations of all tables in a lake: columns, types, keys, ranges and descriptions.
 
 Source: CONTRACT.md. Columns that the contract does not name are additions of this package.
 """
@@ -165,14 +165,14 @@ ADMINISTRATION: Final = (
     CAPTURES,
     DEFINITIONS,
 )
-"""Tables of a snapshot that routing has no use for: made where a text gives rows of them."""
+"""The tables of a snapshot that routing does not read. They are created when first needed."""
 SNAPSHOT_CONTENT: Final = (*TOPOLOGY, CLUSTER_SENDERS, *ADMINISTRATION)
 """The tables whose rows are a snapshot's content."""
 
 TOPOLOGY_TABLES: Final = tuple(table.name for table in TOPOLOGY)
 WITH_MESSAGES: Final = (*TOPOLOGY_TABLES, MESSAGES.name)
 ROUTED: Final = (*WITH_MESSAGES, OUTCOMES.name)
-"""Tables whose size says how much work there is."""
+"""The tables whose size estimates the amount of work."""
 
 TABLES: Final[dict[str, Table]] = {
     table.name: table

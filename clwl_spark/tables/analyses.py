@@ -1,4 +1,8 @@
-"""The tables that analyses and quality gates write."""
+"""The tables of messages that wait on transmission queues: reallocation, and queue switches.
+
+Source: CONTRACT, table `reallocations`; SEMANTICS 7, 8, P22, P27 to P32 (Dick's article, and IBM's
+page on transmission queues).
+"""
 
 from enum import StrEnum
 from typing import Final
@@ -6,14 +10,6 @@ from typing import Final
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import Column, Table, key, text, word
-
-# MERGED waiting:
-# Messages that wait on transmission queues: re-allocation and the switch of a channel's queue.
-#
-# Source: CONTRACT, table `reallocations`; SEMANTICS 7, 8, P22, P27 to P32 (Dick's article, IBM's
-# page
-# on transmission queues).
-
 
 EVENT_ID: Final = "event_id"
 EVENT_NUMBER: Final = "event_number"
@@ -60,7 +56,7 @@ class Reallocation(StrEnum):
 
 
 class IneligibleReason(StrEnum):
-    """Why a waiting message is left alone, in the order in which it is asked."""
+    """Why a waiting message cannot be reallocated, in the order of the checks."""
 
     BIND_ON_OPEN = "BIND_ON_OPEN"
     LOGICAL_GROUP = "LOGICAL_GROUP"
@@ -69,7 +65,7 @@ class IneligibleReason(StrEnum):
 
 
 class WaitingBy(StrEnum):
-    """What says which of a channel's messages wait (SEMANTICS 8, "Who waits")."""
+    """The source that selects a channel's waiting messages (SEMANTICS 8, "Who waits")."""
 
     SINCE = "SINCE"
     BACKLOG = "BACKLOG"
@@ -80,14 +76,14 @@ class WaitingBy(StrEnum):
 
 
 class Progress(StrEnum):
-    """How far an event has come; RUNNING without a process is one that was killed."""
+    """The progress of an event. RUNNING without a process means that it was killed."""
 
     RUNNING = "RUNNING"
     DONE = "DONE"
 
 
 class Placement(StrEnum):
-    """How a message came to the queue that it is on when a switch has ended."""
+    """How a message reached the queue that it is on after a switch."""
 
     SWITCHED = "SWITCHED"
     REBALANCED = "REBALANCED"

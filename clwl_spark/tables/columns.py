@@ -1,4 +1,4 @@
-"""Every column name, once. MQ attributes keep MQ's spelling in lower case (CONTRACT.md)."""
+"""The column names that tables share. MQ attributes keep MQ's spelling, in lower case."""
 
 from typing import Final
 

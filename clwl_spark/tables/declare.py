@@ -23,10 +23,6 @@ from pyspark.sql.types import (
     TimestampType,
 )
 
-# MERGED arrow:
-# Spark's types in Arrow's words and back: moments are in UTC, whichever PySpark is there.
-
-
 # Before 4.2, PySpark has moments in UTC without being asked.
 _IN_UTC: Final[dict[str, Any]] = (
     {"timezone": "UTC"} if "timezone" in signature(spark_types.to_arrow_type).parameters else {}
@@ -34,22 +30,18 @@ _IN_UTC: Final[dict[str, Any]] = (
 
 
 def to_arrow_type(type_: DataType) -> pa.DataType:
-    """A type in Arrow's words."""
+    """Convert a Spark type to Arrow, with timestamps in UTC on every PySpark version."""
     return spark_types.to_arrow_type(type_, **_IN_UTC)
 
 
 def to_arrow_schema(types: StructType) -> pa.Schema:
-    """Columns in Arrow's words."""
+    """Convert a Spark schema to Arrow, with timestamps in UTC on every PySpark version."""
     return spark_types.to_arrow_schema(types, **_IN_UTC)
 
 
 def from_arrow_schema(schema: pa.Schema) -> StructType:
-    """Columns in Spark's words; a moment without a zone stays without one."""
+    """Convert an Arrow schema to Spark. A timestamp without a zone stays without one."""
     return spark_types.from_arrow_schema(schema, prefer_timestamp_ntz=True)
-
-
-# MERGED declare:
-# What a table's declaration is made of.
 
 
 _TYPES: Final[dict[str, DataType]] = {
@@ -67,16 +59,16 @@ _TYPES: Final[dict[str, DataType]] = {
         MapType(StringType(), StringType()),
     )
 }
-"""By their words; Spark's own reader of these words asks Java, which workers do not have."""
+"""Spark types by name. Spark's own parser of these names needs a JVM, which workers lack."""
 FOR_ANALYSTS: Final = "For analysts."
-"""It starts the comments of the few tables that an analyst needs, so that a catalog shows them."""
+"""The start of the comments of the few tables that an analyst needs, for catalogs to show."""
 
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """One column: its name, Spark type, meaning, and the CHECK that MQ's ranges give it.
+    """A column's name, Spark type and description, and the CHECK constraint from MQ's ranges.
 
-    A table of others need not have an `optional` one, and then it is null.
+    `reason` describes a value that fails `check`. A missing `optional` column is read as null.
     """
 
     name: str
@@ -90,22 +82,18 @@ class Column:
 
     @property
     def required(self) -> bool:
-        """NOT NULL: key columns, but for those whose absence is a reason to reject a row."""
+        """Whether it is NOT NULL: a key column, unless a null there only rejects the row."""
         return self.key and not self.nullable_key
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """One table: its name, meaning and columns, in order.
+    """A table's name, description and columns, in order.
 
     Attributes:
-        name: of the table.
-        comment: what a row is.
-        columns: in order.
-        change_feed: Delta keeps one.
-        skipped_by: columns of whose values each file keeps the least and greatest, for readers to
-            pass it over; none named = the first 32.
-        by_anyone: programs of others write it, in whatever types they have: see `contract`.
+        change_feed: Delta's change data feed is enabled.
+        skipped_by: the columns with min/max statistics for file skipping; none = the first 32.
+        by_anyone: other programs write it, possibly with other types (see `require`).
     """
 
     name: str
@@ -117,7 +105,7 @@ class Table:
 
     @property
     def keys(self) -> tuple[str, ...]:
-        """Names of the key columns."""
+        """The names of the key columns."""
         return tuple(column.name for column in self.columns if column.key)
 
     @property
@@ -131,24 +119,24 @@ class Table:
 
     @property
     def names(self) -> list[str]:
-        """Column names, in order."""
+        """The column names, in order."""
         return [column.name for column in self.columns]
 
     def arrow(self, names: Sequence[str]) -> pa.Schema:
-        """The Arrow schema of some of the columns, all of them nullable."""
+        """Return the Arrow schema of the named columns, all of them nullable."""
         types = {column.name: _TYPES[column.type] for column in self.columns}
         return pa.schema([(name, to_arrow_type(types[name])) for name in names])
 
 
 def key(name: str, comment: str, type_: str = "string") -> Column:
-    """A NOT NULL column of the key."""
+    """Declare a NOT NULL key column."""
     return Column(name, type_, comment, key=True)
 
 
 def word(
     name: str, words: type[StrEnum] | tuple[str, ...], comment: str, *, optional: bool = False
 ) -> Column:
-    """A column of one of these words, or null."""
+    """Declare a column that holds one of the given values, or null."""
     values = ", ".join(f"'{word}'" for word in words)
     check = f"{name} IS NULL OR {name} IN ({values})"
     return Column(
@@ -164,16 +152,16 @@ def key_word(name: str, words: tuple[str, ...], comment: str) -> Column:
 
 
 def number(name: str, low: int, high: int, comment: str) -> Column:
-    """A whole number within a range, or null."""
+    """Declare an integer column that is within a range, or null."""
     check = f"{name} IS NULL OR {name} BETWEEN {low} AND {high}"
     return Column(name, "int", comment, False, check, f"is out of range {low}..{high}")
 
 
 def text(name: str, comment: str, *, optional: bool = False) -> Column:
-    """Any text, or null."""
+    """Declare a nullable string column."""
     return Column(name, "string", comment, optional=optional)
 
 
 def flag(name: str, comment: str, *, optional: bool = False) -> Column:
-    """True, false or null."""
+    """Declare a nullable Boolean column."""
     return Column(name, "boolean", comment, optional=optional)

@@ -1,7 +1,7 @@
-"""Messages on their way over several queue managers: hops, and what transmission queues lead to.
+"""The tables that follow messages across queue managers: hops, their endings and their state.
 
 Source: Hughson's deck, "Routing Into and Out of clusters" and "Rank and Overlapping Clusters";
-CONTRACT, `clwl trace`. `hops` is this package's own table.
+CONTRACT, `clwl trace`. The contract does not have `hops`.
 """
 
 from dataclasses import replace

@@ -1,6 +1,6 @@
-"""What was loaded, what could not be, and what MQ recorded: tables of `clwl load`.
+"""The tables of `clwl load`: loaded files, rejects, and what MQ recorded.
 
-Source: CONTRACT, `clwl load`. `loads` is this package's own table.
+Source: CONTRACT, `clwl load`. The contract does not have `loads`.
 """
 
 from dataclasses import replace

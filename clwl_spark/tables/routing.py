@@ -1,4 +1,4 @@
-"""Messages, outcomes and the plans that lead from one to the other."""
+"""The tables of routing: messages, their outcomes, and the plans and candidates behind them."""
 
 from dataclasses import replace
 from typing import Final
@@ -32,8 +32,8 @@ _MESSAGE = (
     ),
     LOAD,
 )
-_MUST_BE_THERE: Final = (c.PUT_TIME, c.OBJECT_NAME)
-"""Beside the key; whoever puts nothing but plain messages needs no other column."""
+_REQUIRED: Final = (c.PUT_TIME, c.OBJECT_NAME)
+"""Besides the key, a writer of plain messages needs no other column."""
 MESSAGES: Final = Table(
     "messages",
     f"{FOR_ANALYSTS} One row per put; (qmgr, put_seq) identifies it",
@@ -46,7 +46,7 @@ MESSAGES: Final = Table(
             True,
             nullable_key=True,
         ),
-        *(x if x.name in _MUST_BE_THERE else replace(x, optional=True) for x in _MESSAGE),
+        *(x if x.name in _REQUIRED else replace(x, optional=True) for x in _MESSAGE),
     ),
     by_anyone=True,
 )

@@ -1,4 +1,4 @@
-"""Runs, and what they remember for the next one."""
+"""The tables of routing runs, and of the routing state that one run passes to the next."""
 
 from enum import StrEnum
 from typing import Final

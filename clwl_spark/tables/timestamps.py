@@ -1,4 +1,4 @@
-"""Moments as Delta keeps them and routing counts them: microseconds since 1970, UTC."""
+"""Timestamps as Delta stores them and routing counts them: microseconds since 1970, in UTC."""
 
 from datetime import UTC, datetime, timedelta
 from typing import Final
@@ -20,7 +20,7 @@ ISO_8601: Final = (
     r"(?:(?<seconds>:[0-5][0-9])(?:(?<fraction>\.[0-9]{1,6})[0-9]{0,3})?)?"
     r"(?:Z|(?<hours>[+-](?:0[0-9]|1[0-7]))(?::?(?<minutes>[0-5][0-9]))?)?)?\z"
 )
-"""A moment in text; its groups are, in order, PARTS. Spark, Sail and Arrow know such patterns."""
+"""A timestamp as text, with the groups of PARTS. Spark, Sail and Arrow all accept this pattern."""
 PARTS: Final = {
     "date": "",
     "time": "00:00",
@@ -29,25 +29,24 @@ PARTS: Final = {
     "hours": "+00",
     "minutes": "00",
 }
-"""Groups of ISO_8601, each with what it is where it is left out: a date alone is its midnight, and
-without a zone a moment is in UTC."""
+"""The groups of ISO_8601 with their defaults: midnight, and UTC."""
 SPELLED: Final = ("date", "T", "time", "seconds", "fraction", "hours", ":", "minutes")
-"""Groups, and what stands between them, of a moment in text that leaves nothing out."""
+"""The groups and separators of a timestamp that is written in full."""
 
 
 def micros(at: datetime) -> int:
-    """A moment with its zone in microseconds."""
+    """Convert a datetime with a zone to microseconds since 1970."""
     return (at - EPOCH) // timedelta(microseconds=1)
 
 
 def moment_at(microseconds: int) -> datetime:
-    """The moment of so many microseconds, in UTC; beyond FIRST and LAST the nearer of them."""
+    """Convert microseconds since 1970 to a UTC datetime, clamped to the years 1 to 9999."""
     return EPOCH + timedelta(microseconds=min(max(microseconds, FIRST), LAST))
 
 
-def moment_text(moment: datetime, precision: str = "auto") -> str:
-    """A moment in UTC: 2026-09-14T06:00:00Z; precision is that of `datetime.isoformat`."""
-    return moment.astimezone(UTC).isoformat(timespec=precision).replace("+00:00", "Z")
+def moment_text(at: datetime, precision: str = "auto") -> str:
+    """Format a datetime as 2026-09-14T06:00:00Z. `precision` is `isoformat`'s timespec."""
+    return at.astimezone(UTC).isoformat(timespec=precision).replace("+00:00", "Z")
 
 
 FIRST: Final = micros(datetime.min.replace(tzinfo=UTC))

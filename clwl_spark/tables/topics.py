@@ -23,7 +23,7 @@ CODE: Final = "code"
 
 
 class ConflictCode(StrEnum):
-    """MQ's message: of the definition that differs, and of those that were there before."""
+    """MQ's message for the conflicting definition, and for those that existed before it."""
 
     NEWER = "AMQ9465"
     EARLIER = "AMQ9466"

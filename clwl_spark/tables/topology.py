@@ -1,4 +1,4 @@
-"""The tables of a snapshot."""
+"""The tables of a snapshot: its topology, its rejects, and its changes against a base."""
 
 import json
 from dataclasses import replace
@@ -19,10 +19,6 @@ from clwl_spark.tables.declare import (
     word,
 )
 
-# MERGED topology:
-# Snapshots, the topology and what was not understood of it.
-
-
 SNAPSHOT_KEY: Final = key(c.SNAPSHOT_ID, "The snapshot that the row belongs to")
 _OBSERVER = key(
     c.OBSERVER, "Queue manager whose view of the object this is; * = the full repositories"
@@ -35,11 +31,12 @@ _INT_LIMIT: Final = 2**31
 
 def attribute_columns(table: str, *origin: Column) -> tuple[Column, ...]:
     """Return a table's required attributes, the `origin` columns, and its optional attributes."""
-    columns = [_column(x) for x in ATTRIBUTES[table].values()]
+    columns = [_attribute_column(x) for x in ATTRIBUTES[table].values()]
     return (*(x for x in columns if not x.optional), *origin, *(x for x in columns if x.optional))
 
 
-def _column(attribute: Attribute) -> Column:
+def _attribute_column(attribute: Attribute) -> Column:
+    """Build the column for an MQ attribute, with a type and a CHECK that fit its values."""
     name, comment, values = attribute.column, attribute.comment, attribute.values
     stored = [x for x in dict.fromkeys(attribute.words.values()) if x is not None]
     if isinstance(values, range) and values.stop > _INT_LIMIT:
@@ -218,10 +215,6 @@ INGESTED_FILES: Final = Table(
 )
 
 
-# MERGED stored_changes:
-# Snapshots of which only the changes against their base are stored.
-
-
 ROW_KEY: Final = "row_key"
 CHANGE: Final = "change"
 ROW_VALUES: Final = "row_values"
@@ -244,13 +237,7 @@ SNAPSHOT_CHANGES: Final = Table(
 
 
 def parsed_row(table: Table, row_key: str, row_values: str | None) -> dict[str, Any]:
-    """A changed row by its columns, without snapshot_id; one that is not told is null.
-
-    Args:
-        table: whose row it is.
-        row_key: as `snapshot_changes` has it.
-        row_values: the same.
-    """
+    """Decode a row of `snapshot_changes` into `table`'s columns, without snapshot_id."""
     content = [x for x in table.names if x != c.SNAPSHOT_ID]
     keys = [x for x in table.keys if x != c.SNAPSHOT_ID]
     row: dict[str, Any] = dict.fromkeys(content)

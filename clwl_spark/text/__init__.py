@@ -1,1 +1,1 @@
-"""Reading the files that users bring: limits, encodings, archives, cleaning and safe parsers."""
+"""Read users' files safely: limits, encodings, archives, cleaning, and JSON and YAML parsers."""

@@ -21,7 +21,7 @@ from clwl_spark.text import limits
 from clwl_spark.text.limits import LimitError, size_text
 
 HEAD_BYTES: Final = 512
-"""The bytes that `container_of` needs."""
+"""The number of leading bytes that `detect_container` needs."""
 _SIGNATURES: Final = {
     "gzip": re.compile(rb"\x1f\x8b\x08"),
     "bzip2": re.compile(rb"BZh[1-9](?:1AY&SY|\x17rE8P)"),
@@ -54,12 +54,10 @@ class ArchiveError(InputError):
 
 
 class Member(NamedTuple):
-    """A file in an archive.
+    """A file in an archive, named `dumps.zip/qm1.mqsc`, or `qm1.mqsc` if it was `qm1.mqsc.gz`.
 
-    Attributes:
-        name: `dumps.zip/qm1.mqsc` for a member; `qm1.mqsc` for the contents of `qm1.mqsc.gz`.
-        stream: its contents, readable until the next member is requested. It is None for a link or
-            a device, which the caller should report as skipped.
+    `stream` is readable until the next member is requested. It is None for a link or a device,
+    which the caller should report as skipped.
     """
 
     name: str
@@ -94,35 +92,36 @@ class _Unpacker:
     expanded: int = 0
 
     def unpack(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
+        """Yield the files in a stream, opening each container in it recursively."""
         head = stream.read(HEAD_BYTES)
         kind = container_of(head)
         if depth:
-            stream = io.BufferedReader(_Reader(head, stream.read), _BLOCK)
+            stream = io.BufferedReader(_PrefixedStream(head, stream.read), _BLOCK)
         else:
             stream.seek(0)
         if not kind:
             yield Member(_COMPRESSED_SUFFIX.sub("", name) if depth else name, stream)
         elif depth == limits.ARCHIVE_NESTING:
-            raise self._exceeded(f"{limits.ARCHIVE_NESTING} nested archives")
+            raise self._limit_error(f"{limits.ARCHIVE_NESTING} nested archives")
         elif kind == "tar":
-            yield from self._tar(stream, name, depth + 1)
+            yield from self._unpack_tar(stream, name, depth + 1)
         elif kind == "zip":
-            yield from self._zip(stream, name, depth + 1)
+            yield from self._unpack_zip(stream, name, depth + 1)
         else:
             with _DECOMPRESSORS[kind](stream) as contents:
-                yield from self.unpack(self._guarded(contents, name), name, depth + 1)
+                yield from self.unpack(self._guard_stream(contents, name), name, depth + 1)
 
-    def _tar(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
+    def _unpack_tar(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
         with _reporting_damage(name), tarfile.open(fileobj=stream, mode="r|") as archive:
             for entry in archive:
-                path = self._path(name, entry.name)
+                path = self._register_member(name, entry.name)
                 if path and not entry.isdir():
                     contents = archive.extractfile(entry) if entry.isfile() else None
                     if contents is None:
                         yield Member(path, None)
                     else:
                         # Only a sparse member is larger than its part of the archive.
-                        guarded = self._guarded(contents, path, counts=entry.issparse())
+                        guarded = self._guard_stream(contents, path, counts=entry.issparse())
                         yield from self.unpack(guarded, path, depth)
             # tarfile takes a missing or damaged header for the end of the archive.
             rest = iter(lambda: archive.fileobj.read(_BLOCK), b"")
@@ -132,10 +131,10 @@ class _Unpacker:
                     "the tar file is truncated: it has no end-of-archive marker"
                 )
 
-    def _zip(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
+    def _unpack_zip(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
         with _seekable(stream) as file, _reporting_damage(name), zipfile.ZipFile(file) as archive:
             entries = sorted(archive.infolist(), key=lambda entry: entry.header_offset)
-            paths = [self._path(name, entry.filename) for entry in entries]
+            paths = [self._register_member(name, entry.filename) for entry in entries]
             declared = sum(entry.file_size for entry in entries)
             self._check_size(declared, sum(entry.compress_size for entry in entries))
             if not _OFFICE_MEMBERS.isdisjoint(archive.namelist()):
@@ -146,19 +145,19 @@ class _Unpacker:
                 if path and not entry.filename.endswith("/"):  # is_dir fails on an empty name.
                     # By name, the error for an encrypted member is readable.
                     with archive.open(entry.filename if entry.flag_bits & 1 else entry) as contents:
-                        yield from self.unpack(self._guarded(contents, path), path, depth)
+                        yield from self.unpack(self._guard_stream(contents, path), path, depth)
 
-    def _path(self, archive: str, member: str) -> str:
-        """Count a member and return its name; '' = it is hidden."""
+    def _register_member(self, archive: str, member: str) -> str:
+        """Count a member against the limit, and return its full name; '' = it is hidden."""
         self.count += 1
         if self.count > limits.ARCHIVE_MEMBERS:
-            raise self._exceeded(f"{limits.ARCHIVE_MEMBERS:,} members")
+            raise self._limit_error(f"{limits.ARCHIVE_MEMBERS:,} members")
         printable = member.encode(errors="replace").decode().replace("\\", "/")
         parts = [part for part in PurePosixPath(printable).parts if part.strip("/.")]
         is_hidden = any(part.startswith((".", "__MACOSX")) for part in parts)
         return "" if is_hidden else "/".join([archive, *parts])
 
-    def _guarded(self, contents: IO[bytes], name: str, *, counts: bool = True) -> IO[bytes]:
+    def _guard_stream(self, contents: IO[bytes], name: str, *, counts: bool = True) -> IO[bytes]:
         """Wrap a stream so that it reports damage and counts towards the size limits."""
 
         def read(size: int) -> bytes:
@@ -169,23 +168,24 @@ class _Unpacker:
                 self._check_size(self.expanded, self.file.tell())
             return data
 
-        return io.BufferedReader(_Reader(b"", read))
+        return io.BufferedReader(_PrefixedStream(b"", read))
 
     def _check_size(self, expanded: int, compressed: int) -> None:
+        """Raise `LimitError` if the expanded size or the expansion ratio is too high."""
         if expanded > limits.EXPANDED_BYTES:
-            raise self._exceeded(f"{size_text(limits.EXPANDED_BYTES)} when expanded")
+            raise self._limit_error(f"{size_text(limits.EXPANDED_BYTES)} when expanded")
         if expanded > max(limits.EXPANSION_FREE_BYTES, limits.EXPANSION_RATIO * compressed):
-            raise self._exceeded(f"{limits.EXPANSION_RATIO} times its size when expanded")
+            raise self._limit_error(f"{limits.EXPANSION_RATIO} times its size when expanded")
 
-    def _exceeded(self, limit: str) -> LimitError:
+    def _limit_error(self, limit: str) -> LimitError:
         return LimitError(
             f"the archive {self.name} exceeds the limit of {limit}; if you trust it, unpack it "
             "yourself and pass the folder"
         )
 
 
-class _Reader(io.RawIOBase):
-    """A stream of some bytes, followed by what a function reads."""
+class _PrefixedStream(io.RawIOBase):
+    """A stream of bytes that were already read, followed by those from a read function."""
 
     def __init__(self, head: bytes, read: Callable[[int], bytes]) -> None:
         self._head, self._read = head, read
@@ -213,6 +213,7 @@ def _seekable(stream: IO[bytes]) -> Iterator[IO[bytes]]:
 
 @contextmanager
 def _reporting_damage(name: str) -> Iterator[None]:
+    """Convert any error of a decompressor or an archive library to `ArchiveError`."""
     try:
         yield
     except _DAMAGE as error:

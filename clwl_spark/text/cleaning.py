@@ -10,10 +10,10 @@ from typing import Final
 
 _ESCAPES: Final = re.compile(r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07\n]*\x07?|\([0B]|[=>])")
 _ERASED: Final = re.compile(r"[^\x08\n]\x08")
-_ERASURES: Final = 200
+_MAX_BACKSPACES: Final = 200
 """The longest run of backspaces that is applied."""
 _PAGER: Final = re.compile(r"^[ \t]*+<?--++ ?[Mm]ore ?--++>?(?:\(\d+%\))?", re.MULTILINE)
-_FURNITURE: Final = re.compile(
+_PAGE_DECORATION: Final = re.compile(
     r"""\n[ \t]*+(?:
         (?:```|~~~)[`~]*+\ ?[\w+-]*+ | \{(?:code|noformat)[^{}\n]*+\} | </?(?:pre|code)>
       | (?:-\ )?[Pp]age\ \d+(?:\ ?(?:of|/)\ ?\d+)?(?:\ -)?
@@ -42,7 +42,7 @@ _CONTAINER: Final = re.compile(
     rf"({COMPOSE_SERVICE}(?= ++\|)|\[{KUBECTL_POD}\])(?: ++\|)?(?: |$)"
 )
 """What `docker compose logs` and `kubectl logs --prefix` put before each line."""
-_PREFIX_LAYERS: Final = 8
+_MAX_PREFIX_LAYERS: Final = 8
 _LIST_MARKER: Final = r"(?:[\u2022\u25e6\u25aa\u00b7\uf0b7\u2013-]|\d{1,3}[.)])[ \t]+"
 _DIFF: Final = re.compile(r"^(?:@@ |\+[ \t]*[A-Za-z])", re.MULTILINE)
 
@@ -96,10 +96,12 @@ def clean(text: str, syntax: Syntax = KEYS_AND_VALUES) -> str:
             rf"(?:(?:^|[(,=:\[{{-])\s*+)?{_STRAIGHT}|{syntax.verbatim}|{_QUOTED}", re.VERBOSE
         )
         lines = text.split("\n")
-        text = "\n".join(x if x.isascii() else _plain_line(x, values, quotes) for x in lines)
-    text = _without_furniture(text)
+        text = "\n".join(
+            x if x.isascii() else _replace_typography(x, values, quotes) for x in lines
+        )
+    text = _without_page_decoration(text)
     if (unprefixed := _without_prefixes(text, syntax)) != text:
-        text = _without_furniture(unprefixed)
+        text = _without_page_decoration(unprefixed)
     # In a diff, a dash marks a line that was removed.
     marked = re.compile(rf"\n[ \t]*+{_LIST_MARKER}(?={syntax.statement})")
     if marked.search(f"\n{text}") and not _DIFF.search(text):
@@ -110,9 +112,8 @@ def clean(text: str, syntax: Syntax = KEYS_AND_VALUES) -> str:
 def container_logs(text: str, syntax: Syntax) -> dict[str, tuple[str, list[int]]]:
     """Separate the interleaved logs of several containers.
 
-    Returns:
-        Container -> its text and the original number of each line. The result is empty for any
-        other text, and leaves out containers whose log has no content.
+    Return container -> (its text, the original number of each line). The result is empty for any
+    other text, and leaves out containers whose log has no content.
     """
     if "|" not in text and "[pod/" not in text:
         return {}
@@ -139,29 +140,31 @@ def straighten_names(text: str) -> str:
         return text
     return "".join(
         part if is_value else _QUOTED_NAME.sub(r"'\1'", part)
-        for part, is_value in _split(text, re.compile(_STRAIGHT))
+        for part, is_value in _split_at_values(text, re.compile(_STRAIGHT))
     )
 
 
 def _without_terminal_codes(text: str) -> str:
+    """Remove ANSI escapes, form feeds and end-of-file marks, and apply backspaces."""
     if "\x1b" in text:
         text = _ESCAPES.sub("", text)
-    for _ in range(_ERASURES if "\x08" in text else 0):
+    for _ in range(_MAX_BACKSPACES if "\x08" in text else 0):
         text, erased = _ERASED.subn("", text)
         if not erased:
             break
     return text.replace("\f", "").removeprefix("\ufeff").rstrip("\x1a")
 
 
-def _without_furniture(text: str) -> str:
+def _without_page_decoration(text: str) -> str:
+    """Remove pager prompts, page footers and code fences, keeping the line count."""
     if "ore--" in text or "ore --" in text:
         text = _PAGER.sub("", text)
-    return _FURNITURE.sub("\n", f"\n{text}\n")[1:-1]
+    return _PAGE_DECORATION.sub("\n", f"\n{text}\n")[1:-1]
 
 
 def _without_prefixes(text: str, syntax: Syntax) -> str:
     """Remove the prefixes that all content lines share, outermost first."""
-    for _ in range(_PREFIX_LAYERS):
+    for _ in range(_MAX_PREFIX_LAYERS):
         before = text
         for prefix in _PREFIXES:
             if not re.search(rf"(?m)^(?!{prefix})(?:{syntax.content})", text):
@@ -173,16 +176,16 @@ def _without_prefixes(text: str, syntax: Syntax) -> str:
     return text
 
 
-def _plain_line(line: str, values: re.Pattern[str], quotes: re.Pattern[str]) -> str:
+def _replace_typography(line: str, values: re.Pattern[str], quotes: re.Pattern[str]) -> str:
     """Replace typographic quotes and spaces, except where they are part of a value."""
-    parts = _split(line, values)
+    parts = _split_at_values(line, values)
     # Odd spaces between the values show that an editor changed the whole line.
     if any(_SPACES.search(x) or _INVISIBLE.search(x) for x, is_value in parts if not is_value):
         line = _INVISIBLE.sub("", _SPACES.sub(" ", line))
     if not _CURLY.search(line):
         return line
     line = quotes.sub(_with_straight_quotes, line)
-    rest = [*_split(line, values)]
+    rest = [*_split_at_values(line, values)]
     if sum(len(_CURLY.findall(part)) for part, is_value in rest if not is_value) != 1:
         return line
     # A single quote at a parenthesis belongs to a value that continues on another line.
@@ -190,12 +193,13 @@ def _plain_line(line: str, values: re.Pattern[str], quotes: re.Pattern[str]) -> 
 
 
 def _with_straight_quotes(match: re.Match[str]) -> str:
+    """Return a matched value with ASCII quotes in place of its typographic ones."""
     if match["single"] is not None:
         return f"{match['before']}'{match['single']}'"
     return match[0] if match["double"] is None else f'{match["before"]}"{match["double"]}"'
 
 
-def _split(line: str, values: re.Pattern[str]) -> Iterator[tuple[str, bool]]:
+def _split_at_values(line: str, values: re.Pattern[str]) -> Iterator[tuple[str, bool]]:
     """Yield the parts of a line, each with whether it is a value."""
     at = 0
     for value in values.finditer(line):

@@ -1,4 +1,4 @@
-"""Bytes of a file to text."""
+"""Detect a file's encoding, and decode it: UTF-8, UTF-16, UTF-32, Windows-1252 or EBCDIC."""
 
 import codecs
 import re
@@ -9,17 +9,22 @@ from typing import IO, Final
 from clwl_spark.errors import IngestError
 
 _WIDE: Final = ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be")
-"""UTF-32 comes first, for one of its byte order marks begins with one of UTF-16."""
+"""UTF-32 comes first, because one of its byte order marks begins with one of UTF-16's."""
 _SAMPLE: Final = 400
-_MOSTLY: Final = 0.4
+_MIN_ZERO_SHARE: Final = 0.4
 _RECORD_LENGTHS: Final = (80, 121, 133)
 """Record lengths of a z/OS data set copied without line ends: source members, listings."""
 
-_OPEN_SYSTEMS: Final = str.maketrans("\u00dd\u00a8[]\u00ac^", "[]\u00dd\u00a8^\u00ac")
-"""What code page 1047 (z/OS UNIX) has where Python's 037 has something else."""
+_CP037_TO_CP1047: Final = str.maketrans("\u00dd\u00a8[]\u00ac^", "[]\u00dd\u00a8^\u00ac")
+"""The characters in which code page 1047 (z/OS UNIX) differs from Python's 037."""
 
-_PACKED: Final = {"\x1f\x8b": "gzip", "PK\x03\x04": "ZIP", "BZh": "bzip2", "\xfd7zXZ": "xz"}
-"""What a file begins with that holds others."""
+_COMPRESSION_MARKS: Final = {
+    "\x1f\x8b": "gzip",
+    "PK\x03\x04": "ZIP",
+    "BZh": "bzip2",
+    "\xfd7zXZ": "xz",
+}
+"""The first characters of a compressed file -> its format."""
 
 _WINDOWS: Final = "".join(
     bytes([byte]).decode("cp1252", "ignore") or chr(byte) for byte in range(256)
@@ -42,8 +47,8 @@ _WORD: Final = re.compile(rb"[ -~]{3}")
 _CONTROLS: Final = re.compile("[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 
 _EBCDIC_SAMPLE: Final = 64 << 10
-_EBCDIC_LEAST: Final = 16
-_OTHERS: Final = 0.02
+_EBCDIC_MIN_BYTES: Final = 16
+_MAX_FOREIGN_SHARE: Final = 0.02
 _BRACKETS: Final = {"cp1047": b"\xad\xbd", "cp037": b"\xba\xbb", "cp500": b"\x4a\x5a"}
 """Code page -> its square brackets; letters, digits, braces and most signs are the same in all."""
 _ASCII: Final = bytes(range(128))
@@ -54,38 +59,28 @@ _EBCDIC: Final = bytes(
         *b"\x05\x0d\x15\x25",
     }
 )
-"""The bytes that texts of EBCDIC are made of, in any of these code pages."""
+"""The bytes that occur in EBCDIC text, in any of these code pages."""
 
 
 def decode(data: bytes, encoding: str | None = None) -> str:
-    """Decode what MQ's tools write on any platform; bytes that mean nothing become marks.
+    """Decode a file from any platform to text with LF line ends and no byte order mark.
 
     Without an encoding, a byte order mark decides. Otherwise UTF-16 is recognized by its zero
-    bytes, and a line that is neither UTF-8 nor EBCDIC (`ebcdic_page`) is read as Windows-1252. The
-    encoding may change within a file, as it does when files are concatenated or PowerShell appends
-    to one. Line ends become LF, and the records of a data set without line ends become lines.
+    bytes, and a line that is neither UTF-8 nor EBCDIC is read as Windows-1252. The encoding may
+    change within a file, as it does when files are concatenated or PowerShell appends to one.
+    The records of a z/OS data set become lines, and invalid bytes become U+FFFD.
 
-    Args:
-        data: a whole file.
-        encoding: any of Python's, or `ebcdic`, `ibm-037`, `cp1047` and the like.
-
-    Returns:
-        Its text, without byte order mark and carriage returns.
-
-    Raises:
-        IngestError: there is no such encoding.
+    `encoding` is any of Python's, or `ebcdic`, `ibm-037`, `cp1047` and the like. An unknown one
+    raises `IngestError`.
     """
-    text = _decode_as(data, encoding) if encoding else _guessed(data)
+    text = _decode_as(data, encoding) if encoding else _detect_and_decode(data)
     return text.replace("\r\n", "\n").replace("\r", "\n").replace("\ufeff", "")
 
 
 def decode_blocks(head: bytes, rest: IO[bytes], encoding: str | None = None) -> Iterator[str]:
     """Decode a stream of any size as `decode` does, in blocks that end at line ends.
 
-    Args:
-        head: the bytes that were already read. Later blocks have about the same size.
-        rest: the stream.
-        encoding: as for `decode`.
+    `head` holds the bytes that were already read. Later blocks have about the same size.
     """
     codec = marked(head) or encoding or unmarked(head)
     ends = [b"\x15", b"\x25"] if ebcdic_page(head) else [b"\n"]
@@ -99,21 +94,23 @@ def decode_blocks(head: bytes, rest: IO[bytes], encoding: str | None = None) -> 
         if codec:
             yield decode(block, codec)
         else:
-            text = _guessed(block) if b"\0" in block else _narrow(block)
+            text = _detect_and_decode(block) if b"\0" in block else _decode_8bit(block)
             yield text.replace("\r\n", "\n") if "\r" in text else text
     yield decode(data, encoding if data is head else codec)
 
 
 def to_utf8(data: bytes) -> bytes:
-    """Convert a file to UTF-8 as `decode` does, but keep its line ends.
-
-    Plain UTF-8 is returned without a copy.
-    """
+    """Convert a file to UTF-8, keeping its line ends. Plain UTF-8 is returned without a copy."""
     is_plain = b"\0" not in data and (data.isascii() or _is_unmarked_utf8(data))
-    return data if is_plain else _guessed(data).replace("\ufeff", "").encode(errors="replace")
+    return (
+        data
+        if is_plain
+        else _detect_and_decode(data).replace("\ufeff", "").encode(errors="replace")
+    )
 
 
 def _is_unmarked_utf8(data: bytes) -> bool:
+    """Return whether all the data is valid UTF-8 without a byte order mark."""
     decoder = codecs.getincrementaldecoder("utf-8")()
     try:
         for at in range(0, len(data), _BLOCK):
@@ -125,24 +122,23 @@ def _is_unmarked_utf8(data: bytes) -> bool:
 
 
 def ebcdic_page(data: bytes) -> str | None:
-    """The code page of EBCDIC that a text is of; None = of none.
+    """Return the EBCDIC code page of a file, from its start; None if it is not EBCDIC.
 
-    Its letters and digits are bytes that no text of ASCII has, and its blanks and line ends are
-    none of ASCII's. Square brackets tell the pages of z/OS apart; where there are none, it is 1047.
-
-    Args:
-        data: a file, or its beginning.
+    EBCDIC's letters and digits are bytes that ASCII text does not have. Square brackets
+    distinguish the z/OS code pages; without any, the result is 1047.
     """
     sample = data[:_EBCDIC_SAMPLE]
-    if len(sample) < _EBCDIC_LEAST or len(sample.translate(None, _ASCII)) < len(sample) / 3:
+    if len(sample) < _EBCDIC_MIN_BYTES or len(sample.translate(None, _ASCII)) < len(sample) / 3:
         return None
-    if len(sample.translate(None, _EBCDIC)) > len(sample) * _OTHERS or _is_utf_8(sample):
+    if len(sample.translate(None, _EBCDIC)) > len(sample) * _MAX_FOREIGN_SHARE or _is_utf8_prefix(
+        sample
+    ):
         return None
     return max(_BRACKETS, key=lambda page: min(map(sample.count, _BRACKETS[page])))
 
 
-def _is_utf_8(sample: bytes) -> bool:
-    """Whether bytes are UTF-8, but for a character that is cut at their end."""
+def _is_utf8_prefix(sample: bytes) -> bool:
+    """Return whether bytes are valid UTF-8, allowing a truncated last character."""
     try:
         codecs.getincrementaldecoder("utf-8")().decode(sample)
     except UnicodeDecodeError:
@@ -151,9 +147,9 @@ def _is_utf_8(sample: bytes) -> bool:
 
 
 def is_binary(text: str) -> bool:
-    """True where a decoded file is no text: many control characters, or EBCDIC not named as such.
+    """Return whether decoded text is really binary data, or EBCDIC that was not recognized.
 
-    A blank of EBCDIC is an @ elsewhere.
+    The signs are many control characters, or @ (an EBCDIC blank) in place of blanks.
     """
     sample = text[:_SAMPLE]
     if len(_CONTROLS.findall(sample)) > len(sample) / 20:
@@ -163,44 +159,40 @@ def is_binary(text: str) -> bool:
 
 def packed(text: str) -> str:
     """Name the compression of a file decoded as Latin-1 or by `decode`; '' = none is known."""
-    for mark, by in _PACKED.items():
+    for mark, by in _COMPRESSION_MARKS.items():
         if text.startswith((mark, mark.translate(_WINDOWS))):
             return by
     return ""
 
 
 def marked(data: bytes) -> str | None:
-    """UTF-16 or UTF-32, as the byte order mark of a file says; None = it has no such mark."""
+    """Return the UTF-16 or UTF-32 codec that a byte order mark indicates, or None."""
     return next((x for x in _WIDE if data.startswith("\ufeff".encode(x))), None)
 
 
 def unmarked(data: bytes) -> str | None:
-    """UTF-16 or EBCDIC without a mark that says so; None = a file is of neither.
-
-    Args:
-        data: a file, or its beginning.
-    """
+    """Recognize UTF-16 or EBCDIC from a file's first bytes; None if it is neither."""
     even, odd = data[:_SAMPLE:2], data[1:_SAMPLE:2]
-    if odd.count(0) > _MOSTLY * len(odd) and even.count(0) == 0:
+    if odd.count(0) > _MIN_ZERO_SHARE * len(odd) and even.count(0) == 0:
         return "utf-16-le"
-    if even.count(0) > _MOSTLY * len(even) and odd.count(0) == 0:
+    if even.count(0) > _MIN_ZERO_SHARE * len(even) and odd.count(0) == 0:
         return "utf-16-be"
     return ebcdic_page(data)
 
 
-def _guessed(data: bytes) -> str:
-    """Decode by what the bytes look like."""
+def _detect_and_decode(data: bytes) -> str:
+    """Decode bytes of unknown encoding, which may change within the file."""
     encoding = None if data.startswith(codecs.BOM_UTF8) else marked(data) or unmarked(data)
     if encoding and encoding not in _UTF16_END:
         return _decode_as(data, encoding)
-    if not marked(data) and b"\0" not in data[:4] and _is_utf_8(data[:4]):
+    if not marked(data) and b"\0" not in data[:4] and _is_utf8_prefix(data[:4]):
         encoding = None  # Mostly UTF-16 perhaps, but it begins with 8-bit text.
     if not encoding and b"\0" not in data and b"\xff" not in data:  # No part can be UTF-16.
-        return _narrow(data)
-    return "".join(_segments(data, encoding))
+        return _decode_8bit(data)
+    return "".join(_decode_segments(data, encoding))
 
 
-def _segments(data: bytes, codec: str | None) -> Iterator[str]:
+def _decode_segments(data: bytes, codec: str | None) -> Iterator[str]:
     """Decode each stretch of one encoding. `codec` is the first one's; None = an 8-bit one."""
     start = 0
     while start < len(data):
@@ -209,7 +201,7 @@ def _segments(data: bytes, codec: str | None) -> Iterator[str]:
             yield data[start:end].decode(codec, "replace")
         else:
             end, following = _start_of_utf16(data, start)
-            yield _narrow(data[start:end])
+            yield _decode_8bit(data[start:end])
         start, codec = end, following
 
 
@@ -220,10 +212,10 @@ def _start_of_utf16(data: bytes, start: int) -> tuple[int, str | None]:
         return len(data), None
     if run[1]:
         return run.start(1), _UTF16_MARKS[run[1]]
-    return _around_zero(data, start, run.start())
+    return _utf16_start_near(data, start, run.start())
 
 
-def _around_zero(data: bytes, start: int, zero: int) -> tuple[int, str]:
+def _utf16_start_near(data: bytes, start: int, zero: int) -> tuple[int, str]:
     """Find the start and byte order of the UTF-16 whose first zero byte is at `zero`."""
     for at in (zero - 3, zero - 2):
         if at >= start and (codec := _UTF16_MARKS.get(data[at : at + 2])):
@@ -243,33 +235,33 @@ def _end_of_utf16(data: bytes, start: int, codec: str) -> tuple[int, str | None]
         if marked_line := _UTF16_RUN.search(data, at, stop):
             stop = marked_line.start(1)
         elif stop < len(data):
-            stop = _around_zero(data, at, stop)[0]
+            stop = _utf16_start_near(data, at, stop)[0]
         # Chinese or Japanese in UTF-16 has no zero bytes either, but its line feed has one.
         is_wide_line_end = data[stop : stop + 1] == b"\0" and (stop - start) % 2
         ends_line = data[stop - 1 : stop] == b"\n" and not (is_wide_line_end and "le" in codec)
         part = data[at:stop]
         starts_line = data[at - 2 : at].decode(codec, "replace") in "\n\ufeff"
-        is_utf8 = starts_line and (ends_line or stop == len(data)) and _is_utf_8(part)
+        is_utf8 = starts_line and (ends_line or stop == len(data)) and _is_utf8_prefix(part)
         if _NARROW_TEXT.fullmatch(part) and (is_utf8 or (ends_line and _WORD.search(part))):
             return at, None
     return len(data), None
 
 
-def _narrow(data: bytes) -> str:
+def _decode_8bit(data: bytes) -> str:
     """Decode UTF-8, and the lines that are not valid UTF-8 as Windows-1252."""
     try:
         return data.decode()
     except UnicodeDecodeError:
         lines = data.splitlines(keepends=True) if _MULTIBYTE.search(data) else [data]
     if len(lines) > 1:
-        return "".join(map(_narrow, lines))
+        return "".join(map(_decode_8bit, lines))
     if data.startswith(codecs.BOM_UTF8):
         return data.decode(errors="replace")
     return data.decode("latin-1").translate(_WINDOWS)
 
 
 def _decode_as(data: bytes, encoding: str) -> str:
-    """Decode by an encoding's name; EBCDIC has its own line ends, or none."""
+    """Decode with a named encoding, and convert EBCDIC line ends or records to lines."""
     name = encoding.lower().replace("_", "-")
     page = re.sub(r"^(?:ibm|cp)-?(?=\d)", "cp", name)
     page = {"ebcdic": "cp037", "cp37": "cp037", "cp1047": "cp037"}.get(page, page)
@@ -285,21 +277,24 @@ def _decode_as(data: bytes, encoding: str) -> str:
     if not is_ebcdic:
         return text
     if name.endswith("1047"):
-        text = text.translate(_OPEN_SYSTEMS)
+        text = text.translate(_CP037_TO_CP1047)
     text = text.replace("\r\x85", "\n").replace("\x85", "\n")
-    return text if "\n" in text else _records(text)
+    return text if "\n" in text else _split_fixed_records(text)
 
 
-def _records(text: str) -> str:
-    """Cut a data set without line ends into its records."""
+def _split_fixed_records(text: str) -> str:
+    """Split a z/OS data set that has no line ends into one line per record."""
     fitting = [size for size in _RECORD_LENGTHS if text and len(text) % size == 0]
     if not fitting:
         return text
-    length = max(fitting, key=lambda size: _in_columns(text[:_EBCDIC_SAMPLE], size))
+    length = max(fitting, key=lambda size: _column_alignment(text[:_EBCDIC_SAMPLE], size))
     return "\n".join(text[at : at + length].rstrip() for at in range(0, len(text), length))
 
 
-def _in_columns(text: str, length: int) -> float:
-    """How much columns differ in their share of blanks; cut at a wrong length, all are alike."""
+def _column_alignment(text: str, length: int) -> float:
+    """Score a record length by how much its columns differ in their share of blanks.
+
+    At a wrong length all columns look alike, so the score is low.
+    """
     columns = (text[at::length] for at in range(length))
     return pvariance([x.count(" ") / len(x) for x in columns])

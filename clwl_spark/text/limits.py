@@ -66,11 +66,7 @@ def size_text(size: int) -> str:
 
 
 def check_line_length(data: bytes | bytearray | mmap, name: str) -> None:
-    """Check that no line exceeds `LINE_BYTES`. An ordinary file costs a few short searches.
-
-    Raises:
-        LimitError: a line is too long.
-    """
+    """Raise `LimitError` if a line exceeds `LINE_BYTES`. An ordinary file costs a few searches."""
     start = 0
     while len(data) - start > LINE_BYTES:
         stop = start + LINE_BYTES + 1

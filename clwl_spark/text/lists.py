@@ -1,14 +1,14 @@
-"""Lists of names in a sentence."""
+"""Join names for a sentence, in the same way in findings, verdicts, diagnoses and diagrams."""
 
 from collections.abc import Iterable
 from typing import Final
 
-_MOST_LISTED: Final = 5
+_MAX_NAMES: Final = 5
 
 
 def listed(names: Iterable[str]) -> str:
-    """Join distinct names in order: `A, B and C`, or the first few and how many more."""
-    shown = sorted(set(names))
-    if len(shown) > _MOST_LISTED:
-        shown[_MOST_LISTED - 1 :] = [f"{len(shown) - _MOST_LISTED + 1} more"]
-    return " and ".join(filter(None, (", ".join(shown[:-1]), *shown[-1:])))
+    """Join distinct names in sorted order: `A, B and C`, or the first few and how many more."""
+    items = sorted(set(names))
+    if len(items) > _MAX_NAMES:
+        items[_MAX_NAMES - 1 :] = [f"{len(items) - _MAX_NAMES + 1} more"]
+    return " and ".join(filter(None, (", ".join(items[:-1]), *items[-1:])))

@@ -12,10 +12,6 @@ from yaml.reader import ReaderError
 from clwl_spark.errors import InputError
 from clwl_spark.text import limits
 
-# MERGED safe_json:
-# The JSON parser for users' files. Every fault, excessive nesting too, is a JSONDecodeError.
-
-
 _ESCAPED: Final = re.compile(rb"\\.")
 _STRING: Final = re.compile(rb'"[^"\n]*"?')
 _BRACKETS: Final = bytes.maketrans(b"[]{}", b"()()")
@@ -23,7 +19,7 @@ _OTHER_BYTES: Final = bytes(set(range(256)) - set(b'"[]{}\n'))
 
 
 class JsonDecoder(json.JSONDecoder):
-    """A decoder that enforces the nesting limit."""
+    """A decoder that reports every fault, including excessive nesting, as a JSONDecodeError."""
 
     def raw_decode(self, s: str, idx: int = 0) -> tuple[Any, int]:
         """Parse the value that starts at `idx`, and return it with the index of its end."""
@@ -45,11 +41,7 @@ DECODER: Final = JsonDecoder()
 
 
 def load_json(text: str | bytes) -> Any:  # noqa: ANN401  (any JSON value)
-    """Parse one document, like `json.loads`. Bytes must be UTF-8.
-
-    Raises:
-        ValueError: the document is invalid or nested too deeply.
-    """
+    """Parse one document, like `json.loads` but with the nesting limit. Bytes must be UTF-8."""
     return DECODER.decode(text if isinstance(text, str) else text.decode("utf-8-sig"))
 
 
@@ -70,21 +62,12 @@ def is_too_deep(data: bytes) -> bool:
     return depth + brackets.count(b"(") > limits.NESTING
 
 
-# MERGED safe_yaml:
-# The YAML parser for users' files, with limits on nesting and on alias expansion.
-
-
 _CHARACTERS_PER_VALUE: Final = 100
 """A long text counts as several values, because aliases multiply its cost too."""
 
 
 class YamlError(InputError):
-    """A document is invalid or exceeds a limit.
-
-    Attributes:
-        line: where, from 1.
-        column: where, from 1.
-    """
+    """A document is invalid or exceeds a limit. `line` and `column` count from 1."""
 
     def __init__(self, problem: str, line: int = 1, column: int = 1) -> None:
         """Describe the problem. The caller adds the file name."""
@@ -95,15 +78,11 @@ class YamlError(InputError):
 def load_yaml(
     text: str, *, as_text: bool = False, trusted: bool = False
 ) -> tuple[yaml.Node | None, Any]:
-    """Parse one document.
+    """Return a document's root node, which has the positions, and its values; None if it is empty.
 
     Args:
-        text: the document.
         as_text: keep all scalars as strings, so that `2085` and `off` are names.
         trusted: the file is part of this package. libyaml parses it faster, without the limits.
-
-    Returns:
-        The root node, which has the positions, and the values. Both are None for an empty file.
 
     Raises:
         YamlError: the document is invalid or exceeds a limit.
@@ -117,8 +96,8 @@ def load_yaml(
         return node, (yaml.BaseLoader("") if as_text else loader).construct_document(node)
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark
-        place = (mark.line + 1, mark.column + 1) if mark else ()
-        raise YamlError(f"{error.problem}{_advice(error)}", *place) from error
+        position = (mark.line + 1, mark.column + 1) if mark else ()
+        raise YamlError(f"{error.problem}{_advice_for_yaml_error(error)}", *position) from error
     except ReaderError as error:
         at = error.position
         line, column = text.count("\n", 0, at) + 1, at - text.rfind("\n", 0, at)
@@ -126,7 +105,7 @@ def load_yaml(
         raise YamlError(problem, line, column) from error
 
 
-def _advice(error: yaml.MarkedYAMLError) -> str:
+def _advice_for_yaml_error(error: yaml.MarkedYAMLError) -> str:
     if "'\\t'" in str(error.problem):
         return "; indent with spaces, not tabs"
     if isinstance(error, ComposerError | ConstructorError):
@@ -144,6 +123,7 @@ class _GuardedLoader(yaml.SafeLoader):
         """The number of values and levels under each complete node."""
 
     def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
+        """Build a node, and check its size and depth with aliases expanded."""
         event = self.peek_event()  # type: ignore[no-untyped-call]
         mark = event.start_mark
         if isinstance(event, yaml.AliasEvent):
@@ -157,11 +137,11 @@ class _GuardedLoader(yaml.SafeLoader):
                     mark,
                 )
             values, levels = self._extents[node]
-            self._count(values, self._depth + levels, mark)
+            self._count_against_limits(values, self._depth + levels, mark)
             return node
         values, deepest, self._deepest = self._values, self._deepest, 0
         size = 1 + len(getattr(event, "value", "")) // _CHARACTERS_PER_VALUE
-        self._count(size, self._depth, mark)
+        self._count_against_limits(size, self._depth, mark)
         self._depth += 1
         node = super().compose_node(parent, index)
         self._depth -= 1
@@ -169,7 +149,7 @@ class _GuardedLoader(yaml.SafeLoader):
         self._deepest = max(deepest, self._deepest)
         return node
 
-    def _count(self, values: int, depth: int, mark: yaml.Mark) -> None:
+    def _count_against_limits(self, values: int, depth: int, mark: yaml.Mark) -> None:
         self._values += values
         self._deepest = max(self._deepest, depth)
         if depth > limits.NESTING:
@@ -182,6 +162,7 @@ class _GuardedLoader(yaml.SafeLoader):
             raise ComposerError(None, None, problem, mark)
 
     def fetch_more_tokens(self) -> None:
+        """Scan on, and report an invalid escape as a YAML error with its position."""
         try:
             super().fetch_more_tokens()
         except (ValueError, OverflowError) as error:  # An escape beyond Unicode.
@@ -189,6 +170,7 @@ class _GuardedLoader(yaml.SafeLoader):
             raise ComposerError(None, None, str(error), mark) from error
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:  # noqa: ANN401, FBT001, FBT002
+        """Build a value, and report an invalid date or number as a YAML error."""
         try:
             return super().construct_object(node, deep)
         except (ValueError, LookupError, AttributeError) as error:  # An invalid date or number.

@@ -1,1 +1,1 @@
-"""The choice itself and what leads to it: integers and records, no Spark, no pandas."""
+"""Name resolution, the rules and the choice of a route, without Spark or pandas."""

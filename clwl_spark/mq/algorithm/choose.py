@@ -1,9 +1,9 @@
-"""Rule 15, the balancing and the binding, one message after another.
+"""Choose a route for one message after another: rule 15, balancing and binding.
 
-Balancing is sequential per queue manager and nothing else is: this loop is all that cannot be
-spread over machines. Arrays are taken out of the named tuples before the loop, and factor and
-number of a channel are one integer, so that one comparison decides and no branch has to be
-foretold.
+Balancing is sequential per queue manager, so this loop is the only part that cannot be spread
+over machines. Arrays are taken out of the named tuples before the loop. A channel's factor and
+sequence number are packed into one integer, its standing, so that one comparison decides and the
+processor has no branch to predict.
 """
 
 # The kernel's loop is one function on purpose: moving the choice of a route into its own function,
@@ -35,7 +35,7 @@ STEPS_PER_MESSAGE = 10
 
 
 class Choices(NamedTuple):
-    """What a plan's choices choose from, for one queue manager.
+    """The routes that one queue manager's plans can choose from, as flat arrays.
 
     Attributes:
         choice_start: (plans + 1,) first choice of each plan; a publication with CLROUTE(DIRECT)
@@ -44,9 +44,9 @@ class Choices(NamedTuple):
             routes always ends in NOT_CHOSEN: local only, transmission queue, error.
         channel: (routes,) index into the history.
         weight: (routes,) CLWLWGHT, 1-99.
-        is_local: (routes,) True for routes over an own CLUSRCVR.
+        is_local: (routes,) True for routes over the queue manager's own CLUSRCVR.
         mruc: (plans,) CLWLMRUC of the queue manager in the plan's snapshot.
-        by_factor: True where the factor counts whatever the weights are (R3).
+        by_factor: the factor counts even if all weights are the default (R3).
     """
 
     choice_start: Ints
@@ -59,14 +59,14 @@ class Choices(NamedTuple):
 
 
 class Puts(NamedTuple):
-    """Messages of one queue manager, in the order in which they are routed.
+    """One queue manager's messages in routing order. Each array has one item per message.
 
     Attributes:
-        plan: (messages,) index of the message's plan.
-        snapshot: (messages,) position of its snapshot among all valid ones.
-        key: (messages,) binding key, NO_KEY where every message chooses.
-        put_time: (messages,) microseconds since the epoch.
-        first: (messages,) index of the message's first outcome; it has as many as its plan choices.
+        plan: index of the message's plan.
+        snapshot: position of its snapshot among all valid ones.
+        key: binding key; NO_KEY if the message makes its own choice.
+        put_time: microseconds since the epoch.
+        first: index of its first outcome. It has one for each choice of its plan.
     """
 
     plan: Ints
@@ -77,13 +77,13 @@ class Puts(NamedTuple):
 
 
 class History(NamedTuple):
-    """What a queue manager remembers; the arrays are changed in place.
+    """A queue manager's balancing history and bindings. The arrays are changed in place.
 
     Attributes:
         counter: (1,) choices ever made.
         balance: (channels, 2) dest_seq_number and dest_seq_factor of each channel.
-        brought: (1,) position of the newest snapshot whose reset was brought in this batch.
-        pending: (snapshots,) True where a reset is still to be brought.
+        brought: (1,) position of the newest snapshot whose reset was applied in this batch.
+        pending: (snapshots,) True where a reset is still to be applied.
         key_route: (keys,) bound route, NOT_CHOSEN where the key is not bound.
         key_time: (keys,) greatest put_time of the key's messages, microseconds.
     """
@@ -97,14 +97,14 @@ class History(NamedTuple):
 
 
 class Routed(NamedTuple):
-    """What becomes of messages; the arrays are written in place.
+    """The results of routing, written in place. Each array has one item per outcome.
 
     Attributes:
-        chosen: (outcomes,) index of the chosen or bound route, or NOT_CHOSEN.
-        bound: (outcomes,) True where an earlier message's choice was followed.
-        wanted: (outcomes,) given: the route that is taken in place of the algorithm's, or
-            NOT_CHOSEN; empty = nobody wants another one.
-        default: (outcomes,) the algorithm's route, where it chose; empty as `wanted`.
+        chosen: index of the chosen or bound route, or NOT_CHOSEN.
+        bound: True where an earlier message's choice was followed.
+        wanted: an input: the route that overrides the algorithm's, or NOT_CHOSEN. It is empty if
+            there are no overrides.
+        default: the algorithm's route, where it chose. It is empty if `wanted` is.
     """
 
     chosen: Longs
@@ -114,7 +114,7 @@ class Routed(NamedTuple):
 
 
 def load() -> None:
-    """Have the loop compiled, or read from where it is kept compiled, before there are messages."""
+    """Compile the routing loop, or load it from numba's cache, before any message arrives."""
     ints, longs, flags = np.zeros(0, np.int32), np.zeros(0, np.int64), np.zeros(0, np.bool_)
     one = np.zeros(1, np.int64)
     compile_now(route_in_turn)(
@@ -127,7 +127,9 @@ def load() -> None:
     )
 
 
-def _steps(puts: Puts, choices: Choices, history: History, *_: object, **__: object) -> int:
+def _estimate_steps(
+    puts: Puts, choices: Choices, history: History, *_: object, **__: object
+) -> int:
     """Estimate the work of routing these messages, in comparisons of routes."""
     routes = np.diff(choices.route_start[choices.choice_start]).astype(np.int64)
     # Rule 15 scans the routes once for each one that it keeps.
@@ -137,19 +139,14 @@ def _steps(puts: Puts, choices: Choices, history: History, *_: object, **__: obj
     return int(per_message[puts.plan].sum()) + per_call
 
 
-@compiled_unless_small(_steps)
+@compiled_unless_small(_estimate_steps)
 def route_in_turn(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, chosen: Longs, bound: Flags
 ) -> None:
-    """Choose for each message in turn; history and results are written in place.
+    """Choose a route for each message in order, updating `history` in place.
 
-    Args:
-        puts: the messages, in order.
-        choices: the plans' routes.
-        history: the queue manager's memory, changed in place.
-        binding_ttl: microseconds after which a key without a message is forgotten.
-        chosen: (outcomes,) result: index of the chosen or bound route, or NOT_CHOSEN.
-        bound: (outcomes,) result: True where an earlier message's choice was followed.
+    The results go to `chosen` and `bound`, as in `Routed`. A binding expires after `binding_ttl`
+    microseconds without a message.
 
     Source: SEMANTICS 5 (rule 15, balancing), R3, C1 and P21 (resets), 6 and P15 (binding).
     """
@@ -158,22 +155,19 @@ def route_in_turn(
     route_as_wanted(puts, choices, history, binding_ttl, routed)
 
 
-@compiled_unless_small(_steps)
+@compiled_unless_small(_estimate_steps)
 def route_as_wanted(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, routed: Routed
 ) -> None:
-    """As `route_in_turn`, where somebody may want other routes than the algorithm's.
+    """Route as `choose_routes` does, but take the routes in `routed.wanted` where it has any.
 
-    Args:
-        puts: as there.
-        choices: as there.
-        history: as there; a route that is wanted counts in it like one that was chosen.
-        binding_ttl: as there.
-        routed: what is wanted, and the results.
+    An override counts in the history like a route that the algorithm chose.
     """
     plans, snapshots, keys, times, firsts = puts
-    shift, _ = _layout(history.balance.shape[0])
-    looked_at = _looked_at(choices.route_start, choices.weight, (1 << shift) - 1, choices.by_factor)
+    shift, _ = _standing_layout(history.balance.shape[0])
+    masks = _comparison_masks(
+        choices.route_start, choices.weight, (1 << shift) - 1, choices.by_factor
+    )
     begin = 0
     while begin < snapshots.shape[0]:
         newest = max(history.brought[0], snapshots[begin])
@@ -183,8 +177,8 @@ def route_as_wanted(
         while end < snapshots.shape[0] and snapshots[end] <= newest:
             end += 1
         part = slice(begin, end)
-        under_it = Puts(plans[part], snapshots[part], keys[part], times[part], firsts[part])
-        _route_without_resets(under_it, choices, history, binding_ttl, routed, looked_at)
+        segment = Puts(plans[part], snapshots[part], keys[part], times[part], firsts[part])
+        _route_without_resets(segment, choices, history, binding_ttl, routed, masks)
         begin = end
 
 
@@ -195,43 +189,34 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
     history: History,
     binding_ttl: int,
     routed: Routed,
-    looked_at: Longs,
+    masks: Longs,
 ) -> None:
-    """As `route_as_wanted`, of messages that no snapshot's reset comes between.
-
-    Args:
-        puts: as there.
-        choices: as there.
-        history: as there.
-        binding_ttl: as there.
-        routed: as there.
-        looked_at: (choices,) bits of a standing that decide.
-    """
-    chosen, bound, wanted, default = routed
+    """Route a run of messages between two history resets; `masks` are from `_comparison_masks`."""
+    chosen, bound, overrides, default = routed
     plans, _, keys, times, firsts = puts
     choice_start, route_start, channel, weight, _, mruc, _ = choices
     _, balance, _, _, key_route, key_time = history
-    shift, room = _layout(balance.shape[0])
+    shift, room = _standing_layout(balance.shape[0])
     low = (1 << shift) - 1
     step = (LARGEST_STEP // weight) << shift
     standing, start = np.empty((2, balance.shape[0]), dtype=np.int64)
-    number = _stand(balance, shift, room, standing, start)
+    number = _pack_standings(balance, shift, room, standing, start)
     full = number + room
     for message in range(plans.shape[0]):
         first, key, plan = firsts[message], keys[message], plans[message]
-        if key != NO_KEY and _follows(key, times[message], binding_ttl, key_route, key_time):
+        if key != NO_KEY and _renew_binding(key, times[message], binding_ttl, key_route, key_time):
             chosen[first] = key_route[key]
             bound[first] = True
             continue
         for choice in range(choice_start[plan], choice_start[plan + 1]):
             begin, end = route_start[choice], route_start[choice + 1]
             if end - begin > mruc[plan]:
-                route = _best_recent(begin, end, choices, mruc[plan], standing, low)
+                route = _lowest_recent_route(begin, end, choices, mruc[plan], standing, low)
             else:
-                route = _best(begin, end, channel, standing, looked_at[choice])
+                route = _lowest_route(begin, end, channel, standing, masks[choice])
             at = first + choice - choice_start[plan]
-            if wanted.shape[0]:
-                route = _wanted(route, at, wanted, default)
+            if overrides.shape[0]:
+                route = _apply_override(route, at, overrides, default)
             chosen[at] = route
             if route == NOT_CHOSEN:
                 continue
@@ -241,21 +226,21 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
             if key != NO_KEY:
                 key_route[key], key_time[key] = route, times[message]
             if number == full:
-                _settle(standing, start, number, shift, history)
-                number = _stand(balance, shift, room, standing, start)
-    _settle(standing, start, number, shift, history)
+                _unpack_standings(standing, start, number, shift, history)
+                number = _pack_standings(balance, shift, room, standing, start)
+    _unpack_standings(standing, start, number, shift, history)
 
 
 @internal
-def _wanted(route: int, at: int, wanted: Longs, default: Longs) -> int:
-    """The route that is taken in place of the algorithm's, which is noted; its own as a rule."""
+def _apply_override(route: int, at: int, overrides: Longs, default: Longs) -> int:
+    """Record the algorithm's route in `default`, and return its override if it has one."""
     default[at] = route
-    return wanted[at] if route != NOT_CHOSEN and wanted[at] != NOT_CHOSEN else route
+    return overrides[at] if route != NOT_CHOSEN and overrides[at] != NOT_CHOSEN else route
 
 
 @inlined
-def _follows(key: int, put_time: int, ttl: int, key_route: Longs, key_time: Longs) -> bool:
-    """Whether the key is bound still; if so its time goes on, else it is forgotten."""
+def _renew_binding(key: int, put_time: int, ttl: int, key_route: Longs, key_time: Longs) -> bool:
+    """Return whether a key is still bound. Renew the binding if so, and drop it if it expired."""
     if key_route[key] == NOT_CHOSEN:
         return False
     if put_time - key_time[key] > ttl:
@@ -266,8 +251,8 @@ def _follows(key: int, put_time: int, ttl: int, key_route: Longs, key_time: Long
 
 
 @internal
-def _layout(channels: int) -> tuple[int, int]:
-    """Bits of a number in a standing, and the choices that fit before it is made anew.
+def _standing_layout(channels: int) -> tuple[int, int]:
+    """Return the bits of a standing's sequence number, and the choices that fit before repacking.
 
     A standing is below 2**63 for up to 2**18 channels: numbers have `shift` bits, and the factors
     of all channels lie within (channels + 1) * (1000 * room + 1).
@@ -280,12 +265,12 @@ def _layout(channels: int) -> tuple[int, int]:
 
 
 @internal
-def _stand(balance: Longs, shift: int, room: int, standing: Longs, start: Longs) -> int:
-    """One integer per channel that orders as (factor, number) do: the factor above `shift` bits.
+def _pack_standings(balance: Longs, shift: int, room: int, standing: Longs, start: Longs) -> int:
+    """Pack each channel's (factor, number) into one integer, in both `standing` and `start`.
 
-    Numbers become ranks. A distance between factors that `room` choices cannot close is
-    shortened to one that they cannot close either, so the order of all choices stays as it was.
-    Written to `standing` and `start`; returns the number before the next choice's.
+    The factor is above `shift` bits, and numbers become ranks. A gap between factors that `room`
+    choices cannot close is shortened to one that they cannot close either, so the order of all
+    choices stays the same. Return the sequence number before that of the next choice.
     """
     rank, before = 0, 0
     for at in np.argsort(balance[:, 0]):
@@ -303,21 +288,26 @@ def _stand(balance: Longs, shift: int, room: int, standing: Longs, start: Longs)
 
 
 @internal
-def _settle(standing: Longs, start: Longs, number: int, shift: int, history: History) -> None:
-    """Bring into the history what was chosen since `start`; numbers above the ranks are new."""
+def _unpack_standings(
+    standing: Longs, start: Longs, number: int, shift: int, history: History
+) -> None:
+    """Add the choices made since `start` to the history. Numbers above the ranks are new."""
     counter, balance = history.counter, history.balance
     ranks = balance.shape[0]
     for at in range(ranks):
-        own = standing[at] & ((1 << shift) - 1)
-        if own > ranks:
-            balance[at, 0] = counter[0] + own - ranks
+        last = standing[at] & ((1 << shift) - 1)
+        if last > ranks:
+            balance[at, 0] = counter[0] + last - ranks
             balance[at, 1] += (standing[at] >> shift) - (start[at] >> shift)
     counter[0] += number - ranks
 
 
 @internal
-def _looked_at(route_start: Ints, weight: Longs, low: int, by_factor: bool) -> Longs:  # noqa: FBT001
-    """Bits of a standing that decide each choice: as a rule the factor counts with weights only."""
+def _comparison_masks(route_start: Ints, weight: Longs, low: int, by_factor: bool) -> Longs:  # noqa: FBT001
+    """Return the bits of a standing that each choice compares.
+
+    The factor counts only if a route has a weight other than the default, or with `by_factor`.
+    """
     bits = np.full(route_start.shape[0] - 1, -1 if by_factor else low, dtype=np.int64)
     for choice in range(bits.shape[0]):
         for route in range(route_start[choice], route_start[choice + 1]):
@@ -328,7 +318,7 @@ def _looked_at(route_start: Ints, weight: Longs, low: int, by_factor: bool) -> L
 
 @compiled_unless_small(lambda newest, snapshot, *_: 1 + max(0, snapshot - newest))
 def bring_resets(newest: int, snapshot: int, pending: Flags, balance: Longs) -> None:
-    """Set every factor to 0 if a snapshot up to this one resets and was not brought yet."""
+    """Set every factor to 0 if a snapshot after `newest`, up to `snapshot`, has a pending reset."""
     for position in range(newest + 1, snapshot + 1):
         if pending[position]:
             pending[position] = False
@@ -336,14 +326,14 @@ def bring_resets(newest: int, snapshot: int, pending: Flags, balance: Longs) -> 
 
 
 @inlined
-def _best(begin: int, end: int, channel: Ints, standing: Longs, looked_at: int) -> int:
-    """The first route of the lowest standing, or NOT_CHOSEN if there is none."""
+def _lowest_route(begin: int, end: int, channel: Ints, standing: Longs, mask: int) -> int:
+    """Return the first route with the lowest standing, or NOT_CHOSEN if there is none."""
     best = NOT_CHOSEN
     least = np.iinfo(np.int64).max
     for route in range(begin, end):
-        own = standing[channel[route]] & looked_at
-        if own < least:
-            least = own
+        value = standing[channel[route]] & mask
+        if value < least:
+            least = value
             best = route
     return best
 
@@ -352,26 +342,29 @@ def _best(begin: int, end: int, channel: Ints, standing: Longs, looked_at: int) 
 def recent_routes(
     begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
 ) -> Flags:
-    """True for the local routes and the `mruc` most recently used remote ones (rule 15)."""
+    """Flag the local routes and the `mruc` most recently used remote ones (rule 15)."""
     is_recent = choices.is_local[begin:end].copy()
     remote = end - begin - is_recent.sum()
     for _ in range(min(mruc, remote)):
         newest, greatest = NOT_CHOSEN, -1
         for route in range(begin, end):
-            own = standing[choices.channel[route]] & low
-            if not is_recent[route - begin] and own > greatest:
-                newest, greatest = route, own
+            number = standing[choices.channel[route]] & low
+            if not is_recent[route - begin] and number > greatest:
+                newest, greatest = route, number
         is_recent[newest - begin] = True
     return is_recent
 
 
 @internal
-def _best_recent(
+def _lowest_recent_route(
     begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
 ) -> int:
-    """`_best` over the routes that rule 15 keeps; only their weights count."""
+    """Return the route with the lowest standing of those that rule 15 keeps.
+
+    Only their weights decide whether the factor counts.
+    """
     is_recent = recent_routes(begin, end, choices, mruc, standing, low)
     routes = begin + np.nonzero(is_recent)[0]
     weighted = (choices.weight[routes] != DEFAULT_WEIGHT).any()
-    looked_at = -1 if weighted or choices.by_factor else low
-    return int(routes[_best(0, routes.shape[0], choices.channel[routes], standing, looked_at)])
+    mask = -1 if weighted or choices.by_factor else low
+    return int(routes[_lowest_route(0, routes.shape[0], choices.channel[routes], standing, mask)])

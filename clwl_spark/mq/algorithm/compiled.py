@@ -1,9 +1,8 @@
-"""Loops that numba compiles, and keeps compiled where it can write.
+"""Decorators that compile loops with numba on first use, and cache them on disk if possible.
 
 numba is imported when the first loop is compiled: many commands import loops and call none, and
-little work is done sooner in plain Python (`compiled_unless_small`). Within a loop, arrays are
-copied cell by cell: for `a[:] = b` numba compiles the wording of an error, and much of its library
-of strings with it.
+little work is done sooner in plain Python (`compiled_unless_small`). Within a loop, copy arrays
+cell by cell: for `a[:] = b`, numba compiles an error message and much of its string library.
 """
 
 from collections.abc import Callable
@@ -14,8 +13,8 @@ from typing import Any, Final, TypeVar, cast
 
 Loop = TypeVar("Loop", bound=Callable[..., Any])
 _UNREGISTERED: Final[list[Callable[..., Any]]] = []
-"""`internal` parts that numba has not been told of."""
-_MAKING: Final = Lock()
+"""The `internal` helpers that are not yet registered with numba."""
+_COMPILE_LOCK: Final = Lock()
 _INTERPRETING: Final = ContextVar("interpreting", default=False)
 """True inside a loop that runs as plain Python; the loops that it calls then do so too."""
 INTERPRETED_STEPS: Final = 1_000_000
@@ -23,15 +22,14 @@ INTERPRETED_STEPS: Final = 1_000_000
 
 
 def compiled(loop: Loop) -> Loop:
-    """As `njit`, and what was compiled is kept for other processes."""
-    return _compiled(loop, _nrt=True)
+    """Compile a loop with `njit` on first use, and cache it for other processes."""
+    return _compile_lazily(loop, _nrt=True)
 
 
 def compiled_unless_small(steps: Callable[..., int]) -> Callable[[Loop], Loop]:
-    """As `compiled`, but run the loop as plain Python until it has done `INTERPRETED_STEPS`.
+    """Like `compiled`, but run the loop as plain Python until it has done `INTERPRETED_STEPS`.
 
-    Args:
-        steps: estimates the iterations of a call's innermost loops from the call's arguments.
+    `steps` estimates the iterations of a call's innermost loops from the call's arguments.
     """
 
     def decorate(loop: Loop) -> Loop:
@@ -45,41 +43,41 @@ def compile_now(loop: Callable[..., Any]) -> Callable[..., Any]:
     return cast("_LazyDispatcher", loop).dispatcher()
 
 
-def interpreted(loop: Callable[..., Any], *arguments: object, **named: object) -> object:
+def interpreted(loop: Callable[..., Any], *arguments: object, **keywords: object) -> object:
     """Run a loop, and the loops that it calls, as plain Python."""
     before = _INTERPRETING.set(True)
     try:
-        return loop(*arguments, **named)
+        return loop(*arguments, **keywords)
     finally:
         _INTERPRETING.reset(before)
 
 
 def borrowing(loop: Loop) -> Loop:
-    """As `compiled`, of a loop that makes no array, is given none by a call, and returns none.
+    """Compile a loop that creates and returns no arrays, without counting references to any.
 
-    It counts no references to the arrays that it is called with. Of tuples of arrays that counting
-    is most of a short call's time. numba refuses to compile it where it makes an array.
+    For tuples of arrays, that counting is most of a short call's time. numba fails to compile such
+    a loop if it creates an array, and no function that it calls may return one.
     """
-    return _compiled(loop, _nrt=False)
+    return _compile_lazily(loop, _nrt=False)
 
 
 def internal(loop: Loop) -> Loop:
-    """A part of compiled loops, and kept with them. Called by Python, it is plain Python."""
+    """Mark a helper that is compiled with the loops that call it. Python calls it uncompiled."""
     _UNREGISTERED.append(loop)
     return loop
 
 
 def inlined(loop: Loop) -> Loop:
-    """As `compiled`, in the place of each call."""
-    return _compiled(loop, inline="always")
+    """Compile a helper, and inline it at each call."""
+    return _compile_lazily(loop, inline="always")
 
 
-def _compiled(loop: Loop, **options: object) -> Loop:
+def _compile_lazily(loop: Loop, **options: object) -> Loop:
     return cast("Loop", _LazyDispatcher(loop, options))
 
 
 class _LazyDispatcher:
-    """Stands for numba's dispatcher of a loop, to Python and to numba, and makes it when asked."""
+    """A proxy for numba's dispatcher of a loop, which creates the real one on first use."""
 
     def __init__(
         self,
@@ -92,27 +90,27 @@ class _LazyDispatcher:
         self._steps, self._steps_done = steps, 0
         self._made: Callable[..., Any] | None = None
 
-    def __call__(self, *arguments: object, **named: object) -> object:
+    def __call__(self, *arguments: object, **keywords: object) -> object:
         """Run the loop, compiled or as plain Python."""
         if _INTERPRETING.get():
-            return self._loop(*arguments, **named)
+            return self._loop(*arguments, **keywords)
         if self._made is None and self._steps is not None:
-            self._steps_done += self._steps(*arguments, **named)
+            self._steps_done += self._steps(*arguments, **keywords)
             if self._steps_done <= INTERPRETED_STEPS:
-                return interpreted(self._loop, *arguments, **named)
-        return (self._made or self.dispatcher())(*arguments, **named)
+                return interpreted(self._loop, *arguments, **keywords)
+        return (self._made or self.dispatcher())(*arguments, **keywords)
 
     def __getattr__(self, name: str) -> object:
-        """What numba asks of a loop that another one calls: its type, whether it is inlined."""
+        """Forward numba's questions about a called loop, such as its type, to the dispatcher."""
         return getattr(self.dispatcher(), name)
 
     def __reduce__(self) -> str:
-        """To another process it goes by name, as a function does."""
+        """Pickle the loop by name, like a function."""
         return self._loop.__qualname__
 
     def dispatcher(self) -> Callable[..., Any]:
-        """Each process compiles the loop where neither the package nor a cache can be written."""
-        with _MAKING:
+        """Return numba's dispatcher. It has no disk cache if no folder is writable."""
+        with _COMPILE_LOCK:
             from numba import njit  # noqa: PLC0415
             from numba.extending import register_jitable  # noqa: PLC0415
 

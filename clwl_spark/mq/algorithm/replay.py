@@ -1,4 +1,10 @@
-"""Replay recorded choices into a history, and compare them with the algorithm's."""
+"""Replay recorded choices into a history, and compare observed choices with the algorithm's.
+
+Each choice is predicted from those observed before it, and not from those predicted. A history
+that went wrong once then does not make every later choice look wrong, and gaps can be found.
+
+Source: SEMANTICS 5, 6, C1, P15, P21, R3.
+"""
 
 from typing import Final, NamedTuple
 
@@ -19,10 +25,6 @@ from clwl_spark.mq.algorithm.choose import (
 from clwl_spark.mq.algorithm.compiled import borrowing, compiled, inlined, internal
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
-# MERGED replay:
-# Choices that were made, brought into a queue manager's history once more.
-
-
 NONE_MADE = -1
 LOCAL = -2
 FAILED = -3
@@ -40,18 +42,13 @@ def replay(
     counter: Longs,
     balance: Longs,
 ) -> None:
-    """Repeat choices in turn; the history is changed in place.
+    """Add recorded choices to `counter` and `balance`, in order and in place.
 
     Args:
-        recorded: (outcomes,) channel that was chosen, NONE_MADE, or LOCAL or FAILED where only
-            that is known; (outcomes,) place of the choice; (outcomes,) what the channel's factor
-            grows by.
-        resets: (outcomes,) True where every factor becomes 0 before.
-        choices: what plans choose from; `mruc` is of each choice here.
-        counter: (1,) choices made before.
-        balance: (channels, 2) number and factor of each channel before.
-
-    Source: SEMANTICS 5, C1, P21.
+        recorded: for each outcome, the chosen channel (NONE_MADE, or LOCAL or FAILED if only that
+            is known), the index of its choice, and what the channel's factor grows by.
+        resets: for each outcome, whether every factor becomes 0 before it.
+        choices: `mruc` has one item per choice here, and not per plan.
     """
     chosen, choice, step = recorded
     for at in range(chosen.shape[0]):
@@ -61,7 +58,7 @@ def replay(
         if channel == NONE_MADE:
             continue
         if channel < NONE_MADE:
-            route = _chosen_again(choice[at], choices, balance, channel == LOCAL)
+            route = _repeat_choice(choice[at], choices, balance, channel == LOCAL)
             channel, added = choices.channel[route], LARGEST_STEP // choices.weight[route]
         counter[0] += 1
         balance[channel, 0] = counter[0]
@@ -69,52 +66,48 @@ def replay(
 
 
 @compiled
-def _chosen_again(choice: int, choices: Choices, balance: Longs, local: bool) -> int:  # noqa: FBT001
-    """The route that a choice has taken, if its outcome does not name the channel."""
+def _repeat_choice(choice: int, choices: Choices, balance: Longs, local: bool) -> int:  # noqa: FBT001
+    """Return the route that a choice took, for an outcome that does not name its channel."""
     return best_route(choice, choices.mruc[choice], choices, balance, local)
 
 
 @borrowing
 def best_route(choice: int, mruc: int, choices: Choices, balance: Longs, local: bool) -> int:  # noqa: FBT001
-    """The route that a choice takes by the history as it stands, or -1 if there is none.
+    """Return the route that a choice takes with the current `balance`, or -1 if it has none.
 
-    Args:
-        choice: its place.
-        mruc: CLWLMRUC of the queue manager.
-        choices: what plans choose from.
-        balance: (channels, 2) number and factor of each channel.
-        local: it is known to be a local one; rule 15 and weights count all of them.
-
-    Source: SEMANTICS 5 (rule 15, the choice), R3.
+    With `local`, only a local route is returned, but rule 15 and the weights still count them all.
     """
     begin, end = choices.route_start[choice], choices.route_start[choice + 1]
     if end - begin > mruc:
-        return _best_recent((begin, end), mruc, choices, balance, local)
-    return _best((begin, end), (False, choices.is_local), choices, balance, local)
+        return _lowest_recent_route((begin, end), mruc, choices, balance, local)
+    return _lowest_route((begin, end), (False, choices.is_local), choices, balance, local)
 
 
 @internal
-def _best_recent(
+def _lowest_recent_route(
     routes: tuple[int, int],
     mruc: int,
     choices: Choices,
     balance: Longs,
     local: bool,  # noqa: FBT001
 ) -> int:
-    """`_best` of the routes that rule 15 keeps."""
+    """Return the route with the lowest factor and number of those that rule 15 keeps."""
     is_recent = recent_routes(routes[0], routes[1], choices, mruc, balance[:, 0].copy(), -1)
-    return _best(routes, (True, is_recent), choices, balance, local)
+    return _lowest_route(routes, (True, is_recent), choices, balance, local)
 
 
 @inlined
-def _best(
+def _lowest_route(
     routes: tuple[int, int],
     cut: tuple[bool, Flags],
     choices: Choices,
     balance: Longs,
     local: bool,  # noqa: FBT001
 ) -> int:
-    """The route of the least factor and number; `cut` says whether only some count, and which."""
+    """Return the route with the lowest factor and number, or -1.
+
+    `cut` says whether rule 15 applies, and flags the routes that it keeps.
+    """
     (begin, end), (is_cut, is_recent) = routes, cut
     is_weighted = choices.by_factor or _has_weights(begin, end, choices, is_cut, is_recent)
     best, least = -1, (_GREATEST, _GREATEST)
@@ -122,27 +115,20 @@ def _best(
         if (is_cut and not is_recent[route - begin]) or (local and not choices.is_local[route]):
             continue
         number, factor = balance[choices.channel[route]]
-        own = (factor if is_weighted else 0, number)
-        if own < least:
-            best, least = route, own
+        standing = (factor if is_weighted else 0, number)
+        if standing < least:
+            best, least = route, standing
     return best
 
 
 @inlined
 def _has_weights(begin: int, end: int, choices: Choices, is_cut: bool, recent: Flags) -> bool:  # noqa: FBT001
-    """Whether weights count among the routes that rule 15 keeps."""
+    """Return whether a route that rule 15 keeps has a weight other than the default."""
     is_weighted = False
     for route in range(begin, end):
         if not is_cut or recent[route - begin]:
             is_weighted |= choices.weight[route] != DEFAULT_WEIGHT
     return is_weighted
-
-
-# MERGED follow:
-# Choices that were seen, held against the algorithm's, one message after another.
-#
-# Each choice is foretold from what was seen before it, not from what was foretold: a history that
-# went astray once does not make all that follows look wrong, and what is missing can be found.
 
 
 NOT_SEEN: Final = -1
@@ -151,12 +137,12 @@ DIFFERS: Final = 2
 
 
 class Seen(NamedTuple):
-    """What was seen of messages.
+    """The routes that MQ's records allow for each message.
 
     Attributes:
-        pattern: (messages,) what a message's record tells, as a number; NOT_SEEN = nothing.
-        fits: (patterns, routes) whether a route is one that the record may mean.
-        fits_end: (patterns, plans) whether the plan's end where nothing is chosen is.
+        pattern: (messages,) index of the distinct content of its record; NOT_SEEN = no record.
+        fits: (patterns, routes) whether the record can mean the route.
+        fits_end: (patterns, plans) whether it can mean the plan's result without a choice.
     """
 
     pattern: Ints
@@ -165,11 +151,11 @@ class Seen(NamedTuple):
 
 
 class Verdicts(NamedTuple):
-    """What comes of the comparison; the arrays are written in place.
+    """The results of a comparison for each message, written in place.
 
     Attributes:
-        verdict: (messages,) AGREES, DIFFERS, or 0 = not compared.
-        extra: (messages,) choices of others supposed before it.
+        verdict: AGREES, DIFFERS, or 0 = not compared.
+        extra: the number of unrecorded choices that were assumed before it.
     """
 
     verdict: Ints
@@ -185,47 +171,43 @@ def follow(
     limits: tuple[int, int],
     verdicts: Verdicts,
 ) -> None:
-    """Foretell each message's choice; the history and the results are changed in place.
+    """Predict each message's route, and write to `verdicts` whether its record agrees.
 
     Args:
-        puts: the messages, in order; `first` is not looked at.
-        choices: the plans' routes.
-        history: before the first message. What was seen goes into it, else what is foretold.
-        seen: what was seen, of messages whose plans have one choice.
-        limits: microseconds after which a binding is forgotten, and how many choices of others
-            may be supposed before a message, so that it fits.
-        verdicts: the results.
-
-    Source: SEMANTICS 5, 6, C1, P15, P21.
+        puts: the messages, in order; `first` is ignored.
+        history: updated in place with the observed choice, or else with the predicted one.
+        seen: only for messages whose plans have one choice.
+        limits: the microseconds after which a binding expires, and the most unrecorded choices
+            that may be assumed before a message to make it agree.
     """
-    ttl, most = limits
+    ttl, max_extra = limits
     verdict, extra = verdicts
     for message in range(puts.plan.shape[0]):
-        _bring(puts.snapshot[message], history)
+        _advance_to_snapshot(puts.snapshot[message], history)
         key, plan, pattern = puts.key[message], puts.plan[message], seen.pattern[message]
-        if key != NO_KEY and _is_bound(key, puts.put_time[message], ttl, history):
+        if key != NO_KEY and _renew_binding(key, puts.put_time[message], ttl, history):
             if pattern != NOT_SEEN:
                 fits = seen.fits[pattern, history.key_route[key]]
                 verdict[message] = AGREES if fits else DIFFERS
             continue
         route = NOT_CHOSEN
         if pattern != NOT_SEEN:
-            route, verdict[message], extra[message] = _judge(
-                plan, pattern, choices, history, seen, most
+            route, verdict[message], extra[message] = _compare_message(
+                plan, pattern, choices, history, seen, max_extra
             )
-            _take(route, choices, history)
+            _record_choice(route, choices, history)
         else:
-            route = _foretold(plan, choices, history)
+            route = _record_predicted(plan, choices, history)
         if key != NO_KEY and route != NOT_CHOSEN:
             history.key_route[key] = route
             history.key_time[key] = puts.put_time[message]
 
 
 @internal
-def _stretch(
+def _slice_messages(
     begin: int, end: int, puts: Puts, seen: Seen, verdicts: Verdicts
 ) -> tuple[Puts, Seen, Verdicts]:
-    """Some of the messages, what was seen of them, and the places for their results."""
+    """Return a range of the messages, with their observations and views of their verdicts."""
     some = Puts(
         puts.plan[begin:end],
         puts.snapshot[begin:end],
@@ -246,42 +228,35 @@ def wrong_of(
     limits: tuple[int, int],
     altered: Longs,
 ) -> Longs:
-    """(alterations,) how many messages differ where a channel's weight is altered between two.
+    """Count the messages that differ from the prediction, for each assumed change of a weight.
 
-    Args:
-        puts: the messages, in order.
-        choices: the plans' routes, with the weights before.
-        history: before the first message; it stays as it is.
-        seen: what was seen.
-        limits: as of `follow`.
-        altered: (alterations, 4) the first message that has it, in order; channel, weight, and
-            whether that sets all factors to 0.
-
-    Source: SEMANTICS 5, C1.
+    Each row of `altered` has the first affected message (ascending), the channel, its new weight,
+    and whether the change resets all factors. `history` is not changed. `limits` is as in
+    `compare_choices`.
     """
     size, done, missed = puts.plan.shape[0], 0, 0
     wrong = np.zeros(altered.shape[0], np.int64)
     verdicts = Verdicts(np.zeros(size, np.int32), np.zeros(size, np.int64))
-    before = _copied(history)
+    before = _copy_history(history)
     for at in range(altered.shape[0]):
         begin, channel, weight, resets = altered[at]
-        some, observed, results = _stretch(done, begin, puts, seen, verdicts)
+        some, observed, results = _slice_messages(done, begin, puts, seen, verdicts)
         follow(some, choices, before, observed, limits, results)
-        missed += _differing(results.verdict)
+        missed += _count_mismatches(results.verdict)
         done = begin
-        own = _copied(before)
+        trial = _copy_history(before)
         if resets:
-            own.balance[:, 1] = 0
+            trial.balance[:, 1] = 0
         changed = weighted(choices, channel, weight)
-        some, observed, results = _stretch(begin, size, puts, seen, verdicts)
+        some, observed, results = _slice_messages(begin, size, puts, seen, verdicts)
         results.verdict[:] = 0
-        follow(some, changed, own, observed, limits, results)
-        wrong[at] = missed + _differing(results.verdict)
+        follow(some, changed, trial, observed, limits, results)
+        wrong[at] = missed + _count_mismatches(results.verdict)
     return wrong
 
 
 @internal
-def _differing(verdict: Ints) -> int:
+def _count_mismatches(verdict: Ints) -> int:
     count = 0
     for one in verdict:
         count += one == DIFFERS
@@ -290,7 +265,7 @@ def _differing(verdict: Ints) -> int:
 
 @compiled
 def weighted(choices: Choices, channel: int, weight: int) -> Choices:
-    """Choices with another weight of a channel."""
+    """Return a copy of the choices in which one channel has another weight."""
     weights = choices.weight.copy()
     for route in range(weights.shape[0]):
         if choices.channel[route] == channel:
@@ -307,7 +282,7 @@ def weighted(choices: Choices, channel: int, weight: int) -> Choices:
 
 
 @internal
-def _copied(history: History) -> History:
+def _copy_history(history: History) -> History:
     return History(
         history.counter.copy(),
         history.balance.copy(),
@@ -319,52 +294,57 @@ def _copied(history: History) -> History:
 
 
 @borrowing
-def _bring(snapshot: int, history: History) -> None:
-    """Bring the resets of a snapshot, where it is newer than all before."""
+def _advance_to_snapshot(snapshot: int, history: History) -> None:
+    """Apply the pending resets up to a snapshot, if it is the newest so far."""
     if snapshot > history.brought[0]:
         bring_resets(history.brought[0], snapshot, history.pending, history.balance)
         history.brought[0] = snapshot
 
 
 @borrowing
-def _foretold(plan: int, choices: Choices, history: History) -> int:
-    """Take what the algorithm does for a message's choices; the last route, or NOT_CHOSEN."""
+def _record_predicted(plan: int, choices: Choices, history: History) -> int:
+    """Add a plan's predicted choices to the history; return the last route or NOT_CHOSEN."""
     route = NOT_CHOSEN
     for choice in range(choices.choice_start[plan], choices.choice_start[plan + 1]):
         route = best_route(choice, choices.mruc[plan], choices, history.balance, False)
-        _take(route, choices, history)
+        _record_choice(route, choices, history)
     return route
 
 
 @borrowing
-def _judge(
-    plan: int, pattern: int, choices: Choices, history: History, seen: Seen, most: int
+def _compare_message(
+    plan: int, pattern: int, choices: Choices, history: History, seen: Seen, max_extra: int
 ) -> tuple[int, int, int]:
-    """The route that a message which was seen took, whether it is foretold, and after how many."""
+    """Return a message's observed route, its verdict, and the unrecorded choices assumed."""
     choice, mruc = choices.choice_start[plan], choices.mruc[plan]
     route = best_route(choice, mruc, choices, history.balance, False)
-    if _fits(pattern, plan, route, seen):
+    if _record_allows(pattern, plan, route, seen):
         return route, AGREES, 0
-    if most:
-        route, supposed = _after_others(plan, route, seen.fits[pattern], choices, history, most)
-        if supposed:
-            return route, AGREES, supposed
+    if max_extra:
+        route, assumed = _assume_unrecorded_choices(
+            plan, route, seen.fits[pattern], choices, history, max_extra
+        )
+        if assumed:
+            return route, AGREES, assumed
     return _recorded_route(choice, choices, seen.fits[pattern], history.balance), DIFFERS, 0
 
 
 @internal
-def _after_others(
-    plan: int, route: int, fits: Flags, choices: Choices, history: History, most: int
+def _assume_unrecorded_choices(
+    plan: int, route: int, fits: Flags, choices: Choices, history: History, max_extra: int
 ) -> tuple[int, int]:
-    """The route that fits after choices of others, and how many; 0 = none, and none is taken."""
+    """Add choices to the history until the next one fits; return that route and their number.
+
+    If none fits within `max_extra` choices, restore the history and return (NOT_CHOSEN, 0).
+    """
     choice, mruc = choices.choice_start[plan], choices.mruc[plan]
-    before, counter, supposed = history.balance.copy(), history.counter[0], 0
-    while route != NOT_CHOSEN and supposed < most:
-        _take(route, choices, history)
-        supposed += 1
+    before, counter, assumed = history.balance.copy(), history.counter[0], 0
+    while route != NOT_CHOSEN and assumed < max_extra:
+        _record_choice(route, choices, history)
+        assumed += 1
         route = best_route(choice, mruc, choices, history.balance, False)
         if fits[route]:
-            return route, supposed
+            return route, assumed
     for at in range(before.shape[0]):
         history.balance[at, 0], history.balance[at, 1] = before[at, 0], before[at, 1]
     history.counter[0] = counter
@@ -372,16 +352,16 @@ def _after_others(
 
 
 @borrowing
-def _fits(pattern: int, plan: int, route: int, seen: Seen) -> bool:
-    """Whether a record may mean a route, or the plan's end where there is none."""
+def _record_allows(pattern: int, plan: int, route: int, seen: Seen) -> bool:
+    """Return whether a record can mean a route or, for NOT_CHOSEN, the plan's fixed result."""
     if route == NOT_CHOSEN:
         return bool(seen.fits_end[pattern, plan])
     return bool(seen.fits[pattern, route])
 
 
 @borrowing
-def _is_bound(key: int, put_time: int, ttl: int, history: History) -> bool:
-    """Whether the key is bound still; if so its time goes on, else it is forgotten."""
+def _renew_binding(key: int, put_time: int, ttl: int, history: History) -> bool:
+    """Return whether a key is still bound. Renew the binding if so, and drop it if it expired."""
     if history.key_route[key] == NOT_CHOSEN:
         return False
     if put_time - history.key_time[key] > ttl:
@@ -393,7 +373,10 @@ def _is_bound(key: int, put_time: int, ttl: int, history: History) -> bool:
 
 @borrowing
 def _recorded_route(choice: int, choices: Choices, fits: Flags, balance: Longs) -> int:
-    """The route that a record means: of its choice, else of any; NOT_CHOSEN = none."""
+    """Return the least recently used route of a choice that fits a record.
+
+    Fall back to a fitting route of any other choice, and then to NOT_CHOSEN.
+    """
     begin, end = choices.route_start[choice], choices.route_start[choice + 1]
     best, least = NOT_CHOSEN, 0
     for route in range(begin, end):
@@ -408,8 +391,8 @@ def _recorded_route(choice: int, choices: Choices, fits: Flags, balance: Longs) 
 
 
 @borrowing
-def _take(route: int, choices: Choices, history: History) -> None:
-    """Count a choice."""
+def _record_choice(route: int, choices: Choices, history: History) -> None:
+    """Add a chosen route to the history."""
     if route == NOT_CHOSEN:
         return
     channel = choices.channel[route]

@@ -1,4 +1,10 @@
-"""The names and order of the rules, for each version of MQ's algorithm."""
+"""The names and order of the rules, for each version of MQ's algorithm.
+
+Explanations, the report's chart, the SQL view `ladder` and the docs all take their wording and
+order from here. `clwl_spark.rules` implements the rules.
+
+Source: SEMANTICS 4 (the rules and their order), 5 (rule 15), 6, R1, R3, R4 and "Edition 2".
+"""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -7,35 +13,26 @@ from typing import Any, Final
 
 from clwl_spark.mq.vocabulary import NEWEST_EDITION, Algorithm, Edition, NullOpenId
 
-# MERGED ladder:
-# What each rule is called and where it stands: one record a rule, which all else is made from.
-#
-# Explanations, the report's chart, the SQL view `ladder` and the pages of the docs take their words
-# and their order from here; `clwl_spark.rules` has the functions.
-# Source: SEMANTICS 4 (the rules and their order), 5 (rule 15), R1, R3, R4.
-
-
 EXIT: Final = 100
 SAME_ROUTE: Final = 0
 RECENTLY_USED: Final = 15
 PUT_ENABLED: Final = 5
 RESUMED: Final = 7
 CONFIGURED: Final = (1, 2, 3, 4, 5, 6)
-"""Rules that look at definitions alone: what they take away, no channel's status brings back."""
+"""Rules that depend only on definitions. No channel status restores what they eliminate."""
 
 
 @dataclass(frozen=True, slots=True)
 class LadderRule:
-    """A rule by the number that it leaves in `eliminated_by`.
+    """The name and description of a workload rule.
 
     Attributes:
-        number: 1 to 15; 100 = the exit, 0 = one row per route. Plans have no 15: that rule looks
-            at the history of the moment.
-        v7: its place in the order of `v7`, from 1; the order of `v9` is that of `LADDER`.
-        name: what it is called, in two or three words.
-        title: what it looks at.
-        eliminates: the candidates that it takes away.
-        step: what rules that are looked at together are called; "" = it stands alone.
+        number: its value in `eliminated_by`: 1 to 15; 100 = the exit, 0 = one row per route. Plans
+            have no 15, because that rule depends on the current history.
+        v7: its position in the order of `v7`, from 1.
+        name: a short label; `title` is a longer one.
+        eliminates: the candidates that it removes.
+        step: the shared name of rules that are evaluated together; "" = it stands alone.
     """
 
     number: int
@@ -166,20 +163,20 @@ LADDER: Final = (
 BY_NUMBER: Final = {rule.number: rule for rule in LADDER}
 
 
-def _steps(rules: tuple[LadderRule, ...]) -> tuple[tuple[int, ...], ...]:
+def _group_into_steps(rules: tuple[LadderRule, ...]) -> tuple[tuple[int, ...], ...]:
+    """Return the rules' numbers, grouped by the step that evaluates them."""
     steps = groupby(rules, key=lambda rule: rule.step or rule.number)
     return tuple(tuple(rule.number for rule in step) for _, step in steps)
 
 
 ORDER: Final[dict[Algorithm, tuple[tuple[int, ...], ...]]] = {
-    Algorithm.V9: _steps(LADDER),
-    Algorithm.V7: _steps(tuple(sorted(LADDER, key=lambda rule: rule.v7))),
+    Algorithm.V9: _group_into_steps(LADDER),
+    Algorithm.V7: _group_into_steps(tuple(sorted(LADDER, key=lambda rule: rule.v7))),
 }
-"""Numbers of `eliminated_by` in the order of the rules; one step may give one of several."""
+"""The rule numbers of each step, in the order of each algorithm."""
 
 
 def numbers_in_order(algorithm: Algorithm) -> list[int]:
-    """The numbers of all rules, one after the other."""
     return [number for numbers in ORDER[algorithm] for number in numbers]
 
 
@@ -191,35 +188,29 @@ def deciding_rule(eliminated_by: Collection[int | None], algorithm: Algorithm) -
 
 
 def later_than_put_enabled(algorithm: Algorithm) -> tuple[int, ...]:
-    """Rules that a choice in which rule 5 left nothing cannot have seen: it then ends with 2268."""
+    """Return the rules that are not reached if rule 5 leaves no candidate (reason 2268)."""
     numbers = numbers_in_order(algorithm)
     after = numbers[numbers.index(PUT_ENABLED) + 1 :]
     return tuple(sorted(x for x in after if x != SAME_ROUTE))
 
 
 def as_sql_values() -> str:
-    """Rows of SQL: (number, place in `v9`, place in `v7`, name, what it eliminates)."""
+    """Return the rules as SQL rows: (number, `v9` position, `v7` position, name, eliminates)."""
     rows = (
-        f"({x.number}, {place}, {x.v7}, '{x.name}', '{x.eliminates}')"
-        for place, x in enumerate(LADDER, 1)
+        f"({x.number}, {position}, {x.v7}, '{x.name}', '{x.eliminates}')"
+        for position, x in enumerate(LADDER, 1)
     )
     return ",\n    ".join(rows)
 
 
-# MERGED semantics:
-# By which rules a lake is routed, from its first run on.
-#
-# Source: SEMANTICS, "Edition 2"; R3; 6.
-
-
 @dataclass(frozen=True, slots=True)
 class Semantics:
-    """The order of the rules, and the edition of SEMANTICS that they are applied by.
+    """The variant of the algorithm that a lake is routed with, from its first run on.
 
     Attributes:
-        algorithm: v9 or v7.
-        edition: 1 or 2.
-        null_open_id: what messages put ON_OPEN without an open_id belong to.
+        algorithm: the order of the rules.
+        edition: the edition of SEMANTICS.
+        null_open_id: how to treat messages that are put ON_OPEN without an open_id.
     """
 
     algorithm: Algorithm = Algorithm.V9
@@ -228,7 +219,7 @@ class Semantics:
 
     @property
     def by_factor(self) -> bool:
-        """Whether the balancing looks at the factor whatever the weights are (R3)."""
+        """Whether balancing compares factors even if all weights are the default (R3)."""
         return self.algorithm == Algorithm.V7 and self.edition >= Edition.SECOND
 
     @property
@@ -238,39 +229,32 @@ class Semantics:
 
     @property
     def wanted(self) -> "SemanticsOptions":
-        """These, and no others, asked for."""
+        """The options that request exactly these semantics."""
         return SemanticsOptions(self.algorithm, self.edition, self.null_open_id)
 
     def to_json(self) -> dict[str, Any]:
-        """As documents and headers of files have it; opens of one's own are not mentioned."""
+        """Return the form used in JSON and file headers, omitting the default `null_open_id`."""
         shared = {"null_open_id": self.null_open_id.value} if self.shares_null_opens else {}
         return {"algorithm": self.algorithm.value, "edition": self.edition.value, **shared}
 
     def __str__(self) -> str:
-        """As messages say it."""
-        return _describe(self.to_json())
+        return _format_semantics(self.to_json())
 
 
 NEWEST: Final = Semantics()
-"""Of a lake that was not routed yet."""
+"""The semantics of a lake that has not been routed yet."""
 
 
 @dataclass(frozen=True, slots=True)
 class SemanticsOptions:
-    """Which semantics are asked for.
-
-    Attributes:
-        algorithm: None = the lake's.
-        edition: None = the lake's.
-        null_open_id: None = the lake's.
-    """
+    """The semantics that a user requests. A field that is None keeps the lake's value."""
 
     algorithm: Algorithm | None = None
     edition: Edition | None = None
     null_open_id: NullOpenId | None = None
 
     def or_those(self, others: Semantics) -> Semantics:
-        """What is asked for, and those of others where nothing is."""
+        """Return the requested semantics, taking unspecified fields from `others`."""
         return Semantics(
             self.algorithm or others.algorithm,
             self.edition or others.edition,
@@ -278,13 +262,14 @@ class SemanticsOptions:
         )
 
     def __str__(self) -> str:
-        """As messages say it."""
-        return _describe({name: x.value for name in self.__slots__ if (x := getattr(self, name))})
+        return _format_semantics(
+            {name: x.value for name in self.__slots__ if (x := getattr(self, name))}
+        )
 
 
-def _describe(values: Mapping[str, Any]) -> str:
+def _format_semantics(values: Mapping[str, Any]) -> str:
     return ", ".join(f"{name} {value}" for name, value in values.items()) or "any"
 
 
 ANY: Final = SemanticsOptions()
-"""Nothing is asked for: the lake's."""
+"""Options that accept whichever semantics the lake has."""

@@ -1,4 +1,4 @@
-"""Which transmission queue a channel's messages wait on. Pure Python, no Spark.
+"""Select the transmission queue of a cluster-sender channel.
 
 Source: SEMANTICS 7 and P16 (IBM's page on transmission queues).
 """
@@ -15,12 +15,11 @@ from clwl_spark.mq.vocabulary import SCTQ, SYSTEM_CLUSTER_TRANSMIT, DefaultTrans
 
 @dataclass(frozen=True, slots=True)
 class TransmissionQueues:
-    """What one queue manager has, in one snapshot, to choose transmission queues from.
+    """One queue manager's settings for cluster transmission queues.
 
     Attributes:
-        defclxq: SCTQ or CHANNEL.
-        definitions: (queue, clchname) of its queues with USAGE(XMITQ) and CLCHNAME not blank.
-        current: (channel, remote queue manager) -> transmission queue associated with now.
+        definitions: (queue, clchname) of its queues with USAGE(XMITQ) and a CLCHNAME.
+        current: (channel, remote queue manager) -> the transmission queue in use now.
     """
 
     defclxq: str = DefaultTransmissionQueue.SCTQ
@@ -29,17 +28,13 @@ class TransmissionQueues:
 
 
 def matches(channel: str, definitions: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
-    """The (queue, clchname) whose pattern the channel matches, in order of precedence.
-
-    Exact names come first, then patterns with one trailing `*`, then others; among these the
-    longer literal text, then the lower queue name.
-    """
-    fitting = [x for x in definitions if _pattern(x[1]).fullmatch(channel)]
+    """Return the (queue, clchname) pairs whose pattern matches a channel, best first."""
+    fitting = [x for x in definitions if _clchname_pattern(x[1]).fullmatch(channel)]
     return sorted(fitting, key=precedence)
 
 
 def after_next_start(channel: str, queues: TransmissionQueues) -> str:
-    """The transmission queue that the channel uses from its next start on."""
+    """Return the transmission queue that a channel will use when it next starts."""
     fitting = matches(channel, queues.definitions)
     if fitting:
         return fitting[0][0]
@@ -49,12 +44,16 @@ def after_next_start(channel: str, queues: TransmissionQueues) -> str:
 
 
 def now(channel: str, remote_qmgr: str, queues: TransmissionQueues) -> str:
-    """The transmission queue that messages for the channel go to now."""
+    """Return the transmission queue that messages for a channel are put on now."""
     return queues.current.get((channel, remote_qmgr)) or after_next_start(channel, queues)
 
 
 def precedence(definition: tuple[str, str]) -> tuple[int, int, str]:
-    """What (queue, clchname) are ordered by: form of the pattern, literal text, queue name."""
+    """Return the sort key of a (queue, clchname) pair.
+
+    Exact names come first, then patterns with one trailing `*`, then others. Ties go to the longer
+    literal text, and then to the lower queue name.
+    """
     queue, clchname = definition
     stars = clchname.count("*")
     trailing_only = stars == 1 and clchname.endswith("*")
@@ -63,7 +62,7 @@ def precedence(definition: tuple[str, str]) -> tuple[int, int, str]:
 
 
 @lru_cache(maxsize=10_000)
-def _pattern(clchname: str) -> Pattern[str]:
-    """A regular expression in which only `*` has a meaning."""
+def _clchname_pattern(clchname: str) -> Pattern[str]:
+    """Compile a CLCHNAME, in which `*` is the only wildcard."""
     literal = clchname.replace("[", "[[]").replace("?", "[?]")
     return compile_pattern(translate(literal))

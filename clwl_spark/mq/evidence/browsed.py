@@ -47,13 +47,11 @@ def without_bodies(text: str) -> str:
 
 
 class Held(NamedTuple):
-    """Messages that have not reached their destination; '' = not stated.
+    """The location and destination of messages that have not arrived; '' = not stated.
 
     Attributes:
-        qmgr: the queue manager that was browsed.
-        queue: the dead-letter or transmission queue that was browsed.
-        dest_queue: the destination in the MQDLH or MQXQH.
-        dest_qmgr: its queue manager.
+        queue: the dead-letter or transmission queue that was browsed, on `qmgr`.
+        dest_queue: the destination in the MQDLH or MQXQH, on `dest_qmgr`.
         reason: the MQDLH's reason; None for a message on a transmission queue.
         channel: the cluster channel that such a message waits for.
     """
@@ -68,7 +66,7 @@ class Held(NamedTuple):
 
 @dataclass(slots=True)
 class HeldGroup:
-    """The number of such messages, and where the first is, with more of its header's fields."""
+    """The number of messages with one key, and the location and header fields of the first."""
 
     file: str
     line: int
@@ -78,6 +76,8 @@ class HeldGroup:
 
 @dataclass(slots=True)
 class _Message:
+    """A browsed message: its descriptor's fields and the start of its data."""
+
     line: int
     qmgr: str
     queue: str
@@ -127,42 +127,43 @@ class BrowsedMessages:
         return source in self._cursors
 
     def read(self, passage: Passage) -> None:
-        """Add a passage. Call `finish` after the last one of a file."""
+        """Parse and count the messages in a passage. Call `finish` after a file's last one."""
         source = passage.source
         cursor = self._cursors.setdefault(source, _Cursor(source.qmgr))
-        for message in _messages(passage, cursor):
-            self._count(message, source.file)
+        for message in _parse_messages(passage, cursor):
+            self._count_message(message, source.file)
 
     def finish(self) -> None:
         """Add the last message of each source."""
         for source, cursor in self._cursors.items():
             if cursor.message:
-                self._count(cursor.message, source.file)
+                self._count_message(cursor.message, source.file)
         self._cursors.clear()
 
-    def _count(self, message: _Message, file: str) -> None:
+    def _count_message(self, message: _Message, file: str) -> None:
+        """Count a message, and report it if its header is damaged."""
         self.count += 1
-        if problem := self._add(message, file):
+        if problem := self._add_to_group(message, file):
             self.damage.add(file, message.line, problem)
 
-    def _add(self, message: _Message, file: str) -> str:
+    def _add_to_group(self, message: _Message, file: str) -> str:
         """Count a message in its group, and return what is wrong with it."""
         stated = message.fields.get("Format")
         if stated is not None and stated not in _FORMATS:
             return ""
-        header = _header(message)
+        header = _decode_header(message)
         if header is None:
             is_ordinary = stated is None and message.has_data and not message.fields
             return "" if is_ordinary else "the message's header is truncated or damaged"
-        held, details = header
-        if held not in self.groups and len(self.groups) >= limits.EVIDENCE_GROUPS:
+        key, details = header
+        if key not in self.groups and len(self.groups) >= limits.EVIDENCE_GROUPS:
             return f"skipped: there are over {limits.EVIDENCE_GROUPS:,} different destinations"
-        self.groups.setdefault(held, HeldGroup(file, message.line, details)).count += 1
-        is_whole = len(message.data) >= (_XQH_BYTES if held.reason is None else _DLH_BYTES)
+        self.groups.setdefault(key, HeldGroup(file, message.line, details)).count += 1
+        is_whole = len(message.data) >= (_XQH_BYTES if key.reason is None else _DLH_BYTES)
         return "" if is_whole else "the message's header is cut short after the destination"
 
 
-def _messages(passage: Passage, cursor: _Cursor) -> Iterator[_Message]:
+def _parse_messages(passage: Passage, cursor: _Cursor) -> Iterator[_Message]:
     """Yield the messages that end in a passage."""
     index = done = 0
     for token in _TOKEN.finditer(passage.text):
@@ -172,7 +173,7 @@ def _messages(passage: Passage, cursor: _Cursor) -> Iterator[_Message]:
         elif kind in ("queue", "opened"):
             cursor.queue = token[kind].strip()[:48]
         elif kind:
-            if message is None or _starts_another(token, message):
+            if message is None or _starts_next_message(token, message):
                 if message is not None:
                     yield message
                 index, done = index + passage.text.count("\n", done, token.start()), token.start()
@@ -184,13 +185,13 @@ def _messages(passage: Passage, cursor: _Cursor) -> Iterator[_Message]:
                 message.fields.setdefault(name, token[kind].strip()[:48])
 
 
-def _starts_another(token: re.Match[str], message: _Message) -> bool:
+def _starts_next_message(token: re.Match[str], message: _Message) -> bool:
     if token.lastgroup in ("start", "bare") or token["code"] == "VER":
         return True
     return message.has_data and bool(token["code"] or token["offset"] == "00000000")
 
 
-def _header(message: _Message) -> tuple[Held, str] | None:
+def _decode_header(message: _Message) -> tuple[Held, str] | None:
     """Decode an MQDLH or MQXQH. Its StrucId shows the character set, and Version the byte order."""
     data = message.data
     codec = "ascii" if data[:1].isascii() else "cp037"
@@ -201,10 +202,10 @@ def _header(message: _Message) -> tuple[Held, str] | None:
 
     if int.from_bytes(data[4:8], order) != 1:
         return None
-    place = (message.qmgr, message.queue)
+    location = (message.qmgr, message.queue)
     if text(0, 4) == "DLH" and len(data) >= _DLH_QUEUE_END:
         qmgr = text(60) if len(data) >= _DLH_QUEUE_END + 48 else ""
-        held = Held(*place, text(12), qmgr, int.from_bytes(data[8:12], order))
+        key = Held(*location, text(12), qmgr, int.from_bytes(data[8:12], order))
         # If a line is missing, these offsets hold the body. The date shows that none is.
         more = (
             {"PutApplName": text(128, 28), "PutDate": text(156, 8)}
@@ -215,10 +216,10 @@ def _header(message: _Message) -> tuple[Held, str] | None:
     elif text(0, 4) == "XQH" and len(data) >= _XQH_NAMES_END:
         digits = message.fields.get("CorrelId", "")
         channel = text(0, 20, bytes.fromhex(digits)) if re.fullmatch("[0-9A-F]{48}", digits) else ""
-        held = Held(*place, text(8), text(56), None, channel if _NAME.fullmatch(channel) else "")
+        key = Held(*location, text(8), text(56), None, channel if _NAME.fullmatch(channel) else "")
         more = {"ReplyToQ": text(204), "ReplyToQMgr": text(252)} if text(104, 4) == "MD" else {}
     else:
         return None
-    if not _NAME.fullmatch(held.dest_queue + held.dest_qmgr):
+    if not _NAME.fullmatch(key.dest_queue + key.dest_qmgr):
         return None
-    return held, " ".join(f"{name}({value})" for name, value in more.items() if value)
+    return key, " ".join(f"{name}({value})" for name, value in more.items() if value)

@@ -62,22 +62,22 @@ class ClientCause(NamedTuple):
 
 
 @cache
-def _catalog() -> dict[str, Any]:
+def _load_catalog() -> dict[str, Any]:
     text = (files(__package__) / "catalog.yml").read_text(encoding="utf-8")
     return dict(load_yaml(text, trusted=True)[1])
 
 
 @cache
-def _meanings() -> dict[str, Meaning]:
-    every = [Meaning(kind, **fields) for kind, fields in _catalog()["messages"].items()]
+def _meanings_by_id() -> dict[str, Meaning]:
+    every = [Meaning(kind, **fields) for kind, fields in _load_catalog()["messages"].items()]
     return {message_id: x for x in every for message_id in x.ids}
 
 
 @cache
 def meaning_of(message_id: str) -> Meaning | None:
     """Look up an ID such as AMQ9202E. Return None if the message has no bearing on delivery."""
-    if known := _meanings().get(message_id[:7]):
-        return None if known.role == "routine" else known
+    if meaning := _meanings_by_id().get(message_id[:7]):
+        return None if meaning.role == "routine" else meaning
     if message_id.startswith(("AMQ81", "AMQ84", "CSQM", "CSQ9")):  # Replies to commands.
         return None
     # Old logs have no severity letter. AMQ9 is the range of channels and clusters.
@@ -86,51 +86,53 @@ def meaning_of(message_id: str) -> Meaning | None:
 
 
 def reason_code(code: int) -> ReasonCode:
-    """Look up a reason or feedback code."""
-    return ReasonCode(code, *_catalog()["reasons"].get(code, ()))
+    """Look up a reason or feedback code, with its meaning and fix if the catalog has them."""
+    return ReasonCode(code, *_load_catalog()["reasons"].get(code, ()))
 
 
 def codes() -> dict[str, str]:
     """Return each known reason code and message ID, with the text under which it is found."""
-    reasons = {str(x): f"{x} {name}" for x, (name, *_) in _catalog()["reasons"].items()}
-    return reasons | {x: x for x in _meanings()}
+    reasons = {str(x): f"{x} {name}" for x, (name, *_) in _load_catalog()["reasons"].items()}
+    return reasons | {x: x for x in _meanings_by_id()}
 
 
 def reason_named(text: str) -> int:
-    """Return the code for a name, with or without its prefix; 0 = unknown."""
-    reasons = _catalog()["reasons"].items()
+    """Return the reason code for a name, with or without its MQRC prefix; 0 = unknown."""
+    reasons = _load_catalog()["reasons"].items()
     return next((x for x, (name, *_) in reasons if text in (name, name.partition("_")[2])), 0)
 
 
 def client_cause(key: str) -> ClientCause:
     """Look up a nested error. It is blank for an unknown key."""
-    return ClientCause(**_catalog()["client_causes"].get(key, {}))
+    return ClientCause(**_load_catalog()["client_causes"].get(key, {}))
 
 
 def client_cause_in(text: str, reason: int) -> str:
     """Return the key of the nested error that explains a failed connection best, or ''."""
-    causes = _catalog()["client_causes"] if reason in _catalog()["connection_reasons"] else {}
+    causes = (
+        _load_catalog()["client_causes"] if reason in _load_catalog()["connection_reasons"] else {}
+    )
     return next((key for key, x in causes.items() if re.search(x["sign"], text)), "")
 
 
-def parse_reason(given: str | int) -> int:
+def parse_reason(reason: str | int) -> int:
     """Convert 2085, MQRC_UNKNOWN_OBJECT_NAME or UNKNOWN_OBJECT_NAME to a number."""
-    text = str(given).strip().upper()
+    text = str(reason).strip().upper()
     if re.fullmatch(r"[1-9][0-9]{2,3}", text):
         return int(text)
     if code := reason_named(text):
         return code
-    raise UsageError(f"{given!r} is not a known reason code. Specify its number, such as 2085")
+    raise UsageError(f"{reason!r} is not a known reason code. Specify its number, such as 2085")
 
 
 def errno_text(number: int) -> str:
     """Describe the error number of a network call."""
-    known = [text for text, numbers in _catalog()["errnos"].items() if number in numbers]
-    return f"{known[0]} (error {number})" if known else f"error {number}"
+    texts = [text for text, numbers in _load_catalog()["errnos"].items() if number in numbers]
+    return f"{texts[0]} (error {number})" if texts else f"error {number}"
 
 
 def fill(template: str, values: Mapping[str, str]) -> str:
-    """Put values into one of the catalog's texts."""
+    """Substitute {name} in a catalog text, and drop each [optional part] that lacks a value."""
 
     def optional(part: re.Match[str]) -> str:
         return part[1] if all(values.get(x.lower()) for x in _VALUE.findall(part[1])) else ""

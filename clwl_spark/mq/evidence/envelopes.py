@@ -53,6 +53,8 @@ _SAMPLE: Final = 1 << 14
 
 
 class _Record(NamedTuple):
+    """One log record, with the container or host and the time that its envelope states."""
+
     line: int
     text: str
     origin: str = ""
@@ -61,10 +63,9 @@ class _Record(NamedTuple):
 
 
 class Unwrapper:
-    """Unwraps the blocks of one file, in order.
+    """Removes the envelopes from the blocks of one file, in order.
 
-    Attributes:
-        is_export: the file is JSON or CSV from a log tool, so other readers cannot use it as it is.
+    `is_export` means that the file is JSON or CSV from a log tool, which other readers cannot use.
     """
 
     def __init__(self, source: Source, damage: Damage) -> None:
@@ -77,27 +78,27 @@ class Unwrapper:
         """Return one passage for each container or host in a block."""
         if "\x1b" in block:
             block = _COLORS.sub("", block)
-        records = self._records(block, first_line)
+        records = self._unwrap_records(block, first_line)
         if records is None:
             return [Passage(self._source, block, range(first_line, first_line + len(block) + 1))]
         by_origin: dict[str, list[_Record]] = defaultdict(list)
         for record in records:
             by_origin[record.origin].append(record)
         return [
-            _passage(self._source._replace(origin=origin), _oldest_first(own))
-            for origin, own in by_origin.items()
+            _join_records(self._source._replace(origin=origin), _oldest_first(group))
+            for origin, group in by_origin.items()
         ]
 
-    def _records(self, block: str, first_line: int) -> list[_Record] | None:
+    def _unwrap_records(self, block: str, first_line: int) -> list[_Record] | None:
         """Return the unwrapped records, or None if the block has no envelope."""
         if first_line == 1:
             self._delimiter, self._columns = export_header(block)
         if self._columns:
             self.is_export = True
-            return [*self._rows(block, first_line)]
+            return [*self._csv_records(block, first_line)]
         if '"commandResponse"' in block[:_SAMPLE]:  # The answer of MQ's REST API.
             return None
-        if is_json_document(block) and (records := [*_documents(block, first_line)]):
+        if is_json_document(block) and (records := [*_json_records(block, first_line)]):
             self.is_export = True
             return records
         sample = block[:_SAMPLE].split("\n")
@@ -108,10 +109,11 @@ class Unwrapper:
         return [
             record
             for at, line in enumerate(lines, first_line)
-            for record in _peeled(_Record(at, line), is_stamped=is_stamped)
+            for record in _remove_envelopes(_Record(at, line), is_stamped=is_stamped)
         ]
 
-    def _rows(self, block: str, first_line: int) -> Iterator[_Record]:
+    def _csv_records(self, block: str, first_line: int) -> Iterator[_Record]:
+        """Yield the log records in a block of a CSV export, and report damaged rows."""
         rows, line = csv.reader(io.StringIO(block), delimiter=self._delimiter), first_line
         while True:
             try:
@@ -123,23 +125,24 @@ class Unwrapper:
             else:
                 if line > 1:
                     fields = dict(zip(self._columns, row, strict=False))
-                    yield from _inside(fields, _Record(line, ""))
+                    yield from _nested_records(fields, _Record(line, ""))
             line = first_line + rows.line_num
 
 
 def is_wrapped(text: str) -> bool:
-    """Return whether the start of a text has an envelope."""
+    """Return whether a text starts with a container's prefixes or a log tool's export format."""
     lines = _COLORS.sub("", text[:_SAMPLE]).split("\n")
     return bool(export_header(text)[1]) or is_json_document(text) or _has_wrapped_lines(lines)
 
 
 def _has_wrapped_lines(lines: list[str]) -> bool:
+    """Return whether lines have prefixes, JSON envelopes or timestamps, or are newest first."""
     has_envelope = any(_PREFIX.match(x) or _is_json_envelope(x) for x in lines)
     return has_envelope or _is_stamped(lines) or _is_reversed(lines)
 
 
 def _is_json_envelope(line: str) -> bool:
-    return line.startswith("{") and _peeled(_Record(0, line))[0].text != line
+    return line.startswith("{") and _remove_envelopes(_Record(0, line))[0].text != line
 
 
 def export_header(text: str) -> tuple[str, list[str]]:
@@ -161,7 +164,7 @@ def is_json_document(text: str) -> bool:
     return bool(re.match(start, text))
 
 
-def _documents(text: str, first_line: int) -> Iterator[_Record]:
+def _json_records(text: str, first_line: int) -> Iterator[_Record]:
     """Yield the records in JSON documents. What cannot be parsed is passed on as text."""
     done, line, has_records = 0, first_line, False
     # The items of a top-level list are parsed one by one, which gives each its line.
@@ -172,7 +175,7 @@ def _documents(text: str, first_line: int) -> Iterator[_Record]:
         except json.JSONDecodeError:
             done = start.end() - 1
             break
-        for record in _inside(value, _Record(line, "")):
+        for record in _nested_records(value, _Record(line, "")):
             has_records = True
             yield record
         line += text.count("\n", start.end(), done)
@@ -180,7 +183,7 @@ def _documents(text: str, first_line: int) -> Iterator[_Record]:
         yield from (_Record(at, x) for at, x in enumerate(text[done:].split("\n"), line))
 
 
-def _peeled(record: _Record, *, is_stamped: bool = False) -> list[_Record]:
+def _remove_envelopes(record: _Record, *, is_stamped: bool = False) -> list[_Record]:
     """Remove the envelopes around one record's text."""
     if "\x1b" in record.text:
         record = record._replace(text=_COLORS.sub("", record.text))
@@ -190,52 +193,59 @@ def _peeled(record: _Record, *, is_stamped: bool = False) -> list[_Record]:
             record = _Record(
                 record.line,
                 record.text[prefix.end() :],
-                _within(record.origin, origin),
-                _timestamp(prefix["cri"] or prefix["syslog"]) or record.time,
+                _join_origins(record.origin, origin),
+                _normalize_timestamp(prefix["cri"] or prefix["syslog"]) or record.time,
                 prefix["tag"] == "P",
             )
         elif is_stamped and (stamp := _STAMP.match(record.text)):
-            record = record._replace(text=record.text[stamp.end() :], time=_timestamp(stamp[1]))
+            record = record._replace(
+                text=record.text[stamp.end() :], time=_normalize_timestamp(stamp[1])
+            )
             is_stamped = False
         else:
             break
     if record.text.startswith("{") and not record.text.startswith(f'{{"{_MQ_ID}"'):
         with suppress(ValueError):
-            return [*_inside(DECODER.decode(record.text), record)] or [record]
+            return [*_nested_records(DECODER.decode(record.text), record)] or [record]
     return [record]
 
 
-def _inside(value: object, outer: _Record) -> Iterator[_Record]:
+def _nested_records(value: object, outer: _Record) -> Iterator[_Record]:
     """Yield the log records anywhere in a JSON value or a CSV row."""
     match value:
         case [str(time), str(text)] if time.isdigit():  # Loki
-            yield from _peeled(outer._replace(text=text, time=_timestamp(time)))
+            yield from _remove_envelopes(outer._replace(text=text, time=_normalize_timestamp(time)))
         case list():
             for item in value:
-                yield from _inside(item, outer)
+                yield from _nested_records(item, outer)
         case dict():
-            fields = _flat(value)
+            fields = _flatten_fields(value)
             time = next(filter(None, map(fields.get, _TIME_FIELDS)), "")
             origin = next(filter(None, map(fields.get, _ORIGIN_FIELDS)), "")
             message = next((fields[x] for x in _TEXT_FIELDS if x in fields), None)
-            own = _Record(
-                outer.line, "", _within(outer.origin, origin), _timestamp(time) or outer.time
+            record = _Record(
+                outer.line,
+                "",
+                _join_origins(outer.origin, origin),
+                _normalize_timestamp(time) or outer.time,
             )
             if entry := _mq_entry(value):
-                yield own._replace(text=json.dumps(entry, separators=(",", ":")))
+                yield record._replace(text=json.dumps(entry, separators=(",", ":")))
             elif message is not None:
-                yield from _peeled(own._replace(text=message.replace("\r", "").removesuffix("\n")))
+                yield from _remove_envelopes(
+                    record._replace(text=message.replace("\r", "").removesuffix("\n"))
+                )
             else:
                 for item in value.values():
-                    yield from _inside(item, own)
+                    yield from _nested_records(item, record)
 
 
-def _flat(fields: Mapping[str, object]) -> dict[str, str]:
+def _flatten_fields(fields: Mapping[str, object]) -> dict[str, str]:
     """Return the scalar fields at any depth by their last name. Outer ones win."""
     flat: dict[str, str] = {}
     for name, value in fields.items():
         if isinstance(value, dict):
-            inner = _flat(value)
+            inner = _flatten_fields(value)
             flat = {name.lower(): inner["name"]} | flat if "name" in inner else flat
             flat = inner | flat
         elif isinstance(value, str | int | float):
@@ -245,18 +255,18 @@ def _flat(fields: Mapping[str, object]) -> dict[str, str]:
 
 def _mq_entry(fields: Mapping[str, object]) -> dict[str, object] | None:
     """Return MQ's own JSON entry, if a log tool has parsed it into fields."""
-    own = {x.rpartition(".")[2]: y for x, y in fields.items() if not isinstance(y, dict | list)}
-    if own.get(_MQ_ID):
-        return own
+    scalars = {x.rpartition(".")[2]: y for x, y in fields.items() if not isinstance(y, dict | list)}
+    if scalars.get(_MQ_ID):
+        return scalars
     return next(filter(None, (_mq_entry(x) for x in fields.values() if isinstance(x, dict))), None)
 
 
-def _within(outer: str, inner: str | None) -> str:
+def _join_origins(outer: str, inner: str | None) -> str:
     return "/".join(filter(None, (outer, inner)))[-200:]
 
 
 @lru_cache(maxsize=1024)
-def _timestamp(written: str | None) -> str:
+def _normalize_timestamp(written: str | None) -> str:
     """Convert an envelope's timestamp to ISO form, in UTC if it has a zone; '' = unreadable."""
     if not written or len(written) > len("Wednesday, September 30, 2026 @ 12:00:00.000 PM"):
         return ""
@@ -283,30 +293,33 @@ def _is_stamped(lines: list[str]) -> bool:
     stamps = [*map(_STAMP.match, rests)]
     if not rests or not all(stamps):
         return False
-    is_own = any(x and x.string.startswith("AMQ", x.end()) for x in stamps)
-    return not is_own or any(" Process(" in x for x in rests)
+    is_from_mq = any(x and x.string.startswith("AMQ", x.end()) for x in stamps)
+    return not is_from_mq or any(" Process(" in x for x in rests)
 
 
-def _descends(times: Iterable[str]) -> bool:
+def _is_mostly_descending(times: Iterable[str]) -> bool:
     return sum((a > b) - (a < b) for a, b in pairwise(filter(None, times))) > 0
 
 
-def _own_time(text: str) -> str:
+def _mq_timestamp(text: str) -> str:
+    """Return the ISO timestamp that MQ itself wrote in an entry, or ''."""
     return found[1] if (found := _OWN_TIME.search(text)) else ""
 
 
 def _is_reversed(lines: list[str]) -> bool:
     """Detect a log that has one entry on each line, and the newest first."""
-    times = [_own_time(x) for x in lines[:-1] if x.strip()]
-    return all(times) and _descends(times)
+    times = [_mq_timestamp(x) for x in lines[:-1] if x.strip()]
+    return all(times) and _is_mostly_descending(times)
 
 
 def _oldest_first(records: list[_Record]) -> list[_Record]:
-    times = [x.time or _own_time(x.text) for x in records]
-    return records[::-1] if all(times) and _descends(times) else records
+    """Return the records in time order, reversing a log that has the newest first."""
+    times = [x.time or _mq_timestamp(x.text) for x in records]
+    return records[::-1] if all(times) and _is_mostly_descending(times) else records
 
 
-def _passage(source: Source, records: list[_Record]) -> Passage:
+def _join_records(source: Source, records: list[_Record]) -> Passage:
+    """Join records into a passage, rejoining lines that the container runtime split."""
     texts: list[str] = []
     lines: list[int] = []
     times: list[str] = []

@@ -20,7 +20,7 @@ FDC_TITLE: Final = "First Failure Symptom Report"
 
 _Sighting = tuple[str, int, int]
 """An entry's time, position and line."""
-_MOST_PENDING: Final = 200
+_MAX_PENDING: Final = 200
 _VARYING: Final = frozenset({"sent", "expected", "errno", "port"})
 """Values that differ between the attempts of one failure."""
 _FDC_BOX: Final = re.compile(rf"{FDC_TITLE}.*(?:\n[ >]*\|.*)*")
@@ -34,18 +34,12 @@ def time_text(time: str) -> str:
 
 @dataclass(slots=True)
 class LogEvent:
-    """The entries of one log with the same ID and subject.
+    """The entries of one log with the same message ID and subject.
 
     Attributes:
-        log: who wrote them.
-        message_id: their ID.
-        values: the known fields of the latest.
-        order: when the latest was written.
-        file: where it is.
-        line: its line.
+        values: the known fields of the latest entry, which `order`, `file` and `line` locate.
         message: MQ's first sentence, only for an ID that the catalog lacks.
-        count: the number of entries.
-        previous: when the one before the latest was written.
+        previous: when the entry before the latest was written.
     """
 
     log: Log
@@ -60,12 +54,12 @@ class LogEvent:
 
     @property
     def qmgr(self) -> str:
-        """The queue manager that wrote them; '' = unknown."""
+        """The queue manager that wrote the entries; '' = unknown."""
         return self.log.qmgr
 
     @property
     def meaning(self) -> Meaning:
-        """What the message ID means."""
+        """The catalog's description of the message ID."""
         return meaning_of(self.message_id) or UNKNOWN
 
     @property
@@ -91,7 +85,7 @@ class FirstFailure(NamedTuple):
 
 @dataclass(slots=True)
 class _Reader:
-    """What is carried from one passage of a source to the next."""
+    """The parser state that is carried from one passage of a source to the next."""
 
     splitter: LogSplitter
     # Errors that name no channel wait, by thread, for the abnormal end that does.
@@ -129,12 +123,15 @@ class ErrorLogs:
         return source in self._readers
 
     def read(self, passage: Passage) -> None:
-        """Add a passage. Call `finish` after the last one of a file."""
+        """Add a passage's entries, linking each error to the channel failure that it caused.
+
+        Call `finish` after the last passage of a file.
+        """
         source = passage.source
         if source not in self._readers:
             self._readers[source] = _Reader(LogSplitter(source, self.damage))
         pending, position = self._readers[source].pending, self._position
-        seen: dict[tuple[Content, Content | None], list[_Sighting]] = defaultdict(list)
+        linked: dict[tuple[Content, Content | None], list[_Sighting]] = defaultdict(list)
         alone: dict[Content, list[_Sighting]] = defaultdict(list)
         for line, time, thread, content in self._readers[source].splitter.entries(passage):
             position += 1
@@ -147,27 +144,27 @@ class ErrorLogs:
                 for error, sighting in pending.pop(thread):
                     is_near = thread or sighting[0][:16] == time[:16]
                     is_cause = content.is_abend and is_near and error.log == content.log
-                    seen[error, content if is_cause else None].append(sighting)
+                    linked[error, content if is_cause else None].append(sighting)
         self._position = position
         waiting = [(thread, x) for thread, errors in pending.items() for x in errors]
         waiting.sort(key=lambda x: x[1][1][1])
         pending.clear()
-        for thread, one in waiting[-_MOST_PENDING:]:
+        for thread, one in waiting[-_MAX_PENDING:]:
             pending.setdefault(thread, []).append(one)
-        for _, (error, sighting) in waiting[:-_MOST_PENDING]:
+        for _, (error, sighting) in waiting[:-_MAX_PENDING]:
             alone[error].append(sighting)
         for content, sightings in alone.items():
-            self._add(source.file, content, sightings)
-        for (error, end), sightings in seen.items():
+            self._add_sightings(source.file, content, sightings)
+        for (error, end), sightings in linked.items():
             values = {**end.values, **error.values} if end else error.values
-            self._add(source.file, replace(error, values=values), sightings)
+            self._add_sightings(source.file, replace(error, values=values), sightings)
 
     def finish(self) -> None:
         """Add the errors that no abnormal end followed."""
         for source, reader in self._readers.items():
             for errors in reader.pending.values():
                 for error, sighting in errors:
-                    self._add(source.file, error, [sighting])
+                    self._add_sightings(source.file, error, [sighting])
         self._readers.clear()
 
     def read_first_failures(self, passage: Passage) -> str:
@@ -185,11 +182,12 @@ class ErrorLogs:
             )
             found = FirstFailure(qmgr, time, probe, code, passage.source.file, passage.lines[index])
             if len(self.first_failures) < limits.EVIDENCE_GROUPS:
-                known = self.first_failures.get((qmgr, probe), found)
-                self.first_failures[qmgr, probe] = max(known, found)
+                previous = self.first_failures.get((qmgr, probe), found)
+                self.first_failures[qmgr, probe] = max(previous, found)
         return _FDC_BOX.sub(lambda x: "\n" * x[0].count("\n"), passage.text)
 
-    def _add(self, file: str, content: Content, sightings: list[_Sighting]) -> None:
+    def _add_sightings(self, file: str, content: Content, sightings: list[_Sighting]) -> None:
+        """Merge the occurrences of one entry into its event, within the limit on events."""
         self.ids[content.message_id] += len(sightings)
         *earlier, (time, position, line) = sorted(sightings)[-2:]
         log, values = content.log, content.values

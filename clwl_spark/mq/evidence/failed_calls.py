@@ -110,14 +110,11 @@ class Call(NamedTuple):
     """An MQ call that failed; '' = not stated.
 
     Attributes:
-        reason: the reason code.
         verb: connect, open, put, get or subscribe. An open for a put counts as a put.
-        name: the queue or topic string.
+        name: the queue or, with `is_topic`, the topic string.
         qmgr: the queue manager that the application connects to.
         object_qmgr: the queue manager in the destination's name.
-        is_topic: `name` is a topic string.
-        channel: the client's channel.
-        host: its connection name.
+        host: the connection name of the client's `channel`.
         user: the user ID that the client supplies.
         cause: the key in the catalog's `client_causes` of a nested error.
         racf: the resource, class and access that RACF denied.
@@ -147,13 +144,10 @@ class Occurrences(NamedTuple):
 
 @dataclass(slots=True)
 class FailedCalls:
-    """The failed calls in any number of files.
+    """The failed calls in any number of files, grouped by distinct call.
 
-    Attributes:
-        damage: receives the calls that exceed the limit.
-        groups: the distinct calls.
-        latest: the last timestamp of each source that has a failed call.
-        count: the number of failed calls.
+    `damage` receives the calls that exceed the limit. `latest` has the last timestamp of each
+    source that has a failed call.
     """
 
     damage: Damage = field(default_factory=Damage)
@@ -165,27 +159,29 @@ class FailedCalls:
         """Add the failed calls of a passage, and return whether it has any."""
         text, source, before = passage.text, passage.source, self.count
         if not source.file.lower().endswith(_SOURCE_CODE):
-            traced = _traced(text) if any(x in text for x in _SIGNS) else ()
-            for index, time, call in chain(traced, _refused(text)):
+            traced = _calls_in_traces(text) if any(x in text for x in _SIGNS) else ()
+            for index, time, call in chain(traced, _denied_calls(text)):
                 if call.reason not in _NO_FAILURE and call.verb != "end":
-                    seen = Occurrences(passage.time_at(index) or time, source, passage.lines[index])
-                    self._add(call._replace(qmgr=call.qmgr or source.qmgr), seen)
+                    occurrence = Occurrences(
+                        passage.time_at(index) or time, source, passage.lines[index]
+                    )
+                    self._count_call(call._replace(qmgr=call.qmgr or source.qmgr), occurrence)
         if source in self.latest:
             end = text.rstrip()[-limits.LOG_ENTRY_BYTES :].split("\n")
             times = passage.times or [_time_in(x) for x in end]
             self.latest[source] = max(self.latest[source], *times)
         return self.count > before
 
-    def _add(self, call: Call, seen: Occurrences) -> None:
+    def _count_call(self, call: Call, occurrence: Occurrences) -> None:
         self.count += 1
         if earlier := self.groups.get(call):
-            seen = max(seen, earlier)._replace(total=earlier.total + 1)
+            occurrence = max(occurrence, earlier)._replace(total=earlier.total + 1)
         elif len(self.groups) >= limits.EVIDENCE_GROUPS:
             problem = f"skipped: there are over {limits.EVIDENCE_GROUPS:,} different failed calls"
-            self.damage.add(seen.source.file, seen.line, problem)
+            self.damage.add(occurrence.source.file, occurrence.line, problem)
             return
-        self.groups[call] = seen
-        self.latest.setdefault(seen.source, "")
+        self.groups[call] = occurrence
+        self.latest.setdefault(occurrence.source, "")
 
 
 @dataclass(slots=True)
@@ -201,6 +197,7 @@ class _Trace:
 
 
 def _time_in(line: str) -> str:
+    """Return the timestamp near the start of a line in ISO form, or ''."""
     found = _TIME.search(line, 0, 80)
     return "{}-{}-{}T{}".format(*found.groups()) if found else ""
 
@@ -213,12 +210,12 @@ def _reason_in(line: str) -> int:
     return int(first["code"]) if first["code"] else reason_named(first["name"])
 
 
-def _traced(text: str) -> Iterator[tuple[int, str, Call]]:
+def _calls_in_traces(text: str) -> Iterator[tuple[int, str, Call]]:
     """Yield the line's index, the time and the call of each error in an application's output."""
     lines, tracer = text.split("\n"), _Tracer()
     entry_end = -1
-    for index, whole in enumerate(lines):
-        line = whole[: limits.LOG_ENTRY_BYTES]
+    for index, full_line in enumerate(lines):
+        line = full_line[: limits.LOG_ENTRY_BYTES]
         if " Process(" in line or line.startswith("-----"):  # An entry of MQ's own error log.
             entry_end = index + 4 * _NEAR if " Process(" in line else -1
         if index <= entry_end or tracer.take_frame(index, line) or not _RELEVANT.search(line):
@@ -229,9 +226,9 @@ def _traced(text: str) -> Iterator[tuple[int, str, Call]]:
         if "JMSCMQ0001" in line and "MQRC_" not in line:  # The line was wrapped.
             line = " ".join([line.rstrip(), *(x[:200] for x in lines[index + 1 : index + 2])])
         if (ended := tracer.take(index, line, lines[index - 1])) and ended.reason:
-            yield ended.index, ended.time, _call(ended)
+            yield ended.index, ended.time, _parse_call(ended)
     if tracer.trace.reason:
-        yield tracer.trace.index, tracer.trace.time, _call(tracer.trace)
+        yield tracer.trace.index, tracer.trace.time, _parse_call(tracer.trace)
 
 
 @dataclass(slots=True)
@@ -291,7 +288,8 @@ def _note_settings(settings: dict[str, str], line: str) -> None:
             settings |= found.groupdict("") | ({"verb": "put"} if "target" in found[0] else {})
 
 
-def _call(trace: _Trace) -> Call:
+def _parse_call(trace: _Trace) -> Call:
+    """Extract the verb, destination and connection details of a failed call from its trace."""
     text = trace.text
     values = {name: found[1] for name, x in _LABELLED.items() if (found := x.search(text))}
     values |= {name: x for name, x in trace.settings.items() if x}
@@ -328,7 +326,7 @@ def _call(trace: _Trace) -> Call:
     )
 
 
-def _refused(text: str) -> Iterator[tuple[int, str, Call]]:
+def _denied_calls(text: str) -> Iterator[tuple[int, str, Call]]:
     """Yield the connections that runmqsc could not make, and the calls that RACF denied."""
     for pattern in (_MQSC, _RACF):
         index = done = 0

@@ -1,4 +1,8 @@
-"""Parse MQ error logs into entries: text, JSON, container output and z/OS job logs."""
+"""Parse MQ error logs into entries: text, JSON, container output and z/OS job logs.
+
+Entries are found by their message ID rather than by layout, because pasted entries often lose
+their header or their line breaks.
+"""
 
 import json
 import re
@@ -13,10 +17,6 @@ from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.text import limits
 from clwl_spark.text.parsers import DECODER
-
-# MERGED log_values:
-# Extract the names and numbers from one error log entry.
-
 
 _INSERT: Final = re.compile(
     r"Insert([1-3])\((.{0,500}?)\)(?=[\s,>]*+(?:[A-Z][A-Za-z]+\d?\(|\]|$))", re.DOTALL
@@ -72,10 +72,10 @@ def values_of(message_id: str, qmgr: str, inserts: str, text: str) -> dict[str, 
     numbers, _, comments = inserts[: limits.LOG_ENTRY_BYTES].partition("Comment")
     comment = dict(_INSERT.findall(comments))
     values: dict[str, str] = {"queue": meaning.object} if meaning.object else {}
-    _take(values, meaning.inserts, [comment.get(x, "") for x in "123"])
+    _fill_missing(values, meaning.inserts, [comment.get(x, "") for x in "123"])
     if meaning.numbers:
         arith = dict(_INSERT.findall(numbers))
-        _take(
+        _fill_missing(
             values,
             meaning.numbers,
             [
@@ -85,7 +85,7 @@ def values_of(message_id: str, qmgr: str, inserts: str, text: str) -> dict[str, 
         )
     if not (comment and meaning.inserts):
         others = [x for x in comment.values() if x != qmgr]
-        _take_from_text(values, meaning, text, others, is_zos=message_id.startswith("CSQ"))
+        _fill_from_text(values, meaning, text, others, is_zos=message_id.startswith("CSQ"))
     if meaning.role == "authority":
         text = " ".join(text[: limits.LOG_ENTRY_BYTES].replace("\n>", "\n").split())
         if meaning.kind == "not-authorized":
@@ -103,33 +103,38 @@ def _denied_access(
 ) -> dict[str, str]:
     """Return the object, its type and the permissions. MQ 9 writes `NAME [type]`, unquoted."""
     found = _PERMISSIONS.search(inserts.get("3", "")) or _PERMISSIONS.search(text)
-    asked = found[1].replace(" ", "") if found else "dsp" * message_id.startswith("AMQ8245")
+    permissions = found[1].replace(" ", "") if found else "dsp" * message_id.startswith("AMQ8245")
     if typed := _TYPED.search(f"{inserts.get('2', '')} {text}"):
         name, kind = typed.groups()
     else:
         name = (inserts.get("2") or "".join(_QUOTED.findall(text)[1:2])).strip()
-        words = set(asked.split("/"))
+        requested = set(permissions.split("/"))
         kinds = {
-            "qmgr": name == qmgr or words & {"connect", "altusr", "system"},
-            "topic": words & {"pub", "sub", "resume"},
-            "queue": words & {"put", "get", "browse"},
+            "qmgr": name == qmgr or requested & {"connect", "altusr", "system"},
+            "topic": requested & {"pub", "sub", "resume"},
+            "queue": requested & {"put", "get", "browse"},
         }
         kind = next((x for x, applies in kinds.items() if applies), "")
-    values = {"queue": name if _IS_NAME.fullmatch(name) else "", "type": kind, "permissions": asked}
+    values = {
+        "queue": name if _IS_NAME.fullmatch(name) else "",
+        "type": kind,
+        "permissions": permissions,
+    }
     return {key: value for key, value in values.items() if value}
 
 
-def _take_from_text(
+def _fill_from_text(
     values: dict[str, str], meaning: Meaning, text: str, inserts: list[str], *, is_zos: bool
 ) -> None:
+    """Fill in missing values from the quoted names, numbers and labels in a message."""
     text = " ".join(text[: limits.LOG_ENTRY_BYTES].replace("\n>", "\n").split())
     if not is_zos:
-        _take(values, meaning.quoted, dict.fromkeys(_QUOTED.findall(text)))
-    _take(values, meaning.quoted, inserts)
+        _fill_missing(values, meaning.quoted, dict.fromkeys(_QUOTED.findall(text)))
+    _fill_missing(values, meaning.quoted, inserts)
     if "errno" in meaning.numbers:
-        _take(values, ["errno"], [str(int(x, 16)) for x in _HEX_ERRNO.findall(text)])
+        _fill_missing(values, ["errno"], [str(int(x, 16)) for x in _HEX_ERRNO.findall(text)])
     elif meaning.numbers and not is_zos:
-        _take(values, meaning.numbers, _NUMBER.findall(_QUOTED.sub("", text)))
+        _fill_missing(values, meaning.numbers, _NUMBER.findall(_QUOTED.sub("", text)))
     for name in ("channel", *meaning.quoted, *meaning.numbers, *(["reason"] if is_zos else [])):
         if name not in values and name in _LABELLED and (found := _LABELLED[name].search(text)):
             values[name] = found[1][:300]
@@ -138,20 +143,13 @@ def _take_from_text(
         values["ciphers"] = " and ".join([*ciphers][:2])
 
 
-def _take(values: dict[str, str], names: Iterable[str], found: Iterable[str]) -> None:
-    """Fill in missing values. MQ writes ???? for one that it does not know."""
+def _fill_missing(values: dict[str, str], names: Iterable[str], found: Iterable[str]) -> None:
+    """Assign values to the names that have none yet, in order. MQ writes ???? for unknown ones."""
     for name, raw in zip(names, found, strict=False):
         if name == "_" or name in values or not (value := raw.strip("? \xa0")):
             continue
         if name not in ("channel", "queue") or _IS_NAME.fullmatch(value):
             values[name] = value
-
-
-# MERGED log_entries:
-# Split MQ error logs into entries: text, JSON, container output and z/OS job logs.
-#
-# Entries are found by their message ID rather than by layout, because pasted entries often lose
-# their header or their line breaks.
 
 
 FIRST_DATED: Final = "1000"
@@ -211,7 +209,7 @@ _JSON_TIME: Final = '"ibm_datetime":"'
 _JSON_THREAD: Final = re.compile(r'_processId":"(\d+)","ibm_threadId":"(\d+)"')
 _PROCESS_ID: Final = re.compile(r'Insert2(?<=tInsert2)(?:\(\d+\)|":"\d+")')
 """CommentInsert2 is often a process ID. The lookbehind makes the search start at a rare letter."""
-_MOST_CACHED: Final = 20_000
+_MAX_CACHED: Final = 20_000
 _SAMPLE: Final = 1 << 14
 
 
@@ -236,9 +234,7 @@ class Content:
     """What an entry says. Equal entries share one instance, because retries repeat endlessly.
 
     Attributes:
-        log: who wrote it.
         message_id: with its severity letter, if it has one.
-        values: the known fields.
         message: MQ's first sentence, only for an ID that the catalog lacks.
         waits: it is an error that names no channel, which a later entry may do.
         is_abend: it reports the abnormal end of a channel.
@@ -294,22 +290,27 @@ class LogSplitter:
         """Yield the entries of the source's next passage."""
         self._passage, self._index, text = passage, 0, passage.text
         for cache in (self._by_text, self._by_values, self._by_line):
-            if len(cache) > _MOST_CACHED:
+            if len(cache) > _MAX_CACHED:
                 cache.clear()
         sample = text[:_SAMPLE]
         if len(names := set(_STARTED.findall(sample))) == 1:
             self._container_qmgr = names.pop()
         if f"\n{_JSON_LINE}" in sample:
-            return self._json_lines(text)
-        return self._container_lines(text) if _CONTAINER_LINE.search(sample) else self._mixed(text)
+            return self._parse_json_lines(text)
+        return (
+            self._parse_container_lines(text)
+            if _CONTAINER_LINE.search(sample)
+            else self._parse_mixed(text)
+        )
 
     # The next two methods only save time: they parse a line once, and then recognize its repeats.
 
-    def _container_lines(self, text: str) -> Iterator[Entry]:
+    def _parse_container_lines(self, text: str) -> Iterator[Entry]:
+        """Yield the entries of a container's one-line format, caching repeated lines."""
         lines, start = text.split("\n"), 0
-        numbers, known = self._passage.lines, self._by_line.get
+        numbers, cached = self._passage.lines, self._by_line.get
         for index, line in enumerate(lines):
-            content = known(line[24:]) or known(key := _PROCESS_ID.sub("", line[24:]))
+            content = cached(line[24:]) or cached(key := _PROCESS_ID.sub("", line[24:]))
             # A message without inserts can continue on the next line.
             if content is None and not (
                 _CONTAINER_LINE.match(line)
@@ -317,58 +318,59 @@ class LogSplitter:
             ):
                 continue
             if start < index:
-                yield from self._other_lines(lines, start, index)
+                yield from self._parse_line_range(lines, start, index)
             start = index + 1
             if content:
                 yield numbers[index], line[:24], "", content
             else:
-                yield from self._first_of_its_kind(line, index, key)
-        yield from self._other_lines(lines, start, len(lines))
+                yield from self._parse_and_cache_line(line, index, key)
+        yield from self._parse_line_range(lines, start, len(lines))
 
-    def _json_lines(self, text: str) -> Iterator[Entry]:
+    def _parse_json_lines(self, text: str) -> Iterator[Entry]:
+        """Yield the entries of MQ's JSON format, caching repeated lines."""
         lines, start = text.split("\n"), 0
-        numbers, known = self._passage.lines, self._by_line.get
+        numbers, cached = self._passage.lines, self._by_line.get
         for index, line in enumerate(lines):
             # MQ writes the ID and the inserts, the time, its name and host, and then the thread.
             head, _, tail = line.partition(_JSON_TIME)
             end = tail.find('"ibm_', 45)
             # The last two parts detect a line that is cut, or that has a second entry.
             key = f"{head}{tail[23:end]}{line[-2:]}{len(line) >> 8}"
-            content = known(key) or known(key := _PROCESS_ID.sub("", key))
+            content = cached(key) or cached(key := _PROCESS_ID.sub("", key))
             if content is None and not (
                 head.startswith(_JSON_LINE) and tail[23:25] == 'Z"' and line.endswith('"}')
             ):
                 continue
             if start < index:
-                yield from self._other_lines(lines, start, index)
+                yield from self._parse_line_range(lines, start, index)
             start = index + 1
             if content is None:
                 is_usual = not re.search(r'Insert\d"|_serverName"|"host"|_messageId"', tail[end:])
-                yield from self._first_of_its_kind(line, index, key if is_usual else "")
+                yield from self._parse_and_cache_line(line, index, key if is_usual else "")
             elif (content.waits or content.is_abend) and (thread := _JSON_THREAD.search(tail, end)):
                 yield numbers[index], tail[:24], f"{thread[1]}.{thread[2]}", content
             else:
                 yield numbers[index], tail[:24], "-", content
-        yield from self._other_lines(lines, start, len(lines))
+        yield from self._parse_line_range(lines, start, len(lines))
 
-    def _other_lines(self, lines: list[str], start: int, stop: int) -> Iterator[Entry]:
+    def _parse_line_range(self, lines: list[str], start: int, stop: int) -> Iterator[Entry]:
         self._index = start
-        return self._mixed("\n".join(lines[start:stop]))
+        return self._parse_mixed("\n".join(lines[start:stop]))
 
-    def _first_of_its_kind(self, line: str, index: int, key: str) -> list[Entry]:
+    def _parse_and_cache_line(self, line: str, index: int, key: str) -> list[Entry]:
         self._index = index
-        entries = [*self._mixed(line)]
+        entries = [*self._parse_mixed(line)]
         if key and len(entries) == 1:
             self._by_line[key] = entries[0][3]
         return entries
 
-    def _mixed(self, text: str) -> Iterator[Entry]:
-        """Read JSON entries and any text between them."""
+    def _parse_mixed(self, text: str) -> Iterator[Entry]:
+        """Yield the JSON entries in a text, and the text entries between them."""
         done = 0
         while '"' in text and (key := _JSON_KEY.search(text, done)):
             start = text.rfind("{", done, key.start())
             start = key.start() if start < 0 else start
-            yield from self._text(text[done:start])
+            yield from self._parse_text_entries(text[done:start])
             try:
                 # The slice matters: a JSON error counts the lines of the whole text.
                 fields, length = DECODER.raw_decode(text[start : start + limits.LOG_ENTRY_BYTES])
@@ -380,19 +382,19 @@ class LogSplitter:
                     fields = {
                         x: str(y or "").encode(errors="replace").decode() for x, y in fields.items()
                     }
-                yield self._json_entry(key[1], fields)
+                yield self._parse_json_entry(key[1], fields)
             else:
-                self._report("the JSON entry is truncated or damaged")
+                self._report_damage("the JSON entry is truncated or damaged")
                 done = text.find("\n", key.end()) + 1 or len(text)
             self._index += text.count("\n", start, done)
-        yield from self._text(text[done:])
+        yield from self._parse_text_entries(text[done:])
 
-    def _json_entry(self, message_id: str, fields: Mapping[str, Any]) -> Entry:
+    def _parse_json_entry(self, message_id: str, fields: Mapping[str, Any]) -> Entry:
         get = fields.get
         inserts = [
             f"{name}({x})" for name, new, old in _JSON_INSERTS if (x := get(new) or get(old))
         ]
-        return self._entry(
+        return self._build_entry(
             message_id,
             str(get("message", "")).removeprefix(f"{message_id}:"),
             " ".join(inserts),
@@ -402,11 +404,12 @@ class LogSplitter:
             thread=f"{get('ibm_processId')}.{get('ibm_threadId')}"[:40],
         )
 
-    def _text(self, text: str) -> Iterator[Entry]:
+    def _parse_text_entries(self, text: str) -> Iterator[Entry]:
+        """Yield the entries of plain text, and report those that are truncated."""
         lines, done = 0, 0
         for cut in _CUT_JSON.finditer(text) if "{" in text else ():
             lines, done = lines + text.count("\n", done, cut.start()), cut.start()
-            self._report("the JSON entry is truncated or damaged", lines)
+            self._report_damage("the JSON entry is truncated or damaged", lines)
         # A pattern that starts with a literal is searched many times faster.
         parts = (_ANY_ID if "CSQX" in text else _AMQ).split(text)
         before = parts[0]
@@ -417,15 +420,17 @@ class LogSplitter:
             self._index += before.count("\n")
             end = after.find(_RULE)
             if header < 0:
-                yield self._bare(message_id, before, after if end < 0 else after[:end])
+                yield self._parse_headerless_entry(
+                    message_id, before, after if end < 0 else after[:end]
+                )
             else:
                 if end < 0 or after.find(_HEADER, 0, end) >= 0:
-                    own = after.partition(_HEADER)[0]
-                    if not _is_complete(own):
-                        self._report("the entry is cut short")
-                    end = len(_own_text(own))
+                    body = after.partition(_HEADER)[0]
+                    if not _is_complete(body):
+                        self._report_damage("the entry is cut short")
+                    end = len(_text_written_by_mq(body))
                 qmgr, utc = _QMGR.search(before, header), _UTC.search(before, header)
-                yield self._entry(
+                yield self._build_entry(
                     message_id,
                     after[:end],
                     before[utc.end() :] if utc else "",
@@ -438,8 +443,7 @@ class LogSplitter:
         self._report_headers(before)
         self._index += before.count("\n")
 
-    def _bare(self, message_id: str, before: str, text: str) -> Entry:
-        """Read an entry that has no header."""
+    def _parse_headerless_entry(self, message_id: str, before: str, text: str) -> Entry:
         prefix = before[max(before.rfind("\n") + 1, len(before) - 200) :]
         iso = _ISO.search(prefix)
         time = f"{iso[1]}T{iso[2]}" if iso else self._undated_time(prefix)
@@ -451,15 +455,17 @@ class LogSplitter:
             )
             found = _ZOS_PREFIX.match(text)
             qmgr, start = (found[1], found.end()) if found else ("", 0)
-            return self._entry(message_id, text[start:].rstrip("+"), time=time, qmgr=qmgr)
+            return self._build_entry(message_id, text[start:].rstrip("+"), time=time, qmgr=qmgr)
         message, *inserts = re.split(
             r" \[(?=[A-Z][a-z]+Insert\d)", text.partition("\n")[0], maxsplit=1
         )
         if inserts:
-            return self._entry(message_id, message, inserts[0], time=time)
-        return self._entry(message_id, _own_text(text.partition(_HEADER)[0]), time=time)
+            return self._build_entry(message_id, message, inserts[0], time=time)
+        return self._build_entry(
+            message_id, _text_written_by_mq(text.partition(_HEADER)[0]), time=time
+        )
 
-    def _entry(  # noqa: PLR0913
+    def _build_entry(  # noqa: PLR0913
         self,
         message_id: str,
         text: str,
@@ -470,7 +476,7 @@ class LogSplitter:
         host: str = "",
         thread: str = "",
     ) -> Entry:
-        """Record an entry with its writer and its time."""
+        """Build an entry, reusing the `Content` of an equal earlier one."""
         time, meaning = time or self._passage.time_at(self._index), meaning_of(message_id)
         if not time and _WITHOUT_SEVERITY.fullmatch(message_id):
             meaning = meaning or UNKNOWN  # Someone pasted it, so it can be an error.
@@ -491,7 +497,7 @@ class LogSplitter:
             )
         return self._passage.lines[self._index], time, thread, content
 
-    def _report(self, problem: str, later_lines: int = 0) -> None:
+    def _report_damage(self, problem: str, later_lines: int = 0) -> None:
         self._damage.add(self._source.file, self._passage.lines[self._index + later_lines], problem)
 
     def _report_headers(self, text: str) -> None:
@@ -499,7 +505,7 @@ class LogSplitter:
         lines = 0
         for part in text.split(_HEADER)[:-1]:
             lines += part.count("\n")
-            self._report("the entry has a header but no message ID", lines)
+            self._report_damage("the entry has a header but no message ID", lines)
 
     def _undated_time(self, prefix: str) -> str:
         """Return the time of a job log's line, and count the days at each midnight."""
@@ -520,13 +526,15 @@ class LogSplitter:
         if self._day_first is None:
             self._day_first = _is_day_first({x[0] for x in _LOCAL_TIME.findall(block)})
         written, hour, minute, second, half = found.groups()
-        day = _day(written, self._day_first) or _day(written, not self._day_first)
+        day = _parse_local_date(written, self._day_first) or _parse_local_date(
+            written, not self._day_first
+        )
         if half:
             hour = str(int(hour) % 12 + 12 * (half == "P"))
         return f"{day}T{hour.zfill(2)}:{minute}:{second}" if day else ""
 
 
-def _own_text(text: str) -> str:
+def _text_written_by_mq(text: str) -> str:
     """Return the part of a text that MQ wrote, where no line of dashes ends the entry."""
     text = text[: limits.LOG_ENTRY_BYTES]
     if not (message := _MESSAGE.match(text)):
@@ -553,7 +561,8 @@ def _without_variation(meaning: Meaning, inserts: str, text: str) -> tuple[str, 
 
 
 @lru_cache(maxsize=1024)
-def _day(written: str, day_first: bool) -> str:  # noqa: FBT001
+def _parse_local_date(written: str, day_first: bool) -> str:  # noqa: FBT001
+    """Convert a date in a local format to ISO form; '' if it is invalid in that order."""
     parts = re.split(r"\D", written)
     month, day, year = map(int, parts)
     if len(parts[0]) == len("2026"):
@@ -570,7 +579,7 @@ def _is_day_first(dates: set[str]) -> bool:
     """Choose the date order in which most dates are valid, and then closest together."""
 
     def oddness(day_first: bool) -> tuple[int, int, bool]:  # noqa: FBT001
-        days = [date.fromisoformat(day) for x in dates if (day := _day(x, day_first))]
+        days = [date.fromisoformat(day) for x in dates if (day := _parse_local_date(x, day_first))]
         span = (max(days) - min(days)).days if days else 0
         return -len(days), span, day_first != any("." in x for x in dates)
 

@@ -6,20 +6,17 @@ from typing import NamedTuple
 
 from clwl_spark.text import limits
 
-# MERGED damage:
-# The parts of the evidence that could not be read.
-
 
 class Evidence(NamedTuple):
-    """A place in an input file, and what it shows. Line 0 stands for the whole file."""
+    """A location in an input file, and what it shows. Line 0 stands for the whole file."""
 
     file: str
     line: int
     text: str
 
     def __str__(self) -> str:
-        place = f"{self.file}:{self.line}" if self.line else self.file
-        return f"{place}: {self.text}" if place else self.text
+        location = f"{self.file}:{self.line}" if self.line else self.file
+        return f"{location}: {self.text}" if location else self.text
 
 
 @dataclass(slots=True)
@@ -34,10 +31,6 @@ class Damage:
         self.count += 1
         if len(self.listed) < limits.LISTED_DAMAGE:
             self.listed.append(Evidence(file, line, problem))
-
-
-# MERGED passages:
-# Unwrapped evidence, with the place that it came from.
 
 
 class Source(NamedTuple):
@@ -55,11 +48,9 @@ class Source(NamedTuple):
 
 
 class Passage(NamedTuple):
-    """Text from one source, oldest first. A large file has several passages.
+    """Text from one source without its envelope, oldest first. A large file has several passages.
 
     Attributes:
-        source: who wrote it.
-        text: the text without its envelope.
         lines: the line in the file for each line of the text. It can have spare items.
         times: the envelope's ISO timestamp for each line, or ''. It is empty without an envelope.
     """

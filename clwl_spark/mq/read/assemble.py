@@ -1,4 +1,11 @@
-"""Combine the files of a queue manager into rows."""
+"""Combine the files of a queue manager into rows.
+
+An object that several files describe is one object, in one set of clusters. That is resolved
+before there are rows, because rows are merged by keys that include the cluster. `states` are always
+those of one queue manager, in file order. Line 0 marks an object of the base snapshot.
+
+Source: CONTRACT, 6, 8 and 11.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -35,18 +42,10 @@ from clwl_spark.mq.read.state import action_of, refuse, settle
 from clwl_spark.mq.read.values import PREFIX
 from clwl_spark.mq.syntax import cook_list
 
-# MERGED repetitions:
-# An object that several texts of a queue manager have is one object, in one set of clusters.
-#
-# Rows are merged by keys that hold the cluster, so that this is settled before there are rows.
-#
-# Source: CONTRACT, "What MQ's texts become", 6 and 8.
-
-
 Lists = Mapping[str, list[str]]
 
 _CLUSTERS: Final = ("CLUSTER", "CLUSNL")
-_KEYWORDS: Final = {
+_CLUSTER_KEYWORDS: Final = {
     "queue": _CLUSTERS,
     "channel": _CLUSTERS,
     "topic": _CLUSTERS,
@@ -55,17 +54,18 @@ _KEYWORDS: Final = {
 """Kind -> the attribute that names one cluster, and the one that names a list of them."""
 
 
-def _repeated(states: Sequence[TextState]) -> Iterator[tuple[Key, list[TextState]]]:
-    """Objects of several texts, and these in order; what a snapshot has (line 0) is no text."""
-    texts: dict[Key, list[TextState]] = {}
+def _objects_in_several_files(states: Sequence[TextState]) -> Iterator[tuple[Key, list[TextState]]]:
+    """Yield each object that several files define, with those files. The base does not count."""
+    files: dict[Key, list[TextState]] = {}
     for state in states:
         for key, definition in state.objects.items():
             if definition.line and not definition.implied and BESIDE not in definition.attributes:
-                texts.setdefault(key, []).append(state)
-    return ((key, sources) for key, sources in texts.items() if sources[1:])
+                files.setdefault(key, []).append(state)
+    return ((key, sources) for key, sources in files.items() if sources[1:])
 
 
-def _stamp(definition: Definition) -> str:
+def _altered_at(definition: Definition) -> str:
+    """Return a definition's ALTDATE and ALTTIME, or '' if it has no date."""
     return values.stamp(definition.attributes, "ALT")
 
 
@@ -75,62 +75,57 @@ def complete_clusters(states: Sequence[TextState]) -> None:
     A blank CLUSTER does not, for example, because the object may have a CLUSNL.
     """
     for state in states:
-        for key, own in state.objects.items():
-            if not own.shown or own.kind not in ("queue", "channel"):
+        for key, this in state.objects.items():
+            if not this.shown or this.kind not in ("queue", "channel"):
                 continue
-            stated = {x: own.attributes[x] for x in _CLUSTERS if x in own.attributes}
+            stated = {x: this.attributes[x] for x in _CLUSTERS if x in this.attributes}
             # `merge_rows` applies a queue with neither attribute to all of its rows.
-            if any(stated.values()) or (own.kind == "queue" and not stated):
+            if any(stated.values()) or (this.kind == "queue" and not stated):
                 continue
             for other in (x.objects[key].attributes for x in states if key in x.objects):
                 if missing := {x: other[x] for x in _CLUSTERS if other.get(x) and x not in stated}:
-                    state.objects[key] = replace(own, attributes=own.attributes | missing)
+                    state.objects[key] = replace(this, attributes=this.attributes | missing)
 
 
-def change_repositories(states: Sequence[TextState], lists: Lists) -> None:
-    """Let what texts say of being a repository take the place of what a snapshot has (line 0).
+def change_repositories(states: Sequence[TextState], namelists: Lists) -> None:
+    """Replace the base snapshot's REPOS and REPOSNL by those of later files, in place.
 
-    An older text, and a name list that is not known, take the place of nothing.
-
-    Args:
-        states: of one queue manager, in order of the texts; they are changed.
-        lists: its name lists.
+    A file with an older ALTDATE, or with an unknown namelist, replaces nothing.
     """
     key = ("qmgr", states[0].qmgr)
-    texts = [x for x in states if key in x.objects]
-    for state in texts[1:]:
-        old, own = texts[0].objects[key], state.objects[key]
-        listed = own.attributes.get("REPOSNL")
-        if listed and listed not in lists:
-            if own.is_change:
-                _refuse_list(state, own, listed)
-        elif not (old.line or "" < _stamp(own) < _stamp(old)):
-            texts[0].objects[key] = replace(
-                old, attributes=old.attributes | _cluster_attributes(own)
+    files = [x for x in states if key in x.objects]
+    for state in files[1:]:
+        old, new = files[0].objects[key], state.objects[key]
+        namelist = new.attributes.get("REPOSNL")
+        if namelist and namelist not in namelists:
+            if new.is_change:
+                _reject_unknown_reposnl(state, new, namelist)
+        elif not (old.line or "" < _altered_at(new) < _altered_at(old)):
+            files[0].objects[key] = replace(
+                old, attributes=old.attributes | _cluster_attributes(new)
             )
 
 
-def _refuse_list(state: TextState, own: Definition, listed: str) -> None:
-    """Take out of a text's ALTER QMGR what it says of being a repository."""
-    reason = str(no_namelist(listed, "REPOSNL", state.qmgr))
-    state.rejects.append(Reject(state.source, own.line, f"REPOSNL({listed})", reason))
+def _reject_unknown_reposnl(state: TextState, definition: Definition, namelist: str) -> None:
+    """Reject an unknown REPOSNL, and remove REPOS and REPOSNL from the file's ALTER QMGR."""
+    reason = str(no_namelist(namelist, "REPOSNL", state.qmgr))
+    state.rejects.append(Reject(state.source, definition.line, f"REPOSNL({namelist})", reason))
     remaining = {
-        x: value for x, value in own.attributes.items() if x.lstrip(PREFIX) not in _KEYWORDS["qmgr"]
+        x: value
+        for x, value in definition.attributes.items()
+        if x.lstrip(PREFIX) not in _CLUSTER_KEYWORDS["qmgr"]
     }
-    state.objects[own.kind, own.name] = replace(own, attributes=remaining)
+    state.objects[definition.kind, definition.name] = replace(definition, attributes=remaining)
 
 
 def change_earlier(states: Sequence[TextState]) -> None:
-    """Carry DEFINE with REPLACE, and ALTER QMGR, out on what earlier texts say.
+    """Apply each DEFINE with REPLACE, and each ALTER QMGR, to the objects of earlier files.
 
-    Those that have an ALTDATE are of a dump: they tell how it was at some time.
-
-    Args:
-        states: of one queue manager, in order of the texts; they are changed.
+    One with an ALTDATE is not applied: it comes from a dump, and describes a state at some time.
     """
-    for key, texts in _repeated(states):
+    for key, files in _objects_in_several_files(states):
         before: list[TextState] = []
-        for state in texts:
+        for state in files:
             new = state.objects[key]
             if before and new.is_change:
                 for other in before:
@@ -138,13 +133,13 @@ def change_earlier(states: Sequence[TextState]) -> None:
                     other.objects[key] = replace(old, attributes=old.attributes | new.attributes)
                 del state.objects[key]
                 continue
-            if new.replaces and not _stamp(new):
-                before = [x for x in before if not _gives_way(x, new)]
+            if new.replaces and not _altered_at(new):
+                before = [x for x in before if not _remove_if_replaced(x, new)]
             before.append(state)
 
 
-def _gives_way(state: TextState, new: Definition) -> bool:
-    """Take out of a text what a definition replaces; no object changes its type by that."""
+def _remove_if_replaced(state: TextState, new: Definition) -> bool:
+    """Remove a file's object if `new` replaces it, and return whether it did."""
     old = state.objects[new.kind, new.name]
     if old.subtype not in ("", new.subtype) or old.attributes == new.attributes:
         return False
@@ -152,89 +147,80 @@ def _gives_way(state: TextState, new: Definition) -> bool:
     return True
 
 
-def agree(states: Sequence[TextState], lists: Lists) -> None:
-    """Give each object the type and clusters of its newest text; without dates, of its first.
-
-    Args:
-        states: of one queue manager, in order of the texts; they are changed.
-        lists: its name lists.
-    """
-    for key, texts in _repeated(states):
-        telling = [x for x in texts if _cluster_attributes(x.objects[key])]
-        if not telling:
+def agree(states: Sequence[TextState], namelists: Lists) -> None:
+    """Give each object the type and clusters of its newest file or, without dates, of its first."""
+    for key, files in _objects_in_several_files(states):
+        stating = [x for x in files if _cluster_attributes(x.objects[key])]
+        if not stating:
             continue
-        right = telling[0]
-        for state in telling:
-            if "" < _stamp(right.objects[key]) < _stamp(state.objects[key]):
-                right = state
-        for state in telling:
-            _follow(state, right, key, lists)
+        winner = stating[0]
+        for state in stating:
+            if "" < _altered_at(winner.objects[key]) < _altered_at(state.objects[key]):
+                winner = state
+        for state in stating:
+            _adopt_clusters(state, winner, key, namelists)
 
 
-def _follow(state: TextState, right: TextState, key: Key, lists: Lists) -> None:
-    """Let a text's object be where it is in the text that counts, or refuse it."""
-    own, other = state.objects[key], right.objects[key]
-    mine, others = _description(own, other, lists), _description(other, own, lists)
+def _adopt_clusters(state: TextState, winner: TextState, key: Key, lists: Lists) -> None:
+    """Give a file's object the clusters that it has in the winning file, or drop it.
+
+    A disagreement that no ALTDATE explains becomes a reject.
+    """
+    this, other = state.objects[key], winner.objects[key]
+    mine, others = (
+        _describe_membership(this, other, lists),
+        _describe_membership(other, this, lists),
+    )
     if mine == others:
         return
-    is_older = "" < _stamp(own) < _stamp(other)
+    is_older = "" < _altered_at(this) < _altered_at(other)
     if not is_older:
         reason = (
-            f"the files disagree: {own.name} is {mine} at {state.source}:{own.line} and {others} "
-            f"at {right.source}:{other.line}, and no ALTDATE shows which is newer. Remove the "
+            f"the files disagree: {this.name} is {mine} at {state.source}:{this.line} and {others} "
+            f"at {winner.source}:{other.line}, and no ALTDATE shows which is newer. Remove the "
             "outdated one"
         )
-        state.rejects.append(Reject(state.source, own.line, own.name, reason))
-    if own.kind == "qmgr" or (is_older and own.subtype in ("", other.subtype or own.subtype)):
-        state.objects[key] = replace(own, attributes=own.attributes | _cluster_attributes(other))
+        state.rejects.append(Reject(state.source, this.line, this.name, reason))
+    if this.kind == "qmgr" or (is_older and this.subtype in ("", other.subtype or this.subtype)):
+        state.objects[key] = replace(this, attributes=this.attributes | _cluster_attributes(other))
     else:
         del state.objects[key]
 
 
 def _cluster_attributes(definition: Definition) -> Attributes:
-    """What a text tells of an object's clusters; where one attribute is set, the other is blank."""
-    keywords = _KEYWORDS.get(definition.kind, ())
+    """Return the cluster attributes that a definition states. Setting one blanks the other."""
+    keywords = _CLUSTER_KEYWORDS.get(definition.kind, ())
     stated = {x: definition.attributes[x] for x in keywords if x in definition.attributes}
     in_part = (definition.shown or definition.is_change) and not any(stated.values())
     return stated if in_part else dict.fromkeys(keywords, "") | stated
 
 
-def _description(definition: Definition, other: Definition, lists: Lists) -> str:
-    """An object's type and clusters in words; what its text leaves open is as in the other."""
+def _describe_membership(definition: Definition, other: Definition, lists: Lists) -> str:
+    """Describe an object's type and clusters, taking anything unstated from `other`."""
     stated = _cluster_attributes(other) | _cluster_attributes(definition)
-    cluster, listed = (stated.get(x, "") for x in _KEYWORDS[definition.kind])
-    names = ", ".join(sorted({cluster, *lists.get(listed, [listed])} - {""})) or "no cluster"
+    cluster, namelist = (stated.get(x, "") for x in _CLUSTER_KEYWORDS[definition.kind])
+    names = ", ".join(sorted({cluster, *lists.get(namelist, [namelist])} - {""})) or "no cluster"
     if definition.kind == "qmgr":
         return f"a full repository of {names}"
     return f"a {definition.subtype or other.subtype or definition.kind} in {names}"
 
 
-# MERGED assemble:
-# What the texts of a queue manager say together, as rows.
-
-
-_NAMED: Final = re.compile(r"\w+ \w+ ?\( ?'?([^')]*[^') ])", re.ASCII)
+_OBJECT_NAME: Final = re.compile(r"\w+ \w+ ?\( ?'?([^')]*[^') ])", re.ASCII)
 """The object that a command names."""
 
 
 def rows_of(states: Sequence[TextState]) -> tuple[list[SourcedRow], list[Reject]]:
-    """Give the rows of texts of one queue manager; name lists and topics count across texts.
+    """Return the rows and rejects of one queue manager's files, without changing `states`.
 
-    Args:
-        states: what each text says of it, in order of the texts; they stay as they are.
-
-    Returns:
-        Rows, several per table key where texts repeat each other; and what could not be used.
-
-    Source: CONTRACT, "What MQ's texts become".
+    Namelists and topics apply across files. A key has several rows if files repeat each other.
     """
     states = together(states)
-    around, rejects = surroundings(states)
+    context, rejects = surroundings(states)
     rows: list[SourcedRow] = []
     for state in states:
-        refused: list[Reject] = list(state.rejects)
-        rows.extend(_rows(state, around, refused))
-        rejects.extend(sorted(refused, key=lambda x: x.line))
+        file_rejects: list[Reject] = list(state.rejects)
+        rows.extend(_file_rows(state, context, file_rejects))
+        rejects.extend(sorted(file_rejects, key=lambda x: x.line))
     rows.extend(_refused_views(states, rows))
     rows.extend(authority_rows(states))
     rows.extend(rule_rows(states))
@@ -242,21 +228,21 @@ def rows_of(states: Sequence[TextState]) -> tuple[list[SourcedRow], list[Reject]
 
 
 def together(states: Sequence[TextState]) -> list[TextState]:
-    """Copies of a queue manager's texts, each with what the others do to its objects."""
+    """Return copies of a queue manager's files, with their effects on each other applied."""
     copies = [
         replace(state, objects={**state.objects}, rejects=[*state.rejects], open=[*state.open])
         for state in states
     ]
     settle(copies)
     complete_clusters(copies)
-    change_repositories(copies, _namelists(copies))
+    change_repositories(copies, _collect_namelists(copies))
     change_earlier(copies)
-    agree(copies, _namelists(copies))
+    agree(copies, _collect_namelists(copies))
     return copies
 
 
 def surroundings(states: Sequence[TextState]) -> tuple[Surroundings, list[Reject]]:
-    """Collect what definitions of a queue manager refer to, from all its texts."""
+    """Collect a queue manager's namelists, topics, suspensions and repositories from its files."""
     qmgr = states[0].qmgr
     objects = [definition for state in states for definition in state.objects.values()]
     topics = {
@@ -264,16 +250,16 @@ def surroundings(states: Sequence[TextState]) -> tuple[Surroundings, list[Reject
         for definition in objects
         if definition.kind == "topic" and "TOPICSTR" in definition.attributes
     }
-    namelists = _namelists(states)
-    bare = Surroundings(qmgr, namelists, None, {}, _visible_topics(states, namelists) | topics)
+    namelists = _collect_namelists(states)
+    context = Surroundings(qmgr, namelists, None, {}, _visible_topics(states, namelists) | topics)
     rejects: list[Reject] = []
     suspended: dict[str, bool] = {}
     for state in states:
         for (keyword, name), (value, line) in state.suspensions.items():
-            names = _resolved(name, keyword, bare, (state.source, line), rejects)
+            names = _resolve_clusters(name, keyword, context, (state.source, line), rejects)
             suspended.update(dict.fromkeys(names, value))
-    repositories = _repositories(states, bare, rejects)
-    return replace(bare, repositories=repositories, suspended=suspended), rejects
+    repositories = _repository_clusters(states, context, rejects)
+    return replace(context, repositories=repositories, suspended=suspended), rejects
 
 
 def cluster_topics(state: TextState) -> dict[tuple[str, str], str]:
@@ -291,19 +277,19 @@ def cluster_topics(state: TextState) -> dict[tuple[str, str], str]:
 
 def _visible_topics(states: Sequence[TextState], namelists: dict[str, list[str]]) -> dict[str, str]:
     """Return name -> topic string of other queue managers' topics in this one's clusters."""
-    known = states[0].cluster_topics
-    if not known:
+    topics = states[0].cluster_topics
+    if not topics:
         return {}
     clusters = {x.attributes.get("CLUSTER") for state in states for x in state.views}
-    for own in (
+    for receiver in (
         x.attributes for y in states for x in y.objects.values() if x.subtype == "CLUSRCVR"
     ):
-        clusters |= {own.get("CLUSTER"), *namelists.get(own.get("CLUSNL", ""), ())}
-    return {name: string for (cluster, name), string in known.items() if cluster in clusters}
+        clusters |= {receiver.get("CLUSTER"), *namelists.get(receiver.get("CLUSNL", ""), ())}
+    return {name: string for (cluster, name), string in topics.items() if cluster in clusters}
 
 
-def _namelists(states: Sequence[TextState]) -> dict[str, list[str]]:
-    """Name list -> its names."""
+def _collect_namelists(states: Sequence[TextState]) -> dict[str, list[str]]:
+    """Return the names in each namelist, from its newest definition."""
     namelists = [
         x
         for state in states
@@ -311,94 +297,98 @@ def _namelists(states: Sequence[TextState]) -> dict[str, list[str]]:
         if x.kind == "namelist" and ("NAMES" in x.attributes or not x.shown)
     ]
     return {
-        x.name: cook_list(x.attributes.get("NAMES", "")) for x in sorted(namelists, key=_changed)
+        x.name: cook_list(x.attributes.get("NAMES", ""))
+        for x in sorted(namelists, key=_alteration_order)
     }
 
 
-def _repositories(
-    states: Sequence[TextState], bare: Surroundings, rejects: list[Reject]
+def _repository_clusters(
+    states: Sequence[TextState], context: Surroundings, rejects: list[Reject]
 ) -> frozenset[str] | None:
-    """Clusters that the queue manager is a full repository of; None = no text tells it."""
+    """Return the clusters that the queue manager is a full repository of; None = not stated."""
     clusters: set[str] = set()
     is_stated = False
     for state in states:
-        own = state.objects.get(("qmgr", state.qmgr))
-        if own is None:
+        qmgr = state.objects.get(("qmgr", state.qmgr))
+        if qmgr is None:
             continue
         is_stated = (
-            is_stated or not own.shown or not own.attributes.keys().isdisjoint(_KEYWORDS["qmgr"])
+            is_stated
+            or not qmgr.shown
+            or not qmgr.attributes.keys().isdisjoint(_CLUSTER_KEYWORDS["qmgr"])
         )
-        clusters.add(own.attributes.get("REPOS", ""))
-        place = (state.source, own.line)
+        clusters.add(qmgr.attributes.get("REPOS", ""))
+        location = (state.source, qmgr.line)
         clusters.update(
-            _resolved(own.attributes.get("REPOSNL", ""), "REPOSNL", bare, place, rejects)
+            _resolve_clusters(
+                qmgr.attributes.get("REPOSNL", ""), "REPOSNL", context, location, rejects
+            )
         )
     return frozenset(clusters - {""}) if is_stated else None
 
 
-def _changed(definition: Definition) -> str:
-    """When a definition was changed; the newest of a name list counts."""
+def _alteration_order(definition: Definition) -> str:
+    """Return a sort key that puts the most recently altered definition last."""
     attributes = definition.attributes
     return f"{attributes.get('ALTDATE', '')} {attributes.get('ALTTIME', '')}"
 
 
-def _resolved(
-    name: str, keyword: str, bare: Surroundings, place: tuple[str, int], rejects: list[Reject]
+def _resolve_clusters(
+    name: str, keyword: str, context: Surroundings, location: tuple[str, int], rejects: list[Reject]
 ) -> list[str]:
-    """Clusters of a CLUSTER or name list attribute; an unknown name list becomes a reject."""
+    """Return the clusters that an attribute names, and reject an unknown namelist."""
     if keyword == "CLUSTER":
         return [name]
     if not name:
         return []
     try:
-        return resolve(name, keyword, bare)
+        return resolve(name, keyword, context)
     except PieceRefusedError as error:
-        rejects.append(Reject(*place, f"{keyword}({name})", str(error)))
+        rejects.append(Reject(*location, f"{keyword}({name})", str(error)))
         return []
 
 
-def _rows(state: TextState, around: Surroundings, rejects: list[Reject]) -> Iterator[SourcedRow]:
-    """Rows of one text and queue manager; an object that cannot be used gives none."""
+def _file_rows(
+    state: TextState, context: Surroundings, rejects: list[Reject]
+) -> Iterator[SourcedRow]:
+    """Yield the rows of one file, and add its unusable objects to `rejects`."""
     unread = {*state.unread}
     failed = set()
     for definition in state.objects.values():
         try:
-            yield from list(definition_rows(definition, around, state.source))
+            yield from list(definition_rows(definition, context, state.source))
         except PieceRefusedError as error:
             text = f"{definition.subtype or definition.kind}({definition.name})"
-            place = (state.source, definition.line)
-            rejects.append(Reject(*place, text[:SHOWN_TEXT], str(error)))
+            location = (state.source, definition.line)
+            rejects.append(Reject(*location, text[:SHOWN_TEXT], str(error)))
             failed.add(definition.kind)
     has_rejects = bool(state.rejects)
-    for shown in with_current_qmids(state.views):
+    for displayed in with_current_qmids(state.views):
         try:
-            yield from list(view_rows(shown, state.qmgr, state.source))
+            yield from list(view_rows(displayed, state.qmgr, state.source))
         except PieceRefusedError as error:
-            rejects.append(refuse(state.source, shown, str(error)))
-            unread.add(shown.kind)
+            rejects.append(refuse(state.source, displayed, str(error)))
+            unread.add(displayed.kind)
     yield from capture_rows(state, unread | failed, has_rejects=has_rejects)
-    yield from _whole_views(state, unread)
-    yield from map(partial(_action, state), state.actions)
+    yield from _complete_view_rows(state, unread)
+    yield from map(partial(_action_row, state), state.actions)
 
 
-def _action(state: TextState, script: Script) -> SourcedRow:
-    """A command that makes the running queue manager do something."""
+def _action_row(state: TextState, script: Script) -> SourcedRow:
+    """Build the row of `actions` for a REFRESH or RESET command."""
     command = " ".join(script.text.split())
-    named = _NAMED.match(command)
-    values: dict[str, object] = {
+    match = _OBJECT_NAME.match(command)
+    row: dict[str, object] = {
         "qmgr": state.qmgr,
         "command": command,
         "action": action_of(command),
-        "object": named[1] if named else None,
+        "object": match[1] if match else None,
     }
-    return SourcedRow("actions", values, state.source, script.line)
+    return SourcedRow("actions", row, state.source, script.line)
 
 
-def _whole_views(state: TextState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
-    """The views that a text shows to be whole, if nothing of them had to be set aside.
-
-    Grain: one row per table. Source: CONTRACT, "What MQ's texts become", 11.
-    """
+def _complete_view_rows(state: TextState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
+    """Yield a row of `views` for each table that a file lists completely and without rejects."""
     display_lines = {x.kind: x.asked for x in reversed(state.views) if x.asked}
     for kind, table in TABLES_OF_VIEWS.items():
         if kind in display_lines and kind not in unread and table not in state.refused:
@@ -408,14 +398,14 @@ def _whole_views(state: TextState, unread: AbstractSet[str]) -> Iterator[Sourced
 
 def _refused_views(states: Sequence[TextState], rows: Sequence[SourcedRow]) -> list[SourcedRow]:
     """Mark the views that MQ refused to display as unknown, unless another file shows them."""
-    whole = {row.values["table"] for row in rows if row.table == "views"}
+    complete = {row.values["table"] for row in rows if row.table == "views"}
     refused = {table: (x, line) for x in states for table, line in x.refused.items()}
     return [
         SourcedRow(
             "views", {"observer": state.qmgr, "table": table, "whole": False}, state.source, line
         )
         for table, (state, line) in refused.items()
-        if table not in whole
+        if table not in complete
     ]
 
 
@@ -434,8 +424,8 @@ def with_remote(rows: Sequence[SourcedRow]) -> Iterator[SourcedRow]:
         if row.values.get("chltype") != "CLUSSDR" or row.values["remote_qmgr"]:
             yield row
             continue
-        channel, viewer = row.values["channel"], row.values["qmgr"]
-        known = owners.get((viewer, channel), set()) | owners.get((EVERYONE, channel), set())
-        known -= {viewer}
-        name = next(iter(known)) if len(known) == 1 else ""
+        channel, observer = row.values["channel"], row.values["qmgr"]
+        candidates = owners.get((observer, channel), set()) | owners.get((EVERYONE, channel), set())
+        candidates -= {observer}
+        name = next(iter(candidates)) if len(candidates) == 1 else ""
         yield replace(row, values={**row.values, "remote_qmgr": name})

@@ -11,14 +11,7 @@ from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.read.security import TABLE, earlier_authorities, earlier_rules
 from clwl_spark.mq.syntax import cook, cook_list
 
-# MERGED initial_values:
-# The values that MQ's default objects give to the attributes that clwl stores without reading.
-#
-# They distinguish a spelled-out default from a setting when a dump has no SYSTEM.DEFAULT objects.
-# They are those of AIX, Linux and Windows. A value that is not listed counts as a setting.
-
-
-_VALUES: Final = {
+_INITIAL_MQSC: Final = {
     "queue": """ACCTQ(QMGR) BOTHRESH(0) CAPEXPRY(NOLIMIT) DEFPRESP(SYNC) DEFPRTY(0) DEFPSIST(NO)
         DEFREADA(NO) DEFSOPT(SHARED) DEFTYPE(TEMPDYN) DISTL(NO) HARDENBO(TRUE) IMGRCOVQ(QMGR)
         MAXFSIZE(DEFAULT) MONQ(QMGR) MSGDLVSQ(PRIORITY) NPMCLASS(NORMAL) OTELPCTL(QMGR)
@@ -43,7 +36,12 @@ _VALUES: Final = {
     "CLUSSDR": "MCATYPE(THREAD)",
     "SVRCONN": "DISCINT(0)",
 }
-_INITIAL: Final = {name: dict(pairs_of(text)) for name, text in _VALUES.items()}
+"""The values of MQ's default objects on AIX, Linux and Windows, for uninterpreted attributes.
+
+They distinguish a spelled-out default from a setting when a dump has no SYSTEM.DEFAULT objects. A
+value that is not listed counts as a setting.
+"""
+_INITIAL: Final = {name: dict(pairs_of(text)) for name, text in _INITIAL_MQSC.items()}
 
 
 def is_initial(kind: str, subtype: str, keyword: str, value: object) -> bool:
@@ -58,24 +56,20 @@ def initial_value(kind: str, subtype: str, keyword: str) -> str:
     return _INITIAL.get(subtype, {}).get(keyword) or _INITIAL.get(kind, {}).get(keyword, "")
 
 
-# MERGED base:
-# Rows of an earlier state turned back into the definitions that they came of.
-#
-# Commands of a later text are carried out on these.
-
-
 Values = Mapping[str, object]
 
-_LISTED: Final = "(clusters of {})"
-"""Name of the name list that stands for an object's clusters: no name of MQ's has parentheses."""
+_CLUSTER_LIST_NAME: Final = "(clusters of {})"
+"""The name of a stand-in namelist for an object's clusters. No real name has parentheses."""
 
 _SUBTYPES: Final = {"cluster_channels": "CLUSRCVR", "cluster_senders": "CLUSSDR"}
 _DERIVED: Final = frozenset({"suspended", "qmtype", "status"})
 """Columns that an object's definition does not set."""
 
 
-def _rows_before(base: Mapping[str, Iterable[Values]], qmgr: str) -> dict[str, list[Values]]:
-    """The definitions of a queue manager among the rows of a state."""
+def _definition_rows_of_qmgr(
+    base: Mapping[str, Iterable[Values]], qmgr: str
+) -> dict[str, list[Values]]:
+    """Select one queue manager's definitions from a snapshot's rows, by table."""
     return {
         table: [
             row
@@ -87,16 +81,13 @@ def _rows_before(base: Mapping[str, Iterable[Values]], qmgr: str) -> dict[str, l
 
 
 def earlier_state(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) -> TextState:
-    """Turn the rows of a queue manager back into the definitions that give them.
+    """Rebuild a queue manager's definitions from a snapshot's rows, given by table.
 
-    Args:
-        base: table -> rows of the earlier state; definitions (observer `*`) count.
-        qmgr: the queue manager.
-        source: name of the text that the definitions seem to come of, at line 0.
+    Only rows with the observer `*` count. They appear to come from line 0 of the file `source`.
 
-    Source: CONTRACT, "What MQ's texts become", 9.
+    Source: CONTRACT, 9.
     """
-    rows = _rows_before(base, qmgr)
+    rows = _definition_rows_of_qmgr(base, qmgr)
     state = TextState(qmgr, source)
     stored = {(str(x["kind"]), str(x["object"])): x for x in rows.pop(values.TABLE)}
     state.rules.extend(earlier_rules(stored.values()))
@@ -111,16 +102,18 @@ def earlier_state(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) 
         grouped: dict[str, list[Values]] = {}
         for row in table_rows:
             grouped.setdefault(str(row[OBJECT_TABLES[table].name]), []).append(row)
-        for name, of_object in grouped.items():
+        for name, object_rows in grouped.items():
             kept = values.restored(stored.get((OBJECT_TABLES[table].kind, name)))
-            _define(state, table, name, of_object, kept)
+            _restore_object(state, table, name, object_rows, kept)
     _restore_memberships(state, rows["cluster_channels"])
     state.authorities.extend(earlier_authorities(base.get(TABLE, ()), qmgr))
     return state
 
 
-def _define(state: TextState, table: str, name: str, rows: list[Values], kept: Attributes) -> None:
-    """Add the definition of one object; its clusters become a name list where they are many."""
+def _restore_object(
+    state: TextState, table: str, name: str, rows: list[Values], kept: Attributes
+) -> None:
+    """Add one object's definition to the state, from its rows and its uninterpreted attributes."""
     kind, mapping = OBJECT_TABLES[table].kind, KEYWORDS[table]
     first = rows[0]
     attributes = kept | {
@@ -131,32 +124,34 @@ def _define(state: TextState, table: str, name: str, rows: list[Values], kept: A
     if kind == "qmgr" and first.get("altered"):
         attributes["ALTDATE"] = str(first["altered"])
     clusters = [str(row["cluster"]) for row in rows if row.get("cluster")]
-    attributes.update(_clusters(state, f"{kind} {name}", clusters, ("CLUSTER", "CLUSNL"), kept))
+    attributes.update(
+        _restore_clusters(state, f"{kind} {name}", clusters, ("CLUSTER", "CLUSNL"), kept)
+    )
     subtype = _SUBTYPES.get(table) or str(first.get("chltype") or first.get("qtype") or "")
     state.objects[kind, name] = Definition(kind, subtype, name, attributes, 0)
 
 
-def _clusters(
+def _restore_clusters(
     state: TextState, owner: str, clusters: list[str], keywords: tuple[str, str], kept: Attributes
 ) -> Attributes:
-    """CLUSTER or CLUSNL, REPOS or REPOSNL of an object."""
-    listed = state.objects.get(("namelist", cook(kept.get(values.PREFIX + keywords[1], ""))))
-    if listed and set(cook_list(listed.attributes["NAMES"])) == set(clusters):
-        return {keywords[1]: listed.name}
+    """Return CLUSTER or CLUSNL (REPOS or REPOSNL) for the clusters, adding a namelist if needed."""
+    namelist = state.objects.get(("namelist", cook(kept.get(values.PREFIX + keywords[1], ""))))
+    if namelist and set(cook_list(namelist.attributes["NAMES"])) == set(clusters):
+        return {keywords[1]: namelist.name}
     if not clusters[1:]:
         return dict(zip(keywords, clusters, strict=False))
-    name = _LISTED.format(owner)
+    name = _CLUSTER_LIST_NAME.format(owner)
     names = ",".join(f"'{cluster}'" for cluster in clusters)
     state.objects["namelist", name] = Definition("namelist", "", name, {"NAMES": names}, 0)
     return {keywords[1]: name}
 
 
 def _restore_memberships(state: TextState, channels: list[Values]) -> None:
-    """What the queue manager's channels tell of it: suspended in, and repository of, clusters."""
+    """Restore REPOS, REPOSNL and suspensions from the queue manager's CLUSRCVR rows."""
     full = sorted({str(row["cluster"]) for row in channels if row.get("qmtype") == "REPOS"})
     key = ("qmgr", state.qmgr)
     old = state.objects.get(key)
-    repositories = _clusters(
+    repositories = _restore_clusters(
         state, "REPOS", full, ("REPOS", "REPOSNL"), old.attributes if old else {}
     )
     if old or repositories:

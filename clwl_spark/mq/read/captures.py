@@ -1,4 +1,11 @@
-"""Determine what a file captures completely, so that "absent" differs from "not captured"."""
+"""Determine what a file captures completely, so that "absent" differs from "not captured".
+
+A DISPLAY that MQ refused leaves a view unknown, unlike one that found nothing. A full repository
+knows every cluster object, so a name that it does not show does not exist. That holds only if the
+file includes the DISPLAY command, and the command has no filter.
+
+Source: CONTRACT, 11; MQSC reference, DISPLAY CLUSQMGR and QUEUE.
+"""
 
 import json
 import re
@@ -30,10 +37,6 @@ from clwl_spark.mq.read.records import (
 )
 from clwl_spark.text.parsers import DECODER
 
-# MERGED refusals:
-# Tell a DISPLAY that MQ refused from one that found nothing: the first leaves a view unknown.
-
-
 _TABLES: Final = {
     word: table
     for table, words in {
@@ -48,7 +51,7 @@ _TABLES: Final = {
 }
 """Object keyword of a DISPLAY, or kind of a displayed object -> topology table."""
 
-_DISPLAY__from_refusals: Final = re.compile(r"(?<![A-Z0-9])DIS(?:PLAY)?\s+([A-Z]+)", re.IGNORECASE)
+_DISPLAY_OBJECT_TYPE: Final = re.compile(r"(?<![A-Z0-9])DIS(?:PLAY)?\s+([A-Z]+)", re.IGNORECASE)
 _DENIED: Final = re.compile(r"AMQ8(?:118|135|145|146|156|416)|CSQ901[67]E")
 """Not authorized, no connection to the queue manager, or no reply in time."""
 _NOT_FOUND: Final = re.compile(r"AMQ8(?:147|420|464|884)|\bnot found\b", re.IGNORECASE)
@@ -74,12 +77,12 @@ def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
     for event in events:
         yield event
         if isinstance(event, CommandFailure):
-            yield from _outcome(event, table, is_display=is_display)
+            yield from _classify_failure(event, table, is_display=is_display)
         elif isinstance(event, Script):
-            match = _DISPLAY__from_refusals.match(event.text)
+            match = _DISPLAY_OBJECT_TYPE.match(event.text)
             table, is_display = _TABLES.get(match[1].upper(), "") if match else None, bool(match)
         elif isinstance(event, OtherLine | Hint) and (
-            match := _DISPLAY__from_refusals.search(event.text)
+            match := _DISPLAY_OBJECT_TYPE.search(event.text)
         ):
             table, is_display = _TABLES.get(match[1].upper(), ""), False
         elif isinstance(event, DisplayObject) and not is_display:
@@ -88,7 +91,10 @@ def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
             table, is_display = "", False
 
 
-def _outcome(failure: CommandFailure, table: str | None, *, is_display: bool) -> Iterator[Event]:
+def _classify_failure(
+    failure: CommandFailure, table: str | None, *, is_display: bool
+) -> Iterator[Event]:
+    """Yield the events for a failed DISPLAY: an empty result, a refusal, or none for a typo."""
     if table is None or failure.reason == _SUMMARY:
         return
     if failure.reason in _EMPTY_REASONS or (not failure.reason and _NOT_FOUND.search(failure.text)):
@@ -103,20 +109,11 @@ def _outcome(failure: CommandFailure, table: str | None, *, is_display: bool) ->
         yield RefusedDisplay(failure.line, table)
 
 
-# MERGED display_commands:
-# DISPLAY commands that a text shows: which of them ask for all that a queue manager sees.
-#
-# A full repository knows everything, so of a name that it does not show it can be said that there
-# is none: but only where the text itself shows that nothing was left out of it.
-#
-# Source: CONTRACT, "What MQ's texts become", 11; MQSC reference, DISPLAY CLUSQMGR and QUEUE.
-
-
 TABLES_OF_VIEWS: Final = {"clusqmgr": "cluster_channels", "queue": "queues"}
-"""Kind of a displayed object -> the table of which a queue manager's view can be whole."""
+"""Kind of a displayed object -> the table of which a queue manager's view can be complete."""
 
 PART: Final = ""
-"""What is asked for is no whole view."""
+"""The kind of a DISPLAY that does not request a complete view."""
 
 _OBJECTS: Final = {"CLUSQMGR": "clusqmgr", "QCLUSTER": "queue", "QC": "queue"}
 _ANY_QUEUES: Final = frozenset({"QUEUE", "Q"})
@@ -129,74 +126,61 @@ _DISPLAY: Final = re.compile(
 _UNNAMED: Final = re.compile(r"\bDIS(?:PLAY)?\s+(QMGR|AUTHREC)\b()(.*)", re.IGNORECASE)
 _NOT_CURRENT: Final = re.compile(r"[^|<>]*?\bSAVED\b", re.IGNORECASE)
 _WORDS: Final = re.compile(r"[\s,]*([A-Z][A-Z0-9]*)(?:\s*\(([^()]*)\))?", re.IGNORECASE)
-_AROUND: Final = re.compile(r"[\s;,\"'`}\])]*(?:[|<>#].*)?$", re.DOTALL)
-_WANTED: Final = EVERY_KEYWORD | {"ALL", "CLUSINFO", "MONITOR", "WHERE"}
+_TRAILING_TEXT: Final = re.compile(r"[\s;,\"'`}\])]*(?:[|<>#].*)?$", re.DOTALL)
+_DISPLAY_KEYWORDS: Final = EVERY_KEYWORD | {"ALL", "CLUSINFO", "MONITOR", "WHERE"}
 _NO_FILTER: Final = frozenset({("QSGDISP", "ALL"), ("QSGDISP", "LIVE")})
 _REQUESTS: Final = frozenset({"runCommand", "runCommandJSON"})
 
 
 def with_questions(events: Iterable[Event]) -> Iterator[Event]:
-    """Note on displayed objects the command that asked for all of their kind, where one did.
-
-    Args:
-        events: the events of one text.
-
-    Returns:
-        The events, and those of `with_refusals`; `asked` of a displayed object is the line of
-        such a command.
-    """
-    question = _LastDisplay(PART)
+    """Set `asked` on the objects from an unfiltered cluster DISPLAY, and add `with_refusals`."""
+    display = _LastDisplay(PART)
     for event in with_refusals(events):
         if isinstance(event, DisplayObject):
-            whole = question.kind != PART and event.kind == question.kind
-            yield replace(event, asked=question.line) if whole else event
+            is_complete = display.kind != PART and event.kind == display.kind
+            yield replace(event, asked=display.line) if is_complete else event
         else:
             yield event
-            question = _question_after(question, event)
+            display = _display_after(display, event)
 
 
 class _LastDisplay(NamedTuple):
-    """What was asked for last."""
+    """The kind of complete view that the latest DISPLAY requested, and its line."""
 
     kind: str
     line: int = 0
     by_script: bool = False
 
 
-def _question_after(question: _LastDisplay, event: Event) -> _LastDisplay:
-    """What is asked for from an event on."""
+def _display_after(display: _LastDisplay, event: Event) -> _LastDisplay:
+    """Return the DISPLAY command that is in effect after an event."""
     if isinstance(event, Script):
         return _LastDisplay(requested_kind(event.text) or PART, event.line, by_script=True)
     if isinstance(event, OtherLine | Hint):
         kind = requested_kind_on(event.text)
-        return question if kind is None else _LastDisplay(kind, event.line)
+        return display if kind is None else _LastDisplay(kind, event.line)
     # The reply to a command on a shell's line comes after the session's opening line.
     ends = isinstance(event, CommandFailure | SessionEnd) or (
-        isinstance(event, SessionStart) and question.by_script
+        isinstance(event, SessionStart) and display.by_script
     )
-    return _LastDisplay(PART) if ends else question
+    return _LastDisplay(PART) if ends else display
 
 
 def requested_kind(command: str) -> str | None:
-    """The kind of objects that a DISPLAY command asks for without leaving any out.
+    """Return the kind of cluster object that a DISPLAY command lists without a filter.
 
-    Args:
-        command: one command on one line.
-
-    Returns:
-        A kind as in `TABLES_OF_VIEWS`; `PART` where it asks for some, or for others; None where
-        it is no DISPLAY command.
+    It is a key of `TABLES_OF_VIEWS`, `PARTIAL_VIEW` for any other DISPLAY, or None for no DISPLAY.
     """
     match = _DISPLAY.match(command.strip())
-    return _kind(match) if match else None
+    return _complete_view_kind(match) if match else None
 
 
 def requested_kind_on(line: str) -> str | None:
-    """As `requested_kind`, of a line with more than a command: a prompt's, shell's, console's."""
-    if "{" in line and (request := _request_on(line)):
+    """Like `requested_kind`, for a command within a prompt's, shell's or console's line."""
+    if "{" in line and (request := _find_rest_command(line)):
         return requested_kind(request)
     match = _DISPLAY.search(line)
-    return _kind(match) if match else None
+    return _complete_view_kind(match) if match else None
 
 
 def display_on(line: str) -> tuple[str, str, dict[str, str] | None] | None:
@@ -204,65 +188,62 @@ def display_on(line: str) -> tuple[str, str, dict[str, str] | None] | None:
 
     The parameters are None if the command cannot be understood, or asks for saved status.
     """
-    text = ("{" in line and _request_on(line)) or line
+    text = ("{" in line and _find_rest_command(line)) or line
     match = _DISPLAY.search(text) or _UNNAMED.search(text)
     if match is None:
         return None
-    limits = None if _NOT_CURRENT.match(match[3]) else _limits(match[3])
-    return match[1].upper(), match[2].strip("' ") or "*", limits
+    filters = None if _NOT_CURRENT.match(match[3]) else _parse_filters(match[3])
+    return match[1].upper(), match[2].strip("' ") or "*", filters
 
 
 def listed_queue_types(command: str) -> frozenset[str]:
     """Return the types of the queue manager's own queues that a DISPLAY lists without a filter."""
     match = _DISPLAY.match(command.strip())
-    limits = _limits(match[3]) if match and match[2].strip("' ") == "*" else None
-    if match is None or limits is None:
+    filters = _parse_filters(match[3]) if match and match[2].strip("' ") == "*" else None
+    if match is None or filters is None:
         return frozenset()
     word = match[1].upper()
     if word in _ANY_QUEUES:
-        word = limits.pop("TYPE", "") or limits.pop("QTYPE", "") or "ALL"
-    if not limits.items() <= _NO_FILTER:
+        word = filters.pop("TYPE", "") or filters.pop("QTYPE", "") or "ALL"
+    if not filters.items() <= _NO_FILTER:
         return frozenset()
     return QUEUE_TYPES if word == "ALL" else QUEUE_TYPES & {OBJECTS.get(word, ("", ""))[1]}
 
 
-def _words(text: str) -> Iterator[re.Match[str]]:
-    """The attributes at the start of a text."""
+def _leading_parameters(text: str) -> Iterator[re.Match[str]]:
+    """Yield the DISPLAY parameters at the start of a text."""
     at = 0
-    while (word := _WORDS.match(text, at)) and word[1].upper() in _WANTED:
+    while (word := _WORDS.match(text, at)) and word[1].upper() in _DISPLAY_KEYWORDS:
         yield word
         at = word.end()
 
 
-def _kind(command: re.Match[str]) -> str:
-    """What a command asks for."""
+def _complete_view_kind(command: re.Match[str]) -> str:
+    """Return the kind of cluster object that a DISPLAY lists in full, or `PARTIAL_VIEW`."""
     word = command[1].upper()
     name = command[2].strip().strip("'").strip()
     if name != "*" or (word not in _OBJECTS and word not in _ANY_QUEUES):
         return PART
-    limits = _limits(command[3])
-    if limits is None:
+    filters = _parse_filters(command[3])
+    if filters is None:
         return PART
-    types = {limits.pop(key) for key in _TYPES if key in limits}
-    if limits or not types <= {"QCLUSTER"} or (word in _ANY_QUEUES and not types):
+    types = {filters.pop(key) for key in _TYPES if key in filters}
+    if filters or not types <= {"QCLUSTER"} or (word in _ANY_QUEUES and not types):
         return PART
     return _OBJECTS.get(word, "queue")
 
 
-def _limits(text: str) -> dict[str, str] | None:
-    """What a command leaves objects out by: its attributes with a value; None = not understood."""
-    words = list(_words(text))
-    if not _AROUND.match(text, words[-1].end() if words else 0):
+def _parse_filters(text: str) -> dict[str, str] | None:
+    """Return the parameters that filter a DISPLAY, by keyword; None if they cannot be parsed."""
+    parameters = list(_leading_parameters(text))
+    if not _TRAILING_TEXT.match(text, parameters[-1].end() if parameters else 0):
         return None
-    attributes = {x[1].upper(): (x[2] or "").strip().strip("'").strip().upper() for x in words}
+    attributes = {x[1].upper(): (x[2] or "").strip().strip("'").strip().upper() for x in parameters}
     return {key: value for key, value in attributes.items() if value or key == "WHERE"}
 
 
 def request_of(item: Mapping[str, object]) -> str:
-    """The MQSC command that a request to the REST interface is; '' = it is none.
-
-    Args:
-        item: a JSON document, as it is posted to /admin/action/qmgr/{qmgrName}/mqsc.
+    """Return the MQSC command of a REST request body, or '' if the document is not one.
 
     Source: MQ REST API, "POST /admin/action/qmgr/{qmgrName}/mqsc", request body.
     """
@@ -271,24 +252,20 @@ def request_of(item: Mapping[str, object]) -> str:
         return ""
     if item["type"] == "runCommand":
         return str(parameters.get("command", ""))
-    limits = [f"{str(key).upper()}({value})" for key, value in parameters.items()]
-    wanted = item.get("responseParameters", [])
-    words = [str(x).upper() for x in wanted] if isinstance(wanted, list) else []
+    filters = [f"{str(key).upper()}({value})" for key, value in parameters.items()]
+    requested = item.get("responseParameters", [])
+    keywords = [str(x).upper() for x in requested] if isinstance(requested, list) else []
     head = f"{item.get('command')} {item.get('qualifier')}".upper()
-    return " ".join([f"{head}({item.get('name', '')})", *limits, *words])
+    return " ".join([f"{head}({item.get('name', '')})", *filters, *keywords])
 
 
-def _request_on(line: str) -> str:
-    """The command of a request that stands on a line; '' = there is none."""
+def _find_rest_command(line: str) -> str:
+    """Return the MQSC command of a REST request within a line, or ''."""
     try:
         item, _ = DECODER.raw_decode(line, line.index("{"))
     except json.JSONDecodeError:
         return ""
     return request_of(item) if isinstance(item, dict) else ""
-
-
-# MERGED captures:
-# Record what a file captures completely, so that "not there" differs from "not captured".
 
 
 DUMP: Final = "DUMP"
@@ -331,7 +308,7 @@ def dump_capture(line: int, command: str) -> Captured:
 
 
 class _Request(NamedTuple):
-    """What a DISPLAY asks for."""
+    """The subjects that a DISPLAY lists, and whether a name or a filter restricts it."""
 
     subjects: Sequence[str] = ()
     by_name: bool = False
@@ -346,41 +323,44 @@ def with_captures(events: Iterable[Event]) -> Iterator[Event]:
     request = _Request()
     awaited = in_session = False
     for event in events:
-        yield _marked(event, request) if isinstance(event, DisplayObject) else event
+        yield _mark_if_filtered(event, request) if isinstance(event, DisplayObject) else event
         if isinstance(event, Script | Hint | OtherLine):
-            if (asked := _request(event)) is not None:
-                request, in_session = asked, isinstance(event, Script)
-                awaited = bool(asked.subjects) and not (asked.by_name or asked.by_filter)
+            if (parsed := _parse_request(event)) is not None:
+                request, in_session = parsed, isinstance(event, Script)
+                awaited = bool(parsed.subjects) and not (parsed.by_name or parsed.by_filter)
         elif isinstance(event, RefusedDisplay):
             awaited = False
             yield from (Captured(event.line, x, whole=False) for x in request.subjects)
         elif isinstance(event, SessionEnd) or (in_session and isinstance(event, SessionStart)):
             request, awaited = _Request(), False
-        elif awaited and _answers(event, request.subjects[0]):
+        elif awaited and _is_reply(event, request.subjects[0]):
             awaited = False
             yield from (Captured(event.line, x, whole=True) for x in request.subjects)
 
 
-def _marked(shown: DisplayObject, request: _Request) -> DisplayObject:
+def _mark_if_filtered(displayed: DisplayObject, request: _Request) -> DisplayObject:
+    """Mark a displayed object whose DISPLAY may have left out other instances of it."""
     # A name selects all instances of a queue or a queue manager, but only part of the topic tree.
-    if request.by_filter or (request.by_name and shown.kind == "topic"):
-        return replace(shown, filtered=FILTERED)
+    if request.by_filter or (request.by_name and displayed.kind == "topic"):
+        return replace(displayed, filtered=FILTERED)
     return (
-        replace(shown, filtered=BY_NAME) if request.by_name and shown.kind == "clusqmgr" else shown
+        replace(displayed, filtered=BY_NAME)
+        if request.by_name and displayed.kind == "clusqmgr"
+        else displayed
     )
 
 
-def _request(event: Script | Hint | OtherLine) -> _Request | None:
-    """Return what a line asks for; None if it is not a command."""
+def _parse_request(event: Script | Hint | OtherLine) -> _Request | None:
+    """Return what the DISPLAY on a line lists; None if the line is not a command."""
     is_other_command = isinstance(event, Script) and not event.verb.startswith("DIS")
     display = None if is_other_command else display_on(event.text)
     if display is None:
         return None if isinstance(event, OtherLine) else _Request()
-    word, name, limits = display
+    word, name, filters = display
     word = _SYNONYMS.get(word, word)
     subjects: Sequence[str] = (word,) if word in KINDS else ()
-    by_filter = limits is None or bool(_PIPED.search(event.text))
-    for keyword, value in (limits or {}).items():
+    by_filter = filters is None or bool(_PIPED.search(event.text))
+    for keyword, value in (filters or {}).items():
         if (word, keyword, value) in _BY_PARAMETER:
             subjects = _BY_PARAMETER[word, keyword, value]
         elif keyword != "DISTYPE" and value not in ("ALL", "LIVE"):
@@ -388,7 +368,8 @@ def _request(event: Script | Hint | OtherLine) -> _Request | None:
     return _Request(subjects, name != "*", by_filter)
 
 
-def _answers(event: Event, subject: str) -> bool:
+def _is_reply(event: Event, subject: str) -> bool:
+    """Return whether an event is MQ's reply to a DISPLAY of a subject, even an empty one."""
     if isinstance(event, DisplayObject):
         # The REST API's queue status can look like a queue.
         return event.kind == KINDS[subject] or (subject, event.kind) == ("QSTATUS", "queue")
@@ -398,20 +379,23 @@ def _answers(event: Event, subject: str) -> bool:
 def capture_rows(
     state: TextState, unread: AbstractSet[str], *, has_rejects: bool
 ) -> Iterator[SourcedRow]:
-    """Yield a file's rows of `captures`. A capture is not whole if part of it was rejected.
+    """Yield a file's rows of `captures`. A capture is not complete if part of it was rejected.
 
-    Args:
-        state: what the file contains for one queue manager.
-        unread: the kinds of objects of which at least one was rejected.
-        has_rejects: whether anything was rejected.
+    `unread` has the kinds of objects of which at least one was rejected.
     """
     captured = dict(state.captured)
     dump = captured.pop(DUMP, None)
     kinds = {kind for kind, _ in state.objects}
     # dmpmqcfg writes the channels after the queues, so a dump without any was cut short.
     if dump and dump.whole and "channel" in kinds and not has_rejects:
-        listed = [DUMP, "QUEUE", "CHANNEL", "TOPIC", *(["LISTENER"] if "listener" in kinds else [])]
-        captured |= dict.fromkeys(listed, dump)
+        subjects = [
+            DUMP,
+            "QUEUE",
+            "CHANNEL",
+            "TOPIC",
+            *(["LISTENER"] if "listener" in kinds else []),
+        ]
+        captured |= dict.fromkeys(subjects, dump)
     for subject, event in captured.items():
         if not (event.whole and KINDS.get(subject) in unread):
             values = {"qmgr": state.qmgr, "subject": subject, "whole": event.whole}

@@ -1,4 +1,10 @@
-"""Deployment files, qm.ini, and the variables that they insert into MQSC."""
+"""Deployment files, qm.ini, and the variables that they insert into MQSC.
+
+A deployment file creates queue managers and gives MQSC to each. The AutoCluster and Variables
+stanzas of qm.ini, in their own file or inside YAML, set inserts such as +QMNAME+.
+
+Source: IBM MQ, "API reference for QueueManager (mq.ibm.com/v1beta1)".
+"""
 
 import os
 import re
@@ -18,12 +24,6 @@ from clwl_spark.mq.syntax import split_conname
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH
 from clwl_spark.text.cleaning import clean
 from clwl_spark.text.parsers import YamlError, load_yaml
-
-# MERGED deployments:
-# Read which queue managers a deployment file creates, and which MQSC it gives to each.
-#
-# Source: IBM MQ, "API reference for QueueManager (mq.ibm.com/v1beta1)".
-
 
 QMGR_NAME: Final = re.compile(r"[A-Za-z0-9._%]{1,48}")
 """A queue manager's name without slashes, which could be a path."""
@@ -89,44 +89,46 @@ def read_deployment(text: str, source: str) -> Deployment | None:
     if is_documentation(source) or not any(x in text for x in (*_SIGNS, *_COMMANDS)):
         return None
     text = text.replace("\r", "")
-    found, line = Deployment(names=_CREATED.findall(text)), 0
+    deployment, line = Deployment(names=_CREATED.findall(text)), 0
     for document in re.split(r"(?m)^(?=---)", text) if any(x in text for x in _SIGNS) else ():
-        count = len(found.resources)
+        count = len(deployment.resources)
         if _RELEVANT.search(document):
             # A template is often not valid YAML, and any value can have an unexpected type.
             with suppress(YamlError, AttributeError, LookupError, TypeError):
-                _add(found, *load_yaml(document, as_text=True), source, line)
-        if _RESOURCE.search(document) and len(found.resources) == count:
-            found.resources.append("")
+                _add_document(deployment, *load_yaml(document, as_text=True), source, line)
+        if _RESOURCE.search(document) and len(deployment.resources) == count:
+            deployment.resources.append("")
         line += document.count("\n")
-    return found if found != Deployment() else None
+    return deployment if deployment != Deployment() else None
 
 
-def _add(found: Deployment, node: Any, values: Any, source: str, line: int) -> None:  # noqa: ANN401
+def _add_document(deployment: Deployment, node: Any, data: Any, source: str, line: int) -> None:  # noqa: ANN401
+    """Add the queue managers, mounts and ConfigMap items of a YAML document to a deployment."""
+
     def path(relative: str) -> str:
         return os.path.normpath(PurePath(source).parent / relative)
 
-    if values.get("kind") == "QueueManager":
-        settings = values["spec"].get("queueManager") or {}
+    if data.get("kind") == "QueueManager":
+        settings = data["spec"].get("queueManager") or {}
         # The operator's default is the resource's name, without characters that MQ does not allow.
         # A resource without a license is a patch, and the name can be in its base.
-        default = values["metadata"]["name"].replace("-", "") if "license" in values["spec"] else ""
+        default = data["metadata"]["name"].replace("-", "") if "license" in data["spec"] else ""
         name = settings.get("name") or default
         if is_qmgr_name(name) and not re.search(r"__\w+__", name):
-            found.resources.append(name)
+            deployment.resources.append(name)
             maps = (x["configMap"] for x in settings.get("mqsc") or () if "configMap" in x)
-            found.mounts += (Mount(name, x["name"], str(y)) for x in maps for y in x["items"])
-    elif values.get("kind") == "ConfigMap":
-        name = values["metadata"]["name"]
-        found.items += (Item(name, key, source, x) for key, x in _data_lines(node, line))
-    for generator in values.get("configMapGenerator") or ():
+            deployment.mounts += (Mount(name, x["name"], str(y)) for x in maps for y in x["items"])
+    elif data.get("kind") == "ConfigMap":
+        name = data["metadata"]["name"]
+        deployment.items += (Item(name, key, source, x) for key, x in _config_map_lines(node, line))
+    for generator in data.get("configMapGenerator") or ():
         for key, _, file in (x.rpartition("=") for x in generator.get("files") or ()):
-            found.items.append(Item(generator["name"], key or PurePath(file).name, path(file)))
-    for service in (values.get("services") or {}).values():
-        found.mounts += (Mount(x, "", path(y)) for x, y in _volumes(service))
+            deployment.items.append(Item(generator["name"], key or PurePath(file).name, path(file)))
+    for service in (data.get("services") or {}).values():
+        deployment.mounts += (Mount(x, "", path(y)) for x, y in _mqsc_volumes(service))
 
 
-def _volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
+def _mqsc_volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
     """Yield a Compose service's queue manager with each path from which its image runs MQSC."""
     variables = service.get("environment") or {}
     if isinstance(variables, list):
@@ -138,18 +140,15 @@ def _volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
             yield name, host
 
 
-def _data_lines(node: yaml.MappingNode, offset: int) -> Iterator[tuple[str, range]]:
+def _config_map_lines(node: yaml.MappingNode, offset: int) -> Iterator[tuple[str, range]]:
+    """Yield each key of a ConfigMap's data, with its range of lines in the file."""
     for data in (value for key, value in node.value if key.value == "data"):
         for key, value in data.value:
             end = value.end_mark.line + (value.end_mark.column > 0)
             yield key.value, range(offset + key.start_mark.line, offset + end)
 
 
-# MERGED ini:
-# Read the AutoCluster and Variables stanzas of qm.ini, in a file of their own or inside YAML.
-
-
-_USED: Final = re.compile(r"(?:AutoCluster|Variables)[^\S\n]*:", re.IGNORECASE)
+_USED_STANZA: Final = re.compile(r"(?:AutoCluster|Variables)[^\S\n]*:", re.IGNORECASE)
 _STANZA: Final = re.compile(r"(\w+)\s*:\s*(?:[#;].*)?")
 _ENTRY: Final = re.compile(r"([\w.-]+)\s*=\s*(.*?)(?:\s+[#;].*)?")
 _COMMENTS: Final = ("#", ";", "*")
@@ -181,7 +180,7 @@ def split_ini(text: str, source: str) -> tuple[Ini | None, list[Reject], str | N
     The stanzas become blank lines in the remaining text, so that line numbers stay right.
     """
     head = text[:_HEAD].rpartition("\n")[0] if len(text) > _HEAD else text
-    if not (_is_ini(head.splitlines()) or _has_stanza(text)):
+    if not (_is_ini(head.splitlines()) or _has_used_stanza(text)):
         return None, [], text
     lines = clean(text.lstrip("\ufeff").replace("\r", ""), MQ_SYNTAX).split("\n")
     is_plain = _is_ini(lines)
@@ -200,7 +199,7 @@ def split_ini(text: str, source: str) -> tuple[Ini | None, list[Reject], str | N
             stanza = ""
     start = starts.get("AUTOCLUSTER", 0)
     try:
-        cluster, repositories = _auto_cluster(stanzas["AUTOCLUSTER"]) if start else ("", {})
+        cluster, repositories = _parse_auto_cluster(stanzas["AUTOCLUSTER"]) if start else ("", {})
     except PieceRefusedError as error:
         rejects.append(Reject(source, start, "AutoCluster:", f"{error}; the stanza was ignored"))
         cluster, repositories = "", {}
@@ -209,8 +208,8 @@ def split_ini(text: str, source: str) -> tuple[Ini | None, list[Reject], str | N
     return ini if cluster or ini.variables else None, rejects, None if is_plain else rest
 
 
-def _has_stanza(text: str) -> bool:
-    return "=" in text and _USED.search(text) is not None
+def _has_used_stanza(text: str) -> bool:
+    return "=" in text and _USED_STANZA.search(text) is not None
 
 
 def _is_ini(lines: list[str]) -> bool:
@@ -223,8 +222,8 @@ def _is_ini(lines: list[str]) -> bool:
     return bool(entries) and all(map(_ENTRY.fullmatch, entries))
 
 
-def _auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]]:
-    """Return the cluster's name and its full repositories, or raise `PieceRefusedError`."""
+def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]]:
+    """Return the cluster's name and its full repositories, or reject an invalid stanza."""
     keys = [*_KEYS, *(key for pair in _PAIRS for key in pair)]
     if unknown := sorted(entries.keys() - {key.upper() for key in keys}):
         reason = f"AutoCluster has no attribute {unknown[0]}; use {', '.join(keys)}"
@@ -246,10 +245,6 @@ def _auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]]:
     return values.name("AutoCluster", "ClusterName", entries["CLUSTERNAME"]), repositories
 
 
-# MERGED inserts:
-# Fill in inserts such as +QMNAME+, in a uniform cluster's script or in the name of a CLUSSDR.
-
-
 INSERT: Final = re.compile(r"\+([A-Z][A-Z0-9_]*)\+", re.IGNORECASE)
 QMNAME: Final = "QMNAME"
 AUTOCL: Final = "AUTOCL"
@@ -264,7 +259,6 @@ class Member:
     """A member of a uniform cluster.
 
     Attributes:
-        name: the queue manager.
         variables: insert, such as AUTOCL -> its value on this member.
         repositories: full repository -> its connection name.
         senders: the CLUSSDRs that the member's scripts define, by their names as written.
@@ -299,41 +293,42 @@ def expand(events: Iterable[Event], member: Member) -> Iterator[Event]:
         command = channel_command(event)
         is_template = command is not None and f"+{QMNAME}+" in command.name.upper()
         if is_template and channel_type(command) == "CLUSSDR" and member.repositories:
-            yield from (_filled(event, x) for x in _repositories(member))
+            yield from (_fill_inserts(event, x) for x in _repository_inserts(member))
             continue
-        own = _filled(event, {**member.variables, QMNAME: member.name})
-        yield own
-        if command and is_template and _joins(channel_command(own), member):
-            yield from _senders(event, command.name, member)
+        filled = _fill_inserts(event, {**member.variables, QMNAME: member.name})
+        yield filled
+        if command and is_template and _joins_uniform_cluster(channel_command(filled), member):
+            yield from _automatic_senders(event, command.name, member)
 
 
-def _joins(command: Command | None, member: Member) -> bool:
+def _joins_uniform_cluster(command: Command | None, member: Member) -> bool:
     """Check that a command defines the member's CLUSRCVR in the uniform cluster."""
     if command is None or (command.verb, channel_type(command)) != ("DEFINE", "CLUSRCVR"):
         return False
     return command.attributes.get("CLUSTER") == member.variables.get(AUTOCL)
 
 
-def _repositories(member: Member) -> Iterator[dict[str, str]]:
+def _repository_inserts(member: Member) -> Iterator[dict[str, str]]:
     """Yield the inserts of a CLUSSDR to each other full repository."""
     for name, conname in member.repositories.items():
         if name != member.name:
             yield {**member.variables, QMNAME: name, CONNAME: conname}
 
 
-def _senders(receiver: Script, template: str, member: Member) -> Iterator[Script]:
+def _automatic_senders(receiver: Script, template: str, member: Member) -> Iterator[Script]:
+    """Yield a DEFINE for the CLUSSDR to each full repository, unless a script has its own."""
     text = (
         f"DEFINE CHANNEL('{template}') CHLTYPE(CLUSSDR) CLUSTER('+{AUTOCL}+') "
         f"CONNAME('+{CONNAME}+') REPLACE"
     )
-    for variables in _repositories(member):
-        sender = _filled(replace(receiver, text=text, verb="DEFINE", notes={}), variables)
+    for variables in _repository_inserts(member):
+        sender = _fill_inserts(replace(receiver, text=text, verb="DEFINE", notes={}), variables)
         command = channel_command(sender)
         if command is None or member.senders.isdisjoint({template, command.name}):
             yield sender
 
 
-def _filled(script: Script, variables: Mapping[str, str]) -> Script:
+def _fill_inserts(script: Script, variables: Mapping[str, str]) -> Script:
     """Replace the inserts that have a value. Values keep their case, also outside quotes."""
 
     def value_of(insert: re.Match[str]) -> str:
@@ -352,29 +347,26 @@ def with_repository_names(
 ) -> TextState:
     """Replace +QMNAME+ in CLUSSDR names, as MQ does when the channel first connects.
 
-    A name stays as it is if the files do not show which queue manager is at the CONNAME.
-
-    Args:
-        state: a file's objects.
-        receivers: name of a CLUSRCVR -> each queue manager that has one -> its CONNAME.
+    `receivers` maps the name of a CLUSRCVR to the CONNAME on each queue manager that has one. A
+    name stays as it is if the files do not show which queue manager is at the sender's CONNAME.
     """
     templates = [x for x in state.objects.values() if x.subtype == "CLUSSDR" and "+" in x.name]
     objects = dict(state.objects) if templates else state.objects
     for sender in templates:
         matching = {
-            channel: _addresses(conname)
+            channel: _addresses_without_default_port(conname)
             for channel, owners in receivers.items()
             for qmgr, conname in owners.items()
             if qmgr != state.qmgr
             and sender.name.replace(f"+{QMNAME}+", qmgr)[:CHANNEL_NAME_LENGTH] == channel
         }
-        wanted = _addresses(sender.attributes.get(CONNAME, ""))
-        names = [x for x, addresses in matching.items() if addresses & wanted]
+        called = _addresses_without_default_port(sender.attributes.get(CONNAME, ""))
+        names = [x for x, addresses in matching.items() if addresses & called]
         if len(names) == 1:
             del objects["channel", sender.name]
             objects.setdefault(("channel", names[0]), replace(sender, name=names[0]))
     return replace(state, objects=objects)
 
 
-def _addresses(conname: str) -> set[str]:
+def _addresses_without_default_port(conname: str) -> set[str]:
     return {x.removesuffix("(1414)") for x in split_conname(conname)} - {""}

@@ -1,4 +1,10 @@
-"""Parse DISPLAY output from runmqsc and from z/OS."""
+"""Parse DISPLAY output from runmqsc and from z/OS.
+
+runmqsc prints KEYWORD(value) in two columns, in one, or many to a line. z/OS prints CSQ messages on
+the console, in the system log, or through its utility program.
+
+Source: CONTRACT, 1-3; MQSC reference, DISPLAY commands.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -7,10 +13,6 @@ from typing import Final
 
 from clwl_spark.mq.read.keywords import ENDS, EVERY_KEYWORD, OTHER_VERBS, SHOWN, VERBS
 from clwl_spark.mq.read.records import GROUP_MEMBER, Attributes, DisplayObject
-
-# MERGED pairs:
-# KEYWORD(value) as MQ's displays print them: found on a line, cleaned of padding.
-
 
 KEY: Final = re.compile(r"[A-Z][A-Z0-9]*(?=\s*\()")
 _WORD: Final = re.compile(r"[A-Z][A-Z0-9]*")
@@ -22,14 +24,9 @@ Pairs = list[tuple[str, str]]
 
 
 def pairs_of(text: str) -> Pairs:
-    """Find KEY(value) and bare words on a line; parentheses within a value must match.
+    """Return each KEYWORD(value) on a line, in order. A bare word has the value ''.
 
-    Args:
-        text: a line, or the lines of one value put together.
-
-    Returns:
-        Keyword and value of each, in order; bare words have the value ''. A value that is not
-        closed ends with the text.
+    Parentheses within a value must match. A value that is not closed ends with the text.
     """
     single = _SINGLE.fullmatch(text)
     if single:
@@ -44,38 +41,37 @@ def pairs_of(text: str) -> Pairs:
             pairs.append((key[0], ""))
             position = key.end()
             continue
-        end = _closing(text, start)
+        end = _closing_parenthesis(text, start)
         pairs.append((key[0], clean(text[start + 1 : end])))
         position = end + 1
     return pairs
 
 
 def is_open(text: str) -> bool:
-    """True where a value's closing parenthesis is still to come."""
     return text.count("(") > text.count(")")
 
 
 @lru_cache(maxsize=4096)
 def is_unclosed(text: str) -> bool:
-    """True where a line ends within the value of its last keyword."""
+    """Return whether a line ends within the value of its last keyword."""
     if not is_open(text):
         return False
     position = 0
     while key := KEY.search(text, position):
-        position = _closing(text, text.index("(", key.end())) + 1
+        position = _closing_parenthesis(text, text.index("(", key.end())) + 1
     return position > len(text)
 
 
 def clean(value: str) -> str:
-    """A shown value without padding and, where some tools add them, its quotes."""
+    """Remove a displayed value's padding, and the quotes that some tools add."""
     value = value.strip()
     if len(value) > 1 and value[0] == value[-1] == "'":
         value = value[1:-1].strip()
     return value
 
 
-def _closing(text: str, start: int) -> int:
-    """Index of the parenthesis that closes the one at `start`, or where its value must end."""
+def _closing_parenthesis(text: str, start: int) -> int:
+    """Return the index at which the value that opens at `start` ends."""
     depth = 0
     for match in _PARENTHESIS.finditer(text, start):
         depth += 1 if match[0] == "(" else -1
@@ -85,10 +81,6 @@ def _closing(text: str, start: int) -> int:
     # by something like a keyword, or by nothing.
     last = _LAST.search(text, start)
     return last.start() if last else len(text)
-
-
-# MERGED display:
-# The output of runmqsc's DISPLAY commands: two columns, one, or many attributes on a line.
 
 
 AMQ_KINDS: Final = {
@@ -109,7 +101,7 @@ AMQ_KINDS: Final = {
     "8878": "chlauth",
     "8932": "apstatus",
 }
-"""Number of the AMQ message before an object -> kind; objects of other numbers are not read."""
+"""Number of the AMQ message before an object -> its kind. Other messages are skipped."""
 
 FIRST_KEYS: Final = {
     "QMNAME": "qmgr",
@@ -128,7 +120,7 @@ FIRST_KEYS: Final = {
     "CHLAUTH": "chlauth",
     "APPLNAME": "apstatus",
 }
-"""First attribute of an object -> kind, for z/OS messages, which serve all objects alike."""
+"""First attribute of an object -> its kind, for z/OS, whose message IDs do not show the kind."""
 
 SECOND_COLUMN: Final = 40
 """runmqsc writes attributes at two columns, this far apart."""
@@ -139,47 +131,39 @@ _PLAIN: Final = re.compile(
 )
 _TAIL: Final = re.compile(r"(?:\s{2,}|[.:]\s)(?=[A-Z][A-Z0-9]*\s*\()")
 _FIRST_WORD: Final = re.compile(r"\s*([A-Z][A-Z0-9]*)(?:\s*\(|\s|$)")
-_UNLIKE: Final = re.compile(r"\s+(?:([A-Za-z][A-Za-z0-9]*)\s*\(|([A-Z][A-Z0-9]*)\s*[=:])")
-"""A line that says something of an object in another form than MQ's: in small letters, with `=`."""
+_MALFORMED: Final = re.compile(r"\s+(?:([A-Za-z][A-Za-z0-9]*)\s*\(|([A-Z][A-Z0-9]*)\s*[=:])")
+"""An attribute in a form that MQ does not print: in lower case, or with `=`."""
 _TEXTS: Final = (
     "CUSTOM DESCR MSGDATA RCVDATA SCYDATA SELECTOR SENDDATA SSLCERTI SSLPEER TOPICSTR TRIGDATA"
     " USERDATA"
 )
 _FREE_TEXT: Final = frozenset(_TEXTS.split())
-"""Attributes of which the value may hold any sign, parentheses included."""
-_LONGEST_VALUE: Final = 40
-"""Lines that one value may take: ten kilobytes of a topic string."""
+"""Attributes whose values may hold any character, including parentheses."""
+_MAX_VALUE_LINES: Final = 40
+"""The lines that one value may take: enough for a topic string of ten kilobytes."""
 
-_SOMETHING_ELSE: Final = re.compile(
+_NEXT_STATEMENT: Final = re.compile(
     r"\s*(?:AMQ\d{4}|CSQ\w|\d+ : |Starting MQSC|One MQSC|"
     rf"(?:{'|'.join([*VERBS, *OTHER_VERBS])})\s+[A-Z])"
 )
 """A line that begins another message, or a command."""
-_OTHER_LINES: Final = 8
+_MAX_FOREIGN_LINES: Final = 8
 """Lines of other text that may stand between a message and its object."""
-_OF_MQ: Final = re.compile(r"AMQ\d{4}|CSQ|MQSC|[A-Z]\(|^\s*+[*#]", re.IGNORECASE)
+_MQ_TEXT: Final = re.compile(r"AMQ\d{4}|CSQ|MQSC|[A-Z]\(|^\s*+[*#]", re.IGNORECASE)
 """A line that may start something else, so that later attributes are not this object's."""
-_LONGEST_OBJECT: Final = 200
+_MAX_OBJECT_LINES: Final = 200
 
 Line = tuple[int, str]
 Found = tuple[int, str, str]
+"""The line, keyword and value of an attribute."""
 
 
 def read_block(lines: Sequence[str], index: int, code: str) -> tuple[list[DisplayObject], int]:
-    """Read the objects behind one message.
+    """Return the objects after the AMQ message at `index`, and the index of the line after them.
 
-    Args:
-        lines: all lines of the text.
-        index: the message's line; attributes may begin on it.
-        code: the AMQ message's number.
-
-    Returns:
-        The objects, and the index of the first line that is not theirs; objects of a kind that
-        gives no row are stepped over. A line among their attributes that is written in another
-        way ends what is read, and is an object that is `unread`. So is the message itself where
-        no object comes behind it, nor behind a few lines of other text: a prompt, a pager's word.
-
-    Source: CONTRACT, "What MQ's texts become", 1-3; MQSC reference, DISPLAY commands.
+    `code` is the message's number; kinds that give no row are skipped. A malformed attribute line
+    ends the block, and becomes an object with `unread` set. So does the message itself if no
+    object follows it, even after a few lines of other text such as a pager's prompt.
     """
     end = _end_of_block(lines, _end_of_value(lines, index))
     kind = AMQ_KINDS.get(code, "")
@@ -187,27 +171,24 @@ def read_block(lines: Sequence[str], index: int, code: str) -> tuple[list[Displa
         return [], end
     tail = _TAIL.search(lines[index]) if "(" in lines[index] else None
     head = lines[index][tail.end() :] if tail else ""
-    body, end = _across_interruptions(lines, [head, *lines[index + 1 : end]], end, kind)
-    displayed = list(objects(_attributes(body, index + 1), kind))
-    is_unlike = end < len(lines) and _is_unlike(lines[end])
-    if not displayed and not is_unlike:
-        begin = _behind_other_text(lines, end, kind)
+    body, end = _extend_across_interruptions(lines, [head, *lines[index + 1 : end]], end, kind)
+    displayed = list(objects(_parse_attributes(body, index + 1), kind))
+    is_malformed = end < len(lines) and _is_malformed_attribute(lines[end])
+    if not displayed and not is_malformed:
+        begin = _find_object_start(lines, end, kind)
         if begin is None:
             return [DisplayObject(index + 1, kind, {}, unread=lines[index].strip())], end
         return _objects_at(lines, begin, kind)
-    if is_unlike:
+    if is_malformed:
         displayed.append(DisplayObject(end + 1, kind, {}, unread=lines[end].strip()))
-        end = _end_of_unlike(lines, end)
+        end = _end_of_malformed(lines, end)
     return displayed, end
 
 
 def objects(attributes: Iterable[Found], kind: str, system: str = "") -> Iterator[DisplayObject]:
-    """Group attributes into objects; the first keyword coming again starts the next one.
+    """Group attributes into objects. A repeat of the first keyword starts the next object.
 
-    Args:
-        attributes: line, keyword and value of each.
-        kind: the objects' kind, '' where their first keyword tells it.
-        system: command prefix of a z/OS message.
+    If `kind` is '', the first keyword determines it. `system` is a z/OS command prefix.
     """
     first = ""
     start = 0
@@ -226,35 +207,35 @@ def objects(attributes: Iterable[Found], kind: str, system: str = "") -> Iterato
 
 
 def _end_of_block(lines: Sequence[str], index: int) -> int:
-    """Find the first line that is no attribute of the objects shown."""
-    while index < len(lines) and _is_plain_or_blank(lines[index]):
+    """Return the index of the first line, from `index` on, that is not an attribute line."""
+    while index < len(lines) and _is_attribute_or_blank(lines[index]):
         index = _end_of_value(lines, index)
     return index
 
 
 @lru_cache(maxsize=4096)
-def _is_plain_or_blank(line: str) -> bool:
+def _is_attribute_or_blank(line: str) -> bool:
     return not line.strip() or bool(_PLAIN.match(line))
 
 
 def _objects_at(lines: Sequence[str], begin: int, kind: str) -> tuple[list[DisplayObject], int]:
-    """The objects that begin on a line, as `read_block` gives them."""
+    """Return the objects that begin at a line, and the index of the line after them."""
     end = _end_of_block(lines, begin)
-    body, end = _across_interruptions(lines, [*lines[begin:end]], end, kind)
-    return list(objects(_attributes(body, begin + 1), kind)), end
+    body, end = _extend_across_interruptions(lines, [*lines[begin:end]], end, kind)
+    return list(objects(_parse_attributes(body, begin + 1), kind)), end
 
 
-def _across_interruptions(
+def _extend_across_interruptions(
     lines: Sequence[str], body: list[str], end: int, kind: str
 ) -> tuple[list[str], int]:
     """Extend a block with the attributes that follow a few foreign lines, such as a broadcast.
 
     The foreign lines become blank in the result, so that line numbers stay right.
     """
-    while (start := _resumption(lines, end)) is not None:
-        before = [line for line in body[-_LONGEST_OBJECT:] if KEY.match(line.lstrip())]
+    while (start := _find_resumption(lines, end)) is not None:
+        before = [line for line in body[-_MAX_OBJECT_LINES:] if KEY.match(line.lstrip())]
         key = KEY.search(lines[start])
-        is_new = key and key[0] in SHOWN.get(kind, ()) and not _has_key(before, key[0])
+        is_new = key and key[0] in SHOWN.get(kind, ()) and not _has_keyword(before, key[0])
         if not (before and is_new and _indent(lines[start]) == _indent(before[-1])):
             break
         stop = _end_of_block(lines, start)
@@ -263,46 +244,52 @@ def _across_interruptions(
     return body, end
 
 
-def _resumption(lines: Sequence[str], index: int) -> int | None:
+def _find_resumption(lines: Sequence[str], index: int) -> int | None:
     """Find the next attribute line, if only a little text unrelated to MQ precedes it."""
-    for at in range(index, min(len(lines), index + _OTHER_LINES)):
-        if _is_plain_or_blank(lines[at]) and KEY.match(lines[at].lstrip()):
+    for at in range(index, min(len(lines), index + _MAX_FOREIGN_LINES)):
+        if _is_attribute_or_blank(lines[at]) and KEY.match(lines[at].lstrip()):
             return at
-        if _SOMETHING_ELSE.match(lines[at]) or _OF_MQ.search(lines[at]) or _is_unlike(lines[at]):
+        if (
+            _NEXT_STATEMENT.match(lines[at])
+            or _MQ_TEXT.search(lines[at])
+            or _is_malformed_attribute(lines[at])
+        ):
             return None
     return None
 
 
-def _has_key(lines: Iterable[str], key: str) -> bool:
+def _has_keyword(lines: Iterable[str], key: str) -> bool:
     return any(key in KEY.findall(line) for line in lines)
 
 
-def _behind_other_text(lines: Sequence[str], index: int, kind: str) -> int | None:
-    """Where an object begins behind lines that have nothing of it; None = not near."""
-    for at in range(index, min(len(lines), index + _OTHER_LINES)):
+def _find_object_start(lines: Sequence[str], index: int, kind: str) -> int | None:
+    """Find the first line of an object after a few unrelated lines; None if there is none."""
+    for at in range(index, min(len(lines), index + _MAX_FOREIGN_LINES)):
         word = _FIRST_WORD.match(lines[at])
         if word is not None and FIRST_KEYS.get(word[1]) == kind and _PLAIN.match(lines[at]):
             return at
-        if _SOMETHING_ELSE.match(lines[at]) or _is_unlike(lines[at]):
+        if _NEXT_STATEMENT.match(lines[at]) or _is_malformed_attribute(lines[at]):
             return None
     return None
 
 
-def _is_unlike(line: str) -> bool:
-    """True where a line means an attribute, but is not written as MQ writes one."""
-    word = _UNLIKE.match(line)
+def _is_malformed_attribute(line: str) -> bool:
+    """Return whether a line has an MQ attribute in a form that MQ does not print."""
+    word = _MALFORMED.match(line)
     return word is not None and (word[1] or word[2]).upper() in EVERY_KEYWORD
 
 
-def _end_of_unlike(lines: Sequence[str], index: int) -> int:
-    """Find the first line that is no attribute in either way."""
-    while index < len(lines) and (_is_unlike(lines[index]) or _PLAIN.match(lines[index])):
+def _end_of_malformed(lines: Sequence[str], index: int) -> int:
+    """Return the index of the first line that is neither a valid nor a malformed attribute."""
+    while index < len(lines) and (
+        _is_malformed_attribute(lines[index]) or _PLAIN.match(lines[index])
+    ):
         index += 1
     return index
 
 
 def _end_of_value(lines: Sequence[str], index: int) -> int:
-    """The line behind a line's last value: lists of names, and what a terminal breaks, go on.
+    """Return the index after the last line of a value that continues, such as a list of names.
 
     A value that does not close before the next attribute ends with its own line.
     """
@@ -312,7 +299,7 @@ def _end_of_value(lines: Sequence[str], index: int) -> int:
     if "NAMES(" in text:
         behind = range(index + 1, len(lines))
         return next((x + 1 for x in behind if lines[x].strip().endswith(")")), len(lines))
-    for end in range(index + 1, min(len(lines), index + _LONGEST_VALUE)):
+    for end in range(index + 1, min(len(lines), index + _MAX_VALUE_LINES)):
         line = lines[end].strip()
         if not line or _begins_attribute(line):
             break
@@ -327,22 +314,22 @@ def _begins_attribute(line: str) -> bool:
     return word is not None and word[1] in EVERY_KEYWORD
 
 
-def _attributes(body: Sequence[str], first: int) -> Iterator[Found]:
-    """Give (line, keyword, value) of every attribute; bare words have the value ''."""
-    whole = list(_joined_lines(body) if any(map(is_unclosed, body)) else enumerate(body))
-    margin = min((_indent(line) for _, line in whole if line.strip()), default=0)
+def _parse_attributes(body: Sequence[str], first: int) -> Iterator[Found]:
+    """Yield the line number, keyword and value of each attribute in runmqsc's output."""
+    lines = list(_join_wrapped_lines(body) if any(map(is_unclosed, body)) else enumerate(body))
+    margin = min((_indent(line) for _, line in lines if line.strip()), default=0)
     column = margin + SECOND_COLUMN
-    columnar = any(_is_pair_of_cells(line, column) for _, line in whole)
-    for index, line in whole:
+    columnar = any(_is_two_column_line(line, column) for _, line in lines)
+    for index, line in lines:
         in_columns = columnar and "\n" not in line
         for key, value in (
-            _columns(line, column) if in_columns else pairs_of(line.replace("\n", ""))
+            _parse_columns(line, column) if in_columns else pairs_of(line.replace("\n", ""))
         ):
             yield first + index, key, value
 
 
-def _joined_lines(body: Sequence[str]) -> Iterator[Line]:
-    """Index and text of each line, with the lines that its last value goes on over."""
+def _join_wrapped_lines(body: Sequence[str]) -> Iterator[Line]:
+    """Yield the index and text of each line, joined with the lines that continue its value."""
     index = 0
     while index < len(body):
         end = _end_of_value(body, index)
@@ -352,29 +339,29 @@ def _joined_lines(body: Sequence[str]) -> Iterator[Line]:
 
 
 def _indent(line: str) -> int:
-    """Columns before the first non-blank."""
+    """Return the number of leading blanks."""
     return len(line) - len(line.lstrip())
 
 
-def _starts_at(line: str, column: int) -> bool:
-    """True where a second attribute starts at this column."""
-    whole = len(line) > column and line[column - 1] == " " and not is_unclosed(line[:column])
-    return whole and bool(KEY.match(line, column))
+def _has_attribute_at(line: str, column: int) -> bool:
+    """Return whether a second attribute starts at this column."""
+    is_boundary = len(line) > column and line[column - 1] == " " and not is_unclosed(line[:column])
+    return is_boundary and bool(KEY.match(line, column))
 
 
 @lru_cache(maxsize=4096)
-def _is_pair_of_cells(line: str, column: int) -> bool:
-    """True where a line is two attributes, the second at the second column."""
-    if not _starts_at(line, column):
+def _is_two_column_line(line: str, column: int) -> bool:
+    """Return whether a line has exactly two attributes, the second at this column."""
+    if not _has_attribute_at(line, column):
         return False
     return len(pairs_of(line[:column])) == len(pairs_of(line[column:])) == 1
 
 
 @lru_cache(maxsize=4096)
-def _columns(line: str, column: int) -> Pairs:
-    """Split a line at the second column; in such output one column holds one attribute."""
+def _parse_columns(line: str, column: int) -> Pairs:
+    """Parse a line of two-column output, in which each column holds one attribute."""
     pairs: Pairs = []
-    halves = (line[:column], line[column:]) if _starts_at(line, column) else (line,)
+    halves = (line[:column], line[column:]) if _has_attribute_at(line, column) else (line,)
     for half in halves:
         text = half.strip()
         key = KEY.match(text)
@@ -387,12 +374,8 @@ def _columns(line: str, column: int) -> Pairs:
     return pairs
 
 
-# MERGED zos:
-# What z/OS prints: messages CSQ..., on the console, in the system log, by the utility program.
-
-
 MESSAGE: Final = re.compile(r"(.{0,100}?)(?<![A-Z])(CSQ[A-Z0-9]\d{3}[A-Z])\b\s*(.*)")
-"""Any message: what stands before it are columns of a log or a listing, or the command prefix."""
+"""A z/OS message. It may follow the columns of a log or a listing, or the command prefix."""
 
 _NAMING: Final = re.compile(
     r"CSQU055I\s+Target queue manager is (?P<target>\S+)"
@@ -415,12 +398,12 @@ _GROUP_FRAME: Final = re.compile(r"-{8}|\b(?:Name\s+Num|Db2|Connection)\b|^\s*$"
 
 
 def shows(code: str) -> bool:
-    """True where a message shows objects; the others answer commands."""
+    """Return whether a z/OS message ID introduces displayed objects."""
     return code in ("CSQM201I", _GROUP_REPORT) or code.startswith("CSQM4")
 
 
 def named(line: str) -> str:
-    """The queue manager that a message names as the one the following is of, else ''."""
+    """Return the queue manager that a z/OS message names as the source of what follows, or ''."""
     match = _NAMING.search(line)
     return (match[match.lastgroup or 0] or "").rstrip(".'") if match else ""
 
@@ -428,25 +411,16 @@ def named(line: str) -> str:
 def read_details(
     lines: Sequence[str], index: int, message: re.Match[str]
 ) -> tuple[list[DisplayObject], int]:
-    """Read the objects of one message.
-
-    Args:
-        lines: all lines of the text.
-        index: the message's line.
-        message: that line, as `MESSAGE` matches it.
-
-    Returns:
-        The objects, and the index of the first line that is not theirs.
-
-    Source: CONTRACT, "What MQ's texts become", 1-3; MQSC reference, "DISPLAY commands" on z/OS.
-    """
-    system, rest = _split_system(message[1], message[3])
+    """Return the objects of the z/OS message at `index`, and the index of the line after them."""
+    system, rest = _split_command_prefix(message[1], message[3])
     if message[2] == _GROUP_REPORT:
-        return _members(lines, index, system if message[3].split()[:1] != ["Queue"] else "")
+        return _read_group_members(
+            lines, index, system if message[3].split()[:1] != ["Queue"] else ""
+        )
     end = index + 1
     attributes = [(index + 1, key, value) for key, value in pairs_of(rest)] if "(" in rest else []
-    while end < len(lines) and not _ends(lines[end]):
-        text, following = _joined_line(lines, end)
+    while end < len(lines) and not _ends_zos_message(lines[end]):
+        text, following = _join_zos_line(lines, end)
         if not text and lines[end].strip():
             break
         attributes += ((end + 1, key, value) for key, value in pairs_of(text))
@@ -455,12 +429,14 @@ def read_details(
     return list(objects(attributes, "", system)), end + ended
 
 
-def _members(lines: Sequence[str], index: int, system: str) -> tuple[list[DisplayObject], int]:
+def _read_group_members(
+    lines: Sequence[str], index: int, system: str
+) -> tuple[list[DisplayObject], int]:
     """Read the table of a queue-sharing group's members that DISPLAY GROUP prints."""
     group = _GROUP.search(lines[index])
     members: list[DisplayObject] = []
     end = index + 1
-    while group and end < len(lines) and not _ends(lines[end]):
+    while group and end < len(lines) and not _ends_zos_message(lines[end]):
         if member := _MEMBER.search(lines[end]):
             attributes = {"QMNAME": member[1], "QSGNAME": group[1]}
             members.append(DisplayObject(end + 1, GROUP_MEMBER, attributes, system))
@@ -470,17 +446,17 @@ def _members(lines: Sequence[str], index: int, system: str) -> tuple[list[Displa
     return members, end
 
 
-def _ends(line: str) -> bool:
-    """True where a message's objects end: by its last line, or with the next message."""
+def _ends_zos_message(line: str) -> bool:
+    """Return whether a line is a z/OS message's END line, or starts the next message."""
     if "END" in line and _END.match(line):
         return True
     return "CSQ" in line and MESSAGE.match(line) is not None
 
 
-def _split_system(before: str, rest: str) -> tuple[str, str]:
-    """Take the command prefix (usually the queue manager's name) off a message.
+def _split_command_prefix(before: str, rest: str) -> tuple[str, str]:
+    """Split a z/OS message into its command prefix (usually the queue manager) and the rest.
 
-    A prefix may begin with a sign; one that stands before the message's identifier does.
+    A prefix may begin with a symbol. One that stands before the message ID always does.
     """
     head, _, tail = rest.strip().partition(" ")
     if not _ATTRIBUTE.match(head):
@@ -489,8 +465,8 @@ def _split_system(before: str, rest: str) -> tuple[str, str]:
     return (prefix[1] if prefix else ""), rest
 
 
-def _joined_line(lines: Sequence[str], index: int) -> tuple[str, int]:
-    """The attributes on a line, with the lines that its last value goes on over; '' = none."""
+def _join_zos_line(lines: Sequence[str], index: int) -> tuple[str, int]:
+    """Return a line's attributes with their continuation lines, and the next index; '' = none."""
     line = lines[index]
     start = _ATTRIBUTE.search(line)
     if not start:
@@ -500,15 +476,19 @@ def _joined_line(lines: Sequence[str], index: int) -> tuple[str, int]:
     parts = [line[at:].rstrip()]
     logged = bool(line[:at].strip())
     index += 1
-    limit = min(len(lines), index + _LONGEST_VALUE)
-    while is_open("".join(parts)) and index < limit and not _stops(lines[index], parts[-1]):
+    limit = min(len(lines), index + _MAX_VALUE_LINES)
+    while (
+        is_open("".join(parts))
+        and index < limit
+        and not _ends_unbalanced_value(lines[index], parts[-1])
+    ):
         parts.append((lines[index][at:] if logged else lines[index].lstrip()).rstrip())
         index += 1
     return "".join(parts), index
 
 
-def _stops(line: str, before: str) -> bool:
-    """True where a value with an odd parenthesis has ended all the same."""
-    if _ends(line):
+def _ends_unbalanced_value(line: str, before: str) -> bool:
+    """Return whether a value with an unmatched parenthesis has ended before this line."""
+    if _ends_zos_message(line):
         return True
     return before.endswith(")") and bool(_NEXT.match(line) or _BARE.match(line))

@@ -1,17 +1,13 @@
-"""The MQSC keywords that the parsers recognize."""
+"""The MQSC verbs, object types and attributes that the parsers recognize.
+
+The attributes in `values.USED` are modelled or yield a caveat. The rest have no effect on routing.
+An attribute that is not listed gives a warning, unless it looks like a misspelt routing attribute.
+"""
 
 from typing import Final
 
 from clwl_spark.mq import syntax
 from clwl_spark.text.cleaning import Syntax
-
-# MERGED keywords:
-# The keywords that the readers accept, by kind of object: those of `syntax`, and of status.
-#
-# Those in `values.USED` are modelled or yield a caveat. The rest have no effect on routing. An
-# attribute that is not listed gives a warning, unless it looks like a misspelt routing attribute
-# (`unknown_attributes`).
-
 
 _STATUS: Final = (
     " ADDRESS BATCHES BATCHSZ BUFSRCVD BUFSSENT BYTSRCVD BYTSSENT CHANNEL CHLDISP CHLTYPE CHSTADA"
@@ -35,63 +31,61 @@ _CLUSQMGR: Final = (
 )
 
 
-def _words(text: str) -> frozenset[str]:
+def _keyword_set(text: str) -> frozenset[str]:
     return frozenset(text.split())
 
 
-def _of_object(kind: str, subtype: str = "") -> frozenset[str]:
-    """Ingest also reads definitions that were pieced together from DISPLAY output."""
-    return syntax.keywords(kind, "DEFINE ALTER DELETE DISPLAY", subtype) | _OF_ANY_OBJECT
+def _object_keywords(kind: str, subtype: str = "") -> frozenset[str]:
+    """Return an object's keywords, with DISPLAY's, because scripts can be pasted output."""
+    return syntax.keywords(kind, "DEFINE ALTER DELETE DISPLAY", subtype) | _COMMON_KEYWORDS
 
 
-_OF_ANY_OBJECT: Final = _words("CUSTOM DESCR FORCE IGNSTATE LIKE NOFORCE NOREPLACE QSGDISP REPLACE")
+_COMMON_KEYWORDS: Final = _keyword_set(
+    "CUSTOM DESCR FORCE IGNSTATE LIKE NOFORCE NOREPLACE QSGDISP REPLACE"
+)
 DEFINED: Final[dict[tuple[str, str], frozenset[str]]] = {
-    **{("queue", x): _of_object("queue", x) for x in syntax.TYPES["queue"]},
+    **{("queue", x): _object_keywords("queue", x) for x in syntax.TYPES["queue"]},
     **{
-        (x, ""): _of_object(x)
+        (x, ""): _object_keywords(x)
         for x in ("queue", "channel", "qmgr", "topic", "sub", "namelist", "listener")
     },
     ("membership", ""): syntax.keywords("qmgr", "SUSPEND RESUME"),
 }
-"""Kind and subtype, of commands -> keywords; ("membership", "") is SUSPEND and RESUME QMGR."""
+"""(kind, subtype) -> the keywords of its commands. ("membership", "") is SUSPEND and RESUME."""
 
 SHOWN: Final[dict[str, frozenset[str]]] = {
-    "queue": DEFINED["queue", ""] | _words(_QUEUE_STATUS) - {"QSTATUS"},
+    "queue": DEFINED["queue", ""] | _keyword_set(_QUEUE_STATUS) - {"QSTATUS"},
     "channel": DEFINED["channel", ""],
-    "status": _words(_STATUS + " AMQPKA"),
-    "clusqmgr": DEFINED["channel", ""] | _words(_STATUS + _CLUSQMGR),
+    "status": _keyword_set(_STATUS + " AMQPKA"),
+    "clusqmgr": DEFINED["channel", ""] | _keyword_set(_STATUS + _CLUSQMGR),
     "qmgr": DEFINED["qmgr", ""],
     "topic": DEFINED["topic", ""],
     "sub": DEFINED["sub", ""],
     "namelist": DEFINED["namelist", ""],
     "listener": DEFINED["listener", ""],
-    "lsstatus": DEFINED["listener", ""] | _words("PID STARTDA STARTTI STATUS"),
-    "qstatus": _words(_QUEUE_STATUS),
-    "apstatus": _words(_APPLICATION_STATUS),
-    "authrec": _words("AUTHLIST ENTITY ENTTYPE OBJTYPE PROFILE"),
+    "lsstatus": DEFINED["listener", ""] | _keyword_set("PID STARTDA STARTTI STATUS"),
+    "qstatus": _keyword_set(_QUEUE_STATUS),
+    "apstatus": _keyword_set(_APPLICATION_STATUS),
+    "authrec": _keyword_set("AUTHLIST ENTITY ENTTYPE OBJTYPE PROFILE"),
     "chlauth": syntax.keywords("chlauth", "SET DISPLAY"),
 }
-"""Kind of displayed object -> keywords. Kinds that give no row are not looked at."""
+"""Kind of displayed object -> keywords. Kinds that give no row are not listed."""
 
 EVERY_KEYWORD: Final = frozenset().union(*DEFINED.values(), *SHOWN.values())
-"""Attributes of any object; a display of a new release may show more than its kind has here."""
+"""The attributes of all objects. A new release may display more than are listed for a kind."""
 
-OTHER_OBJECTS: Final = _words(
+OTHER_OBJECTS: Final = _keyword_set(
     "APSTATUS ARCHIVE AUTHINFO AUTHREC AUTHSERV BSDS BUFFPOOL CFSTATUS CFSTRUCT CHINIT CHI CHLAUTH"
     " CMDSERV CS COMMINFO CONN ENTAUTH GROUP INDOUBT LOG LSSTATUS MAXSMSGS POLICY"
     " PROCESS PRO PSID PUBSUB QMSTATUS QSTATS QSTATUS SBSTATUS SECURITY SERVICE SMDS SMDSCONN"
     " STGCLASS STC SVSTATUS SYSTEM THREAD TPIPE TPSTATUS TRACE USAGE"
 )
-"""Objects that MQ has and that give no row: their commands are left out."""
+"""Object types that give no row, so their commands are skipped."""
 
-DISPLAYED_OBJECTS: Final = _words(
+DISPLAYED_OBJECTS: Final = _keyword_set(
     "APS CHS CHSTATUS CLUSQMGR CLUSTER Q QC QCLUSTER QS QSHARED QSTATUS QUEUE TCLUSTER"
 )
 """Objects that only DISPLAY, REFRESH and RESET know."""
-
-
-# MERGED words:
-# The words of MQSC commands: verbs, objects, the attributes that rows are made of.
 
 
 VERBS: Final = {
@@ -111,7 +105,7 @@ _OTHER_VERBS: Final = (
     " RES RESET RESOLVE RVERIFY SET STA START STOP"
 )
 OTHER_VERBS: Final = frozenset(_OTHER_VERBS.split())
-"""Verbs that change no definition: known and left out."""
+"""Verbs that change no definition."""
 
 ENDS: Final = frozenset({"END", "QUIT", "EXIT"})
 
@@ -176,11 +170,7 @@ _STRUCTURAL: Final = (
     "CHLTABLE CHLTYPE CLUSNL CLUSTER CMDSCOPE DESTCLAS LIKE NAMES REPOS REPOSNL TARGQ TOPICOBJ"
 )
 STRUCTURAL_KEYWORDS: Final = frozenset(_STRUCTURAL.split())
-"""Attributes that count in a definition beside those that become columns (`values.CONVERTED`)."""
-
-
-# MERGED pasted:
-# How `text.cleaning` recognizes MQSC, DISPLAY output and REST responses.
+"""The attributes that a definition needs besides those with a column (`values.CONVERTED`)."""
 
 
 _COMMAND: Final = (
@@ -195,3 +185,4 @@ MQ_SYNTAX: Final = Syntax(
     # DISPLAY prints topic strings and subscription names without quotes.
     verbatim=r"\b(?:TOPICSTR|SUB)\((?!\s*+['\u2018\u2019\u201a\u201c\u201e])[^()]*+\)",
 )
+"""How `text.cleaning` recognizes MQSC, DISPLAY output and REST responses."""

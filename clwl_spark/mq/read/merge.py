@@ -1,4 +1,7 @@
-"""Rows of many texts to one row per table key."""
+"""Merge the rows from many files into one row per table key.
+
+Source: CONTRACT, 8 and 9.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -28,30 +31,26 @@ KEYS: Final[dict[str, tuple[str, ...]]] = {
     "captures": ("qmgr", "subject"),
     "definitions": ("qmgr", "kind", "object"),
 }
-"""Table -> its key; the tables of a `Reading`."""
+"""Table -> the columns of its key."""
 
 Key = tuple[object, ...]
 
 
 def merge(rows: Iterable[SourcedRow]) -> tuple[list[SourcedRow], list[Reject]]:
-    """Keep one row per table key.
+    """Return one row per (table, key), and the rejects for rows that conflict.
 
-    Rows that do not contradict one another become one; of others the one changed last, where MQ
-    tells both times; else the later row is a reject that names both places.
-
-    Grain: any number of rows per key, before; one row per (table, key), after.
-
-    Source: CONTRACT, "What MQ's texts become", 8 and 9.
+    Compatible rows are combined. Of conflicting rows, the one altered last wins if both have a
+    time. Otherwise the later row becomes a reject that names both locations.
     """
     rejects: list[Reject] = []
-    merged = [_settled(x, rejects) if len(x) > 1 else x[0] for x in _by_key(rows)]
+    merged = [_merge_group(x, rejects) if len(x) > 1 else x[0] for x in _group_by_key(rows)]
     return merged, rejects
 
 
-def _by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
-    """The rows of each key, in the order of the texts.
+def _group_by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
+    """Group rows by key, in file order.
 
-    A row whose display left the cluster out is with each of the object's rows, else unshared.
+    A row whose DISPLAY omitted the cluster joins each of its object's groups, or else is unshared.
     """
     keys: dict[Key, list[SourcedRow]] = {}
     waiting: list[SourcedRow] = []
@@ -59,73 +58,73 @@ def _by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
         if row.partial and row.values.get("cluster", "") is None:
             waiting.append(row)
         else:
-            keys.setdefault(_key(row), []).append(row)
-    of_object: dict[Key, list[Key]] = {}
+            keys.setdefault(_row_key(row), []).append(row)
+    object_keys: dict[Key, list[Key]] = {}
     for key in keys if waiting else ():
-        of_object.setdefault(key[:4], []).append(key)
+        object_keys.setdefault(key[:4], []).append(key)
     for row in waiting:
-        for key in of_object.get(_key(row)[:4], [(*_key(row)[:4], "")]):
+        for key in object_keys.get(_row_key(row)[:4], [(*_row_key(row)[:4], "")]):
             placed = replace(row, values={**row.values, "cluster": key[4]})
             keys.setdefault(key, []).append(placed)
     return keys.values()
 
 
-def _key(row: SourcedRow) -> Key:
+def _row_key(row: SourcedRow) -> Key:
     return (row.table, *map(row.values.__getitem__, KEYS[row.table]))
 
 
-def _settled(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
-    """One row of those of a key; what contradicts it becomes a reject.
+def _merge_group(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
+    """Merge the rows of one key, and add those that conflict to `rejects`.
 
-    Rows whose times MQ tells are settled among themselves first, from the oldest on, so that
-    neither the order of the texts nor a row without a time between them decides which one counts.
+    Rows with an alteration time are merged first, oldest first, so that neither the order of the
+    files nor an undated row between them decides which one wins.
     """
     dated = [row for row in rows if row.stamp]
     if len(dated) > 1:
         dated.sort(key=lambda row: row.stamp)
-        first = next(place for place, row in enumerate(rows) if row.stamp)
+        first = next(index for index, row in enumerate(rows) if row.stamp)
         undated = [row for row in rows[first:] if not row.stamp]
-        rows = [*rows[:first], _folded(dated, rejects), *undated]
-    return _folded(rows, rejects)
+        rows = [*rows[:first], _merge_in_order(dated, rejects), *undated]
+    return _merge_in_order(rows, rejects)
 
 
-def _folded(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
+def _merge_in_order(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
     merged, *others = rows
     for row in others:
-        merged = _joined(merged, row, rejects)
+        merged = _merge_pair(merged, row, rejects)
     return merged
 
 
-def _joined(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
-    """What is known by two rows of a key."""
+def _merge_pair(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
+    """Merge two rows of one key, by the rules of their table."""
     if row.table == "captures":
         return old if old.values["whole"] else row
     if row.table == values.TABLE:
-        return _overlaid(*((row, old) if "" < row.stamp < old.stamp else (old, row)))
+        return _merge_definitions(*((row, old) if "" < row.stamp < old.stamp else (old, row)))
     if row.table == "listeners":  # A running listener keeps its port when it is altered.
         return (
-            _filled(row, old)
+            _fill_gaps(row, old)
             if row.knows("status") or not old.knows("status")
-            else _filled(old, row)
+            else _fill_gaps(old, row)
         )
-    return _reconciled(old, row, rejects)
+    return _merge_attributes(old, row, rejects)
 
 
-def _reconciled(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
+def _merge_attributes(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
     """Merge two rows attribute by attribute. If they contradict each other, the newer one wins."""
-    column = _contradiction(old, row)
+    column = _conflicting_column(old, row)
     if not column:
-        return _with_later_counts(_filled(old, row), row)
+        return _with_later_counts(_fill_gaps(old, row), row)
     if old.stamp and row.stamp and old.stamp != row.stamp:
         newer, older = (row, old) if row.stamp > old.stamp else (old, row)
-        return newer if newer.known() is None else _updated(newer, older)
+        return newer if newer.known() is None else _overlay_stated(newer, older)
     if "status" in row.values and row.values["chltype"] in RECEIVING:
-        return min(old, row, key=_tier)
-    rejects.append(_conflict(old, row, column))
+        return min(old, row, key=_status_tier)
+    rejects.append(_conflict_reject(old, row, column))
     return old
 
 
-def _overlaid(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
+def _merge_definitions(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
     """Merge two rows of `definitions`. A dated dump replaces an older one."""
     if (older.values, older.stamp, older.partial) == (newer.values, newer.stamp, newer.partial):
         return older
@@ -136,8 +135,8 @@ def _overlaid(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
     return replace(newer, values=merged, stamp=stamp, partial=older.partial and newer.partial)
 
 
-def _contradiction(old: SourcedRow, new: SourcedRow) -> str:
-    """The first column in which the rows cannot both be right, else ''."""
+def _conflicting_column(old: SourcedRow, new: SourcedRow) -> str:
+    """Return the first column in which two rows cannot both be right, or ''."""
     declared = ATTRIBUTES.get(old.table, {})
     for column, left in old.values.items():
         right = new.values.get(column)
@@ -154,8 +153,8 @@ def _contradiction(old: SourcedRow, new: SourcedRow) -> str:
     return ""
 
 
-def _filled(row: SourcedRow, other: SourcedRow) -> SourcedRow:
-    """The row with what it does not know, or leaves null, taken from the other one."""
+def _fill_gaps(row: SourcedRow, other: SourcedRow) -> SourcedRow:
+    """Return a row with its unstated and null values taken from another row."""
     merged = {
         column: value
         if (value is not None and row.knows(column)) or not other.knows(column)
@@ -173,25 +172,25 @@ def _filled(row: SourcedRow, other: SourcedRow) -> SourcedRow:
 
 
 def _with_later_counts(row: SourcedRow, later: SourcedRow) -> SourcedRow:
-    """The row with the later counts: what waits for a channel changes from moment to moment."""
+    """Return a row with the later row's counts, such as the backlog, which change over time."""
     columns = columns_of(row.table, Role.COUNT)
     counts = {x: y for x, y in later.values.items() if x in columns and y is not None}
     return replace(row, values={**row.values, **counts}) if counts else row
 
 
-def _updated(newer: SourcedRow, older: SourcedRow) -> SourcedRow:
-    """The older row with what the newer one tells."""
-    known = {column: value for column, value in newer.values.items() if newer.knows(column)}
-    return replace(_filled(newer, older), values={**older.values, **known})
+def _overlay_stated(newer: SourcedRow, older: SourcedRow) -> SourcedRow:
+    """Return the older row with the values that the newer one states."""
+    stated = {column: value for column, value in newer.values.items() if newer.knows(column)}
+    return replace(_fill_gaps(newer, older), values={**older.values, **stated})
 
 
-def _tier(row: SourcedRow) -> int:
-    """Several instances of a receiving channel: the best one counts (SEMANTICS 3)."""
+def _status_tier(row: SourcedRow) -> int:
+    """Return a row's status tier. A receiving channel's best instance counts (SEMANTICS 3)."""
     return STATUS_TIERS[str(row.values["status"] or DEFAULT_STATUS)]
 
 
-def _conflict(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
-    """The reject of a row that contradicts an earlier one."""
+def _conflict_reject(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
+    """Build the reject for a row that contradicts an earlier one."""
     key = ", ".join(str(new.values[part]) for part in KEYS[new.table])
     reason = (
         f"the files disagree about {key} ({new.table}): {column} is {new.values[column]!r} at "

@@ -1,4 +1,10 @@
-"""Parse the MQSC commands that change definitions."""
+"""Parse the MQSC commands that change definitions.
+
+The grammar takes all of a command's attributes as one token, so that a dump of thousands of
+objects is read in less than a second.
+
+Source: MQSC reference, "Rules for using MQSC commands"; CONTRACT, 4.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -33,10 +39,6 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.read.values import CONVERTED, DISPLAY_ONLY, misspelling_of, trigger_of
 from clwl_spark.mq.syntax import QUOTED, SECRETS, cook
 
-# MERGED joining:
-# Continuation lines of MQSC commands put together; line numbers are kept by the caller.
-
-
 _NOTE: Final = re.compile(
     rf"\b(ALTDATE|ALTTIME|QMID|QSGNAME|{BESIDE}|{PARTIAL}|{UNIFORM}|{values.INCOMPLETE})"
     r"\s*\(([^()]*)\)"
@@ -54,7 +56,7 @@ _SIGNS: Final = frozenset({"+", "-"})
 class JoinedCommand(NamedTuple):
     """A command on one line, the attributes in its comment lines, and where the next one starts.
 
-    `cut` is true where its last line says that it goes on, but it does not.
+    `cut` means that its last line has a continuation character, but nothing continues it.
     """
 
     text: str
@@ -64,21 +66,11 @@ class JoinedCommand(NamedTuple):
 
 
 def join(lines: Sequence[str], index: int, first: str) -> JoinedCommand:
-    """Join the command that starts at `lines[index]`.
+    """Join the command that starts at `lines[index]`; `first` is that line without any prefix.
 
-    A `+` at the end goes on with the first non-blank of the next line, a `-` with its column 1;
-    blanks behind the sign, and comment and blank lines in between, do not count. A line that
-    starts a command ends the one before it, whatever that one's last line says.
-
-    Args:
-        lines: all lines of the text.
-        index: the command's first line.
-        first: that line's text, without what precedes the command.
-
-    Returns:
-        The command's text; the values of ALTDATE, ALTTIME and QMID in its comments.
-
-    Source: MQSC, "Rules for using MQSC commands"; CONTRACT, "What MQ's texts become", 4.
+    A trailing `+` continues at the next line's first non-blank, and a `-` at its column 1. Blanks
+    after the sign, comments and blank lines are skipped. A line that starts a command always ends
+    the previous one.
     """
     parts: list[str] = []
     notes: Attributes = {}
@@ -105,18 +97,11 @@ def join(lines: Sequence[str], index: int, first: str) -> JoinedCommand:
 
 @lru_cache(maxsize=1024)
 def notes_of(comment: str) -> Mapping[str, str]:
-    """The attributes in a comment that no command can set: when it was changed, and QMID."""
+    """Return the attributes that a dump writes as comments, such as ALTDATE and QMID."""
     if secret := _MASKED.match(comment):
         kept = values.of_command("channel", "", {secret[1]: "(*)"})
         return {key: value for key, value in kept.items() if value != "*"}
     return {key: value.strip().strip("'").strip() for key, value in _NOTE.findall(comment)}
-
-
-# MERGED mqsc:
-# The grammar of the MQSC commands that change definitions.
-#
-# A command's attributes are one token, a run of KEYWORD(value) and bare words, which is what makes
-# a dump of thousands of objects read in less than a second.
 
 
 # Possessive quantifiers: an unclosed quote or parenthesis must fail at once, not by backtracking.
@@ -144,11 +129,11 @@ _USED = STRUCTURAL_KEYWORDS | (CONVERTED - DISPLAY_ONLY - {"TRIGGER"})
 
 
 class Command(NamedTuple):
-    """A command that changes definitions, in canonical words.
+    """A command that changes definitions, with abbreviations and synonyms expanded.
 
     `others` are the keywords of the attributes that give no column. `bare` are those without a
     value, except MQ's own flags such as REPLACE and TRIGGER. `kept` are the attributes that
-    are stored without being interpreted (`other_attributes`).
+    are stored without being interpreted.
     """
 
     verb: str
@@ -163,10 +148,10 @@ class Command(NamedTuple):
 
 
 class _ToCommand(Transformer[Token, Command]):
-    """Build the command while parsing; no tree is made."""
+    """Builds a `Command` during parsing, so that no parse tree is created."""
 
     def start(self, tokens: list[Token]) -> Command:
-        """Turn the tokens of one command into a record."""
+        """Convert the tokens of one MQSC command to a `Command`."""
         pairs: list[tuple[str, str]] = []
         word = value = ""
         for token in tokens[1:]:
@@ -180,7 +165,7 @@ class _ToCommand(Transformer[Token, Command]):
         verb, name = VERBS[tokens[0].upper()], cook(value[:-1])
         raw = {key.upper(): text for key, text in pairs}
         used = raw.keys() & _USED
-        attributes = {SYNONYMS.get(key, key): _cooked(key, raw[key]) for key in used}
+        attributes = {SYNONYMS.get(key, key): _stored_value(key, raw[key]) for key in used}
         return Command(
             verb,
             kind,
@@ -198,8 +183,8 @@ class _ToCommand(Transformer[Token, Command]):
         )
 
 
-def _cooked(key: str, text: str) -> str:
-    """An attribute as MQ keeps it; a list of names as it is written."""
+def _stored_value(key: str, text: str) -> str:
+    """Return a parenthesized value as MQ stores it. NAMES is kept as written."""
     return text[1:-1] if key == "NAMES" else cook(text[1:-1])
 
 
@@ -209,7 +194,7 @@ _PARSER = Lark(
 
 
 def check_complete(script: Script) -> None:
-    """Raise PieceRefusedError if a command is cut off."""
+    """Raise `StatementError` if a command is cut off."""
     if script.cut:
         raise PieceRefusedError(
             "the MQSC command is incomplete: the file ends, or another command starts, before it "
@@ -218,10 +203,9 @@ def check_complete(script: Script) -> None:
 
 
 def changes_definitions(text: str) -> bool:
-    """True where a command changes an object that gives rows or that rows refer to.
+    """Return whether a command changes an object that gives rows, or that rows refer to.
 
-    Raises:
-        PieceRefusedError: it would change an object of a type that MQ does not have.
+    Raise `StatementError` if it would change an object of a type that MQ does not have.
     """
     head = _HEAD.match(text)
     if head is None or head[1].upper() not in VERBS:
@@ -237,11 +221,9 @@ def changes_definitions(text: str) -> bool:
 
 
 def is_mqs_command(text: str, *, changing: bool = False) -> bool:
-    """True where a text begins like a command of MQ's: a verb and an object that it takes.
+    """Return whether a text starts with an MQSC verb and an object type.
 
-    Args:
-        text: a line that begins with a verb.
-        changing: only where the command changes an object that gives rows.
+    With `changing`, the command must also change an object that gives rows.
     """
     verb, word = command_words(text)
     if verb in VERBS and word in OBJECTS:
@@ -250,19 +232,15 @@ def is_mqs_command(text: str, *, changing: bool = False) -> bool:
 
 
 def command_words(text: str) -> tuple[str, str]:
-    """The verb and the object's type of a command, in upper case; ('', '') where it is none."""
+    """Return a command's verb and object type in upper case; ('', '') if it is not MQSC."""
     head = _HEAD.match(text)
     verb, word = (head[1].upper(), head[2].upper()) if head else ("", "")
-    known = (verb in VERBS or verb in OTHER_VERBS) and word in EVERY_OBJECT
-    return (verb, word) if known else ("", "")
+    is_valid = (verb in VERBS or verb in OTHER_VERBS) and word in EVERY_OBJECT
+    return (verb, word) if is_valid else ("", "")
 
 
 def attributes_behind(text: str) -> Attributes:
-    """The attributes of a command without an object's name, with values as they are written.
-
-    Raises:
-        PieceRefusedError: something in it is no attribute.
-    """
+    """Return the attributes after a command's object type, as written; reject a malformed one."""
     head = _HEAD.match(text)
     rest = text[head.end(2) :].strip().removesuffix(";") if head else text
     pairs = parameters_of(rest)
@@ -282,7 +260,7 @@ def parameters_of(text: str) -> list[tuple[str, str | None]] | None:
 
 
 def defined_name(text: str) -> tuple[str, str] | None:
-    """The kind and name of the object that a DEFINE is about, sentence or not; None = no DEFINE."""
+    """Return the kind and name of the object that a DEFINE creates, even if it is malformed."""
     head = _HEAD.match(text)
     if head is None or not head[3] or VERBS.get(head[1].upper()) != "DEFINE":
         return None
@@ -291,29 +269,22 @@ def defined_name(text: str) -> tuple[str, str] | None:
 
 
 def parse(text: str, *, lenient: bool = False) -> Command:
-    """Parse one joined DEFINE, ALTER, DELETE, SUSPEND or RESUME command.
+    """Parse a one-line DEFINE, ALTER, DELETE, SUSPEND or RESUME command.
 
-    Args:
-        text: the command on one line.
-        lenient: accept attributes that a newer release of MQ may have; they are in `others`.
-
-    Returns:
-        Its words; abbreviations and synonyms are written out.
-
-    Raises:
-        PieceRefusedError: it is not a sentence of MQSC, or has an attribute that MQ does not have.
-
-    Source: MQSC reference, "Rules for using MQSC commands".
+    Raise `StatementError` if it is malformed, or has an attribute that MQ does not have. With
+    `lenient`, attributes that may be from a newer release are accepted, and listed in `others`.
     """
     try:
-        command = _like_an_earlier_one(text) or _PARSER.parse(text)
+        command = _parse_dumped_define(text) or _PARSER.parse(text)
     except UnexpectedInput as error:
         if [x for x, _ in parameters_of(text) or ()][1:3] == ["SUB", "SUBID"]:
             reason = "snapshots do not store SUBID. Name the subscription, as in SUB(ORDERS)"
             raise PieceRefusedError(reason) from error
-        place = getattr(error, "pos_in_stream", None)
+        position = getattr(error, "pos_in_stream", None)
         masked = without_passwords(text)
-        start = len(without_passwords(text[:place])) if isinstance(place, int) else len(masked)
+        start = (
+            len(without_passwords(text[:position])) if isinstance(position, int) else len(masked)
+        )
         near = masked[start:][:30] or masked[-30:]
         reason = f"not a valid MQSC command near '{near}'"
         raise PieceRefusedError(reason) from error
@@ -325,7 +296,7 @@ def parse(text: str, *, lenient: bool = False) -> Command:
         raise PieceRefusedError(reason)
     if _hides_a_secret(command):
         raise PieceRefusedError(f"not a valid MQSC command near '{without_passwords(text)[-30:]}'")
-    _refuse_unknown(command, lenient=lenient)
+    _check_keywords(command, lenient=lenient)
     return command
 
 
@@ -335,25 +306,26 @@ def _hides_a_secret(command: Command) -> bool:
     return any(map(is_secret, command.bare)) or any(without_passwords(x) != x for x in nested)
 
 
-def _like_an_earlier_one(text: str) -> Command | None:
+def _parse_dumped_define(text: str) -> Command | None:
     """Parse a dump's DEFINE through a cache, because most of them differ only in their names."""
     head = _DUMPED.match(text)
-    model = _parsed(f"{head[1]}X{text[head.end() :]}") if head else None
+    model = _parse_cached(f"{head[1]}X{text[head.end() :]}") if head else None
     if head is None or model is None:
         return None
     return model._replace(name=head[2], attributes=dict(model.attributes))
 
 
 @lru_cache(maxsize=512)
-def _parsed(text: str) -> Command | None:
+def _parse_cached(text: str) -> Command | None:
+    """Parse a command through a cache; None if it is malformed."""
     try:
         return cast(Command, _PARSER.parse(text))
     except UnexpectedInput:
         return None  # The error is reported for the original text.
 
 
-def _refuse_unknown(command: Command, *, lenient: bool) -> None:
-    """Refuse attributes without a value, and those that MQ does not have for this type."""
+def _check_keywords(command: Command, *, lenient: bool) -> None:
+    """Reject attributes without a value, and those that MQ does not have for this object type."""
     group = (command.kind, command.subtype)
     if command.verb in ("SUSPEND", "RESUME"):
         group, lenient = ("membership", ""), False
@@ -367,6 +339,6 @@ def _refuse_unknown(command: Command, *, lenient: bool) -> None:
         unknown -= {x for x, word in meant.items() if not word} - command.bare
         hint = "".join(f"; {x} may be a misspelling of {y}" for x, y in meant.items() if y)
     if unknown:
-        words = ", ".join(sorted(unknown))
-        reason = f"{command.subtype or command.kind.upper()} has no attribute {words}{hint}"
+        keywords = ", ".join(sorted(unknown))
+        reason = f"{command.subtype or command.kind.upper()} has no attribute {keywords}{hint}"
         raise PieceRefusedError(reason)

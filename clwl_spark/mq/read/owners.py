@@ -1,4 +1,8 @@
-"""Identify the queue manager of a script that does not name one."""
+"""Identify the queue manager of a script that does not name one, if there is only one answer.
+
+A file's name counts only if the contents agree: APP.mqsc and GW.mqsc are two queue managers, but
+QUEUES.mqsc and CHANNELS.mqsc are not.
+"""
 
 import os
 import re
@@ -19,12 +23,6 @@ from clwl_spark.mq.read.records import Definition
 from clwl_spark.mq.read.texts import FileReading, read_states
 from clwl_spark.mq.read.uniform import apply_to_members
 
-# MERGED file_names:
-# Take queue manager names from the file names of plain scripts, if their contents agree.
-#
-# APP.mqsc and GW.mqsc are two queue managers, but QUEUES.mqsc and CHANNELS.mqsc are not.
-
-
 _TO: Final = re.compile(
     r"(.*?)[._]?(?<![A-Za-z0-9])TO[._](.+)|([^._]+)[._]([^._]+)|([^.]+)\.([^.]+)"
 )
@@ -36,8 +34,8 @@ def confirmed_names(
     """Return file -> queue manager, for the files whose name is also used as a queue manager's."""
     objects = [x for reading in (*scripts.values(), *others) for x in objects_of(reading)]
     aliases = {x.name for x in objects if x.subtype == "QREMOTE"}
-    known = {x.attributes.get("RQMNAME") for x in objects} - aliases
-    known |= {name for x in others for name in x.qmgrs}
+    referenced = {x.attributes.get("RQMNAME") for x in objects} - aliases
+    referenced |= {name for x in others for name in x.qmgrs}
     clusters = {x.attributes.get("CLUSTER") for x in objects}
     ends = Counter(x.name for x in objects if x.subtype in MESSAGE_CHANNEL_TYPES)
     joined = {
@@ -46,22 +44,22 @@ def confirmed_names(
         }
         for file, reading in scripts.items()
     }
-    members = Counter(x for own in joined.values() for x in own)
-    are_members = all(any(members[x] > 1 for x in own) for own in joined.values())
+    members = Counter(x for defined in joined.values() for x in defined)
+    are_members = all(any(members[x] > 1 for x in defined) for defined in joined.values())
     names = {}
     for file, reading in scripts.items():
         stem = PurePath(file).stem
-        own = objects_of(reading)
-        channels = " ".join(x.name for x in own if x.subtype == "CLUSRCVR" or ends[x.name] > 1)
+        defined = objects_of(reading)
+        channels = " ".join(x.name for x in defined if x.subtype == "CLUSRCVR" or ends[x.name] > 1)
         # A script named after the destination of its remote queues is not the destination's.
-        remote = {x.attributes.get("RQMNAME") for x in own if x.attributes.get("RNAME")}
+        remote = {x.attributes.get("RQMNAME") for x in defined if x.attributes.get("RNAME")}
         for name in (
             x for x in (stem.upper(), stem) if QMGR_NAME.fullmatch(x) and x not in clusters
         ):
             in_channel = _is_word_of(name, channels)
-            if in_channel or name in known - remote or (are_members and stem.isupper()):
+            if in_channel or name in referenced - remote or (are_members and stem.isupper()):
                 names[file] = name
-        if file not in names and (name := name_in_channels(own)) in known - remote:
+        if file not in names and (name := name_in_channels(defined)) in referenced - remote:
             names |= {file: name} if name.upper() in words_of(PurePath(file)) else {}
     return names
 
@@ -70,13 +68,14 @@ def unconfirmed_names(readings: Sequence[FileReading]) -> set[str]:
     """Return the names that rest only on a file's name, as those of cluster members can."""
     objects = [x for reading in readings for x in objects_of(reading)]
     channels = " ".join(x.name for x in objects if x.kind == "channel")
-    known = {x.attributes.get(key) for x in objects for key in ("RQMNAME", "CLUSQMGR")}
-    known |= {name for x in readings if x.is_named for name in x.qmgrs}
+    referenced = {x.attributes.get(key) for x in objects for key in ("RQMNAME", "CLUSQMGR")}
+    referenced |= {name for x in readings if x.is_named for name in x.qmgrs}
     stems = {y for x in readings for y in x.qmgrs if y == PurePath(x.source).stem}
-    return {x for x in stems - known if not _is_word_of(x, channels)}
+    return {x for x in stems - referenced if not _is_word_of(x, channels)}
 
 
 def _is_word_of(name: str, text: str) -> bool:
+    """Return whether a name occurs in a text with no letter or digit next to it."""
     return bool(re.search(rf"(?<![A-Za-z0-9]){re.escape(name)}(?![A-Za-z0-9])", text))
 
 
@@ -109,10 +108,6 @@ def words_of(path: PurePath) -> list[str]:
 def objects_of(reading: FileReading) -> list[Definition]:
     """Return a file's objects, on all of its queue managers."""
     return [x for state in reading.states for x in state.objects.values()]
-
-
-# MERGED owners:
-# Work out whose script it is, if it does not name its queue manager and there is one answer.
 
 
 PLACEHOLDER: Final = "UNNAMED"
@@ -171,24 +166,29 @@ class Owners:
         members: Mapping[str, str],
         known: Mapping[str, Owner] | None = None,
     ) -> "Owners":
-        """Use the evidence that gives a real name. `known` is from another version of the files."""
+        """Assign scripts to queue managers from deployments, uniform clusters and file names.
+
+        `known` has the owners in another version of the files.
+        """
         if not (observer or members):
-            self._assign(self._by_mounts())
-            self._assign(self._by_resources())
+            self._assign_owners(self._owners_by_mounts())
+            self._assign_owners(self._owners_by_resources())
         self.readings, self.member_notes = apply_to_members(self.readings, observer, members)
-        self._assign({x: known[x] for x in self._scripts() if x in known} if known else {})
-        if (scripts := self._scripts()) and self.readings[1:]:
+        self._assign_owners(
+            {x: known[x] for x in self._nameless_scripts() if x in known} if known else {}
+        )
+        if (scripts := self._nameless_scripts()) and self.readings[1:]:
             names = confirmed_names(scripts, [x for x in self.readings if x.source not in scripts])
-            self._assign({x: Owner((y,), Evidence.FILE_NAME) for x, y in names.items()})
+            self._assign_owners({x: Owner((y,), Evidence.FILE_NAME) for x, y in names.items()})
         return self
 
     def guess(self, other: "Owners | None" = None) -> "Owners":
-        """Also use weaker evidence, which is enough to compare two versions but not to store one.
+        """Also assign scripts from weaker evidence, such as the names of their channels.
 
-        `other` is the other version.
+        That is enough for a comparison with the `other` version, but not for storing a snapshot.
         """
-        self._assign(self._by_channels())
-        self._assign(self._by_only_name(other or Owners([])))
+        self._assign_owners(self._owners_by_channels())
+        self._assign_owners(self._owners_by_only_name(other or Owners([])))
         guessed = {x for x, y in self.inferred.items() if y.is_guess}
         if guessed and self._has_unexplained_names():
             self.inferred = {x: y for x, y in self.inferred.items() if x not in guessed}
@@ -202,7 +202,7 @@ class Owners:
 
     @property
     def notes(self) -> list[str]:
-        """What was inferred, and from what."""
+        """Notes for the user on which queue managers were inferred, and from what."""
         files: dict[tuple[tuple[str, ...], Evidence], list[str]] = {}
         for source, x in self.inferred.items():
             files.setdefault((x.qmgrs, x.evidence), []).append(source)
@@ -237,8 +237,8 @@ class Owners:
 
     def name_from_senders(self, script: FileReading) -> str:
         """Return the one name that other files put on the messages for a script's receivers."""
-        own = objects_of(script)
-        receivers = {x.name for x in own if x.subtype in ("RCVR", "RQSTR")}
+        defined = objects_of(script)
+        receivers = {x.name for x in defined if x.subtype in ("RCVR", "RQSTR")}
         names: set[str] = set()
         for objects in (objects_of(self.trial(x)) for x in self.readings if receivers):
             queues = {
@@ -249,10 +249,10 @@ class Owners:
             names.update(
                 y
                 for x in objects
-                for y in _addressees([x])
+                for y in _addressed_qmgrs([x])
                 if (x.attributes.get("XMITQ") or y) in queues
             )
-        names -= {x.name for x in own}  # Aliases and transmission queues lead on to others.
+        names -= {x.name for x in defined}  # Aliases and transmission queues lead on to others.
         return names.pop() if len(names) == 1 else ""
 
     def trial(self, reading: FileReading) -> FileReading:
@@ -265,12 +265,15 @@ class Owners:
 
     @cached_property
     def _trials(self) -> dict[str, FileReading]:
+        """The cache of `trial` readings, by file."""
         return {}
 
-    def _scripts(self) -> dict[str, FileReading]:
+    def _nameless_scripts(self) -> dict[str, FileReading]:
+        """Return a trial reading of each script that has no queue manager yet, by file."""
         return {x.source: self.trial(x) for x in self.readings if _is_nameless(x)}
 
-    def _assign(self, owners: Mapping[str, Owner]) -> None:
+    def _assign_owners(self, owners: Mapping[str, Owner]) -> None:
+        """Read each script again for its inferred queue managers, and record the inference."""
         readings = []
         for x in self.readings:
             if not (owner := owners.get(x.source)):
@@ -279,37 +282,42 @@ class Owners:
             for qmgr in owner.qmgrs:
                 hidden = owner.hidden.get(qmgr, ())
                 lines = ("" if at in hidden else y for at, y in enumerate(x.script.split("\n")))
-                named = read_states("\n".join(lines), x.source, qmgr)
-                readings.append(replace(named, deployment=x.deployment))
+                reading = read_states("\n".join(lines), x.source, qmgr)
+                readings.append(replace(reading, deployment=x.deployment))
         self.readings = readings
         self.inferred |= owners
 
-    def _by_mounts(self) -> dict[str, Owner]:
+    def _owners_by_mounts(self) -> dict[str, Owner]:
+        """Assign each script to the queue managers whose deployment mounts it."""
         deployments = [(x.source, x.deployment) for x in self.readings if x.deployment]
         mounts = [(source, y) for source, x in deployments for y in x.mounts]
         items = [y for _, x in deployments for y in x.items]
 
         def users(item: Item) -> list[str]:
             # Each sample of a repository can have a ConfigMap of the same name.
-            own = [
+            matching = [
                 (len(PurePath(os.path.commonpath([f"/{x}", f"/{item.file}"])).parts), y.qmgr)
                 for x, y in mounts
                 if (y.config_map, y.item) == (item.config_map, item.key)
             ]
-            return [qmgr for depth, qmgr in own if depth == max(own)[0]]
+            return [qmgr for depth, qmgr in matching if depth == max(matching)[0]]
 
         owners = {}
-        for source, script in self._scripts().items() if mounts else ():
+        for source, script in self._nameless_scripts().items() if mounts else ():
             path, lines = PurePath(os.path.normpath(source)), script.script.split("\n")
-            whole = [x.qmgr for _, x in mounts if x.item in (str(path), str(path.parent))]
-            own = [x for x in items if PurePath(os.path.normpath(x.file)) == path]
-            whole += (y for x in own if x.lines is None for y in users(x))
+            whole_file_users = [
+                x.qmgr for _, x in mounts if x.item in (str(path), str(path.parent))
+            ]
+            matching = [x for x in items if PurePath(os.path.normpath(x.file)) == path]
+            whole_file_users += (y for x in matching if x.lines is None for y in users(x))
             parts = {
                 x.lines: users(x)
-                for x in own
+                for x in matching
                 if x.lines and _STATEMENT.search("\n".join(lines[x.lines.start : x.lines.stop]))
             }
-            qmgrs = tuple(dict.fromkeys([*whole, *(y for x in parts.values() for y in x)]))
+            qmgrs = tuple(
+                dict.fromkeys([*whole_file_users, *(y for x in parts.values() for y in x)])
+            )
             if qmgrs[1:] and not all(parts.values()):
                 continue
             hidden = {
@@ -320,7 +328,8 @@ class Owners:
                 owners[source] = Owner(qmgrs, Evidence.MOUNT, hidden=hidden)
         return owners
 
-    def _by_resources(self) -> dict[str, Owner]:
+    def _owners_by_resources(self) -> dict[str, Owner]:
+        """Assign the scripts in a folder to its only QueueManager resource."""
         resources: dict[PurePath, set[str]] = {}
         for x in self.readings:
             if x.deployment and x.deployment.resources:
@@ -328,35 +337,41 @@ class Owners:
                     x.deployment.resources
                 )
         owners: dict[str, Owner] = {}
-        scripts = self._scripts() if resources else {}
+        scripts = self._nameless_scripts() if resources else {}
         # The scripts of a uniform cluster are for all of its members.
         shared = {PurePath(x.source).parent for x in self.readings if x.ini and x.ini.cluster}
         for folder, (name, *others) in (x for x in resources.items() if x[0] not in shared):
-            own = {
+            in_folder = {
                 x: y
                 for x, y in scripts.items()
                 if PurePath(x).parent == folder and not (shared and INSERT.search(y.script))
             }
-            if name and not others and self._fit(own, name):
-                owners |= dict.fromkeys(own, Owner((name,), Evidence.RESOURCE))
+            if name and not others and self._could_belong_to(in_folder, name):
+                owners |= dict.fromkeys(in_folder, Owner((name,), Evidence.RESOURCE))
         return owners
 
-    def _by_channels(self) -> dict[str, Owner]:
-        scripts, declared = self._scripts(), self.declared_names()
+    def _owners_by_channels(self) -> dict[str, Owner]:
+        """Assign each script to the queue manager that its channels are named after."""
+        scripts, declared = self._nameless_scripts(), self.declared_names()
         objects = [y for x in self.readings for y in objects_of(self.trial(x))]
-        confirmed = declared | {*_addressees(objects)}
-        names = {x: y for x, own in scripts.items() if (y := name_in_channels(objects_of(own)))}
+        confirmed = declared | {*_addressed_qmgrs(objects)}
+        names = {
+            x: y for x, script in scripts.items() if (y := name_in_channels(objects_of(script)))
+        }
         # The one queue manager that a repository creates is more certain than a naming convention.
-        if len(declared) == 1 and self._fit(scripts, *declared):
+        if len(declared) == 1 and self._could_belong_to(scripts, *declared):
             return {}
         return {
             file: Owner((name,), Evidence.CHANNELS, is_guess=name not in confirmed)
             for file, name in names.items()
-            if self._fit({x: scripts[x] for x in names if names[x] == name}, name, by_path=False)
+            if self._could_belong_to(
+                {x: scripts[x] for x in names if names[x] == name}, name, by_path=False
+            )
         }
 
-    def _by_only_name(self, other: "Owners") -> dict[str, Owner]:
-        scripts, guessed = self._scripts(), self.guessed_names()
+    def _owners_by_only_name(self, other: "Owners") -> dict[str, Owner]:
+        """Assign all scripts to the only queue manager in the files, or to a placeholder."""
+        scripts, guessed = self._nameless_scripts(), self.guessed_names()
         names = self.declared_names() | guessed or other.declared_names()
         resources = {y for x in self.readings if x.deployment for y in x.deployment.resources}
         if len(names) > 1 or len(resources) > 1 or not scripts:
@@ -366,53 +381,63 @@ class Owners:
             owner = Owner((name,), Evidence.ONLY, is_guess=bool(guessed))
             # A channel's name shows nothing about the scripts that have no channels.
             is_likely = are_subjects(scripts) or not guessed
-            return dict.fromkeys(scripts, owner) if is_likely and self._fit(scripts, name) else {}
-        if len(scripts) > 1 and not (are_subjects(scripts) and self._fit(scripts, PLACEHOLDER)):
+            return (
+                dict.fromkeys(scripts, owner)
+                if is_likely and self._could_belong_to(scripts, name)
+                else {}
+            )
+        if len(scripts) > 1 and not (
+            are_subjects(scripts) and self._could_belong_to(scripts, PLACEHOLDER)
+        ):
             return {}
         stem = PurePath(min(scripts)).stem
         is_name = stem.isupper() and is_qmgr_name(stem) and not are_subjects(scripts)
         name = min(other.guessed_names(), default=stem if is_name else PLACEHOLDER)
         return dict.fromkeys(scripts, Owner((name,), Evidence.PLACEHOLDER, is_guess=True))
 
-    def _fit(self, scripts: Mapping[str, FileReading], name: str, *, by_path: bool = True) -> bool:
+    def _could_belong_to(
+        self, scripts: Mapping[str, FileReading], name: str, *, by_path: bool = True
+    ) -> bool:
         """Return whether nothing suggests that one of the scripts is for another queue manager."""
-        named = [x for x in self.readings if name in x.qmgrs]
-        own = [y for x in scripts.values() for y in objects_of(x)]
-        if name in _addressees(x for x in own if x.attributes.get("XMITQ")) or any(
-            (x.name, x.attributes.get("USAGE")) == (name, "XMITQ") for x in own
+        existing = [x for x in self.readings if name in x.qmgrs]
+        defined = [y for x in scripts.values() for y in objects_of(x)]
+        if name in _addressed_qmgrs(x for x in defined if x.attributes.get("XMITQ")) or any(
+            (x.name, x.attributes.get("USAGE")) == (name, "XMITQ") for x in defined
         ):
             return False
         objects = (y for x in self.readings for y in objects_of(self.trial(x)))
-        others = {*_addressees(objects)} if by_path else set()
+        others = {*_addressed_qmgrs(objects)} if by_path else set()
         if by_path and any(other_qmgr_in(x, name, others) for x in scripts):
             return False
-        pairs = combinations([*scripts.values(), *named], 2)
+        pairs = combinations([*scripts.values(), *existing], 2)
         return not any(are_peers(x, y) for x, y in pairs if x.source in scripts)
 
     def _has_unexplained_names(self) -> bool:
         """Return whether messages are addressed to a name that may be a guessed queue manager's."""
-        own = [(x.qmgr, y) for z in self.readings for x in z.states for y in x.objects.values()]
-        known = {qmgr for qmgr, _ in own}
-        known |= {
-            x.name for _, x in own if x.subtype == "QREMOTE" and not x.attributes.get("RNAME")
+        objects = [(x.qmgr, y) for z in self.readings for x in z.states for y in x.objects.values()]
+        explained = {qmgr for qmgr, _ in objects}
+        explained |= {
+            x.name for _, x in objects if x.subtype == "QREMOTE" and not x.attributes.get("RNAME")
         }
-        receivers = {x.name for _, x in own if x.subtype in ("RCVR", "RQSTR")}
-        leaving = {(qmgr, x.name) for qmgr, x in own if x.attributes.get("USAGE") == "XMITQ"}
-        leaving -= {(qmgr, x.attributes.get("XMITQ")) for qmgr, x in own if x.name in receivers}
+        receivers = {x.name for _, x in objects if x.subtype in ("RCVR", "RQSTR")}
+        leaving = {(qmgr, x.name) for qmgr, x in objects if x.attributes.get("USAGE") == "XMITQ"}
+        leaving -= {(qmgr, x.attributes.get("XMITQ")) for qmgr, x in objects if x.name in receivers}
         return any(
-            name not in known and (qmgr, x.attributes.get("XMITQ") or name) not in leaving
-            for qmgr, x in own
-            for name in _addressees([x])
+            name not in explained and (qmgr, x.attributes.get("XMITQ") or name) not in leaving
+            for qmgr, x in objects
+            for name in _addressed_qmgrs([x])
         )
 
 
 def _is_nameless(reading: FileReading) -> bool:
+    """Return whether a file is a script whose queue manager is still unknown."""
     # A script with only client channels, listeners and CHLAUTH rules has no error.
     is_open = reading.error or (reading.needless and not reading.states)
     return bool(is_open and reading.script) and not reading.is_named
 
 
-def _addressees(objects: Iterable[Definition]) -> Iterator[str]:
+def _addressed_qmgrs(objects: Iterable[Definition]) -> Iterator[str]:
+    """Yield the queue managers that objects send to, through RQMNAME or DESTQMGR."""
     return (y for x in objects for key in ("RQMNAME", "DESTQMGR") if (y := x.attributes.get(key)))
 
 
@@ -425,9 +450,9 @@ def are_subjects(files: Iterable[str]) -> bool:
 
 def other_qmgr_in(file: str, name: str, others: Collection[str] = ()) -> str:
     """Return the word of a file's or its folder's name that looks like another queue manager."""
-    path, own = PurePath(file), re.sub(r"[\W_]", "", name).upper()
+    path, normalized = PurePath(file), re.sub(r"[\W_]", "", name).upper()
     words = [*words_of(path), *words_of(PurePath(path.parent.name))]
-    if own in (*words, "".join(words_of(path))):
+    if normalized in (*words, "".join(words_of(path))):
         return ""
     stem = path.name.partition(".")[0]
     if stem.isupper() and stem.isalnum() and not _SUBJECT.fullmatch(stem):
@@ -449,8 +474,8 @@ def are_peers(one: FileReading, other: FileReading) -> bool:
 
 def defined_in(reading: FileReading) -> dict[tuple[str, str], Mapping[str, str]]:
     """Return the attributes of each object that a file defines, by kind and name."""
-    own = (x for x in objects_of(reading) if not (x.kind == "qmgr" or x.implied or x.shown))
-    return {(x.kind, x.name): x.attributes for x in own if not x.name.startswith("SYSTEM.")}
+    defined = (x for x in objects_of(reading) if not (x.kind == "qmgr" or x.implied or x.shown))
+    return {(x.kind, x.name): x.attributes for x in defined if not x.name.startswith("SYSTEM.")}
 
 
 def observer_notes(readings: Sequence[FileReading], observer: str | None) -> list[str]:
@@ -459,9 +484,9 @@ def observer_notes(readings: Sequence[FileReading], observer: str | None) -> lis
         return []
     plain = {x.source: x for x in readings if x.script and not x.is_named}
     names = confirmed_names(plain, [x for x in readings if x.source not in plain])
-    listed = [*dict.fromkeys(names.values())]
+    qmgrs = [*dict.fromkeys(names.values())]
     note = (
-        f"all scripts were applied to {observer}, but they seem to be for {first_names(listed)}. "
+        f"all scripts were applied to {observer}, but they seem to be for {first_names(qmgrs)}. "
         "To take the names from the files, use --observer '{stem}'"
     )
-    return [note] if listed[1:] else []
+    return [note] if qmgrs[1:] else []

@@ -1,4 +1,4 @@
-"""The records that reading passes on: what a text holds, what it gives, what is refused.
+"""The records that the parsers exchange: events, definitions, rows and rejects.
 
 Treat all of them as immutable. Those that exist once per object are not declared frozen, because
 frozen instances take several times as long to create and to pickle.
@@ -20,7 +20,7 @@ SHOWN_TEXT = 200
 
 
 BESIDE = "BESIDE"
-"""In a comment before a DEFINE that `clwl export` writes: it stands beside others of its object."""
+"""In a comment that `clwl export` writes before a DEFINE: the object has other DEFINEs too."""
 
 GROUP_MEMBER = "member"
 """Kind of a displayed object that is a line of DISPLAY GROUP: QMNAME and QSGNAME of a member."""
@@ -43,7 +43,7 @@ BY_NAME = ", by name"
 """Likewise, for a DISPLAY CLUSQMGR of some queue managers. The lesser mark leaves out less."""
 
 IN_PART = "; the rest of the object is used"
-"""End of the reason of a reject that takes away a part of an object alone."""
+"""The end of a reject's reason, if only part of the object is rejected."""
 
 
 def format_attributes(attributes: Attributes) -> str:
@@ -52,12 +52,12 @@ def format_attributes(attributes: Attributes) -> str:
 
 
 class PieceRefusedError(InputError):
-    """A command or a displayed object that cannot be used; it becomes a reject."""
+    """A command or a displayed object cannot be used. It becomes a `Reject`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reject:
-    """One piece of a text that could not be used, with its place and the reason."""
+    """A statement or record that could not be used, with its location and the reason."""
 
     file: str
     line: int
@@ -65,18 +65,16 @@ class Reject:
     reason: str
 
     def __post_init__(self) -> None:
-        """It is printed, and kept in the lake: no password of the text comes along."""
+        """Mask passwords, because rejects are printed and stored in the lake."""
         object.__setattr__(self, "text", without_passwords(self.text))
         object.__setattr__(self, "reason", without_passwords(self.reason))
 
 
 @dataclass(frozen=True, slots=True)
 class PassedOver:
-    """A file of which nothing was taken, or a command in one that was not, and why.
+    """A file or a command that was skipped, and why.
 
-    Args:
-        line: of the first such command; 0 = the whole file.
-        text: the command's words.
+    `line` and `text` are those of the first such command; line 0 = the whole file.
     """
 
     file: str
@@ -87,7 +85,7 @@ class PassedOver:
 
 @dataclass(frozen=True, slots=True)
 class SessionStart:
-    """From this line on, the text is a queue manager's: a dump, a session or a here-document."""
+    """The start of a queue manager's dump, runmqsc session or here-document."""
 
     line: int
     qmgr: str
@@ -97,7 +95,7 @@ class SessionStart:
 
 @dataclass(frozen=True, slots=True)
 class Hint:
-    """A shell's or prompt's word for whose session follows; for texts that say nothing better."""
+    """A queue manager named in a shell command or prompt. It counts if nothing else names one."""
 
     line: int
     qmgr: str
@@ -113,7 +111,7 @@ class SessionEnd:
 
 @dataclass(frozen=True, slots=True)
 class CommandFailure:
-    """MQ's message that the command before it was not carried out.
+    """MQ's message that the preceding command failed.
 
     `reason` is the reason code in a reply of the REST API, -1 for an HTTP error, else 0.
     """
@@ -142,10 +140,9 @@ class Captured:
 
 @dataclass(slots=True)
 class Script:
-    """One MQSC command, its lines joined; `notes` are the attributes in its comment lines.
+    """One MQSC command with its lines joined. `notes` are the attributes in its comment lines.
 
-    `number` is the one that runmqsc echoed before it, 0 where the command stands for itself; `cut`
-    is true where the text ends within it.
+    `number` is the one that runmqsc echoed before it; 0 = not an echo. `cut` = it is incomplete.
     """
 
     line: int
@@ -158,12 +155,13 @@ class Script:
 
 @dataclass(slots=True)
 class DisplayObject:
-    """One object of a DISPLAY command's output.
+    """One object in the output of a DISPLAY command.
 
-    `system` is a z/OS message's command prefix; `asked` is the line of the command, where the text
-    shows one that asked for all objects of this kind that the queue manager sees, else 0; `unread`
-    is a line among the attributes of such objects that is none, of an object of its own without
-    attributes. `filtered` is `FILTERED`, `BY_NAME` or ''.
+    Attributes:
+        system: the command prefix of a z/OS message.
+        asked: the line of the DISPLAY, if it listed all visible objects of this kind; else 0.
+        unread: a line of the output that could not be parsed. The object then has no attributes.
+        filtered: `FILTERED`, `BY_NAME` or ''.
     """
 
     line: int
@@ -185,7 +183,7 @@ class OtherLine:
 
 @dataclass(frozen=True, slots=True)
 class BrokenPiece:
-    """A piece that is known to be MQ's and cannot be read."""
+    """Text that was meant as MQ input or output, but cannot be parsed."""
 
     line: int
     text: str
@@ -194,7 +192,7 @@ class BrokenPiece:
 
 @dataclass(frozen=True, slots=True)
 class EmbeddedOutput:
-    """Output of runmqsc within an answer of the REST interface; it is read like other output."""
+    """runmqsc output inside a REST response. It is parsed like any other."""
 
     line: int
     text: str
@@ -202,7 +200,7 @@ class EmbeddedOutput:
 
 @dataclass(frozen=True, slots=True)
 class SkippedPiece:
-    """Something of MQ's that gives no row, and what it is."""
+    """MQ output that gives no row, with a description of it."""
 
     line: int
     what: str
@@ -226,17 +224,16 @@ Event = (
 
 @dataclass(slots=True)
 class Definition:
-    """An object of one queue manager as a text leaves it.
+    """An object of one queue manager, after a file's commands have been applied.
 
-    Args:
+    Attributes:
         subtype: QLOCAL, QALIAS, ...; a channel's CHLTYPE; '' for other kinds.
-        shown: known from DISPLAY output, so an attribute that is absent is not known rather than
-            MQ's default.
-        implied: an object that MQ brings along, altered but not defined here; only queues and the
-            base topic give a row.
-        starts_as: the object of MQ's that it takes its other attributes from, of which the text
-            does not tell all; '' = it takes none.
-        replaces: its DEFINE says REPLACE.
+        shown: it comes from DISPLAY output, so an absent attribute is unknown and not the default.
+        implied: MQ creates it, and the file only alters it. Only queues and the base topic of
+            these give a row.
+        starts_as: the SYSTEM object that supplies its other attributes, if this file does not
+            define that object fully; else ''.
+        replaces: its DEFINE has REPLACE.
     """
 
     kind: str
@@ -251,12 +248,12 @@ class Definition:
 
     @property
     def is_change(self) -> bool:
-        """Whether it is an ALTER QMGR of a script, which says no more than it changes."""
+        """Whether it is a script's ALTER QMGR, which states only the attributes that it changes."""
         return self.kind == "qmgr" and not self.shown and "ALTDATE" not in self.attributes
 
 
 class AuthorityKey(NamedTuple):
-    """What an authority record is of; the names are those of the contract's columns."""
+    """The key of an authority record. The fields are named after its columns."""
 
     profile: str
     objtype: str
@@ -266,11 +263,11 @@ class AuthorityKey(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class AuthorityChange:
-    """What a text says of one authority record.
+    """A change to one authority record.
 
-    Args:
-        whole: `added` is all that the record gives.
-        gone: there is no such record any more; with a blank entity, none for the profile.
+    Attributes:
+        whole: `added` replaces all of the record's authorities.
+        gone: the record is deleted. With a blank entity, all records of the profile are.
     """
 
     line: int
@@ -292,18 +289,16 @@ class RuleChange(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class TextState:
-    """What one text says of one queue manager.
+    """The objects, status and commands that one file has for one queue manager.
 
-    Args:
+    Attributes:
         objects: (kind, name) -> definition, in the order of definition.
-        views: objects of the cluster as this queue manager sees them.
-        suspensions: ("CLUSTER" or "CLUSNL", name) -> (suspended, line), in order of the commands.
-        open: commands about objects that the text itself does not define; another text of the
-            queue manager may.
-        pending: objects that an open command defines; what is said of them is open as well.
-        unread: kinds of displayed objects of which one could not be used.
-        authorities: what is said of authority records, in order.
-        rules: what is said of CHLAUTH rules, in order.
+        views: displayed cluster objects and status, as this queue manager sees them.
+        suspensions: ("CLUSTER" or "CLUSNL", name) -> (suspended, line), in command order.
+        open: deferred commands, for objects that only another file may define.
+        pending: objects that a deferred command defines. Commands for them are deferred too.
+        unread: the kinds of displayed objects of which at least one was rejected.
+        rules: changes to CHLAUTH rules, in order.
         actions: REFRESH and RESET commands, in order.
         operated: STOP and START CHANNEL, in order; they give no row.
         listed: the queue types that a DISPLAY asked for without a filter.
@@ -335,12 +330,12 @@ class TextState:
 
 @dataclass(slots=True)
 class SourcedRow:
-    """A row on its way to a table, with what merging needs.
+    """A table row with its origin, before the rows of all files are merged.
 
-    Args:
-        stamp: "date time" of the last change that MQ tells, '' where it does not.
-        partial: a null in `values` is not known (True) or MQ's default (False).
-        shown: the columns that the text tells, where that is known better than by `partial`.
+    Attributes:
+        stamp: "date time" of the object's last change; '' = not stated.
+        partial: a null in `values` is unknown, and not MQ's default.
+        shown: the columns that the file states. If set, it overrides `partial`.
         filtered: as in `DisplayObject`.
     """
 
@@ -354,12 +349,12 @@ class SourcedRow:
     filtered: str = ""
 
     def knows(self, column: str) -> bool:
-        """True where the text tells this column's value."""
-        known = self.known()
-        return known is None or column in known
+        """Return whether the file states this column's value."""
+        columns = self.known()
+        return columns is None or column in columns
 
     def known(self) -> frozenset[str] | None:
-        """The columns that the text tells; None = all."""
+        """Return the columns that the file states; None = all."""
         if self.shown is not None or not self.partial:
             return self.shown
         return frozenset(column for column, value in self.values.items() if value is not None)

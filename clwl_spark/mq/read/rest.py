@@ -1,4 +1,10 @@
-"""Parse the JSON of MQ's administrative REST API."""
+"""Parse the JSON of MQ's administrative REST API, and displayed objects as JSON lines.
+
+Resources have nested attributes with their own names, which are converted to MQSC keywords.
+
+Source: MQ REST API, "POST /admin/action/qmgr/{qmgrName}/mqsc", and "Response body attributes" of
+queues, channels and queue managers.
+"""
 
 import json
 import re
@@ -27,12 +33,6 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.vocabulary import RULE_TYPES
 from clwl_spark.text import limits
 from clwl_spark.text.parsers import DECODER
-
-# MERGED resources:
-# Objects as the administrative REST interface names them: queues, channels, queue managers.
-#
-# Its attributes are nested and have names of their own; they are turned into those of MQSC.
-
 
 _TYPES: Final = {
     "local": "QLOCAL",
@@ -104,7 +104,7 @@ _SUBSCRIPTION: Final = {
     "destination.qmgrName": "DESTQMGR",
     "general.type": "SUBTYPE",
 }
-_WORDS: Final = {
+_MQSC_VALUES: Final = {
     "TYPE": _TYPES,
     "CHLTYPE": _TYPES,
     "CLUSQT": _TYPES,
@@ -127,33 +127,27 @@ RESOURCES: Final = {
 
 
 def shown_resource(resource: str, item: Mapping[str, object], line: int) -> Iterator[DisplayObject]:
-    """Give one resource as displayed objects: its definition, and a channel's status.
-
-    Args:
-        resource: `queue`, `channel`, `qmgr` or `subscription`.
-        item: the resource as the interface answers it.
-        line: where it stands.
-
-    Source: MQ REST API, "Response body attributes" of queues, channels and queue managers.
-    """
+    """Convert a REST resource to displayed objects: its definition, and a channel's status."""
     kind, names = RESOURCES[resource]
     attributes: Attributes = {}
-    for path, value in _leaves(item):
+    for path, value in _flatten(item):
         keyword = names.get(path)
         if keyword in _DATES:
-            attributes.update(_stamp(str(keyword), str(value)))
+            attributes.update(_date_and_time(str(keyword), str(value)))
         elif keyword:
-            attributes[keyword] = _word(keyword, value)
+            attributes[keyword] = _to_mqsc_value(keyword, value)
     if kind != "channel" or attributes.get("CHLTYPE") in STORED_CHANNEL_TYPES:
         yield DisplayObject(line, kind, attributes)
-        yield from _status(item, attributes, line)
+        yield from _channel_instances(item, attributes, line)
 
 
-def _status(item: Mapping[str, object], channel: Attributes, line: int) -> Iterator[DisplayObject]:
-    """The instances of a channel that run."""
+def _channel_instances(
+    item: Mapping[str, object], channel: Attributes, line: int
+) -> Iterator[DisplayObject]:
+    """Yield a status object for each current instance of a channel resource."""
     instances = item.get("currentStatus")
     for instance in instances if isinstance(instances, list) else []:
-        fields = dict(_leaves(instance)) if isinstance(instance, dict) else {}
+        fields = dict(_flatten(instance)) if isinstance(instance, dict) else {}
         state = fields.get("state", fields.get("general.state", ""))
         partner = fields.get("partner.qmgrName", fields.get("remoteQmgrName", ""))
         attributes = {key: channel.get(key, "") for key in ("CHANNEL", "CHLTYPE")}
@@ -164,53 +158,49 @@ def _status(item: Mapping[str, object], channel: Attributes, line: int) -> Itera
         )
 
 
-def _leaves(item: Mapping[str, object], before: str = "") -> Iterator[tuple[str, object]]:
-    """Path and value of every attribute, nested ones with a point between the names."""
+def _flatten(item: Mapping[str, object], before: str = "") -> Iterator[tuple[str, object]]:
+    """Yield the dotted path and value of each attribute, down to one level of nesting."""
     for key, value in item.items():
         if isinstance(value, dict) and before.count(".") < 1:
-            yield from _leaves(value, f"{before}{key}.")
+            yield from _flatten(value, f"{before}{key}.")
         else:
             yield before + key, value
 
 
-def _word(keyword: str, value: object) -> str:
-    """A value as MQSC writes it."""
+def _to_mqsc_value(keyword: str, value: object) -> str:
+    """Convert a REST value to the form that DISPLAY prints."""
     if isinstance(value, list):
-        return ",".join(_connection(part) for part in value)
+        return ",".join(_format_address(part) for part in value)
     text = str(value).strip()
     if isinstance(value, bool):
         text = text.lower()
-    words = _WORDS.get(keyword)
-    return text if words is None else words.get(text, text.upper())
+    spellings = _MQSC_VALUES.get(keyword)
+    return text if spellings is None else spellings.get(text, text.upper())
 
 
-def _connection(part: object) -> str:
-    """One host(port) of a connection name."""
+def _format_address(part: object) -> str:
+    """Format one item of a REST connection list as host(port)."""
     if not isinstance(part, dict):
         return str(part).strip()
     host, port = str(part.get("host", "")), part.get("port")
     return host if port is None else f"{host}({port})"
 
 
-def _stamp(prefix: str, value: str) -> Attributes:
-    """Date and time of MQSC out of 2026-01-02T03:04:05.000Z."""
+def _date_and_time(prefix: str, value: str) -> Attributes:
+    """Convert 2026-01-02T03:04:05.000Z to MQSC attributes, such as ALTDATE and ALTTIME."""
     date, _, time = value.partition("T")
     return {f"{prefix}DATE": date, f"{prefix}TIME": time[:8].replace(":", ".")}
 
 
-# MERGED documents:
-# JSON documents of a text, and the items of their lists with the place that each has.
-
-
 _ITEM_LISTS: Final = frozenset({"commandResponse", *RESOURCES})
-_OF_AN_ITEM: Final = frozenset({"PARAMETERS", "TEXT", *FIRST_KEYS})
+_ITEM_KEYS: Final = frozenset({"PARAMETERS", "TEXT", *FIRST_KEYS})
 _LISTS: Final = re.compile(rf'"(commandResponse|{"|".join(RESOURCES)})"\s*:\s*\[')
 _BLANK: Final = re.compile(r"[\s,]*")
 DOCUMENT_START: Final = re.compile(r"^[{\[]", re.MULTILINE)
 
 
 class Piece(NamedTuple):
-    """One item of a list, where it begins, and the list's name ('' = none, a document)."""
+    """A JSON value with its offset, and the name of the list that it is in ('' = none)."""
 
     offset: int
     of: str
@@ -218,27 +208,27 @@ class Piece(NamedTuple):
 
 
 class LineNumbers:
-    """Line numbers of growing offsets; each part of the text is counted once."""
+    """Converts ascending offsets to line numbers, counting each part of the text only once."""
 
     def __init__(self, text: str) -> None:
         self.text, self.offset, self.line = text, 0, 1
 
     def at(self, offset: int) -> int:
-        """Line number of an offset."""
+        """Return the line number of an offset, from 1."""
         start, self.offset = self.offset, max(offset, self.offset)
         self.line += self.text.count("\n", start, self.offset)
         return self.line
 
 
 def pieces_of(text: str) -> list[Piece]:
-    """The items of all documents of a text, in order; a broken one is a `BrokenPiece`.
+    """Return the items of all JSON documents in a text. A broken one gives an `UnreadableText`.
 
-    Behind a broken one, documents begin at lines that begin with a parenthesis; each is decoded
-    by itself, so that the time does not grow with what follows.
+    After a broken document, each line that starts with a bracket begins a new one. Each is decoded
+    by itself, so that its time does not grow with the text that follows.
     """
-    pieces, broken = _documents(text)
+    items, broken = _decode_until_broken(text)
     if broken == len(text):
-        return pieces
+        return items
     starts = [
         broken,
         *(match.start() for match in DOCUMENT_START.finditer(text, broken + 1)),
@@ -246,37 +236,37 @@ def pieces_of(text: str) -> list[Piece]:
     ]
     for start, stop in pairwise(starts):
         part = text[start:stop]
-        part_pieces, at = _documents(part)
+        part_items, at = _decode_until_broken(part)
         if at < len(part):
-            part_pieces += _salvaged(part, at)
-        pieces += [piece._replace(offset=piece.offset + start) for piece in part_pieces]
-    return pieces
+            part_items += _salvage_items(part, at)
+        items += [item._replace(offset=item.offset + start) for item in part_items]
+    return items
 
 
-def _documents(text: str) -> tuple[list[Piece], int]:
-    """The items of the documents before one that is broken; where that begins, or the end."""
-    pieces: list[Piece] = []
-    at = _skip(text, 0)
+def _decode_until_broken(text: str) -> tuple[list[Piece], int]:
+    """Return the items of the leading valid documents, and the offset at which they end."""
+    items: list[Piece] = []
+    at = _skip_separators(text, 0)
     while at < len(text):
         try:
             document, end = DECODER.raw_decode(text, at)
         except json.JSONDecodeError:
-            return pieces, at
-        pieces += document_items(text, at, end, document)
-        at = _skip(text, end)
-    return pieces, at
+            return items, at
+        items += document_items(text, at, end, document)
+        at = _skip_separators(text, end)
+    return items, at
 
 
-def _skip(text: str, at: int) -> int:
-    """Where the next value begins."""
+def _skip_separators(text: str, at: int) -> int:
+    """Return the offset of the next JSON value, after any blanks and commas."""
     blank = _BLANK.match(text, at)
     return blank.end() if blank else at
 
 
 def document_items(text: str, at: int, end: int, document: object) -> Iterator[Piece]:
-    """The items of one whole document."""
+    """Yield the items of one valid document, looking inside responses and wrappers."""
     if isinstance(document, list):
-        yield from _items(text, text.index("[", at) + 1, "")
+        yield from _list_items(text, text.index("[", at) + 1, "")
         return
     keys = _payload_keys(document)
     if not keys or not isinstance(document, dict):
@@ -284,46 +274,47 @@ def document_items(text: str, at: int, end: int, document: object) -> Iterator[P
         return
     if isinstance(document.get("qmgr"), str):
         yield Piece(at, "", {x: document[x] for x in ("qmgr", "command") if x in document})
-    for key, start, stop, value in _fields(text, text.index("{", at) + 1, end):
+    for key, start, stop, value in _object_fields(text, text.index("{", at) + 1, end):
         if key in _ITEM_LISTS and isinstance(value, list):
-            yield from _items(text, start + 1, key)
+            yield from _list_items(text, start + 1, key)
         elif key in keys:
             yield from document_items(text, start, stop, value)
 
 
 def _payload_keys(document: object) -> list[str]:
-    """The keys under which a response or a wrapper holds its items; none for an item itself.
+    """Return the keys under which a response or a wrapper holds its items; none for an item.
 
     A wrapper has exactly one. With several, the keys may stand for different queue managers.
     """
     if not isinstance(document, dict):
         return []
     lists = [x for x in document if x in _ITEM_LISTS and isinstance(document[x], list)]
-    if lists or not _OF_AN_ITEM.isdisjoint(map(str.upper, document)):
+    if lists or not _ITEM_KEYS.isdisjoint(map(str.upper, document)):
         return lists
     keys = [key for key, value in document.items() if _holds_items(value)]
     return keys if len(keys) == 1 else []
 
 
 def _holds_items(value: object) -> bool:
+    """Return whether a JSON value contains MQ objects or replies at any depth."""
     if not isinstance(value, list):
         return bool(_payload_keys(value))
     rows = (x for x in value if isinstance(x, dict))
-    return any(not _OF_AN_ITEM.isdisjoint(map(str.upper, x)) or _payload_keys(x) for x in rows)
+    return any(not _ITEM_KEYS.isdisjoint(map(str.upper, x)) or _payload_keys(x) for x in rows)
 
 
-def _fields(text: str, at: int, end: int) -> Iterator[tuple[str, int, int, object]]:
+def _object_fields(text: str, at: int, end: int) -> Iterator[tuple[str, int, int, object]]:
     """Yield the key, start, end and value of each field of a valid object."""
-    while (at := _skip(text, at)) < end and text[at] == '"':
+    while (at := _skip_separators(text, at)) < end and text[at] == '"':
         key, at = DECODER.raw_decode(text, at)
-        start = _skip(text, text.index(":", at) + 1)
+        start = _skip_separators(text, text.index(":", at) + 1)
         value, at = DECODER.raw_decode(text, start)
         yield key, start, at, value
 
 
-def _items(text: str, at: int, list_name: str) -> Iterator[Piece]:
-    """The items of a list, as far as they are whole; an array's may be answers themselves."""
-    at = _skip(text, at)
+def _list_items(text: str, at: int, list_name: str) -> Iterator[Piece]:
+    """Yield a list's items up to the first broken one. An unnamed list may hold whole responses."""
+    at = _skip_separators(text, at)
     while at < len(text) and text[at] != "]":
         try:
             item, end = DECODER.raw_decode(text, at)
@@ -333,35 +324,31 @@ def _items(text: str, at: int, list_name: str) -> Iterator[Piece]:
             yield Piece(at, list_name, item)
         else:
             yield from document_items(text, at, end, item)
-        at = _skip(text, end)
+        at = _skip_separators(text, end)
 
 
-def _salvaged(text: str, at: int) -> list[Piece]:
-    """The whole items of a document that breaks off, and the break."""
+def _salvage_items(text: str, at: int) -> list[Piece]:
+    """Return the complete items of a truncated document, and a last one that reports the break."""
     match = _LISTS.search(text, at)
     list_name = match[1] if match else ""
-    pieces: list[Piece] = []
+    items: list[Piece] = []
     if match:
-        pieces = list(_items(text, match.end(), list_name))
+        items = list(_list_items(text, match.end(), list_name))
     elif text[at] == "[":
-        pieces = list(_items(text, at + 1, ""))
-    place = pieces[-1].offset if pieces else at
-    near = text[place:].split("\n", 1)[0][:SHOWN_TEXT]
+        items = list(_list_items(text, at + 1, ""))
+    offset = items[-1].offset if items else at
+    near = text[offset:].split("\n", 1)[0][:SHOWN_TEXT]
     reason = (
         f"the JSON from this line on is incomplete, invalid or {limits.TOO_DEEP}, and was "
         "skipped. Export the file again"
     )
     broken = BrokenPiece(0, near, reason)
-    return [*pieces, Piece(place, list_name, broken)]
-
-
-# MERGED rest:
-# JSON: answers of the administrative REST interface, and displayed objects one to a line.
+    return [*items, Piece(offset, list_name, broken)]
 
 
 _KEY_ORDER: Final = "QSTATUS QUEUE TOPIC SUB CLUSQMGR CHSTATUS CHANNEL NAMELIST LISTENER QMNAME"
 _KIND_ORDER: Final = tuple(_KEY_ORDER.split())
-"""Of these keys the first that an object has tells its kind: many kinds have a CLUSQMGR."""
+"""The first of these keys that an object has gives its kind. Many kinds have a CLUSQMGR."""
 
 _OTHER_KEYS: Final = frozenset(
     {"AUTHINFO", "CHLAUTH", "CONN", "ENTITY", "OBJNAME", "POLICY"}
@@ -369,7 +356,7 @@ _OTHER_KEYS: Final = frozenset(
 )
 """Keys of objects that give no row, though they have a CHANNEL or a QUEUE as well."""
 
-_OF_AUTHORITY: Final = frozenset({"PROFILE", "ENTITY", "AUTHLIST"})
+_AUTHORITY_KEYS: Final = frozenset({"PROFILE", "ENTITY", "AUTHLIST"})
 
 _STATUS_KEYS: Final = {
     "CHANNEL": ("STATUS", "status"),
@@ -395,42 +382,30 @@ _REPLY: Final = re.compile(rf'{_ANSWER}|"error"\s*:\s*\[')
 
 
 def read_json(text: str) -> list[Event] | None:
-    """Read a text of JSON documents: one, an array, one behind the other, or one a line.
+    """Convert JSON documents (one, an array, or several in a row) to events.
 
-    Args:
-        text: a whole text.
-
-    Returns:
-        The objects that were found, with keys and values as MQSC has them, and the documents that
-        are broken; None where the text is no JSON that MQ or its tools write.
-
-    Source: MQ REST API, "POST /admin/action/qmgr/{qmgrName}/mqsc", and the resources' GET.
+    Return None if the text is not JSON that MQ or its tools write.
     """
     if text.lstrip()[:1] not in ("{", "["):
         return None
-    pieces = pieces_of(text)
-    if not pieces or (isinstance(pieces[0].item, BrokenPiece) and not pieces[0].of):
+    items = pieces_of(text)
+    if not items or (isinstance(items[0].item, BrokenPiece) and not items[0].of):
         return None
-    counts = LineNumbers(text)
-    events = [event for piece in pieces for event in _events(piece, counts.at(piece.offset))]
-    if any(piece.of for piece in pieces):
+    lines = LineNumbers(text)
+    events = [event for item in items for event in _item_events(item, lines.at(item.offset))]
+    if any(item.of for item in items):
         return events
     return events if any(not isinstance(event, BrokenPiece) for event in events) else None
 
 
 def read_embedded(lines: Sequence[str], index: int) -> tuple[list[Event], int] | None:
-    """Read an answer that stands among other text, as a terminal's log or a document shows it.
+    """Parse a REST response that starts at `lines[index]`, among other text such as a log.
 
-    Args:
-        lines: all lines of the text.
-        index: the line that the answer may begin on.
-
-    Returns:
-        Its objects, and the index of the first line behind it; None where none begins here.
+    Return its events and the index of the line after it, or None if none starts there.
     """
     if lines[index].lstrip()[:1] != "{" or not _REPLY.search("".join(lines[index : index + 4])):
         return None
-    end = _end_of_answer(lines, index)
+    end = _end_of_response(lines, index)
     text = "\n".join(lines[index:end])
     try:
         document, stop = DECODER.raw_decode(text, text.index("{"))
@@ -438,27 +413,26 @@ def read_embedded(lines: Sequence[str], index: int) -> tuple[list[Event], int] |
         return None
     if not isinstance(document.get("commandResponse"), list) and "MQWB" not in text:
         return None
-    counts = LineNumbers(text)
+    line_numbers = LineNumbers(text)
     events: list[Event] = []
-    for piece in document_items(text, 0, stop, document):
-        events.extend(_events(piece, index + counts.at(piece.offset)))
+    for item in document_items(text, 0, stop, document):
+        events.extend(_item_events(item, index + line_numbers.at(item.offset)))
     return events, end
 
 
-def _end_of_answer(lines: Sequence[str], index: int) -> int:
-    """The line behind an answer: its braces match there, or the next answer begins."""
+def _end_of_response(lines: Sequence[str], index: int) -> int:
+    """Return the index after the line where a response's braces close, or the next one begins."""
     depth = answers = 0
-    for place in range(index, len(lines)):
-        depth += lines[place].count("{") - lines[place].count("}")
-        answers += _ANSWER in lines[place]
+    for at in range(index, len(lines)):
+        depth += lines[at].count("{") - lines[at].count("}")
+        answers += _ANSWER in lines[at]
         if depth <= 0 or answers > 1:
-            return place + 1
+            return at + 1
     return len(lines)
 
 
-def _events(piece: Piece, line: int) -> Iterator[Event]:
-    """Turn one item of a reply into events."""
-    item = piece.item
+def _item_events(located: Piece, line: int) -> Iterator[Event]:
+    item = located.item
     if isinstance(item, BrokenPiece):
         yield BrokenPiece(line, item.text, item.reason)
     elif not isinstance(item, dict):
@@ -468,21 +442,21 @@ def _events(piece: Piece, line: int) -> Iterator[Event]:
     elif isinstance(item.get("qmgr"), str) and (
         GAP in item or FAILED in item or item.keys() == {"qmgr", "command"}
     ):
-        yield from _collected(item, line)
+        yield from _collector_events(item, line)
     elif requested_kind(request_of(item)) is not None:
         yield Script(line, request_of(item), "DISPLAY")
-    elif piece.of in RESOURCES:
-        yield from shown_resource(piece.of, item, line)
-    elif isinstance(item.get("error"), list) or (piece.of and _code(item, "completionCode")):
-        yield _failure(item, line)
+    elif located.of in RESOURCES:
+        yield from shown_resource(located.of, item, line)
+    elif isinstance(item.get("error"), list) or (located.of and _read_code(item, "completionCode")):
+        yield _command_failure(item, line)
     elif isinstance(item.get("text"), list):
         yield EmbeddedOutput(line, "\n".join(str(part) for part in item["text"]))
     else:
-        yield from _objects(item, line)
+        yield from _displayed_objects(item, line)
 
 
-def _collected(record: Mapping[str, object], line: int) -> Iterator[Event]:
-    """Read the head of a saved reply, or the record of a queue manager that did not answer."""
+def _collector_events(record: Mapping[str, object], line: int) -> Iterator[Event]:
+    """Yield the events for a header or a failure record that `clwl collect` saved."""
     qmgr, command = str(record["qmgr"]).strip(), str(record.get("command", ""))
     if qmgr:
         yield SessionStart(line, qmgr, "json")
@@ -500,7 +474,7 @@ def _collected(record: Mapping[str, object], line: int) -> Iterator[Event]:
         yield Script(line, command, "DISPLAY")
 
 
-def _code(item: Mapping[str, object], key: str) -> int:
+def _read_code(item: Mapping[str, object], key: str) -> int:
     """Read a completion or reason code, which some tools write as a string; -1 if invalid."""
     try:
         return int(float(str(item.get(key) or 0)))
@@ -508,19 +482,19 @@ def _code(item: Mapping[str, object], key: str) -> int:
         return -1
 
 
-def _failure(item: Mapping[str, object], line: int) -> CommandFailure:
+def _command_failure(item: Mapping[str, object], line: int) -> CommandFailure:
     """Describe a reply with a completion code, or the body of an HTTP error."""
     errors = item.get("error")
     if isinstance(errors, list) and errors and isinstance(errors[0], dict):
         item = errors[0]
     message = item.get("message") or item.get("text") or ""
     text = " ".join(map(str, message)) if isinstance(message, list) else str(message)
-    reason = _code(item, "reasonCode") or -1
+    reason = _read_code(item, "reasonCode") or -1
     return CommandFailure(line, f"{text} (reason {reason})" if reason > 0 else text, reason)
 
 
-def _objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
-    """The objects of an item: its parameters, or itself where it is a row of a display."""
+def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
+    """Yield the objects in a reply's parameters, or the item itself if it is a flat object."""
     name = item.get("qmgr")
     if isinstance(name, str) and name.strip():
         yield SessionStart(line, name.strip(), "json")
@@ -529,8 +503,8 @@ def _objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
         return
     parts = parameters.get("objects")
     for part in parts if isinstance(parts, list) else [{}]:
-        attributes = _attributes({**parameters, **(part if isinstance(part, dict) else {})})
-        kind = _kind(attributes)
+        attributes = _to_attributes({**parameters, **(part if isinstance(part, dict) else {})})
+        kind = _kind_from_keys(attributes)
         if kind is not None:
             yield DisplayObject(line, kind, attributes)
         elif attributes:
@@ -538,8 +512,8 @@ def _objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
             yield BrokenPiece(line, text, "an object in this REST API reply has no name attribute")
 
 
-def _attributes(parameters: Mapping[str, object]) -> Attributes:
-    """Keys in upper case; lists with commas; blank values as ''."""
+def _to_attributes(parameters: Mapping[str, object]) -> Attributes:
+    """Convert JSON parameters to attributes: upper-case keys, joined lists, and '' for null."""
     return {
         str(key).upper(): ",".join(str(part).strip() for part in value)
         if isinstance(value, list)
@@ -549,9 +523,9 @@ def _attributes(parameters: Mapping[str, object]) -> Attributes:
     }
 
 
-def _kind(attributes: Attributes) -> str | None:
-    """Kind of an object by its keys, '' where it gives no row; None where MQ has no such keys."""
-    if attributes.keys() >= _OF_AUTHORITY:
+def _kind_from_keys(attributes: Attributes) -> str | None:
+    """Return an object's kind; '' if it gives no row, and None if MQ has no such object."""
+    if attributes.keys() >= _AUTHORITY_KEYS:
         return "authrec"
     if "APPLNAME" in attributes:
         return "apstatus"

@@ -1,4 +1,10 @@
-"""Split a file into commands, displayed objects and queue manager markers."""
+"""Split a file into commands, displayed objects and queue manager markers.
+
+Formats are recognized line by line and not by the file's name, so a file may hold several. MQSC is
+also found in shell commands that call runmqsc, and in YAML scalars such as a ConfigMap's.
+
+Source: CONTRACT, 1 and 6.
+"""
 
 import re
 import shlex
@@ -35,10 +41,6 @@ from clwl_spark.text import limits
 from clwl_spark.text.cleaning import clean
 from clwl_spark.text.encoding import is_binary, packed
 
-# MERGED shell:
-# Read shell command lines that call runmqsc: the queue manager, and any MQSC piped into it.
-
-
 _WORD: Final = r"""(?:"[^"]*+"|'[^']*+'|[^\s|<>&;"'`)])++"""
 _CALL: Final = re.compile(
     rf"""\brunmqsc(?:\.exe)?
@@ -56,16 +58,14 @@ _TYPED: Final = re.compile(
     r"""\brunmqsc(?:\.exe)?(?:\s++(?:-[cenx]*[muw]\s++\S++|-[cex]++))*+(?:\s++[^\s<|-][^\s<|]*+)?\s*+$"""
 )
 """A call that reads the terminal and runs what is typed, which -f, -n and -v do not."""
-_LONGEST_COMMAND: Final = 200
-_LONGEST_TEXT: Final = 50_000
+_MAX_COMMAND_LINES: Final = 200
+_MAX_COMMAND_LENGTH: Final = 50_000
 
 
 class Call(NamedTuple):
-    """A call of runmqsc.
+    """A call of runmqsc, with the word that ends its here-document ('' = it has none).
 
-    Attributes:
-        qmgr: its argument, which may be a shell variable.
-        terminator: the word that ends its here-document; '' = it has none.
+    `qmgr` is its argument, which may be a shell variable.
     """
 
     qmgr: str
@@ -74,7 +74,7 @@ class Call(NamedTuple):
 
 def call_on(line: str) -> Call | None:
     """Return the call of runmqsc on a line, if it has a queue manager argument."""
-    match = _CALL.search(line[:_LONGEST_TEXT]) if "runmqsc" in line else None
+    match = _CALL.search(line[:_MAX_COMMAND_LENGTH]) if "runmqsc" in line else None
     if match is None:
         return None
     here, qmgr = _HERE.search(line), match["qmgr"].strip("'\"")
@@ -85,38 +85,37 @@ def call_on(line: str) -> Call | None:
 
 def opens_session(line: str) -> bool:
     """Return whether a line calls runmqsc for commands that are typed next."""
-    match = _TYPED.search(line[:_LONGEST_TEXT])
+    match = _TYPED.search(line[:_MAX_COMMAND_LENGTH])
     return match is not None and "|" not in line[: match.start()]
 
 
 def piped_scripts(lines: Sequence[str], index: int) -> tuple[list[tuple[str, str]], int]:
     """Read a command such as `echo "..." | runmqsc QM1`, which may span several lines.
 
-    Returns:
-        (queue manager, MQSC) of each such call, and the index of the line after the command.
+    Return (queue manager, MQSC) for each such call, and the index of the line after the command.
     """
     if not _PRINTS.search(lines[index]):
         return [], index + 1
     text = ""
-    for at in range(index, min(len(lines), index + _LONGEST_COMMAND)):
+    for at in range(index, min(len(lines), index + _MAX_COMMAND_LINES)):
         line = _ROOT_PROMPT.sub("", lines[at]) if at == index else lines[at]
         text += line[:-1] if line.endswith("\\") else f"{line}\n"
-        if len(text) > _LONGEST_TEXT or (at > index and _PRINTS.search(line)):
+        if len(text) > _MAX_COMMAND_LENGTH or (at > index and _PRINTS.search(line)):
             break
         if "runmqsc" in line or (at == index and not line.rstrip().endswith(("\\", "|"))):
             lexer = shlex.shlex(text, posix=True, punctuation_chars=True)
             lexer.whitespace_split = True
             try:
-                return _scripts([*lexer]), at + 1
+                return _runmqsc_pipelines([*lexer]), at + 1
             except ValueError:  # A quote is still open.
                 continue
     return [], index + 1
 
 
-def _scripts(words: Sequence[str]) -> list[tuple[str, str]]:
-    """Find the pipelines that feed runmqsc. If clwl cannot follow one, it returns none."""
+def _runmqsc_pipelines(tokens: Sequence[str]) -> list[tuple[str, str]]:
+    """Return (queue manager, MQSC) for each pipeline into runmqsc; none if one is unclear."""
     pipelines: list[list[list[str]]] = [[[]]]
-    for word in words:
+    for word in tokens:
         if word in (";", "&&", "||"):
             pipelines.append([[]])
         elif word == "|":
@@ -129,7 +128,7 @@ def _scripts(words: Sequence[str]) -> list[tuple[str, str]]:
             at = first.index("<<<")
             text, command = first[at + 1], first[:at] + first[at + 2 :]
         else:
-            text, command = _printed(first), next(iter(rest), [])
+            text, command = _echo_output(first), next(iter(rest), [])
         call = _CALL.search(re.sub(r" (\d) >", r" \1>", " ".join(command)))
         # With -v, runmqsc only checks the syntax.
         if not text or call is None or "-v" in call.string[call.start() :].split():
@@ -138,19 +137,15 @@ def _scripts(words: Sequence[str]) -> list[tuple[str, str]]:
     return scripts
 
 
-def _printed(words: Sequence[str]) -> str:
+def _echo_output(tokens: Sequence[str]) -> str:
     """Return the output of an echo or printf command; '' if it is neither, or not understood."""
-    at = next((x for x, word in enumerate(words) if word in ("echo", "printf")), len(words))
-    arguments = [x for x in words[at + 1 :] if not re.fullmatch("-[neE]+", x)]
+    at = next((x for x, word in enumerate(tokens) if word in ("echo", "printf")), len(tokens))
+    arguments = [x for x in tokens[at + 1 :] if not re.fullmatch("-[neE]+", x)]
     if not arguments or not {">", ">>", ")", "("}.isdisjoint(arguments):
         return ""
-    if words[at] == "printf" and arguments[1:]:
+    if tokens[at] == "printf" and arguments[1:]:
         return "\n".join(arguments[1:]) if arguments[0] == r"%s\n" else ""
     return " ".join(arguments).replace("\\n", "\n")
-
-
-# MERGED yaml_scalars:
-# Unfold the MQSC in YAML scalars, as in a Kubernetes ConfigMap.
 
 
 _NOT_LITERAL: Final = re.compile(r"""\n[ \t-]*+["']?[\w.-]++["']?: ++[>"']|\.mqsc["']?:\s++[^|]""")
@@ -161,13 +156,12 @@ _LOADER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 def unfolded(text: str) -> tuple[list[str], list[int]] | None:
-    """Replace each folded, quoted or plain scalar that holds MQSC by the lines of its value.
+    """Replace each folded, quoted or plain YAML scalar that holds MQSC by the lines of its value.
 
-    Returns:
-        The lines, and the original number of each; None if there is no such scalar.
+    Return the lines and the original number of each, or None if there is no such scalar.
     """
     may_be_yaml = ".mqsc" in text or _QUOTED_OR_FOLDED.search(text)
-    scalars = [*_scalars(text)] if may_be_yaml and _NOT_LITERAL.search(f"\n{text}") else []
+    scalars = [*_mqsc_scalars(text)] if may_be_yaml and _NOT_LITERAL.search(f"\n{text}") else []
     if not scalars:
         return None
     lines: list[str] = []
@@ -191,7 +185,7 @@ def unfolded(text: str) -> tuple[list[str], list[int]] | None:
     return lines, numbers
 
 
-def _scalars(text: str) -> Iterator[tuple[int, int, str]]:
+def _mqsc_scalars(text: str) -> Iterator[tuple[int, int, str]]:
     """Yield start, end and value of the scalars with MQSC, up to the first syntax error."""
     key, depth, is_value = "", 0, False
     text = re.sub(r"(?m)^\t+", lambda tabs: " " * len(tabs[0]), text)  # YAML forbids tabs.
@@ -209,12 +203,6 @@ def _scalars(text: str) -> Iterator[tuple[int, int, str]]:
                     yield token.start_mark.index, token.end_mark.index, token.value
                 key = token.value
             is_value = isinstance(token, yaml.ValueToken | yaml.AnchorToken)
-
-
-# MERGED scan:
-# One text cut into commands, displayed objects and marks of whose text it is.
-#
-# Formats are told apart by what a line is, not by a file's name, so a text may hold several.
 
 
 _LINE: Final = re.compile(
@@ -242,49 +230,42 @@ _URL: Final = re.compile(r"/admin/(?:action/)?qmgr/([\w.%]{1,48})\s*(?:$|[/<|&;>
 _OUTPUT: Final = re.compile(r"Copyright IBM|Starting MQSC|^\s*\d+ : ")
 _LOGGED: Final = re.compile(r"\s*\d[^()]{5,40} - Process\(\d+\.\d+\)")
 _LOGGED_END: Final = re.compile(r"-{5} \S+ : \d+ -+")
-_LONGEST_ENTRY: Final = 100
-"""Lines of one message of an error log."""
+_MAX_LOG_ENTRY_LINES: Final = 100
 _BANNER: Final = re.compile(r"\(C\) Copyright IBM Corp", re.IGNORECASE)
 _LOCAL_SESSION: Final = re.compile(r"[^():]*\bMQSC\b[^():]*$")
 _FAILED: Final = re.compile(
     r"\b(?:error|invalid|failed|cannot|unable|unknown|missing|already|not)\b", re.IGNORECASE
 )
 _FAILED_CODES: Final = frozenset({"8148", "8151", "8242", "8405", "8427"})
-"""Failures of which the words do not say so; old releases print no severity."""
+"""Failures whose text does not say so. Old releases print no severity."""
 _ZOS_FAILED: Final = re.compile(r"CSQ[9MNU]\d{3}E")
 _NUMBERED: Final = re.compile(r"(.{72})\d{8}\s*$")
 
 Found = tuple[list[Event], int]
+"""Events, and the index of the next line to scan."""
 Lines = Sequence[str]
 Match = re.Match[str]
 
 
 def scan(text: str) -> Iterator[Event]:
-    """Cut a text into events, in its order; linear in its length.
-
-    Args:
-        text: one whole text, decoded.
-
-    Returns:
-        Commands with their lines joined, displayed objects, marks and lines of no meaning.
-
-    Source: CONTRACT, "What MQ's texts become", 1 and 6.
-    """
+    """Split a decoded file into events, such as commands and displayed objects, in linear time."""
     text = text.lstrip("\ufeff").replace("\r", "")
     if not text.strip():
         yield BrokenPiece(1, "", "the file is empty")
         return
     if is_binary(text):
-        yield BrokenPiece(1, ascii(text[:20]), _why_binary(text))
+        yield BrokenPiece(1, ascii(text[:20]), _binary_file_reason(text))
         return
     text = clean(text, MQ_SYNTAX).replace("\x07", "")
     events = read_json(text)
     if events is None and (scalars := unfolded(text)):
         lines, numbers = scalars
-        events = [replace(x, line=numbers[x.line - 1]) for x in _lines(lines)]
-    for event in _without_split_secrets(_lines(_significant(text)) if events is None else events):
+        events = [replace(x, line=numbers[x.line - 1]) for x in _scan_lines(lines)]
+    for event in _without_split_secrets(
+        _scan_lines(_significant_lines(text)) if events is None else events
+    ):
         if isinstance(event, EmbeddedOutput):
-            inner = _lines(event.text.split("\n"))
+            inner = _scan_lines(event.text.split("\n"))
             yield from (replace(part, line=event.line) for part in inner)
         else:
             yield event
@@ -307,7 +288,7 @@ def _without_split_secrets(events: Iterable[Event]) -> Iterator[Event]:
         previous = text
 
 
-def _why_binary(text: str) -> str:
+def _binary_file_reason(text: str) -> str:
     by = packed(text)
     if by == "ZIP":
         return "this is an Office document or another ZIP file; save its contents as plain text"
@@ -318,7 +299,7 @@ def _why_binary(text: str) -> str:
     )
 
 
-def _significant(text: str) -> list[str]:
+def _significant_lines(text: str) -> list[str]:
     """Split into lines, without the z/OS sequence numbers in columns 73-80."""
     lines = text.split("\n")
     if all(_NUMBERED.match(line) for line in lines if line.strip()):
@@ -326,14 +307,14 @@ def _significant(text: str) -> list[str]:
     return lines
 
 
-def _lines(lines: Lines) -> Iterator[Event]:
-    """Cut lines into events; notes in a comment right before a command are the command's."""
+def _scan_lines(lines: Lines) -> Iterator[Event]:
+    """Yield the events of lines. Attributes in the comments before a command become its notes."""
     index = 0
     notes: Attributes = {}
     while index < len(lines):
         match = _LINE.match(lines[index])
         kind = (match.lastgroup or "") if match else ""
-        events, following = _read(lines, index, match, kind)
+        events, following = _read_line(lines, index, match, kind)
         if kind == "comment":
             notes.update(notes_of(lines[index]))
         elif kind != "blank":
@@ -344,18 +325,23 @@ def _lines(lines: Lines) -> Iterator[Event]:
         yield from events
 
 
-def _read(lines: Lines, index: int, match: Match | None, kind: str) -> Found:
-    """Read what begins on a line."""
+def _read_line(lines: Lines, index: int, match: Match | None, kind: str) -> Found:
+    """Read the statement that starts on a line, with the reader for its kind."""
     if match is None:
-        return read_embedded(lines, index) or _log_entry(lines, index) or _unknown(lines, index)
-    return _READERS.get(kind, _skip)(lines, index, match)
+        return (
+            read_embedded(lines, index)
+            or _read_log_entry(lines, index)
+            or _read_unknown(lines, index)
+        )
+    return _READERS.get(kind, _skip_line)(lines, index, match)
 
 
-def _unknown(lines: Lines, index: int) -> Found:
-    return _piped(lines, index) or (_other(lines, index), index + 1)
+def _read_unknown(lines: Lines, index: int) -> Found:
+    """Read a line that is not MQSC: a pipeline into runmqsc, or any other text."""
+    return _read_piped(lines, index) or (_read_other_line(lines, index), index + 1)
 
 
-def _piped(lines: Lines, index: int) -> Found | None:
+def _read_piped(lines: Lines, index: int) -> Found | None:
     """Read commands that are piped into runmqsc, unless its echo of them follows."""
     scripts, end = piped_scripts(lines, index)
     following = next((x for x in lines[end : end + 3] if x.strip()), "")
@@ -364,7 +350,7 @@ def _piped(lines: Lines, index: int) -> Found | None:
     events: list[Event] = []
     for qmgr, text in scripts:
         events.append(SessionStart(index + 1, qmgr, "here"))
-        events += (replace(x, line=min(index + x.line, end)) for x in _lines(text.split("\n")))
+        events += (replace(x, line=min(index + x.line, end)) for x in _scan_lines(text.split("\n")))
         if re.match(r"\s*AMQ\d{4}E", following):
             events.append(CommandFailure(end + 1, following.strip()))
         events.append(SessionEnd(end))
@@ -376,18 +362,18 @@ def _piped(lines: Lines, index: int) -> Found | None:
     )
 
 
-def _log_entry(lines: Lines, index: int) -> Found | None:
-    """A message of a queue manager's error log, with its explanation."""
+def _read_log_entry(lines: Lines, index: int) -> Found | None:
+    """Skip an error log entry that starts on this line, with its explanation; None if none does."""
     if not _LOGGED.match(lines[index]):
         return None
-    limit = min(len(lines), index + _LONGEST_ENTRY)
+    limit = min(len(lines), index + _MAX_LOG_ENTRY_LINES)
     ends = (at for at in range(index + 1, limit) if _LOGGED_END.match(lines[at]))
     entry: list[Event] = [SkippedPiece(index + 1, ERROR_LOG)]
     return entry, next(ends, index) + 1
 
 
-def _other(lines: Lines, index: int) -> list[Event]:
-    """A line that is no command; it may tell which queue manager what follows is of."""
+def _read_other_line(lines: Lines, index: int) -> list[Event]:
+    """Return the event for a line that is not a command, but may name a queue manager."""
     line = lines[index]
     if call := call_on(line):
         here = SessionStart(index + 1, call.qmgr, "here", call.terminator)
@@ -402,60 +388,62 @@ def _other(lines: Lines, index: int) -> list[Event]:
     return [OtherLine(index + 1, line)]
 
 
-def _skip(_lines: Lines, index: int, _match: Match) -> Found:
+def _skip_line(_lines: Lines, index: int, _match: Match) -> Found:
     return [], index + 1
 
 
-def _opening(_lines: Lines, index: int, match: Match) -> Found:
+def _read_session_start(_lines: Lines, index: int, match: Match) -> Found:
+    """Read the line that names the queue manager of a dump or a runmqsc session."""
     origin = "dump" if match["dump"] else "session"
     name = match["dump"] or match["session"].removesuffix(".")
     return [SessionStart(index + 1, name.strip("'\""), origin)], index + 1
 
 
-def _issued(_lines: Lines, index: int, match: Match) -> Found:
+def _read_dump_command(_lines: Lines, index: int, match: Match) -> Found:
+    """Read the dmpmqcfg command in a dump's header, which shows whether the dump is complete."""
     return [dump_capture(index + 1, match["issued"])], index + 1
 
 
-def _captured(_lines: Lines, index: int, match: Match) -> Found:
+def _read_captures(_lines: Lines, index: int, match: Match) -> Found:
     """Read the comment in which `clwl export` lists the captures; `!` marks a failed one."""
-    words = [x for x in match["captured"].split() if x.lstrip("!") in (DUMP, SCRIPT, *KINDS)]
+    subjects = [x for x in match["captured"].split() if x.lstrip("!") in (DUMP, SCRIPT, *KINDS)]
     return [
-        Captured(index + 1, x.lstrip("!"), x[0] != "!") for x in (f"!{DUMP}", *words)
+        Captured(index + 1, x.lstrip("!"), x[0] != "!") for x in (f"!{DUMP}", *subjects)
     ], index + 1
 
 
-def _ending(_lines: Lines, index: int, _match: Match) -> Found:
+def _read_session_end(_lines: Lines, index: int, _match: Match) -> Found:
     return [SessionEnd(index + 1)], index + 1
 
 
-def _prompt(_lines: Lines, index: int, match: Match) -> Found:
-    """A command typed behind a prompt: runmqsc echoes it, so only the prompt counts."""
-    return [Hint(index + 1, match["prompt"], _lines[index])], index + 1
+def _read_prompt(lines: Lines, index: int, match: Match) -> Found:
+    """Take a prompt as a hint of the queue manager. runmqsc echoes the command itself later."""
+    return [Hint(index + 1, match["prompt"], lines[index])], index + 1
 
 
-def _echo(lines: Lines, index: int, match: Match) -> Found:
-    """A command echoed by runmqsc; the lines it goes on with are numbered by blanks."""
-    own = [match["echoed"]]
+def _read_echo(lines: Lines, index: int, match: Match) -> Found:
+    """Read a numbered command that runmqsc echoed, with its unnumbered continuation lines."""
+    echoed = [match["echoed"]]
     end = index + 1
     for at in range(end, len(lines)):
         if rest := _ECHO_REST.match(lines[at]):
-            own.append(rest[1])
+            echoed.append(rest[1])
             end = at + 1
         elif lines[at].strip():
             break
-    joined = join(own, 0, own[0])
+    joined = join(echoed, 0, echoed[0])
     text = joined.text.strip()
     verb = text.split(maxsplit=1)[0].upper() if text else ""
     return [Script(index + 1, text, verb, int(match["echo"][:9]), joined.notes, joined.cut)], end
 
 
-def _command(lines: Lines, index: int, match: Match) -> Found:
-    """A command that stands for itself, or a line that is none."""
+def _read_command(lines: Lines, index: int, match: Match) -> Found:
+    """Read a line that starts with a word: a script's command, a z/OS message or other text."""
     line = lines[index]
     verb = match["verb"].upper().removesuffix(";")
     if not _is_command(verb, line):
         message = display.MESSAGE.match(line)
-        return _zos(lines, index, message) if message else _unknown(lines, index)
+        return _read_zos_message(lines, index, message) if message else _read_unknown(lines, index)
     joined = join(lines, index, line.lstrip())
     text, rest = joined.text, ""
     if ";" in text and (ended := _TERMINATED.match(text)):
@@ -468,37 +456,37 @@ def _command(lines: Lines, index: int, match: Match) -> Found:
 
 
 def _is_command(verb: str, line: str) -> bool:
-    """True where a line starts an MQSC command: prose may begin with a verb, too."""
+    """Return whether a line starts an MQSC command, and is not prose that begins with a verb."""
     if verb in ENDS:
         return line.strip().rstrip(";").isalpha()
     return (verb in VERBS or verb in OTHER_VERBS) and bool(_COMMAND.match(line))
 
 
-def _message(lines: Lines, index: int, match: Match) -> Found:
-    """An AMQ message: the head of displayed objects, or the answer to a command."""
+def _read_amq_message(lines: Lines, index: int, match: Match) -> Found:
+    """Read an AMQ message: the header of displayed objects, or the result of a command."""
     line = lines[index]
     code = match["amq"]
-    shown, end = read_block(lines, index, code)
-    if shown:
-        return list(shown), end
+    displayed, end = read_block(lines, index, code)
+    if displayed:
+        return list(displayed), end
     if (code, match["severity"]) == ("8420", "I"):  # Channel Status not found
         return [SkippedPiece(index + 1, NOTHING_FOUND)], index + 1
     failed = match["severity"] in ("E", "S", "T") or code in _FAILED_CODES
     if failed or (match["severity"] is None and _FAILED.search(line)):
         return [CommandFailure(index + 1, line.strip())], index + 1
     text = line.partition(":")[2].strip().rstrip(".")
-    passed: list[Event] = (
+    skipped: list[Event] = (
         [SkippedPiece(index + 1, f"'{text}'")] if end > index + 1 and code not in AMQ_KINDS else []
     )
-    return passed, max(end, index + 1)
+    return skipped, max(end, index + 1)
 
 
-def _zos(lines: Lines, index: int, match: Match) -> Found:
-    """A z/OS message: some show objects or name the queue manager, others answer commands."""
+def _read_zos_message(lines: Lines, index: int, match: Match) -> Found:
+    """Read a z/OS message: displayed objects, a queue manager's name, or a command's result."""
     code = match[2]
     if display.shows(code):
-        shown, end = display.read_details(lines, index, match)
-        return list(shown), max(end, index + 1)
+        displayed, end = display.read_details(lines, index, match)
+        return list(displayed), max(end, index + 1)
     if code == "CSQM297I":
         return [SkippedPiece(index + 1, NOTHING_FOUND)], index + 1
     name = display.named(lines[index])
@@ -508,22 +496,22 @@ def _zos(lines: Lines, index: int, match: Match) -> Found:
     return ([failure] if _ZOS_FAILED.match(code) else []), index + 1
 
 
-def _zos_message(lines: Lines, index: int, match: Match) -> Found:
-    """A z/OS message behind other columns of a log."""
+def _read_logged_zos_message(lines: Lines, index: int, match: Match) -> Found:
+    """Read a z/OS message that follows the columns of a system log."""
     message = display.MESSAGE.match(lines[index])
-    return _zos(lines, index, message) if message else _skip(lines, index, match)
+    return _read_zos_message(lines, index, message) if message else _skip_line(lines, index, match)
 
 
 _READERS: Final[dict[str, Callable[[Lines, int, Match], Found]]] = {
-    "dump": _opening,
-    "session": _opening,
-    "issued": _issued,
-    "captured": _captured,
-    "echoed": _echo,
-    "amq": _message,
-    "severity": _message,
-    "ending": _ending,
-    "prompt": _prompt,
-    "verb": _command,
-    "csq": _zos_message,
+    "dump": _read_session_start,
+    "session": _read_session_start,
+    "issued": _read_dump_command,
+    "captured": _read_captures,
+    "echoed": _read_echo,
+    "amq": _read_amq_message,
+    "severity": _read_amq_message,
+    "ending": _read_session_end,
+    "prompt": _read_prompt,
+    "verb": _read_command,
+    "csq": _read_logged_zos_message,
 }

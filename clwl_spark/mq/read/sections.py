@@ -1,4 +1,7 @@
-"""Group a file's statements by queue manager."""
+"""Group a file's statements by queue manager, and reject stray lines that were meant as MQSC.
+
+Source: CONTRACT, 1, 6 and 8.
+"""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -29,15 +32,12 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.read.scan import opens_session
 from clwl_spark.mq.read.values import USED
 
-# MERGED naming:
-# Whose text a section is: by its own words, its neighbours', or those around it.
-
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """Consecutive events of one queue manager; origin '' where no line opens it.
+    """Consecutive events of one queue manager. `origin` is '' if no line opens the section.
 
-    `hint` is what a shell's or prompt's words before it say, for texts that name nobody better.
+    `hint` is the queue manager in a preceding shell command or prompt.
     """
 
     qmgr: str
@@ -50,22 +50,12 @@ class Section:
 
 
 def with_names(sections: Sequence[Section], source: str, observer: str | None) -> list[Section]:
-    """Give every section its queue manager: its own, a neighbour's, else the observer.
+    """Return the sections that have content, each with its queue manager.
 
-    Args:
-        sections: the sections of one text, in order.
-        source: the text's name.
-        observer: the queue manager of a text that names none.
-
-    Returns:
-        The sections that have commands or objects.
-
-    Raises:
-        IngestError: the text says something, but neither it nor `observer` names a queue manager.
-
-    Source: CONTRACT, "What MQ's texts become", 1.
+    That is the one that it names, else a neighbour's, else `observer`. Raise `IngestError` if the
+    file may give rows and none of these exists.
     """
-    names = [section.qmgr or _own_receiver(section.events) for section in sections]
+    names = [section.qmgr or _qmgr_from_clusrcvr(section.events) for section in sections]
     variables = {x for x in names if "$" in x}
     if observer and len(variables) == 1 and variables == {*names} - {""}:  # runmqsc $QMGR
         names = [""] * len(names)
@@ -75,30 +65,27 @@ def with_names(sections: Sequence[Section], source: str, observer: str | None) -
     )
     if any(names) or not observer or are_several:
         names = [name or part.hint for name, part in zip(names, sections, strict=True)]
-    fallback = next(filter(None, names), "") or observer or _hinted(sections)
+    fallback = next(filter(None, names), "") or observer or _qmgr_from_output(sections)
     if not fallback:
-        _refuse_nameless(sections, source)
+        _fail_if_qmgr_needed(sections, source)
         return []
-    named: list[Section] = []
+    assigned: list[Section] = []
     for section, name in zip(sections, names, strict=True):
         fallback = name or fallback
-        named.append(replace(section, qmgr=fallback))
-    return list(filter(_has_content, named))
+        assigned.append(replace(section, qmgr=fallback))
+    return list(filter(_has_content, assigned))
 
 
 def _has_content(section: Section) -> bool:
+    """Return whether a section has a command, a displayed object or the result of a DISPLAY."""
     return any(
         isinstance(x, Script | DisplayObject | RefusedDisplay | Captured) for x in section.events
     )
 
 
-def _refuse_nameless(sections: Iterable[Section], source: str) -> None:
-    """Refuse a text that says something of a queue manager, but not of which.
-
-    Raises:
-        IngestError: it does.
-    """
-    if any(map(_says_something, sections)):
+def _fail_if_qmgr_needed(sections: Iterable[Section], source: str) -> None:
+    """Raise `IngestError` if a file that names no queue manager may give rows."""
+    if any(map(_may_give_rows, sections)):
         message = (
             f"{source}: the file does not name its queue manager. Specify it with --observer, "
             "or add the output of DISPLAY QMGR. If each file or folder is named after its queue "
@@ -107,8 +94,8 @@ def _refuse_nameless(sections: Iterable[Section], source: str) -> None:
         raise IngestError(message)
 
 
-def _says_something(section: Section) -> bool:
-    """True where rows may come of a section, so that it matters whose text it is."""
+def _may_give_rows(section: Section) -> bool:
+    """Return whether a section may give rows, so that its queue manager must be known."""
     return any(
         (isinstance(event, DisplayObject) and event.kind not in ("", "qmstatus", "pubsub"))
         or (isinstance(event, Script) and is_mqs_command(event.text, changing=True))
@@ -130,8 +117,8 @@ def supplement(event: Event) -> str:
     return f"{event.kind.upper()} output" if is_supplement else ""
 
 
-def _own_receiver(events: Iterable[Event]) -> str:
-    """The viewer of DISPLAY CLUSQMGR output: the one shown with its own CLUSRCVR."""
+def _qmgr_from_clusrcvr(events: Iterable[Event]) -> str:
+    """Return the queue manager that ran DISPLAY CLUSQMGR: the one with DEFTYPE(CLUSRCVR), or ''."""
     names = {
         event.attributes.get("CLUSQMGR", "")
         for event in events
@@ -142,11 +129,10 @@ def _own_receiver(events: Iterable[Event]) -> str:
     return names.pop() if len(names) == 1 else ""
 
 
-def _hinted(sections: Iterable[Section]) -> str:
-    """The last resort: words around the text that all speak of the same queue manager.
+def _qmgr_from_output(sections: Iterable[Section]) -> str:
+    """Infer the queue manager from DISPLAY QMSTATUS or PUBSUB, else from z/OS command prefixes.
 
-    QMSTATUS and PUBSUB; then the command prefix of z/OS messages, by custom the queue manager's
-    name.
+    By custom, the prefix is the queue manager's name. Return '' unless there is exactly one.
     """
     events = [event for section in sections for event in section.events]
     hints: set[str] = set()
@@ -163,14 +149,10 @@ def _hinted(sections: Iterable[Section]) -> str:
     return ""
 
 
-# MERGED stray_lines:
-# Lines that are neither a command nor output: noise, or a piece that was meant to be read.
-
-
 _OBJECTS: Final = OBJECTS.keys() | OTHER_OBJECTS
 _KEYWORDS: Final = frozenset().union(*DEFINED.values(), OBJECTS)
 _FIRST_WORDS: Final = re.compile(r"[\s,]*([A-Za-z]\w*)(?:\s+([A-Za-z]\w*))?\s*\(")
-_OF_QMGR: Final = re.compile(r"\s*([A-Za-z]+)\s+(QMGR)\s+[A-Z]+\s*\(", re.IGNORECASE)
+_QMGR_COMMAND: Final = re.compile(r"\s*([A-Za-z]+)\s+(QMGR)\s+[A-Z]+\s*\(", re.IGNORECASE)
 _CHANGE: Final = re.compile(
     rf"(?:{'|'.join(VERBS)}|SET(?=\s+AUTHREC))[\W_]{{0,8}}"
     rf"(?:(?:{'|'.join(OBJECTS)})\s*+\([^()]*+|(?:QMGR|AUTHREC)\s++(?:[A-Z]++\s*+\(|[+-]\s*+$))",
@@ -188,24 +170,19 @@ _COMMENT: Final = re.compile(r"\s*+(?:#|//\*|:\s*+\*)")
 
 
 def unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
-    """Refuse the lines of a script that no program would take.
+    """Return rejects for misspelt commands, and for attributes that continue no command.
 
-    Shell lines, YAML around MQSC and prose are noise; a misspelt command and an attribute that no
-    command goes on with are not. A text of nothing but noise is one reject.
-
-    Args:
-        events: the events of a text or of a part of it.
-        source: the text's name.
-
-    Source: CONTRACT, "What MQ's texts become", 8.
+    Shell lines, YAML and prose are ignored. A file with nothing else gives one reject.
     """
     others = [event for event in events if isinstance(event, OtherLine)]
-    if not any(map(_is_mqs, events)):
-        alike = [event for event in others if _why(event.text)] or others
+    if not any(map(_is_mq_content, events)):
+        alike = [event for event in others if _stray_line_reason(event.text)] or others
         reason = "not an MQSC command; expected an MQSC script, a dump, DISPLAY output or REST JSON"
-        return unread_lines(events, source)[:1] or [_reject(source, x, reason) for x in alike[:1]]
-    reasons = ((event, _why(event.text)) for event in others)
-    return [_reject(source, event, reason) for event, reason in reasons if reason]
+        return unread_lines(events, source)[:1] or [
+            _line_reject(source, x, reason) for x in alike[:1]
+        ]
+    reasons = ((event, _stray_line_reason(event.text)) for event in others)
+    return [_line_reject(source, event, reason) for event, reason in reasons if reason]
 
 
 def unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
@@ -214,21 +191,21 @@ def unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
     A command that runmqsc echoes elsewhere in the file was read there. The syntax help that
     follows a failed command, and comments, are not reported.
     """
-    echoed = {_change_in(x.text) for x in events if isinstance(x, Script) and x.number}
+    echoed = {_normalized_change(x.text) for x in events if isinstance(x, Script) and x.number}
     rejects: list[Reject] = []
     is_explained = False
     for event in events:
         if isinstance(event, OtherLine | Hint):
             if _COMMENT.match(event.text):
                 continue
-            change = _change_in(event.text)
+            change = _normalized_change(event.text)
             if change:
                 is_explained = change in echoed
                 reason = "the command has other text around it; put it on a line of its own"
             else:
-                reason = _why_attribute(event.text)
+                reason = _stray_attribute_reason(event.text)
             if reason and not is_explained:
-                rejects.append(_reject(source, event, reason))
+                rejects.append(_line_reject(source, event, reason))
         elif isinstance(event, CommandFailure):
             is_explained = True
         elif isinstance(event, DisplayObject | SessionStart | SessionEnd) or (
@@ -238,14 +215,14 @@ def unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
     return rejects
 
 
-def _change_in(line: str) -> str:
-    """The verb and object of a changing command in a line, normalized; '' = there is none."""
+def _normalized_change(line: str) -> str:
+    """Return the verb and object of a changing command in a line, for comparison; '' = none."""
     change = _CHANGE.search(line)
     return re.sub(r"[\W_]", "", change[0]).upper() if change else ""
 
 
-def _why_attribute(line: str) -> str:
-    """The reason to report a line of attributes; '' = it is noise."""
+def _stray_attribute_reason(line: str) -> str:
+    """Return why a line of attributes outside any command is rejected; '' = ignore it."""
     if _MEANINGFUL.isdisjoint(_KEYWORD.findall(line)):
         return ""
     if not _ENDS_IN_VALUE.search(line) or _OTHER_COMMAND.search(line):
@@ -253,21 +230,21 @@ def _why_attribute(line: str) -> str:
     return "this attribute is outside any command or displayed object; remove the text before it"
 
 
-def _is_mqs(event: Event) -> bool:
-    """True where an event is part of something that MQ reads or prints."""
+def _is_mq_content(event: Event) -> bool:
+    """Return whether an event is an MQSC command or MQ's output."""
     if isinstance(event, Script):
         return is_mqs_command(event.text)
     return not isinstance(event, OtherLine | BrokenPiece | Hint)
 
 
-def _why(line: str) -> str:
-    """Why a line was meant to be read but cannot be; '' = it is noise."""
-    words = _FIRST_WORDS.match(line) or _OF_QMGR.match(line)
-    if words is None:
+def _stray_line_reason(line: str) -> str:
+    """Return why a line that looks like MQSC is not a valid command; '' = ignore it."""
+    match = _FIRST_WORDS.match(line) or _QMGR_COMMAND.match(line)
+    if match is None:
         return ""
-    if words[2] and words[2].upper() in _OBJECTS:
-        return f"not an MQSC command: MQ has no verb {words[1]}"
-    if not words[2] and words[1].upper() in _KEYWORDS:
+    if match[2] and match[2].upper() in _OBJECTS:
+        return f"not an MQSC command: MQ has no verb {match[1]}"
+    if not match[2] and match[1].upper() in _KEYWORDS:
         return (
             "not an MQSC command: this is an attribute, but the previous line does not end with "
             "+ or -"
@@ -275,57 +252,43 @@ def _why(line: str) -> str:
     return ""
 
 
-def _reject(source: str, event: OtherLine | Hint | Script, reason: str) -> Reject:
+def _line_reject(source: str, event: OtherLine | Hint | Script, reason: str) -> Reject:
     return Reject(source, event.line, event.text.strip()[:SHOWN_TEXT], reason)
 
 
 def unknown_types(events: Sequence[Event], source: str) -> list[Reject]:
-    """Refuse the commands about objects that MQ does not have, of a text that has no others."""
+    """Return rejects for commands whose object type MQ does not have."""
     rejects: list[Reject] = []
     for event in events:
         if isinstance(event, Script):
             try:
                 changes_definitions(event.text)
             except PieceRefusedError as error:
-                rejects.append(_reject(source, event, str(error)))
+                rejects.append(_line_reject(source, event, str(error)))
     return rejects
 
 
-# MERGED sections:
-# Events grouped by queue manager, and what is no part of any of its texts.
-
-
 RUNS: Final = frozenset({"session", "here"})
-"""Openings that start another run of runmqsc, where text behind an END counts again."""
+"""The origins of sections that start a new run of runmqsc, which cancels an earlier END."""
 
 
 def read_sections(
     events: Sequence[Event], source: str, observer: str | None
 ) -> tuple[list[Section], list[Reject]]:
-    """Group a text's events by the queue manager whose text it is.
+    """Group a file's events by queue manager, and return the sections and the rejects.
 
-    Args:
-        events: the events of one text.
-        source: its name, for rejects.
-        observer: the queue manager of a text that names none.
-
-    Returns:
-        Sections that all name their queue manager, and the lines that no program would take.
-
-    Raises:
-        IngestError: the text says something, but neither it nor `observer` names a queue manager.
-
-    Source: CONTRACT, "What MQ's texts become", 1 and 6.
+    `observer` is the queue manager of a file that names none. Without it, such a file raises
+    `IngestError` if it may give rows.
     """
     broken = [
         Reject(source, event.line, event.text[:SHOWN_TEXT], event.reason)
         for event in events
         if isinstance(event, BrokenPiece)
     ]
-    sections, rejects = _without_prose(_split(events), source)
-    sections, ignored = _until_end(sections)
-    named = with_names(sections, source, observer)
-    untold = [] if named else unknown_types(events, source)
+    sections, rejects = _without_prose(_split_into_sections(events), source)
+    sections, ignored = _cut_after_end(sections)
+    assigned = with_names(sections, source, observer)
+    bad_types = [] if assigned else unknown_types(events, source)
     if ignored:
         reason = (
             f"{len(ignored):,} command(s) or object(s) after END were ignored; remove the END to "
@@ -334,21 +297,21 @@ def read_sections(
         first = ignored[0]
         text = first.text if isinstance(first, Script) else format_attributes(first.attributes)
         rejects.append(Reject(source, first.line, text[:SHOWN_TEXT], reason))
-    if named or not rejects:
+    if assigned or not rejects:
         reported = {reject.line for reject in rejects}
         rejects += [x for x in unread_lines(events, source) if x.line not in reported]
-    return named, [*broken, *rejects, *untold]
+    return assigned, [*broken, *rejects, *bad_types]
 
 
-def _split(events: Iterable[Event]) -> list[Section]:
-    """Start a section at every opening, at a session's end and where runmqsc counts anew."""
+def _split_into_sections(events: Iterable[Event]) -> list[Section]:
+    """Start a section at each session's start or end, and where runmqsc's numbering restarts."""
     sections: list[Section] = []
     current = Section("", "", ())
     pending: list[Event] = []
     number, is_ended = 0, False
     for event in events:
-        following = _reopened(current, event) if is_ended else None
-        following = following or _following(current, event, number)
+        following = _section_after_end(current, event) if is_ended else None
+        following = following or _section_started_by(current, event, number)
         if following is not None:
             sections.append(replace(current, events=tuple(pending)))
             current, pending, number = following, [], 0
@@ -363,8 +326,8 @@ def _split(events: Iterable[Event]) -> list[Section]:
     return [section for section in sections if section.events]
 
 
-def _reopened(current: Section, event: Event) -> Section | None:
-    """The section that a call of runmqsc starts after a typed END."""
+def _section_after_end(current: Section, event: Event) -> Section | None:
+    """Return the section that a call of runmqsc starts after a typed END, or None."""
     if not isinstance(event, Hint | OtherLine) or not opens_session(event.text):
         return None
     if isinstance(event, Hint):
@@ -373,60 +336,64 @@ def _reopened(current: Section, event: Event) -> Section | None:
     return None if current.hint or current.qmgr else Section("", "", (), follows_end=True)
 
 
-def _following(current: Section, event: Event, number: int) -> Section | None:
-    """The section that this event starts, if it starts one."""
+def _section_started_by(current: Section, event: Event, number: int) -> Section | None:
+    """Return the section that an event starts, or None if it continues the current one."""
     if isinstance(event, SessionStart):
         return Section(event.qmgr, event.origin, (), event.terminator)
     if isinstance(event, Script):
         return Section("", "", ()) if 0 < event.number <= number else None
     if isinstance(event, DisplayObject):
-        return _of_another(current, event)
+        return _section_of_other_qmgr(current, event)
     if current.origin in RUNS:
-        return Section("", "", ()) if _ends(current, event) else None
+        return Section("", "", ()) if _ends_run(current, event) else None
     if isinstance(event, Hint) and event.qmgr != current.hint:
         return Section("", "", (), hint=event.qmgr)
     return None
 
 
-def _of_another(current: Section, shown: DisplayObject) -> Section | None:
-    """The section that DISPLAY QMGR starts where it shows another queue manager."""
-    name = shown.attributes.get("QMNAME", current.qmgr) if shown.kind == "qmgr" else current.qmgr
+def _section_of_other_qmgr(current: Section, displayed: DisplayObject) -> Section | None:
+    """Return a new section if DISPLAY QMGR shows another queue manager, or None."""
+    name = (
+        displayed.attributes.get("QMNAME", current.qmgr)
+        if displayed.kind == "qmgr"
+        else current.qmgr
+    )
     return Section(name, "shown", ()) if current.qmgr and name != current.qmgr else None
 
 
-def _ends(run: Section, event: Event) -> bool:
-    """True where a run of runmqsc ends: by its closing words, or with its here-document."""
+def _ends_run(run: Section, event: Event) -> bool:
+    """Return whether an event ends a run of runmqsc: its summary, or its here-document's end."""
     if isinstance(event, OtherLine):
         return bool(run.terminator) and event.text.strip() == run.terminator
     return isinstance(event, SessionEnd)
 
 
 def _without_prose(sections: list[Section], source: str) -> tuple[list[Section], list[Reject]]:
-    """Drop what stands around sessions in logs and documents; refuse unknown lines of scripts."""
+    """Drop the text around sessions in logs and documents, and reject stray lines in scripts."""
     events = [event for section in sections for event in section.events]
     echoed = any(isinstance(event, Script) and event.number for event in events)
-    if not (echoed or _is_log(sections, events)):
+    if not (echoed or _is_transcript(sections, events)):
         return sections, unknown_lines(events, source)
     cleaned: list[Section] = []
     rejects: list[Reject] = []
     for section in sections:
         # runmqsc echoes each typed command, so the typed copy is dropped.
-        typed = _typed(section) if echoed else []
-        cleaned.append(replace(section, events=_without(section.events, typed)))
-        rejects.extend(_typed_in_prose(section, typed, source))
+        typed = _typed_commands(section) if echoed else []
+        cleaned.append(replace(section, events=_without_lines_of(section.events, typed)))
+        rejects.extend(_reject_commands_in_prose(section, typed, source))
         if section.origin in ("here", "dump"):
             rejects.extend(unknown_lines(section.events, source))
     return cleaned, rejects
 
 
-def _is_log(sections: Iterable[Section], events: Iterable[Event]) -> bool:
-    """True where a text shows objects, or runs of runmqsc."""
+def _is_transcript(sections: Iterable[Section], events: Iterable[Event]) -> bool:
+    """Return whether a file has DISPLAY output or runs of runmqsc, unlike a plain script."""
     runs = any(section.origin in RUNS for section in sections)
     return runs or any(isinstance(event, DisplayObject) for event in events)
 
 
-def _typed(section: Section) -> list[Script]:
-    """Commands without an echo, in a session or among other text."""
+def _typed_commands(section: Section) -> list[Script]:
+    """Return the commands of a session, or among other text, that are not runmqsc's echo."""
     prose = not section.origin and any(
         isinstance(event, OtherLine | Hint) for event in section.events
     )
@@ -435,13 +402,16 @@ def _typed(section: Section) -> list[Script]:
     return [event for event in section.events if isinstance(event, Script) and not event.number]
 
 
-def _without(events: Sequence[Event], dropped: Sequence[Event]) -> tuple[Event, ...]:
+def _without_lines_of(events: Sequence[Event], dropped: Sequence[Event]) -> tuple[Event, ...]:
+    """Return the events that are not on the line of any dropped event."""
     lines = {event.line for event in dropped}
     return tuple(event for event in events if event.line not in lines)
 
 
-def _typed_in_prose(section: Section, typed: Sequence[Script], source: str) -> list[Reject]:
-    """One reject for the commands that stand among other text, outside any session."""
+def _reject_commands_in_prose(
+    section: Section, typed: Sequence[Script], source: str
+) -> list[Reject]:
+    """Return one reject for the commands that stand among other text, outside any session."""
     commands = [script for script in typed if is_mqs_command(script.text)]
     if section.origin or not commands:
         return []
@@ -453,7 +423,9 @@ def _typed_in_prose(section: Section, typed: Sequence[Script], source: str) -> l
     return [Reject(source, first.line, first.text[:SHOWN_TEXT], reason)]
 
 
-def _until_end(sections: Sequence[Section]) -> tuple[list[Section], list[Script | DisplayObject]]:
+def _cut_after_end(
+    sections: Sequence[Section],
+) -> tuple[list[Section], list[Script | DisplayObject]]:
     """Cut off what follows an END, up to the next run of runmqsc, and return what that loses."""
     trimmed: list[Section] = []
     cut: list[Event] = []

@@ -1,4 +1,8 @@
-"""Parse authority records and CHLAUTH rules."""
+"""Parse authority records and CHLAUTH rules, from commands and from DISPLAY output.
+
+A CHLAUTH rule is a row of `definitions`. Its subtype is its TYPE. Its name consists of its profile,
+its TYPE and the values that it matches, which together identify it in MQ.
+"""
 
 import json
 import re
@@ -23,51 +27,44 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.syntax import cook, cook_list, spelled
 from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, RULE_TYPES, expanded_authorities
 
-# MERGED authorities:
-# SET AUTHREC, DELETE AUTHREC and DISPLAY AUTHREC to rows: who may do what with which objects.
-
-
 TABLE: Final = "authorities"
 ENTITY_TYPES: Final = ("PRINCIPAL", "GROUP")
 
-_COMMAND__from_authorities: Final = re.compile(r"\s*(SET|DELETE|DEL)\s+AUTHREC\b", re.IGNORECASE)
+_AUTHREC_COMMAND: Final = re.compile(r"\s*(SET|DELETE|DEL)\s+AUTHREC\b", re.IGNORECASE)
 _KEEPS_RECORDS: Final = re.compile(r"\bAUTHREC\s*\(\s*NO\s*\)", re.IGNORECASE)
 _CLASS: Final = "@class"
-_PARAMETERS__from_authorities: Final = syntax.parameters("SET", "authrec")
-_WORDS__from_authorities: Final = frozenset(_PARAMETERS__from_authorities["AUTHADD"].words)
-_OBJECT_TYPES: Final = frozenset(_PARAMETERS__from_authorities["OBJTYPE"].words)
+_AUTHREC_PARAMETERS: Final = syntax.parameters("SET", "authrec")
+_AUTHORITIES: Final = frozenset(_AUTHREC_PARAMETERS["AUTHADD"].words)
+_OBJECT_TYPES: Final = frozenset(_AUTHREC_PARAMETERS["OBJTYPE"].words)
 
 
 def is_authority_command(text: str) -> bool:
-    """True for the commands that change authority records."""
-    return _COMMAND__from_authorities.match(text) is not None
+    """Return whether a command is SET AUTHREC or DELETE AUTHREC."""
+    return _AUTHREC_COMMAND.match(text) is not None
 
 
 def commanded(script: Script) -> list[AuthorityChange]:
-    """What a SET AUTHREC or DELETE AUTHREC changes.
+    """Parse SET or DELETE AUTHREC into one change for each principal and group that it names.
 
-    Grain: one change per principal and group that it names; a record of nobody gives none.
-
-    Raises:
-        PieceRefusedError: it cannot be understood, or names no type of object.
+    Raise `StatementError` if it is malformed or has no OBJTYPE.
     """
     check_complete(script)
     raw = attributes_behind(script.text)
     profile, objtype = cook(raw.get("PROFILE", "")), cook(raw.get("OBJTYPE", ""))
-    named = [(kind, name) for kind in ENTITY_TYPES for name in cook_list(raw.get(kind, ""))]
-    if named and not objtype:
+    entities = [(kind, name) for kind in ENTITY_TYPES for name in cook_list(raw.get(kind, ""))]
+    if entities and not objtype:
         reason = "the authority record (AUTHREC) has no OBJTYPE. Add it"
         raise PieceRefusedError(reason)
-    _check(objtype, _OBJECT_TYPES, "OBJTYPE")
-    gone = not script.verb.startswith("SET")
-    added, removed = (_words(objtype, raw.get(x, "")) for x in ("AUTHADD", "AUTHRMV"))
+    _check_allowed(objtype, _OBJECT_TYPES, "OBJTYPE")
+    is_delete = not script.verb.startswith("SET")
+    added, removed = (_parse_authorities(objtype, raw.get(x, "")) for x in ("AUTHADD", "AUTHRMV"))
     for word in sorted(added | removed):
-        _check(word, _WORDS__from_authorities, "authority")
+        _check_allowed(word, _AUTHORITIES, "authority")
     return [
         AuthorityChange(
-            script.line, AuthorityKey(profile, objtype, kind, name), added, removed, gone=gone
+            script.line, AuthorityKey(profile, objtype, kind, name), added, removed, gone=is_delete
         )
-        for kind, name in named
+        for kind, name in entities
     ]
 
 
@@ -78,23 +75,15 @@ def deleted_with(script: Script, kind: str, name: str) -> list[AuthorityChange]:
     return [AuthorityChange(script.line, AuthorityKey(name, kind.upper(), "", ""), gone=True)]
 
 
-def _check(word: str, known: frozenset[str], what: str) -> None:
-    """Refuse a word that MQ does not have.
-
-    Raises:
-        PieceRefusedError: it is none of these.
-    """
-    if word and word.upper() not in known:
-        reason = f"{what} {word} is not one of {', '.join(sorted(known))}"
+def _check_allowed(value: str, allowed: frozenset[str], what: str) -> None:
+    """Raise `StatementError` if a value is neither blank nor one of the allowed ones."""
+    if value and value.upper() not in allowed:
+        reason = f"{what} {value} is not one of {', '.join(sorted(allowed))}"
         raise PieceRefusedError(reason)
 
 
 def displayed(attributes: Attributes, line: int) -> AuthorityChange:
-    """What DISPLAY AUTHREC shows of one record: all of it.
-
-    Raises:
-        PieceRefusedError: it lacks an attribute of its key.
-    """
+    """Convert one record of DISPLAY AUTHREC. Raise `StatementError` if its key is incomplete."""
     key = AuthorityKey(
         attributes.get("PROFILE", ""),
         attributes.get("OBJTYPE", ""),
@@ -107,12 +96,12 @@ def displayed(attributes: Attributes, line: int) -> AuthorityChange:
             "ENTITY. Capture the complete output again"
         )
         raise PieceRefusedError(reason)
-    words = _words(key.objtype, attributes.get("AUTHLIST", ""))
-    return AuthorityChange(line, key, words, whole=True)
+    authorities = _parse_authorities(key.objtype, attributes.get("AUTHLIST", ""))
+    return AuthorityChange(line, key, authorities, whole=True)
 
 
 def earlier_authorities(rows: Iterable[Mapping[str, object]], qmgr: str) -> list[AuthorityChange]:
-    """The records that a queue manager has before a text, as changes at line 0."""
+    """Convert a queue manager's rows of `authorities` to changes at line 0."""
     return [
         AuthorityChange(
             0,
@@ -126,10 +115,7 @@ def earlier_authorities(rows: Iterable[Mapping[str, object]], qmgr: str) -> list
 
 
 def authority_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
-    """The authorities of a queue manager after all its texts.
-
-    Grain: one row per record that is there in the end.
-    """
+    """Apply the authority changes of all files, and yield one row per remaining record."""
     records: dict[AuthorityKey, tuple[frozenset[str], str, int]] = {}
     for state in states:
         for change in state.authorities:
@@ -145,125 +131,123 @@ def authority_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
                 records.pop(key, None)
                 continue
             before = records.get(key)
-            words = (before[0] if before and not change.whole else frozenset[str]()) | change.added
+            authorities = (
+                before[0] if before and not change.whole else frozenset[str]()
+            ) | change.added
             if change.removed:
                 had, removed = (
-                    expanded_authorities(key.objtype, x) for x in (words, change.removed)
+                    expanded_authorities(key.objtype, x) for x in (authorities, change.removed)
                 )
-                words = had - removed
-            records[key] = (words, state.source, change.line)
-    for key, (words, source, line) in records.items():
+                authorities = had - removed
+            records[key] = (authorities, state.source, change.line)
+    for key, (authorities, source, line) in records.items():
         row: dict[str, object] = {
             "qmgr": states[0].qmgr,
             **key._asdict(),
-            "authorities": ",".join(sorted(words)),
+            "authorities": ",".join(sorted(authorities)),
         }
         yield SourcedRow(TABLE, row, source, line)
 
 
-def _words(objtype: str, text: str) -> frozenset[str]:
-    """A list of authorities; of queues, words for several are written out."""
-    words = frozenset(x for part in text.upper().split(",") if (x := part.strip().strip("'")))
-    return expanded_authorities(objtype, words) if objtype == "QUEUE" else words - {"NONE"}
+def _parse_authorities(objtype: str, text: str) -> frozenset[str]:
+    """Parse a comma-separated list of authorities. For queues, expand groups such as ALLMQI."""
+    authorities = frozenset(x for part in text.upper().split(",") if (x := part.strip().strip("'")))
+    return (
+        expanded_authorities(objtype, authorities) if objtype == "QUEUE" else authorities - {"NONE"}
+    )
 
 
-# MERGED channel_rules:
-# Read CHLAUTH rules from SET CHLAUTH and DISPLAY CHLAUTH, and write them back as commands.
-#
-# A rule is a row of `definitions`. Its subtype is its TYPE, and its name is made of its profile,
-# its
-# TYPE and the values that it matches, which together identify it in MQ.
-
-
-_COMMAND: Final = re.compile(r"\s*SET\s+(?=CHLAUTH\s*\()", re.IGNORECASE)
-_PARAMETERS: Final = syntax.parameters("SET", CHLAUTH)
-_ACTIONS: Final = _PARAMETERS["ACTION"].words
+_CHLAUTH_COMMAND: Final = re.compile(r"\s*SET\s+(?=CHLAUTH\s*\()", re.IGNORECASE)
+_CHLAUTH_PARAMETERS: Final = syntax.parameters("SET", CHLAUTH)
+_ACTIONS: Final = _CHLAUTH_PARAMETERS["ACTION"].words
 _LISTS: Final = {"BLOCKADDR": "ADDRLIST", "BLOCKUSER": "USERLIST"}
-_WORDS: Final = {x: _PARAMETERS[x].words for x in ("USERSRC", "WARN", "CHCKCLNT")}
+_CHLAUTH_VALUES: Final = {x: _CHLAUTH_PARAMETERS[x].words for x in ("USERSRC", "WARN", "CHCKCLNT")}
 """The values of these keywords, with the default first."""
 _NOT_KEPT: Final = frozenset({"ACTION", "ALTDATE", "ALTTIME", "CMDSCOPE", "TYPE"})
 
 
 def is_rule_command(text: str) -> bool:
     """Return whether a command is SET CHLAUTH."""
-    return _COMMAND.match(text) is not None
+    return _CHLAUTH_COMMAND.match(text) is not None
 
 
 def commanded_rule(script: Script) -> RuleChange:
-    """Parse SET CHLAUTH.
-
-    Raises:
-        PieceRefusedError: MQ would reject it.
-    """
+    """Parse SET CHLAUTH. Raise `StatementError` if MQ would reject it."""
     check_complete(script)
-    raw = attributes_behind(_COMMAND.sub("", script.text, count=1))
+    raw = attributes_behind(_CHLAUTH_COMMAND.sub("", script.text, count=1))
     if unknown := raw.keys() - SHOWN[CHLAUTH]:
         raise PieceRefusedError(f"SET CHLAUTH has no attribute {', '.join(sorted(unknown))}")
     attributes = {
         x: ",".join(cook_list(y)) if x in _LISTS.values() else cook(y) for x, y in raw.items()
     }
-    return _change(script.line, _word(attributes, "ACTION", _ACTIONS), attributes)
+    return _build_rule_change(
+        script.line, _enumerated_value(attributes, "ACTION", _ACTIONS), attributes
+    )
 
 
-def displayed_rule(shown: Attributes, line: int) -> RuleChange:
-    """Convert one record of DISPLAY CHLAUTH.
-
-    Raises:
-        PieceRefusedError: it has no valid profile or TYPE.
-    """
-    return _change(line, "REPLACE", {x: y for x, y in shown.items() if x in SHOWN[CHLAUTH]})
+def displayed_rule(attributes: Attributes, line: int) -> RuleChange:
+    """Convert one record of DISPLAY CHLAUTH. It must have a valid profile and TYPE."""
+    return _build_rule_change(
+        line, "REPLACE", {x: y for x, y in attributes.items() if x in SHOWN[CHLAUTH]}
+    )
 
 
-def _change(line: int, action: str, attributes: Attributes) -> RuleChange:
+def _build_rule_change(line: int, action: str, attributes: Attributes) -> RuleChange:
+    """Validate a CHLAUTH rule's attributes, and keep those that are not the default."""
     if not (attributes.get("CHLAUTH") and attributes.get("TYPE")):
         raise PieceRefusedError("a CHLAUTH rule needs a channel profile and a TYPE")
     kept = {}
     for keyword, value in attributes.items():
-        if keyword in _WORDS:
-            if (word := _word(attributes, keyword, _WORDS[keyword])) != _WORDS[keyword][0]:
+        if keyword in _CHLAUTH_VALUES:
+            if (
+                word := _enumerated_value(attributes, keyword, _CHLAUTH_VALUES[keyword])
+            ) != _CHLAUTH_VALUES[keyword][0]:
                 kept[keyword] = word
         elif keyword in _LISTS.values():
-            kept[keyword] = _list(x.strip() for x in value.split(","))
+            kept[keyword] = _format_list(x.strip() for x in value.split(","))
         elif value and keyword not in _NOT_KEPT:
             kept[keyword] = spelled(value)
-    return RuleChange(line, action, _word(attributes, "TYPE", RULE_TYPES), kept)
+    return RuleChange(line, action, _enumerated_value(attributes, "TYPE", RULE_TYPES), kept)
 
 
-def _word(attributes: Attributes, keyword: str, allowed: Sequence[str]) -> str:
+def _enumerated_value(attributes: Attributes, keyword: str, allowed: Sequence[str]) -> str:
+    """Return an attribute's value, or the first allowed one if it is blank. Reject any other."""
     word = (attributes.get(keyword) or allowed[0]).upper()
     if word not in allowed:
         raise PieceRefusedError(f"{keyword}({word}) is not one of {', '.join(allowed)}")
     return word
 
 
-def _list(items: Iterable[str]) -> str:
+def _format_list(items: Iterable[str]) -> str:
     return ",".join(spelled(x) for x in sorted({*items} - {""}))
 
 
 def rule_name(rule: RuleChange) -> str:
-    """Return a rule's name in `definitions`."""
+    """Return a CHLAUTH rule's name in `definitions`: its profile, TYPE and conditions."""
     matched = (f"{x}({rule.values[x]})" for x in RULE_CONDITIONS if x in rule.values)
     return " ".join([cook(rule.values["CHLAUTH"]), f"TYPE({rule.type})", *matched])
 
 
 def is_about(change: RuleChange, name: str) -> bool:
-    """Return whether a command applies to the rule of this name."""
-    own = rule_name(change)
-    return name.split()[:2] == own.split()[:2] if change.action == "REMOVEALL" else name == own
+    """Return whether a SET CHLAUTH command affects the rule of this name."""
+    target = rule_name(change)
+    return (
+        name.split()[:2] == target.split()[:2] if change.action == "REMOVEALL" else name == target
+    )
 
 
-def _stored(row: Mapping[str, object]) -> RuleChange:
+def _rule_from_row(row: Mapping[str, object]) -> RuleChange:
     return RuleChange(0, "REPLACE", str(row["subtype"]), json.loads(str(row["attributes"])))
 
 
 def earlier_rules(rows: Iterable[Mapping[str, object]]) -> list[RuleChange]:
     """Return the rules among a queue manager's rows of `definitions`, as changes at line 0."""
-    return [_stored(x) for x in rows if x["kind"] == CHLAUTH]
+    return [_rule_from_row(x) for x in rows if x["kind"] == CHLAUTH]
 
 
 def rule_command(row: Mapping[str, object], action: str) -> str:
     """Build the SET CHLAUTH that replaces or removes a stored rule."""
-    rule = _stored(row)
+    rule = _rule_from_row(row)
     attributes = {x: y for x, y in rule.values.items() if x != "CHLAUTH" and y}
     if action == "REMOVE":
         attributes = {
@@ -278,7 +262,7 @@ def rule_command(row: Mapping[str, object], action: str) -> str:
 
 
 def rule_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
-    """Yield the rules that a queue manager has after all its files."""
+    """Yield the CHLAUTH rules that a queue manager has after all its files."""
     rules: dict[str, tuple[RuleChange, str]] = {}
     for state in states:
         lists = (state.captured.get(x) for x in ("CHLAUTH", DUMP if state.rules else ""))
@@ -288,7 +272,9 @@ def rule_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
             name = rule_name(change)
             if change.action == "REMOVEALL":
                 rules = {x: rule for x, rule in rules.items() if not is_about(change, x)}
-            elif (rule := _applied(change, rules[name][0] if name in rules else None)) is None:
+            elif (
+                rule := _apply_rule_change(change, rules[name][0] if name in rules else None)
+            ) is None:
                 rules.pop(name, None)
             elif rule.line == change.line:
                 rules[name] = (rule, state.source)
@@ -304,7 +290,7 @@ def rule_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
         yield SourcedRow(values.TABLE, row, source, rule.line)
 
 
-def _applied(change: RuleChange, old: RuleChange | None) -> RuleChange | None:
+def _apply_rule_change(change: RuleChange, old: RuleChange | None) -> RuleChange | None:
     """Return a rule after a command. MQ rejects ADD for a mapping rule that already exists."""
     keyword = _LISTS.get(change.type)
     if keyword is None:
@@ -316,4 +302,4 @@ def _applied(change: RuleChange, old: RuleChange | None) -> RuleChange | None:
         change.action
     ]
     attributes = old.values if old and change.action == "REMOVE" else change.values
-    return change._replace(values={**attributes, keyword: _list(items)}) if items else None
+    return change._replace(values={**attributes, keyword: _format_list(items)}) if items else None

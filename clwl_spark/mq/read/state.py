@@ -1,4 +1,10 @@
-"""Apply a file's commands and displays to one queue manager's objects."""
+"""Apply a file's commands and displays to one queue manager's objects.
+
+A command for an object that the file does not define is deferred until all files are read. A file
+that gives no row has its contents counted, so that the user learns why.
+
+Source: CONTRACT, 3, 5, 6 (ALTER, DELETE, REPLACE and LIKE, in order) and 8.
+"""
 
 import re
 from collections import Counter
@@ -61,31 +67,20 @@ from clwl_spark.mq.read.values import interpreted, misspelling_of
 from clwl_spark.mq.syntax import TYPES
 from clwl_spark.mq.vocabulary import QSG_TRANSMIT_QUEUE, SYSTEM_CLUSTER_TRANSMIT
 
-# MERGED changes:
-# MQSC commands applied to the objects of one queue manager.
-
-
 _CHANNEL_TYPES: Final = TYPES["channel"]
 _INSERT: Final = re.compile(r"\+[A-Z][A-Z0-9_]*\+")
 _DESCRIPTION: Final = re.compile(r"\bDESCR\s*\(\s*'(?:[^']|'')*'\s*\)", re.IGNORECASE)
 
 
 class _NotDefinedError(PieceRefusedError):
-    """A command about an object that the text does not define."""
+    """A command refers to an object that its file does not define."""
 
 
 def carry_out(state: TextState, script: Script, *, dump: bool) -> None:
-    """Apply one command; commands that change no object of ours are left out.
+    """Apply one command to the state, or skip it if it changes no object that clwl stores.
 
-    Args:
-        state: what is known so far; its objects and suspensions are changed.
-        script: the command.
-        dump: in a dump, an attribute left out has MQ's default, not that of a default object.
-
-    Raises:
-        PieceRefusedError: it cannot be understood, or MQ would not carry it out.
-
-    Source: CONTRACT, "What MQ's texts become", 6.
+    In a `dump`, an omitted attribute has MQ's default, and not that of a default object. Raise
+    `StatementError` if the command is malformed or MQ would reject it.
     """
     if is_authority_command(script.text):
         state.authorities.extend(commanded(script))
@@ -95,119 +90,121 @@ def carry_out(state: TextState, script: Script, *, dump: bool) -> None:
         return
     if not changes_definitions(script.text):
         return
-    command = _command(state, script)
+    command = _parse_for_qmgr(state, script)
     if command.verb == "DELETE":
         state.authorities.extend(deleted_with(script, command.kind, command.name))
     for keyword in sorted(command.others - EVERY_KEYWORD):
         state.unknown.setdefault(keyword, script.line)
-    if _waits(state, command):
-        _leave_open(state, command, script)
+    if _depends_on_deferred(state, command):
+        _defer_command(state, command, script)
         return
     try:
-        _carry_out(state, command, script, dump=dump)
+        _apply_parsed(state, command, script, dump=dump)
     except _NotDefinedError:
-        _leave_open(state, command, script)
+        _defer_command(state, command, script)
     else:
         # An earlier file may also define the object that this one defined and deleted.
         if command.verb == "DELETE":
             state.open.append(script)
 
 
-def _waits(state: TextState, command: Command) -> bool:
-    """Whether a command is about, or is like, an object that an open one defines."""
+def _depends_on_deferred(state: TextState, command: Command) -> bool:
+    """Return whether a command changes, or is LIKE, an object whose DEFINE was deferred."""
     names = (command.name, command.attributes.get("LIKE", ""))
     return any((command.kind, name) in state.pending for name in names)
 
 
-def _leave_open(state: TextState, command: Command, script: Script) -> None:
+def _defer_command(state: TextState, command: Command, script: Script) -> None:
     state.open.append(script)
     if command.verb == "DEFINE":
         state.pending.add((command.kind, command.name))
 
 
 def settle(states: Sequence[TextState]) -> None:
-    """Carry out what texts say of objects that earlier texts of their queue manager define.
-
-    Args:
-        states: of one queue manager, in order of the texts; they are changed.
-    """
-    known = {key for state in states for key in (*state.objects, *state.pending)}
+    """Apply each file's deferred commands to the objects of earlier files, in place."""
+    defined = {key for state in states for key in (*state.objects, *state.pending)}
     for index, state in enumerate(states):
-        _settle_defaults(state, states[:index])
-        _settle_implied(state, states[:index], known)
+        _inherit_earlier_defaults(state, states[:index])
+        _alter_earlier_system_objects(state, states[:index], defined)
         for script in state.open:
             try:
-                _settle(state, states[:index], script, known)
+                _apply_deferred(state, states[:index], script, defined)
             except PieceRefusedError as error:
                 text = script.text[:SHOWN_TEXT]
                 state.rejects.append(Reject(state.source, script.line, text, str(error)))
         state.open.clear()
 
 
-def _settle_defaults(state: TextState, before: Sequence[TextState]) -> None:
-    """Take from default objects of earlier texts what new objects start with."""
+def _inherit_earlier_defaults(state: TextState, before: Sequence[TextState]) -> None:
+    """Give new objects the attributes of the default objects that earlier files define."""
     owner_of = {key: other for other in before for key in other.objects}
     for key, created in state.objects.items():
         owner = owner_of.get((created.kind, created.starts_as))
         if created.starts_as and owner is not None:
-            template, _ = _template(owner, created.kind, created.subtype, created.starts_as)
+            template, _ = _inherited_attributes(
+                owner, created.kind, created.subtype, created.starts_as
+            )
             state.objects[key] = replace(created, attributes={**template, **created.attributes})
 
 
-def _settle_implied(state: TextState, before: Sequence[TextState], known: set[Key]) -> None:
-    """Alter objects of MQ's where earlier texts define them: later texts find all of it there."""
+def _alter_earlier_system_objects(
+    state: TextState, before: Sequence[TextState], defined: set[Key]
+) -> None:
+    """Move each ALTER of a SYSTEM object to the earlier files that define the object."""
     implied = [key for key, x in state.objects.items() if x.implied]
     for kind, name in (key for key in implied if any(key in x.objects for x in before)):
         altered = state.objects.pop((kind, name))
         command = Command("ALTER", kind, altered.subtype, name, altered.attributes, replace=False)
         try:
-            _check_namelist(command, known, state.qmgr)
+            _check_namelist(command, defined, state.qmgr)
             for owner in (x for x in before if (kind, name) in x.objects):
-                _define(owner, command, Script(altered.line, "", "ALTER"), dump=False)
+                _define_or_alter(owner, command, Script(altered.line, "", "ALTER"), dump=False)
         except PieceRefusedError as error:
             text = f"ALTER {altered.subtype or kind}({name})"
             state.rejects.append(Reject(state.source, altered.line, text, str(error)))
 
 
-def _settle(state: TextState, before: Sequence[TextState], script: Script, known: set[Key]) -> None:
-    """Carry out one command where the object is defined, or with the object that it is like."""
-    command = _command(state, script)
-    _check_namelist(command, known, state.qmgr)
+def _apply_deferred(
+    state: TextState, before: Sequence[TextState], script: Script, defined: set[Key]
+) -> None:
+    """Apply one deferred command in the files that define its object or its LIKE object."""
+    command = _parse_for_qmgr(state, script)
+    _check_namelist(command, defined, state.qmgr)
     like = command.attributes.get("LIKE", "")
     key = (command.kind, like or command.name)
     owners = [other for other in before if key in other.objects]
     creators = [state] if key in state.pending and key in state.objects else []
     if command.verb == "DEFINE":
-        _settle_define(state, [*owners, *creators], command, script)
+        _apply_deferred_define(state, [*owners, *creators], command, script)
         return
     for owner in (*owners, *creators):
-        _carry_out(owner, command, script, dump=False)
+        _apply_parsed(owner, command, script, dump=False)
     # Snapshots of earlier releases have no listeners, so an unknown one is not an error.
     if not (owners or creators or command.verb == "DELETE" or command.kind == "listener"):
-        raise _nowhere_defined(f"{command.verb} of {command.name}", command.kind)
+        raise _undefined_object_error(f"{command.verb} of {command.name}", command.kind)
 
 
-def _check_namelist(command: Command, known: set[Key], qmgr: str) -> None:
-    """Refuse the command, and not its object, where the clusters would not be known."""
+def _check_namelist(command: Command, defined: set[Key], qmgr: str) -> None:
+    """Reject a command whose CLUSNL is not defined, so that its object is kept."""
     namelist = command.attributes.get("CLUSNL")
-    if namelist and ("namelist", namelist) not in known:
+    if namelist and ("namelist", namelist) not in defined:
         raise no_namelist(namelist, "CLUSNL", qmgr)
 
 
-def _settle_define(
+def _apply_deferred_define(
     state: TextState, owners: Sequence[TextState], command: Command, script: Script
 ) -> None:
-    """Carry out a DEFINE; with LIKE, of the object as the last of its owners has it."""
+    """Apply a deferred DEFINE. LIKE copies the object from the last file that has it."""
     like = command.attributes.get("LIKE", "")
     if like and not owners:
-        raise _nowhere_defined(f"LIKE({like})", command.kind)
+        raise _undefined_object_error(f"LIKE({like})", command.kind)
     if like and owners[-1] is not state:
         _define_like(state, owners[-1], command, script)
     else:
-        _carry_out(state, command, script, dump=False)
+        _apply_parsed(state, command, script, dump=False)
 
 
-def _nowhere_defined(what: str, kind: str) -> PieceRefusedError:
+def _undefined_object_error(what: str, kind: str) -> PieceRefusedError:
     reason = (
         f"{what} cannot be applied, because the object is not defined in this file or an earlier "
         "one"
@@ -218,19 +215,19 @@ def _nowhere_defined(what: str, kind: str) -> PieceRefusedError:
 
 
 def _define_like(state: TextState, owner: TextState, command: Command, script: Script) -> None:
-    """Carry out a DEFINE with LIKE of an object that was another text's when it was said."""
+    """Apply a DEFINE whose LIKE object came from another file when the command was issued."""
     key = (command.kind, command.attributes["LIKE"])
-    anew = state.objects.get(key)
+    redefined = state.objects.get(key)
     state.objects[key] = replace(owner.objects[key], implied=True)
     try:
-        _carry_out(state, command, script, dump=False)
+        _apply_parsed(state, command, script, dump=False)
     finally:
-        if anew is not None:
-            state.objects[key] = anew
+        if redefined is not None:
+            state.objects[key] = redefined
 
 
-def _command(state: TextState, script: Script) -> Command:
-    """Parse a command, with the one insert that has a value here."""
+def _parse_for_qmgr(state: TextState, script: Script) -> Command:
+    """Parse a command with +QMNAME+ filled in. Reject other inserts and a foreign CMDSCOPE."""
     check_complete(script)
     text = script.text.replace("+QMNAME+", state.qmgr)
     insert = _INSERT.search(_DESCRIPTION.sub("", text)) if "+" in text else None
@@ -257,8 +254,8 @@ def _command(state: TextState, script: Script) -> Command:
     return command
 
 
-def _carry_out(state: TextState, command: Command, script: Script, *, dump: bool) -> None:
-    """Apply one parsed command."""
+def _apply_parsed(state: TextState, command: Command, script: Script, *, dump: bool) -> None:
+    """Apply one parsed command to the state, ignoring client-connection channels."""
     attributes = command.attributes
     if attributes.get("CHLTYPE") == "CLNTCONN" or attributes.get("CHLTABLE") == "CLNTTBL":
         return
@@ -267,13 +264,13 @@ def _carry_out(state: TextState, command: Command, script: Script, *, dump: bool
     elif command.verb == "DELETE":
         _delete(state, command)
     else:
-        _define(state, command, script, dump=dump)
+        _define_or_alter(state, command, script, dump=dump)
 
 
 def _change_qmgr(state: TextState, command: Command, script: Script) -> None:
-    """ALTER QMGR, SUSPEND QMGR and RESUME QMGR."""
+    """Apply ALTER QMGR, SUSPEND QMGR or RESUME QMGR."""
     if command.verb == "ALTER":
-        _check("qmgr", "", command.attributes)
+        _check_values("qmgr", "", command.attributes)
         key = ("qmgr", state.qmgr)
         old = state.objects.get(key)
         attributes = {
@@ -294,7 +291,7 @@ def _change_qmgr(state: TextState, command: Command, script: Script) -> None:
 
 
 def _delete(state: TextState, command: Command) -> None:
-    """DELETE: an object that is not there is not there afterwards either."""
+    """Apply a DELETE, unless it names another type of queue than the existing one."""
     old = state.objects.get((command.kind, command.name))
     if old is None:
         raise _NotDefinedError(command.name)
@@ -303,60 +300,60 @@ def _delete(state: TextState, command: Command) -> None:
         del state.objects[command.kind, command.name]
 
 
-def _define(state: TextState, command: Command, script: Script, *, dump: bool) -> None:
-    """DEFINE and ALTER of an object."""
+def _define_or_alter(state: TextState, command: Command, script: Script, *, dump: bool) -> None:
+    """Apply a DEFINE or an ALTER of an object."""
     old = state.objects.get((command.kind, command.name))
-    own = {**command.attributes, **command.kept, **script.notes}
-    like = own.pop("LIKE", "")
-    subtype = _subtype(command, old)
-    _check(command.kind, subtype, own)
+    attributes = {**command.attributes, **command.kept, **script.notes}
+    like = attributes.pop("LIKE", "")
+    subtype = _object_subtype(command, old)
+    _check_values(command.kind, subtype, attributes)
     new = Definition(
-        command.kind, subtype, command.name, own, script.line, replaces=command.replace
+        command.kind, subtype, command.name, attributes, script.line, replaces=command.replace
     )
     if command.verb == "ALTER":
-        new = _altered(old, new)
+        new = _apply_alter(old, new)
         values.check_clusters(new.attributes)
         state.objects[new.kind, new.name] = new
         return
     if like or not dump:
-        template, starts_as = _template(state, command.kind, subtype, like)
-        new = replace(new, attributes={**template, **own}, starts_as=starts_as)
+        template, starts_as = _inherited_attributes(state, command.kind, subtype, like)
+        new = replace(new, attributes={**template, **attributes}, starts_as=starts_as)
     values.check_clusters(new.attributes)
-    if old is None or _takes_the_place(new, old, command):
+    if old is None or _replaces_existing(new, old, command):
         state.objects[new.kind, new.name] = new
     elif not _is_master(new, old):
-        _expect_same(old, new)
+        _check_repeated_define(old, new)
 
 
-def _takes_the_place(new: Definition, old: Definition, command: Command) -> bool:
-    """True where a definition replaces the one that is there."""
+def _replaces_existing(new: Definition, old: Definition, command: Command) -> bool:
+    """Return whether a DEFINE replaces the existing definition."""
     if _is_master(new, old):
         return False
     return bool(command.replace or old.implied or old.shown or _is_master(old, new))
 
 
 def _is_master(one: Definition, other: Definition) -> bool:
-    """True where one is the z/OS group definition that the other is a copy of."""
+    """Return whether `one` is the z/OS group definition that `other` is a copy of."""
     mine, others = (part.attributes.get("QSGDISP", "QMGR").upper() for part in (one, other))
     return mine == "GROUP" and others != "GROUP"
 
 
-def _check(kind: str, subtype: str, attributes: Attributes) -> None:
-    """Refuse values that MQ would refuse; the object stays as it was before the command."""
+def _check_values(kind: str, subtype: str, attributes: Attributes) -> None:
+    """Reject values that MQ would reject, before the command changes the object."""
     if table := TABLE_OF.get((kind, subtype)):
         values.convert(table, attributes)
         if attributes.get("CLUSTER"):
             values.name(table, "cluster", attributes["CLUSTER"])
 
 
-def _subtype(command: Command, old: Definition | None) -> str:
-    """Type of the object that a command names; it cannot change without a DELETE."""
-    given = command.subtype or command.attributes.get("CHLTYPE", "").upper()
-    if command.kind == "channel" and (given or command.verb == "DEFINE"):
-        _check_channel_type(given)
+def _object_subtype(command: Command, old: Definition | None) -> str:
+    """Return the type of a command's object. Reject a change of type without a DELETE."""
+    stated = command.subtype or command.attributes.get("CHLTYPE", "").upper()
+    if command.kind == "channel" and (stated or command.verb == "DEFINE"):
+        _check_channel_type(stated)
     if old is None or old.implied:
-        return given
-    subtype = given or old.subtype
+        return stated
+    subtype = stated or old.subtype
     if old.subtype not in ("", subtype):
         where = f"at line {old.line}" if old.line else "in the base snapshot"
         raise PieceRefusedError(
@@ -366,25 +363,27 @@ def _subtype(command: Command, old: Definition | None) -> str:
     return subtype
 
 
-def _check_channel_type(given: str) -> None:
-    """Refuse a channel of no type, or of one that MQ does not have."""
-    if given not in _CHANNEL_TYPES:
+def _check_channel_type(value: str) -> None:
+    """Reject a missing or unknown CHLTYPE."""
+    if value not in _CHANNEL_TYPES:
         reason = (
-            f"CHLTYPE({given}): the channel type must be one of {', '.join(sorted(_CHANNEL_TYPES))}"
+            f"CHLTYPE({value}): the channel type must be one of {', '.join(sorted(_CHANNEL_TYPES))}"
         )
         raise PieceRefusedError(reason)
 
 
-def _altered(old: Definition | None, new: Definition) -> Definition:
-    """The object after an ALTER; MQ's own objects are there without a DEFINE."""
+def _apply_alter(old: Definition | None, new: Definition) -> Definition:
+    """Return the object after an ALTER. SYSTEM objects exist without a DEFINE."""
     if old:
         return replace(old, subtype=new.subtype, attributes={**old.attributes, **new.attributes})
     if not new.name.startswith("SYSTEM."):
         raise _NotDefinedError(new.name)
-    return replace(new, attributes=_supplied(new.kind, new.name) | new.attributes, implied=True)
+    return replace(
+        new, attributes=_system_object_attributes(new.kind, new.name) | new.attributes, implied=True
+    )
 
 
-def _supplied(kind: str, name: str) -> Attributes:
+def _system_object_attributes(kind: str, name: str) -> Attributes:
     """Return the routing attributes, other than defaults, that MQ gives one of its own objects."""
     if (kind, name) == ("topic", BASE_TOPIC):
         return {"TOPICSTR": ""}
@@ -392,62 +391,49 @@ def _supplied(kind: str, name: str) -> Attributes:
     return {"USAGE": "XMITQ"} if kind == "queue" and transmits else {}
 
 
-def _expect_same(old: Definition, new: Definition) -> None:
-    """A second DEFINE without REPLACE changes nothing, so it must say nothing new."""
+def _check_repeated_define(old: Definition, new: Definition) -> None:
+    """Reject a second DEFINE without REPLACE if it differs from the first."""
     if interpreted(old.attributes) != interpreted(new.attributes):
         reason = f"{new.name} is already defined at line {old.line}; add REPLACE to redefine it"
         raise PieceRefusedError(reason)
 
 
-def _template(state: TextState, kind: str, subtype: str, like: str) -> tuple[Attributes, str]:
-    """The attributes that a new object starts with.
+def _inherited_attributes(
+    state: TextState, kind: str, subtype: str, like: str
+) -> tuple[Attributes, str]:
+    """Return the attributes that a new object inherits from its LIKE or default object.
 
-    Returns:
-        Them, and the object of MQ's that has the others, where the text does not tell all of it.
+    Also return the SYSTEM object that supplies the rest, if this file does not define it fully.
     """
     name = like or DEFAULT_OBJECTS.get((kind, subtype), "")
     model = state.objects.get((kind, name))
     if model is None:
         if like and not like.startswith("SYSTEM."):
             raise _NotDefinedError(like)
-        return _supplied(kind, name), name
+        return _system_object_attributes(kind, name), name
     inherited = {key: value for key, value in model.attributes.items() if not key.startswith("ALT")}
     return inherited, name if model.implied else model.starts_as
 
 
-# MERGED needless:
-# What of MQ's gives no row, texts and commands in them: said, so that nobody looks for it.
-
-
-_NEEDLESS: Final = frozenset({"qmstatus", "pubsub", "namelist"})
+_KINDS_WITHOUT_ROWS: Final = frozenset({"qmstatus", "pubsub", "namelist"})
 _QUEUES: Final = frozenset({"queue", "qstatus"})
-_OF_TYPES: Final = {"HANDLE": "QSTATUS of handles"}
-"""Types of queues' rows that give none."""
+_QUEUE_TYPES_WITHOUT_ROWS: Final = {"HANDLE": "QSTATUS of handles"}
 _CHLTYPE: Final = re.compile(r"(?:[^']|'[^']*+')*?\bCHLTYPE\s*\(\s*'?(\w+)", re.IGNORECASE)
-"""The first one outside of quotes."""
+"""The first CHLTYPE outside quotes."""
 _ACTING: Final = {"REFRESH": "REFRESH", "REF": "REFRESH", "RESET": "RESET"}
 OPERATING: Final = frozenset(
     f"{verb} {word}" for verb in ("STOP", "START", "STA") for word in ("CHANNEL", "CHL")
 )
-"""How commands begin that stop or start a channel."""
+"""The first two words of the commands that stop or start a channel."""
 _SYNONYMS: Final = {"CHL": "CHANNEL"}
 _ASKING: Final = frozenset({"DIS", "DISPLAY", *ENDS})
 
 
 def needless(events: Iterable[Event]) -> dict[str, int]:
-    """Count what a text holds, by kind, if none of it gives a row.
-
-    Args:
-        events: the events of one text.
-
-    Returns:
-        Words for a kind -> how many; empty where something may give a row, or nothing is MQ's.
-
-    Source: CONTRACT, "What MQ's texts become", 3, 5 and 8.
-    """
+    """Count a file's contents by kind, if none of them gives a row; otherwise return nothing."""
     counts: Counter[str] = Counter()
     for event in events:
-        kind = _kind(event)
+        kind = _describe_skipped(event)
         if kind is None:
             return {}
         if kind:
@@ -456,16 +442,7 @@ def needless(events: Iterable[Event]) -> dict[str, int]:
 
 
 def actions(events: Iterable[Event]) -> dict[str, int]:
-    """The commands that make a running queue manager do something, and change no definition.
-
-    Args:
-        events: the events of one text.
-
-    Returns:
-        `REFRESH CLUSTER`, `RESET CHANNEL` and others -> the line of the first.
-
-    Source: CONTRACT, "What MQ's texts become", 8.
-    """
+    """Return each kind of REFRESH or RESET command in a file, with its first line."""
     lines: dict[str, int] = {}
     for event in events:
         if isinstance(event, Script):
@@ -476,46 +453,46 @@ def actions(events: Iterable[Event]) -> dict[str, int]:
 
 
 def action_of(text: str) -> str:
-    """What a command makes a running queue manager do, as `REFRESH CLUSTER`; '' = nothing."""
+    """Return a REFRESH or RESET command's name, such as `REFRESH CLUSTER`; '' for any other."""
     verb, word = command_words(text)
     return f"{_ACTING[verb]} {_SYNONYMS.get(word, word)}" if verb in _ACTING else ""
 
 
-def _kind(event: Event) -> str | None:
-    """What an event is; '' = nothing by itself, None = it may give a row."""
+def _describe_skipped(event: Event) -> str | None:
+    """Describe an event that gives no row; '' = not worth a mention, None = it may give a row."""
     if isinstance(event, SkippedPiece):
         return event.what
     if isinstance(event, DisplayObject):
-        return _displayed_kind(event)
-    return _command__from_needless(event) if isinstance(event, Script) else ""
+        return _describe_skipped_object(event)
+    return _describe_skipped_command(event) if isinstance(event, Script) else ""
 
 
-def _displayed_kind(shown: DisplayObject) -> str | None:
-    """What a displayed object is; None = it may give a row."""
-    chltype = shown.attributes.get("CHLTYPE", "")
-    qtype = shown.attributes.get("TYPE", "")
-    if shown.kind == "status" and "SAVED" in shown.attributes:
+def _describe_skipped_object(record: DisplayObject) -> str | None:
+    """Describe a displayed object that gives no row; None if it may give one."""
+    chltype = record.attributes.get("CHLTYPE", "")
+    qtype = record.attributes.get("TYPE", "")
+    if record.kind == "status" and "SAVED" in record.attributes:
         return "saved channel status"
-    if chltype and shown.kind in ("status", "channel") and chltype not in STORED_CHANNEL_TYPES:
-        return f"{chltype} {'channel status' if shown.kind == 'status' else 'channel'}"
-    if _is_default_channel(shown):
+    if chltype and record.kind in ("status", "channel") and chltype not in STORED_CHANNEL_TYPES:
+        return f"{chltype} {'channel status' if record.kind == 'status' else 'channel'}"
+    if _is_default_channel(record):
         return "default channel"
-    if not shown.kind:
-        return next(iter(shown.attributes), "")
-    if shown.kind in _NEEDLESS:
-        return shown.kind.upper()
-    return _OF_TYPES.get(qtype) if shown.kind in _QUEUES else None
+    if not record.kind:
+        return next(iter(record.attributes), "")
+    if record.kind in _KINDS_WITHOUT_ROWS:
+        return record.kind.upper()
+    return _QUEUE_TYPES_WITHOUT_ROWS.get(qtype) if record.kind in _QUEUES else None
 
 
-def _is_default_channel(shown: DisplayObject) -> bool:
+def _is_default_channel(record: DisplayObject) -> bool:
     """Check for SYSTEM.DEF.CLUSRCVR or SYSTEM.DEF.CLUSSDR, shown without a cluster."""
-    attributes = shown.attributes
+    attributes = record.attributes
     is_default = attributes.get("CHANNEL", "").startswith("SYSTEM.DEF.CLUS")
     return is_default and not (attributes.get("CLUSTER") or attributes.get("CLUSNL"))
 
 
-def _command__from_needless(script: Script) -> str | None:
-    """What a command is about; None = it may give a row."""
+def _describe_skipped_command(script: Script) -> str | None:
+    """Describe a command that gives no row; '' = not worth a mention, None = it may give one."""
     verb, word = command_words(script.text)
     if not word or verb in _ASKING:
         return ""
@@ -525,19 +502,15 @@ def _command__from_needless(script: Script) -> str | None:
         return f"{verb} {word}"
     kind, _ = OBJECTS[word]
     if kind == "channel":
-        return _other_channel(script)
+        return _describe_skipped_channel(script)
     return "NAMELIST" if kind == "namelist" else None
 
 
-def _other_channel(script: Script) -> str | None:
-    """A channel of a kind that gives no row; None = of another one."""
+def _describe_skipped_channel(script: Script) -> str | None:
+    """Describe a command for a channel type that has no table; None for any other."""
     match = _CHLTYPE.match(script.text)
     chltype = match[1].upper() if match else ""
     return f"{chltype} channel" if chltype and chltype not in STORED_CHANNEL_TYPES else None
-
-
-# MERGED state:
-# The end state of one queue manager's objects after a text's commands and displays.
 
 
 NAME_KEYS: Final = {
@@ -556,18 +529,10 @@ _SUBTYPE_KEYS: Final = {"queue": "TYPE", "channel": "CHLTYPE"}
 def gather(
     sections: Iterable[Section], source: str, known: Iterable[TextState] = ()
 ) -> tuple[list[TextState], list[Reject]]:
-    """Apply a text's sections in order, each to its queue manager.
+    """Apply a file's sections in order, and return one state per queue manager and the rejects.
 
-    Args:
-        sections: sections that name their queue manager.
-        source: the text's name.
-        known: what is known of some queue managers before the text; it is changed.
-
-    Returns:
-        One state per queue manager, in order of appearance, and the sections of which the name
-        is none (a shell variable, for one).
-
-    Source: CONTRACT, "What MQ's texts become", 6 (ALTER, DELETE, REPLACE, LIKE in order).
+    `known` has states to continue, which are changed in place. A section is rejected if its queue
+    manager's name is invalid, as a shell variable is.
     """
     states = {state.qmgr: state for state in known}
     rejects: list[Reject] = []
@@ -584,16 +549,16 @@ def gather(
         refusals = (x for x in section.events if isinstance(x, RefusedDisplay) and x.table)
         state.refused.update({x.table: x.line for x in refusals})
         state.captured.update({x.subject: x for x in section.events if isinstance(x, Captured)})
-        for event in _carried_out(section.events):
+        for event in _without_failed_commands(section.events):
             try:
                 if isinstance(event, Script):
-                    _run(state, event, dump=dump)
+                    _apply_or_record(state, event, dump=dump)
                 elif event.kind == GROUP_MEMBER:
                     name = event.attributes["QMNAME"]
                     member = states.setdefault(name, TextState(name, source))
-                    _show_own(member, replace(event, kind="qmgr"))
+                    _add_local_definition(member, replace(event, kind="qmgr"))
                 else:
-                    _show(state, event)
+                    _add_displayed(state, event)
             except PieceRefusedError as error:
                 state.rejects.append(refuse(state.source, event, str(error)))
                 if isinstance(event, DisplayObject):
@@ -601,7 +566,7 @@ def gather(
     return list(states.values()), rejects
 
 
-def _run(state: TextState, script: Script, *, dump: bool) -> None:
+def _apply_or_record(state: TextState, script: Script, *, dump: bool) -> None:
     """Apply a command to the state, or record it if it changes no definition."""
     if action_of(script.text):
         state.actions.append(script)
@@ -614,7 +579,7 @@ def _run(state: TextState, script: Script, *, dump: bool) -> None:
 
 
 def refuse(source: str, event: Script | DisplayObject, reason: str) -> Reject:
-    """Make the reject of a command or a displayed object."""
+    """Build the `Reject` for a command or a displayed object."""
     if isinstance(event, Script):
         text = event.text
     elif event.unread:
@@ -624,8 +589,8 @@ def refuse(source: str, event: Script | DisplayObject, reason: str) -> Reject:
     return Reject(source, event.line, text[:SHOWN_TEXT], reason)
 
 
-def _carried_out(events: Iterable[Event]) -> list[Script | DisplayObject]:
-    """Leave out the commands that MQ answered with an error, or with several."""
+def _without_failed_commands(events: Iterable[Event]) -> list[Script | DisplayObject]:
+    """Return the commands and displayed objects, except commands that MQ answered with an error."""
     accepted: list[Script | DisplayObject] = []
     last: Event | None = None
     for event in events:
@@ -638,49 +603,49 @@ def _carried_out(events: Iterable[Event]) -> list[Script | DisplayObject]:
     return accepted
 
 
-_NOT_READ_ON: Final = (
+_MALFORMED_OUTPUT: Final = (
     "expected KEYWORD(value) in the DISPLAY output; the rest of this object was skipped"
 )
-_NOTHING_BEHIND: Final = "this DISPLAY message is not followed by the object's attributes"
+_NO_ATTRIBUTES: Final = "this DISPLAY message is not followed by the object's attributes"
 
 
-def _show(state: TextState, shown: DisplayObject) -> None:
-    """Take a displayed object in: the queue manager's own into its state, others as a view."""
-    if shown.unread:
-        is_head = shown.unread.startswith("AMQ")
-        raise PieceRefusedError(_NOTHING_BEHIND if is_head else _NOT_READ_ON)
-    if shown.kind not in SHOWN:
-        _refuse_unknown_type(shown)
+def _add_displayed(state: TextState, record: DisplayObject) -> None:
+    """Add a displayed object to the state: a local one as a definition, any other as a view."""
+    if record.unread:
+        is_head = record.unread.startswith("AMQ")
+        raise PieceRefusedError(_NO_ATTRIBUTES if is_head else _MALFORMED_OUTPUT)
+    if record.kind not in SHOWN:
+        _check_object_type(record)
         return
-    if _is_handle(shown):
+    if _is_handle(record):
         return
-    _note_unknown(state, shown)
-    if shown.kind == "authrec":
-        state.authorities.append(displayed(shown.attributes, shown.line))
+    _note_unknown_attributes(state, record)
+    if record.kind == "authrec":
+        state.authorities.append(displayed(record.attributes, record.line))
         return
-    if shown.kind == "chlauth":
-        state.rules.append(displayed_rule(shown.attributes, shown.line))
+    if record.kind == "chlauth":
+        state.rules.append(displayed_rule(record.attributes, record.line))
         return
-    if shown.kind == "apstatus":
-        _show_application(state, shown)
+    if record.kind == "apstatus":
+        _add_application_status(state, record)
         return
-    _show_counts(state, shown)
-    if _is_status_of_queue(shown) or shown.attributes.get("CHLTYPE") == "CLNTCONN":
+    _add_queue_status(state, record)
+    if _is_queue_status(record) or record.attributes.get("CHLTYPE") == "CLNTCONN":
         return
-    slim = replace(shown, attributes=_slim(shown.attributes))
-    _drop_bad_count(state, slim)
-    if shown.kind in ("clusqmgr", "status", "lsstatus") or slim.attributes.get("CLUSQMGR"):
-        state.views.append(slim)
+    used = replace(record, attributes=_used_attributes(record.attributes))
+    _drop_invalid_backlog(state, used)
+    if record.kind in ("clusqmgr", "status", "lsstatus") or used.attributes.get("CLUSQMGR"):
+        state.views.append(used)
     else:
-        subtype = shown.attributes.get(_SUBTYPE_KEYS.get(shown.kind, ""), "")
-        slim.attributes.update(values.of_display(shown.kind, subtype, shown.attributes))
-        _show_own(state, slim)
+        subtype = record.attributes.get(_SUBTYPE_KEYS.get(record.kind, ""), "")
+        used.attributes.update(values.of_display(record.kind, subtype, record.attributes))
+        _add_local_definition(state, used)
 
 
-def _slim(shown: Attributes) -> Attributes:
-    """The attributes that rows are made of, as a command would write them."""
-    attributes = {key: value for key, value in shown.items() if key in values.USED}
-    attributes |= values.trigger_of(shown)
+def _used_attributes(record: Attributes) -> Attributes:
+    """Select the displayed attributes that clwl interprets, as a command would write them."""
+    attributes = {key: value for key, value in record.items() if key in values.USED}
+    attributes |= values.trigger_of(record)
     if "TARGQ" in attributes:
         attributes["TARGET"] = attributes.pop("TARGQ")
     if "NAMES" in attributes:
@@ -690,76 +655,72 @@ def _slim(shown: Attributes) -> Attributes:
     return attributes
 
 
-def _refuse_unknown_type(shown: DisplayObject) -> None:
-    """Refuse an object that MQ does not have; those that give no row are left out.
-
-    Raises:
-        PieceRefusedError: no object of MQ's has this attribute first.
-    """
-    first = next(iter(shown.attributes), "")
-    if not shown.kind and first not in EVERY_KEYWORD and first not in OTHER_OBJECTS:
+def _check_object_type(record: DisplayObject) -> None:
+    """Reject a displayed object whose first attribute belongs to no MQ object."""
+    first = next(iter(record.attributes), "")
+    if not record.kind and first not in EVERY_KEYWORD and first not in OTHER_OBJECTS:
         reason = f"MQ has no object type {first}"
         raise PieceRefusedError(reason)
 
 
-def _note_unknown(state: TextState, shown: DisplayObject) -> None:
+def _note_unknown_attributes(state: TextState, record: DisplayObject) -> None:
     """Warn of unknown attributes and reject misspelt ones; the rest of the object is used."""
-    for keyword in sorted({*shown.attributes} - EVERY_KEYWORD):
-        if not shown.attributes[keyword]:
+    for keyword in sorted({*record.attributes} - EVERY_KEYWORD):
+        if not record.attributes[keyword]:
             continue
-        if meant := misspelling_of(keyword, SHOWN[shown.kind]):
+        if meant := misspelling_of(keyword, SHOWN[record.kind]):
             reason = f"MQ has no attribute {keyword}; it may be a misspelling of {meant}{IN_PART}"
-            state.rejects.append(refuse(state.source, shown, reason))
+            state.rejects.append(refuse(state.source, record, reason))
         else:
-            state.unknown.setdefault(keyword, shown.line)
+            state.unknown.setdefault(keyword, record.line)
 
 
-def _drop_bad_count(state: TextState, shown: DisplayObject) -> None:
-    """Refuse a backlog that is no number; the status that it stands beside is used."""
-    value = shown.attributes.get(values.BACKLOG, "")
+def _drop_invalid_backlog(state: TextState, record: DisplayObject) -> None:
+    """Reject a backlog that is not a number, and keep the rest of the channel status."""
+    value = record.attributes.get(values.BACKLOG, "")
     if not values.is_count(value):
         reason = f"{values.BACKLOG}({value}) is not a number{IN_PART}"
-        state.rejects.append(refuse(state.source, shown, reason))
-        del shown.attributes[values.BACKLOG]
+        state.rejects.append(refuse(state.source, record, reason))
+        del record.attributes[values.BACKLOG]
 
 
-def _show_counts(state: TextState, shown: DisplayObject) -> None:
-    """Take in depth and handles, of the status of a queue or of a local queue itself."""
-    if shown.kind not in _QUEUES or shown.attributes.get("CLUSQMGR"):
+def _add_queue_status(state: TextState, record: DisplayObject) -> None:
+    """Record the depth and open handles from DISPLAY QSTATUS or DISPLAY QLOCAL."""
+    if record.kind not in _QUEUES or record.attributes.get("CLUSQMGR"):
         return
     names = ("QUEUE", "QSTATUS", *KEYWORDS["queue_status"].values())
-    attributes = {x: shown.attributes[x] for x in names if x in shown.attributes}
+    attributes = {x: record.attributes[x] for x in names if x in record.attributes}
     if any(attributes.get(x) for x in KEYWORDS["queue_status"].values()):
-        state.views.append(DisplayObject(shown.line, "qstatus", attributes))
+        state.views.append(DisplayObject(record.line, "qstatus", attributes))
 
 
-def _show_application(state: TextState, shown: DisplayObject) -> None:
+def _add_application_status(state: TextState, record: DisplayObject) -> None:
     """Keep a record of DISPLAY APSTATUS, with the TYPE that releases before 9.2 do not print."""
-    attributes = {**shown.attributes}
+    attributes = {**record.attributes}
     is_local = not attributes.keys().isdisjoint({"CONNTAG", "MOVABLE", "IMMREASN"})
-    of_type = "LOCAL" if is_local else "QMGR" if "QMNAME" in attributes else "APPL"
-    if attributes.setdefault("TYPE", of_type) == "LOCAL" and not attributes.get("CONNTAG"):
+    status_type = "LOCAL" if is_local else "QMGR" if "QMNAME" in attributes else "APPL"
+    if attributes.setdefault("TYPE", status_type) == "LOCAL" and not attributes.get("CONNTAG"):
         # Without a tag, all instances would have the same key and count as one.
         attributes["CONNTAG"] = f"#{len(state.views) + 1}"
-    state.views.append(replace(shown, attributes=attributes))
+    state.views.append(replace(record, attributes=attributes))
 
 
-def _is_handle(shown: DisplayObject) -> bool:
-    """True where DISPLAY QSTATUS shows who has a queue open: a block each, and no count."""
-    return shown.kind in _QUEUES and shown.attributes.get("TYPE") == "HANDLE"
+def _is_handle(record: DisplayObject) -> bool:
+    """Return whether a record is from DISPLAY QSTATUS TYPE(HANDLE), which has no counts."""
+    return record.kind in _QUEUES and record.attributes.get("TYPE") == "HANDLE"
 
 
-def _is_status_of_queue(shown: DisplayObject) -> bool:
-    """True where DISPLAY QSTATUS shows it: some texts have it like a queue, of another TYPE."""
-    return shown.kind == "qstatus" or (
-        shown.kind == "queue" and shown.attributes.get("TYPE") == "QUEUE"
+def _is_queue_status(record: DisplayObject) -> bool:
+    """Return whether a record is from DISPLAY QSTATUS, which can look like a queue's."""
+    return record.kind == "qstatus" or (
+        record.kind == "queue" and record.attributes.get("TYPE") == "QUEUE"
     )
 
 
-def _show_own(state: TextState, shown: DisplayObject) -> None:
-    """Add a displayed definition to what is known of it."""
-    attributes, kind = shown.attributes, shown.kind
-    name = state.qmgr if kind == "qmgr" else _name(kind, attributes)
+def _add_local_definition(state: TextState, record: DisplayObject) -> None:
+    """Merge a displayed local object into its definition in the state."""
+    attributes, kind = record.attributes, record.kind
+    name = state.qmgr if kind == "qmgr" else _displayed_name(kind, attributes)
     subtype = attributes.get(_SUBTYPE_KEYS.get(kind, ""), "")
     old = state.objects.get((kind, name))
     if old and attributes.get("QSGDISP") == "GROUP" != old.attributes.get("QSGDISP"):
@@ -768,12 +729,12 @@ def _show_own(state: TextState, shown: DisplayObject) -> None:
     base = old.attributes if old and old.subtype == subtype else {}
     complete = old is not None and not old.shown and not old.implied
     state.objects[kind, name] = Definition(
-        kind, subtype, name, {**base, **attributes}, shown.line, shown=not complete
+        kind, subtype, name, {**base, **attributes}, record.line, shown=not complete
     )
 
 
-def _name(kind: str, attributes: Attributes) -> str:
-    """The displayed object's name; a cluster's topic or queue must say whose it is."""
+def _displayed_name(kind: str, attributes: Attributes) -> str:
+    """Return a displayed object's name. Reject it if it has none, or lacks a needed CLUSQMGR."""
     name = next((attributes[key] for key in NAME_KEYS[kind] if attributes.get(key)), "")
     if not name or attributes.get("TYPE") in ("CLUSTER", "QCLUSTER"):
         reason = (

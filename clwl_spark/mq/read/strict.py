@@ -70,9 +70,11 @@ def parsed(text: str) -> ParsedCommand | None:
     at = next((i for i, x in enumerate(pairs or ()) if x[0] == word), None)
     if not pairs or at is None:
         return None
-    full, given = ABBREVIATIONS.get(word, word), (*pairs[1:at], *pairs[at + 1 :])
+    full, parameters = ABBREVIATIONS.get(word, word), (*pairs[1:at], *pairs[at + 1 :])
     kind = OBJECTS.get(word, (full.lower(),))[0]
-    return ParsedCommand(ABBREVIATIONS.get(verb, verb), full, kind, cook(pairs[at][1] or ""), given)
+    return ParsedCommand(
+        ABBREVIATIONS.get(verb, verb), full, kind, cook(pairs[at][1] or ""), parameters
+    )
 
 
 def rejection(text: str) -> str:
@@ -80,11 +82,12 @@ def rejection(text: str) -> str:
     command = parsed(text)
     if command is None or not syntax.parameters(command.verb, command.kind):
         return ""
-    checks = (_misplaced, _invalid, _missing, _contradictions)
+    checks = (_misplaced_keywords, _invalid_values, _missing_keywords, _contradictions)
     return without_passwords(next((why for check in checks for why in check(command)), ""))
 
 
-def _misplaced(command: ParsedCommand) -> Iterator[str]:
+def _misplaced_keywords(command: ParsedCommand) -> Iterator[str]:
+    """Yield a reason for each keyword that is repeated, or not valid for this command."""
     verb, kind, subtype = command.verb, command.kind, command.subtype
     allowed = syntax.parameters(verb, kind, subtype)
     seen = set()
@@ -100,7 +103,8 @@ def _misplaced(command: ParsedCommand) -> Iterator[str]:
             yield f"{verb} {command.word} does not take {keyword}"
 
 
-def _invalid(command: ParsedCommand) -> Iterator[str]:
+def _invalid_values(command: ParsedCommand) -> Iterator[str]:
+    """Yield a reason for each name or value that breaks its keyword's rule."""
     if (rule := syntax.NAMES.get(command.kind)) and not _VARIABLE.search(command.name):
         is_generic = command.verb in ("START", "STOP") and command.name.endswith("*")
         yield from () if is_generic else _invalid_value("the name", rule, command.name)
@@ -112,7 +116,7 @@ def _invalid(command: ParsedCommand) -> Iterator[str]:
             if rule.is_flag != (text is None):
                 yield f"{keyword} takes no value" if rule.is_flag else f"{keyword} needs a value"
             continue
-        if rule.needs_text and text.strip() in ("", "''") and not _is_own(command):
+        if rule.needs_text and text.strip() in ("", "''") and not _is_system_object(command):
             yield f"{keyword} cannot be empty"
         items = LIST_ITEM.findall(text)
         if len(items) > 1 and "'" in text and not (rule.is_list or "(" in text.partition("'")[0]):
@@ -121,11 +125,12 @@ def _invalid(command: ParsedCommand) -> Iterator[str]:
             yield from _invalid_value(keyword, rule, cook(item))
 
 
-def _is_own(command: ParsedCommand) -> bool:
+def _is_system_object(command: ParsedCommand) -> bool:
     return command.name.startswith("SYSTEM.")
 
 
 def _invalid_value(what: str, rule: syntax.Parameter, value: str) -> Iterator[str]:
+    """Yield the reason if one value is out of range, too long or has invalid characters."""
     if rule.words or rule.numbers:
         is_in_range = _NUMBER.fullmatch(value) and int(value) in rule.numbers
         if not (is_in_range or value.upper() in rule.words or (rule.is_list and not value)):
@@ -138,13 +143,14 @@ def _invalid_value(what: str, rule: syntax.Parameter, value: str) -> Iterator[st
         yield f"{what} can have only letters, digits and ./_%"
 
 
-def _missing(command: ParsedCommand) -> Iterator[str]:
+def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
+    """Yield a reason if the command lacks keywords that it requires."""
     verb, kind, values = command.verb, command.kind, command.values
     typed = syntax.TYPE_KEYWORDS.get(kind)
     if typed and verb in _DEFINING and typed not in values and kind != "authinfo":
         yield f"{verb} {command.word} needs {typed}"
     # MQ's own objects have blanks where others need a value, and dumps can leave those out.
-    is_exempt = verb == "ALTER" or "LIKE" in values or _is_own(command)
+    is_exempt = verb == "ALTER" or "LIKE" in values or _is_system_object(command)
     is_exempt |= kind in ("topic", "sub") and "REPLACE" in values  # It keeps its topic string.
     if is_exempt or values.get("ACTION") == "REMOVEALL":
         return
@@ -169,6 +175,7 @@ def _missing(command: ParsedCommand) -> Iterator[str]:
 
 
 def _contradictions(command: ParsedCommand) -> Iterator[str]:
+    """Yield a reason for each combination of values that MQ rejects."""
     values = command.values
     if values.get("STATUS") == "STOPPED" and (values.get("QMNAME") or values.get("CONNAME")):
         yield "with QMNAME or CONNAME, STATUS must be INACTIVE: MQ cannot stop only one partner"

@@ -1,7 +1,6 @@
-"""The entrance of this package: `read_states` reads one text by itself.
+"""Parse one file by itself, so that many files can be parsed in parallel.
 
-So many files can be read side by side; what texts of a queue manager come to together is settled
-afterwards (`snapshots.qmgr_update`).
+This is the entry point of the package. `assemble` combines the files of a queue manager afterwards.
 """
 
 from collections import Counter
@@ -33,7 +32,7 @@ STEM: Final = "{stem}"
 FOLDER: Final = "{folder}"
 """In an observer: the file's name without its suffix, and the name of the folder it is in."""
 
-_WHOSE_INSERTS: Final = (
+_INSERTS_NEED_QMGR: Final = (
     "the file does not name its queue manager. Specify it with --observer NAME. If the file "
     "applies to every member of a uniform cluster, list the members (--member QM1 --member QM2), "
     "or also ingest the ini file that has the AutoCluster stanza"
@@ -43,19 +42,17 @@ _UNOWNED: Final = "without a queue manager (specify it with --observer NAME)"
 
 @dataclass(frozen=True, slots=True)
 class FileReading:
-    """What one text says by itself: small, and fit to be pickled.
+    """The parsed contents of one file. It is small, because workers pickle it.
 
-    Args:
-        source: the text's name.
-        states: what it says of each queue manager.
-        rejects: the pieces that are of no queue manager.
-        error: the text says something, but not of which queue manager; '' = it does.
-        needless: what it holds, by kind, where nothing of it gives a row.
-        actions: commands that act on a running queue manager, each with its first line; of a
-            needless text they are in `needless`.
+    Attributes:
+        states: one for each queue manager.
+        rejects: those that belong to no queue manager.
+        error: set if the file may give rows but names no queue manager.
+        needless: its contents counted by kind, if none of them gives a row.
+        actions: REFRESH and RESET commands with their first lines, unless `needless` counts them.
         ini: its settings for a uniform cluster.
         script: its text, if it may have to be read again for members of a uniform cluster.
-        is_named: the text itself names its queue manager.
+        is_named: the file itself names its queue manager.
         deployment: the queue managers that it creates, and the MQSC that it gives them.
     """
 
@@ -72,30 +69,21 @@ class FileReading:
 
     @property
     def qmgrs(self) -> tuple[str, ...]:
-        """The queue managers whose text it is, in order of appearance."""
+        """The queue managers that the file describes, in order of appearance."""
         return tuple(state.qmgr for state in self.states)
 
 
 def read_states(
     text: str, source: str, observer: str | None = None, member: Member | None = None
 ) -> FileReading:
-    """Read one text by itself; nothing is raised, so that a bad file stops no other.
+    """Parse a file of MQSC, a dump, DISPLAY output, REST responses, or any mix of them.
 
-    Args:
-        text: MQSC commands, a dmpmqcfg dump, output of DISPLAY commands, answers of the REST
-            interface, or several of them.
-        source: its name, for `source` and rejects.
-        observer: the queue manager of a text that names none; `{stem}` and `{folder}` in it stand
-            for parts of `source`.
-        member: the member of a uniform cluster that runs the text.
-
-    Returns:
-        What it says of each queue manager: only attributes that rows are made of.
-
-    Source: CONTRACT, "What MQ's texts become".
+    Problems are returned and not raised, so that a bad file stops no other. `source` is the file's
+    name. `observer` is the queue manager of a file that names none (see `expand_observer`).
+    `member` is the member of a uniform cluster that runs the file.
     """
     if logs := container_logs(text, MQ_SYNTAX):
-        return _read_logs(logs, source, observer)
+        return _read_container_logs(logs, source, observer)
     ini, rejects, rest = split_ini(text, source)
     if rest is None:
         return FileReading(source, (), tuple(rejects), ini=ini)
@@ -109,7 +97,7 @@ def read_states(
     has_inserts = any(INSERT.search(x.text) for x in scripts if "+" in x.text)
     is_script = (has_inserts and len(reading.states) == 1) if is_named else bool(scripts)
     if reading.error and has_inserts:
-        reading = replace(reading, error=f"{source}: {_WHOSE_INSERTS}")
+        reading = replace(reading, error=f"{source}: {_INSERTS_NEED_QMGR}")
     return replace(
         reading,
         rejects=(*rejects, *reading.rejects),
@@ -119,7 +107,7 @@ def read_states(
     )
 
 
-def _read_logs(
+def _read_container_logs(
     logs: Mapping[str, tuple[str, list[int]]], source: str, observer: str | None
 ) -> FileReading:
     """Read each container's log by itself, so that none takes another's queue manager."""
@@ -129,7 +117,7 @@ def _read_logs(
         ]
         for name, (text, lines) in logs.items()
     }
-    parts = {name: _read_events(own, source, None) for name, own in events.items()}
+    parts = {name: _read_events(log_events, source, None) for name, log_events in events.items()}
     nameless = [name for name, part in parts.items() if part.error]
     if observer and len(nameless) == 1:
         parts[nameless[0]] = _read_events(events[nameless[0]], source, observer)
@@ -152,21 +140,22 @@ def _read_logs(
 
 
 def _read_events(events: Sequence[Event], source: str, observer: str | None) -> FileReading:
+    """Group a file's events by queue manager, and apply them to build its reading."""
     unneeded = needless(events)
     try:
         sections, rejects = read_sections(events, source, observer_of(observer, source))
     except IngestError as error:
-        unneeded = _unowned(events)
+        unneeded = _count_unowned_records(events)
         return FileReading(source, (), (), "" if unneeded else str(error), unneeded)
     states, nameless = gather(sections, source)
     if not sections:
-        unneeded = _unowned(events)
+        unneeded = _count_unowned_records(events)
     acts = {} if unneeded else actions(events)
-    refused = (*rejects, *nameless)
-    return FileReading(source, tuple(states), refused, needless=unneeded, actions=acts)
+    all_rejects = (*rejects, *nameless)
+    return FileReading(source, tuple(states), all_rejects, needless=unneeded, actions=acts)
 
 
-def _unowned(events: Sequence[Event]) -> dict[str, int]:
+def _count_unowned_records(events: Sequence[Event]) -> dict[str, int]:
     """Count the records of a file without a queue manager; empty if it cannot be skipped."""
     return needless(
         SkippedPiece(x.line, f"{name} {_UNOWNED}") if (name := supplement(x)) else x for x in events
@@ -174,7 +163,7 @@ def _unowned(events: Sequence[Event]) -> dict[str, int]:
 
 
 def observer_of(observer: str | None, source: str) -> str | None:
-    """The queue manager that a pattern makes of a file's path: `{stem}`, `MQ.{folder}`, QM1."""
+    """Replace `{stem}` and `{folder}` in an --observer value by parts of a file's path."""
     if observer is None:
         return None
     path = PurePath(source)

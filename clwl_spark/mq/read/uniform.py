@@ -63,7 +63,6 @@ class _File:
     """A file that a uniform cluster may use.
 
     Attributes:
-        reading: its contents, read without the other files.
         path: below the folder that all files share, so that the folder's name matches no member.
         owner: the member that it belongs to; '' = all members.
     """
@@ -74,6 +73,7 @@ class _File:
 
     @property
     def ini(self) -> Ini:
+        """The file's uniform cluster settings, which are empty if it has none."""
         return self.reading.ini or Ini()
 
     @cached_property
@@ -83,15 +83,17 @@ class _File:
 
     @cached_property
     def channels(self) -> list[Command]:
+        """The commands that define or alter a channel."""
         return [x for x in map(channel_command, self.commands) if x is not None]
 
     @cached_property
     def inserts(self) -> set[str]:
+        """The names of the inserts, such as QMNAME, that its commands use."""
         return {y.upper() for x in self.commands for y in INSERT.findall(x.text)}
 
     @cached_property
     def role(self) -> str:
-        """Return what the file does that each member needs once; '' if nothing."""
+        """The kind of per-member setting that the file has: CONNAME, a CLUSRCVR's verb, or ''."""
         if CONNAME in self.ini.variables:
             return CONNAME
         return next((x.verb for x in self.channels if channel_type(x) == "CLUSRCVR"), "")
@@ -108,24 +110,19 @@ class _Cluster:
 
 
 def apply_to_members(
-    readings: Sequence[FileReading], observer: str | None, given: Mapping[str, str]
+    readings: Sequence[FileReading], observer: str | None, members: Mapping[str, str]
 ) -> tuple[list[FileReading], list[str]]:
     """Read the scripts of a uniform cluster again, once for each member that runs them.
 
-    Args:
-        readings: all files of an ingest, in order.
-        observer: as in `read_states`.
-        given: members that the user named, as `parse_members` returns them.
-
-    Returns:
-        The readings, and notes on what was applied to whom and what was assumed.
+    `members` are those that the user named, as `parse_members` returns them. Return all readings,
+    and notes on what was applied to whom and what was assumed.
     """
-    if not given and not any(x.ini for x in readings):
+    if not members and not any(x.ini for x in readings):
         return [*readings], []
     paths = [PurePath(x.source).as_posix() for x in readings]
     start = os.path.commonprefix(paths).rfind("/") + 1  # noqa: RUF071  (cut at a slash)
-    cluster = _Cluster([_File(x, y[start:]) for x, y in zip(readings, paths, strict=True)], given)
-    _assign(cluster, observer)
+    cluster = _Cluster([_File(x, y[start:]) for x, y in zip(readings, paths, strict=True)], members)
+    _assign_members(cluster, observer)
     scripts = [x for x in cluster.files if x.reading.script]
     shared = [x for x in scripts if not x.owner and cluster.members]
     _check_one_cluster(cluster.files, shared)
@@ -139,13 +136,13 @@ def apply_to_members(
     markers: list[FileReading] = []
     others = [x.reading for x in cluster.files if not x.reading.script]
     for name in cluster.members:
-        own = [x for x in scripts if x.owner == name]
-        replaced |= {id(x) for x in own}
-        member, source = _member(cluster, name, [*shared, *own])
-        read = _read(member, [*shared, *own])
+        member_scripts = [x for x in scripts if x.owner == name]
+        replaced |= {id(x) for x in member_scripts}
+        member, source = _build_member(cluster, name, [*shared, *member_scripts])
+        read = _read_as_member(member, [*shared, *member_scripts])
         # A shared file's own rejects are the same for each member, so keep them once.
-        applied += [_once(x, applied) for x in read]
-        markers += _membership(member, source, [*read, *others])
+        applied += [_without_repeated_reports(x, applied) for x in read]
+        markers += _auto_cluster_reading(member, source, [*read, *others])
     rest = [x.reading for x in cluster.files if id(x) not in replaced]
     position = {x.source: float(at) for at, x in enumerate(readings)}
     first_own = min((position[x.reading.source] for x in scripts if x.owner), default=math.inf)
@@ -155,74 +152,78 @@ def apply_to_members(
     return [*ordered, *markers], [*dict.fromkeys(cluster.notes)]
 
 
-def _once(reading: FileReading, earlier: Sequence[FileReading]) -> FileReading:
+def _without_repeated_reports(reading: FileReading, earlier: Sequence[FileReading]) -> FileReading:
+    """Drop a reading's rejects and counts if its file was already read for another member."""
     is_repeat = any(x.source == reading.source for x in earlier)
     return replace(reading, rejects=(), needless={}, actions={}) if is_repeat else reading
 
 
-def _assign(cluster: _Cluster, observer: str | None) -> None:
+def _assign_members(cluster: _Cluster, observer: str | None) -> None:
     """Set the members, and the owner of each file."""
     files = [x for x in cluster.files if x.reading.ini or x.reading.script]
     inis = [x for x in files if x.reading.ini]
     names = [*cluster.given, *(name for x in inis for name in x.ini.repositories)]
     names += _folders_of_qm_ini(inis)
     names += _names_like(files if observer is None else inis, names)
-    is_listed = bool(cluster.given) or any(_name_in(x.path, names) for x in inis)
+    is_listed = bool(cluster.given) or any(_qmgr_in_path(x.path, names) for x in inis)
     for file in (x for x in files if x.reading.script):
         stated = file.reading.qmgrs[0] if file.reading.qmgrs else ""
         # `--observer {folder}` gives a shared script the name of a folder that is no member.
         is_shared = is_listed and file.inserts and stated not in names and not file.reading.is_named
-        file.owner = _name_in(file.path, names) if is_shared or not stated else stated
-    known = [*names, *(name for x in cluster.files for name in x.reading.qmgrs)]
+        file.owner = _qmgr_in_path(file.path, names) if is_shared or not stated else stated
+    candidates = [*names, *(name for x in cluster.files for name in x.reading.qmgrs)]
     for file in (x for x in inis if not x.reading.script):
         is_all = observer is not None and observer_of(observer, "") == observer
-        file.owner = _name_in(file.path, known) or (observer or "" if is_all else "")
+        file.owner = _qmgr_in_path(file.path, candidates) or (observer or "" if is_all else "")
     joined = (x.owner for x in files if x.reading.ini or x.inserts - {QMNAME})
     cluster.members = [x for x in dict.fromkeys([*names, *joined]) if x]
 
 
-def _token(name: str) -> re.Pattern[str]:
+def _name_pattern(name: str) -> re.Pattern[str]:
+    """Compile a pattern that finds a queue manager's name as a word in a path."""
     # MQ names a queue manager's folder with ! for each dot, and & for each slash.
     word = re.escape(name).replace(r"\.", "[.!]").replace("/", "[/&]")
     return re.compile(rf"(?<![A-Za-z0-9]){word}(?![A-Za-z0-9])", re.IGNORECASE)
 
 
-def _name_in(path: str, names: Collection[str]) -> str:
+def _qmgr_in_path(path: str, names: Collection[str]) -> str:
     """Return the queue manager whose name is a word of the path; the last and longest wins."""
     stem = path.removesuffix(PurePath(path).suffix)
     found = [
         (x.end(), len(name), x[0] == name, name)
         for name in names
-        for x in _token(name).finditer(stem)
+        for x in _name_pattern(name).finditer(stem)
     ]
     return max(found)[-1] if found else ""
 
 
 def _folders_of_qm_ini(inis: Sequence[_File]) -> list[str]:
     """Return the folders that each have a qm.ini for the same cluster: MQ names them by member."""
-    own = [x for x in inis if PurePath(x.path).name.lower() == _OWN_INI and "/" in x.path]
-    known = [name for x in inis for name in x.ini.repositories]
+    qm_inis = [x for x in inis if PurePath(x.path).name.lower() == _OWN_INI and "/" in x.path]
+    repositories = [name for x in inis for name in x.ini.repositories]
     return [
         PurePath(x.path).parent.name.replace("!", ".").replace("&", "/")
-        for x in own
-        if sum(x.ini.cluster == y.ini.cluster for y in own) > 1 and not _name_in(x.path, known)
+        for x in qm_inis
+        if sum(x.ini.cluster == y.ini.cluster for y in qm_inis) > 1
+        and not _qmgr_in_path(x.path, repositories)
     ]
 
 
 def _names_like(files: Sequence[_File], names: Sequence[str]) -> Iterator[str]:
     """Yield further members: QM3, if qm3.ini does for it what qm1.ini does for the member QM1."""
-    owners = [(x, _name_in(x.path, names)) for x in files if x.role and not x.reading.is_named]
+    owners = [(x, _qmgr_in_path(x.path, names)) for x in files if x.role and not x.reading.is_named]
     for file in (x for x, owner in owners if not owner):
         for model, owner in owners:
             if not owner or model.role != file.role:
                 continue
-            first, *rest = map(re.escape, _token(owner).split(model.path))
+            first, *rest = map(re.escape, _name_pattern(owner).split(model.path))
             if match := re.fullmatch(first + r"([\w.%]+)" + r"\1".join(rest), file.path):
                 yield match[1].upper() if owner not in model.path and owner.isupper() else match[1]
                 break
 
 
 def _check_one_cluster(files: Sequence[_File], shared: Sequence[_File]) -> None:
+    """Raise `IngestError` if files are shared, but describe several uniform clusters."""
     clusters = sorted({x.ini.cluster for x in files} - {""})
     common = [*shared, *(x for x in files if x.ini.cluster and not x.owner)]
     if clusters[1:] and common:
@@ -233,21 +234,23 @@ def _check_one_cluster(files: Sequence[_File], shared: Sequence[_File]) -> None:
         )
 
 
-def _member(cluster: _Cluster, name: str, scripts: Sequence[_File]) -> tuple[Member, _File | None]:
+def _build_member(
+    cluster: _Cluster, name: str, scripts: Sequence[_File]
+) -> tuple[Member, _File | None]:
     """Return a member's settings, and the file that names its cluster."""
     common = [x for x in cluster.files if x.reading.ini and not x.owner]
-    own = [x for x in cluster.files if x.reading.ini and x.owner == name]
+    member_inis = [x for x in cluster.files if x.reading.ini and x.owner == name]
     others = [x for x in cluster.files if x.ini.cluster]
     # A member without an AutoCluster stanza of its own uses the one that the others have.
     fallback = others[:1] if len({x.ini.cluster for x in others}) == 1 else []
-    source = next((x for x in (*own, *common, *fallback) if x.ini.cluster), None)
+    source = next((x for x in (*member_inis, *common, *fallback) if x.ini.cluster), None)
     inserts = {y for x in scripts for y in x.inserts}
-    ini = source.ini if source else _assumed(cluster) if AUTOCL in inserts else Ini()
-    variables = {key: y for x in (*common, *own) for key, y in x.ini.variables.items()}
+    ini = source.ini if source else _assume_auto_cluster(cluster) if AUTOCL in inserts else Ini()
+    variables = {key: y for x in (*common, *member_inis) for key, y in x.ini.variables.items()}
     variables.pop(CONNAME, None)
     if ini.cluster:
         variables[AUTOCL] = ini.cluster
-    stated = [cluster.given.get(name), *(x.ini.variables.get(CONNAME) for x in own)]
+    stated = [cluster.given.get(name), *(x.ini.variables.get(CONNAME) for x in member_inis)]
     variables[CONNAME] = next(filter(None, [*stated, ini.repositories.get(name)]), "")
     if not variables[CONNAME] and CONNAME in inserts:
         cluster.notes.append(
@@ -257,7 +260,7 @@ def _member(cluster: _Cluster, name: str, scripts: Sequence[_File]) -> tuple[Mem
     return Member(name, variables, ini.repositories), source or next(iter(scripts), None)
 
 
-def _assumed(cluster: _Cluster) -> Ini:
+def _assume_auto_cluster(cluster: _Cluster) -> Ini:
     """Derive the AutoCluster stanza from the scripts and `--member`, where no file has one."""
     commands = [y.text for x in cluster.files for y in x.commands]
     names = {y[1] or y[2].upper() for x in commands for y in _CLUSTER.finditer(x)}
@@ -273,7 +276,7 @@ def _assumed(cluster: _Cluster) -> Ini:
     return ini
 
 
-def _read(member: Member, scripts: Sequence[_File]) -> list[FileReading]:
+def _read_as_member(member: Member, scripts: Sequence[_File]) -> list[FileReading]:
     """Read the scripts as one member runs them."""
     defined = (y for x in scripts for y in x.channels if y.verb == "DEFINE")
     senders = frozenset(x.name for x in defined if channel_type(x) == "CLUSSDR")
@@ -281,10 +284,10 @@ def _read(member: Member, scripts: Sequence[_File]) -> list[FileReading]:
     return [read_states(x.reading.script, x.reading.source, member.name, member) for x in scripts]
 
 
-def _membership(
+def _auto_cluster_reading(
     member: Member, source: _File | None, readings: Sequence[FileReading]
 ) -> list[FileReading]:
-    """Return what the AutoCluster stanza does to a member whose definitions are in the files."""
+    """Return a reading that sets a member's uniform cluster and REPOS, as AutoCluster does."""
     states = [y for x in readings for y in x.states if y.qmgr == member.name]
     objects = [y for x in states for y in x.objects.values()]
     cluster = member.variables.get(AUTOCL)

@@ -1,4 +1,9 @@
-"""Convert attribute values to columns, and keep the attributes that have no column."""
+"""Convert attribute values to columns, and keep the attributes that have no column.
+
+Those are stored in the table `definitions`, so that a definition can be written back whole. They
+form a JSON object of keyword -> value in MQSC syntax. A flag such as SHARE or NOSHARE is true or
+false, and a secret that was left out is null.
+"""
 
 import json
 import re
@@ -20,12 +25,8 @@ from clwl_spark.mq.read.records import (
 )
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_CHARACTER, NAME_LENGTH
 
-# MERGED values:
-# Attribute values as MQ writes them to values of the contract's columns, with MQ's ranges.
-
-
 BACKLOG: Final = "XQMSGSA"
-"""Messages that wait for a channel: a count of a moment, and no state of an object."""
+"""The number of messages that wait for a channel."""
 
 _EVERY: Final = [x for table in ATTRIBUTES.values() for x in table.values()]
 _WORDS: Final = {x.column: x.words for x in _EVERY if x.words}
@@ -40,7 +41,7 @@ NAMES: Final = frozenset(
     {"observer", "qmgr", "queue", "qtype", "channel", "topic", "sub_name", "chltype"}
     | {"remote_qmgr", "listener"}
 )
-"""Columns of names and types: no text leaves them out."""
+"""The columns of names and types, which every file states."""
 
 _OTHERS_USED: Final = (
     "ALTDATE ALTTIME CHANNEL CHLTYPE CHSTATUS CLUSDATE CLUSNL CLUSQMGR CLUSQT CLUSTER CLUSTIME"
@@ -56,16 +57,12 @@ USED: Final = frozenset(_OTHERS_USED.split()).union(CONVERTED, [BACKLOG])
 
 
 def convert(table: str, attributes: Attributes) -> dict[str, object]:
-    """Return column -> value for a table's attributes; an absent attribute is null.
-
-    Raises:
-        PieceRefusedError: a value that MQ does not accept.
-    """
-    return _converted(table, *map(attributes.get, KEYWORDS[table].values())).copy()
+    """Return column -> value for a table's attributes; null if absent. Reject an invalid value."""
+    return _convert_cached(table, *map(attributes.get, KEYWORDS[table].values())).copy()
 
 
 @lru_cache(maxsize=4096)
-def _converted(table: str, *texts: str | None) -> dict[str, object]:
+def _convert_cached(table: str, *texts: str | None) -> dict[str, object]:
     """Convert a combination of values once, because most objects differ only in their names."""
     return {
         column: None if text is None else value_of(table, column, text)
@@ -75,21 +72,17 @@ def _converted(table: str, *texts: str | None) -> dict[str, object]:
 
 @cache
 def shared(columns: frozenset[str]) -> frozenset[str]:
-    """The same set of columns for all rows that have it: few are different."""
+    """Return one shared instance of a set of columns, because many rows have the same set."""
     return columns
 
 
 def stated_columns(table: str, attributes: Attributes) -> set[str]:
-    """Columns of which the attributes tell the value, be it blank."""
+    """Return the columns whose attributes are present, even if they are blank."""
     return {column for column, keyword in KEYWORDS[table].items() if keyword in attributes}
 
 
 def name(table: str, column: str, value: str) -> str:
-    """Check a name that is part of a key: not empty, not too long, of MQ's letters alone.
-
-    Raises:
-        PieceRefusedError: the name cannot be one of MQ's; it names table, column and value.
-    """
+    """Return a valid MQ name unchanged. Raise `StatementError` for an invalid one."""
     longest = CHANNEL_NAME_LENGTH if column == "channel" else NAME_LENGTH
     checked = value.replace("+QMNAME+", "Q") if table == "cluster_senders" else value
     if len(checked) > longest or not _NAME.fullmatch(checked):
@@ -101,11 +94,7 @@ def name(table: str, column: str, value: str) -> str:
 
 
 def check_clusters(attributes: Attributes) -> None:
-    """Refuse an object that has a cluster and a list of them.
-
-    Raises:
-        PieceRefusedError: it has both; it says the way out.
-    """
+    """Raise `StatementError` if an object has both CLUSTER and CLUSNL."""
     cluster, namelist = attributes.get("CLUSTER"), attributes.get("CLUSNL")
     if cluster and namelist:
         reason = f"CLUSTER({cluster}) and CLUSNL({namelist}) are mutually exclusive; set one to ' '"
@@ -123,13 +112,13 @@ def trigger_of(attributes: Mapping[str, str]) -> Attributes:
 
 def word_of(column: str, value: object) -> str:
     """Return a column's value as MQ writes it."""
-    words = _WORDS.get(column, {})
-    return next((word for word, meant in words.items() if meant == value), str(value))
+    spellings = _WORDS.get(column, {})
+    return next((word for word, meant in spellings.items() if meant == value), str(value))
 
 
-def stamp(attributes: Attributes, *keywords: str) -> str:
-    """Give "date time" of the first pair of keywords that is there, else ''."""
-    for prefix in keywords:
+def stamp(attributes: Attributes, *prefixes: str) -> str:
+    """Return "date time" for the first prefix, such as ALT, that has a date; '' if none has."""
+    for prefix in prefixes:
         date = attributes.get(f"{prefix}DATE", "")
         if date:
             return f"{date} {attributes.get(f'{prefix}TIME', '')}".strip()
@@ -137,33 +126,29 @@ def stamp(attributes: Attributes, *keywords: str) -> str:
 
 
 def is_count(value: str) -> bool:
-    """True where a value is a number that a count can be; a blank one is not known."""
+    """Return whether a value is a valid count, or blank."""
     return not value or bool(_NUMBER.fullmatch(value))
 
 
 @lru_cache(maxsize=4096)
 def value_of(table: str, column: str, text: str) -> object:
-    """Convert an attribute as MQ writes it to the value of its column.
-
-    Raises:
-        PieceRefusedError: a value that MQ does not accept.
-    """
+    """Convert an attribute to its column's value. Raise `StatementError` if MQ would reject it."""
     values = ATTRIBUTES[table][column].values
     if isinstance(values, range):
-        return _number(table, column, text, values)
+        return _parse_number(table, column, text, values)
     if values is Text.FREE:
         return text
     if values is Text.LIST:  # Commands quote each item, and DISPLAY does not.
         return ",".join(filter(None, (x.strip("' ") for x in text.split(","))))
     if isinstance(values, Text):
-        return _reference(table, column, text.strip(), values)
+        return _check_reference(table, column, text.strip(), values)
     if text and text.upper() not in values:
         reason = f"{table}.{column}: '{text}' is not one of {', '.join(values)}"
         raise PieceRefusedError(reason)
     return values.get(text.upper())
 
 
-def _reference(table: str, column: str, value: str, syntax: Text) -> str:
+def _check_reference(table: str, column: str, value: str, syntax: Text) -> str:
     """Check the name of another object; blank means none, and CLCHNAME may have wildcards."""
     if syntax is Text.NAME:
         return value and name(table, column, value)
@@ -176,8 +161,8 @@ def _reference(table: str, column: str, value: str, syntax: Text) -> str:
     return value
 
 
-def _number(table: str, column: str, value: str, allowed: range) -> int | None:
-    """A number within MQ's range."""
+def _parse_number(table: str, column: str, value: str, allowed: range) -> int | None:
+    """Parse a number within MQ's range; None if it is blank."""
     if not value:
         return None
     low, high = allowed[0], allowed[-1]
@@ -188,16 +173,9 @@ def _number(table: str, column: str, value: str, allowed: range) -> int | None:
     return number
 
 
-# MERGED other_attributes:
-# Keep the attributes that have no column, so that a definition can be written back whole.
-#
-# They are stored in the table `definitions`, as a JSON object of keyword -> value in MQSC syntax.
-# A flag such as SHARE or NOSHARE is true or false, and a secret that was left out is null.
-
-
 TABLE: Final = "definitions"
 PREFIX: Final = "="
-"""Marks them among a `Definition`'s attributes, where ALTER and LIKE treat them like any other."""
+"""Marks an uninterpreted attribute in a `Definition`. ALTER and LIKE treat it like any other."""
 
 INCOMPLETE: Final = "INCOMPLETE"
 """Marks a stored definition that may have more attributes. LIKE passes the mark on."""
@@ -221,7 +199,8 @@ _FEWEST_OF_ALL: Final = {"QLOCAL": 20, "QMODEL": 20, "channel": 12, "qmgr": 20, 
 
 
 @cache
-def _not_kept(kind: str, subtype: str) -> frozenset[str]:
+def _keywords_not_kept(kind: str, subtype: str) -> frozenset[str]:
+    """Return the keywords that are not stored in `definitions` for a type of object."""
     columns = KEYWORDS.get(TABLE_OF.get((kind, subtype), ""), {}).values()
     dynamic = [] if subtype == "QMODEL" else ["DEFTYPE"]
     skipped = {*_NEVER_KEPT.split(), *syntax.read_only(kind, subtype), *columns, *dynamic}
@@ -229,25 +208,34 @@ def _not_kept(kind: str, subtype: str) -> frozenset[str]:
 
 
 def of_command(kind: str, subtype: str, parameters: Mapping[str, str]) -> Attributes:
-    """Select them from a command's parameters, whose values still have their parentheses."""
-    skipped = _not_kept(kind, subtype)
-    return dict([_kept(x, text[1:-1]) for x, text in parameters.items() if x not in skipped])
+    """Select the attributes without a column from parameters that still have their parentheses."""
+    skipped = _keywords_not_kept(kind, subtype)
+    return dict(
+        [_stored_attribute(x, text[1:-1]) for x, text in parameters.items() if x not in skipped]
+    )
 
 
-def of_display(kind: str, subtype: str, shown: Attributes) -> Attributes:
-    """Select them from a displayed object, and quote the values that need it."""
-    skipped = _not_kept(kind, subtype)
-    return dict([_kept(x, _quoted(x, value)) for x, value in shown.items() if x not in skipped])
+def of_display(kind: str, subtype: str, attributes: Attributes) -> Attributes:
+    """Select a displayed object's attributes that have no column, quoted as in a command."""
+    skipped = _keywords_not_kept(kind, subtype)
+    return dict(
+        [
+            _stored_attribute(x, _quote_displayed(x, value))
+            for x, value in attributes.items()
+            if x not in skipped
+        ]
+    )
 
 
 @lru_cache(maxsize=4096)
-def _quoted(keyword: str, value: str) -> str:
+def _quote_displayed(keyword: str, value: str) -> str:
     items = (x.strip() or " " for x in (value.split(",") if keyword in syntax.LISTS else [value]))
     return ",".join(x if _PLAIN.fullmatch(x) else "'" + x.replace("'", "''") + "'" for x in items)
 
 
 @lru_cache(maxsize=4096)
-def _kept(keyword: str, text: str) -> tuple[str, str]:
+def _stored_attribute(keyword: str, text: str) -> tuple[str, str]:
+    """Return the prefixed keyword and the stored value of an attribute, without any secret."""
     if keyword.removeprefix("NO") in _FLAGS:  # The REST API has SHARE(NO) for NOSHARE.
         is_on = keyword in _FLAGS and "NO" not in text.upper()
         return PREFIX + keyword.removeprefix("NO"), _FROM_JSON[is_on]
@@ -266,7 +254,7 @@ def interpreted(attributes: Attributes) -> Attributes:
 def definition_row(definition: Definition, qmgr: str, file: str, stamp: str) -> SourcedRow:
     """Build an object's row of `definitions`."""
     attributes = definition.attributes
-    text, shows_all = _serialised(
+    text, shows_all = _serialise_kept(
         definition.kind, definition.subtype, (*attributes,), (*attributes.values(),)
     )
     partial = definition.shown or definition.implied or definition.is_change
@@ -282,11 +270,11 @@ def definition_row(definition: Definition, qmgr: str, file: str, stamp: str) -> 
 
 
 @lru_cache(maxsize=512)
-def _serialised(
+def _serialise_kept(
     kind: str, subtype: str, keys: tuple[str, ...], texts: tuple[str, ...]
 ) -> tuple[str, bool]:
     """Return the JSON of the kept attributes, and whether they look like those of DISPLAY ALL."""
-    skipped = _not_kept(kind, subtype)
+    skipped = _keywords_not_kept(kind, subtype)
     kept = {
         x[1:]: _JSON.get(text, text)
         for x, text in zip(keys, texts, strict=True)
@@ -313,10 +301,6 @@ def overlaid(old: Mapping[str, object], new: Mapping[str, object]) -> dict[str, 
     return {**new, "subtype": subtype, "attributes": _dumps(kept), "whole": whole}
 
 
-# MERGED unknown_attributes:
-# Tell a misspelt routing attribute from an attribute of a newer release of MQ.
-
-
 _ROUTING: Final = (
     STRUCTURAL_KEYWORDS
     | CONVERTED.intersection(x.keyword for x in _EVERY if x.role is not Role.DELIVERY)
@@ -328,15 +312,14 @@ _SHORTEST_PART: Final = 4
 
 
 @cache
-def misspelling_of(keyword: str, known: frozenset[str] = EVERY_KEYWORD) -> str:
-    """Return the routing attribute that an unknown keyword probably means, or ''.
+def misspelling_of(keyword: str, valid: frozenset[str] = EVERY_KEYWORD) -> str:
+    """Return the routing attribute that an unknown upper-case keyword probably means, or ''.
 
-    Args:
-        keyword: in upper case.
-        known: the attributes of the object's type.
+    `valid` has the attributes of the object's type. A keyword that resembles none of them may be
+    from a newer release of MQ.
     """
-    routing = sorted(known & _ROUTING)
-    closest = get_close_matches(keyword, known, n=1, cutoff=_SIMILAR)
+    routing = sorted(valid & _ROUTING)
+    closest = get_close_matches(keyword, valid, n=1, cutoff=_SIMILAR)
     if closest and closest[0] in routing:
         return closest[0]
     # PRIORITY, RANK and WEIGHT lack the prefix; anything with it is about workload balancing.
@@ -344,11 +327,11 @@ def misspelling_of(keyword: str, known: frozenset[str] = EVERY_KEYWORD) -> str:
     cutoff = 0 if keyword.startswith(_WORKLOAD) else _SIMILAR_WORKLOAD
     if near := get_close_matches(keyword.removeprefix(_WORKLOAD), workload, n=1, cutoff=cutoff):
         return _WORKLOAD + near[0]
-    return next((x for x in routing if not closest and _is_slip(keyword, x)), "")
+    return next((x for x in routing if not closest and _is_typo(keyword, x)), "")
 
 
-def _is_slip(keyword: str, word: str) -> bool:
-    """Catch what similarity misses: slips in short words (PTU), and parts (BIND, REPOSITORY)."""
+def _is_typo(keyword: str, word: str) -> bool:
+    """Catch what similarity misses: typos in short words (PTU), and parts (BIND, REPOSITORY)."""
     if len(keyword) != len(word):
         shorter, longer = sorted((keyword, word), key=len)
         return len(shorter) >= _SHORTEST_PART and shorter in longer

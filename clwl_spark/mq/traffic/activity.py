@@ -1,4 +1,12 @@
-"""Parse application activity trace, from amqsevt and amqsact."""
+"""Parse application activity trace, from amqsevt and amqsact.
+
+Each MQOPEN, MQCLOSE and put gives one row, and other operations are only counted. Message bodies,
+users and connection names are ignored. amqsact's text, verbose or terse, is first converted to the
+document that amqsevt would write. Fields are named as in `amqsevt -o json`: PCF parameters without
+their prefix.
+
+Source: IBM MQ, "Application activity trace message reference" and "amqsact sample program".
+"""
 
 import re
 from collections import Counter
@@ -14,19 +22,9 @@ from clwl_spark.mq.read.records import SHOWN_TEXT, BrokenPiece
 from clwl_spark.mq.read.rest import Piece
 from clwl_spark.mq.traffic.records import Document, RecordRefusedError, is_writable, text
 
-# MERGED activity:
-# Application activity trace: the MQOPENs, MQCLOSEs and puts of events, as rows of their fields.
-#
-# Grain: one row per operation. What other operations there are is counted. Message bodies, users
-# and
-# connection names are not looked at.
-#
-# Source: IBM MQ documentation, "Application activity trace message reference"; fields are called as
-# amqsevt (`-o json`, names of PCF parameters without their prefix) and amqsact call them.
-
 
 class OperationKind(IntEnum):
-    """What an operation does."""
+    """The MQI calls that give a row."""
 
     OPEN = 0
     CLOSE = 1
@@ -40,10 +38,10 @@ FIELDS: Final = (
     "resolvedlocalqname", "remoteqmgr", "highrestime", "operationdate", "operationtime", "putdate",
     "puttime", "msgid", "groupid", "persistence", "msglength", "compcode",
 )  # fmt: skip
-"""Fields of an operation, as `plain` makes their names."""
+"""The fields of an operation, as `normalize_field_name` spells them."""
 
 _ACTIVITY_TRACE: Final = 209
-_MOST_SHAPES: Final = 4096
+_MAX_SHAPES: Final = 4096
 _OTHER_NAMES: Final[Mapping[str, str]] = {
     "objecthandle": "hobj",
     "reason": "reasoncode",
@@ -76,15 +74,12 @@ _RECEIVERS: Final = frozenset({"CLUSRCVR", "MQCHT_CLUSRCVR", "8"})
 
 
 class ActivityEvent(NamedTuple):
-    """What an event says of all its operations.
+    """The fields that all operations of one activity trace event share.
 
     Attributes:
-        line: that it begins in.
-        qmgr: queue manager.
-        connection: its identifier; where the event has none, what else tells the connection.
-        is_connection: whether that is an identifier.
-        sequence: which of the connection's events it is, from 0.
-        by_cluster: whether a cluster receiver does the operations.
+        connection: the connection ID if `is_connection`, else other fields that identify it.
+        sequence: the event's position among those of its connection, from 0.
+        by_cluster: a cluster-receiver channel performs the operations.
     """
 
     line: int
@@ -97,13 +92,12 @@ class ActivityEvent(NamedTuple):
 
 @dataclass(slots=True)
 class Operations:
-    """Operations in their order.
+    """The traced events and operations of a file, in order.
 
     Attributes:
-        events: in their order.
-        rows: (kind, index of the event, place in it, values of FIELDS), None = no such field.
-        refused: (line, text, reason) of those that are none.
-        others: names of the operations that put nothing, and how many there are.
+        rows: (kind, index of the event, position in it, values of FIELDS); None = no such field.
+        refused: (line, text, reason) for each invalid operation.
+        others: the number of other operations, by name.
     """
 
     events: list[ActivityEvent] = field(default_factory=list)
@@ -113,7 +107,7 @@ class Operations:
 
 
 def is_trace(document: Document) -> bool:
-    """Whether an event is one of activity trace."""
+    """Return whether an amqsevt event is an activity trace."""
     kind = document["eventType"]
     data = document["eventData"]
     number = kind.get("value") if isinstance(kind, dict) else None
@@ -121,11 +115,7 @@ def is_trace(document: Document) -> bool:
 
 
 def take_operations(document: Document, line: int, operations: Operations) -> None:
-    """Take an event's operations.
-
-    Raises:
-        RecordRefusedError: it does not say what all of them need.
-    """
+    """Add a trace event's operations. Raise `RecordError` if the event itself is unusable."""
     data = document["eventData"]
     trace = data.get("activityTrace", []) if isinstance(data, dict) else None
     if not isinstance(trace, list):
@@ -134,7 +124,7 @@ def take_operations(document: Document, line: int, operations: Operations) -> No
             "of MQI calls. Export it again with amqsevt -o json"
         )
     event = len(operations.events)
-    operations.events.append(_event(document, data, line))
+    operations.events.append(_parse_event(document, data, line))
     rows, kinds = operations.rows, _KINDS
     for at, operation in enumerate(trace):
         if not isinstance(operation, dict):
@@ -149,47 +139,48 @@ def take_operations(document: Document, line: int, operations: Operations) -> No
                 )
             )
             continue
-        values = _values_of(tuple(operation))
+        values = _field_getter(tuple(operation))
         operation[""] = None
         row = values(operation)
-        name = row[0] if isinstance(row[0], str | int) else text({"": _name_in(row[0])}, "")
+        name = row[0] if isinstance(row[0], str | int) else text({"": _constant_name(row[0])}, "")
         kind = kinds.get(name)
         if kind is not None:
             rows.append((kind, event, at, *row))
         else:
-            _note_other(name, line, operations)
+            _count_other_operation(name, line, operations)
 
 
 def plain(name: str) -> str:
-    """A field's name without case, separators and what the tools write differently."""
+    """Return a field's name without case, separators or the differences between MQ's tools."""
     bare = re.sub(r"^MQ[A-Z0-9]+_", "", name)
     short = re.sub(r"[^a-z0-9]", "", bare.lower()).replace("queue", "q")
     short = short.replace("qmgrname", "qmgr")
     return _OTHER_NAMES.get(short, short)
 
 
-@lru_cache(_MOST_SHAPES)
-def _values_of(names: tuple[str, ...]) -> Callable[[Document], tuple[Any, ...]]:
-    """What gets the values of FIELDS from an operation that has these fields, and one named ''."""
-    own = {plain(name): name for name in reversed(names)}
-    return itemgetter(*(own.get(x, "") for x in FIELDS))
+@lru_cache(_MAX_SHAPES)
+def _field_getter(names: tuple[str, ...]) -> Callable[[Document], tuple[Any, ...]]:
+    """Build a getter for FIELDS from an operation with these keys. A missing field reads key ''."""
+    by_normalized = {plain(name): name for name in reversed(names)}
+    return itemgetter(*(by_normalized.get(x, "") for x in FIELDS))
 
 
-def _name_in(value: object) -> object:
-    """The name in a value that has a name and a number."""
+def _constant_name(value: object) -> object:
+    """Return the name from amqsevt's {name, value} form of a constant; any other value as it is."""
     return value.get("name", value.get("value")) if isinstance(value, dict) else value
 
 
-def _note_other(name: str | int, line: int, operations: Operations) -> None:
-    shown = str(name)
-    if _OTHERS.fullmatch(shown):
-        operations.others[f"MQ{shown.upper().removeprefix('MQXF_').removeprefix('MQ')}"] += 1
+def _count_other_operation(name: str | int, line: int, operations: Operations) -> None:
+    """Count an MQI call that gives no row, or reject an unknown one."""
+    call = str(name)
+    if _OTHERS.fullmatch(call):
+        operations.others[f"MQ{call.upper().removeprefix('MQXF_').removeprefix('MQ')}"] += 1
     else:
-        operations.refused.append((line, shown[:80], "unknown MQI operation"))
+        operations.refused.append((line, call[:80], "unknown MQI operation"))
 
 
-def _event(document: Document, data: Document, line: int) -> ActivityEvent:
-    """What an event says of all its operations."""
+def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent:
+    """Read the queue manager, connection and sequence number of an activity trace event."""
     fields = {plain(x): y for x, y in data.items() if not isinstance(y, list)}
     source = document.get("eventSource")
     qmgr = text(fields, "qmgr") or text(source if isinstance(source, dict) else {}, "queueMgr")
@@ -200,9 +191,9 @@ def _event(document: Document, data: Document, line: int) -> ActivityEvent:
         )
     connection = text(fields, "connectionid").upper()
     parts: Iterable[str] = ("startdate", "starttime", "processid", "threadid", "sequencenumber")
-    channel = str(_name_in(fields.get("channeltype")) or "")
-    words = connection or " ".join(str(fields.get(x, "")) for x in parts)
-    if not (is_writable(qmgr) and is_writable(words)):
+    channel = str(_constant_name(fields.get("channeltype")) or "")
+    identity = connection or " ".join(str(fields.get(x, "")) for x in parts)
+    if not (is_writable(qmgr) and is_writable(identity)):
         raise RecordRefusedError(
             "the queue manager name or connection ID in this activity trace record is not valid "
             "Unicode text. Check the file's encoding"
@@ -210,15 +201,14 @@ def _event(document: Document, data: Document, line: int) -> ActivityEvent:
     return ActivityEvent(
         line,
         qmgr,
-        words,
+        identity,
         bool(connection),
-        _sequence(fields.get("sequencenumber")),
+        _parse_sequence_number(fields.get("sequencenumber")),
         channel.strip().upper() in _RECEIVERS,
     )
 
 
-def _sequence(value: object) -> int:
-    """Which of the connection's events it is."""
+def _parse_sequence_number(value: object) -> int:
     try:
         number = int(str(value if value is not None else 0))
     except ValueError as error:
@@ -232,16 +222,10 @@ def _sequence(value: object) -> int:
     return number
 
 
-# MERGED amqsact:
-# amqsact's text, verbose and terse: each record as the document that amqsevt would write of it.
-#
-# Source: IBM MQ documentation, "amqsact sample program".
-
-
 STARTS: Final = re.compile(r"^MonitoringType: MQI Activity Trace", re.MULTILINE)
 STARTS_BYTES: Final = re.compile(STARTS.pattern.encode(), re.MULTILINE)
 ENDS: Final = re.compile(r"^={20,}[ \t]*\r?\n[ \t]*\r?\n", re.MULTILINE)
-"""Behind a record; the line that terse output draws above its titles has no blank one behind it."""
+"""The end of a record. The line above terse output's titles has no blank line after it."""
 ENDS_BYTES: Final = re.compile(ENDS.pattern.encode(), re.MULTILINE)
 _FIELD: Final = re.compile(r"( *)([A-Za-z_][\w ]*?) ?:(?: (.*))?")
 _BYTES: Final = re.compile(r" *[0-9A-F]{8}: ((?: +[0-9A-F]{2,4}|[0-9A-F]{4})+)(?: .*)?")
@@ -254,12 +238,12 @@ _TERSE_NAMES: Final = ("threadId", "operationDate", "operationTime", "operationI
 _SUBSCRIBING: Final = "Subscribing to the activity trace topic"
 _COUNTED: Final = re.compile(r"^\d+ Records Processed\.", re.MULTILINE)
 """The last line of a run, and the only one of a run that found nothing."""
-_IN_LIST: Final = 4
-"""Blanks before the fields of a distribution list, which stand within an operation's."""
+_LIST_INDENT: Final = 4
+"""The indentation of a distribution list's fields, which are nested in an operation's."""
 
 
 def records_of_amqsact(text: str) -> Iterator[Piece]:
-    """The records of a text, in order, as documents; one that is cut off is a `BrokenPiece`."""
+    """Yield amqsact's records as amqsevt documents. A truncated one gives an `UnreadableText`."""
     starts = [match.start() for match in STARTS.finditer(text)]
     before = _COUNTED.sub("", text[: starts[0] if starts else None]).strip()
     if before and not before.startswith(_SUBSCRIBING):
@@ -273,11 +257,11 @@ def records_of_amqsact(text: str) -> Iterator[Piece]:
             near = text[start:stop].split("\n", 1)[0][:SHOWN_TEXT]
             yield Piece(start, "", BrokenPiece(0, near, "the amqsact record is incomplete"))
         else:
-            yield Piece(start, "", _document(text[start : end.start()]))
+            yield Piece(start, "", _to_amqsevt_document(text[start : end.start()]))
 
 
-def _document(record: str) -> dict[str, Any]:
-    """The document of a record."""
+def _to_amqsevt_document(record: str) -> dict[str, Any]:
+    """Convert the text of one amqsact record to the document that amqsevt would write."""
     data: dict[str, Any] = {}
     trace: list[dict[str, Any]] = []
     into, name = data, ""
@@ -290,13 +274,12 @@ def _document(record: str) -> dict[str, Any]:
         elif line.startswith("MQI Operation:"):
             into = {}
             trace.append(into)
-        elif (field := _FIELD.fullmatch(line)) and len(field[1]) < _IN_LIST:
+        elif (field := _FIELD.fullmatch(line)) and len(field[1]) < _LIST_INDENT:
             name = field[2]
-            into.setdefault(name, _value(field[3] or ""))
+            into.setdefault(name, _unquote(field[3] or ""))
     data["activityTrace"] = trace
     return {"eventType": {"name": "Activity Trace", "value": 209}, "eventData": data}
 
 
-def _value(word: str) -> str:
-    """A value without its quotes."""
+def _unquote(word: str) -> str:
     return word[1:-1] if len(word) > 1 and word[0] == word[-1] == "'" else word

@@ -1,4 +1,12 @@
-"""Parse message counters: Prometheus, OpenTelemetry and DISPLAY CHSTATUS."""
+"""Parse message counters: Prometheus, OpenTelemetry and DISPLAY CHSTATUS.
+
+Each reading is a row of `counter_readings`. A count needs two readings of one counter, which may be
+in different files, or the time at which the counter started. Gauges count since the previous
+collection, counters since the exporter's start, and MSGS since CHSTADA and CHSTATI.
+
+Source: Prometheus, "Exposition formats"; OpenTelemetry, `metrics.proto`; IBM MQ, "DISPLAY
+CHSTATUS"; ibm-messaging/mq-golang (`mqmetric`) and mq-metric-samples (`mq_otel`).
+"""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -26,27 +34,17 @@ from clwl_spark.mq.traffic.records import (
 )
 from clwl_spark.mq.traffic.spans import EPOCH, attributes, otlp_time
 
-# MERGED counters:
-# What counters showed at a moment: rows of `counter_readings`, from which counts are made.
-#
-# A count needs two readings of the same counter, which may be in different files, or the moment
-# when
-# the counter began.
-
-
 READINGS = "counter_readings"
 
 
 @dataclass(frozen=True, slots=True)
 class Counter:
-    """What a counter counts.
+    """The identity of a message counter for a CHANNEL or a QUEUE.
 
     Attributes:
-        qmgr: queue manager; None = the text does not tell.
-        object_type: CHANNEL or QUEUE.
-        object_name: its name.
-        remote_qmgr: of a channel the other end; "" = not known, or a queue.
-        counter: tells counters of one object apart.
+        qmgr: None = not stated.
+        remote_qmgr: the other end of a channel; "" = unknown, or a queue.
+        counter: distinguishes the counters of one object.
     """
 
     qmgr: str | None
@@ -64,14 +62,10 @@ def reading(
     *,
     since_last: bool = False,
 ) -> Record:
-    """A row of `counter_readings`.
+    """Build a row of `counter_readings`.
 
-    Args:
-        counter: the counter.
-        at: when it was read.
-        value: what it showed, messages.
-        began: when it was 0; None = not known.
-        since_last: whether it counts from the reading before, not from its beginning.
+    `began` is when the counter was 0, if known. `since_last` means that the value counts only the
+    messages since the previous reading.
     """
     return Record(
         READINGS,
@@ -89,13 +83,6 @@ def reading(
     )
 
 
-# MERGED metrics:
-# Metrics of mq_prometheus and its kin, as text exposition.
-#
-# Source: Prometheus, "Exposition formats"; ibm-messaging/mq-golang, `mqmetric`: gauges of messages
-# count since the collection before, counters since the exporter's start.
-
-
 SIGN: Final = re.compile(r"^(?:# (?:HELP|TYPE) )?ibmmq_\w+", re.MULTILINE)
 _CHANNEL: Final = ("channel_messages", "channel_msgs")
 _QUEUE: Final = ("queue_mqput_mqput1",)
@@ -108,46 +95,49 @@ _TYPE: Final = re.compile(r"# TYPE (\w+) (\w+)")
 _CLUSTER_SENDER: Final = frozenset({"CLUSSDR", "MQCHT_CLUSSDR", "9"})
 _NONE: Final = frozenset({"", "-"})
 _SECONDS: Final = 10**11
-"""Timestamps below are seconds since 1970, as OpenMetrics has them, else milliseconds."""
-_SHOWN: Final = 60
+"""Smaller timestamps are seconds since 1970, as in OpenMetrics. Larger ones are milliseconds."""
+_MAX_SAMPLE_TEXT: Final = 60
 
 OTHERS: Final = NeedlessRecord("metric other than cluster-sender messages or queue puts")
 
 
 def metric_items(text: str) -> Items:
-    """A reading of each counter of messages, at its own moment or that of the heading above."""
+    """Yield a reading for each Prometheus sample, timed by itself or by the heading above it."""
     headings = Headings(text)
     counters: dict[str, bool] = {}
     others = False
-    for line, words in enumerate(text.split("\n"), 1):
-        if kind := _TYPE.match(words):
+    for line, sample in enumerate(text.split("\n"), 1):
+        if kind := _TYPE.match(sample):
             counters |= dict.fromkeys((kind[1], f"{kind[1]}_total"), kind[2] == "counter")
-        if not words.strip() or words.startswith("#"):
+        if not sample.strip() or sample.startswith("#"):
             continue
-        name = " ".join(words.partition("{")[0].split(maxsplit=1)[:1])
+        name = " ".join(sample.partition("{")[0].split(maxsplit=1)[:1])
         if not _NAME.fullmatch(name):
             others = True
             continue
-        yield line, _item(words, headings.before(line), is_counter=counters.get(name, False))
+        yield (
+            line,
+            _parse_sample(sample, headings.before(line), is_counter=counters.get(name, False)),
+        )
     if others:
         yield 1, OTHERS
 
 
 def in_force(text: str) -> str:
-    """The lines of a text that samples behind it need: the last moment, and each last type."""
+    """Return the lines that later samples depend on: the last heading, and each metric's type."""
     types = {x[1]: x[0] for x in _TYPE.finditer(text) if _NAME.fullmatch(x[1])}
-    moment = Headings(text).before(text.count("\n") + 1)
-    when = moment.when if isinstance(moment, LocalMoment) else moment
+    time = Headings(text).before(text.count("\n") + 1)
+    when = time.when if isinstance(time, LocalMoment) else time
     heading = [f"# {when.isoformat()}"] if when else []
     return "".join(f"{x}\n" for x in (*heading, *types.values()))
 
 
-def _item(words: str, heading: Moment | None, *, is_counter: bool) -> Item:
-    """What a sample gives."""
-    sample = _SAMPLE.fullmatch(words.strip())
+def _parse_sample(line: str, heading: Moment | None, *, is_counter: bool) -> Item:
+    """Convert one Prometheus sample to a reading, or say why it is skipped or invalid."""
+    sample = _SAMPLE.fullmatch(line.strip())
     if sample is None:
         return UnusablePiece(
-            words.partition("{")[0][:_SHOWN],
+            line.partition("{")[0][:_MAX_SAMPLE_TEXT],
             "the line is not a valid Prometheus sample: expected NAME{LABELS} VALUE",
         )
     name, labels, value, at = sample.groups()
@@ -155,26 +145,21 @@ def _item(words: str, heading: Moment | None, *, is_counter: bool) -> Item:
         counter = counter_of(name, dict(_LABEL.findall(labels or "")))
         if counter is None:
             return OTHERS
-        moment = _moment(at) if at else heading
-        if moment is None:
+        time = _parse_unix_time(at) if at else heading
+        if time is None:
             why = (
                 "the sample has no timestamp: add a line such as '# 2026-09-14T08:00:00Z' above it"
             )
             return UnusablePiece(f"{name} of {counter.object_name}", why)
-        return reading_of(counter, moment, whole(value), is_counter=is_counter)
+        return reading_of(counter, time, whole(value), is_counter=is_counter)
     except RecordRefusedError as error:
         return UnusablePiece(name, str(error))
 
 
 def counter_of(name: str, labels: Mapping[str, str]) -> Counter | None:
-    """What a metric counts; None = no messages of a cluster sender, and no puts.
+    """Return the counter for a metric of cluster-sender messages or queue puts; else None.
 
-    Args:
-        name: the metric's, with underscores.
-        labels: of the sample.
-
-    Raises:
-        RecordRefusedError: a label is not there.
+    `name` has underscores. Raise `RecordError` if a required label is missing.
     """
     match = _NAME.fullmatch(name)
     if match is None:
@@ -192,18 +177,14 @@ def counter_of(name: str, labels: Mapping[str, str]) -> Counter | None:
 
 
 def reading_of(counter: Counter, at: Moment, value: int, *, is_counter: bool) -> Record:
-    """A reading of a metric; a gauge counts since the one before."""
+    """Build a metric's row of `counter_readings`. A gauge counts since the previous reading."""
     match = _NAME.match(counter.counter)
     since_last = not is_counter and (match is None or match[1] not in _CUMULATIVE)
     return reading(counter, at, value, since_last=since_last)
 
 
 def whole(value: object) -> int:
-    """A count as metrics write it: `147655`, `1.47655e+05`.
-
-    Raises:
-        RecordRefusedError: it is none.
-    """
+    """Parse a count such as `147655` or `1.47655e+05`. Raise `RecordError` if it is invalid."""
     try:
         number = float(str(value))
         if number >= 0 and number.is_integer() and number <= MOST:
@@ -222,20 +203,15 @@ def _required_label(labels: Mapping[str, str], *names: str) -> str:
     return label
 
 
-def _moment(words: str) -> datetime:
+def _parse_unix_time(text: str) -> datetime:
+    """Parse a sample's timestamp, in seconds or milliseconds since 1970."""
     try:
-        number = float(words)
+        number = float(text)
         return EPOCH + timedelta(seconds=number if number < _SECONDS else number / 1_000)
     except (ValueError, OverflowError) as error:
         raise RecordRefusedError(
-            f"{words!r} is not a valid timestamp: expected Unix time in seconds or milliseconds"
+            f"{text!r} is not a valid timestamp: expected Unix time in seconds or milliseconds"
         ) from error
-
-
-# MERGED statuses:
-# DISPLAY CHSTATUS: how many messages a cluster sender had sent at a moment.
-#
-# Source: IBM MQ documentation, "DISPLAY CHSTATUS": MSGS counts from CHSTADA and CHSTATI on.
 
 
 SIGN__from_statuses: Final = re.compile(r"^[^\S\n]*(?:AMQ8417[A-Z]?:|CHSTATUS\()", re.MULTILINE)
@@ -243,7 +219,7 @@ _COUNTER: Final = "CHSTATUS MSGS"
 
 
 def status_items(text: str) -> Items:
-    """A reading of each cluster sender that is displayed, at the moment of the heading above."""
+    """Yield a reading of MSGS for each CLUSSDR in DISPLAY CHSTATUS, timed by its heading."""
     headings = Headings(text)
     qmgr: str | None = None
     for event in scan(text):
@@ -252,15 +228,16 @@ def status_items(text: str) -> Items:
         elif isinstance(event, DisplayObject) and event.kind == "status":
             yield (
                 event.line,
-                _item__from_statuses(event.attributes, qmgr, headings.before(event.line)),
+                _parse_channel_status(event.attributes, qmgr, headings.before(event.line)),
             )
 
 
-def _item__from_statuses(shown: Attributes, qmgr: str | None, at: Moment | None) -> Item:
-    channel = shown.get("CHANNEL") or shown.get("CHSTATUS", "")
-    if shown.get("CHLTYPE") != "CLUSSDR":
+def _parse_channel_status(status: Attributes, qmgr: str | None, at: Moment | None) -> Item:
+    """Convert one channel's status to a reading, or say why it is skipped or invalid."""
+    channel = status.get("CHANNEL") or status.get("CHSTATUS", "")
+    if status.get("CHLTYPE") != "CLUSSDR":
         return NeedlessRecord("CHSTATUS for a channel that is not a CLUSSDR")
-    if "MSGS" not in shown:
+    if "MSGS" not in status:
         return NeedlessRecord("CHSTATUS without MSGS")
     if at is None:
         why = (
@@ -268,44 +245,40 @@ def _item__from_statuses(shown: Attributes, qmgr: str | None, at: Moment | None)
             "above it"
         )
         return UnusablePiece(f"CHSTATUS({channel})", why)
-    counter = Counter(qmgr, "CHANNEL", channel, shown.get("RQMNAME", ""), _COUNTER)
+    counter = Counter(qmgr, "CHANNEL", channel, status.get("RQMNAME", ""), _COUNTER)
     try:
-        return reading(counter, at, count(shown["MSGS"]), _began(shown))
+        return reading(counter, at, count(status["MSGS"]), _channel_start_time(status))
     except RecordRefusedError as error:
         return UnusablePiece(f"CHSTATUS({channel})", str(error))
 
 
-def _began(shown: Attributes) -> Moment | None:
-    """When the channel started; None = it is not displayed."""
-    if not shown.get("CHSTADA") or not shown.get("CHSTATI"):
+def _channel_start_time(status: Attributes) -> Moment | None:
+    """Return when the channel started, or None if that is not displayed."""
+    if not status.get("CHSTADA") or not status.get("CHSTATI"):
         return None
-    return local_moment(shown["CHSTADA"], shown["CHSTATI"])
-
-
-# MERGED otlp_metrics:
-# OTLP/JSON of the OpenTelemetry Collector: counters of messages among the metrics of IBM MQ.
-#
-# Source: OpenTelemetry protocol, `metrics.proto`; ibm-messaging/mq-metric-samples, `mq_otel`.
+    return local_moment(status["CHSTADA"], status["CHSTATI"])
 
 
 _DELTA: Final = frozenset({1, "1", "AGGREGATION_TEMPORALITY_DELTA"})
 
 
 def is_of_metrics(document: Document) -> bool:
-    """Whether a document is a batch of metrics."""
+    """Return whether a JSON document is a batch of OpenTelemetry metrics."""
     return isinstance(document.get("resourceMetrics"), list)
 
 
 def metric_records(document: Document) -> Iterator[Record | RecordRefusedError]:
-    """The rows of a document's counters of messages; errors where one is unusable."""
+    """Yield a row for each OpenTelemetry data point that counts messages, or its error."""
     for resource in json_objects(document["resourceMetrics"]):
         shared = attributes(resource.get("resource", {}))
         for scope in json_objects(resource.get("scopeMetrics", [])):
             for metric in json_objects(scope.get("metrics", [])):
-                yield from _points(metric, shared)
+                yield from _metric_point_records(metric, shared)
 
 
-def _points(metric: Document, shared: dict[str, Any]) -> Iterator[Record | RecordRefusedError]:
+def _metric_point_records(
+    metric: Document, shared: dict[str, Any]
+) -> Iterator[Record | RecordRefusedError]:
     name = str(metric.get("name", "")).replace(".", "_")
     for form in ("sum", "gauge"):
         data = metric.get(form)
@@ -316,12 +289,13 @@ def _points(metric: Document, shared: dict[str, Any]) -> Iterator[Record | Recor
             try:
                 counter = counter_of(name, labels)
                 if counter is not None:
-                    yield _point(counter, point, form, data.get("aggregationTemporality"))
+                    yield _point_record(counter, point, form, data.get("aggregationTemporality"))
             except RecordRefusedError as error:
                 yield error
 
 
-def _point(counter: Counter, point: Document, form: str, temporality: object) -> Record:
+def _point_record(counter: Counter, point: Document, form: str, temporality: object) -> Record:
+    """Convert a data point to a counter reading or, if it is a delta, to an observed count."""
     value = whole(point["asInt"] if "asInt" in point else point.get("asDouble"))
     at = _point_time(point, "timeUnixNano")
     if form == "gauge" or not isinstance(temporality, int | str) or temporality not in _DELTA:
@@ -341,4 +315,5 @@ def _point(counter: Counter, point: Document, form: str, temporality: object) ->
 
 
 def _point_time(point: Document, field: str) -> datetime:
+    """Read a data point's timestamp field. Reject the point if it is invalid."""
     return otlp_time(point, field, f"the OpenTelemetry data point has no valid {field} timestamp")

@@ -1,4 +1,12 @@
-"""Parse events, statistics and accounting, from amqsevt and amqsmon."""
+"""Parse events, statistics and accounting, from amqsevt's JSON and amqsmon's text.
+
+A configuration event gives the topology columns that it states. Its image before a change is
+ignored, because the snapshot has it. amqsevt names a field after its constant: without the prefix,
+with Q spelled out, in camel case. The names for queues are from a capture, and those for channels
+and queue managers follow amqsevt's published source. amqsmon's text is that printed without `-a`.
+
+Source: IBM MQ, "Configuration events" and "amqsmon (Display formatted monitoring information)".
+"""
 
 import json
 import re
@@ -23,19 +31,6 @@ from clwl_spark.mq.traffic.records import (
     text,
 )
 
-# MERGED configuration:
-# Configuration events: what an object is after it was created or changed, and that it was deleted.
-#
-# Attributes become columns of the topology; what an event does not tell is left out. The image
-# before
-# a change gives nothing: the snapshot has it.
-#
-# Source: IBM MQ, "Configuration events" (Create, Change, Delete, Refresh object), as amqsevt names
-# their fields: the constant's words without its prefix, Q spelled out, in camel case. Of queues
-# there
-# was a capture; of channels and queue managers the rule is that of amqsevt's published source.
-
-
 _RANGES: Final = {
     x.column: (x.values[0], x.values[-1])
     for own in ATTRIBUTES.values()
@@ -47,7 +42,7 @@ CREATED: Final = "CREATED"
 CHANGED: Final = "CHANGED"
 DELETED: Final = "DELETED"
 CHANGES: Final[Mapping[int, str]] = {2367: CREATED, 2368: CHANGED, 2369: DELETED, 2370: CHANGED}
-"""Reason of the event -> what became of the object."""
+"""The event's reason code -> the type of change."""
 
 QUEUE: Final = "QUEUE"
 CHANNEL: Final = "CHANNEL"
@@ -80,10 +75,9 @@ _NAMES: Final[Mapping[str, str]] = {
 
 
 def configured(reason: int, document: Document, data: Document) -> Iterator[Document]:
-    """The object of an event: object_type, object_name, change and attributes; none of no use.
+    """Yield a configuration event's object_type, object_name, change and attributes.
 
-    Raises:
-        RecordRefusedError: it says something that cannot be used.
+    Yield nothing for an object that does not affect routing. Raise `RecordError` if it is invalid.
     """
     change = CHANGES.get(reason)
     if change is None:
@@ -95,50 +89,51 @@ def configured(reason: int, document: Document, data: Document) -> Iterator[Docu
         return
     kind = text(data, "objectType").upper().replace(" ", "")
     if kind == "QUEUE" and text(data, "queueType").upper() in _QUEUE_TYPES:
-        yield _object(QUEUE, _required_text(data, "queueName"), change, data)
-    elif kind == "CHANNEL" and _is_receiver(text(data, "channelType")):
-        yield _object(CHANNEL, _required_text(data, "channelName"), change, data)
+        yield _config_change(QUEUE, _required_config_field(data, "queueName"), change, data)
+    elif kind == "CHANNEL" and _is_cluster_receiver(text(data, "channelType")):
+        yield _config_change(CHANNEL, _required_config_field(data, "channelName"), change, data)
     elif kind in ("QUEUEMGR", "QUEUEMANAGER"):
-        yield _object(QMGR, "", change, data)
+        yield _config_change(QMGR, "", change, data)
 
 
-def _object(kind: str, name: str, change: str, data: Document) -> Document:
-    attributes = {} if change == DELETED else dict(_attributes(data))
+def _config_change(kind: str, name: str, change: str, data: Document) -> Document:
+    attributes = {} if change == DELETED else dict(_config_columns(data))
     return {"object_type": kind, "object_name": name, "change": change, "attributes": attributes}
 
 
-def _attributes(data: Document) -> Iterator[tuple[str, Any]]:
+def _config_columns(data: Document) -> Iterator[tuple[str, Any]]:
+    """Yield the topology columns and values in a configuration event."""
     if text(data, "clusterNamelist"):
         raise RecordRefusedError(
             "the MQ configuration event refers to a cluster namelist but does not list its "
             "clusters. Read the object's current definition with `clwl ingest` instead"
         )
-    for field, (column, words) in _WORDS.items():
+    for field, (column, allowed) in _WORDS.items():
         word = text(data, field).upper()
-        if word and word not in words:
+        if word and word not in allowed:
             raise RecordRefusedError(
-                f"the MQ configuration event's {field} {word!r} is not one of {', '.join(words)}"
+                f"the MQ configuration event's {field} {word!r} is not one of {', '.join(allowed)}"
             )
         if word:
-            yield column, words[word]
+            yield column, allowed[word]
     for field, column in _NUMBERS.items():
         if isinstance(data.get(field), int):
-            yield column, _number(field, data[field], *_RANGES[column])
+            yield column, _check_range(field, data[field], *_RANGES[column])
     for field, column in _NAMES.items():
         if isinstance(data.get(field), str):
             yield column, data[field].rstrip()
 
 
-def _number(field: str, value: int, least: int, most: int) -> int:
-    if isinstance(value, bool) or not least <= value <= most:
+def _check_range(field: str, value: int, low: int, high: int) -> int:
+    if isinstance(value, bool) or not low <= value <= high:
         raise RecordRefusedError(
-            f"the MQ configuration event has an invalid value: {field} must be from {least} to "
-            f"{most}, not {value}"
+            f"the MQ configuration event has an invalid value: {field} must be from {low} to "
+            f"{high}, not {value}"
         )
     return value
 
 
-def _required_text(data: Document, field: str) -> str:
+def _required_config_field(data: Document, field: str) -> str:
     name = text(data, field)
     if not name:
         raise RecordRefusedError(
@@ -147,19 +142,15 @@ def _required_text(data: Document, field: str) -> str:
     return name
 
 
-def _is_receiver(words: str) -> bool:
-    return words.upper().replace(" ", "") in ("CLUSRCVR", "CLUSTERRCVR", "CLUSTERRECEIVER")
-
-
-# MERGED events:
-# amqsevt's JSON: events of channels and queue managers, statistics and accounting.
+def _is_cluster_receiver(channel_type: str) -> bool:
+    return channel_type.upper().replace(" ", "") in ("CLUSRCVR", "CLUSTERRCVR", "CLUSTERRECEIVER")
 
 
 FAILED_PUTS: Final = frozenset({
     2001, 2051, 2053, 2057, 2082, 2085, 2087, 2091, 2092, 2184, 2189, 2196, 2197, 2198, 2199, 2268,
     2270,
 })  # fmt: skip
-"""Reasons of queue manager events that a put ended with."""
+"""The reason codes of queue manager events that report a failed put."""
 
 _CONFIG_EVENT: Final = 43
 _QMGR_EVENT: Final = 44
@@ -168,12 +159,10 @@ _STATISTICS_QUEUE: Final = 165
 _STATISTICS_CHANNEL: Final = 166
 _ACCOUNTING_QUEUE: Final = 168
 _STOPPED: Final = frozenset({2283, 2279})
-_BEGUN: Final[Mapping[int, str]] = {2282: "RUNNING", 2295: "STARTING", 2296: "STARTING"}
-"""Reason of a channel event -> status. Activated or not, a channel that waits for a place among the
-active ones is starting."""
+_STARTED: Final[Mapping[int, str]] = {2282: "RUNNING", 2295: "STARTING", 2296: "STARTING"}
+"""Reason of a channel event -> status. A channel that waits for an active slot is STARTING."""
 _NO_STATUS: Final = frozenset({2233, 2234, 2284, 2371, 2552, 2577, 2578})
-"""Channel auto-defined or not, errors of conversion and TLS, and what was blocked: no channel has
-another status for that alone."""
+"""Events that change no status: auto-definition, conversion and TLS errors, and blocking."""
 _STATUSES: Final[Mapping[str, str]] = {
     "CHANNEL STOPPED OK": "INACTIVE",
     "CHANNEL STOPPED ERROR": "INACTIVE",
@@ -183,19 +172,18 @@ _STATUSES: Final[Mapping[str, str]] = {
 """ReasonQualifier -> the status that the channel has then."""
 
 Rows = Iterator[Record | RecordRefusedError]
-"""Rows, and in the place of an entry that cannot be used, why."""
+"""Rows, with an error in place of each unusable entry."""
 
 
 def is_event(document: Document) -> bool:
-    """Whether a document is one of amqsevt's."""
+    """Return whether a JSON document is an event from amqsevt."""
     return "eventData" in document and "eventType" in document
 
 
 def event_records(document: Document) -> Rows:
-    """The rows of an event or of statistics; none where it is about something else.
+    """Yield the rows of an event, or of statistics or accounting; none for other events.
 
-    Raises:
-        RecordRefusedError: something that all its rows need is not there.
+    Raise `RecordError` if a field that all its rows need is missing.
     """
     kind = document["eventType"]
     number = kind.get("value") if isinstance(kind, dict) else None
@@ -206,26 +194,28 @@ def event_records(document: Document) -> Rows:
 
 
 def _qmgr_event(document: Document, data: Document) -> Iterator[Record]:
-    reason = _reason(document)
+    """Yield a row of `observed_routes` if a queue manager event reports a failed put."""
+    reason = _event_reason(document)
     if reason not in FAILED_PUTS:
         return
     yield Record(
         "observed_routes",
         {
-            "qmgr": _qmgr(document, data),
+            "qmgr": _event_qmgr(document, data),
             "object_type": "TOPIC" if text(data, "topicString") else "QUEUE",
             "object_name": text(data, "queueName", "objectName", "topicString"),
             "object_qmgr": text(data, "objectQueueMgrName", "objectQMgrName", "objectQmgrName"),
-            "put_time": _created(document),
+            "put_time": _event_time(document),
             "reason": reason,
         },
     )
 
 
 def _channel_event(document: Document, data: Document) -> Iterator[Record]:
-    reason, qualifier = _reason(document), text(data, "reasonQualifier")
-    if reason in _BEGUN:
-        status = _BEGUN[reason]
+    """Yield a row of `status_events` if a channel event changes the channel's status."""
+    reason, qualifier = _event_reason(document), text(data, "reasonQualifier")
+    if reason in _STARTED:
+        status = _STARTED[reason]
     elif reason in _STOPPED:
         status = _STATUSES.get(qualifier.upper(), "STOPPED")
     elif reason in _NO_STATUS:
@@ -238,9 +228,9 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
     yield Record(
         "status_events",
         {
-            "qmgr": _qmgr(document, data),
-            "channel": _required(data, "channelName"),
-            "at": _created(document),
+            "qmgr": _event_qmgr(document, data),
+            "channel": _required_field(data, "channelName"),
+            "at": _event_time(document),
             "chltype": text(data, "channelType").upper() or None,
             "remote_qmgr": text(data, "remoteQueueMgrName") or None,
             "status": status,
@@ -250,32 +240,36 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
 
 
 def _channel_statistics(document: Document, data: Document) -> Rows:
-    channels = _list(data, "chlStatisticsData")
+    """Return a row of `observed_counts` for each CLUSSDR in a statistics message."""
+    channels = _groups(data, "chlStatisticsData")
     senders = [x for x in channels if text(x, "channelType").upper() == "CLUSSDR"]
-    return _counts(document, data, senders, _sent)
+    return _count_records(document, data, senders, _channel_count)
 
 
 def _queue_statistics(document: Document, data: Document) -> Rows:
-    return _counts(document, data, _list(data, "queueStatisticsData", "qStatisticsData"), _puts)
+    """Return a row of `observed_counts` for each queue in a statistics message."""
+    return _count_records(
+        document, data, _groups(data, "queueStatisticsData", "qStatisticsData"), _queue_count
+    )
 
 
 def _queue_accounting(document: Document, data: Document) -> Rows:
-    """Puts of one connection, by queue; of queues that it put nothing to there is no row."""
-    queues = _list(data, "queueAccountingData", "qAccountingData")
-    counts = _counts(document, data, queues, _puts, ACCOUNTING)
+    """Return a row of `observed_counts` for each queue that one connection put to."""
+    queues = _groups(data, "queueAccountingData", "qAccountingData")
+    counts = _count_records(document, data, queues, _queue_count, ACCOUNTING)
     return (x for x in counts if isinstance(x, RecordRefusedError) or x.values["messages"])
 
 
-def _counts(
+def _count_records(
     document: Document,
     data: Document,
     groups: list[Document],
     read: Callable[[Document], Document],
     kind: str = "",
 ) -> Rows:
-    """A count of each group, or why it gives none; without an interval all are refused as one."""
+    """Yield a count or an error for each group. A bad interval rejects the whole message."""
     for one in groups:
-        interval = _interval(document, data)
+        interval = _statistics_interval(document, data)
         try:
             yield Record("observed_counts", interval | read(one), kind)
         except RecordRefusedError as error:
@@ -283,33 +277,34 @@ def _counts(
             yield RecordRefusedError(f"{name}: {error}") if name else error
 
 
-def _sent(one: Document) -> Document:
-    """Messages of a channel."""
+def _channel_count(one: Document) -> Document:
+    """Return the name and message count from one channel's statistics."""
     return {
         "object_type": "CHANNEL",
-        "object_name": _required(one, "channelName"),
+        "object_name": _required_field(one, "channelName"),
         "remote_qmgr": text(one, "remoteQueueMgrName"),
         "messages": count(one.get("msgs")),
     }
 
 
-def _puts(one: Document) -> Document:
-    """Puts to a queue, persistent or not."""
+def _queue_count(one: Document) -> Document:
+    """Return a queue's name and its number of puts, persistent or not."""
     return {
         "object_type": "QUEUE",
-        "object_name": _required(one, "queueName", "qName"),
+        "object_name": _required_field(one, "queueName", "qName"),
         "remote_qmgr": "",
         "messages": count(one.get("puts")) + count(one.get("put1s")),
     }
 
 
 def _config_event(document: Document, data: Document) -> Iterator[Record]:
-    for change in configured(_reason(document), document, data):
-        named = {"queueMgrName": text(data, "queueMgrName", "eventQueueMgr")}
+    """Yield the row of `config_events` for a configuration event."""
+    for change in configured(_event_reason(document), document, data):
+        qmgr_field = {"queueMgrName": text(data, "queueMgrName", "eventQueueMgr")}
         values = {
             **change,
-            "qmgr": _qmgr(document, named),
-            "at": _created(document),
+            "qmgr": _event_qmgr(document, qmgr_field),
+            "at": _event_time(document),
             "attributes": json.dumps(change["attributes"], ensure_ascii=False),
         }
         yield Record("config_events", values)
@@ -325,12 +320,13 @@ _READERS: Final[Mapping[int, Callable[[Document, Document], Rows]]] = {
 }
 
 
-def _list(data: Document, *names: str) -> list[Document]:
-    """The groups of the first of some names that is there; releases spell them differently."""
+def _groups(data: Document, *names: str) -> list[Document]:
+    """Return the objects of the first list that is present. Releases name it differently."""
     return json_objects(next((data[x] for x in names if x in data), None))
 
 
-def _required(document: Document, *names: str) -> str:
+def _required_field(document: Document, *names: str) -> str:
+    """Return the first of the named fields that has text. Reject a record without one."""
     field = text(document, *names)
     if not field:
         raise RecordRefusedError(
@@ -339,7 +335,8 @@ def _required(document: Document, *names: str) -> str:
     return field
 
 
-def _qmgr(document: Document, data: Document) -> str:
+def _event_qmgr(document: Document, data: Document) -> str:
+    """Return the queue manager in an event's data or source. Reject an event without one."""
     source = document.get("eventSource")
     name = text(data, "queueMgrName") or text(
         source if isinstance(source, dict) else {}, "queueMgr"
@@ -352,14 +349,14 @@ def _qmgr(document: Document, data: Document) -> str:
     return name
 
 
-def _reason(document: Document) -> int:
+def _event_reason(document: Document) -> int:
     reason = document.get("eventReason")
     value = reason.get("value") if isinstance(reason, dict) else None
     return value if isinstance(value, int) else 0
 
 
-def _created(document: Document) -> datetime:
-    """When the event message was put, to the second."""
+def _event_time(document: Document) -> datetime:
+    """Return when the event message was put, to the second."""
     created = document.get("eventCreation")
     epoch = created.get("epoch") if isinstance(created, dict) else None
     try:
@@ -371,29 +368,23 @@ def _created(document: Document) -> datetime:
         ) from error
 
 
-def _interval(document: Document, data: Document) -> Document:
-    """The time that statistics count, in the queue manager's zone."""
+def _statistics_interval(document: Document, data: Document) -> Document:
+    """Return the queue manager and the counted interval, in its local time."""
     near = None
     with suppress(RecordRefusedError):
-        near = _created(document)
+        near = _event_time(document)
     return {
-        "qmgr": _qmgr(document, data),
-        "from_time": _local(data, "startDate", "startTime"),
-        "to_time": LocalMoment(_local(data, "endDate", "endTime").when, near),
+        "qmgr": _event_qmgr(document, data),
+        "from_time": _read_local_time(data, "startDate", "startTime"),
+        "to_time": LocalMoment(_read_local_time(data, "endDate", "endTime").when, near),
     }
 
 
-def _local(data: Document, date: str, time: str) -> LocalMoment:
+def _read_local_time(data: Document, date: str, time: str) -> LocalMoment:
     try:
         return local_moment(text(data, date), text(data, time))
     except RecordRefusedError as error:
         raise RecordRefusedError(f"{date} and {time}: {error}") from error
-
-
-# MERGED monitoring:
-# amqsmon's text: statistics and accounting, as it prints them without `-a` for fields.
-#
-# Source: IBM MQ documentation, "amqsmon (Display formatted monitoring information)".
 
 
 SIGN: Final = re.compile(r"^MonitoringType: ", re.MULTILINE)
@@ -412,7 +403,7 @@ _GROUPS: Final = {
     "ChannelStatistics": "chlStatisticsData",
     "QueueAccounting": "queueAccountingData",
 }
-_NAMES__from_monitoring: Final = {
+_AMQSMON_FIELDS: Final = {
     "QueueManager": "queueMgrName",
     "IntervalStartDate": "startDate",
     "IntervalStartTime": "startTime",
@@ -432,8 +423,8 @@ _NAMES__from_monitoring: Final = {
 
 
 def monitoring_items(text: str) -> Items:
-    """The rows of amqsmon's records."""
-    for line, kind, data in _messages(text):
+    """Yield the rows in amqsmon's output, and the records that are skipped or invalid."""
+    for line, kind, data in _parse_amqsmon(text):
         if kind not in _TYPES:
             yield (
                 line,
@@ -441,28 +432,28 @@ def monitoring_items(text: str) -> Items:
             )
             continue
         document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
-        given = 0
+        yielded = 0
         try:
             for one in event_records(document):
-                given += 1
+                yielded += 1
                 yield (
                     line,
                     UnusablePiece(kind, str(one)) if isinstance(one, RecordRefusedError) else one,
                 )
         except RecordRefusedError as error:
-            given += 1
+            yielded += 1
             yield line, UnusablePiece(kind, str(error))
-        if not given:
+        if not yielded:
             yield line, NeedlessRecord(kind)
 
 
 def is_truncated_record(record: str) -> bool:
-    """Whether a record has counts of queues or channels, and more of them may come yet."""
+    """Return whether an amqsmon record lists queues or channels, and lacks its end."""
     return record.partition("\n")[0].split(":")[-1].strip() in _GROUPS and not _END.search(record)
 
 
-def _messages(text: str) -> Iterator[tuple[int, str, Document]]:
-    """Line, MonitoringType and fields of each message, the groups in lists as amqsevt has them."""
+def _parse_amqsmon(text: str) -> Iterator[tuple[int, str, Document]]:
+    """Yield the line, MonitoringType and fields of each record, in amqsevt's structure."""
     kind, begins = "", 0
     data: Document = {}
     group = data
@@ -479,14 +470,14 @@ def _messages(text: str) -> Iterator[tuple[int, str, Document]]:
         elif name in _GROUPS:
             group = {}
             data.setdefault(_GROUPS[name], []).append(group)
-        elif name in _NAMES__from_monitoring:
-            group[_NAMES__from_monitoring[name]] = _value(value)
+        elif name in _AMQSMON_FIELDS:
+            group[_AMQSMON_FIELDS[name]] = _parse_amqsmon_value(value)
     if begins:
         yield begins, kind, data
 
 
-def _value(value: str) -> str | list[str]:
-    """A text in quotation marks, a list of numbers, or a number, which stays a text."""
+def _parse_amqsmon_value(value: str) -> str | list[str]:
+    """Unquote a text, or split a bracketed list. Numbers stay text."""
     if value.startswith("[") and value.endswith("]"):
         return [x.strip() for x in value[1:-1].split(",")]
     return value.strip("'")

@@ -1,9 +1,9 @@
-"""Trace-route probes, of dspmqrte (text) and dspmqrtj (JSON): where each put of a probe went.
+"""Parse trace-route probes, from dspmqrte (text) and dspmqrtj (JSON), into observed routes.
 
-A put on the way, by a channel at the next queue manager, is a row as the probe's own.
+Each put of a probe gives a row, including those by channels on later queue managers.
 
 Source: IBM MQ documentation, "Activity report reference"; ibm-messaging/mq-metric-samples,
-`dspmqrtj`, whose moments are in UTC.
+`dspmqrtj`, whose times are in UTC.
 """
 
 import re
@@ -39,7 +39,7 @@ _PARAMETER: Final = re.compile(r"(?:^|\s)--?(\w+)[ =]'?([^\s']+)")
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """An operation on a probe, whichever tool shows it."""
+    """An operation on a probe message, from either tool."""
 
     kind: str
     line: int = 0
@@ -56,27 +56,23 @@ class Operation:
 
 
 def is_probe(document: Document) -> bool:
-    """Whether a JSON document is dspmqrtj's."""
+    """Return whether a JSON document is dspmqrtj's output."""
     summary = document.get("summary")
     return isinstance(summary, dict) and ("parameters" in summary or "activities" in document)
 
 
 def probe_records(document: Document) -> Iterator[Record]:
-    """The puts of a probe that dspmqrtj shows.
-
-    Raises:
-        RecordRefusedError: it shows neither a put nor an error of one.
-    """
+    """Yield a row for each put in dspmqrtj's output. Raise `RecordError` if there is none."""
     summary: Document = document["summary"]
     parameters = dict(_PARAMETER.findall(text(summary, "parameters")))
     operations = [
-        _of_json(one)
+        _parse_json_operation(one)
         for activity in json_objects(document.get("activities"))
         for one in json_objects(activity.get("operations"))
     ]
     if not any(x.kind in _PUT for x in operations):
         operations.insert(0, _requested_put(parameters, summary, document.get("error")))
-    rows = list(_routes(operations))
+    rows = list(_route_records(operations))
     if not rows:
         raise RecordRefusedError(
             "the dspmqrte output has no put operation, so it does not show a route. Run dspmqrte "
@@ -85,9 +81,9 @@ def probe_records(document: Document) -> Iterator[Record]:
     yield from rows
 
 
-def probe_items(text_of: str) -> Items:
-    """The puts of the probes that dspmqrte shows; a probe begins with its command."""
-    operations = list(_of_text(text_of))
+def probe_items(output: str) -> Items:
+    """Yield a row for each put in dspmqrte's output, and the puts that are invalid."""
+    operations = list(_parse_text_operations(output))
     for operation in operations:
         if operation.kind in _PUT and not operation.qmgr:
             yield (
@@ -99,34 +95,34 @@ def probe_items(text_of: str) -> Items:
                 ),
             )
     usable = [x for x in operations if x.qmgr or x.kind not in _PUT]
-    given = 0
+    yielded = 0
     for at, operation in enumerate(usable):
-        item = _route(operation, _behind(usable, at))
+        item = _route_record(operation, _operations_after(usable, at))
         if item is not None:
-            given += 1
+            yielded += 1
             yield operation.line, item
-    if not given:
+    if not yielded:
         yield 1, NeedlessRecord("dspmqrte output without a put")
 
 
-def _routes(operations: list[Operation]) -> Iterator[Record]:
+def _route_records(operations: list[Operation]) -> Iterator[Record]:
     for at, operation in enumerate(operations):
-        record = _route(operation, _behind(operations, at))
+        record = _route_record(operation, _operations_after(operations, at))
         if record is not None:
             yield record
 
 
-def _behind(operations: list[Operation], at: int) -> Iterator[Operation]:
-    """The operations behind one, as far as they are asked for."""
+def _operations_after(operations: list[Operation], at: int) -> Iterator[Operation]:
+    """Iterate lazily over the operations after an index."""
     return (operations[x] for x in range(at + 1, len(operations)))
 
 
-def _route(operation: Operation, later: Iterator[Operation]) -> Record | None:
-    """Where a put went; a probe that is discarded at a queue was put there. None = it is none."""
+def _route_record(operation: Operation, later: Iterator[Operation]) -> Record | None:
+    """Return the observed route of a put, or of a discard at a queue; None for other operations."""
     is_put = operation.kind in _PUT
     if not operation.qmgr or not (is_put or operation.kind == "DISCARD"):
         return None
-    reason = _reason(operation.feedback)
+    reason = _feedback_reason(operation.feedback)
     put = {
         "qmgr": operation.qmgr,
         "object_type": "TOPIC" if operation.topic else "QUEUE",
@@ -135,7 +131,7 @@ def _route(operation: Operation, later: Iterator[Operation]) -> Record | None:
         "message_id": operation.message_id,
         "reason": reason,
         "dest_qmgr": None if reason else operation.remote_qmgr or operation.qmgr,
-        **(_onward(operation, later) if _is_remote(operation) else _local_way(operation)),
+        **(_remote_route(operation, later) if _is_remote(operation) else _local_route(operation)),
     }
     return Record("observed_routes", put, KIND)
 
@@ -144,23 +140,23 @@ def _is_remote(operation: Operation) -> bool:
     return bool(operation.remote_qmgr) and operation.remote_qmgr != operation.qmgr
 
 
-def _local_way(operation: Operation) -> Document:
-    """The way of a put to a queue of its queue manager's own."""
+def _local_route(operation: Operation) -> Document:
+    """Return the route columns of a put to a local queue."""
     return {"resolved_object": operation.resolved or None, "channel": None, "xmitq": None}
 
 
-def _onward(operation: Operation, later: Iterator[Operation]) -> Document:
-    """The way of a put that went to another queue manager."""
-    left = _left(operation, later)
+def _remote_route(operation: Operation, later: Iterator[Operation]) -> Document:
+    """Return the route columns of a put that went to another queue manager."""
+    send = _next_send(operation, later)
     return {
         "resolved_object": operation.remote_queue or None,
-        "channel": left.channel or None if left else None,
+        "channel": send.channel or None if send else None,
         "xmitq": operation.resolved or None,
     }
 
 
-def _left(operation: Operation, later: Iterator[Operation]) -> Operation | None:
-    """The operation that sent the probe on, before it was put again."""
+def _next_send(operation: Operation, later: Iterator[Operation]) -> Operation | None:
+    """Return the SEND that carried the probe away before its next put, or None."""
     for one in later:
         if one.kind in _PUT:
             return None
@@ -169,8 +165,8 @@ def _left(operation: Operation, later: Iterator[Operation]) -> Operation | None:
     return None
 
 
-def _reason(feedback: str) -> int | None:
-    """MQRC_NONE, or what the put ended with; None = a feedback that is no reason."""
+def _feedback_reason(feedback: str) -> int | None:
+    """Convert a probe's feedback to a reason code: 0 if it arrived, None if it is not an MQRC."""
     plain = re.sub("[^A-Z0-9]", "", feedback.upper())
     if not plain or plain in _ARRIVED or plain in {"0", "NONE"}:
         return 0
@@ -179,7 +175,7 @@ def _reason(feedback: str) -> int | None:
     return _REASONS.get(plain, _REASONS.get(f"MQRC{plain}"))
 
 
-def _of_json(one: Document) -> Operation:
+def _parse_json_operation(one: Document) -> Operation:
     raw_details = one.get("details")
     details: Document = raw_details if isinstance(raw_details, dict) else {}
     milliseconds = one.get("epochMilliSec")
@@ -193,13 +189,13 @@ def _of_json(one: Document) -> Operation:
         remote_qmgr=text(details, "remoteQueueManager"),
         channel=text(details, "channelName"),
         feedback=str(details.get("feedback", "")),
-        at=_since_1970(milliseconds) if milliseconds else None,
+        at=_parse_epoch_millis(milliseconds) if milliseconds else None,
         topic=text(details, "topicString") or (text(details, "objectName") if is_topic else ""),
     )
 
 
 def _requested_put(parameters: dict[str, str], summary: Document, error: object) -> Operation:
-    """The put that the command asked for, where no operation shows it."""
+    """Reconstruct the put from dspmqrtj's parameters, when no operation shows it."""
     failed = error if isinstance(error, dict) else {}
     hops = summary.get("channelCount", 0)
     final = text(summary, "finalQueueManager")
@@ -212,7 +208,7 @@ def _requested_put(parameters: dict[str, str], summary: Document, error: object)
     )
 
 
-def _since_1970(milliseconds: object) -> datetime:
+def _parse_epoch_millis(milliseconds: object) -> datetime:
     try:
         return datetime.fromtimestamp(int(str(milliseconds)) / 1_000, UTC)
     except (ValueError, OverflowError, OSError) as error:
@@ -222,7 +218,7 @@ def _since_1970(milliseconds: object) -> datetime:
         ) from error
 
 
-_MEMBERS: Final = {
+_OPERATION_FIELDS: Final = {
     "QMgrName": "qmgr",
     "QName": "queue",
     "ResolvedQName": "resolved",
@@ -232,46 +228,50 @@ _MEMBERS: Final = {
     "Feedback": "feedback",
     "TopicString": "topic",
 }
-"""Field of dspmqrte -> of an operation."""
+"""dspmqrte's field -> the field of `Operation`."""
 
 
-def _of_text(shown: str) -> Iterator[Operation]:
-    """The operations that dspmqrte shows; a field stands for itself on a line."""
+def _parse_text_operations(output: str) -> Iterator[Operation]:
+    """Yield the operations in dspmqrte's output, which has one field on each line."""
     begins, fields = 0, dict[str, str]()
-    for line, words in enumerate(shown.split("\n"), 1):
-        match = _FIELD.fullmatch(words)
+    for line, content in enumerate(output.split("\n"), 1):
+        match = _FIELD.fullmatch(content)
         if not match:
             continue
         name, value = match[1], (match[2] if match[2] is not None else match[3]).strip()
         if name == "OperationType":
             if begins:
-                yield _of_fields(fields, begins)
+                yield _build_operation(fields, begins)
             begins, fields = line, {}
         fields[name] = value
     if begins:
-        yield _of_fields(fields, begins)
+        yield _build_operation(fields, begins)
 
 
-def _of_fields(fields: dict[str, str], line: int) -> Operation:
-    members = {_MEMBERS[name]: value for name, value in fields.items() if name in _MEMBERS}
+def _build_operation(fields: dict[str, str], line: int) -> Operation:
+    members = {
+        _OPERATION_FIELDS[name]: value
+        for name, value in fields.items()
+        if name in _OPERATION_FIELDS
+    }
     return Operation(
         kind=fields["OperationType"].upper(),
         line=line,
-        message_id=_identifier(fields.get("MsgId", "")),
-        at=_moment(fields.get("OperationDate", ""), fields.get("OperationTime", "")),
+        message_id=_parse_message_id(fields.get("MsgId", "")),
+        at=_local_time_or_none(fields.get("OperationDate", ""), fields.get("OperationTime", "")),
         **members,
     )
 
 
-def _moment(date: str, time: str) -> Moment | None:
+def _local_time_or_none(date: str, time: str) -> Moment | None:
     try:
         return local_moment(date, time)
     except RecordRefusedError:
         return None
 
 
-def _identifier(words: str) -> bytes | None:
+def _parse_message_id(digits: str) -> bytes | None:
     try:
-        return bytes.fromhex(words) or None
+        return bytes.fromhex(digits) or None
     except ValueError:
         return None

@@ -1,4 +1,8 @@
-"""Detect a file's format, find its record boundaries, and parse its records."""
+"""Detect a file's format, find its record boundaries, and parse its records.
+
+A broken JSON document loses only itself. A file that an MQ tool is still writing can end within a
+record, which is not an error, because the rest may come later.
+"""
 
 import csv
 import re
@@ -24,17 +28,10 @@ from clwl_spark.text.encoding import decode
 from clwl_spark.text.limits import TOO_DEEP
 from clwl_spark.text.parsers import JsonDecoder
 
-# MERGED documents:
-# The JSON documents of a text, one after the other, and where they begin and end.
-#
-# A document that is broken costs itself alone; one that the text ends in before it does is told
-# apart, since the rest of it may come yet.
-
-
 STARTS: Final = re.compile(
     r'\{\s*"(?:event(?:Source|Type|Reason|Creation|Data)|resourceSpans)"\s*:'
 )
-"""What documents of amqsevt and of the OpenTelemetry Collector begin with, in whatever order."""
+"""The start of a document from amqsevt or the OpenTelemetry Collector, in any key order."""
 STARTS_BYTES: Final = re.compile(STARTS.pattern.encode())
 _BETWEEN: Final = re.compile(r"[\s,\[\]\ufeff]*")
 _STRINGS: Final = re.compile(r'"(?:[^"\\]|\\.)*(?:"|\\?\Z)', re.DOTALL)
@@ -43,9 +40,9 @@ _DECODER: Final = JsonDecoder(strict=False)
 
 
 def documents_of(text: str) -> Iterator[Piece]:
-    """The documents of a text, in order; a broken one is a `BrokenPiece`."""
+    """Yield the JSON documents in a text. A broken one gives an `UnreadableText`."""
     starts = STARTS if '"activityTrace"' in text else DOCUMENT_START
-    at = _behind_blank(text, 0)
+    at = _skip_separators(text, 0)
     while at < len(text):
         try:
             item, end = _DECODER.raw_decode(text, at)
@@ -61,37 +58,31 @@ def documents_of(text: str) -> Iterator[Piece]:
             at = following.start() if following else len(text)
             continue
         yield Piece(at, "", item)
-        at = _behind_blank(text, end)
+        at = _skip_separators(text, end)
 
 
 def is_truncated_document(document: str) -> bool:
-    """Whether a text is a document's beginning: more of its brackets open than close."""
+    """Return whether a text is the start of a JSON document: more brackets open than close."""
     bare = _STRINGS.sub("", document)
     opened = sum(map(bare.count, "{["))
     return document[:1] in ("{", "[") and opened > sum(map(bare.count, "}]"))
 
 
-def _behind_blank(text: str, at: int) -> int:
-    """Where the next value begins."""
+def _skip_separators(text: str, at: int) -> int:
+    """Return the offset of the next document, after any blanks, commas and list brackets."""
     between = _BETWEEN.match(text, at)
     return between.end() if between else at
 
 
-# MERGED cuts:
-# Where the records of a file begin, and where the last whole one ends.
-#
-# A file that MQ's tools still write ends in the middle of a record, whose rest comes later.
-
-
 _STEP: Final = 1 << 20
-_LOOKED_AT: Final = 64 << 10
+_HEAD_BYTES: Final = 64 << 10
 _LINES: Final = re.compile(rb"^[{\[]", re.MULTILINE)
 _REPORTS: Final = (re.compile(rb"^MonitoringType: ", re.MULTILINE),)
 _SCRAPES: Final = (
     re.compile(rb"^# *\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d\S*[ \t\r]*$", re.MULTILINE),
     re.compile(rb"^(?:# HELP [^\n]*\n)?# TYPE ", re.MULTILINE),
 )
-"""What the samples of metrics need above them: the moment of the scrape, or else their type."""
+"""The lines that Prometheus samples need above them: the scrape's time, or else their type."""
 
 
 Bytes = bytes | mmap
@@ -99,8 +90,8 @@ Bytes = bytes | mmap
 
 
 def beginnings(data: Bytes) -> re.Pattern[bytes] | None:
-    """What the records of a file begin with, as its beginning tells; None = only the file does."""
-    head = data[:_LOOKED_AT]
+    """Return the pattern that starts each record of a file; None if it cannot be split."""
+    head = data[:_HEAD_BYTES]
     for pattern in (activity.STARTS_BYTES, STARTS_BYTES):
         if pattern.search(head):
             return pattern
@@ -108,14 +99,14 @@ def beginnings(data: Bytes) -> re.Pattern[bytes] | None:
 
 
 def whole_size(data: Bytes) -> int:
-    """How many bytes come before a record that the file ends in the middle of.
+    """Return the size of a file without its last record, if that is still being written.
 
-    It is their number where the file ends with a whole record, or with one that is broken.
+    A last record that is broken, and not only incomplete, is included.
     """
     pattern = beginnings(data)
-    at = _last(pattern, data) if pattern else None
+    at = _last_match_offset(pattern, data) if pattern else None
     if at is None:
-        return _whole_lines(data)
+        return _complete_lines_size(data)
     record = data[at : len(data)]
     if pattern is activity.STARTS_BYTES:
         is_cut = activity.ENDS_BYTES.search(record) is None
@@ -124,38 +115,38 @@ def whole_size(data: Bytes) -> int:
     return at if is_cut else len(data)
 
 
-def _whole_lines(data: Bytes) -> int:
-    """The same of texts of lines, of which the last one may be cut.
+def _complete_lines_size(data: Bytes) -> int:
+    """Return the size of a line-based file without its incomplete last record.
 
-    A line of SMF has as many fields as the first; amqsmon's text and metrics end with a line end,
-    and a cut line takes with it what stands above it. A blank line ends amqsmon's counts. Of other
-    texts nothing tells.
+    An SMF line is complete if it has as many fields as the header. amqsmon's text and metrics end
+    with a line end, and a cut line takes the lines above it in its record along. A blank line ends
+    amqsmon's counts. Other formats always count as complete.
     """
     last = data.rfind(b"\n") + 1
-    head = decode(data[:_LOOKED_AT])
+    head = decode(data[:_HEAD_BYTES])
     if last == len(data):
-        at = _last(_REPORTS[0], data) if events.SIGN.search(head) else None
+        at = _last_match_offset(_REPORTS[0], data) if events.SIGN.search(head) else None
         return at if at is not None and events.is_truncated_record(decode(data[at:last])) else last
     if names := smf.SIGN.search(head):
-        fields = _fields(decode(data[last : len(data)]))
-        return last if fields < _fields(names[1]) else len(data)
+        fields = _count_csv_fields(decode(data[last : len(data)]))
+        return last if fields < _count_csv_fields(names[1]) else len(data)
     for sign, patterns in ((events.SIGN, _REPORTS), (counters.SIGN, _SCRAPES)):
         if sign.search(head):
-            offsets = (_last(x, data) for x in patterns)
+            offsets = (_last_match_offset(x, data) for x in patterns)
             return next((x for x in offsets if x is not None), last)
     return len(data)
 
 
-def _fields(line: str) -> int:
-    """How many fields a line of CSV has; 0 where it is none."""
+def _count_csv_fields(line: str) -> int:
+    """Return the number of fields in a CSV line; 0 if it is invalid."""
     try:
         return len(next(csv.reader([line]), []))
     except csv.Error:
         return 0
 
 
-def _last(pattern: re.Pattern[bytes], data: Bytes) -> int | None:
-    """Where the last record begins; None = there is none."""
+def _last_match_offset(pattern: re.Pattern[bytes], data: Bytes) -> int | None:
+    """Return where a pattern last matches, searching back from the end; None if it never does."""
     step = _STEP
     while True:
         start = max(len(data) - step, 0)
@@ -169,26 +160,22 @@ def _last(pattern: re.Pattern[bytes], data: Bytes) -> int | None:
         step *= 4
 
 
-# MERGED read:
-# The records of a text, each told apart by what is in it.
-
-
 _JSON: Final = re.compile(
     r'"(?:eventData|resourceSpans|resourceMetrics|recordSubType)"\s*:'
     r'|"summary"\s*:\s*\{\s*"parameters"'
 )
-_TEXTS: Final[tuple[tuple[re.Pattern[str], Callable[[str], Items]], ...]] = (
+_TEXT_READERS: Final[tuple[tuple[re.Pattern[str], Callable[[str], Items]], ...]] = (
     (smf.SIGN, smf.smf_items),
     (events.SIGN, events.monitoring_items),
     (counters.SIGN, counters.metric_items),
     (probes.SIGN, probes.probe_items),
     (counters.SIGN__from_statuses, counters.status_items),
 )
-"""What tells the texts of each of MQ's tools apart, and its reader."""
+"""The pattern that identifies each MQ tool's text, and its reader."""
 
 
 class Refusal(NamedTuple):
-    """A piece that cannot be used."""
+    """A record that cannot be used, with its line and the reason."""
 
     line: int
     text: str
@@ -196,13 +183,12 @@ class Refusal(NamedTuple):
 
 
 class TextRecords(NamedTuple):
-    """What a text holds.
+    """The parsed contents of a file of MQ records, or of part of one.
 
     Attributes:
         records: (line, record), in order.
-        refused: the pieces that cannot be used.
-        needless: kinds of records that give no row, and how many there are.
-        operations: of application activity trace.
+        needless: the number of records that give no row, by kind.
+        operations: those of application activity trace.
     """
 
     records: list[tuple[int, Record]]
@@ -212,16 +198,16 @@ class TextRecords(NamedTuple):
 
 
 def is_recorded(data: bytes) -> bool:
-    """Whether a text holds records of MQ, as far as its beginning tells."""
-    head = decode(data[:_LOOKED_AT])
+    """Return whether a file starts like MQ's trace, events, statistics, metrics or probes."""
+    head = decode(data[:_HEAD_BYTES])
     signs = (_JSON, activity.STARTS)
-    return any(x.search(head) for x in signs) or _reader(head) is not None
+    return any(x.search(head) for x in signs) or _find_text_reader(head) is not None
 
 
 def text_of(data: bytes, start: int = 0) -> str:
-    """The text of records from some byte on; the earlier lines that it needs stand before it."""
+    """Decode a file from a byte offset, preceded by the earlier header lines that it needs."""
     rest = decode(data[start:])
-    head = decode(data[:_LOOKED_AT])
+    head = decode(data[:_HEAD_BYTES])
     if start and (names := smf.SIGN.search(head)):
         return names[1] + "\n" + rest
     if start and counters.SIGN.search(head):
@@ -230,33 +216,30 @@ def text_of(data: bytes, start: int = 0) -> str:
 
 
 def records_of(text: str, first_line: int = 1, of_file: str = "") -> TextRecords:
-    """Read the output of one of MQ's tools, or JSON documents, one a line or over many.
+    """Parse the output of an MQ tool, or JSON documents, whose first line is `first_line`.
 
-    Args:
-        text: of one file, or a part of it.
-        first_line: the line that it begins with.
-        of_file: the beginning of the file; it tells the tool where the part does not.
+    If `text` is only part of a file, the file's start in `of_file` identifies the tool.
     """
-    for head in (text[:_LOOKED_AT], of_file):
+    for head in (text[:_HEAD_BYTES], of_file):
         if _JSON.search(head):
             break
         if activity.STARTS.search(head):
-            return _documents(activity.records_of_amqsact(text), text, first_line)
-        if (reader := _reader(head)) is not None:
-            return _items(reader(text), first_line)
-    return _documents(documents_of(text), text, first_line)
+            return _collect_documents(activity.records_of_amqsact(text), text, first_line)
+        if (reader := _find_text_reader(head)) is not None:
+            return _collect_items(reader(text), first_line)
+    return _collect_documents(documents_of(text), text, first_line)
 
 
-def _reader(head: str) -> Callable[[str], Items] | None:
-    """Who reads a text that begins so; None = it is of none of the tools."""
-    return next((read for sign, read in _TEXTS if sign.search(head)), None)
+def _find_text_reader(head: str) -> Callable[[str], Items] | None:
+    """Return the reader for a text that starts like this, or None."""
+    return next((read for sign, read in _TEXT_READERS if sign.search(head)), None)
 
 
-def _items(items: Items, first_line: int) -> TextRecords:
-    """The items of a text by what they are."""
+def _collect_items(items: Items, first_line: int) -> TextRecords:
+    """Sort a reader's items into records, rejects and counts of skipped records."""
     recorded = TextRecords([], [], Counter(), Operations())
-    for own, item in items:
-        line = first_line - 1 + own
+    for offset, item in items:
+        line = first_line - 1 + offset
         if isinstance(item, Record):
             recorded.records.append((line, item))
         elif isinstance(item, UnusablePiece):
@@ -266,17 +249,17 @@ def _items(items: Items, first_line: int) -> TextRecords:
     return recorded
 
 
-def _documents(pieces: Iterator[Piece], text: str, first_line: int) -> TextRecords:
-    """What the documents of a text give."""
+def _collect_documents(documents: Iterator[Piece], text: str, first_line: int) -> TextRecords:
+    """Parse JSON documents into records, rejects and counts of skipped records."""
     recorded = TextRecords([], [], Counter(), Operations())
     lines = LineNumbers(text)
-    for piece in pieces:
-        line = first_line - 1 + lines.at(piece.offset)
-        item = piece.item
+    for document in documents:
+        line = first_line - 1 + lines.at(document.offset)
+        item = document.item
         if isinstance(item, BrokenPiece):
             recorded.refused.append(Refusal(line, item.text, item.reason))
         elif isinstance(item, dict):
-            _take(item, line, recorded)
+            _add_document(item, line, recorded)
         else:
             recorded.refused.append(
                 Refusal(
@@ -289,25 +272,26 @@ def _documents(pieces: Iterator[Piece], text: str, first_line: int) -> TextRecor
     return recorded
 
 
-def _take(document: Document, line: int, recorded: TextRecords) -> None:
-    """Take a document's records."""
+def _add_document(document: Document, line: int, recorded: TextRecords) -> None:
+    """Add one document's records or operations, or count it as rejected or skipped."""
     count = len(recorded.records) + len(recorded.refused)
     try:
         if is_event(document) and is_trace(document):
             take_operations(document, line, recorded.operations)
             return
-        for one in _records(document):
+        for one in _document_records(document):
             if isinstance(one, RecordRefusedError):
-                recorded.refused.append(Refusal(line, _kind(document), str(one)))
+                recorded.refused.append(Refusal(line, _describe_document(document), str(one)))
             else:
                 recorded.records.append((line, one))
     except RecordRefusedError as error:
-        recorded.refused.append(Refusal(line, _kind(document), str(error)))
+        recorded.refused.append(Refusal(line, _describe_document(document), str(error)))
     if count == len(recorded.records) + len(recorded.refused):
-        recorded.needless[_kind(document)] += 1
+        recorded.needless[_describe_document(document)] += 1
 
 
-def _records(document: Document) -> Iterator[Record | RecordRefusedError]:
+def _document_records(document: Document) -> Iterator[Record | RecordRefusedError]:
+    """Yield a JSON document's rows, using the parser for its format."""
     if is_event(document):
         yield from event_records(document)
     elif is_of_spans(document):
@@ -325,21 +309,14 @@ def _records(document: Document) -> Iterator[Record | RecordRefusedError]:
         )
 
 
-def _kind(document: Document) -> str:
-    """What a document is, in words."""
+def _describe_document(document: Document) -> str:
+    """Describe a JSON document's type, for rejects and for the counts of skipped records."""
     kind = document.get("eventType")
     reason = document.get("eventReason")
-    words = [x.get("name") for x in (kind, reason) if isinstance(x, dict)]
-    named = ", ".join(str(x) for x in words if x and x != "None")
+    names = [x.get("name") for x in (kind, reason) if isinstance(x, dict)]
+    description = ", ".join(str(x) for x in names if x and x != "None")
     if smf.is_smf(document):
-        named = f"SMF {document['recordType']} {document['structure']}"
+        description = f"SMF {document['recordType']} {document['structure']}"
     if counters.is_of_metrics(document):
-        named = "metrics without a message count"
-    return named or ("spans without a put" if is_of_spans(document) else "a JSON document")
-
-
-# MERGED traffic:
-# What MQ records of traffic: events, statistics and spans, into rows. Pure Python, no Spark.
-#
-# Source: IBM MQ documentation, "Event messages", "Monitoring performance"; amqsevt's JSON output;
-# OpenTelemetry, semantic conventions for messaging.
+        description = "metrics without a message count"
+    return description or ("spans without a put" if is_of_spans(document) else "a JSON document")

@@ -9,29 +9,19 @@ from typing import Any, Final
 
 from clwl_spark.errors import InputError
 
-# MERGED records:
-# The records that readers pass on.
-
-
 Document = dict[str, Any]
 MOST: Final = 2**63 - 1
 ACCOUNTING: Final = "accounting"
-"""Kind of a record that counts for one connection or task alone."""
+"""The kind of a record that counts only one connection or task."""
 
 
 class RecordRefusedError(InputError):
-    """A record that cannot be used."""
+    """A record cannot be used."""
 
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """A row that a record gives.
-
-    Attributes:
-        table: of the contract.
-        values: by column; moments of `LocalMoment` have no zone yet.
-        kind: of the record, where `source` has to tell it: "probe"; "" = it has not.
-    """
+    """A row for a table. `kind`, such as "probe", is set if the row's `source` must mention it."""
 
     table: str
     values: Document
@@ -40,7 +30,7 @@ class Record:
 
 @dataclass(frozen=True, slots=True)
 class UnusablePiece:
-    """A piece of a text that cannot be used: what it says, and why."""
+    """A record that cannot be used: its text, and the reason."""
 
     text: str
     reason: str
@@ -48,23 +38,21 @@ class UnusablePiece:
 
 @dataclass(frozen=True, slots=True)
 class NeedlessRecord:
-    """A record that gives no row: what it is."""
+    """A valid record that gives no row, with a description of its kind."""
 
     kind: str
 
 
 Item = Record | UnusablePiece | NeedlessRecord
 Items = Iterator[tuple[int, Item]]
-"""What a text holds: line, item."""
+"""A file's items, each with its line."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalMoment:
-    """A moment as MQ writes it down without a zone: in that of the queue manager's machine.
+    """A time that MQ wrote without a zone, in that of the queue manager's machine.
 
-    Attributes:
-        when: without a zone.
-        near: a moment with one that is close to it, for the hour that comes twice.
+    `near` is a nearby time with a zone. It resolves the hour that repeats when the clocks go back.
     """
 
     when: datetime
@@ -72,7 +60,7 @@ class LocalMoment:
 
 
 def text(document: Document, *names: str) -> str:
-    """The first of some texts that is there, without blanks at its end; '' = none."""
+    """Return the first of the named fields that has text, without trailing blanks; or ''."""
     for name in names:
         value = document.get(name)
         if isinstance(value, str) and value.strip():
@@ -85,21 +73,17 @@ def json_objects(elements: object) -> list[Document]:
     return [x for x in elements if isinstance(x, dict)] if isinstance(elements, list) else []
 
 
-def is_writable(words: str) -> bool:
-    r"""Whether a text can be written down: JSON may have half a character, as in "\ud800"."""
+def is_writable(value: str) -> bool:
+    r"""Return whether a text can be encoded. JSON may have half a character, as in "\ud800"."""
     try:
-        words.encode()
+        value.encode()
     except UnicodeEncodeError:
         return False
     return True
 
 
 def count(value: object) -> int:
-    """A count, which MQ gives as a number, a text or a list by persistence.
-
-    Raises:
-        RecordRefusedError: it is none.
-    """
+    """Parse a count: a number, a text, or a list by persistence. Reject an invalid one."""
     if isinstance(value, list):
         return sum(map(count, value))
     try:
@@ -117,26 +101,15 @@ def count(value: object) -> int:
 
 
 def local_moment(date: str, time: str) -> LocalMoment:
-    """A date and a time as MQ's tools write them: with / or -, with points or a comma.
-
-    Raises:
-        RecordRefusedError: they are none.
-    """
+    """Parse a date and a time in any form that MQ's tools write. Reject invalid ones."""
     clock = time.strip() if ":" in time else time.strip().replace(".", ":", 2)
-    words = f"{date.strip().replace('/', '-')}T{clock.replace(',', '.')}"
+    iso = f"{date.strip().replace('/', '-')}T{clock.replace(',', '.')}"
     try:
-        return LocalMoment(datetime.fromisoformat(words).replace(tzinfo=None))
+        return LocalMoment(datetime.fromisoformat(iso).replace(tzinfo=None))
     except ValueError as error:
         raise RecordRefusedError(
             f"{date} {time} is not a valid timestamp; expected one like 2026-09-14 08.00.00"
         ) from error
-
-
-# MERGED headings:
-# Moments that a line of its own tells: output of tools that do not say when they looked.
-#
-# `date -u +'* %FT%TZ'` writes one before a DISPLAY of runmqsc, `date -u +'# %FT%TZ'` before a
-# scrape.
 
 
 _HEADING: Final = re.compile(
@@ -149,31 +122,34 @@ Moment = datetime | LocalMoment
 
 
 class Headings:
-    """The moments of a text, by line."""
+    """The timestamp lines that date the output of tools which print no time.
+
+    `date -u +'* %FT%TZ'` writes one before a DISPLAY, and `date -u +'# %FT%TZ'` before a scrape.
+    """
 
     def __init__(self, text: str) -> None:
         self._lines: list[int] = []
         self._moments: list[Moment] = []
         line = at = 0
         for match in _HEADING.finditer(text):
-            moment = moment_of(match[1])
-            if moment is None:
+            time = moment_of(match[1])
+            if time is None:
                 continue
             line += text.count("\n", at, match.start(1))
             at = match.start(1)
             self._lines.append(line + 1)
-            self._moments.append(moment)
+            self._moments.append(time)
 
     def before(self, line: int) -> Moment | None:
-        """The moment of the last heading above a line; None = there is none."""
+        """Return the time of the last heading above a line, or None."""
         at = bisect_left(self._lines, line)
         return self._moments[at - 1] if at else None
 
 
-def moment_of(words: str) -> Moment | None:
-    """The moment that words tell, without a zone where they name none; None = they tell none."""
+def moment_of(iso: str) -> Moment | None:
+    """Parse an ISO timestamp, as a local time if it has no zone; None if it is invalid."""
     try:
-        parsed = datetime.fromisoformat(words.replace(",", "."))
+        parsed = datetime.fromisoformat(iso.replace(",", "."))
     except ValueError:
         return None
     return parsed if parsed.tzinfo else LocalMoment(parsed)

@@ -1,8 +1,9 @@
-"""SMF 116 as mqsmfcsv prints it, CSV or JSON: puts by task and queue, messages by channel.
+"""Parse SMF 116 from mqsmfcsv, as CSV or JSON: puts by task and queue, messages by channel.
 
-Source: ibm-messaging/mq-smf-csv: structures WQ (subtype 1) and QCST (subtype 10). Moments are in
-the zone of the machine that formatted them; the first two columns are z/OS's own and not looked at.
-A task's use of a queue, and a session of a channel, are counted where they have an end.
+A task's use of a queue, and a channel's session, are counted only if they have an end. Times are in
+the zone of the machine that formatted them. The first two columns are z/OS's own, and are ignored.
+
+Source: ibm-messaging/mq-smf-csv: structures WQ (subtype 1) and QCST (subtype 10).
 """
 
 import csv
@@ -27,35 +28,31 @@ from clwl_spark.mq.traffic.records import (
 )
 
 SIGN: Final = re.compile(r'\A(?:[ \t\r]*\n)*("?Date"?,"?Time"?,"?LPAR"?,"?QMgr"?,.*)')
-"""How a CSV begins; its group is the line with the names of the fields."""
+"""The start of a CSV file. The group is its header line."""
 _QUOTED: Final = re.compile(r'="([^"]*)"')
 _NO_NAME: Final = frozenset(".")
 _CLUSTER_SENDERS: Final = frozenset({"CLUSSDR", "CLUSTERSENDER", "CLUSSDRA", "CLUSSDRB"})
 Cells = Mapping[str, str]
-"""Name of a field, in small letters and digits alone -> text."""
+"""Field name, in lower-case letters and digits only -> text."""
 
 
 def is_smf(document: Document) -> bool:
-    """Whether a JSON document is a structure of an SMF record."""
+    """Return whether a JSON document is a structure of an SMF record."""
     return "recordType" in document and "structure" in document
 
 
 def smf_records(document: Document) -> Iterator[Record]:
-    """The row of a structure in JSON, if it gives one.
-
-    Raises:
-        RecordRefusedError: something that the row needs is not there.
-    """
-    cells = {_field_key(key): _text(x) for key, x in document.items()}
-    item = _row(cells, str(document["structure"]))
+    """Yield the count in a JSON structure, if it has one. Reject it if a field is missing."""
+    cells = {_field_key(key): _cell_text(x) for key, x in document.items()}
+    item = _parse_structure(cells, str(document["structure"]))
     if isinstance(item, Record):
         yield item
 
 
 def smf_items(text: str) -> Items:
-    """The rows of a CSV of one kind of structure; lines may end in a comma.
+    """Yield the counts in a CSV of one kind of structure. Lines may end in a comma.
 
-    Blank lines are passed over, and the names where they come again, as in files put together.
+    Blank lines are skipped, and so are repeated headers, as in concatenated files.
     """
     lines = csv.reader(io.StringIO(text, newline=""))
     head = next((x for x in lines if any(map(str.strip, x))), [])
@@ -78,56 +75,61 @@ def smf_items(text: str) -> Items:
             why = f"the row has {len(row)} fields, but the header has {len(names)}"
             yield line, UnusablePiece(",".join(row)[:SHOWN_TEXT], why)
         else:
-            cells = dict(zip(names, map(_text, row), strict=True))
-            yield line, _item(cells, structure)
+            cells = dict(zip(names, map(_cell_text, row), strict=True))
+            yield line, _parse_or_reject(cells, structure)
 
 
 _SIGNS: Final = {"WQ": "putcount", "QCST": "msgallcount"}
 """Structure -> a field that only it has."""
 
 
-def _item(cells: Cells, structure: str) -> Item:
+def _parse_or_reject(cells: Cells, structure: str) -> Item:
+    """Convert an SMF structure to a count, or say why it is skipped or invalid."""
     try:
-        return _row(cells, structure)
+        return _parse_structure(cells, structure)
     except RecordRefusedError as error:
         name = cells.get("openname") or cells.get("chlname", "")
         return UnusablePiece(f"{structure} {name}", str(error))
 
 
-def _row(cells: Cells, structure: str) -> Record | NeedlessRecord:
+def _parse_structure(cells: Cells, structure: str) -> Record | NeedlessRecord:
+    """Convert a WQ or QCST structure to a count, and skip any other."""
     if structure == "WQ":
-        return _puts(cells)
+        return _queue_puts(cells)
     if structure == "QCST":
-        return _sent(cells)
+        return _channel_messages(cells)
     return NeedlessRecord(f"SMF 116 {structure}")
 
 
-def _puts(cells: Cells) -> Record | NeedlessRecord:
-    """Puts of a task to the queue that it opened, from open to close."""
+def _queue_puts(cells: Cells) -> Record | NeedlessRecord:
+    """Count a task's puts to a queue, from open to close."""
     messages = count(cells.get("putcount")) + count(cells.get("put1count"))
     if not messages:
         return NeedlessRecord("SMF 116 WQ without a put")
-    begin, end = _interval(cells, ("open", "opendate", "opentime"), ("closedate", "closetime"))
-    return _count_record(cells, "QUEUE", _name(cells, "openname"), (begin, end), messages)
+    begin, end = _read_interval(cells, ("open", "opendate", "opentime"), ("closedate", "closetime"))
+    return _count_record(cells, "QUEUE", _required_cell(cells, "openname"), (begin, end), messages)
 
 
-def _sent(cells: Cells) -> Record | NeedlessRecord:
-    """Messages of a session of a cluster sender, from start to stop."""
+def _channel_messages(cells: Cells) -> Record | NeedlessRecord:
+    """Count the messages of a cluster-sender session, from start to stop."""
     if _field_key(cells.get("type", "")).upper() not in _CLUSTER_SENDERS:
         return NeedlessRecord("SMF 116 QCST for a channel that is not a cluster sender")
-    begin, end = _interval(cells, ("start", "startdate", "starttime"), ("stopdate", "stoptime"))
+    begin, end = _read_interval(
+        cells, ("start", "startdate", "starttime"), ("stopdate", "stoptime")
+    )
     messages = count(cells.get("msgallcount"))
-    return _count_record(cells, "CHANNEL", _name(cells, "chlname"), (begin, end), messages)
+    return _count_record(cells, "CHANNEL", _required_cell(cells, "chlname"), (begin, end), messages)
 
 
 def _count_record(
     cells: Cells, kind: str, name: str, interval: tuple[LocalMoment, LocalMoment], messages: int
 ) -> Record:
+    """Build the row of `observed_counts` for a queue or a channel."""
     remote = cells.get("remoteqmgrorapp", "") if kind == "CHANNEL" else ""
     return Record(
         "observed_counts",
         {
-            "qmgr": _name(cells, "qmgr"),
+            "qmgr": _required_cell(cells, "qmgr"),
             "object_type": kind,
             "object_name": name,
             "remote_qmgr": "" if set(remote) <= _NO_NAME else remote,
@@ -139,9 +141,10 @@ def _count_record(
     )
 
 
-def _interval(
+def _read_interval(
     cells: Cells, begin: tuple[str, str, str], end: tuple[str, str]
 ) -> tuple[LocalMoment, LocalMoment]:
+    """Return a record's start and end times. Reject it if the end is missing or earlier."""
     if not cells.get(end[0]):
         raise RecordRefusedError(
             "the SMF record has no end time, so the period it covers is unknown: both the "
@@ -158,19 +161,19 @@ def _interval(
     return interval
 
 
-def _name(cells: Cells, field: str) -> str:
+def _required_cell(cells: Cells, field: str) -> str:
     if not cells.get(field):
         raise RecordRefusedError(f"the SMF record has no {field} field, which is required")
     return cells[field]
 
 
 def _field_key(name: str) -> str:
-    """A field's name as CSV and JSON have it alike: `Open (DATE)`, `openDate`."""
+    """Normalize a field's name, so that CSV's `Open (DATE)` equals JSON's `openDate`."""
     return re.sub(r"[^a-z0-9]", "", name.lower())
 
 
-def _text(value: object) -> str:
-    """A cell: padded, or as `="800"`, which keeps spreadsheets from reading a number."""
+def _cell_text(value: object) -> str:
+    """Strip a cell's padding, and the `="800"` form that keeps spreadsheets from converting it."""
     text = "" if value is None else str(value)
     quoted = _QUOTED.fullmatch(text.strip())
     return (quoted[1] if quoted else text).strip()

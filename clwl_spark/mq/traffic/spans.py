@@ -1,6 +1,6 @@
-"""OTLP/JSON of the OpenTelemetry Collector: the puts among the spans of IBM MQ.
+"""Parse the puts among IBM MQ's spans, from the OpenTelemetry Collector's OTLP/JSON.
 
-Bodies, users and connection names are not looked at.
+Bodies, users and connection names are ignored.
 """
 
 from collections.abc import Iterator
@@ -20,33 +20,34 @@ _CODES: Final = {name: code for code, name in REASON_TEXTS.items()}
 
 
 def is_of_spans(document: Document) -> bool:
-    """Whether a document is a batch of spans."""
+    """Return whether a JSON document is a batch of OpenTelemetry spans."""
     return isinstance(document.get("resourceSpans"), list)
 
 
 def span_records(document: Document) -> Iterator[Record | RecordRefusedError]:
-    """The rows of a document's puts, a message and where it went; errors where one is unusable."""
+    """Yield the message and the observed route of each put span, or its error."""
     for resource in json_objects(document["resourceSpans"]):
         qmgr = attributes(resource.get("resource", {})).get("service.name")
         for scope in json_objects(resource.get("scopeSpans", [])):
             for span in json_objects(scope.get("spans", [])):
                 try:
-                    yield from _put(span, qmgr)
+                    yield from _put_records(span, qmgr)
                 except RecordRefusedError as error:
                     yield error
 
 
-def _put(span: Document, qmgr: object) -> Iterator[Record]:
+def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
+    """Yield a put span's observed route, preceded by its message if the put succeeded."""
     fields = attributes(span)
-    if _text(fields.get("messaging.operation.name")) not in _PUTS:
+    if _text_or_none(fields.get("messaging.operation.name")) not in _PUTS:
         return
-    name = _text(fields.get("messaging.destination.name"))
+    name = _text_or_none(fields.get("messaging.destination.name"))
     if not isinstance(qmgr, str) or not qmgr or not name:
         raise RecordRefusedError(
             "the OpenTelemetry span of a put is missing service.name or "
             "messaging.destination.name, so its queue manager or queue is unknown"
         )
-    xmitq = _text(fields.get(f"{_MQ}destination.transmission_queue"))
+    xmitq = _text_or_none(fields.get(f"{_MQ}destination.transmission_queue"))
     # On a transmission queue the message is wrapped in one that has an identifier of its own.
     wrapped = fields.get(f"{_MQ}message.original_message_id") if xmitq else None
     put = {
@@ -55,9 +56,9 @@ def _put(span: Document, qmgr: object) -> Iterator[Record]:
         "object_name": name,
         "object_qmgr": "",
         "put_time": otlp_time(span, "startTimeUnixNano", _NO_PUT_TIME),
-        "message_id": _identifier(wrapped or fields.get("messaging.message.id")),
+        "message_id": _parse_message_id(wrapped or fields.get("messaging.message.id")),
     }
-    reason = _reason(fields.get(f"{_MQ}application.reason_code"))
+    reason = _parse_reason(fields.get(f"{_MQ}application.reason_code"))
     if reason == 0:
         length = fields.get("messaging.message.body.size")
         more = {
@@ -70,15 +71,15 @@ def _put(span: Document, qmgr: object) -> Iterator[Record]:
         {
             **put,
             "reason": reason,
-            "resolved_object": _text(fields.get(f"{_MQ}destination.resolved_name")),
-            "dest_qmgr": _text(fields.get(f"{_MQ}destination.resolved_qmgr_name")),
+            "resolved_object": _text_or_none(fields.get(f"{_MQ}destination.resolved_name")),
+            "dest_qmgr": _text_or_none(fields.get(f"{_MQ}destination.resolved_qmgr_name")),
             "xmitq": xmitq,
         },
     )
 
 
 def attributes(owner: object) -> dict[str, Any]:
-    """Attributes by key; each value has one member, whose name is its type."""
+    """Return an OTLP object's attributes by key, unwrapped from their {type: value} form."""
     by_key: dict[str, Any] = {}
     for pair in json_objects(owner.get("attributes", []) if isinstance(owner, dict) else []):
         value = pair.get("value")
@@ -97,7 +98,7 @@ def _int_if_possible(content: object) -> object:
         return content
 
 
-def _text(value: object) -> str | None:
+def _text_or_none(value: object) -> str | None:
     return value.rstrip() or None if isinstance(value, str) else None
 
 
@@ -109,7 +110,7 @@ def otlp_time(owner: Document, field: str, problem: str) -> datetime:
         raise RecordRefusedError(problem) from error
 
 
-def _identifier(value: object) -> bytes | None:
+def _parse_message_id(value: object) -> bytes | None:
     try:
         return bytes.fromhex(value) if isinstance(value, str) else None
     except ValueError as error:
@@ -119,8 +120,8 @@ def _identifier(value: object) -> bytes | None:
         ) from error
 
 
-def _reason(value: object) -> int:
-    """MQRC_NONE, or the MQRC's number; one whose name is not known is refused."""
+def _parse_reason(value: object) -> int:
+    """Convert a span's reason to its number, with 0 for none. Reject an unknown name."""
     if value in (None, "MQRC_NONE"):
         return 0
     if isinstance(value, str) and value in _CODES:
