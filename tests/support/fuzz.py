@@ -6,7 +6,7 @@
 The tests' own samples and the files of the folders are the start; libFuzzer changes them and keeps
 what reaches new code. Whatever the bytes are, reading them ends within `SLOWEST_SECONDS`, and
 `loading_laws`, `reading_laws` or `evidence_laws` hold. What is found becomes a case of
-`test_any_file.py`, `test_mq_bad_input.py` or `test_evidence.py`.
+`test_any_file.py`, `test_bad_input.py` or `test_evidence.py`.
 """
 
 import argparse

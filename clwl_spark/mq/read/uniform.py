@@ -26,13 +26,7 @@ from clwl_spark.mq.read.deployments import (
     channel_type,
 )
 from clwl_spark.mq.read.mqsc import Command
-from clwl_spark.mq.read.records import (
-    UNIFORM,
-    Definition,
-    PieceRefusedError,
-    Script,
-    TextState,
-)
+from clwl_spark.mq.read.records import UNIFORM, Definition, PieceRefusedError, Script, TextState
 from clwl_spark.mq.read.scan import scan
 from clwl_spark.mq.read.texts import FileReading, observer_of, read_states
 

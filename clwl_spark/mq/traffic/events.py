@@ -426,10 +426,7 @@ def monitoring_items(text: str) -> Items:
     """Yield the rows in amqsmon's output, and the records that are skipped or invalid."""
     for line, kind, data in _parse_amqsmon(text):
         if kind not in _TYPES:
-            yield (
-                line,
-                UnusablePiece(f"MonitoringType: {kind}", "unknown MonitoringType"),
-            )
+            yield line, UnusablePiece(f"MonitoringType: {kind}", "unknown MonitoringType")
             continue
         document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
         yielded = 0
