@@ -1,1 +1,13 @@
-"""From a request (who puts to what) to its plan: name resolution, candidate rows, routes."""
+"""Turn requests (who puts to what) into plans (the routes that each put can take).
+
+Start with `plans.make_plans`. It resolves names (`names`, or `topics` for publications), lists the
+`candidates` and applies the `rules`. `facts` then packs the plans for routing.
+
+Many functions take the same arguments:
+
+- `topology`: the snapshots' tables.
+- `senders`: one row per putting queue manager, from `snapshots.views.describe_viewers`. The column
+  `viewer` names it, while `qmgr` names the owner of an object.
+- `materialize`: applied to frames that several steps read. Without it, Spark recomputes them for
+  each step, and planning takes about seven times as long.
+"""

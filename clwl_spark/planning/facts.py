@@ -1,4 +1,10 @@
-"""The inputs of name resolution, as one row for each queue manager."""
+"""Pack a sender's plans, routes and attributes into one JSON document: its routing *facts*.
+
+The document joins the messages as one row of data, so that workers need no tables. Documents are
+built with Arrow, for a bounded group of senders at a time.
+
+Source: SEMANTICS 1 (S2, S3), 5 (CLWLMRUC, resets), 7 (transmission queues), P1.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -28,14 +34,6 @@ from clwl_spark.snapshots.views import (
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow, with_one_of
 from clwl_spark.tables import columns as c
 
-# MERGED facts:
-# All that routing needs to know of one queue manager, as one row of data that joins the stream.
-#
-# This module defines that document and reads it. `facts_in_memory` builds it.
-#
-# Source: SEMANTICS 5 (CLWLMRUC, resets), 7 (transmission queues).
-
-
 FACTS: Final = "facts"
 PLANS: Final = "plans"
 ROUTES: Final = "routes"
@@ -49,7 +47,7 @@ AVAILABLE: Final = "available"
 """Pairs of a snapshot's position and the sender's `available_channels` from there on."""
 STEPS: Final = "steps"
 STEP_COLUMNS: Final = (c.PLAN_ID, "since", "to")
-"""Another plan takes a plan's place from a microsecond on, until the next one does."""
+"""From the microsecond `since` until the next step, the plan `to` replaces `plan_id`."""
 PLAN_COLUMNS: Final = (
     c.PLAN_ID,
     c.SNAPSHOT_ID,
@@ -80,21 +78,16 @@ CURRENT_COLUMNS: Final = (c.CHANNEL, c.REMOTE_QMGR, c.XMITQ)
 
 
 def senders(view_keys: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """What each queue manager has to do with routes beyond the plans.
+    """Return CLWLMRUC and the transmission queue settings of each (snapshot_id, viewer).
 
-    Args:
-        view_keys: (snapshot_id, viewer), distinct.
-        topology: the tables.
-
-    Grain: one row per (snapshot_id, viewer): CLWLMRUC, DEFCLXQ, the transmission queues with a
-    CLCHNAME, and the transmission queues that channels are associated with now.
+    The settings are DEFCLXQ, the queues with a CLCHNAME, and the queues that channels use now.
     """
     return senders_among(viewers(view_keys, topology), topology)
 
 
-def senders_among(known: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """As `senders`, of queue managers of which `viewers` is known."""
-    queues = own_definitions(known, topology).where(
+def senders_among(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """Return the rows of `sender_attributes`, given the result of `describe_viewers`."""
+    queues = own_definitions(senders, topology).where(
         (F.col(c.USAGE) == Usage.XMITQ.value)
         & (F.col(c.CLCHNAME) != "")
         & (F.col(c.QTYPE) != QueueType.QMODEL.value)
@@ -109,14 +102,14 @@ def senders_among(known: DataFrame, topology: TopologyFrames) -> DataFrame:
         F.collect_list(F.struct(*CURRENT_COLUMNS)).alias(CURRENT)
     )
     return (
-        known.select(*VIEW_KEY, c.CLWLMRUC, c.DEFCLXQ)
+        senders.select(*VIEW_KEY, c.CLWLMRUC, c.DEFCLXQ)
         .join(defined, list(VIEW_KEY), "left")
         .join(current, list(VIEW_KEY), "left")
     )
 
 
 def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
-    """What a row of `senders` says of transmission queues."""
+    """Convert a row of `sender_attributes` into the sender's transmission queue settings."""
     return TransmissionQueues(
         defclxq=sender.get(c.DEFCLXQ) or DefaultTransmissionQueue.SCTQ.value,
         definitions=[(x[NAME], x[c.CLCHNAME]) for x in sender.get(DEFINITIONS) or ()],
@@ -125,19 +118,10 @@ def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
 
 
 def read_document(document: str | None) -> dict[str, Any]:
-    """The lists of a document of `facts_in_memory`; None = of a queue manager without plans.
-
-    PLANS and ROUTES are there always, with all their columns.
-    """
+    """Parse a sender's facts; None means no plans. PLANS and ROUTES always have all columns."""
     lists: dict[str, Any] = from_json(document) if document else {}
     columns = {PLANS: PLAN_COLUMNS, ROUTES: ROUTE_COLUMNS}
     return lists | {x: lists.get(x) or {name: [] for name in names} for x, names in columns.items()}
-
-
-# MERGED facts_in_memory:
-# Build the documents of `planning.facts` with Arrow, for a bounded group of senders at a time.
-#
-# Source: SEMANTICS 1 (S2, S3), 5 (CLWLMRUC, resets), 7 (transmission queues), P1.
 
 
 PLANS_AT_ONCE: Final = 200_000
@@ -149,7 +133,9 @@ DOCUMENTS: Final = pa.schema([(c.QMGR, pa.string()), (FACTS, pa.string())])
 _CHANNEL: Final = pa.schema([(x, pa.string()) for x in (c.QMGR, c.REMOTE_QMGR, c.CHANNEL)])
 _SENDER: Final = [c.SNAPSHOT_ID, c.QMGR]
 _ATTRIBUTES: Final = (c.CLWLMRUC, c.DEFCLXQ)
-_OWN: Final = (pc.field(c.OBSERVER) == EVERYBODY) | (pc.field(c.OBSERVER) == pc.field(c.QMGR))
+_IS_OWNERS_VIEW: Final = (pc.field(c.OBSERVER) == EVERYBODY) | (
+    pc.field(c.OBSERVER) == pc.field(c.QMGR)
+)
 Rows = list[dict[str, Any]]
 Columns = dict[str, NDArray[np.object_]]
 BySender = dict[tuple[str, str], Rows]
@@ -200,7 +186,7 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
     available: Mapping[str, Any] | None = None,
     by_factor: bool = False,
 ) -> pa.Table:
-    """Build the facts of one of `sender_groups`.
+    """Build the routing facts of the senders in one of the `sender_groups`.
 
     Args:
         plans: rows of route_plans: PLAN_COLUMNS and `qmgr`.
@@ -211,36 +197,38 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
         resets: by queue manager, the snapshots that reset its history.
         steps: (qmgr, *STEP_COLUMNS).
         available: by queue manager, its `AVAILABLE`.
-        by_factor: of the semantics that the plans were made by.
+        by_factor: `Semantics.by_factor` of the plans.
 
     Grain: one row per queue manager with plans: (qmgr, facts). `facts` is a JSON document with
-    BY_FACTOR, the lists SENDERS and RESETS, and PLANS, ROUTES and STEPS, which are a list for each
-    column, as is CURRENT in SENDERS.
+    BY_FACTOR, the lists SENDERS and RESETS, and PLANS, ROUTES and STEPS. These three have a list
+    for each column, and so has CURRENT in SENDERS.
     """
     routes = candidates.filter(pc.is_null(candidates[c.ELIMINATED_BY])).select(ROUTE_COLUMNS)
     routes = routes.join(plans.select([c.PLAN_ID, c.QMGR]), c.PLAN_ID, join_type="inner")
-    senders = _sender_rows(plans, None if chosen is None else _channels(routes, chosen), topology)
-    steps_of = {} if steps is None else _by_qmgr(steps, STEP_COLUMNS)
-    routes_of = _by_qmgr(routes, ROUTE_COLUMNS)
+    senders = _sender_rows(
+        plans, None if chosen is None else _distinct_channels(routes, chosen), topology
+    )
+    qmgr_steps = {} if steps is None else _columns_by_qmgr(steps, STEP_COLUMNS)
+    qmgr_routes = _columns_by_qmgr(routes, ROUTE_COLUMNS)
     documents = {
         qmgr: to_json(
             {
-                PLANS: of_qmgr,
-                ROUTES: routes_of.get(qmgr),
+                PLANS: qmgr_plans,
+                ROUTES: qmgr_routes.get(qmgr),
                 SENDERS: senders[qmgr],
                 RESETS: (resets or {}).get(qmgr),
                 BY_FACTOR: by_factor,
-                **({STEPS: steps_of[qmgr]} if qmgr in steps_of else {}),
+                **({STEPS: qmgr_steps[qmgr]} if qmgr in qmgr_steps else {}),
                 **({AVAILABLE: available[qmgr]} if available else {}),
             },
             fallback=np.ndarray.tolist,
         )
-        for qmgr, of_qmgr in _by_qmgr(plans, PLAN_COLUMNS).items()
+        for qmgr, qmgr_plans in _columns_by_qmgr(plans, PLAN_COLUMNS).items()
     }
     return pa.table({c.QMGR: list(documents), FACTS: list(documents.values())}, schema=DOCUMENTS)
 
 
-def _channels(*used: pa.Table) -> pa.Table:
+def _distinct_channels(*used: pa.Table) -> pa.Table:
     """Return the distinct (qmgr, remote_qmgr, channel) of routes or of balancing history."""
     chosen = [x.select([c.QMGR, c.DEST_QMGR, c.CHANNEL]) for x in used]
     channels = pa.concat_tables([x.rename_columns(_CHANNEL.names).cast(_CHANNEL) for x in chosen])
@@ -250,14 +238,14 @@ def _channels(*used: pa.Table) -> pa.Table:
 def _sender_rows(
     plans: pa.Table, used: pa.Table | None, topology: Mapping[str, ds.Dataset | DataFrame]
 ) -> dict[str, Rows]:
-    """Return each queue manager's SENDERS: a row per snapshot, as in `planning.facts.senders`."""
+    """Return each queue manager's CLWLMRUC and transmission queue settings, a row per snapshot."""
     senders = plans.group_by(_SENDER).aggregate([])
-    tables = {name: _of_senders(table, senders) for name, table in topology.items()}
-    qmgrs = _own_qmgrs(senders, tables["queue_managers"])
-    definitions = _definitions(senders, tables["queues"])
+    tables = {name: _narrow_to_senders(table, senders) for name, table in topology.items()}
+    qmgrs = _qmgr_rows(senders, tables["queue_managers"])
+    definitions = _clchname_queues(senders, tables["queues"])
     by_channel = (x for x, y in qmgrs.items() if y[c.DEFCLXQ] == DefaultTransmissionQueue.CHANNEL)
-    separating = {qmgr for _, qmgr in (*definitions, *by_channel)}
-    current = _current(used, tables["channel_status"], separating)
+    with_own_xmitqs = {qmgr for _, qmgr in (*definitions, *by_channel)}
+    current = _current_xmitqs(used, tables["channel_status"], with_own_xmitqs)
     by_qmgr: dict[str, Rows] = defaultdict(list)
     for sender in zip(*(senders[x].to_pylist() for x in _SENDER), strict=True):
         snapshot_id, qmgr = sender
@@ -272,8 +260,8 @@ def _sender_rows(
     return by_qmgr
 
 
-def _of_senders(table: ds.Dataset | DataFrame, senders: pa.Table) -> ds.Dataset | DataFrame:
-    """Narrow a topology table towards the senders' rows. Others may remain."""
+def _narrow_to_senders(table: ds.Dataset | DataFrame, senders: pa.Table) -> ds.Dataset | DataFrame:
+    """Filter a topology table cheaply, keeping at least the senders' rows."""
     snapshots, qmgrs = (pc.unique(senders[x]) for x in _SENDER)
     if isinstance(table, DataFrame) and (rows := rows_at_hand(table)) is not None:
         table = ds.dataset(rows)
@@ -284,39 +272,46 @@ def _of_senders(table: ds.Dataset | DataFrame, senders: pa.Table) -> ds.Dataset 
     return table.filter(pc.field(c.SNAPSHOT_ID).isin(snapshots))
 
 
-def _collected(table: DataFrame, columns: Sequence[str]) -> ds.Dataset:
+def _collect_dataset(table: DataFrame, columns: Sequence[str]) -> ds.Dataset:
     return ds.dataset(to_arrow(table.select(*columns)))
 
 
-def _own_qmgrs(
+def _qmgr_rows(
     senders: pa.Table, table: ds.Dataset | DataFrame
 ) -> dict[tuple[str, str], dict[str, Any]]:
-    """The senders' rows: everybody's, or their own where there is one (S2)."""
+    """Return each sender's queue manager row: from its own view, or else the default view (S2)."""
     columns = [*_SENDER, c.OBSERVER, *_ATTRIBUTES]
     if isinstance(table, DataFrame):
-        table = _collected(table.where(F.col(c.OBSERVER).isin(EVERYBODY, F.col(c.QMGR))), columns)
-    rows = _matching(table.filter(_OWN), senders).to_table(columns).to_pylist()
+        table = _collect_dataset(
+            table.where(F.col(c.OBSERVER).isin(EVERYBODY, F.col(c.QMGR))), columns
+        )
+    rows = _semi_join(table.filter(_IS_OWNERS_VIEW), senders).to_table(columns).to_pylist()
     rows.sort(key=lambda row: row[c.OBSERVER] != EVERYBODY)
     return {(row[c.SNAPSHOT_ID], row[c.QMGR]): row for row in rows}
 
 
 def _with_defaults(row: Mapping[str, Any]) -> dict[str, Any]:
-    """A sender's attributes, MQ's defaults in place of nulls (P1)."""
+    """Select a sender's CLWLMRUC and DEFCLXQ, with MQ's defaults in place of nulls (P1)."""
     defaults = DEFAULTS["queue_managers"]
     return {x: defaults[x] if row.get(x) is None else row[x] for x in _ATTRIBUTES}
 
 
-def _definitions(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySender:
-    """The senders' transmission queues with a CLCHNAME, by the row of the lowest cluster (P3)."""
+def _clchname_queues(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySender:
+    """Find the senders' transmission queues with a CLCHNAME, by the lowest cluster's row (P3)."""
     names = [*_SENDER, c.QUEUE]
     columns = [*names, c.CLUSTER, c.OBSERVER, c.QTYPE, c.USAGE, c.CLCHNAME]
     if isinstance(table, DataFrame):
         with_pattern = table.where(F.col(c.CLCHNAME) != "").select(*names)
-        table = _collected(table.join(with_pattern, names, "left_semi"), columns)
-    own = table.filter(_OWN)
-    is_one = (pc.field(c.USAGE) == Usage.XMITQ.value) & (pc.field(c.CLCHNAME) != "")
-    named = _matching(own.filter(is_one), senders).to_table(names).group_by(names).aggregate([])
-    rows = _matching(own, named).to_table(columns).to_pylist()
+        table = _collect_dataset(table.join(with_pattern, names, "left_semi"), columns)
+    defined = table.filter(_IS_OWNERS_VIEW)
+    has_pattern = (pc.field(c.USAGE) == Usage.XMITQ.value) & (pc.field(c.CLCHNAME) != "")
+    keys = (
+        _semi_join(defined.filter(has_pattern), senders)
+        .to_table(names)
+        .group_by(names)
+        .aggregate([])
+    )
+    rows = _semi_join(defined, keys).to_table(columns).to_pylist()
     rows.sort(key=lambda row: (row[c.CLUSTER] or "", row[c.OBSERVER] == EVERYBODY), reverse=True)
     by_sender: BySender = defaultdict(list)
     for row in {tuple(row[x] for x in names): row for row in rows}.values():
@@ -326,23 +321,23 @@ def _definitions(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySender:
     return by_sender
 
 
-def _current(
-    used: pa.Table | None, table: ds.Dataset | DataFrame, separating: Collection[str]
+def _current_xmitqs(
+    used: pa.Table | None, table: ds.Dataset | DataFrame, with_own_xmitqs: Collection[str]
 ) -> dict[tuple[str, ...], Columns]:
-    """The transmission queues that channels are associated with now, unless that is the default.
+    """Find the transmission queue that each channel uses now, unless it is the default one.
 
     Args:
-        used: the channels that matter (`_channels`); None = all.
+        used: the result of `_distinct_channels`; None = all channels.
         table: channel_status.
-        separating: queue managers whose definitions may give a channel another queue than SCTQ.
+        with_own_xmitqs: queue managers that may give a channel another queue than SCTQ.
     """
-    # Few of thousands of queue managers host what is asked for: the others are not joined.
+    # Few of the thousands of queue managers host a requested queue, so filter before the join.
     partners = None if used is None else pc.unique(used[c.REMOTE_QMGR]).to_pylist()
 
     def matters(col: Callable[[str], Any]) -> Any:  # noqa: ANN401  (Spark's column or Arrow's)
         is_special = col(c.XMITQ) != SCTQ
-        if separating:
-            is_special |= col(c.QMGR).isin([*separating])
+        if with_own_xmitqs:
+            is_special |= col(c.QMGR).isin([*with_own_xmitqs])
         return (col(c.XMITQ) != "") & is_special
 
     def is_used(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
@@ -353,43 +348,43 @@ def _current(
     if partners == []:
         return {}
     if isinstance(table, DataFrame):
-        table = _collected(table.where(matters(F.col) & is_used(F.col)), columns)
-    elif not separating and not table.filter(matters(pc.field)).count_rows():
+        table = _collect_dataset(table.where(matters(F.col) & is_used(F.col)), columns)
+    elif not with_own_xmitqs and not table.filter(matters(pc.field)).count_rows():
         return {}  # counting reads one column, not six
     else:
         table = table.filter(matters(pc.field) & is_used(pc.field))
-    rows = (table if used is None else _matching(table, used)).to_table(columns)
-    return _grouped(rows, _SENDER, CURRENT_COLUMNS)
+    rows = (table if used is None else _semi_join(table, used)).to_table(columns)
+    return _columns_by_key(rows, _SENDER, CURRENT_COLUMNS)
 
 
-def _matching(table: ds.Dataset, keys: pa.Table) -> ds.Dataset:
-    """The rows that agree with one of the keys in all its columns."""
+def _semi_join(table: ds.Dataset, keys: pa.Table) -> ds.Dataset:
+    """Keep the rows that match one of the keys in all of its columns."""
     return table.join(ds.dataset(keys), keys=keys.column_names, join_type="left semi")
 
 
-def _by_qmgr(rows: pa.Table, names: Sequence[str]) -> dict[str, Columns]:
-    """The columns of each queue manager's rows."""
-    return {qmgr: columns for (qmgr,), columns in _grouped(rows, [c.QMGR], names).items()}
+def _columns_by_qmgr(rows: pa.Table, names: Sequence[str]) -> dict[str, Columns]:
+    """Split a table by queue manager into NumPy columns."""
+    return {qmgr: columns for (qmgr,), columns in _columns_by_key(rows, [c.QMGR], names).items()}
 
 
-def _grouped(
+def _columns_by_key(
     rows: pa.Table, by: Sequence[str], names: Sequence[str]
 ) -> dict[tuple[str, ...], Columns]:
-    """The columns of the rows of each key."""
+    """Split a table by some key columns into NumPy columns."""
     numbered = rows.select(by).append_column("row", pa.array(np.arange(rows.num_rows)))
     groups = numbered.group_by(by, use_threads=False).aggregate([("row", "list")])
-    places = groups["row_list"].combine_chunks()
-    columns = {name: _cells(rows[name], places.values) for name in names}
+    indexes = groups["row_list"].combine_chunks()
+    columns = {name: _take_objects(rows[name], indexes.values) for name in names}
     keys = zip(*(groups[x].to_pylist() for x in by), strict=True)
     return {
         key: {name: column[start:end] for name, column in columns.items()}
-        for key, (start, end) in zip(keys, pairwise(places.offsets.to_pylist()), strict=True)
+        for key, (start, end) in zip(keys, pairwise(indexes.offsets.to_pylist()), strict=True)
     }
 
 
-def _cells(column: pa.ChunkedArray, places: pa.Array) -> NDArray[np.object_]:
-    """(places,) a column's cells; equal ones are one object, as routes repeat few names."""
+def _take_objects(column: pa.ChunkedArray, indexes: pa.Array) -> NDArray[np.object_]:
+    """Take cells as Python objects. Equal cells share one object, since routes repeat few names."""
     coded = column.combine_chunks().dictionary_encode(null_encoding="encode")
     distinct = np.array(coded.dictionary.to_pylist(), dtype=np.object_)
-    cells: NDArray[np.object_] = distinct[coded.indices.take(places).to_numpy()]
+    cells: NDArray[np.object_] = distinct[coded.indices.take(indexes).to_numpy()]
     return cells

@@ -1,7 +1,8 @@
-"""Name resolution of many requests: gather what each queue manager knows, then resolve.
+"""Resolve the names of many requests at once.
 
-Resolution walks definitions and is not relational, so Spark gathers, per snapshot and queue
-manager, the few definitions and names that the walk can ask for, and `resolve` walks.
+Resolution follows a chain of definitions, which does not suit SQL. So Spark gathers, for each
+snapshot and sender, the few definitions and names that the chain can reach, and `resolve` runs on
+those in Python.
 """
 
 from collections.abc import Iterable, Iterator
@@ -35,7 +36,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 
 NAME: Final = "name"
-_BEFORE_ALL: Final = "\0"
+_SEPARATOR: Final = "\0"
 """Sorts before any character of a name."""
 DEFINITION: Final = (
     c.QTYPE,
@@ -56,8 +57,8 @@ _MEMBERS: Final = "members"
 _FLAGS: Final = frozenset({"shared", c.PUT_ENABLED})
 
 
-def _listed(*columns: str) -> pa.DataType:
-    """A list of structs of texts and flags."""
+def _list_of_structs(*columns: str) -> pa.DataType:
+    """Return the Arrow type of a list of structs with these string and Boolean fields."""
     return pa.list_(pa.struct([(x, pa.bool_() if x in _FLAGS else pa.string()) for x in columns]))
 
 
@@ -76,74 +77,65 @@ _GATHERED: Final = from_arrow_schema(
     pa.schema(
         [
             *((x, pa.string()) for x in VIEW_KEY),
-            ("asked", _listed(c.OBJECT_NAME, c.OBJECT_QMGR)),
+            ("asked", _list_of_structs(c.OBJECT_NAME, c.OBJECT_QMGR)),
             *((x, pa.string()) for x in (c.DEFXMITQ, c.QSGNAME, c.SQQMNAME)),
             *((x, pa.bool_()) for x in (c.IGQ, c.QUEUES_COMPLETE)),
             (_MEMBERS, pa.list_(pa.string())),
-            ("definitions", _listed(NAME, *DEFINITION)),
-            ("seen_queues", _listed(NAME, c.DEFBIND)),
-            ("seen_qmgrs", _listed(NAME)),
+            ("definitions", _list_of_structs(NAME, *DEFINITION)),
+            ("seen_queues", _list_of_structs(NAME, c.DEFBIND)),
+            ("seen_qmgrs", _list_of_structs(NAME)),
         ]
     )
 )
 
 
 def resolutions(
-    requests: DataFrame, known: DataFrame, topology: TopologyFrames, keep: Materialize
+    requests: DataFrame, senders: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Resolve each distinct (O, R) of each sender.
+    """Resolve each distinct (snapshot_id, viewer, object_name, object_qmgr).
 
-    Args:
-        requests: (snapshot_id, viewer, object_name, object_qmgr), distinct.
-        known: `first_opens.with_first_opens` of the senders.
-        topology: the tables.
-        keep: what to do with frames that several steps read.
-
-    Grain: one row per row of `requests`, with the columns of `resolve.Resolution`.
+    Grain: one row per request, with the fields of `mq.algorithm.resolution.Resolution`.
     Source: SEMANTICS 2, S2a, P6.
     """
-    definitions = own_definitions(known, topology)
-    if keep is not inline:  # Reading a few rows twice costs less than a job.
-        definitions = keep(definitions)
-    names = keep(_names_of_interest(requests, definitions, known))
+    definitions = own_definitions(senders, topology)
+    if materialize is not inline:  # Reading a few rows twice is cheaper than a job.
+        definitions = materialize(definitions)
+    names = materialize(_reachable_names(requests, definitions, senders))
     gathered = (
         requests.groupBy(*VIEW_KEY)
         .agg(F.collect_list(F.struct(c.OBJECT_NAME, c.OBJECT_QMGR)).alias("asked"))
-        .join(sender_settings(known, topology), list(VIEW_KEY))
+        .join(sender_settings(senders, topology), list(VIEW_KEY))
     )
     for name, rows, columns in (
-        ("definitions", _only_named(definitions, names), (NAME, *DEFINITION)),
-        ("seen_queues", seen_queues(known, topology, names), (NAME, c.DEFBIND)),
-        ("seen_qmgrs", seen_qmgrs(known, topology, names), (NAME,)),
+        ("definitions", _definitions_with_names(definitions, names), (NAME, *DEFINITION)),
+        ("seen_queues", seen_queues(senders, topology, names), (NAME, c.DEFBIND)),
+        ("seen_qmgrs", seen_qmgrs(senders, topology, names), (NAME,)),
     ):
-        listed = rows.groupBy(*VIEW_KEY).agg(F.collect_list(F.struct(*columns)).alias(name))
-        gathered = gathered.join(listed, list(VIEW_KEY), "left")
+        collected = rows.groupBy(*VIEW_KEY).agg(F.collect_list(F.struct(*columns)).alias(name))
+        gathered = gathered.join(collected, list(VIEW_KEY), "left")
     known_to_have(gathered, _GATHERED)
-    return mapped(gathered, _resolve_batches, _ARROW_SCHEMA, keep)
+    return mapped(gathered, _resolve_batches, _ARROW_SCHEMA, materialize)
 
 
-def sender_settings(known: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """The attributes of the senders that resolution looks at, and the members of their groups.
-
-    Grain: one row per (snapshot_id, viewer).
-    """
+def sender_settings(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """Return each sender's name resolution attributes and its queue-sharing group's members."""
     names = (*VIEW_KEY, c.DEFXMITQ, c.QSGNAME, c.SQQMNAME, c.IGQ, c.QUEUES_COMPLETE)
     if not has_row(topology.queue_managers, lambda col: col(c.QSGNAME) != ""):
-        return known.select(*names, F.lit(None).cast("array<string>").alias(_MEMBERS))
+        return senders.select(*names, F.lit(None).cast("array<string>").alias(_MEMBERS))
     group = [c.SNAPSHOT_ID, c.QSGNAME]
     members = group_members(topology.queue_managers).groupBy(*group)
-    listed = members.agg(F.collect_list(c.QMGR).alias(_MEMBERS))
-    return known.select(*names).join(listed, group, "left").select(*names, _MEMBERS)
+    collected = members.agg(F.collect_list(c.QMGR).alias(_MEMBERS))
+    return senders.select(*names).join(collected, group, "left").select(*names, _MEMBERS)
 
 
-def own_definitions(known: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """The senders' own queue definitions, as resolution sees them.
+def own_definitions(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """Return the queues that each sender defines, with one row per (snapshot_id, viewer, name).
 
-    Grain: one row per (snapshot_id, viewer, name): the attributes of the row of the lowest
-    cluster name, and `shared` where some row is in a cluster of the sender's (S3, P3).
+    The attributes are those of the lowest cluster's row. `shared` is true if the queue is in one of
+    the sender's clusters (S3, P3).
     """
-    rows = own_rows(known, topology.queues, (c.QUEUE, c.CLUSTER)).join(
-        known.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
+    rows = own_rows(senders, topology.queues, (c.QUEUE, c.CLUSTER)).join(
+        senders.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
     )
     attributes = [x for x in (*DEFINITION, c.CLCHNAME) if x != "shared"]
     if is_seen_to_differ(topology.queues, (c.SNAPSHOT_ID, c.QMGR, c.QUEUE)):
@@ -160,28 +152,28 @@ def own_definitions(known: DataFrame, topology: TopologyFrames) -> DataFrame:
 
 
 def seen_queues(
-    known: DataFrame, topology: TopologyFrames, names: DataFrame | None = None
+    senders: DataFrame, topology: TopologyFrames, names: DataFrame | None = None
 ) -> DataFrame:
-    """The queues that the viewers see on other queue managers; of these names, or all.
+    """List the queue names that each sender sees on other queue managers; all, or among `names`.
 
     Grain: one row per (snapshot_id, viewer, name), with the DEFBIND of the lowest (qmgr, cluster).
     """
-    queues = _others_queues(known, topology, names).where(~_is_qmgr_alias())
-    # In one text: for structs Sail reserves many times the memory that they take.
-    lowest = F.min_by(c.DEFBIND, F.concat_ws(_BEFORE_ALL, c.QMGR, c.CLUSTER))
+    queues = _remote_queues(senders, topology, names).where(~_is_qmgr_alias())
+    # Compared as one string, because Sail reserves far too much memory for structs.
+    lowest = F.min_by(c.DEFBIND, F.concat_ws(_SEPARATOR, c.QMGR, c.CLUSTER))
     return queues.groupBy(*VIEW_KEY, NAME).agg(lowest.alias(c.DEFBIND))
 
 
 def seen_qmgrs(
-    known: DataFrame, topology: TopologyFrames, names: DataFrame | None = None
+    senders: DataFrame, topology: TopologyFrames, names: DataFrame | None = None
 ) -> DataFrame:
-    """The queue managers, and aliases of them on others, that the viewers see; as `seen_queues`.
+    """List the queue managers and remote aliases that each sender sees; all, or among `names`.
 
     Grain: one row per (snapshot_id, viewer, name).
     """
-    aliases = _others_queues(known, topology, names).where(_is_qmgr_alias())
-    sight = sight_of(known, CHANNELS_SIGHT)
-    looking = known.select(*VIEW_KEY, CLUSTERS, *sight)
+    aliases = _remote_queues(senders, topology, names).where(_is_qmgr_alias())
+    sight = sight_of(senders, CHANNELS_SIGHT)
+    looking = senders.select(*VIEW_KEY, CLUSTERS, *sight)
     channels = topology.cluster_channels.withColumn(NAME, F.col(c.QMGR))
     if names is not None:
         channels = channels.join(F.broadcast(names.select(NAME).distinct()), NAME, "left_semi")
@@ -191,12 +183,12 @@ def seen_qmgrs(
     return aliases.select(*VIEW_KEY, NAME).union(qmgrs.select(*VIEW_KEY, NAME)).distinct()
 
 
-def _others_queues(
-    known: DataFrame, topology: TopologyFrames, names: DataFrame | None
+def _remote_queues(
+    senders: DataFrame, topology: TopologyFrames, names: DataFrame | None
 ) -> DataFrame:
-    """The rows of others' queues in the viewer's clusters, with `name`; of these names, or all."""
-    sight = sight_of(known, QUEUES_SIGHT)
-    looking = known.select(*VIEW_KEY, CLUSTERS, *sight)
+    """Return other queue managers' queues in each sender's clusters; all, or among `names`."""
+    sight = sight_of(senders, QUEUES_SIGHT)
+    looking = senders.select(*VIEW_KEY, CLUSTERS, *sight)
     also: tuple[str, ...] = ()
     if names is not None:
         looking, also = names.join(looking, list(VIEW_KEY)), (NAME,)
@@ -205,19 +197,15 @@ def _others_queues(
     return rows.where(in_clusters(c.CLUSTER))
 
 
-def others_named(named: DataFrame, known: DataFrame, queues: DataFrame, name: str) -> DataFrame:
-    """The rows of others' queues whose name is in the column `name` of `named`.
+def others_named(rows: DataFrame, senders: DataFrame, queues: DataFrame, name: str) -> DataFrame:
+    """Join rows with the queues on other queue managers that have the name in their column `name`.
 
-    Args:
-        named: with snapshot_id, viewer and `name`.
-        known: `first_opens.with_first_opens` of the viewers.
-        queues: the table.
-        name: a column that the table does not have.
+    `rows` has snapshot_id and viewer. The table `queues` must not have a column `name`.
 
-    Grain: one row per (row of `named`, row of the table), with `first_open`.
+    Grain: one row per (row, visible queue row), with `first_open`.
     """
-    sight = sight_of(known, QUEUES_SIGHT)
-    looking = named.join(known.select(*VIEW_KEY, *sight), list(VIEW_KEY))
+    sight = sight_of(senders, QUEUES_SIGHT)
+    looking = rows.join(senders.select(*VIEW_KEY, *sight), list(VIEW_KEY))
     called = queues.withColumn(name, F.col(c.QUEUE))
     return others_asked(looking, called, sight, (name, (name,)))
 
@@ -226,42 +214,38 @@ def _is_qmgr_alias() -> Column:
     return (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
 
 
-def _names_of_interest(requests: DataFrame, definitions: DataFrame, known: DataFrame) -> DataFrame:
-    """Every name that a walk can come to: asked for, or named by a definition or the sender."""
+def _reachable_names(requests: DataFrame, definitions: DataFrame, senders: DataFrame) -> DataFrame:
+    """List every name that resolution can reach: requested, or named by a definition or default."""
     by_group = F.when(F.col(c.IGQ), QSG_TRANSMIT_QUEUE)
     columns = [
         requests.select(*VIEW_KEY, F.explode(F.array(c.OBJECT_NAME, c.OBJECT_QMGR)).alias(NAME)),
         definitions.where(F.col(c.QTYPE) != QueueType.QLOCAL.value).select(
             *VIEW_KEY, F.explode(F.array(c.TARGET, c.RNAME, c.RQMNAME, c.XMITQ)).alias(NAME)
         ),
-        known.select(*VIEW_KEY, F.explode(F.array(c.DEFXMITQ, by_group)).alias(NAME)),
+        senders.select(*VIEW_KEY, F.explode(F.array(c.DEFXMITQ, by_group)).alias(NAME)),
     ]
     return reduce(DataFrame.union, columns).where(F.col(NAME) != "").distinct()
 
 
-def _only_named(definitions: DataFrame, names: DataFrame) -> DataFrame:
-    """The definitions of these names."""
-    named = definitions.join(names, [*VIEW_KEY, NAME], "left_semi")
-    return named.select(*VIEW_KEY, NAME, *DEFINITION)
+def _definitions_with_names(definitions: DataFrame, names: DataFrame) -> DataFrame:
+    matching = definitions.join(names, [*VIEW_KEY, NAME], "left_semi")
+    return matching.select(*VIEW_KEY, NAME, *DEFINITION)
 
 
 def _resolve_batches(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """One row per (snapshot_id, viewer) in, one row per request out."""
+    """Resolve the gathered requests in a worker: one row per sender in, one per request out."""
     for batch in batches:
-        rows = [row for known in batch.to_pylist() for row in _resolve_row(known)]
+        rows = [row for sender in batch.to_pylist() for row in _resolve_sender(sender)]
         yield pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_ARROW_SCHEMA)))
 
 
 def knowledge(
     sender: Row, definitions: Iterable[Row], queues: Iterable[Row], qmgrs: Iterable[Row]
 ) -> QmgrView:
-    """What one queue manager knows.
+    """Assemble what one queue manager can resolve names against.
 
-    Args:
-        sender: its row of `sender_settings`.
-        definitions: its rows of `own_definitions`.
-        queues: its rows of `seen_queues`.
-        qmgrs: its rows of `seen_qmgrs`.
+    The arguments are its rows of `sender_settings`, `local_queue_definitions`, `visible_queues` and
+    `visible_qmgrs`.
     """
     return QmgrView(
         qmgr=sender[VIEWER],
@@ -282,12 +266,12 @@ def knowledge(
     )
 
 
-def _resolve_row(row: Row) -> Iterator[tuple[Any, ...]]:
-    """The requests of one sender, as cells in the order of `_ARROW_SCHEMA`."""
+def _resolve_sender(row: Row) -> Iterator[tuple[Any, ...]]:
+    """Resolve one sender's requests, and yield each result in the order of `_ARROW_SCHEMA`."""
     lists = (row[name] or () for name in ("definitions", "seen_queues", "seen_qmgrs"))
-    known = knowledge(row, *lists)
+    view = knowledge(row, *lists)
     for request in row["asked"]:
         name = request[c.OBJECT_NAME], request[c.OBJECT_QMGR]
-        x = resolve(known, *name)
+        x = resolve(view, *name)
         end = x.kind, x.reason, x.resolved_object, x.resolved_qmgr, x.path, x.bind_default, x.xmitq
         yield (row[c.SNAPSHOT_ID], row[VIEWER], *name, *end, x.failed_step, x.failed_object)

@@ -1,4 +1,4 @@
-"""Plan IDs, computed without an engine."""
+"""Compute plan IDs without importing Spark."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -10,14 +10,14 @@ from clwl_spark.tables import columns as c
 
 REQUESTS: Final = f"{c.PLAN_ID} bigint, {REQUEST_TYPES}"
 """The schema of requests with their plan IDs."""
-_HASHED_FROM: Final = 42
+_SPARK_SEED: Final = 42
 _SIGNED: Final = 1 << 63
 
 
-def spark_hash(words: Iterable[str | None]) -> int:
-    """Spark's `xxhash64` of strings."""
-    value = _HASHED_FROM
-    for word in words:
-        if word is not None:
-            value = xxhash.xxh64_intdigest(word.encode(), seed=value)
+def spark_hash(strings: Iterable[str | None]) -> int:
+    """Return what Spark's `xxhash64` returns for these strings."""
+    value = _SPARK_SEED
+    for string in strings:
+        if string is not None:
+            value = xxhash.xxh64_intdigest(string.encode(), seed=value)
     return value - 2 * _SIGNED if value >= _SIGNED else value

@@ -1,4 +1,15 @@
-"""Turn requests into plans: resolve the name, list the candidates, apply the rules."""
+"""Turn requests into plans: resolve the name, list the candidates, apply the rules.
+
+The rules run on plans and not on messages, because distinct requests are few.
+
+A route that the rules allow can still fail: a remote one if its cluster transmission queue is
+put-disabled, and a local one if STRMQOS(MUSTDUP) requires a copy that fails.
+
+Channel status, rank and priority affect neither name resolution nor which candidates exist. So
+`patch_candidates` makes variants of a plan from one lookup. Any other change needs full planning.
+
+Source: SEMANTICS 2, 3, 4, 9, R5, P36.
+"""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
@@ -60,12 +71,6 @@ from clwl_spark.spark.materialize import Materialize, as_it_is, broadcast_if_sma
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-# MERGED lookup:
-# Requests of each object type, looked up: how their names end, and what they choose from.
-#
-# Source: SEMANTICS 2, 3, 9, P36.
-
-
 _RESOLVED: Final = (
     c.PLAN_ID,
     c.KIND,
@@ -82,7 +87,7 @@ _RESOLVED: Final = (
 
 @dataclass(frozen=True, slots=True)
 class LookupContext:
-    """What requests of every type are looked up in: the senders, the tables, and how."""
+    """The senders, tables and settings with which requests of every object type are looked up."""
 
     senders: DataFrame
     topology: TopologyFrames
@@ -90,20 +95,17 @@ class LookupContext:
     is_onward: bool
     materialize: Materialize
 
-    def channels(self, known: DataFrame, ends: DataFrame) -> DataFrame:
-        """`channels_asked` with status."""
-        in_view = channels_asked(known, self.topology, ends)
-        return self.materialize(with_channel_status(in_view, self.topology, ends))
+    def channels(self, senders: DataFrame, targets: DataFrame) -> DataFrame:
+        """Return the channels to some destinations that the senders see, with their status."""
+        in_view = channels_asked(senders, self.topology, targets)
+        return self.materialize(with_channel_status(in_view, self.topology, targets))
 
 
 @dataclass(frozen=True, slots=True)
 class LookupResult:
-    """What requests of one type come to.
+    """The resolved names and the candidates of the requests of one object type.
 
-    Attributes:
-        resolved: one row per request, as name resolution ends.
-        candidates: that they have to choose from.
-        opened: (plan_id), those that have something by a first open; some may be there twice.
+    `opened` has the plan_id of each request that depends on a first open, possibly twice.
     """
 
     resolved: DataFrame
@@ -111,38 +113,37 @@ class LookupResult:
     opened: DataFrame
 
 
-def _look_up_queues(requests: DataFrame, looking: LookupContext) -> LookupResult:
-    """Puts to queues."""
-    known, topology, keep = looking.senders, looking.topology, looking.materialize
-    queues = keep(_resolved_queues(requests, known, topology, keep))
+def _look_up_queues(requests: DataFrame, context: LookupContext) -> LookupResult:
+    """Resolve puts to queues, and list their candidates."""
+    senders, topology, materialize = context.senders, context.topology, context.materialize
+    queues = materialize(_resolve_queue_requests(requests, senders, topology, materialize))
     parts = [
-        instances_of(queues.where(F.col(c.KIND) == kind).drop(c.KIND), known, topology)
-        for kind, instances_of in _of_kinds(queues).items()
+        list_instances(queues.where(F.col(c.KIND) == kind).drop(c.KIND), senders, topology)
+        for kind, list_instances in _instance_builders(queues).items()
     ]
-    instances = keep(reduce(DataFrame.unionByName, parts))
-    # Of all that a sender sees, only what hosts an instance: a thousand senders of a thousand
-    # queue managers see a million channels.
-    ends = instances.select(*VIEW_KEY, F.col(c.DEST_QMGR).alias(c.QMGR)).distinct()
-    ends = broadcast_if_small(ends, keep)
-    channels = looking.channels(known, ends)
+    instances = materialize(reduce(DataFrame.unionByName, parts))
+    # Only the hosts' channels are needed. A thousand senders can see a million channels in all.
+    hosts = instances.select(*VIEW_KEY, F.col(c.DEST_QMGR).alias(c.QMGR)).distinct()
+    hosts = broadcast_if_small(hosts, materialize)
+    channels = context.channels(senders, hosts)
     of_topics = (F.lit(None).cast("string").alias(x) for x in (c.CLROUTE, c.TOPICSTR))
     result = LookupResult(
         queues.select(*_RESOLVED, *of_topics),
         candidates(instances, channels),
-        _opened(instances, channels),
+        _first_open_plans(instances, channels),
     )
     if has_row(queues, lambda col: col(c.KIND) == PlanKind.TOPIC.value):
-        return _with_topic_aliases(result, queues, looking)
+        return _with_topic_aliases(result, queues, context)
     return result
 
 
 def _with_topic_aliases(
-    puts: LookupResult, queues: DataFrame, looking: LookupContext
+    puts: LookupResult, queues: DataFrame, context: LookupContext
 ) -> LookupResult:
     """Plan the puts that resolve to a topic object as publications; 2082 if there is none."""
     is_alias = F.col(c.KIND) == PlanKind.TOPIC.value
-    requests = looking.materialize(
-        aliased_publications(queues.where(is_alias), looking.senders, looking.topology)
+    requests = context.materialize(
+        aliased_publications(queues.where(is_alias), context.senders, context.topology)
     )
     unknown = {
         c.REASON: F.lit(Reason.UNKNOWN_ALIAS_BASE_Q.value),
@@ -152,66 +153,68 @@ def _with_topic_aliases(
     others = puts.resolved.join(requests.select(c.PLAN_ID), c.PLAN_ID, "left_anti").withColumns(
         {name: F.when(is_alias, value).otherwise(F.col(name)) for name, value in unknown.items()}
     )
-    topics = _look_up_topics(requests, looking)
+    topics = _look_up_topics(requests, context)
     resolved = (
         topics.resolved.drop(c.RESOLUTION_PATH, c.TOPICSTR)
         .join(queues.select(c.PLAN_ID, c.RESOLUTION_PATH), c.PLAN_ID)
         .join(requests.select(c.PLAN_ID, F.col(c.OBJECT_NAME).alias(c.TOPICSTR)), c.PLAN_ID)
     )
     return LookupResult(
-        looking.materialize(others.unionByName(resolved)),
+        context.materialize(others.unionByName(resolved)),
         puts.candidates.unionByName(topics.candidates),
         puts.opened.union(topics.opened),
     )
 
 
-def _of_kinds(queues: DataFrame) -> Mapping[str, Callable[..., DataFrame]]:
-    """What makes the instances of each kind, of those that there may be; of one at least."""
-    of_kinds = {PlanKind.QUEUE.value: queue_instances, PlanKind.QMGR.value: qmgr_instances}
+def _instance_builders(queues: DataFrame) -> Mapping[str, Callable[..., DataFrame]]:
+    """Return the function that lists instances, for QUEUE and each other kind that may occur."""
+    builders = {PlanKind.QUEUE.value: queue_instances, PlanKind.QMGR.value: qmgr_instances}
     rows = rows_at_hand(queues)
     if rows is None:
-        return of_kinds
+        return builders
     present = {PlanKind.QUEUE.value, *rows[c.KIND].to_pylist()}
-    return {kind: makes for kind, makes in of_kinds.items() if kind in present}
+    return {kind: build for kind, build in builders.items() if kind in present}
 
 
-def _look_up_topics(requests: DataFrame, looking: LookupContext) -> LookupResult:
-    """Publications."""
-    topology, edition = looking.topology, looking.edition
-    known = looking.senders.join(requests.select(*VIEW_KEY).distinct(), list(VIEW_KEY), "left_semi")
-    requests = published(requests, is_onward=looking.is_onward)
-    matched = looking.materialize(matching_topics(requests, known, topology))
-    ends = broadcast_if_small(topic_ends(matched, topology), looking.materialize)
-    channels = looking.channels(known, ends)
-    going = not_kept_local(requests, matched, known, topology, edition)
-    chosen = looking.materialize(
-        destinations(going, channels, topology, edition, looking.materialize)
+def _look_up_topics(requests: DataFrame, context: LookupContext) -> LookupResult:
+    """Match publications with their topic objects, and list their candidates."""
+    topology, edition = context.topology, context.edition
+    senders = context.senders.join(
+        requests.select(*VIEW_KEY).distinct(), list(VIEW_KEY), "left_semi"
+    )
+    requests = published(requests, is_onward=context.is_onward)
+    matched = context.materialize(matching_topics(requests, senders, topology))
+    targets = broadcast_if_small(topic_ends(matched, topology), context.materialize)
+    channels = context.channels(senders, targets)
+    outgoing = not_kept_local(requests, matched, senders, topology, edition)
+    chosen = context.materialize(
+        destinations(outgoing, channels, topology, edition, context.materialize)
     )
     disabled = None
     if has_row(topology.topics, lambda col: ~col(c.PUB_ENABLED)):
-        disabled = looking.materialize(rejected(requests, chosen, known, topology))
-        chosen = looking.materialize(chosen.join(disabled, c.PLAN_ID, "left_anti"))
+        disabled = context.materialize(rejected(requests, chosen, senders, topology))
+        chosen = context.materialize(chosen.join(disabled, c.PLAN_ID, "left_anti"))
     instances = topic_instances(chosen)
     return LookupResult(
         topic_resolutions(requests, matched, chosen, disabled),
         candidates(instances, channels),
-        _opened(instances, channels),
+        _first_open_plans(instances, channels),
     )
 
 
-def _opened(instances: DataFrame, channels: DataFrame) -> DataFrame:
-    """(plan_id) of those whose instances, or channels to them, are there by a first open (P36)."""
+def _first_open_plans(instances: DataFrame, channels: DataFrame) -> DataFrame:
+    """Select the plans that get an instance, or a channel to one, from a first open (P36)."""
     hosts = channels.where(F.col(c.FIRST_OPEN)).select(*VIEW_KEY, F.col(c.QMGR).alias(c.DEST_QMGR))
     by_host = instances.join(hosts.distinct(), [*VIEW_KEY, c.DEST_QMGR], "left_semi")
     return instances.where(F.col(c.FIRST_OPEN)).select(c.PLAN_ID).union(by_host.select(c.PLAN_ID))
 
 
-def _resolved_queues(
-    requests: DataFrame, known: DataFrame, topology: TopologyFrames, keep: Materialize
+def _resolve_queue_requests(
+    requests: DataFrame, senders: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Requests for queues with their resolution."""
+    """Add the result of name resolution to each request for a queue."""
     names = requests.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()
-    resolved = resolutions(names, known, topology, keep)
+    resolved = resolutions(names, senders, topology, materialize)
     return requests.join(resolved, [*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR])
 
 
@@ -219,36 +222,27 @@ MET_BY: Final[Mapping[ObjectType, Callable[[DataFrame, LookupContext], LookupRes
     ObjectType.QUEUE: _look_up_queues,
     ObjectType.TOPIC: _look_up_topics,
 }
-"""How requests of each object type are looked up; the frame has `qmgr` called viewer."""
+"""The lookup for each object type. In its requests, `qmgr` is renamed to `viewer`."""
 
 
-# MERGED failing_routes:
-# Routes that the rules allow but a put cannot take.
-#
-# A remote route fails if its cluster transmission queue is put-disabled. A local queue fails if it
-# has STRMQOS(MUSTDUP) and the copy to its STREAMQ fails.
-#
-# Source: SEMANTICS 2 (streaming queues), R5.
-
-
-def is_closed_xmitq(col: Callable[[str], Any]) -> Any:  # noqa: ANN401 - as of `views.has_row`
-    """Test for a put-disabled transmission queue."""
+def is_closed_xmitq(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+    """Match put-disabled transmission queues, with Spark's or Arrow's columns."""
     return (col(c.USAGE) == Usage.XMITQ.value) & ~col(c.PUT_ENABLED)
 
 
-def must_duplicate(col: Callable[[str], Any]) -> Any:  # noqa: ANN401 - as of `views.has_row`
-    """Test for a queue whose puts fail if their copies do."""
+def must_duplicate(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+    """Match STRMQOS(MUSTDUP) queues, whose puts fail if the copy does; for Spark or Arrow."""
     return (col(c.STRMQOS) == StreamQuality.MUSTDUP.value) & (col(c.STREAMQ) != "")
 
 
 def with_closed_xmitqs(
-    candidates: DataFrame, plans: DataFrame, known: DataFrame, topology: TopologyFrames
+    candidates: DataFrame, plans: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
     """Set `put_reason` of the remote candidates whose transmission queue is put-disabled.
 
     Few queue managers have such a queue, so their channels are matched on the driver.
     """
-    queues = own_definitions(known, topology).where(is_closed_xmitq(F.col))
+    queues = own_definitions(senders, topology).where(is_closed_xmitq(F.col))
     closed = {tuple(row) for row in queues.select(*VIEW_KEY, NAME).collect()}
     if not closed:
         return candidates
@@ -256,11 +250,11 @@ def with_closed_xmitqs(
     owners = frame_from_rows(spark, sorted({x[:2] for x in closed}), key)
     xmitqs = {
         (row[c.SNAPSHOT_ID], row[VIEWER]): transmission_queues(row.asDict(recursive=True))
-        for row in senders_among(known.join(owners, list(VIEW_KEY)), topology).collect()
+        for row in senders_among(senders.join(owners, list(VIEW_KEY)), topology).collect()
     }
-    senders = plans.select(c.PLAN_ID, c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER))
-    senders = senders.join(owners, list(VIEW_KEY))
-    remote = candidates.where(~F.col(c.IS_LOCAL)).join(senders, c.PLAN_ID)
+    plan_senders = plans.select(c.PLAN_ID, c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER))
+    plan_senders = plan_senders.join(owners, list(VIEW_KEY))
+    remote = candidates.where(~F.col(c.IS_LOCAL)).join(plan_senders, c.PLAN_ID)
     channels = remote.select(*VIEW_KEY, c.DEST_QMGR, c.CHANNEL).distinct().collect()
     rows = [
         (snapshot, qmgr, dest, channel, Reason.PUT_INHIBITED.value, xmitq)
@@ -270,14 +264,14 @@ def with_closed_xmitqs(
     if not rows:
         return candidates
     types = f"{key}, {c.DEST_QMGR} string, {c.CHANNEL} string, fails int, cause string"
-    failing = frame_from_rows(spark, rows, types).join(senders, list(VIEW_KEY)).drop(*VIEW_KEY)
+    failing = frame_from_rows(spark, rows, types).join(plan_senders, list(VIEW_KEY)).drop(*VIEW_KEY)
     return _with_failures(candidates, failing)
 
 
-def duplicated(plans: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """The plans that can end on an own MUSTDUP queue: (plan_id, snapshot_id, qmgr, streamq)."""
-    queues = own_definitions(known, topology).where(must_duplicate(F.col))
-    named = queues.select(
+def duplicated(plans: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """List the plans that can end on a local MUSTDUP queue, each with that queue's `streamq`."""
+    queues = own_definitions(senders, topology).where(must_duplicate(F.col))
+    streamed = queues.select(
         c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), F.col(NAME).alias(c.RESOLVED_OBJECT), c.STREAMQ
     )
     to_queues = plans.where(
@@ -286,20 +280,19 @@ def duplicated(plans: DataFrame, known: DataFrame, topology: TopologyFrames) -> 
         & F.col(c.KIND).isin(PlanKind.LOCAL.value, PlanKind.QUEUE.value)
         & (F.col(c.REASON) == 0)
     )
-    joined = to_queues.join(named, [c.SNAPSHOT_ID, c.QMGR, c.RESOLVED_OBJECT])
+    joined = to_queues.join(streamed, [c.SNAPSHOT_ID, c.QMGR, c.RESOLVED_OBJECT])
     return joined.select(c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, c.STREAMQ)
 
 
 def with_failed_copies(
     plans: DataFrame, candidates: DataFrame, streams: DataFrame, copies: DataFrame
 ) -> tuple[DataFrame, DataFrame]:
-    """Give plans of kind LOCAL, and local candidates, the reason of their failing copy.
+    """Fail the LOCAL plans and local candidates whose required copy to a streaming queue fails.
 
     Args:
         plans: before the rules.
-        candidates: theirs.
-        streams: `duplicated`.
-        copies: the plans of puts to these streaming queues.
+        streams: the result of `plans_with_required_copy`.
+        copies: the plans of puts to those streaming queues.
     """
     failed = copies.where(F.col(c.REASON) != 0).select(
         c.SNAPSHOT_ID, c.QMGR, F.col(c.OBJECT_NAME).alias(c.STREAMQ), F.col(c.REASON).alias("fails")
@@ -308,33 +301,26 @@ def with_failed_copies(
         c.PLAN_ID, "fails", F.col(c.STREAMQ).alias("cause")
     )
     fails = F.col("fails").isNotNull() & (F.col(c.KIND) == PlanKind.LOCAL.value)
-    ends = {
+    failure = {
         c.REASON: F.col("fails"),
         c.FAILED_STEP: F.lit(FailedStep.STREAMQ.value),
         c.FAILED_OBJECT: F.col("cause"),
     }
-    ended = plans.join(failing, c.PLAN_ID, "left").withColumns(
-        {name: F.when(fails, value).otherwise(F.col(name)) for name, value in ends.items()}
+    marked = plans.join(failing, c.PLAN_ID, "left").withColumns(
+        {name: F.when(fails, value).otherwise(F.col(name)) for name, value in failure.items()}
     )
     local = failing.withColumn(c.IS_LOCAL, F.lit(True))
-    return ended.select(*plans.columns), _with_failures(candidates, local)
+    return marked.select(*plans.columns), _with_failures(candidates, local)
 
 
 def _with_failures(candidates: DataFrame, failing: DataFrame) -> DataFrame:
-    """Mark candidates with `fails` and `cause` of the rows that agree in their other columns."""
+    """Set `put_reason` and `failed_object` from the `fails` and `cause` of matching rows."""
     key = [x for x in failing.columns if x in candidates.columns]
     marks = {
         c.PUT_REASON: F.coalesce("fails", c.PUT_REASON),
         c.FAILED_OBJECT: F.coalesce("cause", c.FAILED_OBJECT),
     }
     return candidates.join(failing, key, "left").withColumns(marks).select(*candidates.columns)
-
-
-# MERGED patch:
-# Copy the candidates of plans with other attribute values, ready to meet the rules again.
-#
-# A channel's status, or a rank or priority, does not affect name resolution or which candidates
-# exist. So many variants of a plan need only one lookup. Any other change needs full planning.
 
 
 BASE_ID: Final = "base_id"
@@ -351,14 +337,13 @@ def copied(rows: DataFrame, variants: DataFrame) -> DataFrame:
     """Copy plans or candidates once for each variant of their plan, with the variant's columns.
 
     Args:
-        rows: have `plan_id`.
         variants: `base_id`, the plan to copy; `plan_id`, the copy's; and any other columns.
     """
     return rows.withColumnRenamed(c.PLAN_ID, BASE_ID).join(variants, BASE_ID).drop(BASE_ID)
 
 
 def patched(candidates: DataFrame, variants: DataFrame, *edits: DataFrame) -> DataFrame:
-    """Return `copied` candidates with edits applied in order, and without `eliminated_by`.
+    """Copy candidates for each variant, apply edits in order, and drop `eliminated_by`.
 
     A column `new_X` of an edit replaces X unless it is null, and a new status brings its tier. The
     edit's other columns select the copies, and must be unique.
@@ -374,23 +359,12 @@ def patched(candidates: DataFrame, variants: DataFrame, *edits: DataFrame) -> Da
     return rows
 
 
-# MERGED plans:
-# Requests become plans: resolve the name, gather the candidates, apply the rules.
-#
-# Plans, not messages, meet the rules: distinct requests are few, messages are many.
-
-
 _CHOOSING: Final = (PlanKind.QUEUE.value, PlanKind.QMGR.value, PlanKind.TOPIC.value)
 
 
 @dataclass(frozen=True, slots=True)
 class Plans:
-    """What requests lead to.
-
-    Attributes:
-        plans: one row per request: `tables.ROUTE_PLANS` less `reset_epoch`.
-        candidates: one row per candidate: `tables.ROUTE_CANDIDATES`.
-    """
+    """Rows of `route_plans` (without `reset_epoch`) and of `route_candidates`."""
 
     plans: DataFrame
     candidates: DataFrame
@@ -398,13 +372,12 @@ class Plans:
 
 @dataclass(frozen=True, slots=True)
 class DraftPlans:
-    """What requests lead to before they meet the rules.
+    """Plans and their candidates before the rules are applied.
 
     Attributes:
-        plans: one row per request: as `Plans` has it, with the reason of the name alone.
-        candidates: one row per candidate, without `eliminated_by`.
-        known: `viewers` of the senders.
-        topology: the snapshots.
+        plans: one row per request. Its reason is only that of name resolution.
+        candidates: without `eliminated_by`.
+        known: the senders, from `describe_viewers`.
     """
 
     plans: DataFrame
@@ -415,13 +388,11 @@ class DraftPlans:
 
 @dataclass(frozen=True, slots=True)
 class RuleSet:
-    """Which rules plans meet.
+    """The version of the rules that planning applies, and the cluster workload exit if any.
 
     Attributes:
-        semantics: the lake's.
-        exit_function: the cluster workload exit, if there is one.
-        is_onward: puts are messages on their way: a publication that was received over a cluster
-            channel came from its `object_qmgr`, and goes on from a topic host (SEMANTICS 9).
+        is_onward: the puts are later hops. A publication that was received over a cluster channel
+            then came from its `object_qmgr`, and continues from a topic host (SEMANTICS 9).
     """
 
     semantics: Semantics = NEWEST
@@ -430,15 +401,14 @@ class RuleSet:
 
     @property
     def algorithm(self) -> Algorithm:
-        """Which order of the rules."""
         return self.semantics.algorithm
 
 
 def plan_id() -> Column:
-    """The plan's id: a hash of the request, so that it needs no look-up and never changes.
+    """Return the plan ID column: a hash of the request, so it needs no lookup and never changes.
 
-    64 bits: among a million plans two share an id with a chance of 3e-8; routing refuses such a
-    pair (`plan_maker.shared_id`).
+    It has 64 bits. Among a million plans, two collide with a chance of 3e-8, and routing then fails
+    with `plan_maker.id_collision_error`.
     """
     return F.xxhash64(*REQUEST)
 
@@ -446,40 +416,36 @@ def plan_id() -> Column:
 def make_plans(
     requests: DataFrame,
     topology: TopologyFrames,
-    ladder: RuleSet,
-    keep: Materialize = as_it_is,
+    rule_set: RuleSet,
+    materialize: Materialize = as_it_is,
     object_types: Collection[str] = tuple(ObjectType),
 ) -> Plans:
-    """Resolve requests, gather their candidates and apply the rules.
+    """Resolve requests, list their candidates and apply the rules.
 
     Args:
         requests: (plan_id, *REQUEST), distinct.
-        topology: the snapshots that the requests name.
-        ladder: which order of the rules, and the exit.
-        keep: what to do with frames that several steps read; without caching them here the
-            optimizer meets each step many times over.
-        object_types: those that the requests have; what other types need is left out.
-
-    Source: SEMANTICS 2, 3, 4, 9.
+        object_types: the types that occur in the requests. The steps for others are skipped.
     """
-    return judged_by(ladder, unjudged(requests, topology, ladder, keep, object_types), keep)
+    return judged_by(
+        rule_set, unjudged(requests, topology, rule_set, materialize, object_types), materialize
+    )
 
 
 def unjudged(
     requests: DataFrame,
     topology: TopologyFrames,
-    ladder: RuleSet,
-    keep: Materialize,
+    rule_set: RuleSet,
+    materialize: Materialize,
     object_types: Collection[str] = tuple(ObjectType),
 ) -> DraftPlans:
-    """Resolve requests and gather their candidates, whichever rules they meet then.
+    """Resolve requests and list their candidates, as `make_plans` does, but apply no rules.
 
-    Arguments as of `make_plans`. The ladder's rules only judge the copies of streaming queues.
+    The rules are used only to plan the copies of streaming queues.
     """
-    draft = _looked_up(requests, topology, ladder, keep, object_types)
+    draft = _look_up(requests, topology, rule_set, materialize, object_types)
     if not has_row(topology.queues, must_duplicate):
         return draft
-    streams = keep(duplicated(draft.plans, draft.known, topology))
+    streams = materialize(duplicated(draft.plans, draft.known, topology))
     if streams.isEmpty():
         return draft
     puts = streams.select(
@@ -491,43 +457,47 @@ def unjudged(
         F.lit(Via.LOCAL.value).alias(c.VIA),
         F.lit(None).cast("string").alias(c.SCOPE),
     )
-    puts = keep(puts.distinct().select(plan_id().alias(c.PLAN_ID), *REQUEST))
-    copies = judged_by(ladder, _looked_up(puts, topology, ladder, keep, [ObjectType.QUEUE]), keep)
-    plans, rows = with_failed_copies(draft.plans, draft.candidates, streams, keep(copies.plans))
-    return replace(draft, plans=keep(plans), candidates=keep(rows))
+    puts = materialize(puts.distinct().select(plan_id().alias(c.PLAN_ID), *REQUEST))
+    copies = judged_by(
+        rule_set, _look_up(puts, topology, rule_set, materialize, [ObjectType.QUEUE]), materialize
+    )
+    plans, rows = with_failed_copies(
+        draft.plans, draft.candidates, streams, materialize(copies.plans)
+    )
+    return replace(draft, plans=materialize(plans), candidates=materialize(rows))
 
 
-def _looked_up(
+def _look_up(
     requests: DataFrame,
     topology: TopologyFrames,
-    ladder: RuleSet,
-    keep: Materialize,
+    rule_set: RuleSet,
+    materialize: Materialize,
     object_types: Collection[str],
 ) -> DraftPlans:
-    """`unjudged` without streaming queues, which is also how their copies are planned."""
-    edition = ladder.semantics.edition
+    """Draft the plans of requests, ignoring the copies that streaming queues require."""
+    edition = rule_set.semantics.edition
     puts = requests.withColumnRenamed(c.QMGR, VIEWER)
-    senders = _senders(requests)
-    known = without_asking(
-        keep(with_first_opens(viewers(senders, topology), topology, edition, senders))
+    keys = _sender_keys(requests)
+    senders = without_asking(
+        materialize(with_first_opens(viewers(keys, topology), topology, edition, keys))
     )
-    looking = LookupContext(known, topology, edition, ladder.is_onward, keep)
+    context = LookupContext(senders, topology, edition, rule_set.is_onward, materialize)
     types = [x for x in MET_BY if x in object_types]
     parts = [
-        MET_BY[x](puts if [x] == types else puts.where(F.col(c.OBJECT_TYPE) == x.value), looking)
+        MET_BY[x](puts if [x] == types else puts.where(F.col(c.OBJECT_TYPE) == x.value), context)
         for x in types
     ]
     plans = requests.join(reduce(DataFrame.unionByName, (x.resolved for x in parts)), c.PLAN_ID)
     opened = reduce(DataFrame.union, (x.opened for x in parts)).distinct()
     plans = _with_first_open(plans, opened, edition)
-    candidates = keep(reduce(DataFrame.unionByName, (x.candidates for x in parts)))
+    candidates = materialize(reduce(DataFrame.unionByName, (x.candidates for x in parts)))
     if has_row(topology.queues, is_closed_xmitq):
-        candidates = keep(with_closed_xmitqs(candidates, requests, known, topology))
-    return DraftPlans(plans, candidates, known, topology)
+        candidates = materialize(with_closed_xmitqs(candidates, requests, senders, topology))
+    return DraftPlans(plans, candidates, senders, topology)
 
 
-def _senders(requests: DataFrame) -> DataFrame:
-    """The distinct (snapshot_id, viewer) of requests."""
+def _sender_keys(requests: DataFrame) -> DataFrame:
+    """Return the distinct (snapshot_id, viewer) of requests."""
     rows = rows_at_hand(requests)
     if rows is None:
         return requests.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
@@ -535,28 +505,28 @@ def _senders(requests: DataFrame) -> DataFrame:
     return frame_from_arrow(requests.sparkSession, distinct.rename_columns(VIEW_KEY))
 
 
-def judged_by(ladder: RuleSet, draft: DraftPlans, keep: Materialize) -> Plans:
-    """Apply the rules to what requests lead to; `keep` as of `make_plans`."""
-    exit_function = ladder.exit_function
+def judged_by(rule_set: RuleSet, draft: DraftPlans, materialize: Materialize) -> Plans:
+    """Apply the rules and the workload exit to draft plans, and set each plan's reason code."""
+    exit_function = rule_set.exit_function
     if exit_function is not None:
         exit_function = seeing_all(exit_function, draft.plans, draft.known, draft.topology)
-    judged = keep(eliminate(draft.candidates, ladder.algorithm, exit_function))
+    marked = materialize(eliminate(draft.candidates, rule_set.algorithm, exit_function))
     return Plans(
-        _with_reasons(draft.plans, judged, ladder.algorithm),
-        select_at_hand(judged, ROUTE_CANDIDATES.names),
+        _with_reasons(draft.plans, marked, rule_set.algorithm),
+        select_at_hand(marked, ROUTE_CANDIDATES.names),
     )
 
 
-def exit_for(ladder: RuleSet, plans: DataFrame, topology: TopologyFrames) -> Rule | None:
-    """The ladder's exit, told all that it may ask for, where plans are judged once more."""
-    if ladder.exit_function is None:
+def exit_for(rule_set: RuleSet, plans: DataFrame, topology: TopologyFrames) -> Rule | None:
+    """Return the workload exit with its extra input columns, to apply the rules to plans again."""
+    if rule_set.exit_function is None:
         return None
     senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    return seeing_all(ladder.exit_function, plans, viewers(senders, topology), topology)
+    return seeing_all(rule_set.exit_function, plans, viewers(senders, topology), topology)
 
 
 def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> DataFrame:
-    """Add `first_open`; what the first edition does not know is null in it."""
+    """Add `first_open`. In the first edition of the semantics, it and `clroute` are null."""
     if edition == Edition.FIRST:
         nothing = {c.FIRST_OPEN: "boolean", c.CLROUTE: "string"}
         return plans.withColumns({x: F.lit(None).cast(type_) for x, type_ in nothing.items()})
@@ -564,13 +534,13 @@ def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> D
     return plans.join(flagged, c.PLAN_ID, "left").fillna({c.FIRST_OPEN: False})
 
 
-def _with_reasons(resolved: DataFrame, judged: DataFrame, algorithm: Algorithm) -> DataFrame:
-    """Add the reason that the choice ends with, and how many choices a message makes.
+def _with_reasons(resolved: DataFrame, candidates: DataFrame, algorithm: Algorithm) -> DataFrame:
+    """Add each plan's reason code after the rules, and the number of choices that a message makes.
 
     A publication with several copies fails as a whole only if all its copies fail.
     """
     causes = {"closed": ~F.col(c.IS_LOCAL), "streamed": F.col(c.IS_LOCAL)}
-    of_choice = judged.groupBy(*CHOICE_KEY).agg(
+    of_choice = candidates.groupBy(*CHOICE_KEY).agg(
         choice_reason(later_than_put_enabled(algorithm)).alias("choice_reason"),
         *(F.min(F.when(in_play() & x, F.col(c.FAILED_OBJECT))).alias(y) for y, x in causes.items()),
     )

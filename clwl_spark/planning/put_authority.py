@@ -1,6 +1,6 @@
-"""Who may put to a queue, by authority records alone.
+"""Work out who may put to a queue, from authority records.
 
-SQL has no way to match generic profiles that all engines share, so it is worked out here.
+This runs in Python, because the engines share no SQL for matching generic profiles.
 """
 
 from collections.abc import Iterable, Mapping
@@ -27,7 +27,7 @@ PUT: Final = "PUT"
 
 
 class PutPermission(NamedTuple):
-    """Whether somebody may put to an object, by which profile; fields as in `SCHEMA`."""
+    """Whether a principal or group may put to a queue, and the profile that decides it."""
 
     qmgr: str
     entity_type: str
@@ -37,22 +37,18 @@ class PutPermission(NamedTuple):
 
 
 def put_authority(rows: Iterable[Mapping[str, Any]], name: str = SCTQ) -> list[PutPermission]:
-    """Whether each principal and group may put to a queue of this name.
+    """Return whether each principal and group may put to a queue name, given rows of `authorities`.
 
-    Args:
-        rows: of the table `authorities`, of any queue managers.
-        name: of the queue that is looked at.
-
-    Grain: one per queue manager and entity of which a profile fits, in their order.
+    Grain: one per queue manager and entity that has a matching profile, in that order.
     """
     records: dict[tuple[str, str, str], dict[str, str]] = {}
     for row in rows:
         if row[c.OBJTYPE] == "QUEUE":
-            whose = (row[c.QMGR], row[c.ENTITY_TYPE], row[c.ENTITY])
-            records.setdefault(whose, {})[row[c.PROFILE]] = row[c.AUTHORITIES] or ""
+            holder = (row[c.QMGR], row[c.ENTITY_TYPE], row[c.ENTITY])
+            records.setdefault(holder, {})[row[c.PROFILE]] = row[c.AUTHORITIES] or ""
     puts = []
-    for whose, profiles in sorted(records.items()):
+    for holder, profiles in sorted(records.items()):
         profile = deciding(profiles, name)
         if profile is not None:
-            puts.append(PutPermission(*whose, profile, PUT in profiles[profile].split(",")))
+            puts.append(PutPermission(*holder, profile, PUT in profiles[profile].split(",")))
     return puts

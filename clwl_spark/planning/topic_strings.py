@@ -1,4 +1,7 @@
-"""Topic strings: their validation, their ancestors, and which wildcards match."""
+"""Topic strings: their validation, their ancestors, and which wildcards match.
+
+Source: SEMANTICS 9, P17, P19.
+"""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -13,12 +16,6 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import WildcardSchema
 from clwl_spark.tables import columns as c
 
-# MERGED topic_strings:
-# Topic strings: which are above others, and which wildcards match.
-#
-# Source: SEMANTICS 9, P17, P19.
-
-
 PATTERN: Final = "pattern"
 STEM: Final = "stem"
 BLOCKED_LEVELS: Final = "blocked_levels"
@@ -27,52 +24,48 @@ _CHARACTERS: Final = {"*": ".*", "?": "."}
 
 
 def topic_matches(pattern: str, wschema: str, topic: str, blocked_levels: int = 0) -> bool:
-    """Whether a subscription's topic string matches.
+    """Return whether a subscription's pattern matches a publication's topic string.
 
     Args:
-        pattern: the subscription's string.
-        wschema: CHAR: `*` is any run of characters and `?` one, a `/` like any other. TOPIC: `+`
-            is one level, and `#` any number of them, also none.
-        topic: the publication's string.
-        blocked_levels: the levels of the deepest topic with WILDCARD(BLOCK) at or above it. A
-            pattern with a wildcard in these levels does not match.
-
-    Source: SEMANTICS 9, P19.
+        wschema: with CHAR, `*` is any run of characters and `?` is one, including `/`. With TOPIC,
+            `+` is one level, and `#` is zero or more levels.
+        blocked_levels: the depth of the deepest topic with WILDCARD(BLOCK) at or above the string.
+            A pattern with a wildcard in these levels does not match.
     """
     levels = pattern.split("/")
     if wschema == WildcardSchema.CHAR.value:
         is_blocked = any(x in level for level in levels[:blocked_levels] for x in _CHARACTERS)
-        return not is_blocked and _by_characters(pattern).fullmatch(topic) is not None
+        return not is_blocked and _compile_char_pattern(pattern).fullmatch(topic) is not None
     is_blocked = any(level in ("+", "#") for level in levels[:blocked_levels])
     return not is_blocked and _levels_match(levels, topic.split("/"))
 
 
-def matching(published: DataFrame, subscriptions: DataFrame, on: Sequence[str]) -> DataFrame:
-    """The pairs of a publication and a subscription whose pattern matches its topic string.
+def matching(publications: DataFrame, subscriptions: DataFrame, on: Sequence[str]) -> DataFrame:
+    """Join publications with the subscriptions whose pattern matches their topic string.
 
-    A pattern is tried only on strings that begin with its levels before the first wildcard: there
-    may be as many subscriptions as strings.
+    There may be as many subscriptions as strings. So a pattern is tried only on the strings that
+    begin with its levels before the first wildcard.
 
     Args:
-        published: (object_name = topic string, ...); may have `blocked_levels`.
+        publications: (object_name = topic string, ...), optionally with `blocked_levels`.
         subscriptions: (pattern, wschema, ...).
-        on: the columns that both have, and that are equal in a pair.
+        on: other join columns.
     """
-    above = published.withColumn(STEM, F.explode(ancestors(stem_of(c.OBJECT_NAME))))
+    above = publications.withColumn(STEM, F.explode(ancestors(stem_of(c.OBJECT_NAME))))
     pairs = above.join(subscriptions.withColumn(STEM, stem_of(PATTERN)), [*on, STEM]).drop(STEM)
-    return pairs.mapInPandas(_matching_rows, pairs.schema)
+    return pairs.mapInPandas(_filter_matching, pairs.schema)
 
 
 def stem_of(column: str) -> Column:
-    """A string's levels before the first that may have a wildcard, with a `/` before each.
+    """Return a string's levels before its first possible wildcard, each preceded by `/`.
 
-    So '' is the stem of what begins with a wildcard, and among the `ancestors` of any stem.
+    The result is '' if the string begins with a wildcard, and '' is an ancestor of every prefix.
     """
     return F.regexp_replace(F.concat(F.lit("/"), F.col(column)), "(?s)/[^/]*[+#*?].*", "")
 
 
 def ancestors(topic: Column) -> Column:
-    """The topic string and its ancestors by `/` levels; '' is one of '/a', not of 'a'."""
+    """Return an array of a topic string and its ancestors. '' is one of '/a', but not of 'a'."""
     levels = F.split(topic, "/")
     return F.transform(
         F.sequence(F.lit(1), F.size(levels)),
@@ -81,12 +74,14 @@ def ancestors(topic: Column) -> Column:
 
 
 @lru_cache(maxsize=1024)
-def _by_characters(pattern: str) -> re.Pattern[str]:
+def _compile_char_pattern(pattern: str) -> re.Pattern[str]:
+    """Compile a WSCHEMA(CHAR) pattern into a regular expression."""
     parts = (_CHARACTERS.get(x) or re.escape(x) for x in pattern)
     return re.compile("".join(parts), re.DOTALL)
 
 
 def _levels_match(pattern: list[str], levels: list[str]) -> bool:
+    """Return whether a WSCHEMA(TOPIC) pattern matches a topic string, both split into levels."""
     reachable = {0}
     for part in pattern:
         if part == "#":
@@ -98,15 +93,12 @@ def _levels_match(pattern: list[str], levels: list[str]) -> bool:
     return len(levels) in reachable
 
 
-def _matching_rows(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
+def _filter_matching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
+    """Keep the (subscription, publication) rows that `topic_matches`; runs in `mapInPandas`."""
     for frame in frames:
         names = (PATTERN, c.WSCHEMA, c.OBJECT_NAME, BLOCKED_LEVELS)
         pairs = zip(*(frame[x] for x in names if x in frame), strict=True)
         yield frame[[topic_matches(*pair) for pair in pairs]]
-
-
-# MERGED strings:
-# What is a topic string to publish to, and what a subscription's string covers.
 
 
 LONGEST: Final = 10_240
@@ -114,11 +106,10 @@ _WILDCARDS: Final = ("+", "#")
 
 
 def check_topic_string(text: str) -> None:
-    """Refuse what nothing can be published to.
+    """Raise `UsageError` unless an application can publish to the string.
 
-    Raises:
-        UsageError: blank, longer than MQ's 10,240 characters, with a null character, or with a
-            level that is a wildcard (SEMANTICS P19: `+` and `#`; `*` is plain text).
+    It must not be blank or too long, or have a null character or a level that is `+` or `#`. A `*`
+    is plain text (SEMANTICS P19).
     """
     fault = None
     if not text.strip():
@@ -130,21 +121,21 @@ def check_topic_string(text: str) -> None:
     elif wild := next((level for level in text.split("/") if level in _WILDCARDS), None):
         fault = f"the wildcard '{wild}' is allowed only in subscriptions"
     if fault is not None:
-        shown = text if len(text) <= 60 else f"{text[:57]}..."  # noqa: PLR2004
+        excerpt = text if len(text) <= 60 else f"{text[:57]}..."  # noqa: PLR2004
         raise UsageError(
-            f"{shown!r} is not a valid topic string: {fault}. Use a string such as news/sport"
+            f"{excerpt!r} is not a valid topic string: {fault}. Use a string such as news/sport"
         )
 
 
 def reaching(topics: DataFrame, subscriptions: DataFrame, on: Sequence[str]) -> DataFrame:
-    """The pairs of a topic and a subscription whose pattern can match the topic or below.
+    """Join topics with the subscriptions whose pattern can match the topic or a string below it.
 
-    Only those are tried of which one begins with the other, as far as they have no wildcard.
+    A pair is tried only if one `literal_prefix` begins with the other.
 
     Args:
         topics: (topicstr, ...).
         subscriptions: (pattern, wschema, ...).
-        on: the columns that both have, and that are equal in a pair.
+        on: other join columns.
     """
     topic, pattern, key = stem_of(c.TOPICSTR), stem_of(PATTERN), [*on, STEM]
     above = topics.withColumn(STEM, F.explode(ancestors(topic)))
@@ -152,44 +143,43 @@ def reaching(topics: DataFrame, subscriptions: DataFrame, on: Sequence[str]) -> 
     below = subscriptions.withColumn(STEM, F.explode(ancestors(pattern)))
     from_below = topics.withColumn(STEM, topic).join(below.where(F.col(STEM) != pattern), key)
     pairs = from_above.unionByName(from_below).drop(STEM)
-    return pairs.mapInPandas(_reaching_rows, pairs.schema)
+    return pairs.mapInPandas(_filter_reaching, pairs.schema)
 
 
 def reaches_below(pattern: str, wschema: str, topic: str) -> bool:
-    """Whether a subscription's string can match a topic string, or one below it.
+    """Return whether a subscription's pattern can match a topic string, or one below it.
 
-    By levels it does where its levels up to the topic's are the topic's or `+`, or a `#` comes
-    before they end. So `/a/b`, `/a/+/c` and `#` reach `/a`; `/b/#` and, being above it, `/` do not.
-    By characters it does where it matches the topic, or what begins with the topic and a `/`.
+    With WSCHEMA(TOPIC), `/a/b`, `/a/+/c` and `#` reach `/a`, but `/b/#` and `/` do not. With
+    WSCHEMA(CHAR), the pattern must match the topic, or a string that begins with it and a `/`.
 
     Source: Hughson's deck, "Pub/Sub Cluster Architecture 2"; SEMANTICS P19.
     """
     if wschema == WildcardSchema.CHAR.value:
-        return topic_matches(pattern, wschema, topic) or _can_begin(pattern, f"{topic}/")
-    levels, given = pattern.split("/"), topic.split("/")
-    compared = min(levels.index("#"), len(given)) if "#" in levels else len(given)
+        return topic_matches(pattern, wschema, topic) or _can_match_prefix(pattern, f"{topic}/")
+    levels, topic_levels = pattern.split("/"), topic.split("/")
+    compared = min(levels.index("#"), len(topic_levels)) if "#" in levels else len(topic_levels)
     return len(levels) >= compared and all(
-        x in ("+", y) for x, y in zip(levels[:compared], given[:compared], strict=True)
+        x in ("+", y) for x, y in zip(levels[:compared], topic_levels[:compared], strict=True)
     )
 
 
-def _can_begin(pattern: str, start: str) -> bool:
-    """Whether a pattern by characters matches anything that begins so."""
-    places = _behind_stars(pattern, {0})
+def _can_match_prefix(pattern: str, start: str) -> bool:
+    """Return whether a WSCHEMA(CHAR) pattern matches any string that begins with `start`."""
+    positions = _skip_stars(pattern, {0})
     for character in start:
         onward = {
             at if pattern[at] == "*" else at + 1
-            for at in places
+            for at in positions
             if at < len(pattern) and pattern[at] in ("*", "?", character)
         }
-        places = _behind_stars(pattern, onward)
-    return bool(places)
+        positions = _skip_stars(pattern, onward)
+    return bool(positions)
 
 
-def _behind_stars(pattern: str, places: set[int]) -> set[int]:
-    """The places, and those behind the `*` at them, which may match nothing."""
-    reached = set(places)
-    for at in places:
+def _skip_stars(pattern: str, positions: set[int]) -> set[int]:
+    """Add the pattern positions that are reached when each `*` matches nothing."""
+    reached = set(positions)
+    for at in positions:
         end = at
         while end < len(pattern) and pattern[end] == "*":
             end += 1
@@ -197,7 +187,8 @@ def _behind_stars(pattern: str, places: set[int]) -> set[int]:
     return reached
 
 
-def _reaching_rows(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
+def _filter_reaching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
+    """Keep the (subscription, topic) rows for which `reaches_below` holds, in a worker."""
     for frame in frames:
         pairs = zip(*(frame[x] for x in (PATTERN, c.WSCHEMA, c.TOPICSTR)), strict=True)
         yield frame[[reaches_below(*pair) for pair in pairs]]

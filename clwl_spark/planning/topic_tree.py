@@ -1,4 +1,7 @@
-"""The topic tree: inherited attributes, scopes and proxy subscriptions."""
+"""The topic tree: inherited PUB, WILDCARD and scopes, and the subscriptions that match.
+
+Source: SEMANTICS 9, P18, P19, P38, P39.
+"""
 
 from typing import Final
 
@@ -23,66 +26,59 @@ from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.spark.materialize import Materialize
 from clwl_spark.tables import columns as c
 
-# MERGED topic_tree:
-# The topic objects at and above topic strings, and what their PUB and WILDCARD say.
-#
-# Source: SEMANTICS 9.
-
-
 STRING: Final = "string"
 IS_OTHERS: Final = "is_others"
 _BLOCK: Final = WildcardOperation.BLOCK.value
 
 
 def topics_seen(
-    wanted: DataFrame, known: DataFrame, topology: TopologyFrames, by: str
+    rows: DataFrame, senders: DataFrame, topology: TopologyFrames, by: str
 ) -> DataFrame:
-    """Join rows with the viewer's own topic objects and the cluster topics that it sees.
+    """Join rows with their viewer's local topic objects and the cluster topics that it sees.
 
     Args:
-        wanted: with snapshot_id, viewer and the column `by`.
-        known: `views.viewers` of the viewers.
-        topology: the tables.
+        rows: have snapshot_id, viewer and the column `by`.
         by: `topic` or `topicstr`.
 
-    Grain: one row per (row of `wanted`, row of `topics`); `is_others` is 0 for own rows, else 1.
+    Grain: one row per (row, row of `topics`). `is_others` is 0 for a local object, else 1.
     """
-    sight = known.select(*VIEW_KEY, TOPICS_SEEN_BY, F.explode(CLUSTERS).alias(c.CLUSTER))
-    looking = wanted.join(sight, list(VIEW_KEY))
+    sight = senders.select(*VIEW_KEY, TOPICS_SEEN_BY, F.explode(CLUSTERS).alias(c.CLUSTER))
+    looking = rows.join(sight, list(VIEW_KEY))
     others = others_rows(looking, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, by))
-    mine = wanted.join(own_rows(known, topology.topics, (c.TOPIC, c.CLUSTER)), [*VIEW_KEY, by])
-    columns = [x for x in mine.columns if x != c.OBSERVER]
+    local = rows.join(own_rows(senders, topology.topics, (c.TOPIC, c.CLUSTER)), [*VIEW_KEY, by])
+    columns = [x for x in local.columns if x != c.OBSERVER]
     return others.select(*columns, F.lit(1).alias(IS_OTHERS)).unionByName(
-        mine.select(*columns, F.lit(0).alias(IS_OTHERS))
+        local.select(*columns, F.lit(0).alias(IS_OTHERS))
     )
 
 
-def topics_above(strings: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """`topics_seen` at and above each (snapshot_id, viewer, string), the root included."""
+def topics_above(strings: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """Find the visible topic objects at and above each (snapshot_id, viewer, string)."""
     above = F.array_distinct(F.concat(ancestors(F.col(STRING)), F.array(F.lit(""))))
     return topics_seen(
-        strings.withColumn(c.TOPICSTR, F.explode(above)), known, topology, c.TOPICSTR
+        strings.withColumn(c.TOPICSTR, F.explode(above)), senders, topology, c.TOPICSTR
     )
 
 
-def _in_effect(strings: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """`topics_above`, without the cluster's definitions that a local one overrides."""
+def _effective_topics_above(
+    strings: DataFrame, senders: DataFrame, topology: TopologyFrames
+) -> DataFrame:
+    """Return `topics_above`, without the cluster's definitions that a local one overrides."""
     first = F.min(IS_OTHERS).over(Window.partitionBy(*VIEW_KEY, STRING, c.TOPICSTR))
-    rows = topics_above(strings, known, topology).withColumn("first", first)
+    rows = topics_above(strings, senders, topology).withColumn("first", first)
     return rows.where(F.col(IS_OTHERS) == F.col("first"))
 
 
-def publish_disabled(requests: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """The publications whose effective PUB is DISABLED: (plan_id, failed_object = topic object).
+def publish_disabled(
+    requests: DataFrame, senders: DataFrame, topology: TopologyFrames
+) -> DataFrame:
+    """Find the publications whose effective PUB is DISABLED, with the topic as `failed_object`.
 
-    Args:
-        requests: (plan_id, snapshot_id, viewer, object_name = topic string).
-        known: `views.viewers` of the senders.
-        topology: the tables.
+    `requests` has plan_id, snapshot_id, viewer, and the topic string as object_name.
     """
-    named = requests.select(c.PLAN_ID, *VIEW_KEY, F.col(c.OBJECT_NAME).alias(STRING))
+    strings = requests.select(c.PLAN_ID, *VIEW_KEY, F.col(c.OBJECT_NAME).alias(STRING))
     levels = (
-        _in_effect(named.select(*VIEW_KEY, STRING).distinct(), known, topology)
+        _effective_topics_above(strings.select(*VIEW_KEY, STRING).distinct(), senders, topology)
         .groupBy(*VIEW_KEY, STRING, c.TOPICSTR)
         .agg(
             F.bool_or(F.coalesce(c.PUB_ENABLED, F.lit(False))).alias("enabled"),
@@ -96,29 +92,27 @@ def publish_disabled(requests: DataFrame, known: DataFrame, topology: TopologyFr
     disabled = decided.where(F.col("nearest.disabled")).select(
         *VIEW_KEY, STRING, F.col(f"nearest.{c.TOPIC}").alias(c.FAILED_OBJECT)
     )
-    return named.join(disabled, [*VIEW_KEY, STRING]).select(c.PLAN_ID, c.FAILED_OBJECT)
+    return strings.join(disabled, [*VIEW_KEY, STRING]).select(c.PLAN_ID, c.FAILED_OBJECT)
 
 
 def with_blocks(
-    rows: DataFrame, qmgr: str, topology: TopologyFrames, keep: Materialize
+    rows: DataFrame, qmgr: str, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Add `blocked_levels` for `topic_strings.matching`, if any topic has WILDCARD(BLOCK).
+    """Add `blocked_levels` for `match_subscriptions`, if any topic has WILDCARD(BLOCK).
 
     Args:
-        rows: (snapshot_id, object_name = topic string, ...); a greater `blocked_levels` stays.
-        qmgr: the column with the queue manager whose topic objects count.
-        topology: the tables.
-        keep: what to do with frames that several steps read.
+        rows: (snapshot_id, object_name = topic string, ...). A greater `blocked_levels` stays.
+        qmgr: the column that names the queue manager whose topic objects count.
     """
     if not has_row(topology.topics, lambda col: col(c.WILDCARD) == _BLOCK):
         return rows
     names = {qmgr: VIEWER, c.OBJECT_NAME: STRING}
-    strings = keep(
+    strings = materialize(
         rows.select(c.SNAPSHOT_ID, *(F.col(x).alias(y) for x, y in names.items())).distinct()
     )
-    known = keep(viewers(strings.select(*VIEW_KEY).distinct(), topology))
-    blocks = keep(
-        _in_effect(strings, known, topology)
+    senders = materialize(viewers(strings.select(*VIEW_KEY).distinct(), topology))
+    blocks = materialize(
+        _effective_topics_above(strings, senders, topology)
         .where((F.col(c.WILDCARD) == _BLOCK) & (F.col(c.TOPICSTR) != ""))
         .groupBy(*VIEW_KEY, STRING)
         .agg(F.max(F.size(F.split(c.TOPICSTR, "/"))).alias("levels"))
@@ -132,44 +126,28 @@ def with_blocks(
     )
 
 
-# MERGED scopes:
-# How far publications and subscriptions go: PUBSCOPE and SUBSCOPE of the nearest topic object.
-#
-# Source: SEMANTICS 9 (edition 2), P38, P39.
-
-
 REACH: Final = "reach"
-_WORDS: Final = tuple(x.value for x in Reach)
+_SCOPES: Final = tuple(x.value for x in Reach)
 _ORDER: Final = (IS_OTHERS, c.TOPIC, c.CLUSTER, c.QMGR)
-"""Of topic objects with one TOPICSTR."""
+"""Breaks ties between topic objects with the same TOPICSTR."""
 
 
 def scopes_above(
-    strings: DataFrame, known: DataFrame, topology: TopologyFrames, scope: str
+    strings: DataFrame, senders: DataFrame, topology: TopologyFrames, scope: str
 ) -> DataFrame:
-    """The effective scope of topic strings, where a topic object has one.
+    """Find the scope (`reach`) that each (snapshot_id, viewer, string) inherits from a topic.
 
-    Args:
-        strings: (snapshot_id, viewer, string), distinct.
-        known: `views.viewers` of the viewers.
-        topology: the tables.
-        scope: column `pub_scope` or `sub_scope`.
-
-    Grain: one row per row of `strings` that has one: its columns and `reach`.
+    `scope` is the column `pub_scope` or `sub_scope`. A string that inherits none has no row.
     """
-    return scopes_with_origin(strings, known, topology, scope).select(*VIEW_KEY, STRING, REACH)
+    return scopes_with_origin(strings, senders, topology, scope).select(*VIEW_KEY, STRING, REACH)
 
 
 def scopes_with_origin(
-    wanted: DataFrame, known: DataFrame, topology: TopologyFrames, scope: str
+    strings: DataFrame, senders: DataFrame, topology: TopologyFrames, scope: str
 ) -> DataFrame:
-    """As `scopes_above`, and which topic object says so.
-
-    Grain: one row per row of `scopes_above`: its columns, and `topic`, `cluster` and `qmgr` of the
-    row of the topic object.
-    """
-    topics = topics_above(wanted, known, topology).withColumn(REACH, F.col(scope))
-    topics = topics.where(F.col(REACH).isin(*_WORDS) & (F.col(c.TOPICSTR) != ""))
+    """Return `inherited_scopes` with the `topic`, `cluster` and `qmgr` of the deciding object."""
+    topics = topics_above(strings, senders, topology).withColumn(REACH, F.col(scope))
+    topics = topics.where(F.col(REACH).isin(*_SCOPES) & (F.col(c.TOPICSTR) != ""))
     nearest = F.min(F.struct((-F.length(c.TOPICSTR)).alias("length"), *_ORDER, REACH))
     by_string = topics.groupBy(*VIEW_KEY, STRING).agg(nearest.alias("nearest"))
     fields = (F.col(f"nearest.{x}").alias(x) for x in (REACH, c.TOPIC, c.CLUSTER, c.QMGR))
@@ -177,54 +155,39 @@ def scopes_with_origin(
 
 
 def has_no_scope(topology: TopologyFrames, scope: str) -> bool:
-    """Whether no topic object is seen to say how far publications or subscriptions go.
-
-    Args:
-        topology: the tables.
-        scope: column `pub_scope` or `sub_scope`.
-    """
+    """Return whether it is known without a query that no topic sets `pub_scope` or `sub_scope`."""
     rows = rows_at_hand(topology.topics)
-    return rows is not None and not {*_WORDS}.intersection(pc.unique(rows[scope]).to_pylist())
+    return rows is not None and not {*_SCOPES}.intersection(pc.unique(rows[scope]).to_pylist())
 
 
-def kept_local(requests: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """The publications that their scope keeps on their queue manager: (plan_id).
+def kept_local(requests: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """Select the plan_id of publications whose scope keeps them on their queue manager.
 
-    Args:
-        requests: (plan_id, snapshot_id, viewer, object_name = topic string, scope).
-        known: `views.viewers` of the senders.
-        topology: the tables.
+    `requests` has plan_id, snapshot_id, viewer, scope, and the topic string as object_name.
     """
-    own = requests.where(F.col(c.SCOPE) == Reach.QMGR.value).select(c.PLAN_ID)
+    by_option = requests.where(F.col(c.SCOPE) == Reach.QMGR.value).select(c.PLAN_ID)
     if has_no_scope(topology, c.PUB_SCOPE):
-        return own
-    named = requests.withColumnRenamed(c.OBJECT_NAME, STRING)
-    strings = named.select(*VIEW_KEY, STRING).distinct()
-    scoped = scopes_above(strings, known, topology, c.PUB_SCOPE)
+        return by_option
+    renamed = requests.withColumnRenamed(c.OBJECT_NAME, STRING)
+    strings = renamed.select(*VIEW_KEY, STRING).distinct()
+    scoped = scopes_above(strings, senders, topology, c.PUB_SCOPE)
     limited = scoped.where(F.col(REACH) == Reach.QMGR.value)
-    by_topic = named.join(limited, [*VIEW_KEY, STRING], "left_semi").select(c.PLAN_ID)
-    return own.union(by_topic).distinct()
-
-
-# MERGED proxies:
-# Proxy subscriptions: which queue managers want a publication.
-#
-# Source: SEMANTICS 9, P18, P19, P39.
+    by_topic = renamed.join(limited, [*VIEW_KEY, STRING], "left_semi").select(c.PLAN_ID)
+    return by_option.union(by_topic).distinct()
 
 
 def subscribed(
-    reached: DataFrame, topology: TopologyFrames, edition: Edition, keep: Materialize
+    reached: DataFrame, topology: TopologyFrames, edition: Edition, materialize: Materialize
 ) -> DataFrame:
-    """The queue managers that have a proxy subscription which matches: (plan_id, qmgr).
+    """Find the queue managers that have a matching subscription: (plan_id, qmgr).
+
+    From the second edition on, user subscriptions stand in where a viewer shows no proxy ones.
 
     Args:
-        reached: (plan_id, snapshot_id, viewer, object_name = topic string, qmgr), distinct: who
-            can get a copy of the viewer's publication.
-        topology: the tables.
-        edition: in the second, user subscriptions tell where a viewer has no proxy subscription.
-        keep: what to do with frames that several steps read.
+        reached: distinct (plan_id, snapshot_id, viewer, object_name = topic string, qmgr), where
+            qmgr can get a copy of the viewer's publication.
     """
-    reached = with_blocks(reached, VIEWER, topology, keep)
+    reached = with_blocks(reached, VIEWER, topology, materialize)
     publications = reached.drop(c.QMGR).distinct()
     proxies = topology.subscriptions.where(F.col(c.SUBTYPE) == SubType.PROXY.value).select(
         c.SNAPSHOT_ID,
@@ -234,80 +197,79 @@ def subscribed(
         c.WSCHEMA,
     )
     by_proxy = matching(publications, proxies, VIEW_KEY).select(c.PLAN_ID, c.QMGR).distinct()
-    if edition == Edition.FIRST or _are_none(topology, SubType.USER):
+    if edition == Edition.FIRST or _has_no_subscriptions(topology, SubType.USER):
         return by_proxy
-    if _are_none(topology, SubType.PROXY):
-        return _by_users(reached, topology, keep)
+    if _has_no_subscriptions(topology, SubType.PROXY):
+        return _qmgrs_with_subscribers(reached, topology, materialize)
     having = proxies.select(*VIEW_KEY).distinct()
     left = reached.join(having, list(VIEW_KEY), "left_anti")
-    return by_proxy.union(_by_users(left, topology, keep))
+    return by_proxy.union(_qmgrs_with_subscribers(left, topology, materialize))
 
 
-def _are_none(topology: TopologyFrames, kind: SubType) -> bool:
-    """Whether there are seen to be no subscriptions of a kind."""
+def _has_no_subscriptions(topology: TopologyFrames, kind: SubType) -> bool:
+    """Return whether it is known without a query that there are no subscriptions of a type."""
     rows = rows_at_hand(topology.subscriptions)
     return rows is not None and kind.value not in pc.unique(rows[c.SUBTYPE]).to_pylist()
 
 
-def handed_to(arrived: DataFrame, topology: TopologyFrames, keep: Materialize) -> DataFrame:
-    """The user subscriptions that get a publication where it has come to.
+def handed_to(arrived: DataFrame, topology: TopologyFrames, materialize: Materialize) -> DataFrame:
+    """Find the user subscriptions that get each publication on the queue manager that it reached.
 
     Args:
-        arrived: (snapshot_id, qmgr, object_name = topic string, is_local), distinct; is_local =
-            it was published on qmgr, so that subscriptions of scope QMGR get it too.
-        topology: the tables.
-        keep: what to do with frames that several steps read.
+        arrived: distinct (snapshot_id, qmgr, object_name = topic string, is_local). A local one was
+            published on qmgr, so subscriptions of scope QMGR get it too.
 
-    Grain: one row per row of `arrived` and subscription: (snapshot_id, qmgr, object_name, is_local,
-    sub_name, topicstr, dest, dest_qmgr).
+    Grain: one row per row of `arrived` and subscription, with sub_name, topicstr, dest, dest_qmgr.
     """
-    users = _users(topology, c.SUB_NAME, c.DEST, c.DEST_QMGR)
-    matches = _with_reach(arrived, users, topology, keep)
+    users = _user_subscriptions(topology, c.SUB_NAME, c.DEST, c.DEST_QMGR)
+    matches = _match_with_scopes(arrived, users, topology, materialize)
     columns = (c.SUB_NAME, F.col(PATTERN).alias(c.TOPICSTR), c.DEST, c.DEST_QMGR)
     getting = matches.where(F.col(c.IS_LOCAL) | (F.col(REACH) == Reach.ALL.value))
     return getting.select(c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME, c.IS_LOCAL, *columns)
 
 
-def _by_users(reached: DataFrame, topology: TopologyFrames, keep: Materialize) -> DataFrame:
-    """(plan_id, qmgr) of those with a user subscription, of effective scope ALL, that matches."""
-    users = _users(topology).distinct()
-    matches = _with_reach(reached.drop(VIEWER), users, topology, keep)
+def _qmgrs_with_subscribers(
+    reached: DataFrame, topology: TopologyFrames, materialize: Materialize
+) -> DataFrame:
+    """Return (plan_id, qmgr) where a matching user subscription has the effective scope ALL."""
+    users = _user_subscriptions(topology).distinct()
+    matches = _match_with_scopes(reached.drop(VIEWER), users, topology, materialize)
     return matches.where(F.col(REACH) == Reach.ALL.value).select(c.PLAN_ID, c.QMGR).distinct()
 
 
-def _users(topology: TopologyFrames, *more: str) -> DataFrame:
-    """User subscriptions: (snapshot_id, qmgr, pattern, wschema, sub_scope, and what is asked)."""
+def _user_subscriptions(topology: TopologyFrames, *more: str) -> DataFrame:
+    """Select (snapshot_id, qmgr, pattern, wschema, sub_scope, *more) of user subscriptions."""
     users = topology.subscriptions.where(F.col(c.SUBTYPE) == SubType.USER.value)
     pattern = F.col(c.TOPICSTR).alias(PATTERN)
     return users.select(c.SNAPSHOT_ID, c.QMGR, pattern, c.WSCHEMA, c.SUB_SCOPE, *more)
 
 
-def _with_reach(
-    arrived: DataFrame, users: DataFrame, topology: TopologyFrames, keep: Materialize
+def _match_with_scopes(
+    arrived: DataFrame, users: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """The pairs of publication and subscription that match, with the effective scope `reach`."""
-    pairs = matching(with_blocks(arrived, c.QMGR, topology, keep), users, (c.SNAPSHOT_ID, c.QMGR))
-    return with_scopes(pairs.drop(c.WSCHEMA), topology, keep)
+    """Join publications with matching user subscriptions, and add the effective scope `reach`."""
+    pairs = matching(
+        with_blocks(arrived, c.QMGR, topology, materialize), users, (c.SNAPSHOT_ID, c.QMGR)
+    )
+    return with_scopes(pairs.drop(c.WSCHEMA), topology, materialize)
 
 
-def with_scopes(subs: DataFrame, topology: TopologyFrames, keep: Materialize) -> DataFrame:
-    """User subscriptions with their effective scope: their own, else that of the nearest topic.
+def with_scopes(subs: DataFrame, topology: TopologyFrames, materialize: Materialize) -> DataFrame:
+    """Add each user subscription's effective scope `reach`: its own, or the nearest topic's.
 
-    Args:
-        subs: (snapshot_id, qmgr, pattern, sub_scope) and more; it may have rows that are alike.
-        topology: the tables.
-        keep: what to do with frames that several steps read.
-
-    Grain: as `subs`, with `reach`, and viewer and string, which are qmgr and pattern.
+    `subs` has snapshot_id, qmgr, pattern and sub_scope, and may have duplicates. The result also
+    has copies of qmgr and pattern, as viewer and string.
     """
-    own = F.when(F.col(c.SUB_SCOPE).isin(*(x.value for x in Reach)), F.col(c.SUB_SCOPE))
-    columns = {VIEWER: F.col(c.QMGR), STRING: F.col(PATTERN), c.SUB_SCOPE: own}
+    stated = F.when(F.col(c.SUB_SCOPE).isin(*(x.value for x in Reach)), F.col(c.SUB_SCOPE))
+    columns = {VIEWER: F.col(c.QMGR), STRING: F.col(PATTERN), c.SUB_SCOPE: stated}
     if has_no_scope(topology, c.SUB_SCOPE):
-        alone = F.coalesce(c.SUB_SCOPE, F.lit(Reach.ALL.value))
-        return subs.withColumns(columns).withColumn(REACH, alone)
-    rows = keep(subs.withColumns(columns))
-    strings = keep(rows.where(F.col(c.SUB_SCOPE).isNull()).select(*VIEW_KEY, STRING).distinct())
-    known = viewers(strings.select(*VIEW_KEY).distinct(), topology)
-    above = scopes_above(strings, known, topology, c.SUB_SCOPE)
+        stated_or_all = F.coalesce(c.SUB_SCOPE, F.lit(Reach.ALL.value))
+        return subs.withColumns(columns).withColumn(REACH, stated_or_all)
+    rows = materialize(subs.withColumns(columns))
+    strings = materialize(
+        rows.where(F.col(c.SUB_SCOPE).isNull()).select(*VIEW_KEY, STRING).distinct()
+    )
+    senders = viewers(strings.select(*VIEW_KEY).distinct(), topology)
+    above = scopes_above(strings, senders, topology, c.SUB_SCOPE)
     reach = F.coalesce(c.SUB_SCOPE, REACH, F.lit(Reach.ALL.value))
     return rows.join(above, [*VIEW_KEY, STRING], "left").withColumn(REACH, reach)

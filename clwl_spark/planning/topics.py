@@ -1,4 +1,4 @@
-"""Which topic object a publication meets, and who gets it.
+"""Find the cluster topic that a publication belongs to, and the queue managers that get it.
 
 Source: SEMANTICS 9, P17, P18, P38.
 """
@@ -55,26 +55,15 @@ _TOPIC_OBJECT: Final = (c.PLAN_ID, c.TOPICSTR, c.TOPIC)
 CAME_FROM: Final = "came_from"
 IS_COPY: Final = "is_copy"
 IS_SHARED: Final = "is_shared"
-HOSTS_COLUMNS: Final = (
-    c.PLAN_ID,
-    *VIEW_KEY,
-    c.QMGR,
-    c.TOPIC,
-    c.CLUSTER,
-    c.PUB_ENABLED,
-    IS_COPY,
-)
+HOSTS_COLUMNS: Final = (c.PLAN_ID, *VIEW_KEY, c.QMGR, c.TOPIC, c.CLUSTER, c.PUB_ENABLED, IS_COPY)
 
 
 def published(requests: DataFrame, *, is_onward: bool = False) -> DataFrame:
-    """Publications, and where they came from.
+    """Select the requests that are publications, and add `came_from` (null = an application).
 
     Args:
-        requests: (plan_id, *REQUEST), `qmgr` called viewer.
-        is_onward: those that were received over a cluster channel came from `object_qmgr`.
-
-    Grain: one row per request that is a publication, with `came_from`; null = put by an
-    application.
+        requests: (plan_id, *REQUEST), with `qmgr` renamed to `viewer`.
+        is_onward: a publication received over a cluster channel came from its `object_qmgr`.
     """
     came = F.lit(None).cast("string")
     if is_onward:
@@ -85,19 +74,15 @@ def published(requests: DataFrame, *, is_onward: bool = False) -> DataFrame:
 
 
 def aliased_publications(
-    aliases: DataFrame, known: DataFrame, topology: TopologyFrames
+    aliases: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
-    """The publications that puts to aliases with TARGTYPE(TOPIC) make.
+    """Convert puts to TARGTYPE(TOPIC) aliases into publication requests with the same plan_id.
 
-    Args:
-        aliases: (plan_id, snapshot_id, viewer, resolved_object = name of a topic object).
-        known: `views.viewers` of the senders.
-        topology: the tables.
-
-    Grain: one request, under the put's plan_id, per row of `aliases` whose topic object exists.
+    `aliases` has plan_id, snapshot_id, viewer, and the topic object's name as resolved_object. An
+    alias whose topic object does not exist gives no request.
     """
-    named = aliases.select(c.PLAN_ID, *VIEW_KEY, F.col(c.RESOLVED_OBJECT).alias(c.TOPIC))
-    topics = topics_seen(named, known, topology, c.TOPIC).groupBy(c.PLAN_ID, *VIEW_KEY)
+    targets = aliases.select(c.PLAN_ID, *VIEW_KEY, F.col(c.RESOLVED_OBJECT).alias(c.TOPIC))
+    topics = topics_seen(targets, senders, topology, c.TOPIC).groupBy(c.PLAN_ID, *VIEW_KEY)
     return topics.agg(F.min(F.struct(IS_OTHERS, c.TOPICSTR)).alias("first")).select(
         c.PLAN_ID,
         *VIEW_KEY,
@@ -109,29 +94,23 @@ def aliased_publications(
     )
 
 
-def matching_topics(requests: DataFrame, known: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """The rows of the topic object that each publication meets.
+def matching_topics(requests: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+    """Join each publication with all definitions of the nearest cluster topic above its string.
 
-    Args:
-        requests: `published`.
-        known: `views.viewers` of the senders.
-        topology: the tables.
+    The topic is chosen among those in the viewer's clusters. Its hosts in other clusters get rows
+    too, which rule 1 eliminates (P4), but they do not affect its attributes.
 
-    The object is chosen among rows in clusters of the viewer's; hosts in other clusters are rows
-    too, which rule 1 eliminates (P4), but say nothing about the object.
-
-    Grain: one row per (plan_id, row of the topic object), the columns of `requests` and the row's,
-    with `is_shared` (a cluster of the viewer's), and `is_host_routed` and `forced`, the same in all
-    rows of a plan.
+    Grain: one row per (plan_id, row of the topic object), with `is_shared` (in a cluster of the
+    viewer), and with `is_host_routed` and `forced`, which are the same for all rows of a plan.
     """
     above = requests.withColumn(c.TOPICSTR, F.explode(ancestors(F.col(c.OBJECT_NAME))))
-    looking = above.join(known.select(*VIEW_KEY, CLUSTERS, TOPICS_SEEN_BY), list(VIEW_KEY))
-    own = own_rows(known, topology.topics, (c.TOPIC, c.CLUSTER))
-    mine = looking.join(own, [*VIEW_KEY, c.TOPICSTR]).where(in_clusters(c.CLUSTER))
-    # By cluster from the first: many clusters that never meet may have the same topic strings.
+    looking = above.join(senders.select(*VIEW_KEY, CLUSTERS, TOPICS_SEEN_BY), list(VIEW_KEY))
+    defined = own_rows(senders, topology.topics, (c.TOPIC, c.CLUSTER))
+    local = looking.join(defined, [*VIEW_KEY, c.TOPICSTR]).where(in_clusters(c.CLUSTER))
+    # Join by cluster at once, because many unrelated clusters may have the same topic strings.
     within = looking.withColumn(c.CLUSTER, F.explode(CLUSTERS))
     shared = others_rows(within, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, c.TOPICSTR))
-    objects = shared.select(*_TOPIC_OBJECT).union(mine.select(*_TOPIC_OBJECT))
+    objects = shared.select(*_TOPIC_OBJECT).union(local.select(*_TOPIC_OBJECT))
     # Longest topic string first, then the lowest name.
     order = F.struct((-F.length(c.TOPICSTR)).alias("length"), c.TOPIC, c.TOPICSTR)
     first = objects.groupBy(c.PLAN_ID).agg(F.min(order).alias("first"))
@@ -139,51 +118,47 @@ def matching_topics(requests: DataFrame, known: DataFrame, topology: TopologyFra
     of_object = looking.join(best, [c.PLAN_ID, c.TOPICSTR])
     others = others_rows(of_object, topology.topics, TOPICS_SEEN_BY, (c.TOPICSTR, c.TOPIC))
     of_others = others.where(F.col(c.CLUSTER) != "")
-    its_own = mine.join(best, [*_TOPIC_OBJECT])
+    of_viewer = local.join(best, [*_TOPIC_OBJECT])
     columns = (*requests.columns, *_TOPIC_COLUMNS, CLUSTERS)
-    matches = of_others.select(*columns).unionByName(its_own.select(*columns))
+    matches = of_others.select(*columns).unionByName(of_viewer.select(*columns))
     matches = matches.withColumn(IS_SHARED, in_clusters(c.CLUSTER)).drop(CLUSTERS)
     of_plan = Window.partitionBy(c.PLAN_ID)
     return matches.select(
         "*",
-        F.bool_or(F.col(IS_SHARED) & _is_host()).over(of_plan).alias("is_host_routed"),
-        F.bool_or(F.col(IS_SHARED) & _is_forced()).over(of_plan).alias("forced"),
+        F.bool_or(F.col(IS_SHARED) & _is_topic_host()).over(of_plan).alias("is_host_routed"),
+        F.bool_or(F.col(IS_SHARED) & _forces_proxy_subscription()).over(of_plan).alias("forced"),
     )
 
 
 def not_kept_local(
     requests: DataFrame,
     matched: DataFrame,
-    known: DataFrame,
+    senders: DataFrame,
     topology: TopologyFrames,
     edition: Edition,
 ) -> DataFrame:
-    """The rows of `matching_topics` of the publications that their scope lets go (P38).
+    """Drop the rows of `matching_topics` whose publication's scope keeps it local (P38).
 
-    A publication that came over a cluster channel was let go where it was put: of a topic host's
-    own scopes SEMANTICS says nothing, so they do not hold it up.
+    A publication that came over a cluster channel passed this test where it was put. SEMANTICS does
+    not mention a topic host's own scopes, so they do not stop it.
     """
     if edition == Edition.FIRST:
         return matched
-    local = kept_local(requests.where(F.col(CAME_FROM).isNull()), known, topology)
+    local = kept_local(requests.where(F.col(CAME_FROM).isNull()), senders, topology)
     return matched.join(local, c.PLAN_ID, "left_anti")
 
 
 def topic_ends(matched: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """The queue managers that publications may go to: topic hosts, and members of topics' clusters.
+    """List where the rows of `matching_topics` may go: topic hosts, or all members of the cluster.
 
-    Args:
-        matched: `matching_topics`.
-        topology: the tables.
-
-    Grain: one row per (snapshot_id, viewer, qmgr); some are not seen by the viewer.
+    Grain: one row per (snapshot_id, viewer, qmgr). The viewer may not see all of them.
     """
     to_host = F.col("is_host_routed") & F.col(CAME_FROM).isNull()
     hosts = matched.where(to_host).select(*VIEW_KEY, c.QMGR)
     within = matched.where(~to_host).select(*VIEW_KEY, c.CLUSTER).distinct()
     members = topology.cluster_channels.select(c.SNAPSHOT_ID, c.CLUSTER, c.QMGR).distinct()
-    all_of_them = within.join(members, [c.SNAPSHOT_ID, c.CLUSTER]).select(*VIEW_KEY, c.QMGR)
-    return hosts.union(all_of_them).distinct()
+    all_members = within.join(members, [c.SNAPSHOT_ID, c.CLUSTER]).select(*VIEW_KEY, c.QMGR)
+    return hosts.union(all_members).distinct()
 
 
 def destinations(
@@ -191,84 +166,67 @@ def destinations(
     channels: DataFrame,
     topology: TopologyFrames,
     edition: Edition,
-    keep: Materialize,
+    materialize: Materialize,
 ) -> DataFrame:
-    """Topic hosts of TOPICHOST plans that choose, and the queue managers that get copies.
+    """List the topic hosts that a publication chooses from, or the queue managers that get copies.
 
-    A publication that has come to a topic host goes on from there, as copies.
+    A publication that has arrived at a topic host continues from there as copies.
 
     Args:
-        matched: `matching_topics`, of publications that no scope keeps.
-        channels: `channels.channels_asked`.
-        topology: the tables.
-        edition: of SEMANTICS.
-        keep: what to do with frames that several steps read.
+        matched: the result of `drop_local_publications`.
+        channels: the result of `channels_after_first_open`.
 
-    Grain: one row per (plan_id, qmgr, cluster), columns `HOSTS_COLUMNS`.
+    Grain: one row per (plan_id, qmgr, cluster), with `HOSTS_COLUMNS`.
     """
-    hosts = matched.where(F.col("is_host_routed") & _is_host())
-    own_host = hosts.where(F.col(c.QMGR) == F.col(VIEWER)).select(c.PLAN_ID).distinct()
-    choosing = hosts.join(own_host, c.PLAN_ID, "left_anti").withColumn(IS_COPY, F.lit(False))
+    hosts = matched.where(F.col("is_host_routed") & _is_topic_host())
+    is_own_host = hosts.where(F.col(c.QMGR) == F.col(VIEWER)).select(c.PLAN_ID).distinct()
+    choosing = hosts.join(is_own_host, c.PLAN_ID, "left_anti").withColumn(IS_COPY, F.lit(False))
     copied = matched.where(~F.col("is_host_routed"))
-    here = F.col(CAME_FROM).isNull()
-    sent_on = matched.where(~here).join(own_host, c.PLAN_ID, "left_semi")
-    copied = copied.where(here).unionByName(sent_on).where(IS_SHARED)
-    copies = _copies(copied, channels, topology, edition, keep)
-    return choosing.where(here).select(*HOSTS_COLUMNS).unionByName(copies)
+    is_first_hop = F.col(CAME_FROM).isNull()
+    sent_on = matched.where(~is_first_hop).join(is_own_host, c.PLAN_ID, "left_semi")
+    copied = copied.where(is_first_hop).unionByName(sent_on).where(IS_SHARED)
+    copies = _copy_receivers(copied, channels, topology, edition, materialize)
+    return choosing.where(is_first_hop).select(*HOSTS_COLUMNS).unionByName(copies)
 
 
 def routed_directly(
-    requests: DataFrame, topology: TopologyFrames, edition: Edition, keep: Materialize
+    requests: DataFrame, topology: TopologyFrames, edition: Edition, materialize: Materialize
 ) -> DataFrame:
-    """The publications to topics with CLROUTE(DIRECT).
+    """Select the plan_id of publications that leave their queue manager by CLROUTE(DIRECT).
 
-    Args:
-        requests: (plan_id, *REQUEST), `qmgr` called viewer.
-        topology: the snapshots that they name.
-        edition: of SEMANTICS.
-        keep: what to do with frames that several steps read.
-
-    Grain: one row per (plan_id); not of those that their scope keeps local, or that meet no topic
-    object.
+    `requests` is (plan_id, *REQUEST), with `qmgr` renamed to `viewer`.
     """
-    requests = keep(published(requests))
+    requests = materialize(published(requests))
     if is_known_empty(requests):
         return requests.select(c.PLAN_ID)
-    known = keep(viewers(requests.select(*VIEW_KEY).distinct(), topology))
-    matched = keep(matching_topics(requests, known, topology))
-    going = not_kept_local(requests, matched, known, topology, edition)
-    return going.where(~F.col("is_host_routed")).select(c.PLAN_ID).distinct()
+    senders = materialize(viewers(requests.select(*VIEW_KEY).distinct(), topology))
+    matched = materialize(matching_topics(requests, senders, topology))
+    outgoing = not_kept_local(requests, matched, senders, topology, edition)
+    return outgoing.where(~F.col("is_host_routed")).select(c.PLAN_ID).distinct()
 
 
 def rejected(
-    requests: DataFrame, chosen: DataFrame, known: DataFrame, topology: TopologyFrames
+    requests: DataFrame, chosen: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
-    """The publications that PUB(DISABLED) ends with 2051: (plan_id, failed_object).
+    """Find the publications that fail with 2051 because of PUB(DISABLED): (plan_id, failed_object).
 
-    Args:
-        requests: `published`.
-        chosen: their `destinations`. A choice among disabled hosts only is left to rule 5.
-        known: `views.viewers` of the senders.
-        topology: the tables.
+    `chosen` has their `topic_destinations`. A choice among only disabled hosts is left to rule 5.
     """
     is_open = F.col(IS_COPY) | F.coalesce(c.PUB_ENABLED, F.lit(True))
     by_plan = chosen.groupBy(c.PLAN_ID).agg(F.bool_or(is_open).alias("is_open"))
-    disabled = publish_disabled(requests.where(F.col(CAME_FROM).isNull()), known, topology)
+    disabled = publish_disabled(requests.where(F.col(CAME_FROM).isNull()), senders, topology)
     return disabled.join(by_plan.where(~F.col("is_open")), c.PLAN_ID, "left_anti")
 
 
 def topic_resolutions(
     requests: DataFrame, matched: DataFrame, chosen: DataFrame, disabled: DataFrame | None = None
 ) -> DataFrame:
-    """What each publication resolves to: a choice (TOPIC), or the local queue manager (LOCAL).
+    """Resolve each publication to a cluster choice (kind TOPIC) or to its queue manager (LOCAL).
 
     Args:
-        requests: `published`.
-        matched: `matching_topics`.
-        chosen: `destinations`, without those of `disabled`.
-        disabled: `rejected`; None = no publication is.
-
-    Grain: one row per row of `requests`.
+        matched: the result of `matching_topics`.
+        chosen: the `topic_destinations` of the publications that are not disabled.
+        disabled: the result of `inhibited_publications`; None = there are none.
     """
     topics = matched.groupBy(c.PLAN_ID).agg(F.first(c.TOPIC).alias(c.TOPIC))
     one_each = F.when(F.bool_or(IS_COPY), ClusterRoute.DIRECT.value)
@@ -301,28 +259,30 @@ def topic_resolutions(
     )
 
 
-def _copies(
+def _copy_receivers(
     matched: DataFrame,
     channels: DataFrame,
     topology: TopologyFrames,
     edition: Edition,
-    keep: Materialize,
+    materialize: Materialize,
 ) -> DataFrame:
-    """The queue managers that get a copy of a publication, by cluster of the topic."""
+    """List the queue managers that get a copy of each publication, in each cluster of its topic."""
     columns = (c.PLAN_ID, *VIEW_KEY, c.OBJECT_NAME, CAME_FROM, c.TOPIC, "forced")
     topic_clusters = matched.select(*columns, c.CLUSTER).distinct()
-    # Who is a member is not asked for (P37).
-    seen = channels.where(~F.col(c.FIRST_OPEN))
-    receivers = seen.select(*VIEW_KEY, c.QMGR, c.CLUSTER).distinct()
+    # A publication makes no first open, so it reaches only the members already known (P37).
+    visible = channels.where(~F.col(c.FIRST_OPEN))
+    receivers = visible.select(*VIEW_KEY, c.QMGR, c.CLUSTER).distinct()
     reached = topic_clusters.join(receivers, [*VIEW_KEY, c.CLUSTER]).where(
         (F.col(c.QMGR) != F.col(VIEWER)) & ~F.col(c.QMGR).eqNullSafe(F.col(CAME_FROM))
     )
     if edition != Edition.FIRST:
-        reached = keep(reached)
+        reached = materialize(reached)
     pairs = reached.select(c.PLAN_ID, *VIEW_KEY, c.OBJECT_NAME, c.QMGR).distinct()
-    wanting = subscribed(pairs, topology, edition, keep).withColumn("subscribed", F.lit(True))
+    subscribers = subscribed(pairs, topology, edition, materialize).withColumn(
+        "subscribed", F.lit(True)
+    )
     return (
-        reached.join(wanting, [c.PLAN_ID, c.QMGR], "left")
+        reached.join(subscribers, [c.PLAN_ID, c.QMGR], "left")
         .where(F.col("forced") | F.col("subscribed"))
         .withColumn(c.PUB_ENABLED, F.lit(True))
         .withColumn(IS_COPY, F.lit(True))
@@ -330,9 +290,9 @@ def _copies(
     )
 
 
-def _is_host() -> Column:
+def _is_topic_host() -> Column:
     return F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value
 
 
-def _is_forced() -> Column:
+def _forces_proxy_subscription() -> Column:
     return F.col(c.PROXYSUB) == ProxySub.FORCE.value

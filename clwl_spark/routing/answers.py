@@ -1,9 +1,9 @@
-"""What choices among a bucket's plans mean in words.
+"""Encode routing results as integers, and decode them into the columns of `outcomes`.
 
-An answer is what an outcome says beyond its message: a head, what was asked for, by its plan, and
-an end, where it goes, by its route, or why by none. It has a code, so that millions of outcomes
-carry an integer and each block a small table of the answers in it, words as dictionaries. Answers
-are worked out by columns, since a large cluster has hundreds of thousands.
+An *answer* is the part of an outcome that does not depend on the message: the request, from its
+plan, and the destination or reason code, from its route. Millions of outcomes carry only a code,
+and each block has a small dictionary-encoded table of its answers. Answers are computed by column,
+because a large cluster has hundreds of thousands.
 
 Source: SEMANTICS R5, 7, P14, P16, P24.
 """
@@ -26,37 +26,37 @@ from clwl_spark.routing.blocks import Numbering, to_ipc
 from clwl_spark.routing.bucket_plans import BucketPlans, read_facts
 from clwl_spark.tables import columns as c
 
-_WORDS: Final = pa.dictionary(pa.int32(), pa.string())
+_DICTIONARY: Final = pa.dictionary(pa.int32(), pa.string())
 ANSWER_SCHEMA: Final = pa.schema(
     [
-        (c.QMGR, _WORDS),
-        (c.OBJECT_TYPE, _WORDS),
-        (c.OBJECT_NAME, _WORDS),
-        (c.OBJECT_QMGR, _WORDS),
-        (c.SNAPSHOT_ID, _WORDS),
+        (c.QMGR, _DICTIONARY),
+        (c.OBJECT_TYPE, _DICTIONARY),
+        (c.OBJECT_NAME, _DICTIONARY),
+        (c.OBJECT_QMGR, _DICTIONARY),
+        (c.SNAPSHOT_ID, _DICTIONARY),
         (c.PLAN_ID, pa.int64()),
         (c.REASON, pa.int32()),
-        (c.DEST_QMGR, _WORDS),
-        (c.DEST_OBJECT, _WORDS),
-        (c.CHANNEL, _WORDS),
-        (c.CLUSTER, _WORDS),
-        (c.XMITQ, _WORDS),
+        (c.DEST_QMGR, _DICTIONARY),
+        (c.DEST_OBJECT, _DICTIONARY),
+        (c.CHANNEL, _DICTIONARY),
+        (c.CLUSTER, _DICTIONARY),
+        (c.XMITQ, _DICTIONARY),
         (c.IS_LOCAL, pa.bool_()),
         (c.BOUND, pa.bool_()),
     ]
 )
-_HEAD: Final = ANSWER_SCHEMA.names[:6]
-_END: Final = ANSWER_SCHEMA.names[6:13]
-_MOST: Final = 2
-"""All known answers go with a block that has at least one in so many of them."""
+_REQUEST_COLUMNS: Final = ANSWER_SCHEMA.names[:6]
+_DESTINATION_COLUMNS: Final = ANSWER_SCHEMA.names[6:13]
+_MAX_SURPLUS: Final = 2
+"""A block carries the bucket's whole answer table if that is at most this many times its need."""
 
 
 @dataclass(frozen=True, slots=True)
 class CodedAnswers:
-    """Answers as a block takes them along.
+    """The answer table that travels with a block.
 
     Attributes:
-        row: (codes,) which answer each code has.
+        row: (codes,) the row of each code's answer.
         reason: (answers,) 0 or an MQRC.
         answers: an Arrow stream of ANSWER_SCHEMA.
     """
@@ -67,13 +67,12 @@ class CodedAnswers:
 
 
 class AnswerCodes:
-    """The heads and ends of a bucket's answers, and the codes that they have."""
+    """Converts between a bucket's (plan, copy, route, bound) and integer answer codes."""
 
     def __init__(self, plans: BucketPlans) -> None:
-        """Of these plans."""
         self._plans = plans
-        own, restored = np.diff(plans.first_own_route), np.diff(plans.first_restored)
-        self._ends = (own + restored + 1)[plans.sender]
+        planned, restored = np.diff(plans.first_own_route), np.diff(plans.first_restored)
+        self._ends = (planned + restored + 1)[plans.sender]
         sizes = 2 * plans.copies * self._ends
         self._code = np.cumsum(sizes) - sizes
         self._first = self._code - 2 * NOT_CHOSEN
@@ -85,22 +84,22 @@ class AnswerCodes:
         chosen: NDArray[np.int64],
         bound: NDArray[np.bool_],
     ) -> NDArray[np.int64]:
-        """The code of each outcome's answer.
+        """Return the answer code of each outcome. All arguments have one entry per outcome.
 
         Args:
-            plan: (outcomes,) place of the plan.
-            copy: (outcomes,) which of the plan's choices; None = of each the first.
-            chosen: (outcomes,) the queue manager's route, or NOT_CHOSEN.
-            bound: (outcomes,) whether an earlier message's choice was followed.
+            plan: the plan's index.
+            copy: which of the plan's choices; None = the first.
+            chosen: the sender's route number, or NOT_CHOSEN.
+            bound: whether an earlier message's choice was followed.
         """
         end = chosen if copy is None else chosen + copy * self._ends[plan]
         codes: NDArray[np.int64] = self._first[plan]
-        for part in (end, end, bound):  # in place: each new array is as dear as three sums
+        for part in (end, end, bound):  # in place, since a new array costs as much as three sums
             codes += part
         return codes
 
     def answers(self, codes: NDArray[np.int64]) -> pa.Table:
-        """Grain: one row of ANSWER_SCHEMA per code."""
+        """Decode each code into a row of ANSWER_SCHEMA."""
         plan = np.searchsorted(self._code, codes, side="right") - 1
         rest, bound = np.divmod(codes - self._code[plan], 2)
         copy, route = np.divmod(rest, self._ends[plan])
@@ -110,23 +109,27 @@ class AnswerCodes:
         sender = self._plans.sender[plan]
         routes = self._plans.routes.num_rows
         at = np.where(is_route, self._plans.place_of(sender, route), routes + choice)
-        heads = self._heads.take(pa.array(plan))
+        requests = self._requests.take(pa.array(plan))
         reason = self._put_reasons(plan, at, is_route)
         fails = reason != 0
-        ends = self._where_to.take(pa.array(at, mask=fails))
-        columns = {x: heads[x] for x in _HEAD} | {x: ends[x] for x in _END}
+        ends = self._destinations.take(pa.array(at, mask=fails))
+        columns = {x: requests[x] for x in _REQUEST_COLUMNS} | {
+            x: ends[x] for x in _DESTINATION_COLUMNS
+        }
         columns[c.REASON] = pc.coalesce(ends[c.REASON], pa.array(reason))
         columns[c.IS_LOCAL] = pc.fill_null(ends[c.IS_LOCAL], False)
         remote = is_route & ~fails & ~np.array(columns[c.IS_LOCAL], dtype=np.bool_)
         remote_at = np.where(remote, at, NOT_CHOSEN)
-        columns[c.XMITQ] = self._queues(ends[c.XMITQ].combine_chunks(), plan, remote_at)
+        columns[c.XMITQ] = self._transmission_queues(
+            ends[c.XMITQ].combine_chunks(), plan, remote_at
+        )
         columns[c.BOUND] = pa.array(bound.astype(np.bool_))
         return pa.table([columns[x] for x in ANSWER_SCHEMA.names], schema=ANSWER_SCHEMA)
 
     def _put_reasons(
         self, plan: NDArray[np.int64], route: NDArray[np.int64], is_route: NDArray[np.bool_]
     ) -> NDArray[np.int32]:
-        """(answers,) why the put fails on its route, or 0.
+        """Return the reason code with which each answer's put fails on its route, or 0.
 
         A bound route may be another plan's, so it is looked up by its channel.
         """
@@ -139,15 +142,14 @@ class AnswerCodes:
         reasons[is_route & self._plans.is_inhibited[plan]] = Reason.PUT_INHIBITED
         return reasons
 
-    def _queues(
-        self, known: pa.Array, plan: NDArray[np.int64], route: NDArray[np.int64]
+    def _transmission_queues(
+        self, others: pa.Array, plan: NDArray[np.int64], route: NDArray[np.int64]
     ) -> pa.Array:
-        """The transmission queues: those of remote routes are worked out in the plan's snapshot.
+        """Return each answer's transmission queue. A remote route's depends on the plan's snapshot.
 
         Args:
-            known: (answers,) of other answers.
-            plan: (answers,) place of the plan.
-            route: (answers,) place of a remote route, else NOT_CHOSEN.
+            others: (answers,) the queue of answers without a remote route.
+            route: (answers,) the index of a remote route, else NOT_CHOSEN.
         """
         plans = self._plans
         leaves = route != NOT_CHOSEN
@@ -168,24 +170,26 @@ class AnswerCodes:
         ]
         row = np.arange(len(plan)) + len(names)
         row[leaves] = of_route
-        words = pa.concat_arrays([pa.array(names, pa.string()), known.cast(pa.string())])
-        return words.take(pa.array(row)).dictionary_encode()
+        queues = pa.concat_arrays([pa.array(names, pa.string()), others.cast(pa.string())])
+        return queues.take(pa.array(row)).dictionary_encode()
 
     @cached_property
-    def _heads(self) -> pa.Table:
-        """Grain: one row per plan."""
+    def _requests(self) -> pa.Table:
+        """The request columns of answers, with one row per plan."""
         plans = self._plans.plans
         qmgrs = pa.array(self._plans.qmgrs, pa.string()).take(pa.array(self._plans.sender))
-        rows = plans.append_column(c.QMGR, qmgrs).select(_HEAD)
-        return _encoded(rows)
+        rows = plans.append_column(c.QMGR, qmgrs).select(_REQUEST_COLUMNS)
+        return _dictionary_encode(rows)
 
     @cached_property
-    def _where_to(self) -> pa.Table:
-        """Grain: one row per route, of which remote ones have no XMITQ yet, and per choice."""
-        return _encoded(pa.concat_tables([self._by_route(), self._by_none()]))
+    def _destinations(self) -> pa.Table:
+        """The destination columns: a row per route (still without XMITQ), then a row per choice."""
+        return _dictionary_encode(
+            pa.concat_tables([self._route_destinations(), self._destinations_without_route()])
+        )
 
-    def _by_route(self) -> pa.Table:
-        """Grain: one row per route; a local one has neither channel nor cluster (P24)."""
+    def _route_destinations(self) -> pa.Table:
+        """Build each route's destination columns. A local one has no channel or cluster (P24)."""
         routes = self._plans.routes
         none = pa.nulls(routes.num_rows, pa.string())
         is_local = routes[c.IS_LOCAL]
@@ -200,16 +204,16 @@ class AnswerCodes:
         }
         return pa.table(columns)
 
-    def _by_none(self) -> pa.Table:
-        """Grain: one row per choice: where no route is chosen the plan says the end, or why."""
+    def _destinations_without_route(self) -> pa.Table:
+        """Build each choice's result if no route is chosen: a local queue, XMITQ or failure."""
         of_choice = np.repeat(np.arange(len(self._plans.copies)), self._plans.copies)
         plans = self._plans.plans.take(pa.array(of_choice)).combine_chunks()
         plan = {name: plans[name].combine_chunks() for name in plans.column_names}
         qmgrs = pa.array(self._plans.qmgrs, pa.string())
-        own = qmgrs.take(pa.array(self._plans.sender[of_choice]))
+        sender = qmgrs.take(pa.array(self._plans.sender[of_choice]))
         takes = self._plans.takes
-        fine = pc.equal(plan[c.REASON], 0)
-        sends = pc.and_(pc.equal(plan[c.KIND], PlanKind.XMITQ.value), fine)
+        is_resolved = pc.equal(plan[c.REASON], 0)
+        sends = pc.and_(pc.equal(plan[c.KIND], PlanKind.XMITQ.value), is_resolved)
         nothing = pa.nulls(len(takes), pa.string())
         reason, fails = plan[c.REASON].to_numpy(), self._plans.fails
         # Each copy of a publication has its own reason; the plan has only the lowest.
@@ -224,7 +228,7 @@ class AnswerCodes:
 
         columns = {
             c.REASON: pc.if_else(ends, pa.scalar(Reason.NONE.value, pa.int32()), why),
-            c.DEST_QMGR: end(own, plan[c.RESOLVED_QMGR]),
+            c.DEST_QMGR: end(sender, plan[c.RESOLVED_QMGR]),
             c.DEST_OBJECT: end(takes, plan[c.RESOLVED_OBJECT]),
             c.CHANNEL: nothing,
             c.CLUSTER: nothing,
@@ -235,14 +239,12 @@ class AnswerCodes:
 
 
 class Answers:
-    """The answers that a bucket's batch has come to, by code; each is worked out once.
+    """A cache of a bucket's decoded answers, which its blocks mostly have in common.
 
-    Blocks of a bucket have most answers in common: of 600 plans with eight routes each, a block
-    has thousands.
+    With 600 plans of eight routes each, one block has thousands of answers.
     """
 
     def __init__(self, plans: BucketPlans) -> None:
-        """None yet, of these plans."""
         self._coder = AnswerCodes(plans)
         self.codes = self._coder.codes
         self._rows = Numbering()
@@ -250,16 +252,16 @@ class Answers:
         self._all: CodedAnswers | None = None
 
     def of_codes(self, codes: NDArray[np.int64]) -> CodedAnswers:
-        """The answers of distinct codes: all that are known, where these are most of them."""
-        rows = self.learn(codes)
-        if self._table.num_rows <= _MOST * len(codes):
-            self._all = self._all or _coded(self._table, rows)
+        """Return a block's answer table: the whole cache if the block uses most of it."""
+        rows = self.decode_new(codes)
+        if self._table.num_rows <= _MAX_SURPLUS * len(codes):
+            self._all = self._all or _serialize_answers(self._table, rows)
             return replace(self._all, row=rows)
-        table = _compact(self._table.take(pa.array(rows)))
-        return _coded(table, np.arange(len(codes), dtype=np.int32))
+        table = _compact_dictionaries(self._table.take(pa.array(rows)))
+        return _serialize_answers(table, np.arange(len(codes), dtype=np.int32))
 
-    def learn(self, codes: NDArray[np.int64]) -> NDArray[np.int32]:
-        """(codes,) the row of each distinct code's answer; those not met before are worked out."""
+    def decode_new(self, codes: NDArray[np.int64]) -> NDArray[np.int32]:
+        """Decode the distinct codes that are not cached yet, and return each code's cache row."""
         rows = self._rows.of(codes).astype(np.int32)
         new = np.sort(codes[rows >= self._table.num_rows])
         if len(new):
@@ -287,30 +289,33 @@ def possible_answers(facts: pa.Table, snapshots: Sequence[str]) -> pa.Table:
 
 
 def with_words(answers: pa.Table) -> pa.Table:
-    """Answers with their words in place of dictionaries."""
-    words = {x.name: pa.string() for x in ANSWER_SCHEMA if x.type == _WORDS}
-    schema = pa.schema([(x.name, words.get(x.name, x.type)) for x in answers.schema])
+    """Cast the dictionary columns of answers to plain strings."""
+    strings = {x.name: pa.string() for x in ANSWER_SCHEMA if x.type == _DICTIONARY}
+    schema = pa.schema([(x.name, strings.get(x.name, x.type)) for x in answers.schema])
     return answers.cast(schema)
 
 
-def _coded(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
+def _serialize_answers(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
     return CodedAnswers(row, table[c.REASON].to_numpy(), to_ipc(table))
 
 
-def _compact(answers: pa.Table) -> pa.Table:
-    """Answers whose dictionaries have no more words than they need."""
-    columns = [_used(x.combine_chunks()) if x.type == _WORDS else x for x in answers.columns]
+def _compact_dictionaries(answers: pa.Table) -> pa.Table:
+    """Remove the unused values from all dictionary columns."""
+    columns = [
+        _compact_dictionary(x.combine_chunks()) if x.type == _DICTIONARY else x
+        for x in answers.columns
+    ]
     return pa.table(columns, schema=answers.schema)
 
 
-def _used(words: pa.DictionaryArray) -> pa.DictionaryArray:
-    """The same words, by a dictionary that has no others."""
-    used = words.indices.dictionary_encode()
-    return pa.DictionaryArray.from_arrays(used.indices, words.dictionary.take(used.dictionary))
+def _compact_dictionary(column: pa.DictionaryArray) -> pa.DictionaryArray:
+    """Remove the unused values from one array's dictionary."""
+    used = column.indices.dictionary_encode()
+    return pa.DictionaryArray.from_arrays(used.indices, column.dictionary.take(used.dictionary))
 
 
-def _encoded(rows: pa.Table) -> pa.Table:
-    """Words as dictionaries."""
+def _dictionary_encode(rows: pa.Table) -> pa.Table:
+    """Dictionary-encode a table's string columns."""
     return pa.table(
         [
             x.combine_chunks().dictionary_encode() if pa.types.is_string(x.type) else x

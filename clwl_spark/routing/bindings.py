@@ -1,4 +1,4 @@
-"""Which messages share one choice, and the routes that they are bound to.
+"""Bindings: which messages share one choice, and the route that they are bound to.
 
 Only the bindings that a window of messages uses are unpacked, so `worker_memory_mib` limits them
 as it limits the window.
@@ -46,12 +46,12 @@ BoundTo = tuple[NDArray[np.int64], NDArray[np.int64]]
 
 @dataclass(frozen=True, slots=True)
 class BindingRules:
-    """What messages are bound by, beside what each of them asks for.
+    """The settings that decide which messages are bound to an earlier message's route.
 
     Attributes:
-        ttl: `binding_ttl`, microseconds.
-        shares_null_opens: messages put ON_OPEN without an open_id share one open, which is kept;
-            else each is an open of its own.
+        ttl: `binding_ttl`, in microseconds.
+        shares_null_opens: messages put ON_OPEN without an open_id share one open. Otherwise each is
+            a separate open.
     """
 
     ttl: int
@@ -69,41 +69,30 @@ class Bindings:
         *,
         shares_null_opens: bool,
     ) -> None:
-        """Start with the bindings of earlier batches.
-
-        Args:
-            plans: of the queue managers.
-            stored: (senders,) their bindings.
-            restored: the routes of these bindings, as they were given to `read_facts`.
-            shares_null_opens: see `BindingRules`.
-        """
+        """Start with each sender's `stored` bindings, and their routes as given to `read_facts`."""
         self._plans = plans
         self._shares_null_opens = shares_null_opens
         self._parts = [[*x.parts] for x in stored]
         self._has_several = np.diff(plans.first_route[plans.first_choice]) > 1
         self._keys = _KEYS.empty_table()
         # The kernel numbers a sender's routes: first those of its plans, then the restored ones.
-        own = np.diff(plans.first_own_route).tolist()
+        planned = np.diff(plans.first_own_route).tolist()
         self._numbers = [
             {route: number for number, route in enumerate(restored[qmgr], first)}
-            for qmgr, first in zip(plans.qmgrs, own, strict=True)
+            for qmgr, first in zip(plans.qmgrs, planned, strict=True)
         ]
 
     def keys_of(
         self, slices: Sequence[pa.Table], plans: Sequence[NDArray[np.int32]]
     ) -> tuple[NDArray[np.int32], list[int]]:
-        """Number the binding keys of the next window.
-
-        Args:
-            slices: the keys of the window's blocks.
-            plans: for each slice, (messages,) the index of each message's plan.
+        """Number the binding keys of the next window, given each slice's keys and plan indexes.
 
         Returns:
             (messages,) the index of each message's key, or NO_KEY if it always chooses. And for
             each slice, how many messages with several routes are put ON_OPEN without an open_id
             and are therefore separate opens.
         """
-        kinds, own_opens = zip(*map(self._kinds, slices, plans), strict=True)
+        kinds, separate_opens = zip(*map(self._binding_kinds, slices, plans), strict=True)
         kind = np.concatenate(kinds)
         result = np.full(len(kind), NO_KEY, dtype=np.int32)
         self._keys = _KEYS.empty_table()
@@ -118,14 +107,13 @@ class Bindings:
                     ]
                 )
                 result[bound] = self._add_keys(name, ids, np.concatenate(plans)[bound])
-        return result, [*own_opens]
+        return result, [*separate_opens]
 
     @contextmanager
-    def unpacked(self, key: NDArray[np.int32]) -> Iterator[BoundTo]:
-        """Lend the bindings of a window to the kernel, and store them again afterwards.
+    def lend_to_kernel(self, key: NDArray[np.int32]) -> Iterator[BoundTo]:
+        """Yield a window's bindings as arrays that the kernel updates, and store them afterwards.
 
-        Args:
-            key: (messages,) indexes from `keys_of`, in routing order, which is by sender.
+        `key` has each message's key index, in routing order, which is by sender.
         """
         route = np.full(self._keys.num_rows, NOT_CHOSEN, dtype=np.int64)
         time = np.zeros(self._keys.num_rows, dtype=np.int64)
@@ -152,12 +140,14 @@ class Bindings:
             in_parts(x.filter(pc.greater_equal(x[c.PUT_TIME], least)) for x in tables)
         )
 
-    def _kinds(self, keys: pa.Table, plan: NDArray[np.int32]) -> tuple[NDArray[np.int8], int]:
-        """Return what binds each message of a slice, and the number of separate opens."""
+    def _binding_kinds(
+        self, keys: pa.Table, plan: NDArray[np.int32]
+    ) -> tuple[NDArray[np.int8], int]:
+        """Return what binds each message (open, group or nothing), and count separate opens."""
         bind = keys[c.BIND].to_numpy()
         kind = np.where(bind == 0, self._plans.bind_default.take(plan), _EFFECTIVE.take(bind))
         kind[self._plans.is_publication.take(plan)] = NO_BINDING
-        own_opens = 0
+        separate_opens = 0
         for by, name in ((BY_OPEN, c.OPEN_ID), (BY_GROUP, c.GROUP_ID)):
             if not keys[name].null_count or (by == BY_OPEN and self._shares_null_opens):
                 continue
@@ -165,9 +155,9 @@ class Bindings:
             if keys[name].null_count < len(plan):
                 lacks_id &= keys[name].is_null().to_numpy(zero_copy_only=False)
             if by == BY_OPEN:
-                own_opens = int(np.count_nonzero(self._has_several.take(plan[lacks_id])))
+                separate_opens = int(np.count_nonzero(self._has_several.take(plan[lacks_id])))
             kind[lacks_id] = NO_BINDING
-        return kind, own_opens
+        return kind, separate_opens
 
     def _add_keys(self, name: str, ids: pa.Array, plan: NDArray[np.int32]) -> NDArray[np.int64]:
         """Add the distinct keys of some messages, and return the index of each message's key."""
@@ -176,9 +166,9 @@ class Bindings:
         combined = values.indices.to_numpy().astype(np.int64) * requests.num_rows + request[plan]
         codes, unique = pd.factorize(combined)
         of_id, of_request = np.divmod(unique, requests.num_rows)
-        named = requests.take(of_request).append_column(name, values.dictionary.take(of_id))
+        keys = requests.take(of_request).append_column(name, values.dictionary.take(of_id))
         first = self._keys.num_rows
-        self._keys = pa.concat_tables([self._keys, named], promote_options="default")
+        self._keys = pa.concat_tables([self._keys, keys], promote_options="default")
         return np.asarray(first + codes, dtype=np.int64)
 
     @cached_property
@@ -193,36 +183,37 @@ class Bindings:
         """Move the stored bindings of some keys into the kernel's arrays."""
         keys = self._keys.take(used)
         ranges, senders = id_ranges(keys), pc.unique(keys[_SENDER]).to_pylist()
-        places = [
+        parts = [
             (sender, at)
             for sender in senders
             for at, part in enumerate(self._parts[sender])
             if part.may_have(ranges)
         ]
-        if not places:
+        if not parts:
             return
-        wanted = _joinable(keys, "key", used)
+        used_keys = _joinable_keys(keys, "key", used)
         # Each join reads all wanted keys, so it gets about as many stored ones.
         group: list[tuple[int, int]] = []
         count = 0
-        for sender, at in places:
+        for sender, at in parts:
             group.append((sender, at))
             count += self._parts[sender][at].count
-            if count >= max(len(used), PART_ROWS) or (sender, at) == places[-1]:
-                self._take_out_of(group, wanted, bound_to)
+            if count >= max(len(used), PART_ROWS) or (sender, at) == parts[-1]:
+                self._take_out_of_parts(group, used_keys, bound_to)
                 group, count = [], 0
         for sender in senders:
             self._parts[sender] = [x for x in self._parts[sender] if x.count]
 
-    def _take_out_of(
-        self, places: Sequence[tuple[int, int]], wanted: pa.Table, bound_to: BoundTo
+    def _take_out_of_parts(
+        self, parts: Sequence[tuple[int, int]], keys: pa.Table, bound_to: BoundTo
     ) -> None:
-        tables = [self._parts[sender][at].rows() for sender, at in places]
+        """Move matching bindings from some (sender, part) into the kernel's arrays."""
+        tables = [self._parts[sender][at].rows() for sender, at in parts]
         counts = [x.num_rows for x in tables]
-        senders = np.repeat(np.array([x for x, _ in places], np.int32), counts)
+        senders = np.repeat(np.array([x for x, _ in parts], np.int32), counts)
         rows = pa.concat_tables(tables).append_column(_SENDER, pa.array(senders))
-        stored = _joinable(rows, "row", np.arange(rows.num_rows))
-        both = stored.join(wanted, stored.column_names[:-1], join_type="inner", use_threads=False)
+        stored = _joinable_keys(rows, "row", np.arange(rows.num_rows))
+        both = stored.join(keys, stored.column_names[:-1], join_type="inner", use_threads=False)
         if not both.num_rows:
             return
         row, key = both["row"].to_numpy(), both["key"].to_numpy()
@@ -232,27 +223,32 @@ class Bindings:
         is_left = np.ones(rows.num_rows, dtype=np.bool_)
         is_left[row] = False
         masks = np.split(is_left, np.cumsum(counts)[:-1])
-        for (sender, at), table, mask in zip(places, tables, masks, strict=True):
+        for (sender, at), table, mask in zip(parts, tables, masks, strict=True):
             if not mask.all():
                 self._parts[sender][at] = Part.of(table.filter(mask))
 
     def _put_back(self, keys: pa.Table, route: NDArray[np.int64], time: NDArray[np.int64]) -> None:
+        """Store the bindings that the kernel has updated, as new parts of each sender."""
         sender = keys[_SENDER].to_numpy()
         ends = np.flatnonzero(sender[1:] != sender[:-1]) + 1
         for start, end in pairwise([0, *ends.tolist(), len(sender)]):
             owner = int(sender[start])
             for first in range(start, end, PART_ROWS):
-                own = np.arange(first, min(first + PART_ROWS, end))
-                routes = self._plans.routes.take(self._plans.place_of(sender[own], route[own]))
-                cells = [*keys.select(_KEY).take(own).columns, *routes.columns, pa.array(time[own])]
+                rows = np.arange(first, min(first + PART_ROWS, end))
+                routes = self._plans.routes.take(self._plans.place_of(sender[rows], route[rows]))
+                cells = [
+                    *keys.select(_KEY).take(rows).columns,
+                    *routes.columns,
+                    pa.array(time[rows]),
+                ]
                 self._parts[owner].append(Part.of(pa.Table.from_arrays(cells, schema=BINDINGS)))
-                numbers, at = np.unique(route[own], return_index=True)
+                numbers, at = np.unique(route[rows], return_index=True)
                 found = zip(as_tuples(routes.take(at)), numbers.tolist(), strict=True)
                 self._numbers[owner].update(found)
 
 
-def _joinable(keys: pa.Table, name: str, numbers: NDArray[np.integer[Any]]) -> pa.Table:
-    """Return keys without nulls, which a join does not match, and with numbers as last column."""
+def _joinable_keys(keys: pa.Table, name: str, numbers: NDArray[np.integer[Any]]) -> pa.Table:
+    """Replace the nulls in binding keys, which a join would not match, and append `numbers`."""
     columns = {x: keys[x] for x in (_SENDER, c.OBJECT_NAME, c.OBJECT_QMGR)}
     for column, filler in zip(IDS, (0, b""), strict=True):
         columns[column] = keys[column].fill_null(filler)

@@ -1,4 +1,10 @@
-"""A bucket's plans as arrays for the kernel."""
+"""A bucket's plans as arrays for the kernel, `mq.algorithm.choose`.
+
+The arrays are built for the whole bucket at once, because a large cluster has hundreds of thousands
+of routes. Plans are ordered by sender, choices by plan, and routes by choice and in route order.
+
+Source: SEMANTICS S1, 4 (R1, R2, R5), 5, 7, P16.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -35,20 +41,15 @@ from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-# MERGED plan_steps:
-# Which plan takes another one's place, by the time of the put; and the snapshot of that time.
-#
-# Source: SEMANTICS S1.
-
 
 @dataclass(frozen=True, slots=True)
 class PlanSteps:
-    """Steps of a bucket's plans, by plan and time.
+    """The times at which other plans replace a bucket's plans, because a channel's status changed.
 
     Attributes:
-        moments: (moments,) the microseconds at which there is a step, ascending.
-        code: (steps,) place of the plan, and of the moment from 1 on; ascending.
-        to: (steps,) place of the plan from then on.
+        moments: the distinct times of the steps, in microseconds, ascending.
+        code: (steps,) the plan's index and the time's index from 1, as one ascending number.
+        to: (steps,) the index of the plan that applies from then on.
     """
 
     moments: NDArray[np.int64]
@@ -56,77 +57,57 @@ class PlanSteps:
     to: NDArray[np.int32]
 
     def at(self, plan: NDArray[np.int32], put_time: NDArray[np.int64]) -> NDArray[np.int32]:
-        """(messages,) the place of the plan of each, of the place of the one that it asks for."""
+        """Return the index of the plan that applies to each requested plan at its put_time."""
         if not len(self.code):
             return plan
         size = len(self.moments) + 1
         code = plan.astype(np.int64) * size
         code += np.searchsorted(self.moments, put_time, side="right")
         last = np.searchsorted(self.code, code, side="right") - 1
-        is_own = (last >= 0) & (self.code[last] // size == plan)
-        result: NDArray[np.int32] = np.where(is_own, self.to[last], plan)
+        has_step = (last >= 0) & (self.code[last] // size == plan)
+        result: NDArray[np.int32] = np.where(has_step, self.to[last], plan)
         return result
 
 
 def plan_steps(
     documents: Sequence[Mapping[str, Sequence[int]] | None], index: Mapping[int, int]
 ) -> PlanSteps:
-    """Steps as arrays.
-
-    Args:
-        documents: STEPS of documents of `planning.facts`; None = there are none.
-        index: plan_id -> place of the plan.
-    """
+    """Convert each sender's STEPS (or None) into arrays. `index` maps plan IDs to their indexes."""
     present = [x for x in documents if x is not None]
     plan_id, since, to = ([y for x in present for y in x[name]] for name in STEP_COLUMNS)
-    moments = np.unique(np.array(since, dtype=np.int64))
-    code = np.array([index[x] for x in plan_id], dtype=np.int64) * (len(moments) + 1)
-    code += np.searchsorted(moments, np.array(since, dtype=np.int64)) + 1
+    times = np.unique(np.array(since, dtype=np.int64))
+    code = np.array([index[x] for x in plan_id], dtype=np.int64) * (len(times) + 1)
+    code += np.searchsorted(times, np.array(since, dtype=np.int64)) + 1
     order = np.argsort(code)
-    places = np.array([index[x] for x in to], dtype=np.int32)
-    return PlanSteps(moments, code[order], places[order])
+    targets = np.array([index[x] for x in to], dtype=np.int32)
+    return PlanSteps(times, code[order], targets[order])
 
 
 @dataclass(frozen=True)
 class SnapshotSchedule:
-    """The snapshots of a run, where some of them share plans.
-
-    Attributes:
-        names: of the snapshots.
-        since: (snapshots,) microsecond from which each is in force.
-    """
+    """The names of a run's snapshots, and the microsecond from which each is in force."""
 
     names: pa.Array
     since: NDArray[np.int64]
 
-    def places(self, put_time: NDArray[np.int64]) -> NDArray[np.int32]:
-        """(messages,) the place of the snapshot in force."""
-        places = np.searchsorted(self.since, put_time, side="right") - 1
-        return places.astype(np.int32)
+    def indexes_at(self, put_time: NDArray[np.int64]) -> NDArray[np.int32]:
+        """Return the index of the snapshot in force at each put_time."""
+        indexes = np.searchsorted(self.since, put_time, side="right") - 1
+        return indexes.astype(np.int32)
 
-    def words(self, put_time: NDArray[np.int64]) -> pa.DictionaryArray:
-        """(messages,) its name."""
-        places, codes = np.unique(self.places(put_time), return_inverse=True)
-        names = self.names.take(pa.array(places))
+    def names_at(self, put_time: NDArray[np.int64]) -> pa.DictionaryArray:
+        """Return the name of the snapshot in force at each put_time."""
+        indexes, codes = np.unique(self.indexes_at(put_time), return_inverse=True)
+        names = self.names.take(pa.array(indexes))
         return pa.DictionaryArray.from_arrays(pa.array(codes.astype(np.int32)), names)
 
 
-def in_force(pins: Sequence[SnapshotRef]) -> SnapshotSchedule | None:
-    """By what messages tell their snapshot; None = by their plan, for each has its own."""
-    if not any(x.continues for x in pins):
+def in_force(refs: Sequence[SnapshotRef]) -> SnapshotSchedule | None:
+    """Build the schedule of snapshots; None if they share no plans, so each plan implies one."""
+    if not any(x.continues for x in refs):
         return None
-    names = pa.array([x.snapshot_id for x in pins], pa.string())
-    return SnapshotSchedule(names, np.array([x.valid_from for x in pins], dtype=np.int64))
-
-
-# MERGED bucket_plans:
-# The plans of a bucket's queue managers in one line, as arrays for the kernel and as columns.
-#
-# All of a bucket's are worked out at once, since a large cluster has hundreds of thousands of
-# routes.
-# Plans lie by queue manager, choices by plan, routes by choice and in route order.
-#
-# Source: SEMANTICS 4 (R1, R2, R5), 5, 7, P16.
+    names = pa.array([x.snapshot_id for x in refs], pa.string())
+    return SnapshotSchedule(names, np.array([x.valid_from for x in refs], dtype=np.int64))
 
 
 NO_BINDING: Final = 0
@@ -149,38 +130,39 @@ ENDS: Final = ROUTE_CANDIDATES.arrow(
 
 @dataclass(frozen=True)
 class BucketPlans:
-    """The plans of several queue managers, one queue manager's behind the other's.
+    """The plans of a bucket's senders, concatenated.
+
+    A *restored* route is one that a stored binding uses. Each `first_*` array has the offsets at
+    which its groups begin, and ends with the total.
 
     Attributes:
-        qmgrs: (senders,) the queue managers.
+        qmgrs: (senders,) their names.
         plans: (plans,) rows of route_plans: PLAN_COLUMNS.
-        routes: (routes + restored,) rows of ENDS; those of restored bindings are behind all others.
-        index: plan_id -> place of the plan.
-        sender: (plans,) place of the queue manager.
-        first_plan: (senders + 1,) where the plans of each begin.
-        first_choice: (plans + 1,) where the choices of each begin.
-        first_route: (choices + 1,) where the routes of each begin.
-        first_restored: (senders + 1,) where the restored routes of each begin.
-        channel: (routes + restored,) number of the queue manager's channel; in the order of
-            the routes, so that those of each queue manager follow one another.
-        first_channel: (senders + 1,) number of the first channel of each.
-        channels: (channels,) dest_qmgr and channel of those that routes without restored ones have.
+        routes: (routes + restored,) rows of ROUTE_SCHEMA, with the restored ones last.
+        index: plan_id -> the plan's index.
+        sender: (plans,) the sender's index.
+        first_plan: by sender.
+        first_choice: by plan.
+        first_route: by choice.
+        first_restored: by sender.
+        channel: (routes + restored,) the number of the sender's channel, in order of first use.
+        first_channel: by sender.
+        channels: (dest_qmgr, channel) of each number, except those of only restored routes.
         weight: (routes,) CLWLWGHT.
-        is_local: (routes,) routes over an own CLUSRCVR.
-        mruc: (plans,) CLWLMRUC of the queue manager in the plan's snapshot.
-        takes: (choices,) dest_object where only local ones are left (R2), which is no choice.
-        fails: (choices,) the reason where all routes fail (R5), which is no choice either; else 0.
-        put_reason: (routes,) the reason of a put that takes the route, or 0.
-        failing: the reasons that are not 0 by (place of the plan, dest_qmgr, channel), also of
+        is_local: (routes,) the route uses the sender's own CLUSRCVR.
+        mruc: (plans,) the sender's CLWLMRUC in the plan's snapshot.
+        takes: (choices,) dest_object if only local routes remain, so nothing is chosen (R2).
+        fails: (choices,) the reason code if all routes fail, so nothing is chosen (R5); else 0.
+        put_reason: (routes,) the reason code of a put that takes the route, or 0.
+        failing: (plan index, dest_qmgr, channel) -> a reason code other than 0. This includes
             choices that fail as a whole.
-        position: of each valid snapshot.
-        snapshot: (plans,) position of the plan's snapshot.
+        position: each valid snapshot's index.
+        snapshot: (plans,) the snapshot's index.
         bind_default: (plans,) NO_BINDING, BY_OPEN or BY_GROUP.
-        is_publication: (plans,) publications always choose.
+        is_publication: (plans,) publications are never bound.
         queues: (senders,) transmission queues by snapshot_id.
-        resets: (senders,) snapshots that reset the history.
+        resets: (senders,) the snapshots that reset the history.
         by_factor: (senders,) whether the factor counts whatever the weights are (R3).
-        steps: when other plans take a plan's place.
     """
 
     qmgrs: list[str]
@@ -213,12 +195,12 @@ class BucketPlans:
 
     @cached_property
     def copies(self) -> NDArray[np.int32]:
-        """(plans,) choices that a message makes."""
+        """The number of choices that a message of each plan makes."""
         return np.diff(self.first_choice).astype(np.int32)
 
     @cached_property
     def is_inhibited(self) -> NDArray[np.bool_]:
-        """(plans,) whether an alias or remote queue is put-disabled, which bound puts meet too."""
+        """Whether each plan's alias or remote queue is put-disabled, which fails bound puts too."""
         kinds = pa.array([PlanKind.QUEUE.value, PlanKind.QMGR.value])
         is_refused = pc.equal(self.plans[c.REASON], Reason.PUT_INHIBITED.value)
         found = np.array(pc.and_(is_refused, pc.is_in(self.plans[c.KIND], kinds)), np.bool_)
@@ -227,11 +209,11 @@ class BucketPlans:
 
     @cached_property
     def first_own_route(self) -> NDArray[np.int64]:
-        """(senders + 1,) where the routes of each queue manager begin."""
+        """The offset at which each sender's routes begin, not counting restored ones."""
         return self.first_route[self.first_choice[self.first_plan]]
 
     def choices_of(self, sender: int) -> Choices:
-        """The arrays for the kernel: plans, choices, routes and channels count from 0."""
+        """Slice out one sender's arrays for the kernel, with all indexes counted from 0."""
         plans = slice(*self.first_plan[sender : sender + 2])
         choices = slice(*self.first_choice[self.first_plan[sender : sender + 2]])
         routes = slice(*self.first_own_route[sender : sender + 2])
@@ -248,17 +230,17 @@ class BucketPlans:
         )
 
     def channels_of(self, sender: int) -> list[tuple[str, str]]:
-        """(dest_qmgr, channel) by the numbers that `choices_of` has."""
+        """Return a sender's (dest_qmgr, channel), in the order in which the kernel numbers them."""
         first, end = self.first_channel[sender : sender + 2]
         return self.channels[first:end]
 
     def place_of(self, sender: NDArray[np.int32], route: NDArray[np.int64]) -> NDArray[np.int64]:
-        """The place of queue managers' routes, own or restored, which the kernel counts from 0."""
+        """Convert the kernel's route numbers, which count per sender, into rows of `routes`."""
         first = self.first_own_route
-        own = (first[1:] - first[:-1])[sender]
-        restored = self.first_restored[sender] - own
-        places: NDArray[np.int64] = route + np.where(route < own, first[:-1][sender], restored)
-        return places
+        planned = (first[1:] - first[:-1])[sender]
+        restored = self.first_restored[sender] - planned
+        indexes: NDArray[np.int64] = route + np.where(route < planned, first[:-1][sender], restored)
+        return indexes
 
 
 def read_facts(
@@ -266,39 +248,42 @@ def read_facts(
     snapshots: Sequence[str],
     restored: Mapping[str, Sequence[Route]] | None = None,
 ) -> BucketPlans:
-    """Turn documents of `planning.facts` into arrays.
+    """Turn each sender's parsed facts into the arrays of a bucket.
 
     Args:
-        documents: by queue manager, as `planning.facts.read_document` gives them.
         snapshots: all valid snapshots, in order.
-        restored: routes of restored bindings, by queue manager.
+        restored: the routes of each sender's stored bindings.
     """
-    plans = _concatenated([x[PLANS] for x in documents.values()], _PLANS)
-    rows = _concatenated([x[ROUTES] for x in documents.values()], _ROUTES)
-    first_plan = _starts([len(x[PLANS][c.PLAN_ID]) for x in documents.values()])
+    plans = _concat_column_lists([x[PLANS] for x in documents.values()], _PLANS)
+    rows = _concat_column_lists([x[ROUTES] for x in documents.values()], _ROUTES)
+    first_plan = _offsets([len(x[PLANS][c.PLAN_ID]) for x in documents.values()])
     sender = np.repeat(np.arange(len(documents), dtype=np.int32), np.diff(first_plan))
     index = {plan_id: at for at, plan_id in enumerate(plans[c.PLAN_ID].to_pylist())}
-    first_choice = _starts(plans[CHOICES].to_numpy())
-    candidates = _in_route_order(rows, index, first_choice)
-    takes, is_kept = _local_only(plans, candidates, first_choice)
+    first_choice = _offsets(plans[CHOICES].to_numpy())
+    candidates = _sort_routes(rows, index, first_choice)
+    takes, is_kept = _find_local_choices(plans, candidates, first_choice)
     put_reason = pc.fill_null(candidates[c.PUT_REASON], 0).to_numpy()
-    fails = _least(put_reason, candidates[_CHOICE].to_numpy(), len(takes))
+    fails = _min_by_choice(put_reason, candidates[_CHOICE].to_numpy(), len(takes))
     takes = pc.if_else(pa.array(fails == 0), takes, None)
     is_kept &= fails[candidates[_CHOICE].to_numpy()] == 0
     routes = candidates.filter(pa.array(is_kept))
     choice = routes[_CHOICE].to_numpy()
-    behind = [(restored or {}).get(qmgr, ()) for qmgr in documents]
+    bound_routes = [(restored or {}).get(qmgr, ()) for qmgr in documents]
     ends = pa.concat_tables(
-        [routes.select(ENDS.names), table_of([x for routes in behind for x in routes], ENDS)]
+        [routes.select(ENDS.names), table_of([x for routes in bound_routes for x in routes], ENDS)]
     ).combine_chunks()
-    first_restored = _starts([len(x) for x in behind], routes.num_rows)
+    first_restored = _offsets([len(x) for x in bound_routes], routes.num_rows)
     of_route = np.repeat(sender, np.diff(first_choice))[choice]
-    of_restored = np.repeat(np.arange(len(behind)), np.diff(first_restored))
-    channel = _numbered(np.concatenate([of_route, of_restored]), ends)
-    names, first_channel = _channels(channel[: routes.num_rows], of_route, ends, len(behind))
-    about = [{row[c.SNAPSHOT_ID]: row for row in x.get(SENDERS) or ()} for x in documents.values()]
+    of_restored = np.repeat(np.arange(len(bound_routes)), np.diff(first_restored))
+    channel = _number_channels(np.concatenate([of_route, of_restored]), ends)
+    names, first_channel = _channel_names(
+        channel[: routes.num_rows], of_route, ends, len(bound_routes)
+    )
+    attributes = [
+        {row[c.SNAPSHOT_ID]: row for row in x.get(SENDERS) or ()} for x in documents.values()
+    ]
     of_snapshot, binds = (plans[x].to_pylist() for x in (c.SNAPSHOT_ID, c.BIND_DEFAULT))
-    own = [about[at][x] for at, x in zip(sender.tolist(), of_snapshot, strict=True)]
+    plan_senders = [attributes[at][x] for at, x in zip(sender.tolist(), of_snapshot, strict=True)]
     position = {snapshot: at for at, snapshot in enumerate(snapshots)}
     publishes = pc.or_(
         pc.equal(plans[c.OBJECT_TYPE], ObjectType.TOPIC.value),
@@ -312,14 +297,14 @@ def read_facts(
         sender=sender,
         first_plan=first_plan,
         first_choice=first_choice,
-        first_route=_starts(np.bincount(choice, minlength=int(first_choice[-1]))),
+        first_route=_offsets(np.bincount(choice, minlength=int(first_choice[-1]))),
         first_restored=first_restored,
         channel=channel,
         first_channel=first_channel,
         channels=names,
         weight=routes[c.CLWLWGHT].to_numpy().astype(np.int64),
         is_local=np.array(routes[c.IS_LOCAL], dtype=np.bool_),
-        mruc=np.array([row[c.CLWLMRUC] for row in own], dtype=np.int64),
+        mruc=np.array([row[c.CLWLMRUC] for row in plan_senders], dtype=np.int64),
         takes=takes,
         fails=fails,
         put_reason=put_reason[is_kept],
@@ -331,70 +316,72 @@ def read_facts(
         snapshot=np.array([position[x] for x in of_snapshot], dtype=np.int32),
         bind_default=np.array([_BIND_DEFAULTS[x] for x in binds], dtype=np.int8),
         is_publication=np.array(publishes, np.bool_),
-        queues=[{at: _queues(row) for at, row in x.items()} for x in about],
+        queues=[{at: _transmission_queues(row) for at, row in x.items()} for x in attributes],
         resets=[frozenset(x.get(RESETS) or ()) for x in documents.values()],
         by_factor=[bool(x.get(BY_FACTOR)) for x in documents.values()],
         steps=plan_steps([x.get(STEPS) for x in documents.values()], index),
     )
 
 
-def _concatenated(documents: Sequence[Mapping[str, Sequence[Any]]], schema: pa.Schema) -> pa.Table:
-    """The rows of documents that have a list for each column, one document's behind the other's."""
+def _concat_column_lists(
+    documents: Sequence[Mapping[str, Sequence[Any]]], schema: pa.Schema
+) -> pa.Table:
+    """Build one table from documents that each have a list for every column."""
     columns = ([x for document in documents for x in document[name]] for name in schema.names)
     arrays = [pa.array(x, f.type) for x, f in zip(columns, schema, strict=True)]
     return pa.Table.from_arrays(arrays, schema=schema)
 
 
-def _starts(counts: Sequence[int] | NDArray[np.integer[Any]], first: int = 0) -> NDArray[np.int64]:
-    """(counts + 1,) where each begins, and the end of the last."""
+def _offsets(counts: Sequence[int] | NDArray[np.integer[Any]], first: int = 0) -> NDArray[np.int64]:
+    """Return where each group begins, given the groups' sizes, followed by the end of the last."""
     return np.concatenate([[first], first + np.cumsum(counts, dtype=np.int64)])
 
 
-def _in_route_order(
+def _sort_routes(
     rows: pa.Table, index: Mapping[int, int], first_choice: NDArray[np.int64]
 ) -> pa.Table:
-    """Survivors of the rules with the place of their choice, by it and in route order."""
+    """Add the index of each route's choice, and sort by it and then in route order."""
     plan = np.array([index[x] for x in rows[c.PLAN_ID].to_pylist()], dtype=np.int64)
     choice = first_choice[plan] + rows[c.CHOICE].to_numpy()
-    placed = rows.append_column(_CHOICE, pa.array(choice))
-    placed = placed.set_column(
-        placed.schema.get_field_index(c.IS_ALIAS), c.IS_ALIAS, placed[c.IS_ALIAS].cast(pa.int8())
+    routes = rows.append_column(_CHOICE, pa.array(choice))
+    routes = routes.set_column(
+        routes.schema.get_field_index(c.IS_ALIAS), c.IS_ALIAS, routes[c.IS_ALIAS].cast(pa.int8())
     )
-    return placed.sort_by([(name, "ascending") for name in _ROUTE_ORDER]).combine_chunks()
+    return routes.sort_by([(name, "ascending") for name in _ROUTE_ORDER]).combine_chunks()
 
 
-def _local_only(
-    plans: pa.Table,
-    rows: pa.Table,
-    first_choice: NDArray[np.int64],
+def _find_local_choices(
+    plans: pa.Table, rows: pa.Table, first_choice: NDArray[np.int64]
 ) -> tuple[pa.Array, NDArray[np.bool_]]:
-    """Where there is nothing to choose, for only local ones are left (R2).
+    """Find the choices that have only local routes, so that nothing is chosen (R2).
 
     Returns:
-        (choices,) the local object that takes the message, null where one is chosen, and (rows,)
-        the routes that are chosen from.
+        (choices,) the local object that takes the message, or null. And (rows,) whether a route
+        belongs to a real choice.
     """
     number = int(first_choice[-1])
     choice = rows[_CHOICE].to_numpy()
     local = np.bincount(choice[np.array(rows[c.IS_LOCAL], np.bool_)], minlength=number)
     count = np.bincount(choice, minlength=number)
-    first = np.minimum(_starts(count)[:-1], max(rows.num_rows - 1, 0))
+    first = np.minimum(_offsets(count)[:-1], max(rows.num_rows - 1, 0))
     plan = np.repeat(np.arange(plans.num_rows), np.diff(first_choice))
-    is_own = np.array(
+    is_local_plan = np.array(
         pc.and_(pc.equal(plans[c.KIND], PlanKind.LOCAL.value), pc.equal(plans[c.REASON], 0)),
         np.bool_,
     )[plan]
-    is_fixed = is_own | ((count > 0) & (local == count))
+    is_fixed = is_local_plan | ((count > 0) & (local == count))
     objects = plans[c.RESOLVED_OBJECT].take(pa.array(plan)).combine_chunks()
     if rows.num_rows:
         of_routes = rows[c.DEST_OBJECT].take(pa.array(first))
-        objects = pc.if_else(pa.array(is_own), objects, of_routes.combine_chunks())
+        objects = pc.if_else(pa.array(is_local_plan), objects, of_routes.combine_chunks())
     nothing = pa.scalar(None, pa.string())
     return pc.if_else(pa.array(is_fixed), objects, nothing), ~is_fixed[choice]
 
 
-def _least(values: NDArray[np.int32], choice: NDArray[np.int64], choices: int) -> NDArray[np.int32]:
-    """(choices,) the least value of each choice's rows, which are in order; 0 without rows."""
+def _min_by_choice(
+    values: NDArray[np.int32], choice: NDArray[np.int64], choices: int
+) -> NDArray[np.int32]:
+    """Return the least value among each choice's rows, which are sorted; 0 if it has none."""
     least = np.zeros(choices, np.int32)
     if values.any():
         present, first = np.unique(choice, return_index=True)
@@ -402,28 +389,29 @@ def _least(values: NDArray[np.int32], choice: NDArray[np.int64], choices: int) -
     return least
 
 
-def _numbered(sender: NDArray[np.int64], ends: pa.Table) -> NDArray[np.int64]:
-    """(routes,) a number for each (queue manager, dest_qmgr, channel), in the order of the rows."""
+def _number_channels(sender: NDArray[np.int64], ends: pa.Table) -> NDArray[np.int64]:
+    """Number each route's (sender, dest_qmgr, channel), in order of first appearance."""
     numbers = sender.astype(np.int64)
     for name in (c.DEST_QMGR, c.CHANNEL):
-        words = ends[name].combine_chunks().dictionary_encode(null_encoding="encode")
-        codes = words.indices.to_numpy().astype(np.int64)
-        numbers = pd.factorize(numbers * max(len(words.dictionary), 1) + codes)[0]
+        values = ends[name].combine_chunks().dictionary_encode(null_encoding="encode")
+        codes = values.indices.to_numpy().astype(np.int64)
+        numbers = pd.factorize(numbers * max(len(values.dictionary), 1) + codes)[0]
     result: NDArray[np.int64] = numbers.astype(np.int64)
     return result
 
 
-def _channels(
+def _channel_names(
     channel: NDArray[np.int64], sender: NDArray[np.int64], ends: pa.Table, senders: int
 ) -> tuple[list[tuple[str, str]], NDArray[np.int64]]:
-    """(channels,) dest_qmgr and channel of each number; (senders + 1,) the first number of each."""
+    """Return each channel number's (dest_qmgr, channel), and each sender's first number."""
     first = np.unique(channel, return_index=True)[1]
     unique = ends.take(pa.array(first))
     names = list(zip(unique[c.DEST_QMGR].to_pylist(), unique[c.CHANNEL].to_pylist(), strict=True))
-    return names, _starts(np.bincount(sender[first], minlength=senders))
+    return names, _offsets(np.bincount(sender[first], minlength=senders))
 
 
-def _queues(row: dict[str, Any]) -> TransmissionQueues:
+def _transmission_queues(row: dict[str, Any]) -> TransmissionQueues:
+    """Read a sender's transmission queue settings from a row of SENDERS in its facts."""
     current = row.get(CURRENT) or dict.fromkeys(CURRENT_COLUMNS, ())
     return TransmissionQueues(
         defclxq=row[c.DEFCLXQ],

@@ -1,16 +1,13 @@
-"""Which messages of a batch were routed before; no Spark.
+"""Detect the messages of a batch that were routed before.
 
-A message is known by (qmgr, put_seq, message_id). Without a message_id it is known by the other
-two: no message_id equals no message_id, and an empty one is none, as in the order of messages
-(SEMANTICS P25) and where rows are told from routed ones (`pending`). A message without one and a
-message with one are two.
+A message's key is (qmgr, put_seq, message_id). A null message_id equals an empty one, as in the
+order of messages (SEMANTICS P25), and differs from any other.
 
-A duplicate was routed by an earlier batch, or comes after another one of its key in the order of
-its own batch (C2). The first can only be where its put_seq is not above the highest one that its
-queue manager remembers; whether it was routed is then looked up, once for all keys that a batch
-asks for, and the bucket that asked is routed once more. On the embedded engine, the keys wait in
-files in between, and a bucket reads only those of its current window. On Spark, they are
-joined to the messages.
+A duplicate has the key of a message in an earlier batch, or earlier in its own batch (C2). The
+former is possible only if its put_seq is not above the highest in its sender's state. The bucket
+then requests a lookup of such keys, the engine does that once for the batch, and the bucket is
+routed again. On the embedded engine, the keys wait in files in between, and a bucket reads only
+those of its current window. On Spark, they are joined to the messages.
 """
 
 from collections import Counter
@@ -41,9 +38,11 @@ ASKED: Final = pa.schema(
         (IS_TWICE, pa.bool_()),
     ]
 )
-"""Keys that a bucket asks for: whether they were routed, or (`IS_TWICE`) all that their messages
-say, since they are duplicates for sure."""
-_OF_ONE: Final = (c.PUT_SEQ, c.MESSAGE_ID)
+"""Keys that a bucket needs looked up: were they routed before? With `IS_TWICE`, they are certain
+
+duplicates, and the bucket needs their whole messages to reject them.
+"""
+_KEY_WITHIN_QMGR: Final = (c.PUT_SEQ, c.MESSAGE_ID)
 _AT: Final = "at"
 _ROUTED: Final = pa.schema(
     [("sender", pa.int32()), (c.PUT_SEQ, pa.int64()), (c.MESSAGE_ID, pa.binary())]
@@ -52,13 +51,11 @@ _ROUTED: Final = pa.schema(
 
 @dataclass(frozen=True, slots=True)
 class SpilledKeys:
-    """Keys in a temporary file.
+    """Message keys in a temporary file.
 
     Attributes:
-        file: its path.
         at: the byte at which they begin.
-        size: their bytes.
-        rows: their number.
+        size: their length in bytes.
         low: their lowest put_seq.
         high: their highest put_seq.
     """
@@ -78,7 +75,7 @@ class SpilledKeys:
         return cls(file.name, at, len(keys), len(put_seq), int(put_seq.min()), int(put_seq.max()))
 
     def read(self) -> pa.Table:
-        """Read the keys."""
+        """Read the keys back from the file."""
         with Path(self.file).open("rb") as file:
             file.seek(self.at)
             return from_ipc(file.read(self.size))
@@ -89,15 +86,15 @@ RoutedKeys = Mapping[str, Sequence[SpilledKeys] | None]
 
 
 def by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes]:
-    """What buckets are told: of each queue manager that asked, the keys that were routed.
+    """Split a lookup's result into an Arrow stream of routed keys for each sender that asked.
 
     Args:
-        suspects: rows of ASKED.
-        routed: those of KEY among them that earlier batches have routed.
+        suspects: rows of LOOKUP_SCHEMA.
+        routed: the KEY of those that earlier batches have routed.
     """
     names = pc.unique(suspects[c.QMGR]).sort()
     codes = pc.index_in(routed[c.QMGR], names).to_numpy()
-    rows = routed.select(_OF_ONE).take(pa.array(np.argsort(codes, kind="stable")))
+    rows = routed.select(_KEY_WITHIN_QMGR).take(pa.array(np.argsort(codes, kind="stable")))
     ends = np.cumsum(np.bincount(codes, minlength=len(names)))
     starts = [0, *ends.tolist()]
     return {
@@ -107,23 +104,20 @@ def by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes]:
 
 
 class DuplicateFilter:
-    """The duplicates of a bucket's batch, window after window.
+    """Removes the duplicates from a bucket's batch, one window at a time.
 
     Attributes:
-        is_asking: something has to be known before the bucket can be routed.
-        rows: of each block, how many of its messages are set aside.
+        is_asking: keys must be looked up before the bucket can be routed.
+        rows: how many messages of each block were rejected.
     """
 
     def __init__(
         self, qmgrs: Sequence[str], highest: Sequence[int], earlier: RoutedKeys | None
     ) -> None:
-        """None yet.
+        """Start with each sender's highest put_seq of earlier batches.
 
-        Args:
-            qmgrs: (senders,) of the bucket.
-            highest: (senders,) put_seq that each remembers of earlier batches.
-            earlier: by queue manager, the keys that these routed; one that is not there
-                did not ask. None = duplicates are kept.
+        `earlier` has the routed keys of the senders that requested a lookup. With None, duplicates
+        are kept.
         """
         self._is_rejecting = earlier is not None
         earlier = earlier or {}
@@ -135,8 +129,8 @@ class DuplicateFilter:
         self._earlier = {at: earlier[x] for at, x in enumerate(qmgrs) if x in earlier}
         self._pending: list[RoutedBlock] = []
 
-    def without(self, window: Window, payloads: Payloads) -> Window:
-        """The window's messages that are none; of the others is `said` what becomes of them."""
+    def remove_from(self, window: Window, payloads: Payloads) -> Window:
+        """Return a window without duplicates, and queue their rejects or lookups for `drain`."""
         if not self._is_rejecting:
             return window
         late = window.put_seq <= self._highest[window.sender]
@@ -148,26 +142,28 @@ class DuplicateFilter:
         ids = payloads.ids_of(suspected)
         asking = late & ~self._is_looked_up[suspected.sender]
         if asking.any():
-            self._ask(suspected.taken(asking), ids.filter(pa.array(asking)), is_twice=False)
+            self._request_lookup(
+                suspected.taken(asking), ids.filter(pa.array(asking)), is_twice=False
+            )
         is_duplicate = _is_repeated(suspected, ids)
         if None in self._earlier.values():
             marks = payloads.passed_of(suspected, [c.MESSAGE_ID, WAS_ROUTED])
             is_duplicate |= late & marks[WAS_ROUTED].to_numpy()
         is_duplicate[late] |= self._were_routed(suspected.taken(late), ids.filter(pa.array(late)))
-        self._set_aside(suspected.taken(is_duplicate), ids.filter(pa.array(is_duplicate)), payloads)
+        self._reject(suspected.taken(is_duplicate), ids.filter(pa.array(is_duplicate)), payloads)
         is_left = np.ones(len(window.put_seq), dtype=np.bool_)
         is_left[at[is_duplicate]] = False
         return window.taken(is_left)
 
     def drain(self) -> list[RoutedBlock]:
-        """What is said of duplicates since it was asked for: questions alone, if there are some."""
+        """Return and clear the queued blocks; only the lookup requests, if any is needed."""
         blocks, self._pending = self._pending, []
         return [x for x in blocks if x.kind == KIND_ASKED or not self.is_asking]
 
     def _were_routed(self, window: Window, ids: pa.Array) -> NDArray[np.bool_]:
-        """(messages,) whether an earlier batch has routed each."""
+        """Return whether an earlier batch has routed each message."""
         was_routed = np.zeros(len(ids), dtype=np.bool_)
-        routed = self._routed_near(window) if len(ids) else _ROUTED.empty_table()
+        routed = self._load_routed_keys(window) if len(ids) else _ROUTED.empty_table()
         if routed.num_rows:
             cells = [pa.array(window.sender), pa.array(window.put_seq), ids]
             keys = pa.Table.from_arrays(cells, schema=_ROUTED)
@@ -176,25 +172,29 @@ class DuplicateFilter:
             was_routed[both[_AT].to_numpy()] = True
         return was_routed
 
-    def _routed_near(self, window: Window) -> pa.Table:
+    def _load_routed_keys(self, window: Window) -> pa.Table:
         """Load the routed keys of a window's senders that are in its range of put_seq."""
         low, high = int(window.put_seq.min()), int(window.put_seq.max())
         tables = [_ROUTED.empty_table()]
         for sender in np.unique(window.sender).tolist():
-            known = self._earlier.get(sender) or ()
-            for part in (x.read() for x in known if x.low <= high and low <= x.high):
+            spilled = self._earlier.get(sender) or ()
+            for part in (x.read() for x in spilled if x.low <= high and low <= x.high):
                 put_seq = part[c.PUT_SEQ].to_numpy()
-                tables.append(_keys(sender, part.filter((put_seq >= low) & (put_seq <= high))))
+                tables.append(
+                    _with_sender_index(sender, part.filter((put_seq >= low) & (put_seq <= high)))
+                )
         return pa.concat_tables(tables)
 
-    def _set_aside(self, window: Window, ids: pa.Array, payloads: Payloads) -> None:
-        """Say which messages are set aside, or ask for what their blocks lack."""
+    def _reject(self, window: Window, ids: pa.Array, payloads: Payloads) -> None:
+        """Queue duplicates as rejects, or request their messages if their blocks lack them."""
         for block in np.unique(window.block).tolist():
             of_block = window.block == block
             rows = window.row[of_block]
-            rejects = payloads.rows_of(block, rows)
+            rejects = payloads.reject_payload(block, rows)
             if rejects is None:
-                self._ask(window.taken(of_block), ids.filter(pa.array(of_block)), is_twice=True)
+                self._request_lookup(
+                    window.taken(of_block), ids.filter(pa.array(of_block)), is_twice=True
+                )
                 continue
             self.rows[block] += len(rows)
             split = payloads.spool.blocks[block].split
@@ -202,7 +202,8 @@ class DuplicateFilter:
                 RoutedBlock(KIND_REJECTS, len(rows), payload=to_ipc(rejects), split=split)
             )
 
-    def _ask(self, window: Window, ids: pa.Array, *, is_twice: bool) -> None:
+    def _request_lookup(self, window: Window, ids: pa.Array, *, is_twice: bool) -> None:
+        """Queue a block that asks the engine to look up these messages' keys."""
         self.is_asking = True
         count = len(ids)
         cells = [
@@ -215,14 +216,14 @@ class DuplicateFilter:
         self._pending.append(RoutedBlock(KIND_ASKED, data=to_ipc(suspects)))
 
 
-def _keys(sender: int, keys: pa.Table) -> pa.Table:
-    """Keys of a queue manager, with its place."""
+def _with_sender_index(sender: int, keys: pa.Table) -> pa.Table:
+    """Prepend the sender's index to its message keys."""
     senders = pa.repeat(pa.scalar(sender, pa.int32()), keys.num_rows)
     return pa.Table.from_arrays([senders, *keys.columns], schema=_ROUTED)
 
 
 def _is_repeated(window: Window, ids: pa.Array) -> NDArray[np.bool_]:
-    """(messages,) whether each has the key of the one before it: equal keys are side by side."""
+    """Return whether each message of a sorted window has the same key as the one before it."""
     code = ids.dictionary_encode().indices.to_numpy()
     again = np.zeros(len(code), dtype=np.bool_)
     again[1:] = code[1:] == code[:-1]

@@ -1,4 +1,15 @@
-"""The routing state that queue managers keep between batches, and its serialization."""
+"""The routing state that queue managers keep between batches, and its stored form.
+
+The schema of Spark's state store can never change. So a bucket's state is (version, payload), where
+the payload is an Arrow stream with each sender's serialized state. Senders without messages in a
+batch stay unparsed.
+
+A sender's state is an Arrow stream of its balancing history, with the scalars in its metadata. Its
+`StoredBindings` follow, in compressed parts, so that millions are never unpacked at once. A *seal*,
+the hash of all those bytes, comes last. Earlier releases wrote no seal.
+
+Source: SEMANTICS 5 (history), C1 (resets), 6 (bindings), P15, P16.
+"""
 
 import json
 import zlib
@@ -24,14 +35,8 @@ from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import FIRST
 
-# MERGED stored_bindings:
-# A queue manager's bindings in compressed parts, so that millions are never unpacked at once.
-#
-# Source: SEMANTICS 6, P15, P16.
-
-
 Route = tuple[str, str, str, str, bool]
-"""(dest_qmgr, dest_object, channel, cluster, is_local): what a binding holds on to (P16)."""
+"""(dest_qmgr, dest_object, channel, cluster, is_local): the route that a binding fixes (P16)."""
 Key = tuple[bool, int | bytes | None, str, str]
 """(by group, open_id or group_id, object_name, object_qmgr); None = the open without an open_id."""
 
@@ -81,11 +86,11 @@ class Part:
         """Unpack the bindings."""
         return self.data if isinstance(self.data, pa.Table) else _read_bindings(self.data)
 
-    def may_have(self, wanted: IdRanges | None) -> bool:
-        """Whether an id in these ranges can be in this part."""
-        if self.ranges is None or wanted is None:
+    def may_have(self, ranges: IdRanges | None) -> bool:
+        """Return whether the part may have an ID in these ranges."""
+        if self.ranges is None or ranges is None:
             return True
-        both = ((x, wanted[name]) for name, x in self.ranges.items() if name in wanted)
+        both = ((x, ranges[name]) for name, x in self.ranges.items() if name in ranges)
         return any(x[0] <= y[1] and y[0] <= x[1] for x, y in both)
 
 
@@ -96,12 +101,11 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
     """
 
     def __init__(self, parts: Iterable[Part] = ()) -> None:
-        """Hold these parts."""
         self.parts = tuple(parts)
 
     @classmethod
     def of(cls, bindings: Mapping[Key, tuple[Route, int]]) -> "StoredBindings":
-        """Convert a mapping, unless it is of this class."""
+        """Convert a mapping of bindings to this class, unless it is one already."""
         if isinstance(bindings, StoredBindings):
             return bindings
         cells = (
@@ -113,11 +117,7 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
 
     @classmethod
     def from_bytes(cls, data: pa.Buffer) -> "StoredBindings":
-        """Read what `to_bytes` wrote.
-
-        Raises:
-            ArrowException, OSError, ValueError: the data is damaged.
-        """
+        """Read what `to_bytes` wrote. Damaged data raises ArrowException, OSError or ValueError."""
         if not data.size:
             return cls()
         stream = pa.BufferReader(data)
@@ -141,7 +141,7 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
         return b"".join([_IN_PARTS, *framed])
 
     def routes(self) -> list[Route]:
-        """Return the distinct routes."""
+        """Return the distinct routes of the bindings."""
         routes = (y for x in self.parts for y in as_tuples(distinct(x.rows().select(ROUTE))[1]))
         return [*dict.fromkeys(routes)]
 
@@ -161,6 +161,7 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
 
     @cached_property
     def _by_key(self) -> dict[Key, tuple[Route, int]]:
+        """All bindings, unpacked into a dict."""
         rows = (y for x in self.parts for y in as_tuples(x.rows()))
         return {
             (group is not None, open_id if group is None else group, name, qmgr): (tuple(route), at)
@@ -170,14 +171,14 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
 
 def in_parts(tables: Iterable[pa.Table]) -> Iterator[Part]:
     """Cut bindings into parts of PART_ROWS, so that equal bindings are stored as equal bytes."""
-    held = BINDINGS.empty_table()
+    waiting = BINDINGS.empty_table()
     for table in tables:
-        held = pa.concat_tables([held, table])
-        while held.num_rows >= PART_ROWS:
-            yield Part.of(_copied(held[:PART_ROWS]))
-            held = held[PART_ROWS:]
-    if held.num_rows:
-        yield Part.of(_copied(held))
+        waiting = pa.concat_tables([waiting, table])
+        while waiting.num_rows >= PART_ROWS:
+            yield Part.of(_copy_slice(waiting[:PART_ROWS]))
+            waiting = waiting[PART_ROWS:]
+    if waiting.num_rows:
+        yield Part.of(_copy_slice(waiting))
 
 
 def id_ranges(rows: pa.Table) -> IdRanges | None:
@@ -198,50 +199,39 @@ def distinct(rows: pa.Table) -> tuple[NDArray[np.int64], pa.Table]:
 
 
 def as_tuples(rows: pa.Table) -> Iterator[tuple[Any, ...]]:
-    """Convert rows to Python values."""
+    """Iterate over an Arrow table's rows as Python tuples."""
     return zip(*(x.to_pylist() for x in rows.columns), strict=True)
 
 
-def _copied(rows: pa.Table) -> pa.Table:
-    """A slice would keep its whole table in memory, and write bytes of its neighbours."""
+def _copy_slice(rows: pa.Table) -> pa.Table:
+    """Copy rows, because a slice keeps its whole table in memory and serializes its neighbours."""
     return rows.take(np.arange(rows.num_rows)).combine_chunks()
 
 
 def _compress_bindings(rows: pa.Table) -> pa.Buffer:
+    """Serialize bindings as a dictionary-encoded, compressed Arrow stream."""
     columns = [x.dictionary_encode() if x.type == pa.string() else x for x in rows.columns]
     table = pa.table(columns, names=rows.column_names).combine_chunks()
     return pa.py_buffer(to_ipc(table, compress=True))
 
 
 def _read_bindings(data: pa.Buffer) -> pa.Table:
+    """Read and validate an Arrow stream of bindings, compressed or not."""
     rows = from_ipc(data)
     rows.validate(full=True)
     return rows.cast(BINDINGS)
 
 
-# MERGED history:
-# What queue managers remember between batches, and its bytes in the state store.
-#
-# A state is a bucket's: the memories of its queue managers. Its schema can never change, so it is
-# (version, payload), and the payload an Arrow stream of (qmgr, memory). A memory is an Arrow
-# stream of the channels' history (with the scalars in its metadata), then its `StoredBindings`.
-# Those of queue managers without messages in a batch stay unread. A seal behind it, a hash of all
-# its
-# bytes, tells whether it is as it was written; earlier versions of this package wrote none.
-#
-# Source: SEMANTICS 5 (history), C1 (resets), 6 (bindings).
-
-
 STATE_SCHEMA: Final = "version int, payload binary"
 VERSION: Final = 2
 FORM: Final = 1
-"""The version of a payload: one queue manager's memory as `to_bytes` gives it."""
-_OF_ONE_QMGR: Final = 1
-"""The version of which a state was one queue manager's, and named by it."""
+"""The version of what `serialize_state` returns."""
+_VERSION_WITHOUT_BUCKETS: Final = 1
+"""In this version, each queue manager had its own state, keyed by its name."""
 _META: Final = b"clwl"
 _BROUGHT: Final = b"brought"
 _AVAILABLE: Final = b"available"
-_MOST_LISTED: Final = 100
+_MAX_LISTED_SNAPSHOTS: Final = 100
 """A longer list of snapshots is compressed, and stored under `_BROUGHT`."""
 _SEAL: Final = b"seal"
 """Comes before the hash."""
@@ -263,7 +253,7 @@ NO_PUT_SEQ: Final = -(2**63)
 
 
 class Span(NamedTuple):
-    """The puts that a queue manager has routed since its last saved state.
+    """The range of puts that a queue manager has routed since its last saved state.
 
     The times are FIRST where they are unknown: after an import, and in states of earlier releases.
 
@@ -280,12 +270,11 @@ class Span(NamedTuple):
 
 @dataclass
 class RoutingState:
-    """The memory of one queue manager.
+    """The balancing history and the bindings of one queue manager.
 
     Attributes:
         counter: choices ever made.
-        highest_put_seq: of all messages routed so far.
-        brought: snapshots whose resets were brought (P21).
+        brought: the snapshots whose history resets were applied (P21).
         balance: (dest_qmgr, channel) -> (dest_seq_number, dest_seq_factor).
         bindings: key -> (route, greatest put_time in microseconds).
         span: for `saved_states`; no choice depends on it.
@@ -302,79 +291,66 @@ class RoutingState:
     available: bytes | None = None
 
 
-def to_state(memories: Mapping[str, bytes]) -> tuple[int, bytes]:
-    """Memories by queue manager as a row of the state store."""
-    columns = [list(memories), list(memories.values())]
+def to_state(states: Mapping[str, bytes]) -> tuple[int, bytes]:
+    """Combine the senders' serialized states into a row of Spark's state store."""
+    columns = [list(states), list(states.values())]
     arrays = [pa.array(x, type=f.type) for x, f in zip(columns, _STATE, strict=True)]
     return VERSION, to_ipc(pa.Table.from_arrays(arrays, schema=_STATE))
 
 
 def from_state(bucket: str, version: int, payload: bytes) -> dict[str, bytes]:
-    """The memories of a row of the state store, by queue manager.
-
-    Args:
-        bucket: whose state it is.
-        version: as `to_state` gave it.
-        payload: as `to_state` gave it.
+    """Split a row of Spark's state store into each sender's serialized state.
 
     Raises:
-        LakeStateError: the row was written by a version of this package that is not known.
+        LakeStateError: an unknown release wrote the row.
     """
-    if version == _OF_ONE_QMGR:
+    if version == _VERSION_WITHOUT_BUCKETS:
         return {bucket: payload}
     if version != VERSION:
         raise LakeStateError(
             f"the lake's saved routing state is in format version {version}, but this release of "
             f"clwl uses version {VERSION}. Use the clwl release that routed the lake"
         )
-    qmgrs, memories = (column.to_pylist() for column in from_ipc(payload))
-    return dict(zip(qmgrs, memories, strict=True))
+    qmgrs, states = (column.to_pylist() for column in from_ipc(payload))
+    return dict(zip(qmgrs, states, strict=True))
 
 
-def to_bytes(memory: RoutingState, chosen: pa.Table | None = None) -> bytes:
-    """A queue manager's memory as it is kept.
-
-    Args:
-        memory: of the queue manager.
-        chosen: its `chosen_channels`, where they are at hand.
-    """
-    meta: dict[str, Any] = {"counter": memory.counter, "highest_put_seq": memory.highest_put_seq}
-    if memory.span != Span():
-        meta["span"] = memory.span
-    packed = {} if memory.available is None else {_AVAILABLE: memory.available}
-    if len(memory.brought) <= _MOST_LISTED:
-        meta["brought"] = sorted(memory.brought)
+def to_bytes(state: RoutingState, chosen: pa.Table | None = None) -> bytes:
+    """Return a sender's routing state as stored. Pass its `chosen_channels` if you have them."""
+    meta: dict[str, Any] = {"counter": state.counter, "highest_put_seq": state.highest_put_seq}
+    if state.span != Span():
+        meta["span"] = state.span
+    packed = {} if state.available is None else {_AVAILABLE: state.available}
+    if len(state.brought) <= _MAX_LISTED_SNAPSHOTS:
+        meta["brought"] = sorted(state.brought)
     else:
-        packed[_BROUGHT] = _packed(frozenset(memory.brought))
-    table = chosen_channels(memory) if chosen is None else chosen
+        packed[_BROUGHT] = _compress_names(frozenset(state.brought))
+    table = chosen_channels(state) if chosen is None else chosen
     history = table.replace_schema_metadata({_META: json.dumps(meta), **packed})
     first = to_ipc(history)
-    second = StoredBindings.of(memory.bindings).to_bytes()
+    second = StoredBindings.of(state.bindings).to_bytes()
     body = len(first).to_bytes(_LENGTH_BYTES, "little") + first + second
     return body + _seal(body)
 
 
 # Most queue managers have passed the same snapshots, so they share this work and its result.
 @lru_cache(maxsize=4)
-def _packed(names: frozenset[str]) -> bytes:
+def _compress_names(names: frozenset[str]) -> bytes:
     return zlib.compress(json.dumps(sorted(names)).encode(), level=1)
 
 
 @lru_cache(maxsize=4)
-def _unpacked(data: bytes) -> frozenset[str]:
+def _decompress_names(data: bytes) -> frozenset[str]:
     return frozenset(json.loads(zlib.decompress(data)))
 
 
 def _seal(body: bytes) -> bytes:
+    """Return the checksum that is appended to a serialized state."""
     return _SEAL + xxhash.xxh64_digest(body)
 
 
-def _unsealed(payload: bytes) -> bytes:
-    """A memory without its seal.
-
-    Raises:
-        ValueError: it is not as it was when it was sealed.
-    """
+def _strip_seal(payload: bytes) -> bytes:
+    """Remove a serialized state's checksum, if it has one. Raise `ValueError` if it is wrong."""
     body, seal = payload[:-_SEAL_BYTES], payload[-_SEAL_BYTES:]
     if not seal.startswith(_SEAL):
         return payload
@@ -384,7 +360,7 @@ def _unsealed(payload: bytes) -> bytes:
 
 
 def is_damaged(payload: bytes | None) -> bool:
-    """Whether a queue manager's memory is not as it was written."""
+    """Return whether a sender's serialized state fails its checksum or cannot be parsed."""
     try:
         from_bytes(payload)
     except DamagedMemoryError:
@@ -393,29 +369,22 @@ def is_damaged(payload: bytes | None) -> bool:
 
 
 def from_bytes(payload: bytes | None, qmgr: str = "") -> RoutingState:
-    """A queue manager's memory.
-
-    Args:
-        payload: as `to_bytes` gave it.
-        qmgr: whose it is, for the error; '' = not known.
-
-    Raises:
-        DamagedMemoryError: it is not as it was written.
-    """
-    with _damage_named(qmgr):
-        return _from_bytes(_unsealed(payload or b""))
+    """Parse a sender's stored routing state, or raise `DamagedMemoryError`, which names `qmgr`."""
+    with _reporting_damage(qmgr):
+        return _parse_unsealed(_strip_seal(payload or b""))
 
 
 def position_of(payload: bytes | None, qmgr: str = "") -> tuple[int, Span]:
-    """Return the highest put_seq and the span of `from_bytes`, without unpacking the bindings."""
-    with _damage_named(qmgr):
-        schema = pa.ipc.open_stream(_unsealed(payload or b"")[_LENGTH_BYTES:]).schema
+    """Read a stored state's highest put_seq and span, without unpacking its bindings."""
+    with _reporting_damage(qmgr):
+        schema = pa.ipc.open_stream(_strip_seal(payload or b"")[_LENGTH_BYTES:]).schema
         meta = json.loads(schema.metadata[_META])
         return meta["highest_put_seq"], Span(*meta.get("span", ()))
 
 
 @contextmanager
-def _damage_named(qmgr: str) -> Iterator[None]:
+def _reporting_damage(qmgr: str) -> Iterator[None]:
+    """Turn any error in parsing a stored state into a `DamagedMemoryError`."""
     try:
         yield
     except (
@@ -435,7 +404,8 @@ def _damage_named(qmgr: str) -> Iterator[None]:
         ) from error
 
 
-def _from_bytes(payload: bytes) -> RoutingState:
+def _parse_unsealed(payload: bytes) -> RoutingState:
+    """Parse a serialized routing state whose checksum was already removed."""
     end = _LENGTH_BYTES + int.from_bytes(payload[:_LENGTH_BYTES], "little")
     history = from_ipc(payload[_LENGTH_BYTES:end])
     history.validate(full=True)
@@ -445,7 +415,7 @@ def _from_bytes(payload: bytes) -> RoutingState:
     return RoutingState(
         counter=meta["counter"],
         highest_put_seq=meta["highest_put_seq"],
-        brought=frozenset(meta["brought"]) if packed is None else _unpacked(packed),
+        brought=frozenset(meta["brought"]) if packed is None else _decompress_names(packed),
         balance={(to, channel): (number, factor) for to, channel, number, factor in rows},
         bindings=StoredBindings.from_bytes(pa.py_buffer(payload).slice(min(end, len(payload)))),
         span=Span(*meta.get("span", ())),
@@ -454,50 +424,34 @@ def _from_bytes(payload: bytes) -> RoutingState:
 
 
 def history_table(qmgr: str, chosen: pa.Table) -> pa.Table:
-    """The channels that a queue manager ever chose, with number and factor.
-
-    Grain: one row per (qmgr, dest_qmgr, channel) with a number above 0.
-    """
+    """Turn a sender's `chosen_channels` into rows of `balance_history`, by adding `qmgr`."""
     return chosen.add_column(0, c.QMGR, pa.repeat(pa.scalar(qmgr, pa.string()), chosen.num_rows))
 
 
-def chosen_channels(memory: RoutingState) -> pa.Table:
-    """The channels that were ever chosen, with number and factor.
-
-    Grain: one row per (dest_qmgr, channel) with a number above 0.
-    """
-    chosen = [(*key, *value) for key, value in sorted(memory.balance.items()) if value[0] > 0]
+def chosen_channels(state: RoutingState) -> pa.Table:
+    """Return the sequence number and factor of each channel that a sender has ever chosen."""
+    chosen = [(*key, *value) for key, value in sorted(state.balance.items()) if value[0] > 0]
     return table_of(chosen, _HISTORY)
 
 
-def balance_array(memory: RoutingState, channels: list[tuple[str, str]]) -> NDArray[np.int64]:
-    """(channels, 2) number and factor of each channel, 0 where it was never chosen."""
-    values = [memory.balance.get(channel, (0, 0)) for channel in channels]
+def balance_array(state: RoutingState, channels: list[tuple[str, str]]) -> NDArray[np.int64]:
+    """Return an array of each channel's sequence number and factor; 0 if it was never chosen."""
+    values = [state.balance.get(channel, (0, 0)) for channel in channels]
     return np.array(values, dtype=np.int64).reshape(len(channels), 2)
 
 
 def table_of(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.Table:
-    """Tuples as rows of a table, which may have none."""
+    """Build an Arrow table from zero or more tuples."""
     columns = zip(*rows, strict=True) if rows else ((),) * len(schema)
     arrays = [pa.array(x, type=f.type) for x, f in zip(columns, schema, strict=True)]
     return pa.Table.from_arrays(arrays, schema=schema)
-
-
-# MERGED availability:
-# Continue a routing state under a topology that lacks the snapshot that it was made with.
-#
-# MQ resets a sender's history when a channel becomes available to it, or an available one changes.
-# So
-# the state records the sender's available channels, and the next topology is compared with those.
-#
-# Source: SEMANTICS C1.
 
 
 _HASH = "<i8"
 
 
 def encoded_changes(by_snapshot: Iterable[Sequence[int]]) -> Iterator[tuple[int, str]]:
-    """Yield a sender's `facts.AVAILABLE`, given its `available_channels` in each snapshot."""
+    """Yield (snapshot index, encoded `available_channels`) wherever a sender's channels change."""
     last = None
     for position, hashes in enumerate(by_snapshot):
         text = b64encode(np.unique(np.array(hashes, _HASH)).tobytes()).decode()
@@ -507,28 +461,37 @@ def encoded_changes(by_snapshot: Iterable[Sequence[int]]) -> Iterator[tuple[int,
 
 @dataclass(frozen=True, slots=True)
 class Availability:
-    """A sender's available channels over time. Without `changes`, the methods do nothing."""
+    """A sender's available channels over time. Without `changes`, the methods do nothing.
+
+    They let a state continue under a topology that lacks the snapshot that it was made with. MQ
+    resets the history when a channel becomes available, or an available one changes. So the state
+    records the available channels, and the next topology is compared with those (SEMANTICS C1).
+    """
 
     pins: Sequence[SnapshotRef]
     changes: Sequence[tuple[int, str]]
 
-    def resume(self, memory: RoutingState) -> None:
-        """Move a state to this topology's snapshot at the time of its latest put."""
-        if not self.changes or memory.available is None:
+    def resume(self, state: RoutingState) -> None:
+        """Move a state to this topology, and reset its factors if a channel became available."""
+        if not self.changes or state.available is None:
             return
-        position = self._position(memory)
-        memory.brought = frozenset(x.snapshot_id for x in self.pins[: position + 1])
-        now, before = (np.frombuffer(x, _HASH) for x in (self._at(position), memory.available))
+        position = self._snapshot_index(state)
+        state.brought = frozenset(x.snapshot_id for x in self.pins[: position + 1])
+        now, before = (
+            np.frombuffer(x, _HASH) for x in (self._hashes_at(position), state.available)
+        )
         if not np.isin(now, before).all():
-            memory.balance = {x: (number, 0) for x, (number, _) in memory.balance.items()}
+            state.balance = {x: (number, 0) for x, (number, _) in state.balance.items()}
 
-    def record(self, memory: RoutingState) -> None:
+    def record(self, state: RoutingState) -> None:
         """Store the channels that were available at the time of the state's latest put."""
-        memory.available = self._at(self._position(memory)) if self.changes else None
+        state.available = self._hashes_at(self._snapshot_index(state)) if self.changes else None
 
-    def _position(self, memory: RoutingState) -> int:
-        return max(0, bisect_right(self.pins, memory.span.newest, key=lambda x: x.valid_from) - 1)
+    def _snapshot_index(self, state: RoutingState) -> int:
+        """Return the index of the snapshot in force at the state's latest put."""
+        return max(0, bisect_right(self.pins, state.span.newest, key=lambda x: x.valid_from) - 1)
 
-    def _at(self, position: int) -> bytes:
+    def _hashes_at(self, position: int) -> bytes:
+        """Return the packed hashes of the channels that are available in a snapshot."""
         at = bisect_right(self.changes, position, key=lambda x: x[0]) - 1
         return b64decode(self.changes[at][1])

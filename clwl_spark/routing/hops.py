@@ -1,4 +1,14 @@
-"""Follow outcomes to the next hop: the rows of `hops`, and the messages that continue."""
+"""Follow outcomes to the next hop: the rows of `hops`, and the messages that continue.
+
+Routing passes the `ORIGIN` columns through, so a hop's outcomes need no join with its messages. But
+a rejected message is stored with only the columns of `messages`, and a message exit sees no others.
+There, `message_id` is a *ticket* that packs them. Packing is slow, so other messages have none.
+
+A ticket is: put_seq (8 bytes, big-endian) | length of the trail (2) | length of the text (2) | 1 if
+there is a message_id (1) | trail | text | message_id. The *trail* has an 8-byte hash of each
+earlier put. The text is the queue manager, the first plan's ID and `Leg.arrival`. Earlier releases
+wrote only the queue manager.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -42,19 +52,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, FIRST_PLAN_ID
 
-# MERGED tickets:
-# What a message carries along, so that each hop knows whose it is and where it has been.
-#
-# Routing passes the `ORIGIN` columns through, so a hop's outcomes need no join with its messages.
-# A rejected message is stored with the columns of `messages` only, and a message exit sees no
-# others.
-# There, `message_id` is a ticket that packs them. Packing is slow, so other messages have none.
-#
-# Layout: put_seq (8 bytes, big-endian) | bytes of the trail (2) | bytes of the text (2) | 1 where
-# there is a message_id (1) | trail, 8 bytes a place | text | message_id. The text is the queue
-# manager, the first plan's ID and `Leg.arrival`. Earlier releases wrote only the queue manager.
-
-
 TRAIL: Final = "trail"
 ARRIVAL: Final = "arrival"
 ORIGIN: Final = {
@@ -62,31 +59,31 @@ ORIGIN: Final = {
 }
 """The columns of an arrival that describe its first put and its path, by their names in a hop."""
 _SEPARATOR: Final = "\x1f"
-_HASH: Final = 8
-_HEADER: Final = 13
+_HASH_BYTES: Final = 8
+_HEADER_BYTES: Final = 13
 _HEX: Final = 16
 
 
 def place_hash(qmgr: str, object_name: str, object_qmgr: str) -> Column:
-    """Eight bytes for a put at a queue manager, from the columns of these names."""
-    return _to_bytes(F.xxhash64(qmgr, object_name, object_qmgr), _HASH)
+    """Hash the columns that identify a put into the eight bytes that a trail stores."""
+    return _number_to_bytes(F.xxhash64(qmgr, object_name, object_qmgr), _HASH_BYTES)
 
 
-def has_been_at(trail: Column, place: Column, count: int) -> Column:
-    """Whether a place's hash is in a trail of so many places."""
-    matches = (_part(trail, at * _HASH + 1, _HASH) == place for at in range(count))
+def has_been_at(trail: Column, put: Column, count: int) -> Column:
+    """True where a trail of `count` hashes contains a put's hash."""
+    matches = (_slice_bytes(trail, at * _HASH_BYTES + 1, _HASH_BYTES) == put for at in range(count))
     return reduce(Column.__or__, matches, F.lit(False))
 
 
 def ticket(arrival: Column, names: Mapping[str, str] | None = None) -> Column:
-    """Pack a ticket from the columns that `unpacked` returns, which `names` can rename."""
-    own = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, FIRST_PLAN_ID, TRAIL)
-    qmgr, put_seq, message_id, plan, trail = (F.col(names[x] if names else x) for x in own)
+    """Pack a message's origin into bytes. `names` can rename the columns that it is read from."""
+    fields = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, FIRST_PLAN_ID, TRAIL)
+    qmgr, put_seq, message_id, plan, trail = (F.col(names[x] if names else x) for x in fields)
     text = F.concat_ws(_SEPARATOR, qmgr, F.coalesce(plan.cast("string"), F.lit("")), arrival)
     sizes = F.octet_length(trail).cast("bigint") * 2**24 + F.octet_length(text) * 2**8
     return F.concat(
-        _to_bytes(put_seq, 8),
-        _to_bytes(sizes + message_id.isNotNull().cast("int"), 5),
+        _number_to_bytes(put_seq, 8),
+        _number_to_bytes(sizes + message_id.isNotNull().cast("int"), 5),
         trail,
         text.cast("binary"),
         F.coalesce(message_id, no_trail()),
@@ -103,46 +100,46 @@ def unpacked(packed: Column, hop: int) -> dict[str, Column]:
 
     The hop gives the trail's length. Sail cuts much faster at positions that are constants.
     """
-    trail_bytes, text_bytes = _HASH * (hop - 1), _to_number(packed, 11, 2).cast("int")
-    text = _part(packed, _HEADER + trail_bytes + 1, text_bytes).cast("string")
+    trail_bytes, text_bytes = _HASH_BYTES * (hop - 1), _read_number(packed, 11, 2).cast("int")
+    text = _slice_bytes(packed, _HEADER_BYTES + trail_bytes + 1, text_bytes).cast("string")
     qmgr, plan, arrival = (F.split_part(text, F.lit(_SEPARATOR), F.lit(x)) for x in (1, 2, 3))
-    id_at = text_bytes + (_HEADER + trail_bytes + 1)
-    has_id = _digits(packed, _HEADER, 1) == "01"
+    id_at = text_bytes + (_HEADER_BYTES + trail_bytes + 1)
+    has_id = _hex_slice(packed, _HEADER_BYTES, 1) == "01"
     return {
         c.QMGR: qmgr,
         FIRST_PLAN_ID: plan.try_cast("bigint"),
         ARRIVAL: arrival,
-        c.PUT_SEQ: F.shiftleft(_to_number(packed, 1, 4), 32).bitwiseOR(_to_number(packed, 5, 4)),
-        c.MESSAGE_ID: F.when(has_id, _part(packed, id_at, F.octet_length(packed))),
-        TRAIL: _part(packed, _HEADER + 1, trail_bytes),
+        c.PUT_SEQ: F.shiftleft(_read_number(packed, 1, 4), 32).bitwiseOR(
+            _read_number(packed, 5, 4)
+        ),
+        c.MESSAGE_ID: F.when(has_id, _slice_bytes(packed, id_at, F.octet_length(packed))),
+        TRAIL: _slice_bytes(packed, _HEADER_BYTES + 1, trail_bytes),
     }
 
 
 def no_trail() -> Column:
-    """The trail of a first put."""
+    """Return an empty binary value, such as the trail of a first put."""
     return F.unhex(F.lit(""))
 
 
-def _to_bytes(number: Column, count: int) -> Column:
+def _number_to_bytes(number: Column, count: int) -> Column:
+    """Convert a number column to `count` big-endian bytes."""
     return F.unhex(F.lpad(F.hex(number.cast("bigint")), 2 * count, "0"))
 
 
-def _part(packed: Column, start: Column | int, count: Column | int) -> Column:
-    """Some of the bytes, from 1; through hexadecimal digits, since Sail cuts text alone."""
-    return F.unhex(_digits(packed, start, count))
+def _slice_bytes(packed: Column, start: Column | int, count: Column | int) -> Column:
+    """Cut bytes from position `start` (from 1), as hexadecimal, since Sail cuts only text."""
+    return F.unhex(_hex_slice(packed, start, count))
 
 
-def _digits(packed: Column, start: Column | int, count: Column | int) -> Column:
+def _hex_slice(packed: Column, start: Column | int, count: Column | int) -> Column:
+    """Return `count` bytes from position `start` (from 1) as hexadecimal digits."""
     return F.substring(F.hex(packed), start * 2 - 1, count * 2)
 
 
-def _to_number(packed: Column, start: int, count: int) -> Column:
-    """Up to four bytes as a number."""
-    return F.conv(_digits(packed, start, count), _HEX, 10).cast("bigint")
-
-
-# MERGED followed:
-# Join one hop's outcomes with their legs, which gives the rows of `hops` and `hop_endings`.
+def _read_number(packed: Column, start: int, count: int) -> Column:
+    """Read up to four bytes from position `start` (from 1) as a big-endian number."""
+    return F.conv(_hex_slice(packed, start, count), _HEX, 10).cast("bigint")
 
 
 NEXT_PUT: Final = {
@@ -165,47 +162,44 @@ _RESULT_TYPES: Final = ", ".join(
         *(f"{x.name} {x.type}" for x in HOPS.columns if x.name in (*j.FINAL, j.ENDING_ID)),
     ]
 )
-_MOST_HOPS: Final = 64
+_MAX_HOPS: Final = 64
 _OPEN_SNAPSHOTS: Final = 4
 _LEGS_AT_ONCE: Final = 50_000
 
 PathsOf = Callable[[str], Paths]
 
 
-def check_hops(most_hops: int) -> None:
-    """Refuse a number of hops that cannot be followed.
-
-    Raises:
-        UsageError: not 1 to 64.
-    """
-    if not 1 <= most_hops <= _MOST_HOPS:
+def check_hops(max_hops: int) -> None:
+    """Raise `UsageError` unless the hop limit is from 1 to 64."""
+    if not 1 <= max_hops <= _MAX_HOPS:
         raise UsageError(
-            f"--hops {most_hops} is out of range: specify a number from 1 to {_MOST_HOPS}"
+            f"--hops {max_hops} is out of range: specify a number from 1 to {_MAX_HOPS}"
         )
 
 
-def timeline_heads(pins: Iterable[SnapshotRef]) -> dict[str, str]:
+def timeline_heads(refs: Iterable[SnapshotRef]) -> dict[str, str]:
     """Return, for each snapshot, the one under which its messages are planned."""
     heads, head = {}, ""
-    for pin in pins:
-        head = heads[pin.snapshot_id] = head if pin.continues else pin.snapshot_id
+    for ref in refs:
+        head = heads[ref.snapshot_id] = head if ref.continues else ref.snapshot_id
     return heads
 
 
-def paths_by_snapshot(lake: TableSource, ladder: RuleSet) -> PathsOf:
-    """Return a function that opens a snapshot, and keeps the last few for the following hops."""
+def paths_by_snapshot(source: TableSource, rule_set: RuleSet) -> PathsOf:
+    """Return a function that opens a snapshot's `Paths`, and caches the last few for later hops."""
     # Not `lru_cache`, because Spark Connect pickles this function with the stream's callback.
     opened: dict[str, Paths] = {}
     heads: dict[str, str] = {}
 
     def network(name: str) -> Network:
-        if not heads and lake.exists(SNAPSHOTS.name):
-            heads.update(timeline_heads(snapshot_catalog(lake).pins))
+        """Build a snapshot's network, sharing the tables of its timeline's head if it has one."""
+        if not heads and source.exists(SNAPSHOTS.name):
+            heads.update(timeline_heads(snapshot_catalog(source).pins))
         if heads.get(name, name) == name:
-            return network_of(lake, name)
+            return network_of(source, name)
         # A step of a timeline differs only in channel status, so the other tables are read once.
         base, table = paths_of(heads[name]).network, CHANNEL_STATUS.name
-        step = Snapshot.of(lake, name)
+        step = Snapshot.of(source, name)
         for x in {*CONTENT} - {table}:
             if (rows := base.snapshot.held(x)) is not None:
                 at, ids = rows.column_names.index(c.SNAPSHOT_ID), pa.repeat(name, rows.num_rows)
@@ -213,7 +207,7 @@ def paths_by_snapshot(lake: TableSource, ladder: RuleSet) -> PathsOf:
         return replace(base, snapshot=step)
 
     def paths_of(name: str) -> Paths:
-        opened[name] = opened.pop(name) if name in opened else Paths(network(name), ladder)
+        opened[name] = opened.pop(name) if name in opened else Paths(network(name), rule_set)
         if len(opened) > _OPEN_SNAPSHOTS:
             del opened[next(iter(opened))]
         return opened[name]
@@ -247,11 +241,10 @@ class Followed:
 
 @dataclass(frozen=True, slots=True)
 class HopReader:
-    """Follows outcomes of one hop, without writing.
+    """Turns the outcomes of one hop into rows of `hops`, without writing.
 
     Attributes:
         lake: has the snapshots, and the plans of this hop.
-        paths_of: its snapshots.
         hop: from 1.
         is_last: routes that continue are cut off as LOOP or MORE_HOPS.
         expected: instead of routing later hops, use their expected shares in these snapshots.
@@ -278,56 +271,60 @@ class HopReader:
             passed: other columns to keep.
             possible: outcomes to evaluate instead, for a stream. Any other gets no disposition.
         """
-        keyed = self._keyed(outcomes, limits)
+        keyed = self._with_leg_key(outcomes, limits)
         longest = F.max(c.MSG_LENGTH).alias(c.MSG_LENGTH)
-        evaluated = keyed if possible is None else self._keyed(possible, limits)
+        evaluated = keyed if possible is None else self._with_leg_key(possible, limits)
         distinct = evaluated.groupBy(*_LEG_KEY).agg(longest).select(_leg_id(), *Leg._fields)
         cells = zip(*(x.to_pylist() for x in to_arrow(distinct).columns), strict=True)
         # Equal endings share the first leg's explanation, so the order must not be the engine's.
         ids = {Leg(*x[1:]): x[0] for x in sorted(cells, key=lambda x: x[0])}
-        results, endings = self._tables((ids[x], x, y) for x, y in self._evaluated(ids))
+        results, endings = self._result_rows((ids[x], x, y) for x, y in self._evaluate_legs(ids))
         legs = frame_from_rows(self.lake.spark, results, _RESULT_TYPES)
         legs = F.broadcast(legs) if len(results) <= BROADCAST_ROWS else legs
-        place = place_hash(j.AT_QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
-        came_back = has_been_at(F.col(TRAIL), place, self.hop - 1)
+        put = place_hash(j.AT_QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+        came_back = has_been_at(F.col(TRAIL), put, self.hop - 1)
         keyed = keyed.withColumn(_LEG_ID, _leg_id())
         rows = legs.join(keyed, _LEG_ID) if possible is None else keyed.join(legs, _LEG_ID, "left")
         rows = rows.withColumns({j.HOP: F.lit(self.hop), j.CAME_BACK: came_back})
-        rows = rows.withColumn(TRAIL, F.concat(F.col(TRAIL), place))
+        rows = rows.withColumn(TRAIL, F.concat(F.col(TRAIL), put))
         if self.is_last:
             cut = F.when(F.col(j.CAME_BACK), j.End.LOOP.value).otherwise(j.End.MORE_HOPS.value)
             rows = rows.withColumn(j.ENDS, F.coalesce(j.ENDS, cut))
         rows = rows.select(*HOPS.names, TRAIL, NEXT_ARRIVAL, *NEXT_PUT.values(), *CARRIED, *passed)
-        options = [x for x in CARRIED if limits or x != c.MSG_LENGTH]  # `_keyed` has cleared it
+        options = [
+            x for x in CARRIED if limits or x != c.MSG_LENGTH
+        ]  # `_with_leg_key` has cleared it
         return Followed(rows, endings, any(x[1] is None for x in results), options)
 
-    def _evaluated(self, legs: Iterable[Leg]) -> Iterator[tuple[Leg, LegResult]]:
+    def _evaluate_legs(self, legs: Iterable[Leg]) -> Iterator[tuple[Leg, LegResult]]:
+        """Yield each leg with the path engine's result, snapshot by snapshot."""
         by_snapshot = defaultdict(list)
         for leg in legs:
             by_snapshot[leg.snapshot_id].append(leg)
         mode = {"is_last": self.is_last, "expects": self.expected is not None}
-        for snapshot_id, own in by_snapshot.items():
+        for snapshot_id, group in by_snapshot.items():
             if self.expected is not None and snapshot_id not in self.expected:
                 why = "messages of older snapshots were not followed beyond their first hop"
-                yield from ((x, not_evaluated(x, why, "run clwl route --hops 10")) for x in own)
+                yield from ((x, not_evaluated(x, why, "run clwl route --hops 10")) for x in group)
                 continue
-            for start in range(0, len(own), _LEGS_AT_ONCE):
-                part = own[start : start + _LEGS_AT_ONCE]
-                plans = self._plans({x.plan_id for x in part if x.plan_id})
+            for start in range(0, len(group), _LEGS_AT_ONCE):
+                part = group[start : start + _LEGS_AT_ONCE]
+                plans = self._load_plans({x.plan_id for x in part if x.plan_id})
                 lost = ("the lake has no plan for these messages", "run clwl state verify")
                 yield from ((x, not_evaluated(x, *lost)) for x in part if x.plan_id not in plans)
                 if part := [x for x in part if x.plan_id in plans]:
                     results = evaluate(self.paths_of(snapshot_id), part, plans, **mode)
                     yield from zip(part, results, strict=True)
 
-    def _plans(self, ids: Collection[int]) -> dict[int, PutPlan]:
-        here = self.lake
+    def _load_plans(self, ids: Collection[int]) -> dict[int, PutPlan]:
+        """Read stored plans with their candidates, by ID."""
+        source = self.lake
 
         def rows(table: str) -> list[Row]:
-            found = here.few_in_memory(table, c.PLAN_ID, [*ids])
+            found = source.few_in_memory(table, c.PLAN_ID, [*ids])
             if found is None:
-                keys = frame_from_rows(here.spark, zip(ids), f"{c.PLAN_ID} bigint")
-                found = to_arrow(here.read_or_empty(table).join(keys, c.PLAN_ID, "left_semi"))
+                keys = frame_from_rows(source.spark, zip(ids), f"{c.PLAN_ID} bigint")
+                found = to_arrow(source.read_or_empty(table).join(keys, c.PLAN_ID, "left_semi"))
             return [*found.to_pylist()]
 
         candidates = defaultdict(list)
@@ -338,32 +335,32 @@ class HopReader:
             for x in rows(ROUTE_PLANS.name)
         }
 
-    def _tables(
+    def _result_rows(
         self, results: Iterable[tuple[int, Leg, LegResult]]
     ) -> tuple[list[tuple[Any, ...]], list[Row]]:
-        """Return the rows of `_RESULT_TYPES`, and those of `hop_endings`."""
+        """Convert the legs' results into rows to join with outcomes, and rows of `hop_endings`."""
         described: dict[tuple[Any, ...], list[Row]] = {}
         rows = []
         for leg_id, leg, (endings, end, to, arrival, rule) in results:
             is_expected = self.expected is not None and to is not None
             # Equal endings can have different explanations in other snapshots or for other lengths.
             key = (leg.snapshot_id, leg.msg_length, endings, is_expected)
-            if (own := described.get(key)) is None:
-                own = described[key] = _ending_rows(endings, is_expected=is_expected)
-            worst = own[0] if own and own[0][j.COPIES] else {}
-            final = (*map(worst.get, j.FINAL), own[0][j.ENDING_ID] if own else None)
+            if (ending_rows := described.get(key)) is None:
+                ending_rows = described[key] = _ending_rows(endings, is_expected=is_expected)
+            worst = ending_rows[0] if ending_rows and ending_rows[0][j.COPIES] else {}
+            final = (*map(worst.get, j.FINAL), ending_rows[0][j.ENDING_ID] if ending_rows else None)
             next_put = (getattr(to, x, None) for x in NEXT_PUT)
             rows.append((leg_id, end and end.value, rule, arrival, *next_put, *final))
         unique = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in described.values() for x in y}
         return rows, [*unique.values()]
 
-    def _keyed(self, outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:
-        """Add the rest of the leg's key, and the first put's key in place of the present one."""
+    def _with_leg_key(self, outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:
+        """Add the columns that identify a leg, and replace the message's key by its first put's."""
         length = F.col(c.MSG_LENGTH)
         exceeded = F.when(length.isNull(), 0)
         for count, limit in enumerate(limits):
             exceeded = exceeded.when(length <= limit, count)
-        here = outcomes.withColumns(
+        rows = outcomes.withColumns(
             {
                 j.AT_QMGR: F.col(c.QMGR),
                 j.AT_SEQ: F.col(c.PUT_SEQ),
@@ -373,11 +370,11 @@ class HopReader:
             }
         )
         is_long = length > limits[0] if limits else F.lit(False)
-        here = here.withColumn(c.MSG_LENGTH, F.when(is_long, length))
+        rows = rows.withColumn(c.MSG_LENGTH, F.when(is_long, length))
         if self.hop > 1:
-            return here.withColumns({x: F.col(y) for x, y in ORIGIN.items()})
+            return rows.withColumns({x: F.col(y) for x, y in ORIGIN.items()})
         first = {TRAIL: no_trail(), ARRIVAL: F.lit(""), j.FIRST_PLAN_ID: F.col(c.PLAN_ID)}
-        return here.withColumns(first)
+        return rows.withColumns(first)
 
     def length_limits(self, outcomes: DataFrame) -> list[int]:
         """Return the lengths above which some object rejects a message, in ascending order."""
@@ -391,6 +388,7 @@ class HopReader:
 
 
 def _leg_id() -> Column:
+    """Return a hash of the columns that identify a leg."""
     # xxhash64 skips nulls, so a value could otherwise be mistaken for one in the next column.
     texts = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.BIND)
     return F.xxhash64(*_LEG_KEY, *(F.col(x).isNull() for x in texts)).alias(_LEG_ID)
@@ -414,36 +412,30 @@ def _ending_rows(endings: Sequence[LegEnding], *, is_expected: bool) -> list[Row
 
 
 def _worst_first(one: LegEnding) -> tuple[bool | str, ...]:
+    """Return a sort key that puts harmful endings first, then unknown ones, and doubts last."""
     x = one.ending
     is_plain = x.disposition == j.Disposition.DELIVERED
     names = (x.qmgr, x.queue, x.cause, x.object, one.subscription or "")
     return not one.copies, not x.is_harm, not x.is_unknown, is_plain, *names
 
 
-# MERGED arrivals:
-# The outcomes of one hop that continue, as the messages of the next hop.
-#
-# Order: what one queue manager sends arrives in the order of its put_seq there; between senders,
-# the
-# greatest put_time that a sender has reached decides. Transit takes no time: a message keeps its
-# put_time, which picks its snapshot among those that are valid when the hop is routed. It is put
-# with
-# the DEFBIND of what it meets, since the channel and not the application opens the queue. No
-# arrival
-# has an open_id: each is an open of its own, or where these are shared (`Semantics.null_open_id`),
-# arrivals to one object are of one that the queue manager's channels keep. A group stays one.
-# A message that was bound on open or on its group arrives with its destination as the object queue
-# manager, so the destination does not choose again (SEMANTICS 6).
-
-
 def arrivals(found: Followed, after: int, passed: Sequence[str] = ()) -> DataFrame:
-    """Return the next hop's `messages` with their `ORIGIN`, numbered from `after` + 1."""
+    """Return the next hop's `messages` with their `ORIGIN`, numbered from `after` + 1.
+
+    One sender's messages arrive in the order of their put_seq there. Between senders, the greatest
+    put_time that each has reached decides. Transit takes no time, so a message keeps its put_time.
+
+    The channel opens the queue, so its DEFBIND applies and there is no open_id. Each arrival is a
+    separate open, unless `Semantics.null_open_id` lets arrivals to one object share one. A group
+    stays together. A bound message arrives with its destination as the object queue manager, so the
+    destination does not choose again (SEMANTICS 6).
+    """
     # Equal put_seq, which only a first put has: by message_id (SEMANTICS P25), then as routed.
     in_order = (AT_SEQ, F.coalesce(F.col(c.MESSAGE_ID), no_trail()), c.PUT_TIME, c.PLAN_ID)
     of_sender = Window.partitionBy(AT_QMGR).orderBy(*in_order)
     arrived = F.max(c.PUT_TIME).over(of_sender.rowsBetween(Window.unboundedPreceding, 0))
-    going = found.rows.where(F.col(NEXT_PUT[c.QMGR]).isNotNull())
-    going = going.withColumns({"arrived": arrived, "sent": F.row_number().over(of_sender)})
+    onward = found.rows.where(F.col(NEXT_PUT[c.QMGR]).isNotNull())
+    onward = onward.withColumns({"arrived": arrived, "sent": F.row_number().over(of_sender)})
     order = Window.partitionBy(NEXT_PUT[c.QMGR]).orderBy("arrived", AT_QMGR, "sent")
     columns = {
         **{x.name: F.lit(None).cast(x.type) for x in MESSAGES.columns},
@@ -454,4 +446,4 @@ def arrivals(found: Followed, after: int, passed: Sequence[str] = ()) -> DataFra
         **{y: F.col(NEXT_ARRIVAL if x == ARRIVAL else x) for x, y in ORIGIN.items()},
         c.BIND: F.lit(Bind.AS_Q_DEF.value),
     }
-    return going.select(*(x.alias(name) for name, x in columns.items()))
+    return onward.select(*(x.alias(name) for name, x in columns.items()))

@@ -1,4 +1,9 @@
-"""Validate incoming messages, and attach their plan IDs."""
+"""Validate incoming messages, and attach their plan IDs.
+
+`reject_rules` lists the reasons for rejection. `UserFrame` carries a user's other columns through.
+
+Source: SEMANTICS S1, P1.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -22,12 +27,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import require, unread
 from clwl_spark.tables.timestamps import FIRST, LAST
 
-# MERGED by_spark:
-# Messages as routing takes them: rejected ones marked, the others with their plan's id.
-#
-# Source: SEMANTICS S1, P1; the reasons of rejection are `reject_rules`.
-
-
 JSON_OPTIONS: Final = {
     "timestampFormat": "yyyy-MM-dd'T'HH:mm:ss.SSSSSSXXX",
     "ignoreNullFields": "true",
@@ -35,67 +34,59 @@ JSON_OPTIONS: Final = {
 }
 
 
-_TEXTS: Final = frozenset(x.name for x in MESSAGES.columns if x.type == "string")
-_ALTERED: Final = (*DEFAULTS, c.SCOPE)
-"""Columns that mean something else in a request than in the file."""
+_STRING_COLUMNS: Final = frozenset(x.name for x in MESSAGES.columns if x.type == "string")
+_NORMALIZED_COLUMNS: Final = (*DEFAULTS, c.SCOPE)
+"""Columns whose value in a request can differ from that in the input."""
 
-_KEY: Final = "set_aside_"
+_SUSPECT_PREFIX: Final = "set_aside_"
 
 
-def with_requests(messages: DataFrame, pins: Sequence[SnapshotRef]) -> DataFrame:
-    """Add `error`, `snapshot_id` and the message's request after defaults.
+def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
+    """Apply defaults to each message, and add its `snapshot_id` and any `error`.
 
-    Args:
-        messages: rows of `messages`, as `tables.require` gives them.
-        pins: valid snapshots by (valid_from, snapshot_id); requests are made in the heads of lines.
-
-    Grain: one row per message, before and after.
+    `refs` are the valid snapshots, in order. Along a timeline, the snapshot is the timeline's head.
     """
-    defaults = {name: F.coalesce(name, F.lit(word)) for name, word in DEFAULTS.items()}
-    snapshot = _snapshot(F.unix_micros(c.PUT_TIME), heads_of(pins))
+    defaults = {name: F.coalesce(name, F.lit(value)) for name, value in DEFAULTS.items()}
+    snapshot = _snapshot_at(F.unix_micros(c.PUT_TIME), heads_of(refs))
     defaulted = messages.withColumns(defaults).withColumn(c.SNAPSHOT_ID, snapshot)
-    judged = defaulted.withColumn(c.ERROR, _error(messages))
+    checked = defaulted.withColumn(c.ERROR, _first_error(messages))
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
     is_kept = is_topic & (F.col(c.SCOPE) == Reach.QMGR.value)
-    return judged.withColumn(c.SCOPE, F.when(is_kept, Reach.QMGR.value))
+    return checked.withColumn(c.SCOPE, F.when(is_kept, Reach.QMGR.value))
 
 
 def for_blocks(
     messages: DataFrame,
-    pins: Sequence[SnapshotRef],
+    refs: Sequence[SnapshotRef],
     set_aside: DataFrame | None = None,
     carried: Sequence[str] = (),
     amend: Callable[[DataFrame], DataFrame] | None = None,
 ) -> DataFrame:
-    """The few columns that go into blocks; rejected messages are one JSON document each.
+    """Select the few columns that go into blocks. Each rejected message becomes a JSON document.
 
-    A name that is not UTF-8 has U+FFFD for what is wrong in it, and a moment that Delta has not is
-    null: neither Python nor JSON could take them.
+    Invalid UTF-8 becomes U+FFFD, and a time outside Delta's range becomes null, because neither
+    Python nor JSON could take them.
 
     Args:
-        messages: rows of `messages`.
-        pins: as for `with_requests`.
-        set_aside: as in `DuplicateNotes`. Messages with these keys get WAS_ROUTED, and the
-            DOCUMENT that is stored if they are rejected.
-        carried: columns that are taken along as they are; message_id is in any case.
+        set_aside: the keys of possible duplicates. Their messages get WAS_ROUTED, and the DOCUMENT
+            that is stored if they are rejected.
+        carried: columns to pass through unchanged, in addition to message_id.
         amend: takes the result of `with_requests`, and can reject more of it by setting `error`.
-
-    Grain: one row per message, before and after.
     """
-    given = (F.col(name).alias(f"given_{name}") for name in _ALTERED)
-    rows = with_requests(messages.select("*", *given), pins)
+    originals = (F.col(name).alias(f"given_{name}") for name in _NORMALIZED_COLUMNS)
+    rows = with_requests(messages.select("*", *originals), refs)
     rows = rows if amend is None else amend(rows)
-    put_time = F.when(_is_moment(), F.col(c.PUT_TIME))
+    put_time = F.when(_is_valid_time(), F.col(c.PUT_TIME))
     fields = [_reject_cell(x, put_time).alias(x) for x in MESSAGES.names]
     reject = F.to_json(F.struct(*fields, c.ERROR), JSON_OPTIONS)
     documents = []
     if set_aside is not None:
-        rows, is_one = _marked(rows, set_aside)
+        rows, is_suspect = _join_suspects(rows, set_aside)
         error = F.lit(RejectError.DUPLICATE.value).alias(c.ERROR)
         document = F.to_json(F.struct(*fields, error), JSON_OPTIONS)
-        documents = [F.when(is_one & F.col(c.ERROR).isNull(), document).alias(DOCUMENT)]
-        documents.append(F.coalesce(_KEY + WAS_ROUTED, F.lit(False)).alias(WAS_ROUTED))
-    codes = (F.when(F.col(c.BIND) == word, code) for word, code in BIND_CODES.items())
+        documents = [F.when(is_suspect & F.col(c.ERROR).isNull(), document).alias(DOCUMENT)]
+        documents.append(F.coalesce(_SUSPECT_PREFIX + WAS_ROUTED, F.lit(False)).alias(WAS_ROUTED))
+    codes = (F.when(F.col(c.BIND) == option, code) for option, code in BIND_CODES.items())
     bind, along = F.coalesce(*codes), dict.fromkeys((c.MESSAGE_ID, *carried))
     return rows.select(
         F.make_valid_utf8(c.QMGR).alias(c.QMGR),
@@ -107,94 +98,88 @@ def for_blocks(
         c.GROUP_ID,
         F.when(F.col(c.ERROR).isNotNull(), reject).alias(REJECT),
         *documents,
-        *(F.col(f"given_{x}" if x in _ALTERED else x).alias(x) for x in along),
+        *(F.col(f"given_{x}" if x in _NORMALIZED_COLUMNS else x).alias(x) for x in along),
     )
 
 
-def _marked(messages: DataFrame, keys: DataFrame) -> tuple[DataFrame, Column]:
-    """Messages beside the one of some distinct keys that they have, and whether they have one."""
-    named = keys.select(*(F.col(x).alias(_KEY + x) for x in keys.columns))
-    is_one = (
-        (F.col(c.QMGR) == F.col(_KEY + c.QMGR))
-        & (F.col(c.PUT_SEQ) == F.col(_KEY + c.PUT_SEQ))
-        & (F.coalesce(c.MESSAGE_ID, F.lit(b"")) == F.col(_KEY + c.MESSAGE_ID))
+def _join_suspects(messages: DataFrame, keys: DataFrame) -> tuple[DataFrame, Column]:
+    """Left-join messages with the keys of possible duplicates; also return the test for a match."""
+    prefixed = keys.select(*(F.col(x).alias(_SUSPECT_PREFIX + x) for x in keys.columns))
+    is_match = (
+        (F.col(c.QMGR) == F.col(_SUSPECT_PREFIX + c.QMGR))
+        & (F.col(c.PUT_SEQ) == F.col(_SUSPECT_PREFIX + c.PUT_SEQ))
+        & (F.coalesce(c.MESSAGE_ID, F.lit(b"")) == F.col(_SUSPECT_PREFIX + c.MESSAGE_ID))
     )
-    both = messages.join(named, is_one, "left")
-    return both, F.col(_KEY + c.QMGR).isNotNull()
+    both = messages.join(prefixed, is_match, "left")
+    return both, F.col(_SUSPECT_PREFIX + c.QMGR).isNotNull()
 
 
 def _reject_cell(column: str, put_time: Column) -> Column:
-    """What is kept of a column of a rejected message."""
+    """Return a column as it is stored for a rejected message: as supplied, but made valid."""
     if column == c.PUT_TIME:
         return put_time
-    cells = F.col(f"given_{column}" if column in _ALTERED else column)
-    return F.make_valid_utf8(cells) if column in _TEXTS else cells
+    cells = F.col(f"given_{column}" if column in _NORMALIZED_COLUMNS else column)
+    return F.make_valid_utf8(cells) if column in _STRING_COLUMNS else cells
 
 
-def distinct_requests(messages: DataFrame, pins: Sequence[SnapshotRef]) -> DataFrame:
+def distinct_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
     """Return the distinct requests of the messages that can be routed."""
-    return each_once(routable_requests(messages, pins))
+    return each_once(routable_requests(messages, refs))
 
 
-def routable_requests(messages: DataFrame, pins: Sequence[SnapshotRef]) -> DataFrame:
+def routable_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
     """Return the REQUEST of every message that can be routed."""
-    return with_requests(messages, pins).where(F.col(c.ERROR).isNull()).select(*REQUEST)
+    return with_requests(messages, refs).where(F.col(c.ERROR).isNull()).select(*REQUEST)
 
 
 def each_once(routable: DataFrame) -> DataFrame:
-    """Return the distinct ones among requests.
+    """Return the distinct requests, with their plan_id.
 
     This groups and counts instead of calling `distinct`, because Spark uses its fast hash map only
     for aggregates. That takes little more than half the time.
-
-    Grain: one row per (plan_id, *REQUEST).
     """
     requests = routable.groupBy(*REQUEST).count()
     return requests.where("count > 0").select(plan_id().alias(c.PLAN_ID), *REQUEST)
 
 
-def _error(messages: DataFrame) -> Column:
-    """The first reason why a message cannot be routed, else null."""
-    return F.coalesce(*(F.when(_holds(messages, x), F.lit(x.error.value)) for x in REJECT_RULES))
+def _first_error(messages: DataFrame) -> Column:
+    """Return the first reason why a message cannot be routed, or null."""
+    return F.coalesce(*(F.when(_violates(messages, x), F.lit(x.error.value)) for x in REJECT_RULES))
 
 
-def _holds(messages: DataFrame, rule: RejectRule) -> Column:
-    """Whether a message has what a rule looks for."""
+def _violates(messages: DataFrame, rule: RejectRule) -> Column:
+    """True where a message meets a reject rule's condition in any of the rule's columns."""
     forms: dict[Condition, Callable[[str], Column]] = {
         Condition.EMPTY: lambda x: F.coalesce(x, F.lit("")) == "",
         Condition.ABSENT: lambda x: F.col(x).isNull() & ~unread(messages, x),
         Condition.UNKNOWN: lambda x: ~F.col(x).isin(sorted(map(str, rule.words))),
-        Condition.UNREAD: lambda x: _is_unread(messages, x),
+        Condition.UNREAD: lambda x: _is_unreadable(messages, x),
     }
     return reduce(or_, map(forms[rule.condition], rule.columns))
 
 
-def _is_unread(messages: DataFrame, column: str) -> Column:
-    """Whether a cell is there, but not of the contract's type."""
-    if column in _TEXTS:
+def _is_unreadable(messages: DataFrame, column: str) -> Column:
+    """True where a cell has a value that the column's type cannot hold."""
+    if column in _STRING_COLUMNS:
         return ~F.is_valid_utf8(column)
     is_unread = unread(messages, column)
-    return is_unread | ~_is_moment() if column == c.PUT_TIME else is_unread
+    return is_unread | ~_is_valid_time() if column == c.PUT_TIME else is_unread
 
 
-def _is_moment() -> Column:
-    """Whether put_time is of the years 1 to 9999; files may have more."""
+def _is_valid_time() -> Column:
+    """True where put_time is in the years 1 to 9999. Input files can have others."""
     return F.unix_micros(c.PUT_TIME).between(FIRST, LAST)
 
 
-def _snapshot(at: Column, pins: Sequence[SnapshotRef]) -> Column:
-    """The snapshot in force at a microsecond: a balanced tree of comparisons, no join."""
-    if not pins:
+def _snapshot_at(at: Column, refs: Sequence[SnapshotRef]) -> Column:
+    """Return the snapshot in force at a microsecond, by a tree of comparisons and no join."""
+    if not refs:
         return F.lit(None).cast("string")
-    if len(pins) == 1:
-        return F.when(at >= pins[0].valid_from, F.lit(pins[0].snapshot_id))
-    middle = len(pins) // 2
-    later = at >= pins[middle].valid_from
-    return F.when(later, _snapshot(at, pins[middle:])).otherwise(_snapshot(at, pins[:middle]))
-
-
-# MERGED user_frames:
-# Take a user's DataFrame of messages, and give its other columns back with the results.
+    if len(refs) == 1:
+        return F.when(at >= refs[0].valid_from, F.lit(refs[0].snapshot_id))
+    middle = len(refs) // 2
+    later = at >= refs[middle].valid_from
+    return F.when(later, _snapshot_at(at, refs[middle:])).otherwise(_snapshot_at(at, refs[:middle]))
 
 
 PASSED: Final = "passed_"
@@ -215,7 +200,6 @@ class UserFrame:
     """Messages with the contract's columns, followed by the user's columns under safe names.
 
     Attributes:
-        messages: the rows.
         columns: the contract's columns that the input has.
         names: the user's name for each column that passes through.
     """
@@ -242,15 +226,15 @@ class UserFrame:
         if repeated := sorted(x for x in {*folded} if folded.count(x) > 1):
             raise InputError(f"the messages have several columns named {repeated[0]!r}; keep one")
         others = [x for x in frame.columns if x not in _REPLACED] if result else []
-        if result and (taken := [x for x in others if x.lower() in (*result.names, c.ERROR)]):
+        if result and (added := [x for x in others if x.lower() in (*result.names, c.ERROR)]):
             raise InputError(
-                f"the messages have the column {taken[0]!r}, which routing adds. Rename or drop it"
+                f"the messages have the column {added[0]!r}, which routing adds. Rename or drop it"
             )
         names = {f"{PASSED}{at}": x for at, x in enumerate(others)}
-        known = [x for x in frame.columns if x.lower() in MESSAGES.names]
-        own = (_typed(frame, x).alias(x) for x in known)
-        rows = frame.select(*own, *(_typed(frame, y).alias(x) for x, y in names.items()))
-        return cls(require(rows, MESSAGES, [*names]), frozenset(known), names)
+        contract = [x for x in frame.columns if x.lower() in MESSAGES.names]
+        typed = (_typed_column(frame, x).alias(x) for x in contract)
+        rows = frame.select(*typed, *(_typed_column(frame, y).alias(x) for x, y in names.items()))
+        return cls(require(rows, MESSAGES, [*names]), frozenset(contract), names)
 
     @property
     def passed(self) -> list[str]:
@@ -258,17 +242,17 @@ class UserFrame:
         return [*self.names]
 
     def result(self, rows: DataFrame, table: Table) -> DataFrame:
-        """Select a table's columns, which are null if `rows` lacks them, `error` and the user's."""
+        """Select a result table's columns (null if absent), then `error` and the user's columns."""
         present = {*rows.columns}
-        own = (
+        columns = (
             F.col(x.name) if x.name in present else F.lit(None).cast(x.type).alias(x.name)
             for x in table.columns
         )
-        return rows.select(*own, c.ERROR, *(F.col(x).alias(y) for x, y in self.names.items()))
+        return rows.select(*columns, c.ERROR, *(F.col(x).alias(y) for x, y in self.names.items()))
 
 
-def _typed(frame: DataFrame, name: str) -> Column:
-    """Return a column. One without a type gets the contract's, or else becomes a string."""
+def _typed_column(frame: DataFrame, name: str) -> Column:
+    """Return a column. One of type void gets the contract's type, or else becomes a string."""
     column = F.col("`" + name.replace("`", "``") + "`")
     if not isinstance(frame.schema[name].dataType, NullType):
         return column

@@ -85,16 +85,14 @@ class LegResult(NamedTuple):
 def evaluate(
     paths: Paths, legs: Sequence[Leg], plans: Mapping[int, PutPlan], *, is_last: bool, expects: bool
 ) -> list[LegResult]:
-    """Evaluate legs of one snapshot.
+    """Return how each leg of one snapshot ends, or which put follows it.
 
     Args:
-        paths: that snapshot.
-        legs: distinct.
-        plans: their stored plans, by ID.
+        plans: the legs' stored plans, by ID.
         is_last: messages that continue have reached the hop limit.
         expects: messages that continue are divided by the expected shares of the later hops.
     """
-    steps = paths.steps_of([_hop(paths.network, x, plans[x.plan_id]) for x in legs])
+    steps = paths.steps_of([_leg_hop(paths.network, x, plans[x.plan_id]) for x in legs])
     transfers = (x for step in steps for x in step.transfers if not x.wait)
     paths.explore(x.to for x in transfers if x.to and (is_last or expects or not _is_onward(x)))
     results = []
@@ -108,7 +106,7 @@ def evaluate(
                 has_copies = leg.arrival[:1] == _COPIED or any(x.subscription for x in endings)
                 arrival = (_COPIED if has_copies else _SENT) + onward.crossing.link.channel
             if onward and is_last:
-                endings.append(LegEnding(_cut_off(paths, step, onward)))
+                endings.append(LegEnding(_hop_limit_ending(paths, step, onward)))
         if leg.nonpersistent:
             endings = [
                 x._replace(ending=as_nonpersistent(paths.network, x.ending)) for x in endings
@@ -126,7 +124,7 @@ def _is_onward(transfer: Transfer) -> bool:
 
 
 def not_evaluated(leg: Leg, why: str, remedy: str) -> LegResult:
-    """Return what the outcome shows, for a leg that the path engine cannot be asked about."""
+    """Build a leg's result from its outcome only, where the path engine cannot be asked."""
     if leg.reason:
         ending = refused(leg.at_qmgr, leg.reason, "", "", ("", ""))
     else:
@@ -135,7 +133,7 @@ def not_evaluated(leg: Leg, why: str, remedy: str) -> LegResult:
     return LegResult(() if leg.arrival == SETTLED else (LegEnding(ending),), end)
 
 
-def _hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
+def _leg_hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
     """Return a hop with only the leg's route, which a binding or an exit can take off the plan."""
     plan, bind = {**stored.plan, "choices": 1}, leg.bind or Bind.AS_Q_DEF.value
     by_default = bind == Bind.AS_Q_DEF and plan[c.BIND_DEFAULT] == DefBind.GROUP
@@ -144,31 +142,32 @@ def _hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
     elif (by_default or bind == Bind.ON_GROUP) and not leg.in_group:
         bind = Bind.NOT_FIXED.value
     names = (plan[c.QMGR], plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR], plan[c.VIA])
-    place = Put(*names, plan[c.OBJECT_TYPE], bind, leg.msg_length or 0, plan[c.SCOPE] or "")
+    put = Put(*names, plan[c.OBJECT_TYPE], bind, leg.msg_length or 0, plan[c.SCOPE] or "")
     survivors = [x for x in stored.candidates if x[c.ELIMINATED_BY] is None]
     routes: list[Row] = []
     if not leg.reason:
-        plan |= _resolution(leg, plan)
+        plan |= _actual_resolution(leg, plan)
         if plan[c.KIND] not in (PlanKind.LOCAL, PlanKind.XMITQ):
             routes = [{**leg._asdict(), EXPECTED_SHARE: 1.0}]
     elif failed := next((x for x in survivors if x[c.PUT_REASON] == leg.reason), None):
-        routes = [_route(failed, 1.0)]
+        routes = [_route_row(failed, 1.0)]
     elif plan[c.REASON] != leg.reason:
         plan |= {c.REASON: leg.reason, c.FAILED_STEP: None, c.FAILED_OBJECT: None}
     if routes:
         # The full repositories of any of these clusters can answer the first open.
         others = {x[c.CHANNEL_CLUSTER]: x for x in survivors if x[c.CHANNEL_CLUSTER] != leg.cluster}
-        routes += [_route(x, 0.0) for x in others.values()]
-    return hop_of(place, plan, routes, network, stored.candidates)
+        routes += [_route_row(x, 0.0) for x in others.values()]
+    return hop_of(put, plan, routes, network, stored.candidates)
 
 
-def _route(candidate: Row, share: float) -> Row:
+def _route_row(candidate: Row, share: float) -> Row:
+    """Convert a candidate into a route with an expected share, for the path engine."""
     cluster, xmitq = candidate[c.CHANNEL_CLUSTER], candidate[c.FAILED_OBJECT]
     return {**candidate, c.CLUSTER: cluster, c.XMITQ: xmitq, EXPECTED_SHARE: share}
 
 
-def _resolution(leg: Leg, plan: Row) -> Row:
-    """Return the plan's columns as the outcome has them: a binding outlives its snapshot."""
+def _actual_resolution(leg: Leg, plan: Row) -> Row:
+    """Return the plan columns that the outcome overrides, since a binding outlives its snapshot."""
     found: Row = {c.REASON: 0, c.RESOLVED_OBJECT: leg.dest_object}
     if not leg.channel and not leg.is_local:
         return found | {c.KIND: PlanKind.XMITQ, c.XMITQ: leg.xmitq, c.RESOLVED_QMGR: leg.dest_qmgr}
@@ -181,28 +180,33 @@ def _leg_endings(
     paths: Paths, leg: Leg, step: Step, routed: Transfer | None
 ) -> Iterator[LegEnding]:
     """Yield the endings and doubts of all transfers except the one that the next hop routes."""
-    place, is_empty = step.hop.place, True
+    put, is_empty = step.hop.place, True
     for transfer in step.transfers:
         if transfer is routed:
             is_empty = False
-        elif share := 1.0 if transfer.branch else _own_share(leg, step.hop.candidates):
+        elif share := 1.0 if transfer.branch else _local_subscriber_share(leg, step.hop.candidates):
             name = transfer.subscription.sub_name if transfer.subscription else None
             for ending, part in _transfer_endings(paths, leg, step, transfer):
                 is_empty &= not part
                 yield LegEnding(ending, share * part, name if part else None)
-    if is_empty and leg.arrival[:1] != _COPIED and len(_choices(step.hop.candidates)) <= 1:
-        publisher = leg.arrival and place.object_type == ObjectType.TOPIC and place.object_qmgr
-        yield LegEnding(Ending(Disposition.NO_SUBSCRIBER, publisher or place.qmgr))
+    if (
+        is_empty
+        and leg.arrival[:1] != _COPIED
+        and len(_survivors_by_choice(step.hop.candidates)) <= 1
+    ):
+        publisher = leg.arrival and put.object_type == ObjectType.TOPIC and put.object_qmgr
+        yield LegEnding(Ending(Disposition.NO_SUBSCRIBER, publisher or put.qmgr))
     yield from (LegEnding(x, 0.0) for x in _doubts(step))
 
 
 def _doubts(step: Step) -> Iterator[Ending]:
+    """Yield a step's doubts, and one more if a channel on it is only assumed to run."""
     yield from step.doubts
     if any(x.crossing and x.crossing.is_assumed for x in step.transfers):
         yield Ending(Disposition.UNKNOWN, step.hop.place.qmgr, cause=NO_STATUS)
 
 
-def _choices(candidates: Sequence[Row]) -> dict[int, list[Row]]:
+def _survivors_by_choice(candidates: Sequence[Row]) -> dict[int, list[Row]]:
     choices: dict[int, list[Row]] = {}
     for x in candidates:
         if x[c.ELIMINATED_BY] is None:
@@ -210,9 +214,12 @@ def _choices(candidates: Sequence[Row]) -> dict[int, list[Row]]:
     return choices
 
 
-def _own_share(leg: Leg, candidates: Sequence[Row]) -> float:
-    """Count the publisher's own subscribers with only one of a publication's outcomes."""
-    choices = _choices(candidates)
+def _local_subscriber_share(leg: Leg, candidates: Sequence[Row]) -> float:
+    """Return this leg's share of the publisher's local subscribers, so that they count once.
+
+    A publication can have several outcomes, one for each copy.
+    """
+    choices = _survivors_by_choice(candidates)
     certain = [x[0] for x in choices.values() if not any(y[c.PUT_REASON] for y in x)]
     if len(choices) <= 1 or not certain:
         return 1 / max(len(choices), 1)
@@ -223,10 +230,11 @@ def _own_share(leg: Leg, candidates: Sequence[Row]) -> float:
 def _transfer_endings(
     paths: Paths, leg: Leg, step: Step, transfer: Transfer
 ) -> list[tuple[Ending, float]]:
-    place = step.hop.place
+    """Return a transfer's endings and their shares, following it through later hops if needed."""
+    put = step.hop.place
     if ending := transfer.wait or transfer.ending:
-        if ending.disposition == Disposition.REFUSED and (leg.arrival or place.via == Via.CLUSTER):
-            fallback = dead_lettering(paths.network, place.qmgr, leg.arrival[1:], place.length)
+        if ending.disposition == Disposition.REFUSED and (leg.arrival or put.via == Via.CLUSTER):
+            fallback = dead_lettering(paths.network, put.qmgr, leg.arrival[1:], put.length)
             ending = fallback.applied_to(ending)
         return [(ending, 1.0)]
     steps = ChainMap({_START: Step(step.hop, [transfer])}, paths.steps)
@@ -236,7 +244,7 @@ def _transfer_endings(
     return [*endings, *((x, 0.0) for later in flow.steps[1:] for x in _doubts(later))]
 
 
-def _cut_off(paths: Paths, step: Step, onward: Transfer) -> Ending:
+def _hop_limit_ending(paths: Paths, step: Step, onward: Transfer) -> Ending:
     """Return the ending of a message at the hop limit: looping if it has no way out."""
     steps = ChainMap({_START: Step(step.hop, [onward])}, paths.steps)
     endings = flow_of(_START, steps, paths.network, MOST_HOPS).endings

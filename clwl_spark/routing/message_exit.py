@@ -1,8 +1,8 @@
-"""The exit that is asked for each message: told what the algorithm chose, it may choose otherwise.
+"""The message exit: a user's function that sees each choice and may pick another destination.
 
-A function of an Arrow table returns which rows are taken. The table has a row for each destination
-of each choice, choice by choice, with the message's columns, the destination's, the sequence number
-and factor of its channel, and which row the algorithm chose.
+The function takes an Arrow table and returns which rows to take. The table has a row for each
+destination of each choice. A row has the message's columns, the destination's, the sequence number
+and factor of its channel, and whether the algorithm chose it.
 
 Source: Hughson's deck, "Workload management features"; SEMANTICS 5 (DestSeqNumber, DestSeqFactor).
 """
@@ -57,7 +57,7 @@ DESTINATIONS: Final = pa.schema(
         (IS_DEFAULT, pa.bool_()),
     ]
 )
-"""What an exit is given: a row per destination of a choice; choices count from 0 in each table."""
+"""An exit's input: a row per destination of a choice. Choices count from 0 in each table."""
 
 _PLAN: Final = "place of the plan"
 _OF_MESSAGE: Final = (c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, c.OPEN_ID, c.GROUP_ID, *TOLD_TO_EXIT)
@@ -65,22 +65,21 @@ _OF_KEYS: Final = (c.BIND, c.OPEN_ID, c.GROUP_ID)
 _OF_PLAN: Final = (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.PLAN_ID)
 _OF_ROUTE: Final = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CHANNEL_CLUSTER, c.IS_LOCAL)
 _NO_COLUMN: Final = re.compile(r'Field "(.*)" does not exist in schema')
-_WORDS: Final = {code: word for word, code in BIND_CODES.items()}
+_BIND_NAMES: Final = {code: word for word, code in BIND_CODES.items()}
 
 
 class ExitInput:
-    """What came with a window's messages, for an exit."""
+    """Looks up the columns of a window's messages for a message exit."""
 
     def __init__(self, slices: Sequence[Slice], payloads: Payloads) -> None:
-        """Of these slices."""
         self._slices = {x.block: x for x in slices}
         self._payloads = payloads
 
     def of(self, window: Window) -> pa.Table:
-        """Grain: one row per message of the window: what came with it, its plan and its keys."""
+        """Return a row for each message of a window, with its plan index and all its columns."""
         order = np.argsort(window.block, kind="stable")
         starts = np.flatnonzero(np.diff(window.block[order], prepend=-1))
-        parts = [self._keys(window, rows) for rows in np.split(order, starts[1:])]
+        parts = [self._bind_columns(window, rows) for rows in np.split(order, starts[1:])]
         back = np.empty(len(order), dtype=np.int64)
         back[order] = np.arange(len(order))
         keys = pa.concat_tables(parts).take(pa.array(back))
@@ -91,8 +90,8 @@ class ExitInput:
         plan = pa.array(window.plan)
         return pa.table([put_seq, times, plan, *passed.columns, *keys.columns], names=names)
 
-    def _keys(self, window: Window, rows: NDArray[np.int64]) -> pa.Table:
-        """The keys of messages of one block."""
+    def _bind_columns(self, window: Window, rows: NDArray[np.int64]) -> pa.Table:
+        """Read bind, open_id and group_id of some messages that are all from one block."""
         block = self._slices[int(window.block[rows[0]])]
         keys = block.keys.select(_OF_KEYS).take(pa.array(window.row[rows] - block.start))
         types = [pa.int64(), pa.int64(), pa.binary()]
@@ -103,19 +102,18 @@ class ExitInput:
 
 
 class MessageExit:
-    """A configured function, and what it was called."""
+    """A user's message exit, and the name by which errors refer to it."""
 
     def __init__(self, reference: str, function: Callable[[pa.Table], Any]) -> None:
-        """Of a name and its function."""
         self._reference = reference
         self._function = function
 
     def of(self, plans: BucketPlans, sender: int, messages: pa.Table) -> "_ExitChooser":
-        """Who is asked about the messages of one queue manager."""
+        """Return a `Chooser` that asks this exit about one sender's messages."""
         return _ExitChooser(self, plans, sender, messages)
 
     def answer(self, destinations: pa.Table) -> NDArray[np.bool_]:
-        """Call the function.
+        """Call the user's function, and return which destinations it takes.
 
         Raises:
             ExitFunctionError: it raises, or does not take one destination of each choice.
@@ -124,9 +122,9 @@ class MessageExit:
             returned = self._function(destinations)
         except FAULTS as error:
             what = f"raised {type(error).__name__}: {error}"
-            if isinstance(error, KeyError) and (named := _NO_COLUMN.search(str(error))):
+            if isinstance(error, KeyError) and (missing := _NO_COLUMN.search(str(error))):
                 what = (
-                    f"asks for column '{named[1]}': the available columns are "
+                    f"asks for column '{missing[1]}': the available columns are "
                     f"{destinations.column_names}"
                 )
             raise ExitFunctionError(
@@ -135,32 +133,32 @@ class MessageExit:
             ) from error
         if returned is None:
             return np.array(destinations[IS_DEFAULT], dtype=np.bool_)
-        return self._checked(returned, destinations)
+        return self._validate_result(returned, destinations)
 
-    def _checked(self, returned: Any, destinations: pa.Table) -> NDArray[np.bool_]:  # noqa: ANN401
-        """The answer as flags."""
+    def _validate_result(self, returned: Any, destinations: pa.Table) -> NDArray[np.bool_]:  # noqa: ANN401
+        """Convert the exit's result to flags, and check that exactly one per choice is true."""
         column = returned.combine_chunks() if isinstance(returned, pa.ChunkedArray) else returned
         try:
             taken = np.array(pc.fill_null(pa.array(column), False), dtype=np.bool_)
         except (pa.ArrowException, TypeError, ValueError) as error:
-            raise self._wrong(
+            raise self._invalid_result_error(
                 f"returned {type(returned).__name__} instead of an array of booleans"
             ) from error
         if len(taken) != destinations.num_rows:
-            raise self._wrong(
+            raise self._invalid_result_error(
                 f"returned {len(taken)} booleans for a table of {destinations.num_rows} rows"
             )
         choice = destinations[CHOICE].to_numpy()
         counts = np.bincount(choice[taken], minlength=int(choice[-1]) + 1)
         if (counts != 1).any():
             at = int(np.flatnonzero(counts != 1)[0])
-            raise self._wrong(
+            raise self._invalid_result_error(
                 f"selected {int(counts[at])} destinations instead of one for a message (choice = "
                 f"{at})"
             )
         return taken
 
-    def _wrong(self, what: str) -> ExitFunctionError:
+    def _invalid_result_error(self, what: str) -> ExitFunctionError:
         return ExitFunctionError(
             f"your message exit '{self._reference}' {what}. It must return one boolean for each "
             "row of its input table, true for exactly one destination of each message, or None "
@@ -169,7 +167,7 @@ class MessageExit:
 
 
 class _ExitChooser:
-    """Asks an exit about the messages of one queue manager (`choosers.Chooser`)."""
+    """A `sender.Chooser` that asks a message exit about one sender's messages."""
 
     def __init__(
         self, exit_: MessageExit, plans: BucketPlans, sender: int, messages: pa.Table
@@ -179,32 +177,32 @@ class _ExitChooser:
         self._sender = sender
         self._messages = messages
 
-    def __call__(self, standing: ChoiceRows) -> NDArray[np.bool_]:
-        """Which destinations are taken."""
-        return self._exit.answer(self._destinations(standing))
+    def __call__(self, offered: ChoiceRows) -> NDArray[np.bool_]:
+        """Return whether the exit takes each destination."""
+        return self._exit.answer(self._build_input(offered))
 
-    def _destinations(self, standing: ChoiceRows) -> pa.Table:
-        """Grain: one row of DESTINATIONS per row of `standing`."""
+    def _build_input(self, offered: ChoiceRows) -> pa.Table:
+        """Build the exit's input table, DESTINATIONS, from the routes that are on offer."""
         plans = self._plans
-        messages = self._messages.take(pa.array(standing.message))
+        messages = self._messages.take(pa.array(offered.message))
         of_plan = plans.plans.take(messages[_PLAN].combine_chunks())
-        place = standing.route + int(plans.first_own_route[self._sender])
-        routes = plans.routes.take(pa.array(place))
-        begins = (np.diff(standing.message, prepend=-1) != 0) | (
-            np.diff(standing.copy, prepend=-1) != 0
+        index = offered.route + int(plans.first_own_route[self._sender])
+        routes = plans.routes.take(pa.array(index))
+        begins = (np.diff(offered.message, prepend=-1) != 0) | (
+            np.diff(offered.copy, prepend=-1) != 0
         )
-        words = pa.array([_WORDS.get(x) for x in range(max(_WORDS) + 1)])
+        binds = pa.array([_BIND_NAMES.get(x) for x in range(max(_BIND_NAMES) + 1)])
         columns = {
             CHOICE: pa.array(np.cumsum(begins) - 1),
-            c.QMGR: pa.repeat(plans.qmgrs[self._sender], len(place)),
+            c.QMGR: pa.repeat(plans.qmgrs[self._sender], len(index)),
             **{x: messages[x] for x in _OF_MESSAGE},
-            c.BIND: words.take(messages[c.BIND].combine_chunks()),
+            c.BIND: binds.take(messages[c.BIND].combine_chunks()),
             **{x: of_plan[x] for x in _OF_PLAN},
             **{x: routes[x] for x in _OF_ROUTE},
-            c.CLWLWGHT: pa.array(plans.weight[place]),
-            c.DEST_SEQ_NUMBER: pa.array(standing.number),
-            c.DEST_SEQ_FACTOR: pa.array(standing.factor),
-            IS_DEFAULT: pa.array(standing.is_default),
+            c.CLWLWGHT: pa.array(plans.weight[index]),
+            c.DEST_SEQ_NUMBER: pa.array(offered.number),
+            c.DEST_SEQ_FACTOR: pa.array(offered.factor),
+            IS_DEFAULT: pa.array(offered.is_default),
         }
         return pa.table([columns[x] for x in DESTINATIONS.names], names=DESTINATIONS.names).cast(
             DESTINATIONS
@@ -212,10 +210,6 @@ class _ExitChooser:
 
 
 def load_message_exit(reference: str) -> MessageExit | None:
-    """Import the function that `module:function` or `module:function:data` names; blank means none.
-
-    Raises:
-        ExitFunctionError: there is no such module or function, or it takes other arguments.
-    """
+    """Import the exit named `module:function` or `module:function:data`; return None if blank."""
     function = named_function(reference, "message exit", "a function of an Arrow table")
     return None if function is None else MessageExit(reference, function)

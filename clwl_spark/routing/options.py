@@ -1,4 +1,4 @@
-"""How to route, as the settings say."""
+"""The options of a routing run."""
 
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
@@ -17,19 +17,19 @@ TRANSFORM: Final = "transformWithState"
 
 @dataclass(frozen=True, slots=True)
 class RouteOptions:
-    """How to route.
+    """The options of a routing run.
 
     Attributes:
-        wanted: the semantics that are asked for.
-        binding_ttl: a binding without a message for longer is forgotten.
-        duplicates: what becomes of messages that were routed before.
+        wanted: the requested semantics.
+        binding_ttl: a binding expires after this long without a message.
+        duplicates: whether messages that were routed before are kept or rejected.
         exit_function: `module:function` of the cluster workload exit; blank = none.
-        message_exit: `module:function` that is asked for each message; blank = none.
-        worker_memory_mib: what a Python worker may use for one bucket's messages; beyond it they
-            wait on local disk.
-        state_partitions: parts that queue managers are spread over; fixed by a lake's first run.
+        message_exit: `module:function` that is called for each message; blank = none.
+        worker_memory_mib: what a Python worker may use for one bucket's messages. The rest wait on
+            local disk.
+        state_partitions: how many parts senders are spread over; fixed by a lake's first run.
         engine: "embedded", "spark" (or its alias "arrow") or "auto": see `pipeline.engines.choose`.
-        operator: Spark's operator that keeps the state of the stream, APPLY or TRANSFORM.
+        operator: Spark's stateful operator, APPLY or TRANSFORM.
         only_checked: fail instead of using a snapshot that the quality gates have not checked.
         given: the settings that the user specified, even if with their default value.
     """
@@ -48,12 +48,12 @@ class RouteOptions:
 
 
 def of_lake(options: RouteOptions, lake: TableSource) -> RouteOptions:
-    """The options, by the lake's semantics where they ask for none."""
+    """Fill in the semantics that the options leave open from those of the lake."""
     return replace(options, wanted=options.wanted.or_those(semantics_of(lake)).wanted)
 
 
 def route_options(settings: Settings) -> RouteOptions:
-    """The settings that routing takes."""
+    """Build the routing options from the settings."""
     return RouteOptions(
         wanted=settings.wanted,
         binding_ttl=settings.binding_ttl,

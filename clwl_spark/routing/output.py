@@ -1,4 +1,7 @@
-"""Pack a bucket's results, and unpack them into outcomes, rejects and state."""
+"""Pack a bucket's results into blocks, and unpack those into outcomes, rejects and state.
+
+The unpacking functions run in `mapInArrow`.
+"""
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
@@ -28,10 +31,6 @@ from clwl_spark.spark.machine import peak_mib
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
 
-# MERGED block_results:
-# What is said of blocks whose messages are routed: outcomes in short, answers, figures.
-
-
 KIND_OUTCOMES: Final = "OUTCOMES"
 KIND_HISTORY: Final = "HISTORY"
 KIND_MEMORY: Final = "MEMORY"
@@ -42,7 +41,7 @@ ANSWER: Final = "answer"
 ROW: Final = "row"
 CHANNELS: Final = "channels"
 TIMES: Final = "times"
-"""Figure of a bucket: `Sender.newest`, `overtaken_from`, `backdated_from` and `oldest`."""
+"""A bucket's times: `Sender.reached`, `overtaken_from`, `backdated_from` and `oldest`."""
 
 _OUTCOME_SCHEMA: Final = pa.schema(
     [
@@ -57,11 +56,13 @@ _OUTCOME_SCHEMA: Final = pa.schema(
 
 @dataclass(frozen=True, slots=True)
 class RoutedBlock:
-    """What is said of one block's messages, or of the bucket.
+    """One result of a bucket: a block's outcomes or rejects, or something about the whole bucket.
 
-    `data` is an Arrow stream of outcomes, history rows, memories or missing plan ids; `answers` one
-    of the distinct answers; `payload` and `split` come from the block, unread; `figures` counts
-    what is in it.
+    Attributes:
+        data: an Arrow stream of outcomes, history rows, states or plan IDs, depending on `kind`.
+        answers: an Arrow stream of the answers that the outcomes refer to.
+        payload: from the input block, unread, as is `split`.
+        figures: JSON with counts of what the block contains.
     """
 
     kind: str
@@ -74,60 +75,45 @@ class RoutedBlock:
 
 
 class Pieces:
-    """The outcomes of a bucket's batch by block, window after window."""
+    """Collects each block's outcomes, which can come from several windows."""
 
     def __init__(
-        self, answers: Answers, form: BlockForm, in_force: SnapshotSchedule | None = None
+        self, answers: Answers, form: BlockForm, schedule: SnapshotSchedule | None = None
     ) -> None:
-        """None yet.
-
-        Args:
-            answers: what the codes of outcomes mean.
-            form: of the blocks.
-            in_force: tells the snapshot of each outcome; None = its answer does.
-        """
-        self._schedule = in_force
+        """Start empty. Without a `schedule`, an outcome's snapshot is that of its answer."""
+        self._schedule = schedule
         self._answers = answers
         self._form = form
         self._by_block: dict[int, list[tuple[NDArray[Any], ...]]] = {}
 
     def add(
-        self,
-        block: NDArray[np.int32],
-        code: NDArray[np.int64],
-        outcomes: Sequence[NDArray[Any]],
+        self, block: NDArray[np.int32], code: NDArray[np.int64], outcomes: Sequence[NDArray[Any]]
     ) -> None:
-        """Give each block its outcomes of a window, in routed order.
+        """File a window's outcomes under their blocks, in routed order.
 
-        Args:
-            block: (outcomes,) the block of each.
-            code: (outcomes,) code of the answer.
-            outcomes: (outcomes,) put_seq, put_time, row of the block, out_of_order.
+        All arrays have one entry per outcome. `code` is its answer, and `outcomes` are put_seq,
+        put_time, the row in its block, and out_of_order.
         """
         if block[0] == block[-1] and bool(np.all(block == block[0])):
             self._by_block.setdefault(int(block[0]), []).append((*outcomes, code))
             return
-        self._answers.learn(pd.unique(code))  # in one go for all its blocks
+        self._answers.decode_new(pd.unique(code))  # once for all of the window's blocks
         by_block = np.argsort(block, kind="stable")
         in_order = block[by_block]
         for part in np.split(by_block, np.flatnonzero(in_order[1:] != in_order[:-1]) + 1):
-            pieces = self._by_block.setdefault(int(block[part[0]]), [])
-            pieces.append((*(x[part] for x in outcomes), code[part]))
+            parts = self._by_block.setdefault(int(block[part[0]]), [])
+            parts.append((*(x[part] for x in outcomes), code[part]))
 
-    def routed(self, at: int, messages: int, spool: Spool, own_opens: int = 0) -> RoutedBlock:
-        """All that is said of a block, whose last message is routed.
+    def routed(self, at: int, messages: int, spool: Spool, separate_opens: int = 0) -> RoutedBlock:
+        """Pack and release the outcomes of block number `at`, whose last message is routed.
 
         Args:
-            at: number of the block.
-            messages: of it that were routed, one at least.
-            spool: has the block.
-            own_opens: messages put ON_OPEN that name no open.
+            messages: how many of its messages were routed; at least one.
+            separate_opens: how many were put ON_OPEN without an open_id.
         """
-        pieces = self._by_block.pop(at)
+        parts = self._by_block.pop(at)
         put_seq, put_time, row, late, code = (
-            pieces[0]
-            if len(pieces) == 1
-            else (np.concatenate(x) for x in zip(*pieces, strict=True))
+            parts[0] if len(parts) == 1 else (np.concatenate(x) for x in zip(*parts, strict=True))
         )
         distinct, codes = pd.factorize(code)
         coded = self._answers.of_codes(codes)
@@ -135,8 +121,8 @@ class Pieces:
         figures = {
             "outcomes": len(answer),
             "out_of_order": int(late.sum()),
-            "own_opens": own_opens,
-            "by_reason": _by_reason(coded.reason, answer),
+            "own_opens": separate_opens,
+            "by_reason": _count_by_reason(coded.reason, answer),
             "peak_mib": peak_mib(),
         }
         data = pa.Table.from_arrays(
@@ -144,7 +130,7 @@ class Pieces:
         )
         data = data.select(self._form.wanted_columns or data.column_names)
         if self._schedule is not None:
-            data = data.append_column(c.SNAPSHOT_ID, self._schedule.words(put_time))
+            data = data.append_column(c.SNAPSHOT_ID, self._schedule.names_at(put_time))
         return RoutedBlock(
             KIND_OUTCOMES,
             messages,
@@ -156,15 +142,11 @@ class Pieces:
         )
 
 
-def _by_reason(reason: NDArray[np.int32], answer: NDArray[np.int32]) -> dict[str, int]:
-    """Outcomes by reason, of (outcomes,) answers whose (answers,) reasons are known."""
+def _count_by_reason(reason: NDArray[np.int32], answer: NDArray[np.int32]) -> dict[str, int]:
+    """Count outcomes by reason code, given each answer's reason and each outcome's answer."""
     counts = np.bincount(answer, minlength=len(reason))
     reasons = np.unique(reason[counts > 0])
     return {str(x): int(counts[reason == x].sum()) for x in reasons}
-
-
-# MERGED unpack:
-# Routed blocks become rows again: outcomes, rejected messages, history; runs in `mapInArrow`.
 
 
 DATA: Final = "data"
@@ -184,7 +166,7 @@ GROUPED_SCHEMA: Final = ", ".join(
 
 def unpack_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.Table]:
     """Yield each block's rows of `outcomes`, with the string columns as dictionaries."""
-    for answers, codes, messages in _blocks(batches):
+    for answers, codes, messages in _read_outcome_blocks(batches):
         rows = answers.take(pa.array(codes))
         columns = {x: (messages if x in _PER_MESSAGE else rows)[x] for x in ROUTED_COLUMNS}
         yield pa.table(columns)
@@ -195,19 +177,19 @@ def group_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch
 
     An answer's ten strings then reach the JVM once instead of once per message.
     """
-    for answers, codes, messages in _blocks(batches):
-        yield from _grouped(answers, codes, messages).to_batches()
+    for answers, codes, messages in _read_outcome_blocks(batches):
+        yield from _group_by_answer(answers, codes, messages).to_batches()
 
 
 def results_schema(passed: Sequence[StructField]) -> StructType:
     """Return the schema of `group_results`."""
     types = OUTCOMES.schema
-    head, own = (
+    answer, per_message = (
         [StructField(x, types[x].dataType) for x in names]
         for names in (ANSWER_SCHEMA.names, _PER_MESSAGE)
     )
-    group = StructField(GROUP, ArrayType(StructType([*own, *passed])))
-    return StructType([*head, group, StructField(c.ERROR, StringType())])
+    group = StructField(GROUP, ArrayType(StructType([*per_message, *passed])))
+    return StructType([*answer, group, StructField(c.ERROR, StringType())])
 
 
 def group_results(
@@ -221,12 +203,14 @@ def group_results(
     for block in (x.slice(at, 1) for x in batches for at in range(x.num_rows)):
         kind = block[KIND][0].as_py()
         if kind == KIND_OUTCOMES:
-            for answers, codes, messages in _blocks(iter([block]), passed):
-                rows = _grouped(answers, codes, messages)
+            for answers, codes, messages in _read_outcome_blocks(iter([block]), passed):
+                rows = _group_by_answer(answers, codes, messages)
                 errors = pa.nulls(rows.num_rows, pa.string())
                 yield from rows.append_column(c.ERROR, errors).to_batches()
         elif kind == KIND_REJECTS:
-            yield from _rejected(from_ipc(block[PAYLOAD][0].as_buffer()), passed).to_batches()
+            yield from _unpack_reject_block(
+                from_ipc(block[PAYLOAD][0].as_buffer()), passed
+            ).to_batches()
         elif kind == KIND_MISSING:
             raise InputError(
                 "the messages have changed since route() was called, and some of them have no "
@@ -235,7 +219,8 @@ def group_results(
             )
 
 
-def _grouped(answers: pa.Table, codes: NDArray[np.integer], messages: pa.Table) -> pa.Table:
+def _group_by_answer(answers: pa.Table, codes: NDArray[np.integer], messages: pa.Table) -> pa.Table:
+    """Append to each answer the list of the messages that have it."""
     ends = np.cumsum(np.bincount(codes, minlength=answers.num_rows))
     # NumPy sorts 16-bit numbers by radix, which is several times faster.
     keys = codes.astype(np.uint16) if answers.num_rows <= 1 << 16 else codes
@@ -246,23 +231,23 @@ def _grouped(answers: pa.Table, codes: NDArray[np.integer], messages: pa.Table) 
     return with_words(answers).append_column(GROUP, groups)
 
 
-def _rejected(payload: pa.Table, passed: Sequence[str]) -> pa.Table:
+def _unpack_reject_block(payload: pa.Table, passed: Sequence[str]) -> pa.Table:
     """Return a reject block as rows of `group_results`, with one message in each."""
     documents = [json.loads(x) for x in payload[REJECT].to_pylist()]
 
     def column(name: str, kind: pa.DataType) -> pa.Array:
         return pa.array([x.get(name) for x in documents], kind)
 
-    words = with_words(ANSWER_SCHEMA.empty_table()).schema
-    own = {
+    schema = with_words(ANSWER_SCHEMA.empty_table()).schema
+    messages = {
         c.PUT_SEQ: column(c.PUT_SEQ, pa.int64()),
         c.MESSAGE_ID: payload[c.MESSAGE_ID],
         c.PUT_TIME: column(c.PUT_TIME, pa.string()).cast(_TIMESTAMP),
         c.OUT_OF_ORDER: pa.nulls(len(documents), pa.bool_()),
         **{x: payload[x] for x in passed},
     }
-    answers = pa.table({x.name: column(x.name, x.type) for x in words})
-    rows = _grouped(answers, np.arange(len(documents)), pa.table(own))
+    answers = pa.table({x.name: column(x.name, x.type) for x in schema})
+    rows = _group_by_answer(answers, np.arange(len(documents)), pa.table(messages))
     return rows.append_column(c.ERROR, column(c.ERROR, pa.string()))
 
 
@@ -274,28 +259,28 @@ def unpack_rows(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
 
 
 def unpack_rejects(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """One row per block in, one row per rejected message out: a JSON document each."""
+    """Yield the JSON document of each rejected message in the blocks."""
     for batch in batches:
         for payload in batch.column(PAYLOAD):
             yield from from_ipc(payload.as_buffer()).select([REJECT]).to_batches()
 
 
 def missing_plan_ids(data: bytes) -> list[int]:
-    """The plan ids of a block that says which plans are missing."""
+    """Read the plan IDs from the data of a KIND_MISSING block."""
     ids: list[int] = from_ipc(data)[c.PLAN_ID].to_pylist()
     return ids
 
 
 def figures(text: str) -> dict[str, Any]:
-    """The counts of a block."""
+    """Parse the JSON counts of a routed block."""
     counts: dict[str, Any] = json.loads(text)
     return counts
 
 
-def _blocks(
+def _read_outcome_blocks(
     batches: Iterator[pa.RecordBatch], passed: Sequence[str] = ()
 ) -> Iterator[tuple[pa.Table, NDArray[np.integer], pa.Table]]:
-    """Yield each block's answers and, per outcome, its row of them and its `_PER_MESSAGE`."""
+    """Yield each block's answer table, each outcome's row in it, and the outcomes' own columns."""
     for batch in batches:
         for at in range(batch.num_rows):
             data, answers, payload = (
@@ -303,7 +288,9 @@ def _blocks(
             )
             codes = data[ANSWER].to_numpy()
             if c.SNAPSHOT_ID in data.column_names:
-                answers, codes = _by_snapshot(answers, codes, data[c.SNAPSHOT_ID].combine_chunks())
+                answers, codes = _split_answers_by_snapshot(
+                    answers, codes, data[c.SNAPSHOT_ID].combine_chunks()
+                )
             messages = {
                 c.PUT_SEQ: data[c.PUT_SEQ],
                 c.MESSAGE_ID: payload[c.MESSAGE_ID].take(data[ROW]),
@@ -314,10 +301,10 @@ def _blocks(
             yield answers, codes, pa.table(messages)
 
 
-def _by_snapshot(
+def _split_answers_by_snapshot(
     answers: pa.Table, codes: NDArray[np.integer], snapshots: pa.DictionaryArray
 ) -> tuple[pa.Table, NDArray[np.integer]]:
-    """Split the answers by their outcomes' snapshots, for snapshots that share a plan."""
+    """Copy each answer for every snapshot that it occurs in, where snapshots share a plan."""
     count = len(snapshots.dictionary)
     codes, pairs = pd.factorize(codes.astype(np.int64) * count + snapshots.indices.to_numpy())
     answer, snapshot = np.divmod(pairs, count)

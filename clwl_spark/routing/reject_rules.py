@@ -1,7 +1,6 @@
-"""What a message means where it says nothing, and why one is set aside: as data.
+"""The defaults of messages, and the reasons for rejecting one, as data.
 
-`by_spark` and `by_arrow` make their form of each rule from its record; this is the only place that
-says which there are.
+`routing.intake` (Spark) and `pipeline.intake.by_arrow` both build their checks from this list.
 
 Source: SEMANTICS S1.
 """
@@ -19,18 +18,18 @@ DEFAULTS: Final = {
     c.VIA: Via.LOCAL.value,
     c.BIND: Bind.AS_Q_DEF.value,
 }
-"""Words of messages where they have none."""
+"""The values that replace nulls in messages."""
 
 
 class Condition(Enum):
-    """What a rule looks for in the cells of its columns, after DEFAULTS.
+    """What a rule tests in its columns, after the defaults are applied.
 
     Attributes:
-        EMPTY: there is nothing, or an empty text.
-        ABSENT: there is nothing.
-        UNKNOWN: a word that is none of the rule's.
-        UNREAD: something that the contract's type does not have: a text that is not UTF-8, a
-            number of more than 64 bits, a moment outside of the years 1 to 9999.
+        EMPTY: null or an empty string.
+        ABSENT: null.
+        UNKNOWN: not one of the rule's allowed values.
+        UNREAD: a value that the column's type cannot hold: text that is not UTF-8, a number of more
+            than 64 bits, or a time outside the years 1 to 9999.
     """
 
     EMPTY = auto()
@@ -41,13 +40,12 @@ class Condition(Enum):
 
 @dataclass(frozen=True, slots=True)
 class RejectRule:
-    """Why a message is set aside.
+    """One reason to reject a message.
 
     Attributes:
-        error: the reason, as `rejected_messages` has it.
-        condition: what is looked for.
-        columns: in which; one that has it is enough.
-        words: that an UNKNOWN one is none of.
+        error: as stored in `rejected_messages`.
+        columns: one that meets the condition is enough.
+        words: the allowed values, for UNKNOWN.
     """
 
     error: RejectError
@@ -55,11 +53,11 @@ class RejectRule:
     columns: tuple[str, ...]
     words: frozenset[str] = frozenset()
 
-    def rejects(self, word: str | None) -> bool:
-        """Whether a text is EMPTY, ABSENT or UNKNOWN, whichever is looked for."""
+    def rejects(self, value: str | None) -> bool:
+        """Return whether a string meets this rule's condition: EMPTY, ABSENT or UNKNOWN."""
         if self.condition is Condition.UNKNOWN:
-            return word not in self.words
-        return word is None if self.condition is Condition.ABSENT else not word
+            return value not in self.words
+        return value is None if self.condition is Condition.ABSENT else not value
 
 
 REJECT_RULES: Final = (
@@ -77,5 +75,4 @@ REJECT_RULES: Final = (
     RejectRule(RejectError.NOT_UTF8, Condition.UNREAD, (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)),
     RejectRule(RejectError.NO_SNAPSHOT, Condition.ABSENT, (c.SNAPSHOT_ID,)),
 )
-"""In the order in which they are looked for: a message has the first error. Duplicates are looked
-for among what none of these rejects (`duplicates`)."""
+"""A message gets the first error that applies. Duplicates are then sought among the rest."""

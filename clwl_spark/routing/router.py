@@ -82,8 +82,8 @@ _STREAM_BUCKETS: Final = 64
 """A stream's state is keyed by bucket, so changing this would lose the state in checkpoints."""
 _MESSAGES_PER_TASK: Final = 100_000
 """Starting another task costs about as much as routing this many messages."""
-_MOST_MIB: Final = 128
-"""Of `worker_memory_mib`. Using more is no faster, and lets a worker grow with the batch."""
+_MAX_WORKER_MIB: Final = 128
+"""Caps `worker_memory_mib`. Using more is no faster, and lets a worker grow with the batch."""
 _MESSAGE_TYPES: Final = {x.name: x.type for x in MESSAGES.columns}
 _Amend = Callable[[DataFrame], DataFrame]
 
@@ -93,10 +93,8 @@ class Snapshots:
     """A sequence of snapshots, and what routing has derived from them so far.
 
     Attributes:
-        source: has their rows.
-        pins: their names and start times, in order.
         is_complete: they include all snapshots that a routing state has seen, as in a lake.
-        plans: a `HeldPlans` for each set of rules.
+        plans: a `PlanCache` for each rule set.
         endings: the rows of `hop_endings` that hops refer to, by key.
     """
 
@@ -129,11 +127,11 @@ class Router:
     @cached_property
     def pins(self) -> tuple[SnapshotRef, ...]:
         """The snapshots. An exit may look at anything, so with one they share no plans."""
-        pins = self.snapshots.pins
-        return apart(pins) if self.options.exit_function else pins
+        refs = self.snapshots.pins
+        return apart(refs) if self.options.exit_function else refs
 
     def plans(self, hop: int = 1) -> HeldPlans:
-        """Return the plans of first puts, or of messages that are on their way."""
+        """Return the plan cache for a hop. All hops after the first share one."""
         name, source = self.options.exit_function, self.snapshots.source
         return self.snapshots.plans.get(
             (self.semantics, name, hop > 1),
@@ -141,7 +139,7 @@ class Router:
         )
 
     def route_batch(
-        self, given: UserFrame, hops: int, state: StateFrame, earlier: DataFrame | None = None
+        self, frame: UserFrame, hops: int, state: StateFrame, earlier: DataFrame | None = None
     ) -> DataFrame:
         """Return a batch's outcomes, or its hops if `hops` is not 0, and update `state`.
 
@@ -149,25 +147,25 @@ class Router:
         """
         rejects = self.options.duplicates == Duplicates.REJECT
         amend = partial(_mark_duplicates, earlier) if rejects else None
-        messages, passed = given.messages, given.passed
-        options = [x for x in OPTIONS if hops and x in given.columns]
+        messages, passed = frame.messages, frame.passed
+        options = [x for x in OPTIONS if hops and x in frame.columns]
         messages, carried = _with_options(messages, options, passed)
-        route = partial(self._routed_blocks, messages, given.columns, carried, 1, state, amend)
-        unpack = _unpack(messages, carried)
+        route = partial(self._route_hop, messages, frame.columns, carried, 1, state, amend)
+        unpack = _result_unpacker(messages, carried)
         if not (hops or state.is_returned):
-            return given.result(_ungrouped(route(unpack)), OUTCOMES)
-        rows = _rows_and_state(route(), unpack, 1, state)
+            return frame.result(_explode_outcomes(route(unpack)), OUTCOMES)
+        rows = _run_and_update_state(route(), unpack, 1, state)
         if not hops:
-            return given.result(rows, OUTCOMES)
+            return frame.result(rows, OUTCOMES)
         paths_of = self.paths_of()
         reader = HopReader(self.plans().tables, paths_of, is_last=hops == 1)
-        first = self._followed(reader, rows, options, passed)
+        first = self._follow_outcomes(reader, rows, options, passed)
         later = self.later_hops(first, hops, state, paths_of, passed)
         parts = []
         for hop, (found, outcomes, _) in enumerate([RoutedHop(first, rows, messages), *later], 1):
             unrouted = _unrouted_hops(outcomes.where(F.col(c.ERROR).isNotNull()), hop)
-            parts += [given.result(x, HOPS) for x in (found.rows, unrouted)]
-            self._keep_endings(found.endings)
+            parts += [frame.result(x, HOPS) for x in (found.rows, unrouted)]
+            self._store_endings(found.endings)
         return reduce(DataFrame.union, parts)
 
     def later_hops(
@@ -183,8 +181,6 @@ class Router:
         Args:
             found: the first hop.
             hops: the last hop to route.
-            state: of the later hops.
-            paths_of: the snapshots.
             passed: other columns to keep.
         """
         options = found.options
@@ -193,24 +189,25 @@ class Router:
                 return
             arrived = checkpoint(arrivals(found, state.last_arrival(hop), passed))
             ticketed = with_tickets(arrived)
-            given = ticketed if self.options.message_exit else arrived
-            messages, carried = _with_options(given, options, [*passed, *ORIGIN.values()])
+            incoming = ticketed if self.options.message_exit else arrived
+            messages, carried = _with_options(incoming, options, [*passed, *ORIGIN.values()])
             guess = paths_of if hop < hops else None
-            blocks = self._routed_blocks(messages, options, carried, hop, state, paths_of=guess)
-            rows = _rows_and_state(blocks, _unpack(messages, carried), hop, state)
+            blocks = self._route_hop(messages, options, carried, hop, state, paths_of=guess)
+            rows = _run_and_update_state(blocks, _result_unpacker(messages, carried), hop, state)
             reader = HopReader(self.plans(hop).tables, paths_of, hop, is_last=hop == hops)
-            found = self._followed(reader, rows, options, passed)
+            found = self._follow_outcomes(reader, rows, options, passed)
             yield RoutedHop(found, rows, ticketed)
 
-    def _followed(
+    def _follow_outcomes(
         self, reader: HopReader, rows: DataFrame, options: Sequence[str], passed: Sequence[str]
     ) -> Followed:
-        routed = _options_restored(rows.where(F.col(c.ERROR).isNull()))
+        """Add dispositions and next puts to the outcomes that have no error."""
+        routed = _restore_options(rows.where(F.col(c.ERROR).isNull()))
         limits = reader.length_limits(routed) if c.MSG_LENGTH in options else []
         found = reader.followed(routed, limits, [*passed, c.ERROR])
         return replace(found, options=[x for x in found.options if x in options])
 
-    def _routed_blocks(  # noqa: PLR0913, PLR0917
+    def _route_hop(  # noqa: PLR0913, PLR0917
         self,
         messages: DataFrame,
         columns: Collection[str],
@@ -224,11 +221,13 @@ class Router:
         """Plan and route one hop. With `paths_of`, the following hops are planned too."""
         spark = messages.sparkSession
         counted = to_arrow(routable_requests(messages, self.pins).groupBy(*REQUEST).count())
-        requests = _by_id(map(Request, *(counted[x].to_pylist() for x in REQUEST)))
+        requests = _index_requests(map(Request, *(counted[x].to_pylist() for x in REQUEST)))
         names, ahead = {x.snapshot_id for x in requests.values()}, {}
         # An exit must see only the puts that are really made.
         if paths_of and len(names) == 1 and not self.options.exit_function:
-            ahead = _by_id(with_later_hops(paths_of(names.pop()).network, [*requests.values()]))
+            ahead = _index_requests(
+                with_later_hops(paths_of(names.pop()).network, [*requests.values()])
+            )
         facts = self.plans(hop).facts(
             requests,
             self.pins,
@@ -239,14 +238,14 @@ class Router:
         buckets = 1 + (pc.sum(counted["count"]).as_py() or 0) // _MESSAGES_PER_TASK
         if buckets > self.options.state_partitions:
             buckets = min(buckets, max(self.options.state_partitions, cores(spark)))
-        rows = for_blocks(messages, self.pins, None, self._carried(passed), amend)
+        rows = for_blocks(messages, self.pins, None, self._payload_columns(passed), amend)
         rows = rows.drop(*(OPTIONAL_KEYS.keys() - columns))
-        known = _with_memories(frame_from_arrow(spark, facts), state.memories(hop))
-        return routed_blocks(rows, known, self._bucket_options(self.pins, buckets), unpack)
+        inputs = _with_states(frame_from_arrow(spark, facts), state.memories(hop))
+        return routed_blocks(rows, inputs, self._bucket_options(self.pins, buckets), unpack)
 
     def route_stream(
         self,
-        given: UserFrame,
+        frame: UserFrame,
         hops: int,
         state: StateFrame,
         senders: Collection[str] = (),
@@ -255,7 +254,6 @@ class Router:
         """Return a stream's outcomes, or its first hops with the expected dispositions.
 
         Args:
-            given: the stream.
             hops: 0 for outcomes.
             state: to start from, for senders that the checkpoint does not know.
             senders: plan only for these queue managers; empty = all.
@@ -267,37 +265,43 @@ class Router:
                 "duplicates='reject', call dropDuplicatesWithinWatermark on qmgr, put_seq and "
                 "message_id before routing"
             )
-        spark, pins, plans = given.messages.sparkSession, apart(self.pins), self.plans()
-        requests = self.requests_ahead(given.columns, senders, examples)
-        facts = plans.facts(requests, pins, has_state=True)
+        spark, refs, plans = frame.messages.sparkSession, apart(self.pins), self.plans()
+        requests = self.requests_ahead(frame.columns, senders, examples)
+        facts = plans.facts(requests, refs, has_state=True)
         planned = plans.tables.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [*requests])
-        options = [x for x in OPTIONS if hops and x in given.columns]
-        messages, passed = _with_options(given.messages, options, given.passed)
-        amend = partial(_mark_unplanned, self._planned(planned))
-        rows = for_blocks(messages, pins, None, [*self._carried(passed), *OF_TEMPLATE], amend)
-        known = _with_memories(frame_from_arrow(spark, facts), state.memories(1))
-        known = known.groupBy(c.QMGR).agg(*(F.max(x).alias(x) for x in (FACTS, MEMORY)))
-        how = replace(self._bucket_options(pins, _STREAM_BUCKETS), operator=self.options.operator)
-        outcomes = _ungrouped(routed_blocks(rows, known, how, _unpack(messages, passed)))
+        options = [x for x in OPTIONS if hops and x in frame.columns]
+        messages, passed = _with_options(frame.messages, options, frame.passed)
+        amend = partial(_mark_unplanned, self._planned_ids(planned))
+        rows = for_blocks(
+            messages, refs, None, [*self._payload_columns(passed), *OF_TEMPLATE], amend
+        )
+        inputs = _with_states(frame_from_arrow(spark, facts), state.memories(1))
+        inputs = inputs.groupBy(c.QMGR).agg(*(F.max(x).alias(x) for x in (FACTS, MEMORY)))
+        settings = replace(
+            self._bucket_options(refs, _STREAM_BUCKETS), operator=self.options.operator
+        )
+        outcomes = _explode_outcomes(
+            routed_blocks(rows, inputs, settings, _result_unpacker(messages, passed))
+        )
         if not hops:
-            return given.result(outcomes, OUTCOMES)
-        return given.result(self._expected_hops(outcomes, given, facts, planned), HOPS)
+            return frame.result(outcomes, OUTCOMES)
+        return frame.result(self._expected_hops(outcomes, frame, facts, planned), HOPS)
 
     def requests_ahead(
         self, columns: Collection[str], senders: Collection[str], examples: DataFrame | None = None
     ) -> dict[int, Request]:
-        """Return what the senders can open and what the examples opened, in every snapshot."""
-        pins = self.pins
-        requests = requests_ahead(self.snapshots.source, pins, columns, senders)
+        """Return the requests to plan for a stream: all possible puts, and the examples' puts."""
+        refs = self.pins
+        requests = requests_ahead(self.snapshots.source, refs, columns, senders)
         if examples is not None:
-            at_any_time = [pins[0]._replace(valid_from=-(2**63))]
-            seen = requests_in(distinct_requests(examples, at_any_time)).values()
-            wanted = (x for x in seen if not senders or x.qmgr in senders)
-            requests += (x._replace(snapshot_id=y.snapshot_id) for x in wanted for y in pins)
-        return _by_id(requests)
+            at_any_time = [refs[0]._replace(valid_from=-(2**63))]
+            made = requests_in(distinct_requests(examples, at_any_time)).values()
+            selected = (x for x in made if not senders or x.qmgr in senders)
+            requests += (x._replace(snapshot_id=y.snapshot_id) for x in selected for y in refs)
+        return _index_requests(requests)
 
-    def _planned(self, plans: pa.Table) -> DataFrame:
-        """Return the plans' IDs, and whether each can be a template."""
+    def _planned_ids(self, plans: pa.Table) -> DataFrame:
+        """Return a DataFrame of the plans' IDs, and whether each can be a template."""
         source = self.snapshots.source
         # An exit sees the queue's name, and so does resolution within a queue-sharing group.
         groups = source.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR, c.QSGNAME])
@@ -312,29 +316,31 @@ class Router:
         return frame_from_rows(source.spark, rows, "planned_id bigint, is_template boolean")
 
     def _expected_hops(
-        self, outcomes: DataFrame, given: UserFrame, facts: pa.Table, plans: pa.Table
+        self, outcomes: DataFrame, frame: UserFrame, facts: pa.Table, plans: pa.Table
     ) -> DataFrame:
         """Join a stream's outcomes with the expected ending of every route that was planned."""
         spark, names = outcomes.sparkSession, [x.snapshot_id for x in self.pins]
         reader = HopReader(self.plans().tables, self.paths_of(), expected=names)
         answers = possible_answers(facts, names).filter(pc.field(c.OBJECT_NAME) != ANY_QUEUE)
-        possible = _options_restored(_completed(frame_from_arrow(spark, answers), OUTCOMES.schema))
-        limits = reader.length_limits(possible) if c.MSG_LENGTH in given.columns else []
+        possible = _restore_options(
+            _with_missing_columns(frame_from_arrow(spark, answers), OUTCOMES.schema)
+        )
+        limits = reader.length_limits(possible) if c.MSG_LENGTH in frame.columns else []
         if limits:  # one length of each class
             lengths = F.array(*map(F.lit, [*limits, limits[-1] + 1]))
             possible = possible.withColumn(c.MSG_LENGTH, F.explode(lengths))
-        if given.columns & {c.BIND, c.GROUP_ID}:
+        if frame.columns & {c.BIND, c.GROUP_ID}:
             binds = F.array(F.lit(Bind.ON_OPEN.value), F.lit(Bind.NOT_FIXED.value))
             possible = possible.withColumn(c.BIND, F.explode(binds))
-        if c.PERSISTENT in given.columns:
+        if c.PERSISTENT in frame.columns:
             both = F.array(F.lit(True), F.lit(False))
             possible = possible.withColumn(c.PERSISTENT, F.explode(both))
         defaults = F.broadcast(frame_from_arrow(spark, plans.select([c.PLAN_ID, c.BIND_DEFAULT])))
         live, possible = (
-            _bind_resolved(x, defaults) for x in (_options_restored(outcomes), possible)
+            _resolve_bind(x, defaults) for x in (_restore_options(outcomes), possible)
         )
-        found = reader.followed(live, limits, [*given.passed, c.ERROR, _WAS_BOUND], possible)
-        self._keep_endings(found.endings)
+        found = reader.followed(live, limits, [*frame.passed, c.ERROR, _WAS_BOUND], possible)
+        self._store_endings(found.endings)
         is_routed, is_known = F.col(c.ERROR).isNull(), F.col(j.ENDING_ID).isNotNull()
         return found.rows.withColumns(
             {
@@ -349,46 +355,55 @@ class Router:
         )
 
     def paths_of(self) -> PathsOf:
-        """Return a function that opens the snapshots, with these rules."""
+        """Return a function that opens a snapshot's `Paths` with this router's rules."""
         return paths_by_snapshot(self.snapshots.source, self.plans().ladder)
 
-    def _keep_endings(self, rows: Sequence[Row]) -> None:
+    def _store_endings(self, rows: Sequence[Row]) -> None:
+        """Add rows of `hop_endings` to those that the snapshots keep."""
         self.snapshots.endings.update({(x[j.ENDING_ID], x[j.ORDINAL]): x for x in rows})
 
-    def _carried(self, passed: Sequence[str]) -> list[str]:
+    def _payload_columns(self, passed: Sequence[str]) -> list[str]:
+        """Return the columns that blocks carry: those for a message exit, and `passed`."""
         return [*carried_for(self.options.message_exit, rejects_duplicates=False), *passed]
 
-    def _bucket_options(self, pins: Sequence[SnapshotRef], buckets: int) -> BucketOptions:
+    def _bucket_options(self, refs: Sequence[SnapshotRef], buckets: int) -> BucketOptions:
+        """Build the options of the workers from this router's."""
         options = self.options
-        memory_mib = min(options.worker_memory_mib, _MOST_MIB)
-        how = BucketOptions(pins, binding_rules(options, self.semantics), buckets, memory_mib)
-        return replace(how, message_exit=options.message_exit)
+        memory_mib = min(options.worker_memory_mib, _MAX_WORKER_MIB)
+        settings = BucketOptions(refs, binding_rules(options, self.semantics), buckets, memory_mib)
+        return replace(settings, message_exit=options.message_exit)
 
 
-def _by_id(requests: Iterable[Request]) -> dict[int, Request]:
+def _index_requests(requests: Iterable[Request]) -> dict[int, Request]:
+    """Key requests by their plan ID."""
     return by_plan_id((spark_hash(x), x) for x in requests)
 
 
-def _unpack(messages: DataFrame, passed: Sequence[str]) -> Unpack:
+def _result_unpacker(messages: DataFrame, passed: Sequence[str]) -> Unpack:
+    """Return the function and schema that unpack routed blocks, with the `passed` columns."""
     fields = [StructField(x, messages.schema[x].dataType) for x in passed]
     return partial(group_results, [*passed]), results_schema(fields)
 
 
-def _rows_and_state(blocks: DataFrame, unpack: Unpack, hop: int, state: HopState) -> DataFrame:
+def _run_and_update_state(
+    blocks: DataFrame, unpack: Unpack, hop: int, state: HopState
+) -> DataFrame:
     """Route now, update the state, and return outcomes that can be read several times."""
     blocks = checkpoint(blocks, on_disk=True)
     state.update(hop, blocks)
-    return _ungrouped(blocks.mapInArrow(*unpack))
+    return _explode_outcomes(blocks.mapInArrow(*unpack))
 
 
-def _ungrouped(results: DataFrame) -> DataFrame:
+def _explode_outcomes(results: DataFrame) -> DataFrame:
+    """Expand one row per answer into one row per outcome."""
     return results.select("*", F.inline(GROUP)).drop(GROUP)
 
 
-def _with_memories(facts: DataFrame, memories: DataFrame | None) -> DataFrame:
-    if memories is None:
+def _with_states(facts: DataFrame, states: DataFrame | None) -> DataFrame:
+    """Add the senders' stored routing states to their facts, as further rows."""
+    if states is None:
         return facts.withColumn(MEMORY, F.lit(None).cast("binary"))
-    return facts.unionByName(memories, allowMissingColumns=True)
+    return facts.unionByName(states, allowMissingColumns=True)
 
 
 def _with_options(
@@ -399,8 +414,8 @@ def _with_options(
     return messages.withColumns(copies) if copies else messages, [*passed, *copies]
 
 
-def _options_restored(outcomes: DataFrame) -> DataFrame:
-    """Undo `_with_options`. An option that the input lacked is null."""
+def _restore_options(outcomes: DataFrame) -> DataFrame:
+    """Copy the options back from their pass-through columns. One that the input lacked is null."""
 
     def option(name: str) -> Column:
         is_passed = PASSED + name in outcomes.columns
@@ -409,17 +424,18 @@ def _options_restored(outcomes: DataFrame) -> DataFrame:
     return outcomes.withColumns({x: option(x) for x in OPTIONS})
 
 
-def _completed(rows: DataFrame, schema: StructType) -> DataFrame:
+def _with_missing_columns(rows: DataFrame, schema: StructType) -> DataFrame:
+    """Add the schema's columns that the rows lack, as nulls."""
     absent = (x for x in schema if x.name not in rows.columns)
     return rows.withColumns({x.name: F.lit(None).cast(x.dataType) for x in absent})
 
 
-def _bind_resolved(outcomes: DataFrame, defaults: DataFrame) -> DataFrame:
+def _resolve_bind(outcomes: DataFrame, defaults: DataFrame) -> DataFrame:
     """Reduce the bind options to ON_OPEN and NOT_FIXED, so that few routes need evaluating."""
-    given, default = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)), F.col(c.BIND_DEFAULT)
+    requested, default = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)), F.col(c.BIND_DEFAULT)
 
     def binds(option: Bind, by_default: DefBind) -> Column:
-        return (given == option.value) | (given == Bind.AS_Q_DEF.value) & (
+        return (requested == option.value) | (requested == Bind.AS_Q_DEF.value) & (
             default == by_default.value
         )
 
@@ -443,6 +459,7 @@ def _unrouted_hops(rows: DataFrame, hop: int) -> DataFrame:
 
 
 def _unrouted_disposition() -> Column:
+    """Return the disposition of a message with an `error`: rejected, or unknown if not planned."""
     is_invalid = F.col(c.ERROR) != NOT_PLANNED
     return F.when(is_invalid, _REJECTED).otherwise(j.Disposition.UNKNOWN.value)
 
@@ -453,8 +470,8 @@ def _mark_unplanned(planned: DataFrame, requests: DataFrame) -> DataFrame:
     any_queue = F.xxhash64(*(F.lit(ANY_QUEUE) if x == c.OBJECT_NAME else F.col(x) for x in REQUEST))
     lacks_plan = F.col("planned_id").isNull()
     rows = requests.join(F.broadcast(planned), plan_id() == F.col("planned_id"), "left")
-    wanted = F.when(lacks_plan, any_queue)
-    rows = rows.join(F.broadcast(templates), wanted == F.col(TEMPLATE), "left")
+    template_id = F.when(lacks_plan, any_queue)
+    rows = rows.join(F.broadcast(templates), template_id == F.col(TEMPLATE), "left")
     is_unplanned = lacks_plan & F.col(TEMPLATE).isNull()
     is_copy = F.col(TEMPLATE).isNotNull() & F.col(c.ERROR).isNull()
     return rows.withColumns(

@@ -1,4 +1,16 @@
-"""Choose routes for one queue manager's messages, in order."""
+"""Choose routes for one queue manager's messages, in order.
+
+A message exit can override choices. Each choice depends on all earlier ones, and the exit's answer
+may depend on the balancing factors. So a chunk of messages is routed, the exit is asked about all
+its choices at once, and the chunk is routed again until the answers stay the same. Each round fixes
+everything before the first changed answer, so this ends.
+
+An exit that agrees with the algorithm is called once. Another may be called more than twice, even
+if it ignores numbers and factors: a choice that it accepted goes to the algorithm again, which may
+then choose differently.
+
+Source: SEMANTICS 5, 6, C1, P15, P21.
+"""
 
 import time
 from collections.abc import Iterator, Sequence
@@ -27,37 +39,25 @@ from clwl_spark.routing.bucket_plans import BucketPlans
 from clwl_spark.routing.history import RoutingState, Span, balance_array
 from clwl_spark.tables.timestamps import DAY, FIRST, LAST, SECOND, WRONG_CLOCK
 
-# MERGED choosers:
-# Choices that somebody may want otherwise, one message after another; no Spark.
-#
-# Each choice depends on all before it, and an answer may depend on the factors. So a part of the
-# messages is chosen for, all of its choices are asked about at once, and it is chosen for anew with
-# the answers until they stay as they are: what comes before the first answer that differs is
-# settled
-# each time, so it ends. Who agrees with the algorithm is asked once. Others may be asked more than
-# twice, even if they look at no number or factor: an answer that was the algorithm's choice is left
-# to it again, and it may choose otherwise then.
-
-
 AT_ONCE: Final = 4096
-"""Messages that are asked about at once, at the most."""
+"""The most messages that an exit is asked about in one call."""
 
-_PURE: Final = (
+_NOT_DETERMINISTIC: Final = (
     "your message exit (the Python function given with --message-exit) gave different answers "
     "for the same messages. Change it so that its result depends only on its argument"
 )
 
 
 class ChoiceRows(NamedTuple):
-    """Destinations that choices are between, a row for each, choice by choice in route order.
+    """The destinations on offer: one row for each, by choice and in route order.
 
     Attributes:
-        message: place of the message among those of the queue manager.
+        message: the message's index among its sender's.
         copy: which of the message's choices.
-        route: index of the route.
+        route: the sender's route number.
         number: dest_seq_number of its channel before the choice; 0 = never chosen.
         factor: dest_seq_factor of its channel before the choice.
-        is_default: the algorithm's choice.
+        is_default: the algorithm chose it.
     """
 
     message: Longs
@@ -69,21 +69,15 @@ class ChoiceRows(NamedTuple):
 
 
 class Chooser(Protocol):
-    """Says which destinations are taken."""
+    """Overrides the algorithm's choices, as a message exit does."""
 
-    def __call__(self, standing: ChoiceRows) -> NDArray[np.bool_]:
-        """(rows,) whether a destination is taken: one of each choice."""
+    def __call__(self, offered: ChoiceRows) -> NDArray[np.bool_]:
+        """Return whether each destination is taken; exactly one of each choice."""
 
 
 @dataclass(frozen=True, slots=True)
 class Balancing:
-    """What a queue manager's choices depend on.
-
-    Attributes:
-        choices: as `mq.algorithm.choose.route_in_turn`.
-        history: as there, changed in place.
-        ttl: as there, `binding_ttl`.
-    """
+    """A sender's arguments of `route_in_turn`. The history is changed in place."""
 
     choices: Choices
     history: History
@@ -91,25 +85,20 @@ class Balancing:
 
 
 def choose_asking(
-    puts: Puts, balancing: Balancing, asks: Chooser, chosen: Longs, bound: NDArray[np.bool_]
+    puts: Puts, balancing: Balancing, chooser: Chooser, chosen: Longs, bound: NDArray[np.bool_]
 ) -> None:
-    """Choose for messages in turn, each time as it is wanted.
+    """Route one sender's messages in order, letting a chooser override each choice.
 
-    Args:
-        puts: the messages of one queue manager, in order; their outcomes follow one another.
-        balancing: the queue manager.
-        asks: who wants other routes.
-        chosen: as `mq.algorithm.choose.route_in_turn`.
-        bound: as `mq.algorithm.choose.route_in_turn`.
+    The results are written to `chosen` and `bound`, as in `route_in_turn`.
 
     Raises:
-        ExitFunctionError: answers to the same rows differ.
+        ExitFunctionError: the chooser gives different answers for the same rows.
     """
     copies = np.diff(balancing.choices.choice_start)[puts.plan]
-    for part in _parts(puts):
+    for part in _chunk_slices(puts):
         first = int(puts.first[part.start])
         end = int(puts.first[part.stop - 1] + copies[part.stop - 1])
-        own = Puts(
+        chunk = Puts(
             puts.plan[part],
             puts.snapshot[part],
             puts.key[part],
@@ -117,11 +106,13 @@ def choose_asking(
             puts.first[part] - first,
         )
         results = chosen[first:end], bound[first:end]
-        _settle(_MessageChunk(own, part.start, copies[part], balancing), asks, *results)
+        _route_until_stable(
+            _MessageChunk(chunk, part.start, copies[part], balancing), chooser, *results
+        )
 
 
-def _parts(puts: Puts) -> Iterator[slice]:
-    """Messages that are asked about at once: a reset is brought by the first of a part."""
+def _chunk_slices(puts: Puts) -> Iterator[slice]:
+    """Cut messages into chunks for an exit, so that only a chunk's first one can cause a reset."""
     begins = np.flatnonzero(np.diff(np.maximum.accumulate(puts.snapshot))) + 1
     bounds = [0, *begins.tolist(), len(puts.plan)]
     for start, end in pairwise(bounds):
@@ -131,13 +122,12 @@ def _parts(puts: Puts) -> Iterator[slice]:
 
 @dataclass(frozen=True, slots=True)
 class _MessageChunk:
-    """Messages that are asked about at once.
+    """Messages that an exit is asked about in one call.
 
     Attributes:
-        puts: they; their outcomes count from 0.
-        first_message: place of the first among those of the queue manager.
-        copies: (messages,) choices that each makes.
-        balancing: the queue manager.
+        puts: their outcomes count from 0.
+        first_message: the first one's index among its sender's messages.
+        copies: (messages,) the number of choices that each makes.
     """
 
     puts: Puts
@@ -146,36 +136,38 @@ class _MessageChunk:
     balancing: Balancing
 
 
-def _settle(part: _MessageChunk, asks: Chooser, chosen: Longs, bound: NDArray[np.bool_]) -> None:
-    """Choose until the answers to all choices are the ones that were chosen by."""
+def _route_until_stable(
+    part: _MessageChunk, chooser: Chooser, chosen: Longs, bound: NDArray[np.bool_]
+) -> None:
+    """Route a chunk again and again, until the chooser agrees with every route that was taken."""
     history = part.balancing.history
-    _bring_resets(part)
+    _apply_pending_resets(part)
     before = _SavedHistory(history, part.puts.key)
-    wanted = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
+    overrides = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
     for _ in range(len(chosen) + 2):
         default = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
         bound[:] = False
         chosen[:] = NOT_CHOSEN
         balancing = part.balancing
-        routed = Routed(chosen, bound, wanted, default)
+        routed = Routed(chosen, bound, overrides, default)
         route_as_wanted(part.puts, balancing.choices, history, balancing.ttl, routed)
         offered = np.flatnonzero(default != NOT_CHOSEN)
         if not len(offered):
             return
-        standing, choice = _standing(part, before, offered, chosen, default)
-        taken = asks(standing)
+        rows, choice = _offered_routes(part, before, offered, chosen, default)
+        taken = chooser(rows)
         answers = np.full(len(chosen), NOT_CHOSEN, dtype=np.int64)
-        answers[offered[choice[taken]]] = standing.route[taken]
+        answers[offered[choice[taken]]] = rows.route[taken]
         if np.array_equal(answers[offered], chosen[offered]):
             return
-        # What is left to the algorithm is left to it again, after all that is wanted otherwise.
-        wanted = np.where(answers == default, NOT_CHOSEN, answers)
+        # A choice that the exit accepted goes to the algorithm again in the next round.
+        overrides = np.where(answers == default, NOT_CHOSEN, answers)
         before.restore(history)
-    raise ExitFunctionError(_PURE)
+    raise ExitFunctionError(_NOT_DETERMINISTIC)
 
 
-def _bring_resets(part: _MessageChunk) -> None:
-    """Bring the resets that the first message brings, so that its factors are those after them."""
+def _apply_pending_resets(part: _MessageChunk) -> None:
+    """Apply the history resets of a chunk's first message, so that the exit sees their effect."""
     history, snapshot = part.balancing.history, part.puts.snapshot[0]
     if snapshot > history.brought[0]:
         bring_resets(history.brought[0], snapshot, history.pending, history.balance)
@@ -183,7 +175,7 @@ def _bring_resets(part: _MessageChunk) -> None:
 
 
 class _SavedHistory:
-    """A history as it was, as far as some messages change it."""
+    """A copy of the parts of a sender's history that some messages can change."""
 
     def __init__(self, history: History, keys: NDArray[np.int32]) -> None:
         self.counter = int(history.counter[0])
@@ -192,16 +184,16 @@ class _SavedHistory:
         self._bound = history.key_route[self._keys], history.key_time[self._keys]
 
     def restore(self, history: History) -> None:
-        """Make it so again."""
+        """Roll the history back to this copy."""
         history.counter[0] = self.counter
         history.balance[:] = self.balance
         history.key_route[self._keys], history.key_time[self._keys] = self._bound
 
 
-def _standing(
+def _offered_routes(
     part: _MessageChunk, before: _SavedHistory, offered: Longs, chosen: Longs, default: Longs
 ) -> tuple[ChoiceRows, Longs]:
-    """The destinations of choices, and of which choice each is."""
+    """Return the destinations of the choices that were made, and each one's choice index."""
     choices = part.balancing.choices
     message = np.repeat(np.arange(len(part.copies)), part.copies)[offered]
     copy = offered - part.puts.first[message]
@@ -211,7 +203,7 @@ def _standing(
     within = np.arange(len(choice)) - np.repeat(np.cumsum(sizes) - sizes, sizes)
     route = begins[choice] + within
     number, factor = _balance_before(choices, before, chosen[offered], choice, route)
-    standing = ChoiceRows(
+    rows = ChoiceRows(
         message=part.first_message + message[choice],
         copy=copy[choice],
         route=route,
@@ -219,47 +211,40 @@ def _standing(
         factor=factor,
         is_default=route == default[offered][choice],
     )
-    return standing, choice
+    return rows, choice
 
 
 def _balance_before(
     choices: Choices, before: _SavedHistory, chosen: Longs, choice: Longs, route: Longs
 ) -> tuple[Longs, Longs]:
-    """(rows,) number and factor of each row's channel before its choice.
+    """Return the sequence number and factor that each offered channel had before its choice.
 
     Args:
-        choices: of the queue manager.
         before: the history before the first choice.
         chosen: (choices,) the routes that were taken.
-        choice: (rows,) of which choice each row is.
-        route: (rows,) its route.
+        choice: (rows,) each row's choice.
+        route: (rows,) each row's route.
     """
     taken_channel = choices.channel[chosen]
     steps = LARGEST_STEP // choices.weight[chosen]
     row_channel = choices.channel[route]
     number, factor = (before.balance[row_channel, x].copy() for x in (0, 1))
     for channel in np.unique(row_channel):
-        places = np.flatnonzero(taken_channel == channel)
+        uses = np.flatnonzero(taken_channel == channel)
         rows = np.flatnonzero(row_channel == channel)
-        done = np.searchsorted(places, choice[rows])
-        added = np.concatenate([[0], np.cumsum(steps[places])])
+        done = np.searchsorted(uses, choice[rows])
+        added = np.concatenate([[0], np.cumsum(steps[uses])])
         factor[rows] += added[done]
         has = done > 0
-        number[rows[has]] = before.counter + places[done[has] - 1] + 1
+        number[rows[has]] = before.counter + uses[done[has] - 1] + 1
     return number, factor
-
-
-# MERGED sender:
-# One queue manager that chooses, message after message of one batch; no Spark.
-#
-# Source: SEMANTICS 5, 6, C1, P15, P21.
 
 
 _BEFORE_ALL: Final = -(2**63)
 
 
 class Sender:
-    """A queue manager, with its plans and its memory as arrays.
+    """A queue manager during one batch, with its plans and its routing state as arrays.
 
     Attributes:
         oldest: the earliest put_time of the batch.
@@ -270,50 +255,43 @@ class Sender:
     """
 
     def __init__(
-        self, plans: BucketPlans, at: int, memory: RoutingState, snapshots: Sequence[str]
+        self, plans: BucketPlans, at: int, state: RoutingState, snapshots: Sequence[str]
     ) -> None:
-        """Start with the memory of earlier batches.
-
-        Args:
-            plans: of the bucket.
-            at: place of the queue manager in it.
-            memory: of it, changed by `remember`.
-            snapshots: all valid snapshots, in order.
-        """
+        """Start sender number `at` of a bucket from its state. `snapshots` are all valid ones."""
         self.newest, self.reached = _BEFORE_ALL, FIRST
         self._credible_until: int | None = None
         self.oldest = self.overtaken_from = self.backdated_from = LAST
-        self._before = (memory.highest_put_seq, memory.span.newest)
+        self._before = (state.highest_put_seq, state.span.newest)
         self._choices = plans.choices_of(at)
-        self._state = memory
+        self._state = state
         self._snapshots = snapshots
-        self._channels = list(dict.fromkeys([*plans.channels_of(at), *memory.balance]))
-        self._counter = np.array([memory.counter], dtype=np.int64)
-        self._balance = balance_array(memory, self._channels)
+        self._channels = list(dict.fromkeys([*plans.channels_of(at), *state.balance]))
+        self._counter = np.array([state.counter], dtype=np.int64)
+        self._balance = balance_array(state, self._channels)
         self._brought = np.array([-1], dtype=np.int64)
         self._pending = np.zeros(len(snapshots), dtype=np.bool_)
-        due = plans.resets[at] - memory.brought
+        due = plans.resets[at] - state.brought
         self._pending[[plans.position[x] for x in due if x in plans.position]] = True
 
     @property
     def has_routed(self) -> bool:
-        """Whether it has chosen for a message of the batch."""
+        """Whether it has routed any message of this batch."""
         return self.newest > _BEFORE_ALL
 
     def day_starts(self, put_seq: Longs, put_time: Longs) -> list[int]:
         """Return the indexes of the next messages that are the first to reach a new UTC day."""
-        memory, put_time = self._state, self._credible(put_time)
-        if put_time.max() // DAY <= memory.span.newest // DAY:
+        state, put_time = self._state, self._credible_times(put_time)
+        if put_time.max() // DAY <= state.span.newest // DAY:
             return []
-        reached = np.maximum.accumulate(np.append(memory.span.newest, put_time) // DAY)
+        reached = np.maximum.accumulate(np.append(state.span.newest, put_time) // DAY)
         # A restatement finds the messages after a state by put_seq, so a tie is never split.
         return [
             at
             for at in np.flatnonzero(np.diff(reached)).tolist()
-            if put_seq[at] > memory.highest_put_seq and (not at or put_seq[at] > put_seq[at - 1])
+            if put_seq[at] > state.highest_put_seq and (not at or put_seq[at] > put_seq[at - 1])
         ]
 
-    def _credible(self, put_time: Longs) -> Longs:
+    def _credible_times(self, put_time: Longs) -> Longs:
         """Replace the times that are far ahead of both today and the other puts with FIRST.
 
         Otherwise one such put would stop the daily saved states, and drop all stored bindings.
@@ -331,9 +309,9 @@ class Sender:
         return np.where(put_time > self._credible_until, FIRST, put_time)
 
     def note_times(self, put_seq: Longs, put_time: Longs) -> None:
-        """Record the times of the next messages."""
+        """Update the oldest, newest and late put times with those of the next messages."""
         (after, oldest, newest), first = self._state.span, int(put_time.min())
-        last = int(self._credible(put_time).max())
+        last = int(self._credible_times(put_time).max())
         self._state.span = Span(after, min(oldest, first), max(newest, last))
         self.reached = max(self.reached, last if last > FIRST else newest)
         self.oldest = min(self.oldest, first)
@@ -344,7 +322,7 @@ class Sender:
             self.backdated_from = min(self.backdated_from, first)
 
     def late(self, put_seq: Longs) -> NDArray[np.bool_]:
-        """(messages,) whether each was overtaken: put_seqs, ascending, are routed from here on."""
+        """Return whether each ascending put_seq is out of order, and record the highest one."""
         highest = self._state.highest_put_seq
         late = put_seq <= highest
         late[1:] |= put_seq[1:] == put_seq[:-1]
@@ -358,28 +336,25 @@ class Sender:
         ttl: int,
         chosen: Longs,
         bound: NDArray[np.bool_],
-        asks: Chooser | None = None,
+        chooser: Chooser | None = None,
     ) -> None:
-        """Choose for messages in turn.
+        """Choose routes for messages in order, and write them to `chosen` and `bound`.
 
         Args:
-            puts: the messages, in order.
-            bound_to: route and time of each binding key, changed in place.
-            ttl: `binding_ttl`, microseconds.
-            chosen: as `mq.algorithm.choose.route_in_turn`.
-            bound: as `mq.algorithm.choose.route_in_turn`.
-            asks: who may want other routes; None = nobody.
+            bound_to: the route and time of each binding key, changed in place.
+            ttl: `binding_ttl`, in microseconds.
+            chooser: may override the algorithm's choices.
         """
         self.newest = max(self.newest, int(puts.put_time.max()))
         history = History(self._counter, self._balance, self._brought, self._pending, *bound_to)
-        if asks is None:
+        if chooser is None:
             route_in_turn(puts, self._choices, history, ttl, chosen, bound)
         else:
             balancing = Balancing(self._choices, history, ttl)
-            choose_asking(puts, balancing, asks, chosen, bound)
+            choose_asking(puts, balancing, chooser, chosen, bound)
 
-    def remember(self) -> None:
-        """Write the arrays back into the memory; bindings are not here."""
+    def write_back_history(self) -> None:
+        """Copy the balancing arrays into the routing state. Bindings are stored separately."""
         self._state.counter = int(self._counter[0])
         self._state.balance = {
             channel: (number, factor)

@@ -39,18 +39,14 @@ class HopState(Protocol):
         """Return the number after which the batch's arrivals at a hop are numbered."""
 
     def memories(self, hop: int) -> DataFrame | None:
-        """Return (qmgr, memory) of a hop."""
+        """Return each sender's serialized routing state at a hop."""
 
     def update(self, hop: int, blocks: DataFrame) -> None:
         """Take the new state from the routed blocks of a hop."""
 
 
 class StateFrame:
-    """A `HopState` that the user stores.
-
-    Attributes:
-        is_returned: the caller wants the new state.
-    """
+    """A `HopState` that the user stores. With `is_returned`, the caller wants the new state."""
 
     def __init__(self, spark: SparkSession, before: DataFrame | None, *, is_returned: bool) -> None:
         """Check an earlier batch's state, or a lake's `router_memory`, and fix its rows.
@@ -63,7 +59,7 @@ class StateFrame:
         self.is_returned = is_returned
         self._spark = spark
         self._changes: list[DataFrame] = []
-        self._before = None if before is None else _checked(before)
+        self._before = None if before is None else _validate_state(before)
 
     @property
     def is_used(self) -> bool:
@@ -81,16 +77,16 @@ class StateFrame:
         return self.batch_id * PER_BATCH
 
     def memories(self, hop: int) -> DataFrame | None:
-        """Return (qmgr, memory) of a hop. A null payload is damaged, and must not mean none."""
+        """Return each sender's serialized state at a hop. A null one is damaged, not absent."""
         if self._before is None:
             return None
-        memory = F.coalesce(F.col(_PAYLOAD), F.lit(b"")).alias(MEMORY)
-        return self._before.where(F.col(HOP) == hop).select(c.QMGR, memory)
+        state = F.coalesce(F.col(_PAYLOAD), F.lit(b"")).alias(MEMORY)
+        return self._before.where(F.col(HOP) == hop).select(c.QMGR, state)
 
     def update(self, hop: int, blocks: DataFrame) -> None:
         """Take the new state from the routed blocks of a hop."""
         data = blocks.where(F.col(KIND) == KIND_MEMORY).select(DATA)
-        changed = data.mapInArrow(_unpacked, f"{c.QMGR} string, {_PAYLOAD} binary")
+        changed = data.mapInArrow(_unpack_state_blocks, f"{c.QMGR} string, {_PAYLOAD} binary")
         self._changes.append(changed.withColumn(HOP, F.lit(hop)))
 
     def after(self) -> DataFrame:
@@ -104,13 +100,15 @@ class StateFrame:
         return checkpoint(rows.unionByName(changed))
 
 
-def _unpacked(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+def _unpack_state_blocks(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Yield (qmgr, payload) for each sender in the state blocks; runs in `mapInArrow`."""
     for data in (x for batch in batches for x in batch.column(0).to_pylist()):
-        memories = from_state("", VERSION, data)
-        yield pa.record_batch({c.QMGR: [*memories], _PAYLOAD: [*memories.values()]})
+        states = from_state("", VERSION, data)
+        yield pa.record_batch({c.QMGR: [*states], _PAYLOAD: [*states.values()]})
 
 
-def _checked(state: object) -> DataFrame:
+def _validate_state(state: object) -> DataFrame:
+    """Check a user's state DataFrame, and return a materialized copy with the columns in use."""
     if not isinstance(state, DataFrame) or state.isStreaming:
         raise UsageError("state must be the batch DataFrame that an earlier route() returned")
     hop = F.col(HOP).cast("int") if HOP in state.columns else F.lit(1)

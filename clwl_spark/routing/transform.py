@@ -1,4 +1,13 @@
-"""Route messages on Spark: pack them into blocks, group these by bucket, and choose."""
+"""Route messages on Spark: pack them into blocks, group these by bucket, and choose in order.
+
+A stream runs through `applyInPandasWithState`, which keeps each bucket's state. Spark has that
+operator only for streams, so a batch runs the same function through `mapInArrow`. The plans and the
+starting state reach the function as data. A bucket that lacks a plan routes nothing and reports it.
+
+A stream is planned ahead, but the names of its reply queues cannot be known. A put that names
+another queue manager takes the same routes whatever its queue is called (SEMANTICS 2, rows 7 to
+10). So one plan for `ANY_QUEUE` is a *template*, which is copied for each name that occurs.
+"""
 
 import os
 import tempfile
@@ -57,15 +66,6 @@ from clwl_spark.spark.frames import repartition_by_number
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 
-# MERGED templates:
-# Plan a stream's replies ahead, although their queue names cannot be known.
-#
-# A put that names another queue manager takes the same routes whatever its queue is called
-# (SEMANTICS
-# 2, rows 7 to 10). So one plan for `ANY_QUEUE` is a template, which is copied for each name that
-# occurs.
-
-
 _NAMES: Final = {PLANS: (c.OBJECT_NAME, c.RESOLVED_OBJECT), ROUTES: (c.DEST_OBJECT,)}
 Document = Mapping[str, Any]
 
@@ -80,31 +80,23 @@ def with_instances(
     documents: Mapping[str, Document], instances: Iterable[Mapping[str, Any]]
 ) -> dict[str, Document]:
     """Return the facts of the senders that use templates, with a copy for each queue name."""
-    wanted: dict[str, dict[int, dict[int, str]]] = defaultdict(lambda: defaultdict(dict))
+    copies: dict[str, dict[int, dict[int, str]]] = defaultdict(lambda: defaultdict(dict))
     for x in instances:
-        wanted[x[c.QMGR]][x[TEMPLATE]][x[c.PLAN_ID]] = x[INSTANCE_NAME]
-    return {qmgr: _copied(documents[qmgr], names) for qmgr, names in wanted.items()}
+        copies[x[c.QMGR]][x[TEMPLATE]][x[c.PLAN_ID]] = x[INSTANCE_NAME]
+    return {qmgr: _with_template_copies(documents[qmgr], names) for qmgr, names in copies.items()}
 
 
-def _copied(document: Document, wanted: Mapping[int, Mapping[int, str]]) -> Document:
+def _with_template_copies(document: Document, copies: Mapping[int, Mapping[int, str]]) -> Document:
+    """Extend a sender's facts with copies of plans, given template ID -> plan ID -> queue name."""
     extended = {**document}
     for part in (x for x in _NAMES if document[x]):
         columns = extended[part] = {x: [*y] for x, y in document[part].items()}
         for at, template in enumerate(document[part][c.PLAN_ID]):
-            for plan_id, name in wanted.get(template, {}).items():
-                own = {c.PLAN_ID: plan_id, **dict.fromkeys(_NAMES[part], name)}
+            for plan_id, name in copies.get(template, {}).items():
+                changed = {c.PLAN_ID: plan_id, **dict.fromkeys(_NAMES[part], name)}
                 for column, cells in columns.items():
-                    cells.append(own.get(column, cells[at]))
+                    cells.append(changed.get(column, cells[at]))
     return extended
-
-
-# MERGED transform:
-# Route messages on Spark: pack them into blocks, group these by bucket, and choose in order.
-#
-# A stream runs through `applyInPandasWithState`, which keeps each bucket's state. Spark has that
-# operator only for streams, so a batch runs the same function through `mapInArrow`. The plans and
-# the
-# starting state reach the function as data. A bucket that lacks a plan routes nothing, and says so.
 
 
 FIGURES: Final = "figures"
@@ -126,11 +118,11 @@ ARROW_ROWS: Final = "spark.sql.execution.arrow.maxRecordsPerBatch"
 _ARROW_ROWS_OF_SPARK: Final = "10000"
 _TAKEN_AT_ONCE: Final = 1 / 4
 _SENT_AT_ONCE: Final = 1 / 8
-"""Shares of `worker_memory_mib` that blocks and answers may take on their way to and from Java."""
+"""Shares of `worker_memory_mib` for blocks on their way from and to the JVM."""
 _BATCH_BYTES: Final = 1 << 22
 """Bytes of a batch's blocks that reach a worker at once. It holds about four copies of them."""
 _FRAME_BYTES: Final = 1 << 20
-"""Bytes of routed blocks that go to Java as one frame."""
+"""Bytes of routed blocks that go to the JVM as one frame."""
 StateFunction = Callable[
     [tuple[Any, ...], Iterator[pd.DataFrame], GroupState], Iterator[pd.DataFrame]
 ]
@@ -142,14 +134,11 @@ Unpack = tuple[Callable[[Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]], S
 
 @dataclass(frozen=True, slots=True)
 class BucketOptions:
-    """How buckets route.
+    """The options with which workers route buckets.
 
     Attributes:
-        pins: the valid snapshots, in order.
-        binding: what messages are bound by.
         buckets: how many there are. A stream's checkpoint depends on it.
         memory_mib: what a worker may use.
-        rejects_duplicates: messages that were routed before are rejected.
         message_exit: `module:function` that is called for each message; blank = none.
         operator: keeps the state of a stream, APPLY or TRANSFORM; None for a batch.
     """
@@ -172,17 +161,13 @@ def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
 def routed_blocks(
     messages: DataFrame, facts: DataFrame, options: BucketOptions, unpack: Unpack | None = None
 ) -> DataFrame:
-    """Route a batch or a stream.
+    """Route a batch or a stream of messages, and return one row for each `RoutedBlock`.
 
     Args:
-        messages: the result of `for_blocks`.
-        facts: by `qmgr`, its `facts`, the `memory` to start from unless a stream's state has one,
-            and optionally `told`. Any of these can be null.
-        options: how buckets route.
+        messages: the result of `select_block_columns`.
+        facts: by `qmgr`, its FACTS, the SENDER_STATE to start from unless a stream's state has one,
+            and optionally IS_LOOKED_UP. Any of these can be null.
         unpack: turns the blocks into rows. In a batch it runs in the worker that routed them.
-
-    Grain: one row per routed block, reject block, bucket (history and state), or bucket that lacks
-    plans.
     """
     arrow_rows = int(setting(messages.sparkSession, ARROW_ROWS, _ARROW_ROWS_OF_SPARK))
     taken, sent = (
@@ -193,16 +178,16 @@ def routed_blocks(
         facts = facts.withColumn(TOLD, F.lit(None).cast("boolean"))
     if options.operator is None:
         blocks = packed(messages, options, max(taken, arrow_rows / _BATCH_BYTES))
-        return _routed_batch(blocks, facts, options, unpack)
+        return _route_batch(blocks, facts, options, unpack)
     blocks = packed(messages, options, taken)
     rows = blocks.join(F.broadcast(facts), c.QMGR, "left").select(BUCKET, *_Input._fields)
-    routed = _with_state(rows.groupBy(BUCKET), route_bucket(options, sent), options.operator)
+    routed = _apply_with_state(rows.groupBy(BUCKET), route_bucket(options, sent), options.operator)
     routed = routed.where(F.col(KIND).isNotNull())
     return routed if unpack is None else routed.mapInArrow(*unpack)
 
 
 def packed(messages: DataFrame, options: BucketOptions, rows_per_byte: float) -> DataFrame:
-    """Pack the result of `for_blocks` into blocks, each followed by its `empty_rows`."""
+    """Pack the result of `select_block_columns` into blocks, each followed by its padding."""
     buckets, has_side_groups = options.buckets, options.operator is not None
 
     def pack_all(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -211,12 +196,12 @@ def packed(messages: DataFrame, options: BucketOptions, rows_per_byte: float) ->
     return messages.mapInArrow(pack_all, BLOCK_SCHEMA)
 
 
-def _routed_batch(
+def _route_batch(
     blocks: DataFrame, facts: DataFrame, options: BucketOptions, unpack: Unpack | None
 ) -> DataFrame:
     """Route each partition as one bucket. The facts are shuffled with the blocks, not broadcast."""
-    own = F.crc32(F.col(c.QMGR).cast("binary")) % options.buckets
-    facts = facts.withColumns({BUCKET: own.cast("int"), KIND: F.lit(KIND_FACTS)})
+    bucket = F.crc32(F.col(c.QMGR).cast("binary")) % options.buckets
+    facts = facts.withColumns({BUCKET: bucket.cast("int"), KIND: F.lit(KIND_FACTS)})
     blocks = blocks.withColumn(BUCKET, F.col(BUCKET).cast("int"))
     rows = blocks.unionByName(facts, allowMissingColumns=True)
     rows = repartition_by_number(rows, options.buckets, BUCKET)
@@ -242,24 +227,25 @@ def _route_partition(
     unpack: Callable[[Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]] | None,
     batches: Iterable[pa.RecordBatch],
 ) -> Iterator[pa.RecordBatch]:
+    """Route a batch's partition as one bucket, and unpack the results if asked, in a worker."""
     rows = (_Input(**x) for y in batches for x in y.filter(y[KIND].is_valid()).to_pylist())
     blocks = _route_rows(options, {}, rows, BlockForm(compresses=unpack is None))
     routed = (
-        pa.RecordBatch.from_pylist([dict(zip(_ROUTED.names, _cells(x), strict=True))], _ROUTED)
+        pa.RecordBatch.from_pylist([dict(zip(_ROUTED.names, _block_row(x), strict=True))], _ROUTED)
         for x in blocks
     )
     return routed if unpack is None else unpack(routed)
 
 
 def _route_rows(
-    options: BucketOptions, memories: dict[str, bytes], rows: Iterable[_Input], form: BlockForm
+    options: BucketOptions, states: dict[str, bytes], rows: Iterable[_Input], form: BlockForm
 ) -> Iterator[RoutedBlock]:
-    """Route a bucket's rows, and update `memories`. The changed ones are the last block."""
-    how = (options.binding, options.memory_mib, form, options.message_exit)
-    bucket = Bucket(memories, options.pins, *how)
+    """Route a bucket's rows, and update `states`. The last block has those that changed."""
+    settings = (options.binding, options.memory_mib, form, options.message_exit)
+    bucket = Bucket(states, options.pins, *settings)
     documents: dict[str, Mapping[str, Any]] = {}
     instances = []
-    told: dict[str, None] = {}
+    looked_up: dict[str, None] = {}
     for row in rows:
         if row.kind == KIND_REJECTS:
             yield RoutedBlock(KIND_REJECTS, row.messages, payload=row.payload)
@@ -272,22 +258,23 @@ def _route_rows(
             if isinstance(row.facts, str) and row.qmgr not in documents:
                 documents[row.qmgr] = read_document(row.facts)
             if isinstance(row.memory, bytes | bytearray):  # an empty one is damaged
-                memories.setdefault(row.qmgr, bytes(row.memory))
+                states.setdefault(row.qmgr, bytes(row.memory))
             if row.told:
-                told[row.qmgr] = None
+                looked_up[row.qmgr] = None
     documents |= with_instances(documents, instances)
-    yield from bucket.route(documents, told if options.rejects_duplicates else None)
+    yield from bucket.route(documents, looked_up if options.rejects_duplicates else None)
     if bucket.routed:
-        _, changed = to_state({x: memories[x] for x in sorted(bucket.routed)})
+        _, changed = to_state({x: states[x] for x in sorted(bucket.routed)})
         yield RoutedBlock(KIND_MEMORY, data=changed)
 
 
-def _cells(block: RoutedBlock) -> tuple[Any, ...]:
+def _block_row(block: RoutedBlock) -> tuple[Any, ...]:
+    """Return a routed block's values in the order of ROUTED_SCHEMA."""
     return block.kind, block.messages, block.data, block.answers, block.payload, block.figures
 
 
-def _with_state(grouped: GroupedData, function: StateFunction, operator: str) -> DataFrame:
-    """What a state function makes of groups, by the operator that keeps its state."""
+def _apply_with_state(grouped: GroupedData, function: StateFunction, operator: str) -> DataFrame:
+    """Run a state function on each group, with the stateful operator of that name."""
     if operator == TRANSFORM:
         return grouped.transformWithStateInPandas(
             statefulProcessor=StateProcessor(function),
@@ -305,21 +292,20 @@ def _with_state(grouped: GroupedData, function: StateFunction, operator: str) ->
 
 
 def state_settings(spark: SparkSession, operator: str) -> dict[str, str]:
-    """Settings that an operator needs, of those that the session does not have so already."""
+    """Return the Spark settings that a stateful operator needs and the session lacks."""
     if operator != TRANSFORM or setting(spark, _STATE_STORE, "") == _ROCKSDB:
         return {}
     return {_STATE_STORE: _ROCKSDB}
 
 
 class StateProcessor(StatefulProcessor):
-    """A state function as `transformWithState` calls it: one value of state for each group."""
+    """Adapts a function for `applyInPandasWithState` to `transformWithStateInPandas`."""
 
     def __init__(self, function: StateFunction) -> None:
-        """Keep the function."""
         self._function = function
 
     def init(self, handle: StatefulProcessorHandle) -> None:
-        """Take hold of the value."""
+        """Open the value state that holds a bucket's routing state."""
         self._value = handle.getValueState(_STATE, STATE_SCHEMA)
 
     def handleInputRows(  # noqa: N802  (Spark's name)
@@ -328,15 +314,15 @@ class StateProcessor(StatefulProcessor):
         rows: Any,  # noqa: ANN401  (frames, as they come in pandas)
         timerValues: TimerValues,  # noqa: ARG002, N803
     ) -> Iterator[pd.DataFrame]:
-        """Route what a bucket is given."""
+        """Route one bucket's rows with the wrapped function."""
         return self._function(key, rows, cast(GroupState, _GroupState(self._value)))
 
     def close(self) -> None:
-        """Nothing is held but the value."""
+        """Do nothing, since the processor holds no resources."""
 
 
 class _GroupState:
-    """The value of a group, by the words of `GroupState`."""
+    """A `ValueState` with the interface of `GroupState`."""
 
     def __init__(self, value: ValueState) -> None:
         self._value = value
@@ -354,67 +340,66 @@ class _GroupState:
 
 
 def route_bucket(options: BucketOptions, rows_per_byte: float = 0.0) -> StateFunction:
-    """Make the state function of one run; its state is the memories of a bucket.
+    """Return the function that routes one bucket of a stream, and updates the bucket's state.
 
-    Blocks come with `empty_rows` and answers go with them, so that what a worker holds does not
-    grow with the batch.
+    Blocks are padded in both directions, so that a worker's memory does not grow with the batch.
     """
-    held = _HeldBlocks()
+    spilled = _SpilledBlocks()
 
     def route(
         key: tuple[Any, ...], frames: Iterator[pd.DataFrame], state: GroupState
     ) -> Iterator[pd.DataFrame]:
         outbox = _OutputBuffer(rows_per_byte)
         if (owner := bucket_of_side_key(key[0])) is not None:
-            yield from held.take_group(owner, frames, outbox)
+            yield from spilled.spill_side_group(owner, frames, outbox)
             return
-        memories = from_state(key[0], *state.get) if state.exists else {}
+        states = from_state(key[0], *state.get) if state.exists else {}
         counts = []
 
         def rows() -> Iterator[_Input]:
-            for messages, keys, payload in held.release(key[0]):
+            for messages, keys, payload in spilled.release(key[0]):
                 counts.append(messages)
                 yield _Input("", KIND_MESSAGES, keys, payload, messages, None, None, told=False)
-            yield from _rows_of(frames)
+            yield from _iter_rows(frames)
 
-        for block in _route_rows(options, memories, rows(), WITH_IDS):
+        for block in _route_rows(options, states, rows(), WITH_IDS):
             if block.kind == KIND_MEMORY:
-                state.update(to_state(memories))
+                state.update(to_state(states))
             yield from outbox.add(block)
         if counts:
             yield from outbox.add(RoutedBlock(KIND_HELD, -sum(counts)))
-        yield from outbox.rest()
+        yield from outbox.flush()
 
     return route
 
 
-class _HeldBlocks:
+class _SpilledBlocks:
     """The blocks of a task's side groups, on local disk until their bucket's turn."""
 
     def __init__(self) -> None:
         self._file: IO[bytes] | None = None
         self._offsets: dict[str, list[tuple[int, int, int, int]]] = {}
 
-    def take_group(
+    def spill_side_group(
         self, bucket: str, frames: Iterable[pd.DataFrame], outbox: "_OutputBuffer"
     ) -> Iterator[pd.DataFrame]:
-        """Store a side group of a bucket."""
-        for row in _rows_of(frames):
+        """Write a side group's blocks to disk, and yield their counts and any rejects."""
+        for row in _iter_rows(frames):
             if row.kind in (KIND_MESSAGES, KIND_REJECTS):
-                yield from outbox.add(self._take(bucket, row))
-        yield from outbox.rest()
+                yield from outbox.add(self._spill(bucket, row))
+        yield from outbox.flush()
 
-    def _take(self, bucket: str, row: Any) -> RoutedBlock:  # noqa: ANN401  (a named tuple)
+    def _spill(self, bucket: str, row: Any) -> RoutedBlock:  # noqa: ANN401  (a named tuple)
         """Store a block, and return what to report of it. Rejected messages need no bucket."""
         if row.kind == KIND_REJECTS:
             return RoutedBlock(KIND_REJECTS, row.messages, payload=row.payload)
         file = self._file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
-        place = (file.seek(0, os.SEEK_END), file.write(row.keys), file.write(row.payload))
-        self._offsets.setdefault(bucket, []).append((*place, row.messages))
+        extent = (file.seek(0, os.SEEK_END), file.write(row.keys), file.write(row.payload))
+        self._offsets.setdefault(bucket, []).append((*extent, row.messages))
         return RoutedBlock(KIND_HELD, row.messages)
 
     def release(self, bucket: str) -> Iterator[tuple[int, bytes, bytes]]:
-        """Yield the messages, keys and payload of each of a bucket's blocks."""
+        """Yield the message count, keys and payload of a bucket's blocks, and forget them."""
         if (file := self._file) is None:
             return
         for start, keys, payload, messages in self._offsets.pop(bucket, ()):
@@ -425,14 +410,14 @@ class _HeldBlocks:
             self._file = None
 
 
-def _rows_of(frames: Iterable[pd.DataFrame]) -> Iterator[Any]:
-    """Rows of frames, one frame after the other, as named tuples."""
+def _iter_rows(frames: Iterable[pd.DataFrame]) -> Iterator[Any]:
+    """Yield the rows of several pandas frames as named tuples."""
     for frame in frames:
         yield from frame.itertuples(index=False)
 
 
 class _OutputBuffer:
-    """Routed blocks of a bucket on their way to Java, some at a time.
+    """Collects routed blocks into pandas frames for the JVM.
 
     A frame costs a third of a millisecond whatever is in it.
     """
@@ -443,16 +428,16 @@ class _OutputBuffer:
         self._bytes = 0
 
     def add(self, block: RoutedBlock) -> Iterator[pd.DataFrame]:
-        """Take a block, as its row and as many empty ones as it is heavy; a frame when full."""
-        row = _cells(block)
+        """Buffer a block with its padding, and yield a frame if the buffer is full."""
+        row = _block_row(block)
         size = len(block.data) + len(block.answers) + len(block.payload)
         self._rows += [row, *[(None,) * len(row)] * empty_rows(size, self._rows_per_byte)]
         self._bytes += size
         if self._bytes >= _FRAME_BYTES:
-            yield from self.rest()
+            yield from self.flush()
 
-    def rest(self) -> Iterator[pd.DataFrame]:
-        """A frame of the blocks that wait, if any."""
+    def flush(self) -> Iterator[pd.DataFrame]:
+        """Yield the buffered blocks as one frame, if there are any."""
         if self._rows:
             yield pd.DataFrame(self._rows, columns=_ROUTED.names, dtype=object)
         self._rows, self._bytes = [], 0

@@ -1,4 +1,11 @@
-"""Sort a bucket's messages in bounded memory, one window at a time."""
+"""Sort a bucket's messages in bounded memory, one window at a time.
+
+Blocks arrive in any order, but messages are routed in the order of put_seq. So all of a batch's
+blocks must arrive before the first choice, and one sender may have tens of millions of messages.
+Beyond a limit the blocks wait on local disk, and the worker holds only one *window* of them.
+
+Source: SEMANTICS C2, P25.
+"""
 
 import mmap
 import os
@@ -16,33 +23,23 @@ from numpy.typing import NDArray
 from clwl_spark.routing.blocks import BlockForm, from_ipc, message_order, order_within
 from clwl_spark.tables import columns as c
 
-# MERGED spool:
-# The blocks of one bucket, in bounded memory: beyond a limit they wait on local disk.
-#
-# Blocks arrive in any order and messages are routed in the order of put_seq, so all of a batch's
-# blocks must be there before the first choice. One hot queue manager may have tens of millions of
-# messages in a batch; the worker still holds only a window of them.
-
-
 BYTES_PER_MESSAGE: Final = 400
 """Working memory of a window: keys, orders, choices, codes (measured with 2 million messages)."""
 SAMPLE_EVERY: Final = 1024
 _FASTEST_WINDOW: Final = 1 << 20
 """Messages. Larger windows are slower."""
-_MOST_HELD: Final = 1 << 24
+_MAX_BYTES_IN_MEMORY: Final = 1 << 24
 """Bytes. More blocks wait in a file, which the page cache makes nearly as fast."""
 
 
 @dataclass(slots=True)
 class Block:
-    """A block that waits, and how far its messages have gone into windows.
+    """A block in a spool.
 
     Attributes:
-        messages: of it.
-        split: that it was read from.
-        keys: its keys, or where they are on disk: first byte, and the first behind them.
-        payload: in the same way.
-        taken: messages that are in windows.
+        split: the input split that it was read from.
+        keys: its bytes, or their start and end in the spool's file; as is `payload`.
+        taken: how many of its messages have gone into windows.
     """
 
     messages: int
@@ -68,18 +65,18 @@ class Spool:
         """Hold at most half of `memory_mib` in memory; windows get the other half."""
         self._file = SpooledTemporaryFile(max_size=1)  # noqa: SIM115 - closed by close()
         half = memory_mib * 2**20 // 2
-        self._max_bytes = min(half, _MOST_HELD)
+        self._max_bytes = min(half, _MAX_BYTES_IN_MEMORY)
         self._window = min(max(half // BYTES_PER_MESSAGE, SAMPLE_EVERY), _FASTEST_WINDOW)
         self._samples: list[NDArray[np.int64]] = []
         self._next: dict[int, int] = {}
-        """By block that has messages left, the put_seq of the first."""
+        """The next put_seq of each block that has messages left."""
         self._bytes_in_memory = 0
         self._on_disk = 0
         self._mapped: pa.Buffer | None = None
         self.blocks: list[Block] = []
 
     def add(self, keys: bytes, payload: bytes, split: str = "") -> pa.Table:
-        """Put a block aside; its keys are returned, for those who look at them now."""
+        """Store a block, spilling to disk if necessary, and return its parsed keys."""
         table = from_ipc(keys)
         put_seq = table[c.PUT_SEQ].to_numpy()
         self._next[len(self.blocks)] = int(put_seq[0])
@@ -87,26 +84,26 @@ class Spool:
         self._samples.append(np.append(put_seq[SAMPLE_EVERY - 1 :: SAMPLE_EVERY], put_seq[-1]))
         self._bytes_in_memory += len(keys) + len(payload)
         if self._bytes_in_memory > self._max_bytes:
-            self._write()
+            self._spill()
         return table
 
     def windows(self) -> Iterator[list[Slice]]:
-        """The messages in the order of put_seq, a window at a time; equal ones stay together.
+        """Yield the slices of each window, in the order of put_seq. Ties stay in one window.
 
-        Blocks come in any order. Slices are in that of their first messages, so that those that
-        do not overlap need no sorting; a block is read only for windows that it has a part in.
+        Slices are ordered by their first message, so those that do not overlap need no sorting. A
+        block is read only for the windows that it has a part in.
         """
-        for up_to in self._bounds():
+        for up_to in self._window_bounds():
             due = sorted((first, at) for at, first in self._next.items() if first <= up_to)
             self._mapped = None  # so that a window holds only the pages that it uses
-            yield [self._slice(at, up_to) for _, at in due]
+            yield [self._take_slice(at, up_to) for _, at in due]
 
     def payload(self, block: int) -> bytes:
-        """The payload of a block, unread."""
-        return self._read(self.blocks[block].payload)
+        """Return a block's payload as bytes."""
+        return self._read_bytes(self.blocks[block].payload)
 
     def keys(self, block: int) -> pa.Table:
-        """The keys of a block."""
+        """Return a block's keys as a table, memory-mapped if they are on disk."""
         keys = self.blocks[block].keys
         if not isinstance(keys, tuple):
             return from_ipc(keys)
@@ -116,19 +113,19 @@ class Spool:
         return from_ipc(self._mapped[keys[0] : keys[1]])
 
     def close(self) -> None:
-        """Give memory and disk back."""
+        """Release the memory map and delete the temporary file."""
         self._mapped = None
         self._file.close()
 
-    def _bounds(self) -> list[int]:
-        """Last put_seq of each window, from a sample of every block."""
+    def _window_bounds(self) -> list[int]:
+        """Estimate the last put_seq of each window, from a sample of every block."""
         samples = np.sort(np.concatenate(self._samples))
         every = max(self._window // SAMPLE_EVERY, 1)
         bounds = np.unique(np.append(samples[every - 1 :: every], samples[-1]))
         return [int(x) for x in bounds]
 
-    def _slice(self, at: int, up_to: int) -> Slice:
-        """The rows of block `at` up to a put_seq that are in no window yet."""
+    def _take_slice(self, at: int, up_to: int) -> Slice:
+        """Take the next rows of block number `at`, up to and including a put_seq."""
         block, keys = self.blocks[at], self.keys(at)
         put_seq = keys[c.PUT_SEQ].to_numpy()
         start, block.taken = block.taken, int(np.searchsorted(put_seq, up_to, side="right"))
@@ -138,32 +135,27 @@ class Spool:
             self._next[at] = int(put_seq[block.taken])
         return Slice(at, start, keys.slice(start, block.taken - start))
 
-    def _write(self) -> None:
-        """Let what is in memory wait on disk."""
+    def _spill(self) -> None:
+        """Move all blocks that are in memory to the file."""
         for block in self.blocks[self._on_disk :]:
-            block.keys, block.payload = map(self._written, (block.keys, block.payload))
+            block.keys, block.payload = map(self._write_bytes, (block.keys, block.payload))
         self._bytes_in_memory, self._on_disk = 0, len(self.blocks)
 
-    def _written(self, piece: bytes | tuple[int, int]) -> bytes | tuple[int, int]:
-        """Where bytes are on disk."""
-        if isinstance(piece, tuple):
-            return piece
+    def _write_bytes(self, data: bytes | tuple[int, int]) -> bytes | tuple[int, int]:
+        """Append bytes to the file unless they are in it, and return their start and end."""
+        if isinstance(data, tuple):
+            return data
         start = self._file.seek(0, os.SEEK_END)
-        self._file.write(piece)
-        return start, start + len(piece)
+        self._file.write(data)
+        return start, start + len(data)
 
-    def _read(self, piece: bytes | tuple[int, int]) -> bytes:
-        if not isinstance(piece, tuple):
-            return piece
-        start, end = piece
+    def _read_bytes(self, data: bytes | tuple[int, int]) -> bytes:
+        """Return bytes that are in memory, or read them from their range in the file."""
+        if not isinstance(data, tuple):
+            return data
+        start, end = data
         self._file.seek(start)
         return self._file.read(end - start)
-
-
-# MERGED window:
-# A window of a bucket's messages, in the order in which they are routed; no Spark.
-#
-# Source: SEMANTICS C2, P25.
 
 
 _NO_ID: Final = -(2**63)
@@ -171,16 +163,15 @@ _NO_ID: Final = -(2**63)
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """Messages, an entry of each array for each; `in_order` puts them in order.
+    """Messages as parallel arrays, which `sort_window` puts in routing order.
 
     Attributes:
-        sender: place of the queue manager.
-        put_seq: of the message.
-        put_time: microseconds.
-        plan: place of the plan.
-        key: what binds it (`Bindings.key_of`).
-        block: that it came in.
-        row: of the block.
+        sender: the sender's index.
+        put_time: in microseconds.
+        plan: the plan's index.
+        key: the binding key's index, from `Bindings.number_keys`.
+        block: the block that it came in.
+        row: its row in that block.
     """
 
     sender: NDArray[np.int32]
@@ -199,7 +190,7 @@ class Window:
         plan: NDArray[np.int32],
         key: NDArray[np.int32],
     ) -> "Window":
-        """The messages of slices, one slice's behind the other's, with what is known of each."""
+        """Concatenate the messages of slices, given each message's sender, plan and binding key."""
         keys = [x.keys for x in slices]
         rows = (np.arange(x.start, x.start + x.keys.num_rows, dtype=np.int32) for x in slices)
         return cls(
@@ -213,61 +204,53 @@ class Window:
         )
 
     def taken(self, which: NDArray[Any] | slice) -> "Window":
-        """Some of the messages: their places, or (messages,) whether each is one."""
+        """Select messages by indexes, a Boolean mask or a slice."""
         return Window(*(getattr(self, x.name)[which] for x in fields(self)))
 
 
 @dataclass(frozen=True, slots=True)
 class Payloads:
-    """What came with the blocks beside their keys.
-
-    Attributes:
-        spool: has the blocks.
-        form: of the blocks.
-    """
+    """Looks up the message columns that are in a spool's payloads and not in its keys."""
 
     spool: Spool
     form: BlockForm
 
     def ids_of(self, window: Window) -> pa.Array:
-        """(messages,) the message ids of a window; none and an empty one are the same (P25)."""
+        """Return the IDs of a window's messages. A null ID becomes an empty one (P25)."""
         return self.passed_of(window, [c.MESSAGE_ID])[c.MESSAGE_ID].combine_chunks()
 
     def passed_of(self, window: Window, names: Sequence[str]) -> pa.Table:
-        """(messages) columns of a window's messages; a message id that is null is an empty one."""
+        """Return some columns of a window's messages, including message_id, which is never null."""
         order = np.argsort(window.block, kind="stable")
         starts = np.flatnonzero(np.diff(window.block[order], prepend=-1))
         by_split: dict[str, list[NDArray[np.int64]]] = defaultdict(list)
-        for places in np.split(order, starts[1:]):
-            by_split[self.spool.blocks[window.block[places[0]]].split].append(places)
-        tables = [self.form.passed(x, self._rows(window, y), names) for x, y in by_split.items()]
+        for indexes in np.split(order, starts[1:]):
+            by_split[self.spool.blocks[window.block[indexes[0]]].split].append(indexes)
+        tables = [
+            self.form.passed(x, self._payload_rows(window, y), names) for x, y in by_split.items()
+        ]
         back = np.empty(len(order), dtype=np.int64)
         back[np.concatenate([y for x in by_split.values() for y in x])] = np.arange(len(order))
         table = pa.concat_tables(tables).take(pa.array(back))
         at = table.schema.get_field_index(c.MESSAGE_ID)
         return table.set_column(at, c.MESSAGE_ID, pc.fill_null(table[c.MESSAGE_ID], b""))
 
-    def _rows(self, window: Window, by_block: Sequence[NDArray[np.int64]]) -> pa.Table:
-        """What payloads have of the messages at some places of a window."""
+    def _payload_rows(self, window: Window, by_block: Sequence[NDArray[np.int64]]) -> pa.Table:
+        """Read the payload rows of a window's messages, given their indexes by block."""
         return pa.concat_tables(
             from_ipc(self.spool.payload(int(window.block[x[0]]))).take(pa.array(window.row[x]))
             for x in by_block
         )
 
-    def rows_of(self, block: int, rows: NDArray[np.int32]) -> pa.Table | None:
-        """What says which rows of a block are set aside; None = the block cannot say it yet."""
+    def reject_payload(self, block: int, rows: NDArray[np.int32]) -> pa.Table | None:
+        """Build the payload that rejects some rows of a block; None if the block lacks the data."""
         return self.form.set_aside(self.spool.payload(block), rows)
 
 
 def in_order(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Window:
-    """The window's messages by queue manager and put_seq.
+    """Sort a window that was made from `slices` by sender and put_seq.
 
-    Equal ones are ordered by message id, then by what else differs in what routing looks at (P25).
-
-    Args:
-        window: of the slices, one behind the other.
-        slices: of blocks.
-        payloads: of the blocks.
+    Ties are broken by message ID, and then by the other columns that routing reads (P25).
     """
     if is_ascending(window):
         return window
@@ -281,7 +264,7 @@ def in_order(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Win
     groups = pa.chunked_array([pc.cast(x[c.GROUP_ID].combine_chunks(), pa.binary()) for x in keys])
     by = [
         message_order(groups.take(pa.array(at))),
-        *(_numbers(keys, x)[at] for x in (c.OPEN_ID, c.BIND, c.PLAN_ID)),
+        *(_int_column(keys, x)[at] for x in (c.OPEN_ID, c.BIND, c.PLAN_ID)),
         tied.put_time,
         message_order(payloads.ids_of(tied)),
         tied.put_seq,
@@ -292,16 +275,16 @@ def in_order(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Win
 
 
 def beside_equal(window: Window) -> NDArray[np.bool_]:
-    """(messages,) whether the one before or behind it has its queue manager and put_seq."""
+    """Return whether each message has the same sender and put_seq as the previous or next one."""
     equal = (window.put_seq[1:] == window.put_seq[:-1]) & (window.sender[1:] == window.sender[:-1])
-    beside = np.zeros(len(window.put_seq), dtype=np.bool_)
-    beside[1:] |= equal
-    beside[:-1] |= equal
-    return beside
+    is_tied = np.zeros(len(window.put_seq), dtype=np.bool_)
+    is_tied[1:] |= equal
+    is_tied[:-1] |= equal
+    return is_tied
 
 
 def is_ascending(window: Window) -> bool:
-    """Whether messages are in the order (sender, put_seq), none equal."""
+    """Return whether messages are strictly ordered by sender and put_seq."""
     sender, put_seq = window.sender, window.put_seq
     later = put_seq[1:] > put_seq[:-1]
     if sender[0] == sender[-1]:
@@ -310,7 +293,7 @@ def is_ascending(window: Window) -> bool:
     return bool(np.all(next_one | (later & (sender[1:] == sender[:-1]))))
 
 
-def _numbers(keys: Sequence[pa.Table], name: str) -> NDArray[np.int64]:
-    """(messages,) a column of whole numbers, dictionary or not, which may be null."""
+def _int_column(keys: Sequence[pa.Table], name: str) -> NDArray[np.int64]:
+    """Concatenate an integer column of several tables, with the lowest int64 in place of null."""
     columns = (pc.cast(x[name].combine_chunks(), pa.int64()) for x in keys)
     return np.concatenate([x.fill_null(_NO_ID).to_numpy() for x in columns])

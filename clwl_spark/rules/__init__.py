@@ -1,6 +1,8 @@
-"""The ladder of elimination: the order of the rules is data, and a rule is a function.
+"""The elimination rules of MQ's workload algorithm, in the order of each version.
 
-What they are called is in `mq.algorithm.ladder`.
+Each rule is a function from candidates to candidates. `elimination` has the rules, `marking` what
+they are written with, and `exit` the user's workload exit. Their numbers and names are in
+`mq.algorithm.rules`.
 
 Source: SEMANTICS 4 (IBM's algorithm page for `v9`, Hughson's deck for `v7`).
 """
@@ -69,40 +71,38 @@ COMPARED: Final[dict[Rule, tuple[str, ...]]] = {
     keep_highest_priorities_of_v7: (c.CHANNEL_PRTY, c.QUEUE_PRTY),
     keep_one_row_per_route: (c.CHANNEL_CLUSTER,),
 }
-"""What rows of one choice are compared in by rules that need a window; alike in it, none loses."""
+"""The columns that each window rule compares. If all rows agree in them, it eliminates nothing."""
 WITHIN: Final[dict[Rule, tuple[str, ...]]] = {
     keep_highest_netprty: (c.DEST_QMGR,),
     keep_one_row_per_route: (c.DEST_QMGR, c.CHANNEL),
 }
-"""What rows have in common that a rule compares. Such small groups make the dearest windows."""
+"""Rules that compare rows only within these groups. Such small groups make the slowest windows."""
 
 
 def eliminate(
     candidates: DataFrame, algorithm: Algorithm, exit_function: Rule | None = None
 ) -> DataFrame:
-    """Apply every rule in order; no row is dropped, losers carry the number of their rule.
+    """Apply every rule in order, and add `eliminated_by`. Eliminated candidates keep their row.
 
-    Grain: one row per candidate, before and after; `eliminated_by` is added. The frame is
-    exchanged once, by (plan_id, choice), and sorted once, so that each rule's window finds its
-    rows as they are (measured on 2 million rows: one sort per partition key doubled the time).
-    Rules that compare rows in what all candidates of a frame that is kept have alike are left out:
-    most clusters use few of the attributes.
+    The frame is shuffled and sorted only once. On 2 million rows, one sort per window doubled the
+    time. Most clusters use few of the attributes, so rules that cannot act are skipped.
 
     Args:
-        candidates: columns of `tables.ROUTE_CANDIDATES` and `kind`.
-        algorithm: which order of the rules.
-        exit_function: the cluster workload exit: takes the rows in play, returns those it keeps.
+        candidates: the columns of `tables.ROUTE_CANDIDATES`, and `kind`.
+        exit_function: the workload exit. It takes the remaining rows, and returns those to keep.
     """
     exit_rule = () if exit_function is None else (keep_what_exit_keeps(exit_function),)
-    acting = _acting(AFTER_EXIT[algorithm], candidates)
-    rules = (*BEFORE_EXIT[algorithm], *exit_rule, *acting)
-    placed = _placed(candidates) if not COMPARED.keys().isdisjoint(acting) else candidates
-    unmarked = placed.withColumn(c.ELIMINATED_BY, F.lit(None).cast("int"))
+    active = _without_idle_rules(AFTER_EXIT[algorithm], candidates)
+    rules = (*BEFORE_EXIT[algorithm], *exit_rule, *active)
+    partitioned = (
+        _partition_by_choice(candidates) if not COMPARED.keys().isdisjoint(active) else candidates
+    )
+    unmarked = partitioned.withColumn(c.ELIMINATED_BY, F.lit(None).cast("int"))
     return reduce(lambda frame, rule: frame.transform(rule), rules, unmarked)
 
 
-def _acting(rules: Sequence[Rule], candidates: DataFrame) -> list[Rule]:
-    """Those of the rules by which a candidate may lose."""
+def _without_idle_rules(rules: Sequence[Rule], candidates: DataFrame) -> list[Rule]:
+    """Drop the rules that cannot eliminate anything, because the candidates are known to agree."""
     same = alike(candidates, sorted({x for names in COMPARED.values() for x in names}))
 
     def is_idle(rule: Rule) -> bool:
@@ -114,8 +114,8 @@ def _acting(rules: Sequence[Rule], candidates: DataFrame) -> list[Rule]:
     return [x for x in rules if x not in COMPARED or not is_idle(x)]
 
 
-def _placed(candidates: DataFrame) -> DataFrame:
-    """The rows as the windows of all rules want them."""
+def _partition_by_choice(candidates: DataFrame) -> DataFrame:
+    """Partition and sort candidates in the one order that suits the windows of all rules."""
     return candidates.repartition(*CHOICE_KEY).sortWithinPartitions(
         *CHOICE_KEY, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS
     )

@@ -1,4 +1,7 @@
-"""Rules 1 to 14, as window operations on candidates."""
+"""Rules 1 to 14, as window operations on candidates.
+
+"Remaining" candidates are those that no earlier rule has eliminated.
+"""
 
 from typing import Final
 
@@ -15,9 +18,6 @@ from clwl_spark.rules.marking import (
     with_extremes,
 )
 from clwl_spark.tables import columns as c
-
-# MERGED membership:
-# Rules 1 and 2: only clusters that both ends share, and one cluster along the way.
 
 
 def keep_shared_clusters(candidates: DataFrame) -> DataFrame:
@@ -36,35 +36,26 @@ def keep_channels_of_instance_cluster(candidates: DataFrame) -> DataFrame:
     return eliminate(candidates, F.col(c.CHANNEL_CLUSTER) != F.col(c.INSTANCE_CLUSTER), 2)
 
 
-# MERGED rank:
-# Rules 3 and 4: CLWLRANK, looked at before any channel's status.
-
-
 def keep_highest_ranks(candidates: DataFrame) -> DataFrame:
-    """Eliminate channels (or queue manager aliases), then queues, ranked below the best in play.
+    """Eliminate channels (or queue manager aliases), then queues, below the highest CLWLRANK.
 
-    Other kinds than QUEUE carry one queue rank for all.
+    Rank is applied before channel status. Unless the kind is QUEUE, all rows have one queue rank.
 
-    Source: SEMANTICS 4, rules 3 and 4 (IBM's algorithm page, rules 3 and 4); CLWLRANK 0-9, higher
-    wins.
+    Source: SEMANTICS 4, rules 3 and 4 (IBM's algorithm page, rules 3 and 4).
     """
     return eliminate_below_best(candidates, (3, F.col(c.CHANNEL_RANK)), (4, F.col(c.QUEUE_RANK)))
 
 
-# MERGED availability:
-# Rules 5 and 7 to 11: put-disabled, suspended, and the status of channels.
-
-
 _RESUMED: Final = 1
-_FORBIDS: Final = 2
-"""What a row says to rule 7; the greatest counts."""
+_RULE_IS_OFF: Final = 2
+"""Each row's vote in rule 7. The greatest vote of a choice decides."""
 
 
 def keep_put_enabled(candidates: DataFrame) -> DataFrame:
     """Eliminate put-disabled (or publish-disabled) instances.
 
-    Where only those are left all of them go, and the choice ends with 2268. So "if an enabled
-    one is there" needs no test: either way a disabled row gets 5.
+    If all are disabled, all are eliminated and the put fails with 2268. So there is no need to
+    check whether an enabled instance exists.
 
     Source: SEMANTICS 4, rule 5 and R3's 5* (IBM's algorithm page, rule 5).
     """
@@ -72,23 +63,23 @@ def keep_put_enabled(candidates: DataFrame) -> DataFrame:
 
 
 def keep_resumed(candidates: DataFrame) -> DataFrame:
-    """Eliminate suspended rows, when several queue managers are there and a row is not suspended.
+    """Eliminate suspended rows, if several queue managers remain and a row is not suspended.
 
     Source: SEMANTICS 4, rule 7 and P8 (IBM's algorithm page, rule 7).
     """
-    return _without_suspended(candidates, unless=F.lit(False))
+    return _eliminate_suspended(candidates, unless=F.lit(False))
 
 
 def keep_resumed_when_remote(candidates: DataFrame) -> DataFrame:
-    """Rule 7 as `v7` has it: it acts only when no local row is left.
+    """Eliminate suspended rows as the `v7` algorithm does: only if no local row remains.
 
     Source: SEMANTICS R3 (Hughson's deck, rule 5 of the older algorithm).
     """
-    return _without_suspended(candidates, unless=F.col(c.IS_LOCAL))
+    return _eliminate_suspended(candidates, unless=F.col(c.IS_LOCAL))
 
 
 def keep_best_status(candidates: DataFrame) -> DataFrame:
-    """Eliminate rows outside the best channel status tier in play, by the number of that tier.
+    """Eliminate rows outside the best remaining tier of channel status; tier 1 is rule 8.
 
     Source: SEMANTICS 4, rules 8-11 (IBM's algorithm page, rules 8-11).
     """
@@ -96,34 +87,26 @@ def keep_best_status(candidates: DataFrame) -> DataFrame:
     return eliminate(compared, F.col(c.STATUS_TIER) > best, best + 7).drop(EXTREME)
 
 
-def _without_suspended(candidates: DataFrame, unless: Column) -> DataFrame:
-    """Rule 7, in the choices that have no row in play for which `unless` holds."""
-    says = F.when(unless, _FORBIDS).when(~F.col(c.SUSPENDED), _RESUMED)
+def _eliminate_suspended(candidates: DataFrame, unless: Column) -> DataFrame:
+    """Apply rule 7, except in choices where a remaining row meets `unless`."""
+    vote = F.when(unless, _RULE_IS_OFF).when(~F.col(c.SUSPENDED), _RESUMED)
     qmgr = F.col(c.DEST_QMGR)
-    wanted = {EXTREME: (F.max, says), "first_qmgr": (F.min, qmgr), "last_qmgr": (F.max, qmgr)}
+    extremes = {EXTREME: (F.max, vote), "first_qmgr": (F.min, qmgr), "last_qmgr": (F.max, qmgr)}
     several = F.col("first_qmgr") != F.col("last_qmgr")
     losing = F.col(c.SUSPENDED) & several & (F.col(EXTREME) == _RESUMED)
-    return eliminate(with_extremes(candidates, wanted), losing, 7).drop(*wanted)
-
-
-# MERGED locality:
-# Rule 6: the local queue before the cluster.
+    return eliminate(with_extremes(candidates, extremes), losing, 7).drop(*extremes)
 
 
 def keep_local_queue(candidates: DataFrame) -> DataFrame:
-    """Eliminate remote rows where a local row in play takes all (`uses_local`).
+    """Eliminate remote rows if a remaining local queue takes all messages (`uses_local`).
 
-    `uses_local` holds on local rows with CLWLUSEQ(LOCAL), with QMGR on a queue manager with
-    CLWLUSEQ(LOCAL), and for messages that came over a cluster channel; kind QUEUE only.
+    That is so with CLWLUSEQ(LOCAL), with CLWLUSEQ(QMGR) on a queue manager with CLWLUSEQ(LOCAL),
+    and for messages that arrived over a cluster channel. It applies only to kind QUEUE.
 
     Source: SEMANTICS 4, rule 6 and P7 (IBM's algorithm page, rule 6).
     """
     compared = with_extreme(candidates, F.max, F.col(c.USES_LOCAL))
     return eliminate(compared, remote() & F.col(EXTREME), 6).drop(EXTREME)
-
-
-# MERGED priority:
-# Rules 12 to 14: NETPRTY between channels of one queue manager, then CLWLPRTY.
 
 
 def keep_highest_netprty(candidates: DataFrame) -> DataFrame:
@@ -136,9 +119,9 @@ def keep_highest_netprty(candidates: DataFrame) -> DataFrame:
 
 
 def keep_highest_priorities(candidates: DataFrame) -> DataFrame:
-    """Eliminate channels (or queue manager aliases), then queues, of less than the best CLWLPRTY.
+    """Eliminate channels (or queue manager aliases), then queues, below the highest CLWLPRTY.
 
-    Other kinds than QUEUE carry one queue priority for all.
+    Unless the kind is QUEUE, all rows have one queue priority.
 
     Source: SEMANTICS 4, rules 13 and 14 (IBM's algorithm page, rules 13 and 14).
     """
@@ -146,9 +129,9 @@ def keep_highest_priorities(candidates: DataFrame) -> DataFrame:
 
 
 def keep_highest_priorities_of_v7(candidates: DataFrame) -> DataFrame:
-    """Rules 13 and 14 as `v7` has them: 13 acts where a queue manager is chosen.
+    """Apply CLWLPRTY as `v7` does: a channel's counts only where a queue manager is chosen.
 
     Source: SEMANTICS R3 (13* and 14; Hughson's deck, rule 11).
     """
-    of_qmgr = F.when(F.col(c.KIND) == PlanKind.QMGR.value, F.col(c.CHANNEL_PRTY)).otherwise(0)
-    return eliminate_below_best(candidates, (13, of_qmgr), (14, F.col(c.QUEUE_PRTY)))
+    channel_prty = F.when(F.col(c.KIND) == PlanKind.QMGR.value, F.col(c.CHANNEL_PRTY)).otherwise(0)
+    return eliminate_below_best(candidates, (13, channel_prty), (14, F.col(c.QUEUE_PRTY)))

@@ -41,7 +41,7 @@ from clwl_spark.spark.frames import greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import columns as c
 
-_ROW = (
+_ROW_KEY = (
     *CHOICE_KEY,
     c.DEST_QMGR,
     c.DEST_OBJECT,
@@ -71,30 +71,26 @@ def keep_what_exit_keeps(exit_function: Rule) -> Rule:
     """
 
     def rule(candidates: DataFrame) -> DataFrame:
-        given = candidates.where(in_play())
-        kept: object = exit_function(given)
-        if not isinstance(kept, DataFrame) or not set(_ROW) <= set(kept.columns):
+        remaining = candidates.where(in_play())
+        kept: object = exit_function(remaining)
+        if not isinstance(kept, DataFrame) or not set(_ROW_KEY) <= set(kept.columns):
             raise ExitFunctionError(
                 "your cluster workload exit must return a DataFrame with the columns "
-                f"{list(_ROW)}. Return the rows that it receives, without the destinations to "
-                "eliminate"
+                f"{list(_ROW_KEY)}. Return the rows that it receives, without the destinations "
+                "to eliminate"
             )
-        destinations = checkpoint(kept.select(*_ROW).distinct())
-        _refuse_others(destinations, given)
+        destinations = checkpoint(kept.select(*_ROW_KEY).distinct())
+        _check_subset(destinations, remaining)
         marked = destinations.withColumn(_KEPT, F.lit(True))
-        joined = candidates.join(marked, on=list(_ROW), how="left")
+        joined = candidates.join(marked, on=list(_ROW_KEY), how="left")
         return eliminate(joined, F.col(_KEPT).isNull(), EXIT).drop(_KEPT)
 
     return rule
 
 
-def _refuse_others(kept: DataFrame, given: DataFrame) -> None:
-    """Refuse rows that the exit did not get: it can take destinations away, not change or add any.
-
-    Raises:
-        ExitFunctionError: there is one.
-    """
-    other = kept.join(given.select(*_ROW), list(_ROW), "left_anti").first()
+def _check_subset(kept: DataFrame, offered: DataFrame) -> None:
+    """Raise `ExitFunctionError` if the exit returned a destination that was not in its input."""
+    other = kept.join(offered.select(*_ROW_KEY), list(_ROW_KEY), "left_anti").first()
     if other is not None:
         raise ExitFunctionError(
             "your cluster workload exit returned a destination that was not in its input: "
@@ -105,28 +101,23 @@ def _refuse_others(kept: DataFrame, given: DataFrame) -> None:
 
 
 def seeing_all(
-    exit_function: Rule, plans: DataFrame, known: DataFrame, topology: TopologyFrames
+    exit_function: Rule, plans: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> Rule:
-    """Add the request, queue manager, channel and queue attributes to the exit's input.
+    """Wrap an exit so that its input also has request, queue manager, channel and queue attributes.
 
     Args:
-        exit_function: as configured.
         plans: the requests with resolved_object and resolved_qmgr, by plan_id.
-        known: `views.viewers` of the senders.
-        topology: the tables.
-
-    Returns:
-        A function of the candidate rows, as `keep_what_exit_keeps` takes it.
+        senders: the result of `describe_viewers`.
     """
-    of_sender = known.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC)
+    of_sender = senders.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC)
     requests = plans.select(c.PLAN_ID, *_REQUEST).join(of_sender, [c.SNAPSHOT_ID, c.QMGR], "left")
-    qmgrs = _attributes(topology.queue_managers, {c.QMGR: c.DEST_QMGR}, (c.QMID,))
-    channels = _attributes(
+    qmgrs = _object_attributes(topology.queue_managers, {c.QMGR: c.DEST_QMGR}, (c.QMID,))
+    channels = _object_attributes(
         topology.cluster_channels,
         {c.QMGR: c.DEST_QMGR, c.CHANNEL: c.CHANNEL, c.CLUSTER: c.CHANNEL_CLUSTER},
         (c.CONNAME, c.QMTYPE),
     )
-    queues = _attributes(
+    queues = _object_attributes(
         topology.queues,
         {c.QMGR: c.DEST_QMGR, c.QUEUE: c.DEST_OBJECT, c.CLUSTER: c.INSTANCE_CLUSTER},
         (c.QTYPE, c.DEFBIND, c.CLWLUSEQ),
@@ -147,16 +138,13 @@ def load_exit(reference: str) -> Rule | None:
     """Import the exit named `module:function` or `module:function:data`; return None if blank.
 
     The data corresponds to CLWLDATA and is passed as the function's second argument.
-
-    Raises:
-        ExitFunctionError: there is no such module or function, or it takes other arguments.
     """
     function = named_function(reference, "exit", "a function DataFrame -> DataFrame")
-    return None if function is None else _naming_itself(reference, function)
+    return None if function is None else _with_named_errors(reference, function)
 
 
-def _naming_itself(reference: str, exit_function: Rule) -> Rule:
-    """An exit whose errors are told as its own."""
+def _with_named_errors(reference: str, exit_function: Rule) -> Rule:
+    """Wrap an exit so that whatever it raises becomes an `ExitFunctionError` with its name."""
 
     def rule(destinations: DataFrame) -> DataFrame:
         try:
@@ -165,22 +153,24 @@ def _naming_itself(reference: str, exit_function: Rule) -> Rule:
                 # Connect looks for a column no sooner than this.
                 kept.columns  # noqa: B018
         except FAULTS as error:
-            raise _failure(reference, error, destinations) from error
+            raise _exit_error(reference, error, destinations) from error
         return kept
 
     return rule
 
 
-def _failure(reference: str, error: BaseException, destinations: DataFrame) -> ExitFunctionError:
+def _exit_error(reference: str, error: BaseException, destinations: DataFrame) -> ExitFunctionError:
     """Describe an error of the user's exit, which may have used more than the engine offers."""
     problem = f"exit '{reference}' raised {type(error).__name__}: {str(error).rstrip('.')}"
     return ExitFunctionError(problem + missing_jvm_hint(destinations.sparkSession))
 
 
-def _attributes(table: DataFrame, key: dict[str, str], columns: tuple[str, ...]) -> DataFrame:
-    """Attributes of an object, as it is defined, else as somebody sees it.
+def _object_attributes(
+    table: DataFrame, key: dict[str, str], columns: tuple[str, ...]
+) -> DataFrame:
+    """Select each object's attributes from the default view, or else from any observer's.
 
-    Grain: one row per (snapshot_id, key), the key's columns renamed.
+    Grain: one row per (snapshot_id, key), with the key's columns renamed.
     """
     best = greatest_by(F.struct(*columns), F.col(c.OBSERVER) == EVERYBODY, c.OBSERVER)
     return (

@@ -29,7 +29,7 @@ def prefer_channel(destinations: DataFrame, channel: str) -> DataFrame:
         destinations: as described in `rules.exit`.
         channel: the channel name (case-sensitive).
     """
-    return _first_good(destinations, F.col(c.CHANNEL) == channel)
+    return _keep_first_usable(destinations, F.col(c.CHANNEL) == channel)
 
 
 def prefer_qmgr(destinations: DataFrame, qmgr: str) -> DataFrame:
@@ -39,15 +39,15 @@ def prefer_qmgr(destinations: DataFrame, qmgr: str) -> DataFrame:
         destinations: as described in `rules.exit`.
         qmgr: the queue manager name (case-sensitive).
     """
-    return _first_good(destinations, F.col(c.DEST_QMGR) == qmgr)
+    return _keep_first_usable(destinations, F.col(c.DEST_QMGR) == qmgr)
 
 
-def _first_good(destinations: DataFrame, wanted: Column) -> DataFrame:
-    """Grain: one row per destination, before and after."""
+def _keep_first_usable(destinations: DataFrame, preferred: Column) -> DataFrame:
+    """Keep each choice's first usable destination that is preferred, or all if it has none."""
     order = F.struct(
         c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS, c.INSTANCE_CLUSTER, c.CHANNEL_CLUSTER
     )
-    good = wanted & F.col(c.PUT_ENABLED) & F.col(c.STATUS).isin(*GOOD)
+    good = preferred & F.col(c.PUT_ENABLED) & F.col(c.STATUS).isin(*GOOD)
     first = F.min(F.when(good, order)).over(Window.partitionBy(*CHOICE_KEY))
     marked = destinations.withColumn(_FIRST, first)
     return marked.where(F.col(_FIRST).isNull() | (F.col(_FIRST) == order)).drop(_FIRST)

@@ -1,4 +1,4 @@
-"""Functions that a setting names, `module:function` or `module:function:data`; no Spark."""
+"""Import a user's function from `module:function` or `module:function:data`, without Spark."""
 
 import inspect
 from collections.abc import Callable
@@ -8,18 +8,17 @@ from typing import Any, Final
 from clwl_spark.errors import ExitFunctionError
 
 FAULTS: Final = (Exception, SystemExit)
-"""Of a user's function; by `sys.exit()` a command would end as if its work were done."""
+"""What to catch from a user's function. `sys.exit()` would end a command as if it had succeeded."""
 
 
 def named_function(reference: str, what: str, shape: str) -> Callable[[Any], Any] | None:
-    """Import an exit; blank means none.
+    """Import a user's exit; return None if the reference is blank.
 
-    With data, as a queue manager's CLWLDATA, the function gets it as its second argument.
+    Any data, like a queue manager's CLWLDATA, is passed as the function's second argument.
 
     Args:
-        reference: as the user wrote it.
-        what: what it is for an error: `exit`, `message exit`.
-        shape: what such a function is: `a function DataFrame -> DataFrame`.
+        what: its name in errors, such as `message exit`.
+        shape: its description in errors, such as `a function DataFrame -> DataFrame`.
 
     Raises:
         ExitFunctionError: there is no such module or function, or it takes other arguments.
@@ -45,13 +44,13 @@ def named_function(reference: str, what: str, shape: str) -> Callable[[Any], Any
             f"{what} '{reference}' exists in that module but is not a function. After the colon, "
             "specify the name of a function"
         )
-    given = (data,) if data else ()
+    arguments = (data,) if data else ()
     try:
-        inspect.signature(function).bind(None, *given)
+        inspect.signature(function).bind(None, *arguments)
     except (TypeError, ValueError) as error:
-        wanted = "no data" if given else "data, as in module:function:DATA"
+        advice = "no data" if arguments else "data, as in module:function:DATA"
         raise ExitFunctionError(
             f"{what} '{reference}' does not accept the arguments that clwl passes ({error}). "
-            f"Specify {wanted}"
+            f"Specify {advice}"
         ) from error
-    return lambda destinations: function(destinations, *given)
+    return lambda destinations: function(destinations, *arguments)

@@ -1,4 +1,7 @@
-"""Mark eliminated candidates, and derive the routes that remain."""
+"""Mark eliminated candidates, and derive the routes that remain.
+
+All rules share the partition (plan_id, choice), so together they cost one shuffle.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Final
@@ -9,12 +12,6 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, SAME_ROUTE
 from clwl_spark.mq.vocabulary import Reason
 from clwl_spark.tables import columns as c
-
-# MERGED marking:
-# What every rule is written with: which rows are in play, and how a losing row is marked.
-#
-# All rules share the partition (plan_id, choice), so the whole ladder costs one exchange.
-
 
 Rule = Callable[[DataFrame], DataFrame]
 Extreme = Callable[[str], Column]
@@ -36,34 +33,30 @@ def remote() -> Column:
 
 
 def with_extremes(
-    candidates: DataFrame, wanted: Mapping[str, tuple[Extreme, Column]], *within: str
+    candidates: DataFrame, extremes: Mapping[str, tuple[Extreme, Column]], *within: str
 ) -> DataFrame:
-    """Add columns by one window: of the rows in play, the greatest value or the least.
+    """Add columns with the greatest or least value among each choice's remaining candidates.
 
-    A value is a column before the window is: Sail would work it out for each group by itself.
+    Each value is first made a column, because Sail would otherwise compute it group by group.
 
     Args:
-        candidates: rows with `eliminated_by`.
-        wanted: by the name of the column, which extreme and of what; null where no row is in play.
-        within: columns in which the rows of a choice agree that are compared with one another.
-
-    Grain: one row per candidate, before and after.
+        extremes: by new column, `F.max` or `F.min` and the value. Null if no candidate remains.
+        within: columns that divide a choice into smaller groups.
     """
     window = Window.partitionBy(*CHOICE_KEY, *within)
-    rows = candidates.withColumns({x: F.when(in_play(), value) for x, (_, value) in wanted.items()})
-    return rows.withColumns({x: extreme(x).over(window) for x, (extreme, _) in wanted.items()})
+    rows = candidates.withColumns(
+        {x: F.when(in_play(), value) for x, (_, value) in extremes.items()}
+    )
+    return rows.withColumns({x: extreme(x).over(window) for x, (extreme, _) in extremes.items()})
 
 
 def with_extreme(candidates: DataFrame, extreme: Extreme, value: Column, *within: str) -> DataFrame:
-    """`with_extremes` of one value, as the column `EXTREME`."""
+    """Add the column `EXTREME`: a value's maximum or minimum among the remaining candidates."""
     return with_extremes(candidates, {EXTREME: (extreme, value)}, *within)
 
 
 def eliminate(candidates: DataFrame, losing: Column, number: Column | int) -> DataFrame:
-    """Write the rule's `number` on the losing rows that are still in play.
-
-    Grain: one row per candidate (CONTRACT, route_candidates), before and after.
-    """
+    """Set `eliminated_by` to a rule's number on the losing rows that still remain."""
     mark = F.lit(number) if isinstance(number, int) else number
     verdict = F.when(in_play() & losing, mark.cast("int")).otherwise(F.col(c.ELIMINATED_BY))
     return candidates.withColumn(c.ELIMINATED_BY, verdict)
@@ -72,18 +65,10 @@ def eliminate(candidates: DataFrame, losing: Column, number: Column | int) -> Da
 def eliminate_below_best(
     candidates: DataFrame, first: tuple[int, Column], second: tuple[int, Column]
 ) -> DataFrame:
-    """Write on each losing row the number of the first of two rules that it loses in.
+    """Apply two consecutive rules that each keep the greatest value, with a single window.
 
-    In each rule the rows of the greatest value in play stay, so of rules that follow one another
-    the greatest of both values, compared in order, is what stays: as digits of one number, a window
-    serves them both.
-
-    Args:
-        candidates: rows with `eliminated_by`.
-        first: number of the rule, and what it compares.
-        second: of the rule after it; its values are not negative.
-
-    Grain: one row per candidate, before and after.
+    Both values are packed into one number, so the second must not be negative. `first` and
+    `second` are each a rule's number and the value that it compares.
     """
     number, value = first
     second_number, second_value = second
@@ -94,15 +79,11 @@ def eliminate_below_best(
     return eliminate(frame, both < F.col(EXTREME), lost).drop(EXTREME)
 
 
-# MERGED routes:
-# What the rules leave: one row per route, and the reason where none is left.
-
-
 ROUTE_ORDER = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS)
 
 
 def keep_one_row_per_route(candidates: DataFrame) -> DataFrame:
-    """Mark survivors that differ from another in the cluster alone; the lowest cluster stays.
+    """Among survivors that differ only in their cluster, eliminate all but the lowest cluster.
 
     Source: SEMANTICS R1.
     """
@@ -111,10 +92,10 @@ def keep_one_row_per_route(candidates: DataFrame) -> DataFrame:
 
 
 def choice_reason(later_than_put_enabled: tuple[int, ...]) -> Column:
-    """Aggregate over the rows of one choice: 0, 2268, 2270, or the reason of routes that all fail.
+    """Aggregate a choice's rows into its reason code: 0, 2268, 2270, or why all its routes fail.
 
     Args:
-        later_than_put_enabled: numbers of the rules that come after rule 5 in the algorithm.
+        later_than_put_enabled: the numbers of the rules that come after rule 5 in the algorithm.
 
     Source: SEMANTICS 4 (rule 5, R0, R3, R5), P26.
     """
@@ -130,27 +111,20 @@ def choice_reason(later_than_put_enabled: tuple[int, ...]) -> Column:
     )
 
 
-# MERGED recently_used:
-# Rule 15: of the remote routes that are left, the CLWLMRUC most recently used.
-#
-# It looks at the history of the moment, so it is no step of the ladder that plans keep: it is shown
-# for one history. Routing makes the same cut message by message (`mq.algorithm.choose`).
-#
-# Source: SEMANTICS 5 (rule 15), R4.
-
-
 def keep_most_recently_used(candidates: DataFrame, history: DataFrame) -> DataFrame:
-    """Mark the remote survivors that CLWLMRUC leaves no room for.
+    """Apply rule 15: eliminate all but the CLWLMRUC most recently used remote routes.
+
+    This depends on the current history, so stored plans do not include it. Routing makes the same
+    cut for each message (`mq.algorithm.choose`).
 
     Args:
-        candidates: one row per candidate of plans: columns of `route_candidates`, `qmgr` and the
-            `clwlmruc` of that queue manager in the plan's snapshot (null = no limit).
-        history: rows of `balance_history`; a channel that it lacks was never used.
+        candidates: the columns of `route_candidates`, `qmgr`, and its `clwlmruc` (null = no limit).
+        history: rows of `balance_history`. A channel without a row was never used.
 
-    Grain: one row per candidate, before and after; `eliminated_by` is 15 on those that are cut.
+    Source: SEMANTICS 5 (rule 15), R4.
     """
-    known = history.select(c.QMGR, c.DEST_QMGR, c.CHANNEL, c.DEST_SEQ_NUMBER)
-    used = candidates.join(known, [c.QMGR, c.DEST_QMGR, c.CHANNEL], "left")
+    numbers = history.select(c.QMGR, c.DEST_QMGR, c.CHANNEL, c.DEST_SEQ_NUMBER)
+    used = candidates.join(numbers, [c.QMGR, c.DEST_QMGR, c.CHANNEL], "left")
     order = Window.partitionBy(*CHOICE_KEY, in_play() & remote()).orderBy(
         F.desc(F.coalesce(c.DEST_SEQ_NUMBER, F.lit(0))), *ROUTE_ORDER
     )

@@ -29,10 +29,9 @@ _MQ_TOOLS: Final = ("runmq", "dmpmq", "amqp", "amqz", "amqr", "amqf")
 
 
 class ApplicationFinding(NamedTuple):
-    """One problem of one application.
+    """One balancing problem of one application.
 
     Attributes:
-        applname: the application.
         cluster: its uniform cluster; '' = MQ shows none.
         kind: UNBALANCED, or TOO_FEW if it has fewer instances than the cluster has members.
         detail: a sentence with the numbers and the reasons.
@@ -51,7 +50,7 @@ DDL: Final = ", ".join(f"{name} string" for name in ApplicationFinding._fields)
 def application_findings(
     statuses: Sequence[Row], channels: Iterable[Row], qmgrs: Iterable[Row]
 ) -> list[ApplicationFinding]:
-    """Return the findings, ordered by application.
+    """Find the applications that a uniform cluster does not spread evenly, ordered by name.
 
     Args:
         statuses: rows of `application_status`.
@@ -62,9 +61,9 @@ def application_findings(
     for row in channels:
         members[row[c.CLUSTER]].add(row[c.QMGR])
     # A queue manager is in at most one uniform cluster, so any application's status names it.
-    named = [x for x in (*qmgrs, *statuses) if x[c.UNIFORM_CLUSTER]]
-    cluster_of = {y: x[c.UNIFORM_CLUSTER] for x in named for y in members[x[c.UNIFORM_CLUSTER]]}
-    cluster_of |= {x[c.QMGR]: x[c.UNIFORM_CLUSTER] for x in named}
+    uniform = [x for x in (*qmgrs, *statuses) if x[c.UNIFORM_CLUSTER]]
+    cluster_of = {y: x[c.UNIFORM_CLUSTER] for x in uniform for y in members[x[c.UNIFORM_CLUSTER]]}
+    cluster_of |= {x[c.QMGR]: x[c.UNIFORM_CLUSTER] for x in uniform}
     grouped: dict[tuple[str, str], list[Row]] = defaultdict(list)
     for row in sorted(statuses, key=lambda x: (x[c.QMGR], x[c.SUBJECT])):
         grouped[row[c.APPLNAME], cluster_of.get(row[c.QMGR], "")].append(row)
@@ -72,18 +71,18 @@ def application_findings(
         ApplicationFinding(name, cluster, kind, detail)
         for (name, cluster), rows in sorted(grouped.items())
         if not name.lower().startswith(_MQ_TOOLS)
-        for kind, detail in _problems(rows, members[cluster] if cluster else set())
+        for kind, detail in _balancing_problems(rows, members[cluster] if cluster else set())
     ]
 
 
-def _problems(rows: Sequence[Row], members: set[str]) -> Iterator[tuple[str, str]]:
+def _balancing_problems(rows: Sequence[Row], members: set[str]) -> Iterator[tuple[str, str]]:
     """Yield (kind, detail) for the status records of one application in one cluster."""
     summaries = [x for x in rows if x[c.STATUS_TYPE] == "APPL"]
     by_member = {x[c.SUBJECT]: x for x in rows if x[c.STATUS_TYPE] == "QMGR"}
     states = {x[c.BALANCED] for x in summaries} | {x[c.BALSTATE] for x in by_member.values()}
     states.discard(None)
     size = len(members | by_member.keys())
-    count, movable = (_total(x, summaries, by_member) for x in (c.INSTANCES, c.MOVCOUNT))
+    count, movable = (_cluster_total(x, summaries, by_member) for x in (c.INSTANCES, c.MOVCOUNT))
     reasons = Counter(x[c.IMMREASN] for x in rows if x[c.IMMREASN] not in (None, "NONE"))
     if count and count < size and states != {_NOT_BALANCED_BY_MQ}:
         detail = (
@@ -102,22 +101,27 @@ def _problems(rows: Sequence[Row], members: set[str]) -> Iterator[tuple[str, str
         low, high = count // size, -(-count // size)
         each = f"{low} to {high}" if low < high else str(low)
         parts.append(f"an even spread of {_instances(count)} is {each} on each of {size} members")
-    yield UNBALANCED, "; ".join([*parts, *_why(count, movable, reasons)])
+    yield UNBALANCED, "; ".join([*parts, *_immovable_reasons(count, movable, reasons)])
 
 
-def _total(column: str, summaries: Sequence[Row], by_member: Mapping[str, Row]) -> int | None:
-    """Return a count for the whole cluster; None if the status does not show it."""
-    known = [x for x in summaries if x[column] is not None]
+def _cluster_total(
+    column: str, summaries: Sequence[Row], by_member: Mapping[str, Row]
+) -> int | None:
+    """Return an application's instance count for the whole cluster; None if it is not displayed."""
+    counted = [x for x in summaries if x[column] is not None]
     # A member reports the cluster's total for a balanced application, and its own for any other.
-    shared = [x[column] for x in known if x[c.BALANCED] != _NOT_BALANCED_BY_MQ]
-    own = [x[column] for x in known if x[c.BALANCED] == _NOT_BALANCED_BY_MQ]
-    if known:
-        return int(max(shared) if shared else sum(own))
+    shared = [x[column] for x in counted if x[c.BALANCED] != _NOT_BALANCED_BY_MQ]
+    local = [x[column] for x in counted if x[c.BALANCED] == _NOT_BALANCED_BY_MQ]
+    if counted:
+        return int(max(shared) if shared else sum(local))
     counts = [x[column] for x in by_member.values()]
     return sum(counts) if counts and None not in counts else None
 
 
-def _why(count: int | None, movable: int | None, reasons: Counter[str]) -> Iterator[str]:
+def _immovable_reasons(
+    count: int | None, movable: int | None, reasons: Counter[str]
+) -> Iterator[str]:
+    """Yield a phrase for each reason why application instances cannot move."""
     for reason, times in sorted(reasons.items()):
         meaning = f"{_REASONS[reason]}, " if reason in _REASONS else ""
         yield f"{_instances(times)} cannot move ({meaning}IMMREASN {reason})"
@@ -129,4 +133,5 @@ def _why(count: int | None, movable: int | None, reasons: Counter[str]) -> Itera
 
 
 def _instances(count: int) -> str:
+    """Format a count as "1 instance" or "N instances"."""
     return "1 instance" if count == 1 else f"{count:,} instances"

@@ -1,4 +1,4 @@
-"""Which snapshots exist, when each is in force, and which semantics apply."""
+"""Which snapshots exist, when each is in force, and which semantics a lake uses."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -18,13 +18,9 @@ from clwl_spark.tables import CHANNEL_STATUS, RUNS, SNAPSHOT_REPLACEMENTS, SNAPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import micros, moment_at, moment_text
 
-# MERGED catalog:
-# The snapshots of a lake: which there are, from when on they are in force, how large they are.
-
-
-_NAMED: Final = 10
+_MAX_NAMES_IN_ERROR: Final = 10
 _VALID: Final = SnapshotStatus.VALID.value
-_HEAD: Final = (c.SNAPSHOT_ID, c.VALID_FROM, c.STATUS, c.BEING_WRITTEN, c.BASE, c.CHANGED_TABLES)
+_COLUMNS: Final = (c.SNAPSHOT_ID, c.VALID_FROM, c.STATUS, c.BEING_WRITTEN, c.BASE, c.CHANGED_TABLES)
 _LAST_READ: Final[dict[str, tuple[pa.Table, "SnapshotCatalog"]]] = {}
 """The last catalog and its rows, by lake. Every batch needs it, and it rarely changes."""
 
@@ -34,12 +30,11 @@ class MissingSnapshotError(InputError):
 
 
 class SnapshotRef(NamedTuple):
-    """A snapshot that a run uses: its id and the microsecond from which it is in force.
+    """A snapshot that a run uses.
 
     Attributes:
-        snapshot_id: its name.
-        valid_from: microseconds since 1970, UTC.
-        continues: it differs from the one before in the status of channels alone, and says so.
+        valid_from: when it comes into force, in microseconds since 1970, UTC.
+        continues: it is stored as changes of only channel status against the previous snapshot.
     """
 
     snapshot_id: str
@@ -47,14 +42,14 @@ class SnapshotRef(NamedTuple):
     continues: bool = False
 
 
-def heads_of(pins: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
-    """The snapshots that messages are planned under: those that continue none before."""
-    return tuple(x for x in pins if not x.continues)
+def heads_of(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
+    """Return the snapshots that messages are planned under: those that continue no earlier one."""
+    return tuple(x for x in refs if not x.continues)
 
 
-def apart(pins: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
-    """Snapshots that share no plans, as for an exit, which may look at anything."""
-    return tuple(x._replace(continues=False) for x in pins)
+def apart(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
+    """Give every snapshot its own plans, as an exit requires, since it may read anything."""
+    return tuple(x._replace(continues=False) for x in refs)
 
 
 class SnapshotHead(NamedTuple):
@@ -75,16 +70,16 @@ class SnapshotHead(NamedTuple):
 
     @property
     def is_valid(self) -> bool:
-        """Whether routing uses it."""
+        """Whether routing uses this snapshot."""
         return self.status == _VALID and self.valid_from is not None and not self.replaced_by
 
     def continues(self, earlier: str | None) -> bool:
-        """Whether it is stored as changes of statuses alone against an earlier snapshot."""
+        """Return whether it is stored as changes of only channel status against `earlier`."""
         return self.base == earlier and self.changed_tables == CHANNEL_STATUS.name
 
     @property
     def order(self) -> tuple[bool, int, int, bytes]:
-        """By start, those without one first; then by ingest, or else by name (SEMANTICS S1)."""
+        """The sort key: start time (none first), then order of ingest, then name (SEMANTICS S1)."""
         start = self.valid_from
         return start is not None, start or 0, -self.rivals, self.snapshot_id.encode()
 
@@ -107,28 +102,23 @@ def recording_skipped() -> Iterator[dict[SnapshotHead, str | None]]:
 
 @dataclass(frozen=True)
 class SnapshotCatalog:
-    """A lake's snapshots: which is in force, which is meant.
-
-    Attributes:
-        root: where the lake is.
-        ordered: in order of validity.
-    """
+    """The snapshots of the lake at `root`, in order of validity."""
 
     root: str
     ordered: Sequence[SnapshotHead]
 
     @cached_property
     def valid(self) -> list[SnapshotHead]:
-        """Those that routing uses."""
+        """The snapshots that routing uses."""
         return [x for x in self.ordered if x.is_valid]
 
     @cached_property
     def pins(self) -> tuple[SnapshotRef, ...]:
-        """Those that routing uses, in order of validity."""
+        """References to the snapshots that routing uses, in order of validity."""
         return self.pins_of(x.snapshot_id for x in self.valid)
 
     def pins_of(self, names: Iterable[str]) -> tuple[SnapshotRef, ...]:
-        """Those of some names that are there, whatever their status."""
+        """Return references to the named snapshots that exist, in order, whatever their status."""
         used = set(names)
         heads = [x for x in self.ordered if x.snapshot_id in used]
         before = [None, *(x.snapshot_id for x in heads)]
@@ -138,18 +128,18 @@ class SnapshotCatalog:
         )
 
     def in_force(self, at: int) -> str | None:
-        """The valid snapshot in force at a moment, in microseconds; None = none is yet (S1)."""
+        """Return the valid snapshot in force at a microsecond; None if there is none yet (S1)."""
         return next((x.snapshot_id for x in reversed(self.pins) if x.valid_from <= at), None)
 
     def in_place_of(self, head: SnapshotHead) -> str | None:
-        """The valid snapshot that routing uses instead of one that is not; None = none."""
+        """Return the valid snapshot that routing uses instead of an invalid one, or None."""
         valid = [x for x in self.valid if x != head and x.order[:2] <= head.order[:2]]
         return valid[-1].snapshot_id if valid else None
 
     def passed_over(self) -> list[tuple[str, str | None]]:
-        """Quarantined snapshots that routing would use now or later, and what it uses instead.
+        """List the quarantined snapshots after the last valid one, each with its fallback.
 
-        Those before the last valid one concern nobody any more; half-written ones are not told.
+        Partly written snapshots are left out.
         """
         valid = [at for at, x in enumerate(self.ordered) if x.is_valid]
         return [
@@ -159,7 +149,7 @@ class SnapshotCatalog:
         ]
 
     def note_skipped(self, since: int | None = None, until: int | None = None) -> None:
-        """Record the quarantined snapshots that an answer about a period goes without.
+        """Record the quarantined snapshots that an answer about a period skips.
 
         Times are in microseconds. `since` defaults to `until`, and that to the latest snapshot.
         """
@@ -174,35 +164,33 @@ class SnapshotCatalog:
                 for recorded in _SKIPPED.get():
                     recorded[head] = used
 
-    def whole(self, wanted: str | None) -> SnapshotHead:
-        """The wanted snapshot, or the newest one, of those that are written to their end.
+    def whole(self, name: str | None) -> SnapshotHead:
+        """Return a completely written snapshot: the named one, or else the newest.
 
         Raises:
-            InputError: there is none of that name, it is half written, or there is none at all.
+            InputError: it does not exist, or is only partly written.
         """
-        if wanted is None:
-            whole = [x for x in self.ordered if not x.being_written]
-            if not whole:
+        if name is None:
+            complete = [x for x in self.ordered if not x.being_written]
+            if not complete:
                 raise InputError(
                     f"there is no snapshot (stored cluster configuration) in {self.root}. Create "
                     "one with `clwl ingest`"
                 )
-            return whole[-1]
-        self.require(wanted)
-        head = next(x for x in self.ordered if x.snapshot_id == wanted)
+            return complete[-1]
+        self.require(name)
+        head = next(x for x in self.ordered if x.snapshot_id == name)
         if head.being_written:
             raise InputError(
-                f"snapshot '{wanted}' in {self.root} is only partly written; ingest its files again"
+                f"snapshot '{name}' in {self.root} is only partly written; ingest its files again"
             )
         return head
 
     def history(self, at: datetime | None = None) -> dict[str, datetime]:
-        """The valid snapshots up to a moment, in order, and since when each is in force.
-
-        The last one is in force at the moment; without a moment it is the last of all.
+        """Return the start time of each valid snapshot up to `at`, or of all, in order.
 
         Raises:
-            MissingSnapshotError: there is no valid snapshot yet at that moment, or none at all.
+            MissingSnapshotError: no snapshot is valid by then.
 
         Source: SEMANTICS S1, C1 (order).
         """
@@ -221,28 +209,28 @@ class SnapshotCatalog:
         )
 
     def require(self, *names: str) -> None:
-        """Refuse names that no snapshot has.
-
-        Raises:
-            MissingSnapshotError: a name is not one of them; it says which there are.
-        """
+        """Raise `MissingSnapshotError` unless all of the named snapshots exist."""
         existing = [x.snapshot_id for x in self.ordered]
         if unknown := [x for x in names if x not in existing]:
-            more = f" and {len(existing) - _NAMED} more" if len(existing) > _NAMED else ""
+            more = (
+                f" and {len(existing) - _MAX_NAMES_IN_ERROR} more"
+                if len(existing) > _MAX_NAMES_IN_ERROR
+                else ""
+            )
             raise MissingSnapshotError(
                 f"no snapshot '{unknown[0]}' in {self.root}. Specify one of those available: "
-                f"{', '.join(existing[-_NAMED:]) or 'none'}{more}"
+                f"{', '.join(existing[-_MAX_NAMES_IN_ERROR:]) or 'none'}{more}"
             )
 
-    def chosen(self, wanted: str | None) -> str:
-        """The wanted snapshot, whatever its status, or the last valid one.
+    def chosen(self, name: str | None) -> str:
+        """Return the named snapshot, whatever its status, or by default the last valid one.
 
         Raises:
-            MissingSnapshotError: no such snapshot, or no valid one.
+            MissingSnapshotError: there is no such snapshot.
         """
-        if wanted is not None:
-            self.require(wanted)
-            return wanted
+        if name is not None:
+            self.require(name)
+            return name
         if not self.valid:
             raise MissingSnapshotError(
                 f"no valid snapshot (stored cluster configuration) in {self.root}. Create one "
@@ -258,40 +246,39 @@ class SnapshotCatalog:
         return [x.snapshot_id for x in replaced if x.status == _VALID]
 
     def valid_up_to(self, snapshot_id: str) -> list[str]:
-        """Valid snapshots up to one of them all, in order."""
+        """List the valid snapshots up to and including a snapshot of any status, in order."""
         names = [x.snapshot_id for x in self.ordered]
         upto = self.ordered[: names.index(snapshot_id) + 1]
         return [x.snapshot_id for x in upto if x.is_valid]
 
 
-def snapshot_catalog(lake: TableSource) -> SnapshotCatalog:
-    """The lake's snapshots.
-
-    Raises:
-        MissingLakeError: the lake has no snapshots at all.
-    """
-    rows = lake.in_memory(SNAPSHOTS.name, names=_HEAD, or_empty=False)
-    last = _LAST_READ.get(lake.root)
+def snapshot_catalog(source: TableSource) -> SnapshotCatalog:
+    """Read the catalog of a lake's snapshots. Raise `MissingLakeError` if it has no such table."""
+    rows = source.in_memory(SNAPSHOTS.name, names=_COLUMNS, or_empty=False)
+    last = _LAST_READ.get(source.root)
     if last is None or not last[0].equals(rows):
-        last = rows, SnapshotCatalog(lake.root, _heads(lake, rows))
+        last = rows, SnapshotCatalog(source.root, _sorted_heads(source, rows))
         _LAST_READ.clear()
-        _LAST_READ[lake.root] = last
+        _LAST_READ[source.root] = last
     return last[1]
 
 
-def _heads(lake: TableSource, rows: pa.Table) -> tuple[SnapshotHead, ...]:
+def _sorted_heads(source: TableSource, rows: pa.Table) -> tuple[SnapshotHead, ...]:
     """Convert rows of `snapshots`, and sort them by validity."""
-    columns = {x: rows[x] for x in _HEAD}
+    columns = {x: rows[x] for x in _COLUMNS}
     columns[c.VALID_FROM] = rows[c.VALID_FROM].cast(pa.int64())
     columns[c.BEING_WRITTEN] = rows[c.BEING_WRITTEN].fill_null(False)
     heads = [*map(SnapshotHead, *(x.to_pylist() for x in columns.values()))]
     if len({x.valid_from for x in heads}) < len(heads):
-        heads = _with_rivals(heads, lake.in_memory(SNAPSHOT_REPLACEMENTS.name))
+        heads = _with_replacements(heads, source.in_memory(SNAPSHOT_REPLACEMENTS.name))
     return tuple(sorted(heads, key=lambda x: x.order))
 
 
-def _with_rivals(heads: Sequence[SnapshotHead], replacements: pa.Table) -> list[SnapshotHead]:
-    """Apply `snapshot_replacements`. Earlier releases wrote none, so their ties go by name."""
+def _with_replacements(heads: Sequence[SnapshotHead], replacements: pa.Table) -> list[SnapshotHead]:
+    """Mark the snapshots that a later ingest with the same start time replaces.
+
+    Earlier releases wrote no `snapshot_replacements`, so their ties are broken by name.
+    """
     by_name = {x.snapshot_id: x for x in heads}
     rivals: dict[str, list[SnapshotHead]] = {x: [] for x in by_name}
     for row in replacements.to_pylist():
@@ -307,53 +294,35 @@ def _with_rivals(heads: Sequence[SnapshotHead], replacements: pa.Table) -> list[
     return [*map(ranked, heads)]
 
 
-def chosen_snapshot(lake: TableSource, wanted: str | None, at: datetime | None = None) -> str:
-    """The snapshot that is asked for, whatever its status; by default the last valid one.
-
-    Args:
-        lake: where it is.
-        wanted: its name; None = the valid one in force at a moment.
-        at: the moment; None = the last of all.
+def chosen_snapshot(source: TableSource, name: str | None, at: datetime | None = None) -> str:
+    """Return the snapshot in force at `at`, or else the named one, or else the last valid one.
 
     Raises:
         MissingSnapshotError: there is none.
         MissingLakeError: the lake has no snapshots.
     """
-    catalog = snapshot_catalog(lake)
-    return catalog.chosen(wanted) if at is None else list(catalog.history(at))[-1]
+    catalog = snapshot_catalog(source)
+    return catalog.chosen(name) if at is None else list(catalog.history(at))[-1]
 
 
-def require_snapshots(lake: TableSource, *snapshot_ids: str) -> None:
-    """Refuse names that no snapshot has.
-
-    Raises:
-        MissingLakeError: the lake has no snapshots at all.
-        MissingSnapshotError: a name is not one of them; it says which there are.
-    """
-    snapshot_catalog(lake).require(*snapshot_ids)
+def require_snapshots(source: TableSource, *snapshot_ids: str) -> None:
+    """Raise `MissingSnapshotError` unless the lake has all of these snapshots."""
+    snapshot_catalog(source).require(*snapshot_ids)
 
 
-# MERGED semantics:
-# Which semantics a lake is routed with, as its newest run says.
-
-
-def semantics_of(lake: TableSource) -> Semantics:
-    """The semantics that the lake was first routed with; v9 and the newest edition if it was not.
-
-    A lake that was routed before there were editions is of the first one, and one that does not
-    say what messages without an open_id belong to is of opens of their own.
-    """
-    rows = lake.greatest(RUNS.name, "batch_id") if lake.exists(RUNS.name) else []
+def semantics_of(source: TableSource) -> Semantics:
+    """Return the semantics that a lake is routed with; the newest if it has not been routed."""
+    rows = source.greatest(RUNS.name, "batch_id") if source.exists(RUNS.name) else []
     if not rows:
         return NEWEST
     return semantics_in(rows[0])
 
 
 def semantics_in(row: Mapping[str, Any]) -> Semantics:
-    """The semantics that a row of `runs` says.
+    """Read the semantics from a row of `runs`. Rows of earlier releases imply the original ones.
 
     Raises:
-        LakeStateError: it says one that this version does not know.
+        LakeStateError: this release does not support them.
     """
     try:
         return Semantics(

@@ -44,14 +44,11 @@ _LOOKED_UP_BY: Final = {CLUSTER_CHANNELS.name: c.QMGR, QUEUES.name: c.QUEUE, TOP
 
 @dataclass(frozen=True, slots=True, order=True)
 class RepositoryConflict:
-    """Full repositories that show an object differently; no CLUSDATE says which is newer.
+    """An object that full repositories display differently, where no CLUSDATE decides.
 
     Attributes:
-        table: where the object's row is.
-        qmgr: whose object it is.
-        name: of the object.
-        cluster: the cluster.
-        columns: what is shown differently.
+        qmgr: the object's owner.
+        columns: the attributes that differ.
         observers: the full repositories.
     """
 
@@ -64,7 +61,7 @@ class RepositoryConflict:
 
 
 def is_shown(source: str | None) -> bool:
-    """Whether a row's source says that only a full repository shows it."""
+    """Return whether a row's source shows that it comes only from a full repository's DISPLAY."""
     return (source or "").endswith(SHOWS_IT)
 
 
@@ -109,16 +106,16 @@ class ViewMerge:
         was_filled = self._undo_earlier_merge()
         stale = self._drop_stale_objects()
         if any(key[0] in TABLES_SHOWN for key in self.stated):
-            shown = {x: y for x, y in self._shown_by_repositories().items() if x[:4] not in stale}
+            shown = {x: y for x, y in self._repository_rows().items() if x[:4] not in stale}
             self._take_from_repositories(shown)
             self._take_own_suspensions(shown)
         views = [key for key in self.rows if key[1] != EVERYBODY]
         for key in sorted(views, key=lambda x: x[1] != x[2]):
-            row, default = self.rows[key], _seen_by(EVERYBODY, key)
+            row, default = self.rows[key], _with_observer(EVERYBODY, key)
             is_affected = key in was_filled or key in self.stated or default in self.stated
             # In a row that another program wrote, null is MQ's default (P1).
             if is_own(row) or (row[c.SOURCE] and is_affected):
-                known = self.rows.get(default) or self.rows.get(_seen_by(key[2], key), {})
+                known = self.rows.get(default) or self.rows.get(_with_observer(key[2], key), {})
                 self.rows[key] = filled(key[0], row, known)
         self._complete_filtered_views(views)
         self.conflicts.sort()
@@ -140,20 +137,23 @@ class ViewMerge:
         Other queue managers keep their entries, because they still send to the host.
         """
         cached = {(x[0], EVERYBODY, *x[2:4]) for x in self.rows if x[0] in TABLES_SHOWN}
-        stale = {x for x in cached - self._defined() if self.inventories.would_list(x[0], *x[2:])}
+        stale = {
+            x for x in cached - self._defined_objects() if self.inventories.would_list(x[0], *x[2:])
+        }
         for key in [x for x in self.rows if stale and x[1] in (EVERYBODY, x[2])]:
-            if _seen_by(EVERYBODY, key)[:4] in stale:
+            if _with_observer(EVERYBODY, key)[:4] in stale:
                 del self.rows[key]
         return stale
 
-    def _defined(self) -> set[Key]:
+    def _defined_objects(self) -> set[Key]:
+        """Return the keys, without the cluster, of the objects that have a real definition."""
         return {
             x[:4]
             for x, row in self.rows.items()
             if x[1] == EVERYBODY and not is_shown(row[c.SOURCE])
         }
 
-    def _shown_by_repositories(self) -> dict[Key, list[Key]]:
+    def _repository_rows(self) -> dict[Key, list[Key]]:
         """Map keys of the default view to the current rows of full repositories, best first."""
         fulls = full_repositories(
             [y for x, y in self.rows.items() if x[0] == CLUSTER_CHANNELS.name]
@@ -161,25 +161,26 @@ class ViewMerge:
         shown = defaultdict(list)
         for key in self.rows:
             if key[0] in TABLES_SHOWN and key[1] != key[2] and (key[1], key[4]) in fulls:
-                shown[_seen_by(EVERYBODY, key)].append(key)
+                shown[_with_observer(EVERYBODY, key)].append(key)
         for keys in shown.values():
             stamps = {x: self.rows[x][c.ALTERED] or "" for x in sorted(keys)}
             current = dict.fromkeys((max(stamps.values()), ""))
             keys[:] = [x for stamp in current for x in stamps if stamps[x] == stamp]
         return shown
 
-    def _take_from_repositories(self, shown: Mapping[Key, Sequence[Key]]) -> None:
-        defined = self._defined()
-        placed = self._place(shown)
-        for key, views in shown.items():
+    def _take_from_repositories(self, displayed: Mapping[Key, Sequence[Key]]) -> None:
+        """Add or complete rows of the default view from what full repositories display."""
+        defined = self._defined_objects()
+        placed = self._assign_clusters(displayed)
+        for key, views in displayed.items():
             old, is_news = self.rows.get(key), not self.stated.isdisjoint(views)
             if old is None and (not is_news or key[:4] in defined):
                 continue
-            best = self._agreed(key, views)
+            best = self._merge_attributes(key, views)
             if old is None or (is_news and is_shown(old[c.SOURCE])):
                 first = self.rows[views[0]]
-                place = (first[c.SOURCE] or "").removesuffix(filter_of(first))
-                source = f"{place}, as {first[c.OBSERVER]}{SHOWS_IT}"
+                location = (first[c.SOURCE] or "").removesuffix(filter_of(first))
+                source = f"{location}, as {first[c.OBSERVER]}{SHOWS_IT}"
                 origin = {c.OBSERVER: EVERYBODY, c.SOURCE: source, c.ALTERED: None}
                 self.rows[key] = first | best | origin
                 self.completed[key[0]] += 1
@@ -194,7 +195,7 @@ class ViewMerge:
             if self.rows[key] != old or key in placed:
                 self.completed[key[0]] += 1
 
-    def _place(self, shown: Mapping[Key, Sequence[Key]]) -> set[Key]:
+    def _assign_clusters(self, shown: Mapping[Key, Sequence[Key]]) -> set[Key]:
         """Move objects whose cluster is unknown into the clusters in which they are shown."""
         placed = set()
         for key in shown:
@@ -207,22 +208,22 @@ class ViewMerge:
             self.rows.pop((*key[:4], ""), None)
         return placed
 
-    def _agreed(self, key: Key, views: Sequence[Key]) -> Row:
-        """Return the first known value of each attribute, and note any disagreement."""
+    def _merge_attributes(self, key: Key, views: Sequence[Key]) -> Row:
+        """Return each attribute's first non-null value among some views, and note conflicts."""
         rows = [self.rows[x] for x in views]
-        known = {x: [row[x] for row in rows if row[x] is not None] for x in ATTRIBUTES[key[0]]}
-        if differing := tuple(x for x, values in known.items() if len(set(values)) > 1):
+        displayed = {x: [row[x] for row in rows if row[x] is not None] for x in ATTRIBUTES[key[0]]}
+        if differing := tuple(x for x, values in displayed.items() if len(set(values)) > 1):
             table, _, qmgr, name, cluster = key
             observers = tuple(sorted(x[1] for x in views))
             self.conflicts.append(
                 RepositoryConflict(table, qmgr, name, cluster, differing, observers)
             )
-        return {x: max(y) if x == c.SUSPENDED else y[0] for x, y in known.items() if y}
+        return {x: max(y) if x == c.SUSPENDED else y[0] for x, y in displayed.items() if y}
 
     def _take_own_suspensions(self, shown: Mapping[Key, Sequence[Key]]) -> None:
         """Apply a queue manager's own SUSPEND, unless a full repository shows otherwise."""
         for key, row in self.rows.items():
-            default = _seen_by(EVERYBODY, key)
+            default = _with_observer(EVERYBODY, key)
             if key[1] != key[2] or row.get(c.SUSPENDED) is None or default not in self.rows:
                 continue
             before = self.rows[default][c.SUSPENDED]
@@ -238,13 +239,13 @@ class ViewMerge:
         """Add the instances that a WHERE or similar filter left out of a view."""
         marks: dict[Key, dict[str, str]] = defaultdict(dict)
         for key in (x for x in views if x[0] in TABLES_SHOWN and x[1] != x[2]):
-            for group in (marks[self._lookup(key)], marks[key[:1]]):
+            for group in (marks[self._lookup_key(key)], marks[key[:1]]):
                 group[key[1]] = min(group.get(key[1], FILTERED), filter_of(self.rows[key]))
         members = {(x[2], x[4]) for x in self.rows if x[0] == CLUSTER_CHANNELS.name}
         with_topics = {x[4] for x in self.rows if x[0] == TOPICS.name}
         publishing = {qmgr for qmgr, cluster in members if cluster in with_topics}
         for key in [x for x in self.rows if x[0] in TABLES_SHOWN and x[1] == EVERYBODY]:
-            showing = marks.get(self._lookup(key), {})
+            showing = marks.get(self._lookup_key(key), {})
             observers = [x for x, mark in showing.items() if mark == FILTERED]
             if key[0] == CLUSTER_CHANNELS.name and key[2] in publishing:
                 # A publication has no first open that would find the other members (P37).
@@ -252,11 +253,13 @@ class ViewMerge:
             for observer in (x for x in observers if x != key[2] and (x, key[4]) in members):
                 source = f"{self.rows[key][c.SOURCE] or ''}{OUTSIDE_FILTER}"
                 origin = {c.OBSERVER: observer, c.SOURCE: source, c.ALTERED: None}
-                self.rows.setdefault(_seen_by(observer, key), self.rows[key] | origin)
+                self.rows.setdefault(_with_observer(observer, key), self.rows[key] | origin)
 
-    def _lookup(self, key: Key) -> Key:
+    def _lookup_key(self, key: Key) -> Key:
+        """Return the table and the name by which a queue manager looks a row up (S2a)."""
         return key[0], self.rows[key].get(_LOOKED_UP_BY[key[0]])
 
 
-def _seen_by(observer: str, key: Key) -> Key:
+def _with_observer(observer: str, key: Key) -> Key:
+    """Return the key of the same object's row in another observer's view."""
     return key[0], observer, *key[2:]

@@ -1,4 +1,4 @@
-"""Rebuild MQSC definitions from rows, and the script between two snapshots."""
+"""Rebuild MQSC definitions from a snapshot's rows, and the script between two snapshots."""
 
 import json
 import re
@@ -19,18 +19,14 @@ from clwl_spark.rows import Row
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
 
-# MERGED spelling:
-# How MQSC spells a value, and how a row is called in a sentence.
-
 
 @dataclass(frozen=True, slots=True)
 class Omission:
-    """What no text of MQ's can say of a snapshot.
+    """A row or attribute of a snapshot that no MQSC or DISPLAY output can express.
 
     Attributes:
-        row: the row, as `key_of` calls it.
+        row: its `row_label`.
         column: the attribute; '' = the whole row.
-        why: the reason.
     """
 
     row: str
@@ -43,33 +39,29 @@ class Omission:
 
 
 def left_out_of(table: str, row: Mapping[str, Any], column: str, why: str) -> Omission:
-    """Note a row, or an attribute of it, that a text leaves out."""
+    """Build the `Omission` of a row, or of one of its attributes."""
     return Omission(key_of(table, row), column, why)
 
 
 def stamp_pairs(row: Mapping[str, Any], prefix: str) -> list[tuple[str, str]]:
-    """When a row was altered, as the attributes ALTDATE and ALTTIME, or with another prefix."""
+    """Return when a row was altered as (keyword, value) pairs, such as ALTDATE and ALTTIME."""
     date, _, time = str(row.get(c.ALTERED) or "").partition(" ")
     return [(f"{prefix}{x}", value) for x, value in (("DATE", date), ("TIME", time)) if value]
 
 
 def key_of(table: str, row: Mapping[str, Any]) -> str:
-    """A row's name in a sentence: `queues (*, QM1, APP.Q, K)`."""
+    """Name a row for a message, such as `queues (*, QM1, APP.Q, K)`."""
     keys = (key for key in TABLES[table].keys if key != c.SNAPSHOT_ID)
     return f"{table} ({', '.join(str(row.get(key)) for key in keys)})"
 
 
 def shown(column: str, value: object) -> str:
-    """A value within the parentheses of a displayed attribute; a blank one is one blank.
+    """Format a value as DISPLAY prints it between parentheses. An empty one is a single blank.
 
-    Quotes around a value are taken for those that some tools add, so its own come within others.
+    Ingest strips the quotes that some tools add, so a value that is itself quoted gets more.
     """
     text = values.word_of(column, value)
     return f"'{text}'" if text[:1] == text[-1:] == "'" else text or " "
-
-
-# MERGED definitions:
-# Rebuild the whole definitions of a queue manager's objects from a snapshot's rows.
 
 
 Tables = Mapping[str, Sequence[Row]]
@@ -161,36 +153,43 @@ class QmgrDefinitions:
         """Read the queue manager's own rows, by table. Null columns may be absent."""
         self.objects: list[ObjectDefinition] = []
         self.left_out: list[Omission] = []
-        self.authorities = _own(tables, "authorities")
-        self._stored = {(x[c.KIND], x[c.OBJECT]): x for x in _own(tables, "definitions")}
+        self.authorities = _definition_rows(tables, "authorities")
+        self._stored = {
+            (x[c.KIND], x[c.OBJECT]): x for x in _definition_rows(tables, "definitions")
+        }
         self.rules = {name: x for (kind, name), x in self._stored.items() if kind == CHLAUTH}
-        self._topics = {x[c.TOPIC]: x.get(c.TOPICSTR) or "" for x in _own(tables, "topics")}
+        self._topics = {
+            x[c.TOPIC]: x.get(c.TOPICSTR) or "" for x in _definition_rows(tables, "topics")
+        }
         self._namelists: dict[str, set[str]] = {}
         for (kind, name), row in self._stored.items():
             if kind == "namelist":
-                names = self._add(kind, "", name, row).values.get("NAMES", "")
+                names = self._add_object(kind, "", name, row).values.get("NAMES", "")
                 self._namelists[name] = set(cook_list(str(names)))
         for table in OBJECT_TABLES:
-            for rows in _by_definition(table, _own(tables, table)):
+            for rows in _group_by_definition(table, _definition_rows(tables, table)):
                 self._add_rows(table, rows)
         channels = {x.name for x in self.objects if x.kind == "channel"}
         for (kind, name), row in self._stored.items():
             if kind == "channel" and name not in channels and (subtype := row.get(c.SUBTYPE)):
                 # A cluster channel in no cluster has no row with its CONNAME and SSLCIPH.
-                self._add(kind, subtype, name, row).is_whole &= (kind, subtype) not in TABLE_OF
-        self.suspended = self._memberships(qmgr, _own(tables, "cluster_channels"))
+                self._add_object(kind, subtype, name, row).is_whole &= (
+                    kind,
+                    subtype,
+                ) not in TABLE_OF
+        self.suspended = self._read_memberships(qmgr, _definition_rows(tables, "cluster_channels"))
         self.objects.sort(key=lambda x: _ORDER.index(x.kind))
 
-    def _add(self, kind: str, subtype: str, name: str, row: Row) -> ObjectDefinition:
+    def _add_object(self, kind: str, subtype: str, name: str, row: Row) -> ObjectDefinition:
         """Add an object with the attributes that have no column."""
         stored = self._stored.get((kind, name), {})
         if stored.get(c.SUBTYPE) not in (None, "", subtype):
             stored = {}
         kept = json.loads(stored.get(c.ATTRIBUTES) or "{}")
         kept = {x: kept[x] for x in kept if x not in syntax.read_only(kind, subtype)}
-        known = {x: value for x, value in kept.items() if value is not None}
-        secrets, is_whole = tuple(sorted(kept.keys() - known)), bool(stored.get(c.WHOLE))
-        self.objects.append(ObjectDefinition(kind, subtype, name, known, secrets, is_whole, row))
+        stated = {x: value for x, value in kept.items() if value is not None}
+        secrets, is_whole = tuple(sorted(kept.keys() - stated)), bool(stored.get(c.WHOLE))
+        self.objects.append(ObjectDefinition(kind, subtype, name, stated, secrets, is_whole, row))
         return self.objects[-1]
 
     def _add_rows(self, table: str, rows: Sequence[Row]) -> None:
@@ -198,31 +197,33 @@ class QmgrDefinitions:
         row, objects = rows[0], OBJECT_TABLES[table]
         kind, name = objects.kind, row[objects.name]
         if table == "cluster_channels" and not row[c.CLUSTER]:
-            self._leave_out(table, rows, "", "the CLUSRCVR channel is not in a cluster")
+            self._record_omissions(table, rows, "", "the CLUSRCVR channel is not in a cluster")
             return
         if not self._is_administered(kind, name, row):
             return
         subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or objects.subtypes[0]
-        definition = self._add(kind, subtype, name, row)
+        definition = self._add_object(kind, subtype, name, row)
         keywords = syntax.keywords(kind, "DEFINE ALTER", subtype)
         for column, attribute in ATTRIBUTES[table].items():
             keyword, value = attribute.keyword, row.get(column)
             if keyword == "CLSTATE" and value:
-                self._leave_out(table, rows, column, f"no MQSC command sets {keyword}")
+                self._record_omissions(table, rows, column, f"no MQSC command sets {keyword}")
             if value is None or keyword in _NOT_SETTABLE:
                 continue
             if keyword in keywords:
                 if value != "" or keyword not in definition.values:  # MCAST(DISABLED) is kept.
                     definition.values[keyword] = value_text(attribute, value)
             elif value != attribute.default:
-                self._leave_out(table, rows, column, f"a {subtype} has no {keyword}")
-        self._share(definition, "CLUSTER", "CLUSNL", {x.get(c.CLUSTER) or "" for x in rows} - {""})
-        _state_implied(definition)
+                self._record_omissions(table, rows, column, f"a {subtype} has no {keyword}")
+        self._set_clusters(
+            definition, "CLUSTER", "CLUSNL", {x.get(c.CLUSTER) or "" for x in rows} - {""}
+        )
+        _add_implied_attributes(definition)
         if kind == "sub":
             self._split_topic_string(definition)
 
     def _is_administered(self, kind: str, name: str, row: Row) -> bool:
-        """Exclude listeners and subscriptions that exist without having been defined."""
+        """Return False for listeners and subscriptions that exist without having been defined."""
         if kind not in ("listener", "sub"):
             return True
         is_automatic = row.get(c.SUBTYPE) == "PROXY" or any(
@@ -240,47 +241,54 @@ class QmgrDefinitions:
             del sub.values["TOPICOBJ"]
             sub.is_whole = False
 
-    def _share(self, owner: ObjectDefinition, single: str, listed: str, clusters: set[str]) -> None:
+    def _set_clusters(
+        self, owner: ObjectDefinition, single: str, plural: str, clusters: set[str]
+    ) -> None:
         """Set CLUSTER or CLUSNL (or REPOS or REPOSNL), keeping the real namelist if it is known."""
-        namelist = cook(str(owner.values.get(listed, "")))
-        known = self._namelists.get(namelist)
+        namelist = cook(str(owner.values.get(plural, "")))
+        members = self._namelists.get(namelist)
         # REPOSNL can also list clusters in which the queue manager has no CLUSRCVR yet.
-        if known == clusters or (owner.kind == "qmgr" and known and known > clusters):
+        if members == clusters or (owner.kind == "qmgr" and members and members > clusters):
             return
         if namelist:
-            del owner.values[listed]
+            del owner.values[plural]
         names = ",".join(map(spelled, sorted(clusters)))
         if len(clusters) == 1:
             owner.values[single] = names
         elif clusters:
-            owner.values[listed] = namelist = f"CLUSTERS.{zlib.crc32(names.encode()):08X}"
+            owner.values[plural] = namelist = f"CLUSTERS.{zlib.crc32(names.encode()):08X}"
             if namelist not in self._namelists:
                 self._namelists[namelist] = clusters
                 self.objects.append(
                     ObjectDefinition("namelist", "", namelist, {"NAMES": names}, is_whole=True)
                 )
 
-    def _memberships(self, qmgr: str, channels: Sequence[Row]) -> dict[str, bool]:
+    def _read_memberships(self, qmgr: str, channels: Sequence[Row]) -> dict[str, bool]:
         """Set REPOS, and return the suspensions. The CLUSRCVRs' rows hold both."""
         repositories = {x[c.CLUSTER] for x in channels if x.get(c.QMTYPE) == "REPOS"}
         if repositories:
-            own = next((x for x in self.objects if x.kind == "qmgr"), None)
-            self._share(own or self._add("qmgr", "", qmgr, {}), "REPOS", "REPOSNL", repositories)
+            definition = next((x for x in self.objects if x.kind == "qmgr"), None)
+            self._set_clusters(
+                definition or self._add_object("qmgr", "", qmgr, {}),
+                "REPOS",
+                "REPOSNL",
+                repositories,
+            )
         suspended: dict[str, bool | None] = {}
         why = "MQSC sets one value for all of a queue manager's channels in a cluster"
         for row in channels:
             first = suspended.setdefault(row[c.CLUSTER], row.get(c.SUSPENDED))
             if bool(row.get(c.SUSPENDED)) != bool(first):
-                self._leave_out("cluster_channels", [row], c.SUSPENDED, why)
+                self._record_omissions("cluster_channels", [row], c.SUSPENDED, why)
             if row[c.CLUSTER] in repositories and row.get(c.QMTYPE) != "REPOS":
-                self._leave_out("cluster_channels", [row], c.QMTYPE, why)
+                self._record_omissions("cluster_channels", [row], c.QMTYPE, why)
         return {x: value for x, value in suspended.items() if x and value is not None}
 
-    def _leave_out(self, table: str, rows: Iterable[Row], column: str, why: str) -> None:
+    def _record_omissions(self, table: str, rows: Iterable[Row], column: str, why: str) -> None:
         self.left_out += [left_out_of(table, x, column, why) for x in rows]
 
 
-def _state_implied(definition: ObjectDefinition) -> None:
+def _add_implied_attributes(definition: ObjectDefinition) -> None:
     """Add a dump's blank CLUSTER and NOTRIGGER. DEFINE would copy them from the default object."""
     if "CLUSNL" in definition.values:
         definition.values.setdefault("CLUSTER", spelled(""))
@@ -288,13 +296,13 @@ def _state_implied(definition: ObjectDefinition) -> None:
         definition.values.setdefault("TRIGGER", False)
 
 
-def _own(tables: Tables, table: str) -> list[Row]:
+def _definition_rows(tables: Tables, table: str) -> list[Row]:
     """Return a table's rows without those of cluster views, in key order."""
-    own = (x for x in tables.get(table, ()) if x.get(c.OBSERVER, EVERYONE) == EVERYONE)
-    return sorted(own, key=lambda row: key_of(table, row))
+    defined = (x for x in tables.get(table, ()) if x.get(c.OBSERVER, EVERYONE) == EVERYONE)
+    return sorted(defined, key=lambda row: key_of(table, row))
 
 
-def _by_definition(table: str, rows: Iterable[Row]) -> Iterable[list[Row]]:
+def _group_by_definition(table: str, rows: Iterable[Row]) -> Iterable[list[Row]]:
     """Group the rows that differ only in their cluster. A topic cannot have several clusters."""
     groups: dict[object, list[Row]] = {}
     for row in rows:
@@ -304,10 +312,6 @@ def _by_definition(table: str, rows: Iterable[Row]) -> Iterable[list[Row]]:
         cluster = row[c.CLUSTER] if table == "topics" else bool(row.get(c.CLUSTER))
         groups.setdefault((cluster, stated), []).append(row)
     return groups.values()
-
-
-# MERGED change_script:
-# Build the MQSC that turns one snapshot's definitions into another's.
 
 
 DEFINING_TABLES: Final = (*OBJECT_TABLES, "definitions", "authorities")
@@ -338,29 +342,28 @@ class ChangeScript:
         return commands.script([*comments, *self.commands]) + "\n"
 
 
-def change_scripts(current: Tables, wanted: Tables) -> dict[str, ChangeScript]:
-    """Return a script for each queue manager whose definitions differ between two snapshots.
+def change_scripts(current: Tables, target: Tables) -> dict[str, ChangeScript]:
+    """Return a script for each queue manager that turns its `current` definitions into `target`.
 
     The scripts use ALTER where they can, so secrets and attributes that were not captured stay as
     they are. They do not cover channel status, the values of secrets, or objects that snapshots do
     not store, such as AUTHINFO.
-
-    Args:
-        current: the rows of the snapshot that the scripts run on, by table.
-        wanted: the rows of the snapshot to arrive at.
     """
-    old, new = _by_qmgr(current), _by_qmgr(wanted)
+    old, new = _definitions_by_qmgr(current), _definitions_by_qmgr(target)
     scripts = {}
     for qmgr in sorted(old.keys() | new.keys()):
         if qmgr not in new:
             limit = f"Nothing is known about the wanted state of {qmgr}, so it is left as it is."
             scripts[qmgr] = ChangeScript(limits=[limit])
         elif old.get(qmgr) != new[qmgr]:
-            scripts[qmgr] = _script(*(QmgrDefinitions(qmgr, x.get(qmgr, {})) for x in (old, new)))
+            scripts[qmgr] = _build_script(
+                *(QmgrDefinitions(qmgr, x.get(qmgr, {})) for x in (old, new))
+            )
     return {qmgr: x for qmgr, x in scripts.items() if x.commands or x.limits}
 
 
-def _by_qmgr(tables: Tables) -> dict[str, dict[str, list[Row]]]:
+def _definitions_by_qmgr(tables: Tables) -> dict[str, dict[str, list[Row]]]:
+    """Group definition rows by queue manager and table, without their snapshot and source."""
     found: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
     for table in DEFINING_TABLES:
         for row in tables.get(table, ()):
@@ -369,32 +372,35 @@ def _by_qmgr(tables: Tables) -> dict[str, dict[str, list[Row]]]:
     return found
 
 
-def _script(current: QmgrDefinitions, wanted: QmgrDefinitions) -> ChangeScript:
+def _build_script(current: QmgrDefinitions, target: QmgrDefinitions) -> ChangeScript:
+    """Build the commands that turn one queue manager's definitions into others."""
     script = ChangeScript()
     old, new = (
         {(x.kind, x.name): x for x in side.objects if x.row or x.kind == "qmgr"}
-        for side in (current, wanted)
+        for side in (current, target)
     )
     created = set()
     for key, definition in new.items():
         # Two topic objects cannot have the same topic string, not even for a moment.
-        for rival in _rivals(definition, old) if definition.kind == "topic" else ():
+        for rival in (
+            _topics_with_same_string(definition, old) if definition.kind == "topic" else ()
+        ):
             script.commands.append(old.pop(rival).command("DELETE", {}))
-        if _change(script, old.get(key), definition):
+        if _add_object_commands(script, old.get(key), definition):
             created.add((definition.kind.upper(), definition.name))
         old[key] = definition
     script.commands[:0] = [
         x.command("DEFINE", x.values, "REPLACE")
-        for x in wanted.objects
+        for x in target.objects
         if (x.kind, x.name) not in new and any(x.name in text for text in script.commands)
     ]
-    for cluster in sorted(current.suspended.keys() | wanted.suspended.keys()):
-        if (suspend := wanted.suspended.get(cluster, False)) != current.suspended.get(
+    for cluster in sorted(current.suspended.keys() | target.suspended.keys()):
+        if (suspend := target.suspended.get(cluster, False)) != current.suspended.get(
             cluster, False
         ):
             script.commands.append((commands.suspend if suspend else commands.resume)(cluster))
-    script.commands += _authorities(current, wanted, created)
-    script.commands += _rules(current, wanted)
+    script.commands += _authority_commands(current, target, created)
+    script.commands += _chlauth_commands(current, target)
     for definition in reversed([x for key, x in old.items() if key not in new]):
         if definition.kind == "qmgr" or definition.name.startswith("SYSTEM."):
             script.limits.append(f"The wanted attributes of {_label(definition)} are unknown.")
@@ -403,30 +409,34 @@ def _script(current: QmgrDefinitions, wanted: QmgrDefinitions) -> ChangeScript:
     return script
 
 
-def _rivals(topic: ObjectDefinition, objects: Mapping[_Key, ObjectDefinition]) -> list[_Key]:
+def _topics_with_same_string(
+    topic: ObjectDefinition, objects: Mapping[_Key, ObjectDefinition]
+) -> list[_Key]:
     """Return the other topic objects that have a topic's string."""
     string = topic.row.get(c.TOPICSTR)
     same = (x for x, y in objects.items() if x[0] == "topic" and y.row.get(c.TOPICSTR) == string)
     return [x for x in same if string and x[1] != topic.name]
 
 
-def _change(script: ChangeScript, old: ObjectDefinition | None, new: ObjectDefinition) -> bool:
+def _add_object_commands(
+    script: ChangeScript, old: ObjectDefinition | None, new: ObjectDefinition
+) -> bool:
     """Add the commands for one object, and return whether they create it."""
-    if old is None and _is_supplied(new):
+    if old is None and _is_built_in(new):
         old = ObjectDefinition(new.kind, new.subtype, new.name)
-    changed = _changed(old, new) if old else set()
+    changed = _changed_keywords(old, new) if old else set()
     fixed = {x for x, rule in syntax.parameters("DEFINE", new.kind).items() if rule.is_fixed}
     if old and old.subtype == new.subtype and changed.isdisjoint(fixed):
         if "CLROUTE" in changed and cook(str(old.values.get("CLUSTER", ""))):
             # MQ changes CLROUTE only while the topic is in no cluster.
             script.commands.append(new.command("ALTER", {"CLUSTER": "' '"}))
             changed.add("CLUSTER")
-        _alter(script, new, changed, set(old.secrets) - set(new.secrets))
-        script.limits += (_secret(new, x) for x in new.secrets if x not in old.secrets)
+        _add_alter_commands(script, new, changed, set(old.secrets) - set(new.secrets))
+        script.limits += (_secret_warning(new, x) for x in new.secrets if x not in old.secrets)
         return False
     script.commands += [old.command("DELETE", {})] if old else []
     script.commands.append(new.command("DEFINE", new.values))
-    script.limits += (_secret(new, x) for x in new.secrets)
+    script.limits += (_secret_warning(new, x) for x in new.secrets)
     if new.subtype == "QLOCAL":
         script.notes.append(f"{_label(new)} is created empty: no messages are restored.")
     if not new.is_whole:
@@ -434,13 +444,15 @@ def _change(script: ChangeScript, old: ObjectDefinition | None, new: ObjectDefin
     return True
 
 
-def _alter(script: ChangeScript, new: ObjectDefinition, changed: set[str], unset: set[str]) -> None:
+def _add_alter_commands(
+    script: ChangeScript, new: ObjectDefinition, changed: set[str], unset: set[str]
+) -> None:
     """Add the commands that set an object's changed attributes and clear its `unset` secrets."""
     is_blank = new.is_whole and new.kind != "qmgr"
-    known = dict.fromkeys(unset if is_blank else (), "' '") | _defaults(new) | new.values
+    settable = dict.fromkeys(unset if is_blank else (), "' '") | _assumed_values(new) | new.values
     changed = changed | unset
-    unknown = changed - known.keys()
-    attributes = {x: known[x] for x in sorted(changed - unknown)}
+    unknown = changed - settable.keys()
+    attributes = {x: settable[x] for x in sorted(changed - unknown)}
     forced = syntax.needs_force(new.kind, attributes)
     replaces = unknown and new.can_replace
     # REPLACE has no FORCE, so the attributes that need it are altered first.
@@ -452,13 +464,13 @@ def _alter(script: ChangeScript, new: ObjectDefinition, changed: set[str], unset
     if not new.is_whole or new.kind == "qmgr":
         unknown = changed - new.values.keys() - _SHARING.keys()
     for keyword in sorted(unknown):
-        result = "it gets MQ's default" if keyword in known else "it is left as it is"
+        result = "it gets MQ's default" if keyword in settable else "it is left as it is"
         script.limits.append(f"The wanted {keyword} of {_label(new)} is unknown, so {result}.")
 
 
-def _changed(old: ObjectDefinition, new: ObjectDefinition) -> set[str]:
+def _changed_keywords(old: ObjectDefinition, new: ObjectDefinition) -> set[str]:
     """Return the keywords whose values differ, however they are quoted."""
-    before, after = (_defaults(x) | x.values for x in (old, new))
+    before, after = (_assumed_values(x) | x.values for x in (old, new))
     return {
         x
         for x in old.values.keys() | new.values.keys()
@@ -467,7 +479,7 @@ def _changed(old: ObjectDefinition, new: ObjectDefinition) -> set[str]:
     }
 
 
-def _defaults(definition: ObjectDefinition) -> dict[str, str | bool]:
+def _assumed_values(definition: ObjectDefinition) -> dict[str, str | bool]:
     """Return what unstated attributes are taken to be. A partial capture's SSLCIPH is not blank."""
     declared = ATTRIBUTES.get(TABLE_OF.get((definition.kind, definition.subtype), ""), {})
     return _SHARING | {
@@ -477,14 +489,14 @@ def _defaults(definition: ObjectDefinition) -> dict[str, str | bool]:
     }
 
 
-def _authorities(
-    current: QmgrDefinitions, wanted: QmgrDefinitions, created: Collection[_Key]
+def _authority_commands(
+    current: QmgrDefinitions, target: QmgrDefinitions, created: Collection[_Key]
 ) -> Iterator[str]:
     """Yield the changes of authority records. Deleting an object deletes its records too."""
     emptied = {x for x in created if x[0] in ("QUEUE", "TOPIC")}
     old, new = (
         {tuple(row[x] for x in _AUTHORITY): row for row in side.authorities}
-        for side in (current, wanted)
+        for side in (current, target)
     )
     old = {x: row for x, row in old.items() if (row[c.OBJTYPE], row[c.PROFILE]) not in emptied}
     yield from (authority_command("DELETE", row) for key, row in old.items() if key not in new)
@@ -496,9 +508,9 @@ def _authorities(
             yield authority_command("SET", row, AUTHADD=sorted(has) or "NONE")
 
 
-def _rules(current: QmgrDefinitions, wanted: QmgrDefinitions) -> Iterator[str]:
+def _chlauth_commands(current: QmgrDefinitions, target: QmgrDefinitions) -> Iterator[str]:
     """Yield the changes of CHLAUTH rules, in an order that blocks no connection for a moment."""
-    old, new = current.rules, wanted.rules
+    old, new = current.rules, target.rules
     changed = (
         x for name, x in new.items() if x[c.ATTRIBUTES] != old.get(name, {}).get(c.ATTRIBUTES)
     )
@@ -511,15 +523,16 @@ def _rules(current: QmgrDefinitions, wanted: QmgrDefinitions) -> Iterator[str]:
     return (rule_command(*x) for x in sorted(steps, key=restricts))
 
 
-def _is_supplied(definition: ObjectDefinition) -> bool:
+def _is_built_in(definition: ObjectDefinition) -> bool:
     """Return whether the object exists even if no file defines it."""
     is_system = definition.name.startswith("SYSTEM.") and not definition.is_whole
     return definition.kind == "qmgr" or is_system
 
 
 def _label(definition: ObjectDefinition) -> str:
+    """Name an object as MQSC does, such as QLOCAL(APP.Q)."""
     return commands.parameter(definition.object_type, definition.name)
 
 
-def _secret(definition: ObjectDefinition, keyword: str) -> str:
+def _secret_warning(definition: ObjectDefinition, keyword: str) -> str:
     return f"Set {keyword} of {_label(definition)} yourself: secrets are not stored."

@@ -1,4 +1,4 @@
-"""What changed from one snapshot to another, attribute by attribute."""
+"""List the changes from one snapshot to another, attribute by attribute."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -30,13 +30,7 @@ CHANGED: Final = "CHANGED"
 
 @dataclass(frozen=True, slots=True)
 class SnapshotDiff:
-    """Two snapshots compared.
-
-    Attributes:
-        before: the snapshot that is compared with.
-        after: the one that may have changed.
-        changes: as `diff` gives them, ordered, values in their columns' types.
-    """
+    """The changes between two snapshots: sorted rows of `diff_frame`, with typed values."""
 
     before: str
     after: str
@@ -44,7 +38,7 @@ class SnapshotDiff:
 
     @property
     def counts(self) -> dict[str, dict[str, int]]:
-        """Rows added, removed and changed, by table; a table without a change is left out."""
+        """The number of rows added, removed and changed, for each table that has changes."""
         rows = {(x[TABLE], tuple(x[KEY].items()), x[CHANGE]) for x in self.changes}
         counts: dict[str, dict[str, int]] = {}
         for table, _key, change in sorted(rows, key=lambda x: (STATE.index(x[0]), x[1])):
@@ -53,7 +47,7 @@ class SnapshotDiff:
         return counts
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl diff --json`."""
+        """Return the document that `clwl diff --json` prints."""
         return {
             "from": self.before,
             "to": self.after,
@@ -62,42 +56,38 @@ class SnapshotDiff:
         }
 
 
-def compare(lake: TableSource, before: str, after: str) -> SnapshotDiff:
-    """Compare two snapshots and bring the changes here, for a reader; `diff` is for many.
-
-    Raises:
-        InputError: there is no such snapshot.
-    """
-    changes = diff(lake, before, after).orderBy(
+def compare(source: TableSource, before: str, after: str) -> SnapshotDiff:
+    """Compare two snapshots and collect the changes. Use `diff_frame` if there may be many."""
+    changes = diff(source, before, after).orderBy(
         F.array_position(F.array(*map(F.lit, STATE)), F.col(TABLE)), F.map_values(KEY), ATTRIBUTE
     )
-    return SnapshotDiff(before, after, tuple(_typed(row.asDict()) for row in changes.collect()))
+    return SnapshotDiff(
+        before, after, tuple(_with_typed_values(row.asDict()) for row in changes.collect())
+    )
 
 
-def diff(lake: TableSource, before: str, after: str) -> DataFrame:
-    """What is different in the snapshot `after`, in every table of the topology.
+def diff(source: TableSource, before: str, after: str) -> DataFrame:
+    """Return the differences between two snapshots in every configuration table, as a DataFrame.
 
-    Null and the default that MQ gives it are the same, so a text that spells a default out makes
-    no difference; where a row was read from, and when MQ says it was altered, makes none either.
-    Nor do counts of a moment: messages that wait, and handles that are open.
+    Null equals MQ's default. A row's source, the time of its last change and momentary counts, such
+    as queue depths, are ignored.
 
     Grain: one row per (table, key, attribute): table, key map<string,string> (column -> value),
-    change (`ADDED`, `REMOVED`, `CHANGED`), attribute, old, new, both as strings or null. A row
-    that was added or removed has its attributes that are not null; one without any has a row
-    whose attribute is null.
+    change (`ADDED`, `REMOVED`, `CHANGED`), attribute, old, new, both as strings or null. An added
+    or removed row lists its non-null attributes, or has one row with a null attribute.
 
     Raises:
         InputError: there is no such snapshot.
     """
-    require_snapshots(lake, before, after)
-    rows = {x: lake.read_or_empty(x, c.SNAPSHOT_ID, [before, after]) for x in STATE}
+    require_snapshots(source, before, after)
+    rows = {x: source.read_or_empty(x, c.SNAPSHOT_ID, [before, after]) for x in STATE}
     changed = [x for x in STATE if _may_differ(rows[x], TABLES[x], before, after)] or STATE[:1]
-    frames = [_of_table(rows[x], TABLES[x], before, after) for x in changed]
+    frames = [_table_changes(rows[x], TABLES[x], before, after) for x in changed]
     return reduce(DataFrame.unionByName, frames)
 
 
 def _may_differ(rows: DataFrame, table: Table, before: str, after: str) -> bool:
-    """False where a table's rows are at hand, and the same in both snapshots."""
+    """Return False if a table's rows are in memory and are the same in both snapshots."""
     in_memory = rows_at_hand(rows)
     if in_memory is None:
         return True
@@ -105,13 +95,15 @@ def _may_differ(rows: DataFrame, table: Table, before: str, after: str) -> bool:
     return any(x.num_rows for x in effective_values(table.name).unmatched(old, new))
 
 
-def _of_table(rows: DataFrame, table: Table, before: str, after: str) -> DataFrame:
-    """The changes of one table; grain as `diff`."""
+def _table_changes(rows: DataFrame, table: Table, before: str, after: str) -> DataFrame:
+    """Return the rows of `diff_frame` for one table."""
     compared = effective_values(table.name)
     keys, attributes = compared.keys, [*compared.columns]
     old, new = (rows.where(F.col(c.SNAPSHOT_ID) == x) for x in (before, after))
     change = F.when(F.col(OLD).isNull(), ADDED).when(F.col(NEW).isNull(), REMOVED)
-    cells = F.array(_none(attributes), *(_attribute(table.name, name) for name in attributes))
+    cells = F.array(
+        _no_attribute_cell(attributes), *(_attribute_cell(table.name, name) for name in attributes)
+    )
     names = F.array(*map(F.lit, keys))
     return (
         compared.paired(old, new)
@@ -126,16 +118,16 @@ def _of_table(rows: DataFrame, table: Table, before: str, after: str) -> DataFra
     )
 
 
-def _none(attributes: Sequence[str]) -> Column:
-    """What is told of a row without any attribute that is on one side alone."""
-    is_whole = F.col(OLD).isNull() | F.col(NEW).isNull()
-    listed = [x for x in attributes if x != c.QUEUES_COMPLETE]
-    values = [F.col(f"{side}.{x}").cast("string") for side in (OLD, NEW) for x in listed]
-    return _cell(None, F.lit(None), F.lit(None), is_whole & F.coalesce(*values).isNull())
+def _no_attribute_cell(attributes: Sequence[str]) -> Column:
+    """Build the cell that reports an added or removed row whose attributes are all null."""
+    is_one_sided = F.col(OLD).isNull() | F.col(NEW).isNull()
+    reported = [x for x in attributes if x != c.QUEUES_COMPLETE]
+    values = [F.col(f"{side}.{x}").cast("string") for side in (OLD, NEW) for x in reported]
+    return _cell(None, F.lit(None), F.lit(None), is_one_sided & F.coalesce(*values).isNull())
 
 
-def _attribute(table: str, name: str) -> Column:
-    """One attribute on both sides, and whether it has to be told."""
+def _attribute_cell(table: str, name: str) -> Column:
+    """Build the cell with an attribute's old and new value, and whether to report it."""
     old, new = F.col(f"{OLD}.{name}"), F.col(f"{NEW}.{name}")
     both = F.col(OLD).isNotNull() & F.col(NEW).isNotNull()
     changed = effective_values(table).differs(name)
@@ -144,6 +136,7 @@ def _attribute(table: str, name: str) -> Column:
 
 
 def _cell(name: str | None, old: Column, new: Column, differs: Column) -> Column:
+    """Build a struct of an attribute's name, its old and new value as text, and `differs`."""
     return F.struct(
         F.lit(name).cast("string").alias(ATTRIBUTE),
         old.cast("string").alias(OLD),
@@ -152,19 +145,25 @@ def _cell(name: str | None, old: Column, new: Column, differs: Column) -> Column
     )
 
 
-def _typed(change: dict[str, Any]) -> dict[str, Any]:
-    """A change with values as their column has them, for JSON.
+def _with_typed_values(change: dict[str, Any]) -> dict[str, Any]:
+    """Convert a change's old and new value to their column's type, and put its key in order.
 
-    The key has the table's order: of a map that Spark brings here nothing is in order.
+    Spark does not keep the order of a map that it collects.
     """
     table = TABLES[change[TABLE]]
     types = {x.name: x.type for x in table.columns}
     kind = types.get(change[ATTRIBUTE], "string")
     key = {x: change[KEY][x] for x in table.keys if x in change[KEY]}
-    return {**change, KEY: key, OLD: _value(change[OLD], kind), NEW: _value(change[NEW], kind)}
+    return {
+        **change,
+        KEY: key,
+        OLD: _parse_value(change[OLD], kind),
+        NEW: _parse_value(change[NEW], kind),
+    }
 
 
-def _value(text: str | None, kind: str) -> object:
+def _parse_value(text: str | None, kind: str) -> object:
+    """Convert text back to a value of a column type: string, Boolean or integer."""
     if text is None or kind == "string":
         return text
     return text == "true" if kind == "boolean" else int(text)

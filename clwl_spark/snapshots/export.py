@@ -1,4 +1,4 @@
-"""A snapshot as texts: one file per queue manager, each made by a worker of its own rows."""
+"""Export a snapshot as one MQSC file per queue manager. Workers generate the contents."""
 
 import json
 import re
@@ -33,7 +33,9 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULTS
 
 SUFFIX: Final = ".mqsc"
-_MADE: Final = "text_of string, texts array<string>, rows int, left_out array<array<string>>"
+_FILES_SCHEMA: Final = (
+    "text_of string, texts array<string>, rows int, left_out array<array<string>>"
+)
 
 
 @dataclass(slots=True)
@@ -41,10 +43,10 @@ class ExportSummary:
     """What an export wrote.
 
     Attributes:
-        files: the files, in the order of the queue managers.
-        texts: the texts, where no folder was given.
-        rows: rows that the texts say.
-        left_out: rows and attributes that no text can say.
+        files: in the order of the queue managers.
+        texts: the contents instead, if no folder was specified.
+        rows: how many rows were exported.
+        left_out: the rows and attributes that no file can express.
     """
 
     files: list[Path] = field(default_factory=list)
@@ -54,31 +56,29 @@ class ExportSummary:
 
 
 def export(
-    lake: TableSource, snapshot_id: str, qmgr: str | None, folder: Path | None
+    source: TableSource, snapshot_id: str, qmgr: str | None, folder: Path | None
 ) -> ExportSummary:
     """Write a snapshot as MQSC and DISPLAY output, which `ingest` reads back to the same rows.
 
     Args:
-        lake: where from.
-        snapshot_id: the snapshot.
-        qmgr: only the text of this queue manager: its definitions and what it sees.
-        folder: a new or empty folder for one file per queue manager, `QM1.mqsc`; rows that one
-            text cannot hold beside each other are in `QM1~2.mqsc` and so on. None = all in one.
+        qmgr: export only this queue manager's definitions and view.
+        folder: a new or empty folder for files such as `QM1.mqsc`. Rows that contradict each other
+            go to `QM1~2.mqsc` and so on. With None, the contents are returned.
 
     Raises:
-        InputError: there is no such snapshot, or nothing of the queue manager in it.
-        UsageError: the folder has files, or cannot be made.
+        InputError: there is no such snapshot, or it has nothing to export.
+        UsageError: the folder has files, or cannot be created.
     """
-    require_snapshots(lake, snapshot_id)
+    require_snapshots(source, snapshot_id)
     if folder is not None:
-        _make_folder(folder)
+        _make_empty_folder(folder)
     exported = ExportSummary()
-    with _emptied_again(folder):
-        for row in made_texts(lake, snapshot_id, qmgr).orderBy(TEXT_OF).toLocalIterator():
+    with _emptying_on_error(folder):
+        for row in made_texts(source, snapshot_id, qmgr).orderBy(TEXT_OF).toLocalIterator():
             exported.rows += row["rows"]
             exported.left_out += [Omission(*omission) for omission in row["left_out"]]
             if folder is None:
-                _add_one(exported, row[TEXT_OF], row["texts"])
+                _add_first_file(exported, row[TEXT_OF], row["texts"])
             else:
                 exported.files += _write_files(folder, row[TEXT_OF], row["texts"])
     if not exported.files and not exported.texts:
@@ -91,8 +91,8 @@ def export(
 
 
 @contextmanager
-def _emptied_again(folder: Path | None) -> Iterator[None]:
-    """A folder that was empty is so again if the export breaks off: half of one misleads."""
+def _emptying_on_error(folder: Path | None) -> Iterator[None]:
+    """Delete the folder's files if the block fails, because a partial export would mislead."""
     try:
         yield
     except BaseException:
@@ -101,42 +101,39 @@ def _emptied_again(folder: Path | None) -> Iterator[None]:
         raise
 
 
-def made_texts(lake: TableSource, snapshot_id: str, qmgr: str | None = None) -> DataFrame:
-    """The texts of each queue manager.
-
-    Grain: one row per queue manager that has or sees anything: text_of, texts, rows, left_out.
-    """
-    rows = owned_rows(lake, snapshot_id)
+def made_texts(source: TableSource, snapshot_id: str, qmgr: str | None = None) -> DataFrame:
+    """Return the contents of each queue manager's files, its row count and its omissions."""
+    rows = owned_rows(source, snapshot_id)
     if qmgr is not None:
         rows = rows.where(F.col(TEXT_OF) == qmgr)
     grouped = rows.groupBy(TEXT_OF).agg(F.collect_list(F.struct(OF, ROW)).alias("rows"))
-    return grouped.mapInPandas(_make_texts, _MADE)
+    return grouped.mapInPandas(_generate_files, _FILES_SCHEMA)
 
 
-def _make_texts(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
-    """Texts of queue managers, in a worker."""
+def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
+    """Generate the file contents of each queue manager in the batches; runs in `mapInPandas`."""
     for batch in batches:
         records = [
-            _qmgr_texts(qmgr, rows)
+            _generate_qmgr_files(qmgr, rows)
             for qmgr, rows in zip(batch[TEXT_OF], batch["rows"], strict=True)
         ]
         yield pd.DataFrame(records, columns=[TEXT_OF, "texts", "rows", "left_out"])
 
 
-def _qmgr_texts(qmgr: str, rows: Any) -> tuple[str, list[str], int, list[list[str]]]:  # noqa: ANN401
-    """The texts of one queue manager; `rows` are (table, JSON), in any order."""
+def _generate_qmgr_files(qmgr: str, rows: Any) -> tuple[str, list[str], int, list[list[str]]]:  # noqa: ANN401
+    """Generate one queue manager's row of `_FILES_SCHEMA` from its (table, JSON) rows."""
     tables = by_table([(row[OF], json.loads(row[ROW])) for row in rows])
     _fill_defaults(qmgr, tables)
     texts, left_out = texts_of(qmgr, tables)
-    whole = sum(1 for x in left_out if not x.column)
+    omitted = sum(1 for x in left_out if not x.column)
     omissions = [[x.row, x.column, x.why] for x in left_out]
-    return qmgr, texts, len(rows) - whole, omissions
+    return qmgr, texts, len(rows) - omitted, omissions
 
 
 def _fill_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
-    """Give what a queue manager displays of its own the defaults that its nulls mean (P1).
+    """Replace nulls with MQ's defaults in a queue manager's display of its own objects (P1).
 
-    Ingest fills what a display leaves open with what the definition tells.
+    Otherwise ingest would fill them from the definitions.
     """
     for table in TABLES_DISPLAYED:
         rows = tables.get(table, ())
@@ -148,8 +145,8 @@ def _fill_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
                     row[name] = default
 
 
-def _make_folder(folder: Path) -> None:
-    """Make the folder; files of an earlier export in it would be read with the new ones."""
+def _make_empty_folder(folder: Path) -> None:
+    """Create the folder, which must be empty: an earlier export would be read with the new one."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
         has_files = any(folder.iterdir())
@@ -162,9 +159,9 @@ def _make_folder(folder: Path) -> None:
 
 
 def _write_files(folder: Path, qmgr: str, texts: list[str]) -> list[Path]:
-    """Write the files of one queue manager; `/` and `%` of its name are escaped.
+    """Write one queue manager's files, escaping `/` and `%` in their names.
 
-    So is a dot at its beginning: `ingest` passes over hidden files.
+    A leading dot is escaped too, because `ingest` skips hidden files.
     """
     name = re.sub(r"^\.", "%2E", quote(qmgr, safe=""))
     paths = []
@@ -176,8 +173,8 @@ def _write_files(folder: Path, qmgr: str, texts: list[str]) -> list[Path]:
     return paths
 
 
-def _add_one(exported: ExportSummary, qmgr: str, texts: list[str]) -> None:
-    """Add the first text of a queue manager: in one text, a second one would undo the first."""
+def _add_first_file(exported: ExportSummary, qmgr: str, texts: list[str]) -> None:
+    """Add a queue manager's first file to the combined output. A second would undo the first."""
     exported.texts += texts[:1]
     if texts[1:]:
         why = f"{len(texts) - 1} more file(s) with different definitions of the same objects"

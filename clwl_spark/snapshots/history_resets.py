@@ -1,4 +1,10 @@
-"""Decide whether a new snapshot resets a queue manager's balancing history."""
+"""Decide whether a new snapshot resets a sender's balancing history, and look up stored decisions.
+
+Only the senders and channels that a changed row may affect are examined. The table
+`snapshot_resets` has a row per sender and snapshot, so it is searched with Arrow, not row by row.
+
+Source: SEMANTICS 1 (S2, S3), 3, C1, P20 (IBM's algorithm page, the paragraph on historic data).
+"""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import reduce
@@ -30,86 +36,61 @@ from clwl_spark.spark.materialize import Materialize, broadcast_if_small
 from clwl_spark.tables import SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 
-# MERGED neighbour_deltas:
-# The rows in which neighbouring snapshots differ, and whose view of whom they touch.
-#
-# What is worked out per snapshot need only be worked out anew where these rows lead. Too much may
-# be touched, never too little.
-#
-# Source: SEMANTICS 1 (S2, S3), 3: what a queue manager sees of itself and of others.
-
-
 PAIR: Final = (c.SNAPSHOT_ID, c.PREVIOUS_ID)
-_OF: Final = "of"
+_FROM_SNAPSHOT: Final = "of"
 
 
 def pair_rows(spark: SparkSession, pairs: Collection[tuple[str, ...]]) -> DataFrame:
-    """Pairs of neighbouring snapshots, (snapshot_id, previous_id), as `Differences` takes them."""
+    """Build a DataFrame of (snapshot_id, previous_id) from pairs of consecutive snapshots."""
     return frame_from_rows(spark, sorted(pairs), ", ".join(f"{x} string" for x in PAIR))
 
 
 class Differences:
-    """What differs between the two snapshots of each pair, under the later one's id."""
+    """The rows in which pairs of consecutive snapshots differ, under the later snapshot's ID."""
 
-    def __init__(self, pairs: DataFrame, topology: TopologyFrames, keep: Materialize) -> None:
-        """Compare snapshots, each table when it is asked for.
-
-        Args:
-            pairs: neighbouring snapshots, (snapshot_id, previous_id); both are in `topology`.
-            topology: the tables.
-            keep: what to do with the rows that differ.
-        """
+    def __init__(
+        self, pairs: DataFrame, topology: TopologyFrames, materialize: Materialize
+    ) -> None:
+        """Compare the `pair_rows` lazily, table by table. `topology` has all their snapshots."""
         self.pairs = pairs
         self.topology = topology
-        self._materialize = keep
+        self._materialize = materialize
         self._rows: dict[str, DataFrame] = {}
 
     def rows(self, table: str) -> DataFrame:
-        """The rows of a topology table that only one snapshot of a pair has.
-
-        Grain: one row per (later snapshot_id, distinct row of the table).
-        """
+        """Return the distinct rows of a topology table that only one snapshot of a pair has."""
         if table not in self._rows:
-            self._rows[table] = self._materialize(self._differing(getattr(self.topology, table)))
+            self._rows[table] = self._materialize(self._changed_rows(getattr(self.topology, table)))
         return self._rows[table]
 
     def in_pairs(self, table: DataFrame) -> DataFrame:
-        """The rows of both snapshots of each pair: (snapshot_id, previous_id, of, ...).
-
-        Grain: one row per (pair, row of the table); `of` is the snapshot that the row is from.
-        """
-        both = self.pairs.select(*PAIR, F.explode(F.array(*PAIR)).alias(_OF))
-        return table.withColumnRenamed(c.SNAPSHOT_ID, _OF).join(F.broadcast(both), _OF)
+        """Join a table's rows with each pair that has their snapshot, which becomes `of`."""
+        both = self.pairs.select(*PAIR, F.explode(F.array(*PAIR)).alias(_FROM_SNAPSHOT))
+        return table.withColumnRenamed(c.SNAPSHOT_ID, _FROM_SNAPSHOT).join(
+            F.broadcast(both), _FROM_SNAPSHOT
+        )
 
     def viewers(self, *tables: str) -> DataFrame:
-        """The queue managers whose own rows of these tables, or own view of others', differ.
-
-        Grain: one row per (snapshot_id, viewer).
-        """
-        own = [self.owners(x) for x in tables if x in ("queue_managers", "cluster_channels")]
-        seen = [
+        """Return the (snapshot_id, viewer) whose own rows or view of these tables have changed."""
+        owners = [self.owners(x) for x in tables if x in ("queue_managers", "cluster_channels")]
+        observers = [
             self.rows(x)
             .where(F.col(c.OBSERVER) != EVERYBODY)
             .select(c.SNAPSHOT_ID, F.col(c.OBSERVER).alias(VIEWER))
             for x in tables
         ]
-        return reduce(DataFrame.union, [*own, *seen]).distinct()
+        return reduce(DataFrame.union, [*owners, *observers]).distinct()
 
     def owners(self, table: str) -> DataFrame:
-        """(snapshot_id, viewer) that own a row of the table that differs, distinct."""
+        """Return the distinct (snapshot_id, viewer) that own a changed row of a table."""
         return self.rows(table).select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
 
-    def _differing(self, table: DataFrame) -> DataFrame:
+    def _changed_rows(self, table: DataFrame) -> DataFrame:
+        """Return a frame's rows that are in only one snapshot of a pair."""
         content = [x for x in table.columns if x != c.SNAPSHOT_ID]
-        is_later = F.col(_OF) == F.col(c.SNAPSHOT_ID)
+        is_later = F.col(_FROM_SNAPSHOT) == F.col(c.SNAPSHOT_ID)
         rows = Comparison([*PAIR, *content], {}).paired_within(self.in_pairs(table), is_later, ())
         return rows.select(c.SNAPSHOT_ID, *content)
-
-
-# MERGED history_resets:
-# What a new snapshot changes for a queue manager's history: is it reset.
-#
-# Source: SEMANTICS C1, P20 (IBM's algorithm page, the paragraph on historic data).
 
 
 _KEY = (c.SNAPSHOT_ID, VIEWER, c.QMGR, c.CHANNEL, c.CLUSTER)
@@ -117,29 +98,24 @@ _COMPARED = (c.CLWLRANK, c.CLWLPRTY, c.CLWLWGHT, c.NETPRTY)
 AVAILABLE = 1
 
 
-def resets(wanted: DataFrame, differences: Differences, keep: Materialize) -> DataFrame:
-    """Whether each queue manager's history is reset from one valid snapshot to the next.
+def resets(pairs: DataFrame, differences: Differences, materialize: Materialize) -> DataFrame:
+    """Decide for each (viewer, snapshot_id, previous_id) whether the viewer's history is reset.
 
-    Args:
-        wanted: (viewer, snapshot_id, previous_id), distinct.
-        differences: between the snapshots of these pairs.
-        keep: what to do with frames that several steps read.
+    Only channels that changed or were unavailable are examined, because others reset nothing.
 
-    Only channels that differ, or were not available, are looked at: others reset nothing.
-
-    Grain: one row per row of `wanted`, columns qmgr, snapshot_id, previous_id, is_reset.
+    Grain: one row per row of `pairs`: qmgr, snapshot_id, previous_id, is_reset.
     """
     topology = differences.topology
-    touched = keep(_ends(wanted, differences))
+    touched = materialize(_affected_targets(pairs, differences))
     if is_known_empty(touched):
-        return wanted.select(F.col(VIEWER).alias(c.QMGR), *PAIR, F.lit(False).alias(c.IS_RESET))
+        return pairs.select(F.col(VIEWER).alias(c.QMGR), *PAIR, F.lit(False).alias(c.IS_RESET))
     two = F.explode(F.array(*PAIR)).alias(c.SNAPSHOT_ID)
-    ends = broadcast_if_small(touched.select(VIEWER, c.QMGR, two).distinct(), keep)
-    known = keep(viewers(ends.select(*VIEW_KEY).distinct(), topology))
-    in_view = channels_in_view(known, topology, ends).where(in_clusters(c.CLUSTER))
-    with_status = with_channel_status(in_view, topology, ends)
-    seen = keep(with_status.select(*_KEY, *_COMPARED, c.STATUS_TIER))
-    before = seen.select(
+    targets = broadcast_if_small(touched.select(VIEWER, c.QMGR, two).distinct(), materialize)
+    senders = materialize(viewers(targets.select(*VIEW_KEY).distinct(), topology))
+    in_view = channels_in_view(senders, topology, targets).where(in_clusters(c.CLUSTER))
+    with_status = with_channel_status(in_view, topology, targets)
+    visible = materialize(with_status.select(*_KEY, *_COMPARED, c.STATUS_TIER))
+    before = visible.select(
         F.col(c.SNAPSHOT_ID).alias(c.PREVIOUS_ID),
         *_KEY[1:],
         F.struct(*_COMPARED).alias("before"),
@@ -151,14 +127,14 @@ def resets(wanted: DataFrame, differences: Differences, keep: Materialize) -> Da
         | (F.col("before") != F.struct(*_COMPARED))
     )
     resetting = (
-        touched.join(seen.where(F.col(c.STATUS_TIER) == AVAILABLE), [*VIEW_KEY, c.QMGR])
+        touched.join(visible.where(F.col(c.STATUS_TIER) == AVAILABLE), [*VIEW_KEY, c.QMGR])
         .join(before, [VIEWER, c.PREVIOUS_ID, *_KEY[2:]], "left")
         .where(changed)
         .select(VIEWER, c.SNAPSHOT_ID, c.PREVIOUS_ID, F.lit(True).alias(c.IS_RESET))
         .distinct()
     )
     return (
-        wanted.join(resetting, [VIEWER, c.SNAPSHOT_ID, c.PREVIOUS_ID], "left")
+        pairs.join(resetting, [VIEWER, c.SNAPSHOT_ID, c.PREVIOUS_ID], "left")
         .fillna({c.IS_RESET: False})
         .withColumnRenamed(VIEWER, c.QMGR)
         .select(c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID, c.IS_RESET)
@@ -166,15 +142,15 @@ def resets(wanted: DataFrame, differences: Differences, keep: Materialize) -> Da
 
 
 def available_channels(
-    senders: DataFrame, topology: TopologyFrames, keep: Materialize
+    senders: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Hash each channel that is available to a sender, with the attributes that `resets` compares.
+    """Hash each channel that is available to a sender, with the attributes that can cause a reset.
 
     A snapshot resets the history exactly if it has a hash that the previous one lacks.
 
     Grain: one row per (snapshot_id, viewer) of `senders` that has such channels, with `hashes`.
     """
-    in_view = channels_in_view(keep(viewers(senders, topology)), topology)
+    in_view = channels_in_view(materialize(viewers(senders, topology)), topology)
     seen = with_channel_status(in_view.where(in_clusters(c.CLUSTER)), topology)
     # As text, because engines may hash numbers of different types differently.
     text = F.concat_ws(" ", *(F.col(x).cast("string") for x in (*_KEY[2:], *_COMPARED)))
@@ -182,11 +158,11 @@ def available_channels(
     return available.groupBy(*VIEW_KEY).agg(F.collect_list(F.xxhash64(text)).alias("hashes"))
 
 
-def _ends(wanted: DataFrame, differences: Differences) -> DataFrame:
-    """The queue managers whose channels may reset a viewer's history.
+def _affected_targets(pairs: DataFrame, differences: Differences) -> DataFrame:
+    """List the queue managers whose channels may reset a viewer's history.
 
-    Of channels that differ, those of clusters that the viewer is in: in a lake of many clusters
-    most queue managers never meet.
+    Changed channels count only in the viewer's clusters, because most queue managers in a large
+    estate share none.
 
     Grain: one row per (viewer, snapshot_id, previous_id, qmgr).
     """
@@ -195,12 +171,12 @@ def _ends(wanted: DataFrame, differences: Differences) -> DataFrame:
     unavailable = statuses.select(*status_ends()).withColumnRenamed(c.SNAPSHOT_ID, c.PREVIOUS_ID)
     in_cluster = (c.SNAPSHOT_ID, c.CLUSTER, c.QMGR)
     members = topology.cluster_channels.select(*in_cluster).distinct()
-    viewing = wanted.join(members.withColumnRenamed(c.QMGR, VIEWER), list(VIEW_KEY))
+    viewing = pairs.join(members.withColumnRenamed(c.QMGR, VIEWER), list(VIEW_KEY))
     differing = differences.rows("cluster_channels").select(*in_cluster).distinct()
-    # Whose own clusters or view differ, may see other queue managers than before.
+    # A viewer whose clusters or view changed may see other queue managers than before.
     altered = viewing.join(differences.viewers("cluster_channels"), list(VIEW_KEY), "left_semi")
     frames = [
-        wanted.join(unavailable, [VIEWER, c.PREVIOUS_ID]),
+        pairs.join(unavailable, [VIEWER, c.PREVIOUS_ID]),
         viewing.join(differing, [c.SNAPSHOT_ID, c.CLUSTER]),
         altered.join(members, [c.SNAPSHOT_ID, c.CLUSTER]),
     ]
@@ -209,16 +185,8 @@ def _ends(wanted: DataFrame, differences: Differences) -> DataFrame:
 
 
 def neighbours(snapshots: Sequence[str]) -> list[tuple[str, str]]:
-    """(snapshot, the valid one before it), for snapshots in order of validity."""
+    """Return (snapshot, previous snapshot) for a list of snapshots in order of validity."""
     return [(later, earlier) for earlier, later in pairwise(snapshots)]
-
-
-# MERGED resets:
-# Which snapshots reset a queue manager's history, according to the table `snapshot_resets`.
-#
-# The table has a row per sender and snapshot, so it is searched with Arrow and not row by row.
-#
-# Source: SEMANTICS C1.
 
 
 _POSITION: Final = "position"
@@ -226,45 +194,42 @@ Pair = tuple[str, str]
 """A snapshot and the valid one before it."""
 
 
-def resets_among(source: TableSource, neighbours: Iterable[Pair]) -> Mapping[str, Sequence[str]]:
-    """Return by queue manager the snapshots that reset its history, among some pairs."""
+def resets_among(source: TableSource, pairs: Iterable[Pair]) -> Mapping[str, Sequence[str]]:
+    """Read which snapshots reset each queue manager's history, among some consecutive pairs."""
     rows = source.in_memory(SNAPSHOT_RESETS.name)
-    rows = _among(rows.filter(rows[c.IS_RESET]), [*neighbours])
+    rows = _filter_to_pairs(rows.filter(rows[c.IS_RESET]), [*pairs])
     lists = rows.group_by(c.QMGR, use_threads=False).aggregate([(c.SNAPSHOT_ID, "distinct")])
     names = lists[f"{c.SNAPSHOT_ID}_distinct"]
     return dict(zip(lists[c.QMGR].to_pylist(), names.to_pylist(), strict=True))
 
 
 def unrecorded(
-    source: TableSource, neighbours: Sequence[Pair], reached: Mapping[str, int]
+    source: TableSource, pairs: Sequence[Pair], reached: Mapping[str, int]
 ) -> list[tuple[str, str, str]]:
-    """Return the (queue manager, snapshot, previous snapshot) that have no row yet, in order.
+    """List the (queue manager, snapshot, previous snapshot) that `snapshot_resets` lacks, in order.
 
-    Args:
-        source: the source.
-        neighbours: pairs of snapshots, in order.
-        reached: by queue manager, how many of the first pairs it needs.
+    `reached` has, for each queue manager, how many of the first pairs it needs.
     """
     qmgrs = sorted(x for x, count in reached.items() if count)
     if not qmgrs:
         return []
-    rows = _among(source.in_memory(SNAPSHOT_RESETS.name, c.QMGR, qmgrs), neighbours)
+    rows = _filter_to_pairs(source.in_memory(SNAPSHOT_RESETS.name, c.QMGR, qmgrs), pairs)
     sender = pc.index_in(rows[c.QMGR], pa.array(qmgrs, pa.string())).to_numpy()
-    is_missing = np.arange(len(neighbours)) < np.array([[reached[x]] for x in qmgrs])
+    is_missing = np.arange(len(pairs)) < np.array([[reached[x]] for x in qmgrs])
     is_missing[sender, rows[_POSITION].to_numpy()] = False
-    return [(qmgrs[x], *neighbours[y]) for x, y in np.argwhere(is_missing).tolist()]
+    return [(qmgrs[x], *pairs[y]) for x, y in np.argwhere(is_missing).tolist()]
 
 
 def recorded(source: TableSource, snapshot_ids: Iterable[str]) -> set[tuple[str, str, str]]:
-    """Return the (queue manager, snapshot, previous snapshot) of these snapshots' rows."""
+    """Read the (qmgr, snapshot, previous snapshot) stored in `snapshot_resets` for snapshots."""
     rows = source.in_memory(SNAPSHOT_RESETS.name, c.SNAPSHOT_ID, sorted(set(snapshot_ids)))
     columns = (rows[x].to_pylist() for x in (c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID))
     return set(zip(*columns, strict=True))
 
 
-def _among(rows: pa.Table, pairs: Sequence[Pair]) -> pa.Table:
-    """Keep the rows of some pairs, and add each pair's place. Pairs differ in their snapshot."""
+def _filter_to_pairs(rows: pa.Table, pairs: Sequence[Pair]) -> pa.Table:
+    """Keep the rows of some pairs, which differ in their later snapshot, and add their index."""
     later, earlier = (pa.array([x[side] for x in pairs], pa.string()) for side in (0, 1))
-    place = pc.index_in(rows[c.SNAPSHOT_ID], later)
-    is_pair = pc.equal(rows[c.PREVIOUS_ID], earlier.take(place))
-    return rows.append_column(_POSITION, place).filter(is_pair)
+    index = pc.index_in(rows[c.SNAPSHOT_ID], later)
+    is_pair = pc.equal(rows[c.PREVIOUS_ID], earlier.take(index))
+    return rows.append_column(_POSITION, index).filter(is_pair)

@@ -40,28 +40,28 @@ FEW_BYTES: Final = 4 << 20
 _SMALL_WORK_BYTES: Final = 4 << 20
 """Up to this size, a Spark session configured for small data is enough."""
 _REMEDY: Final = "specify MQSC files, dumps or DISPLAY output, or a folder of them"
-_NAMED: Final = 3
+_MAX_NAMES_IN_ERROR: Final = 3
 _INPUT_NAME: Final = "standard input"
-_TOLD_EVERY: Final = 16
+_PROGRESS_EVERY: Final = 16
 _ACTS: Final = "it acts on a running queue manager and changes no definition; see the actions table"
 _BLOCK: Final = 4 << 20
 
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """What is to be read.
+    """The input files of an ingest, and how to read them.
 
     Attributes:
-        files: the files, in the order that their texts apply in.
-        named: as the user gave them, for the snapshot's row.
-        observer: the queue manager of texts that name none; `{stem}` and `{folder}` stand for
+        files: in the order in which they apply.
+        named: the paths as the user specified them, for the snapshot's row.
+        observer: the queue manager of files that name none. `{stem}` and `{folder}` stand for
             parts of the file's path.
-        encoding: the texts' character set; None = seen by their bytes.
-        text: standard input, where it is read; it comes last.
-        passed: files that are not read, and why.
+        encoding: None = detected from the bytes.
+        text: standard input, if it is read. It comes last.
+        passed: files that cannot be read, such as pipes, with the reason.
         members: members of a uniform cluster -> their connection names, or ''.
         parse: reads one decoded file, with the arguments of `read_states`.
-        projects: the project file of each path that the user gave.
+        projects: the project file of each path that the user specified.
         skipped: files that are deliberately left out, such as backups.
     """
 
@@ -78,15 +78,15 @@ class Sources:
 
     @property
     def count(self) -> int:
-        """Files, standard input included."""
+        """The number of files, including standard input."""
         return len(self.files) + (self.text is not None)
 
     @property
     def are_many(self) -> bool:
-        """Whether workers read them."""
+        """Whether the files are many or large enough to parse in worker processes."""
         if self.text is not None or self.members or len(self.files) <= 1:
             return False
-        return len(self.files) > FEW_FILES or sum(map(_size, self.files)) > FEW_BYTES
+        return len(self.files) > FEW_FILES or sum(map(_file_size, self.files)) > FEW_BYTES
 
 
 def sources_of(
@@ -95,29 +95,29 @@ def sources_of(
     encoding: str | None = None,
     hidden: Sequence[Path] = (),
 ) -> Sources:
-    """The files of some paths, each once, those of a folder in order.
+    """List the files under some paths, each once, and sorted within a folder.
 
     Args:
-        paths: files, folders that are read with their subfolders, less hidden files, and `-`.
-            Pipes and devices are passed over, and links that lead out of the folder given.
-        observer: as in `Sources`.
-        encoding: as in `Sources`.
+        paths: files, folders and `-`. Folders are searched recursively, skipping hidden files,
+            pipes, devices and links that lead out of the folder.
         hidden: files in hidden folders to read as well. They come first, so others override them.
 
     Raises:
-        IngestError: a path is not there, there are no files, or there is no such encoding.
+        IngestError: a path or the encoding does not exist, or there are no files.
     """
     decode(b"", encoding)
     folders = [path for path in paths if str(path) != STANDARD_INPUT]
-    text = _limited(sys.stdin.buffer, _INPUT_NAME) if len(folders) < len(paths) else None
-    listed, passed = _files_in([*hidden, *folders])
-    if not listed and text is None:
+    text = _read_within_limits(sys.stdin.buffer, _INPUT_NAME) if len(folders) < len(paths) else None
+    found, skipped = _readable_files([*hidden, *folders])
+    if not found and text is None:
         places = ", ".join(map(str, paths))
-        why = "; ".join(f"{x.file} is {x.why}" for x in passed[:_NAMED])
+        why = "; ".join(f"{x.file} is {x.why}" for x in skipped[:_MAX_NAMES_IN_ERROR])
         raise IngestError(f"no files in {places}: {why or _REMEDY}")
-    named = "; ".join(_INPUT_NAME if str(path) == STANDARD_INPUT else _name(path) for path in paths)
-    files = tuple(dict.fromkeys(listed))
-    return Sources(files, named, observer, encoding, text, tuple(dict.fromkeys(passed)))
+    description = "; ".join(
+        _INPUT_NAME if str(path) == STANDARD_INPUT else _storable_name(path) for path in paths
+    )
+    files = tuple(dict.fromkeys(found))
+    return Sources(files, description, observer, encoding, text, tuple(dict.fromkeys(skipped)))
 
 
 def definitions_in(
@@ -127,16 +127,16 @@ def definitions_in(
     project: Project | None = None,
     hidden: Sequence[Path] = (),
 ) -> Sources:
-    """List the files as `sources_of` does, with their project file and without backups."""
+    """List the files as `find_sources` does, with their project file and without backups."""
     sources = sources_of(paths, observer, encoding, hidden)
-    given = [x for x in paths if str(x) != STANDARD_INPUT]
-    folders = {x if x.is_dir() else x.parent for x in given}
+    on_disk = [x for x in paths if str(x) != STANDARD_INPUT]
+    folders = {x if x.is_dir() else x.parent for x in on_disk}
     projects = (project,) if project else tuple(map(find_project, sorted(folders)))
     skipped = {
         file: why
-        for folder in filter(Path.is_dir, given)
+        for folder in filter(Path.is_dir, on_disk)
         for file in sources.files
-        if file.is_relative_to(folder) and file not in given
+        if file.is_relative_to(folder) and file not in on_disk
         if (why := why_skipped(file, folder, project_of(projects, str(file))))
     }
     return replace(
@@ -148,66 +148,64 @@ def definitions_in(
 
 
 def may_be_large(paths: Iterable[Path]) -> bool:
-    """Whether files and folders have more than 4 MiB together; of a pipe nobody knows."""
+    """Return whether files and folders may total more than 4 MiB. A pipe's size is unknown."""
     try:
-        files = [file for path in paths for file in _files_of(path)]
-        return not all(x.is_file() for x in files) or sum(map(_size, files)) > _SMALL_WORK_BYTES
-    except OSError:  # told when they are read
+        files = [file for path in paths for file in _list_files(path)]
+        return (
+            not all(x.is_file() for x in files) or sum(map(_file_size, files)) > _SMALL_WORK_BYTES
+        )
+    except OSError:  # Reading them reports the error.
         return True
 
 
-def _files_in(paths: Iterable[Path]) -> tuple[list[Path], list[PassedOver]]:
-    """The files of paths, and what is passed over of them.
-
-    Raises:
-        IngestError: a path is not there.
-    """
+def _readable_files(paths: Iterable[Path]) -> tuple[list[Path], list[PassedOver]]:
+    """Return the readable files under some paths, and the skipped ones with their reasons."""
     files: list[Path] = []
-    passed: list[PassedOver] = []
+    skipped: list[PassedOver] = []
     for path in paths:
         if not path.exists():
             raise IngestError(f"no such file or folder: {path}; {_REMEDY}")
-        for file in _files_of(path):
-            if why := _why_not(file, path):
-                passed.append(PassedOver(_name(file), why))
+        for file in _list_files(path):
+            if why := _why_unreadable(file, path):
+                skipped.append(PassedOver(_storable_name(file), why))
             else:
                 files.append(file)
-    return files, passed
+    return files, skipped
 
 
-def _name(path: Path) -> str:
-    """A path as tables can hold it."""
+def _storable_name(path: Path) -> str:
+    """Return a path as text that a table can store, replacing invalid UTF-8."""
     return str(path).encode(errors="surrogateescape").decode(errors="replace")
 
 
-def _size(path: Path) -> int:
+def _file_size(path: Path) -> int:
     return path.stat().st_size
 
 
-def _files_of(path: Path) -> list[Path]:
-    """A file, or what is in a folder: not the folders in it, nor what is hidden."""
+def _list_files(path: Path) -> list[Path]:
+    """Return a file itself, or all files below a folder that are not hidden."""
     if not path.is_dir():
         return [path]
-    return sorted(file for file in path.rglob("*") if not _is_hidden(file, path))
+    return sorted(file for file in path.rglob("*") if not _is_hidden_or_folder(file, path))
 
 
-def _is_hidden(file: Path, folder: Path) -> bool:
-    """Whether a file or a folder on the way to it is hidden, or it is a folder itself."""
+def _is_hidden_or_folder(file: Path, folder: Path) -> bool:
+    """Return whether a path is a real folder, or it or a parent below `folder` is hidden."""
     hidden = any(part.startswith(".") for part in file.relative_to(folder).parts)
     return hidden or (file.is_dir() and not file.is_symlink())
 
 
-def _why_not(file: Path, given: Path) -> str:
-    """Why a file is passed over; '' = it is read."""
-    if _name(file) != str(file):
+def _why_unreadable(file: Path, root: Path) -> str:
+    """Return why a file that was found under `root` is skipped; '' if it can be read."""
+    if _storable_name(file) != str(file):
         return "a file whose path is not valid UTF-8; rename it"
-    if file != given and file.is_symlink():
+    if file != root and file.is_symlink():
         try:
-            inside = file.resolve(strict=True).is_relative_to(given.resolve())
+            inside = file.resolve(strict=True).is_relative_to(root.resolve())
         except (OSError, RuntimeError):
             return "a broken link"
         if not inside:
-            return f"a link that points outside {given}; specify its target directly"
+            return f"a link that points outside {root}; specify its target directly"
         if file.is_dir():
             return "a link to a folder that is already included"
     return (
@@ -218,7 +216,7 @@ def _why_not(file: Path, given: Path) -> str:
 
 
 def read_here(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
-    """Read the files, as `read_with_notes` does."""
+    """Parse all files and infer their queue managers; `read_with_notes` without the notes."""
     return read_with_notes(sources, on_progress)[0]
 
 
@@ -233,8 +231,12 @@ def read_with_notes(
     owners = Owners(read_files(sources, on_progress)).infer(sources.observer, sources.members)
     if nameless := {x.source: x.error for x in owners.readings if x.error}:
         file, problem = next(iter(nameless.items()))
-        own = [x for x in sources.projects if x.has(file)]
-        raise refusal(problem, [(owners, nameless)], own[0]) if own else IngestError(problem)
+        projects = [x for x in sources.projects if x.has(file)]
+        raise (
+            refusal(problem, [(owners, nameless)], projects[0])
+            if projects
+            else IngestError(problem)
+        )
     check_environments(owners.readings, sources)
     return owners.readings, owners.notes + observer_notes(owners.readings, sources.observer)
 
@@ -247,36 +249,37 @@ def check_environments(readings: Sequence[FileReading], sources: Sources) -> Non
 
 
 def read_files(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
-    """Read each file by itself. One that names no queue manager has an `error`."""
+    """Parse each file by itself. One that names no queue manager has an `error`."""
     readings = []
     read = partial(_read_path, sources=replace(sources, files=()))
     # A caller's own parser can keep state, so it stays in this process.
     is_parallel = sources.are_many and sources.parse is read_states
     results = (map_in_processes if is_parallel else map)(read, sources.files)
     for done, of_file in enumerate(results):
-        if done % _TOLD_EVERY == 0:
+        if done % _PROGRESS_EVERY == 0:
             on_progress("reading", done, sources.count)
         readings += of_file
     if sources.text is not None:
         # It has no file name that an observer's pattern could be filled with.
         observer = None if "{" in (sources.observer or "") else sources.observer
         plain = replace(sources, observer=observer)
-        readings += _read(io.BytesIO(sources.text), _INPUT_NAME, plain)
+        readings += _read_stream(io.BytesIO(sources.text), _INPUT_NAME, plain)
     on_progress("reading", sources.count, sources.count)
     return readings
 
 
 def _read_path(path: Path, sources: Sources) -> list[FileReading]:
+    """Open and parse one file or archive. Raise `IngestError` if it cannot be read."""
     try:
         with path.open("rb") as file:
-            return _read(file, str(path), sources)
+            return _read_stream(file, str(path), sources)
     except OSError as error:
         raise IngestError(
             f"{path} cannot be read ({error.strerror}). Check the path and its permissions"
         ) from error
 
 
-def _read(file: IO[bytes], source: str, sources: Sources) -> list[FileReading]:
+def _read_stream(file: IO[bytes], source: str, sources: Sources) -> list[FileReading]:
     """Read a file, or the members of an archive in the order that they have in a folder."""
     readings = []
     for name, stream in members(file, source):
@@ -286,7 +289,7 @@ def _read(file: IO[bytes], source: str, sources: Sources) -> list[FileReading]:
             )
             readings.append(FileReading(name, (), (link,)))
             continue
-        text = decode(_limited(stream, name), sources.encoding)
+        text = decode(_read_within_limits(stream, name), sources.encoding)
         if text.count("\n") > limits.DUMP_LINES:
             raise LimitError(f"{name} exceeds the limit of {limits.DUMP_LINES:,} lines; split it")
         readings += read_text(text, name, sources)
@@ -294,9 +297,9 @@ def _read(file: IO[bytes], source: str, sources: Sources) -> list[FileReading]:
 
 
 def read_text(text: str, name: str, sources: Sources) -> list[FileReading]:
-    """Read a text with its values, once for each queue manager that the project file gives it."""
+    """Fill in a text's template values, and parse it once for each of its queue managers."""
     project = project_of(sources.projects, name)
-    text = project.filled(text, name)
+    text = project.fill_variables(text, name)
     qmgrs = () if sources.observer else project.entry(name).qmgrs
     first, *others = (sources.parse(text, name, x) for x in qmgrs or [sources.observer])
     if deployment := read_deployment(text, first.source):
@@ -305,7 +308,7 @@ def read_text(text: str, name: str, sources: Sources) -> list[FileReading]:
     return [first, *(x for x in others if x.qmgrs != first.qmgrs)]
 
 
-def _limited(stream: IO[bytes], name: str) -> bytes:
+def _read_within_limits(stream: IO[bytes], name: str) -> bytes:
     """Read a stream to its end, but stop as soon as it exceeds a limit."""
     data = bytearray()
     while block := stream.read(_BLOCK):
@@ -320,19 +323,19 @@ def _limited(stream: IO[bytes], name: str) -> bytes:
 
 
 def passed_over(readings: Iterable[FileReading]) -> list[PassedOver]:
-    """Files of which nothing gives a row, commands that are not carried out, unknown attributes."""
-    passed: list[PassedOver] = []
+    """List files without cluster information, commands not applied, and unknown attributes."""
+    skipped: list[PassedOver] = []
     for reading in readings:
         if reading.needless:
             counts = ", ".join(f"{count} x {kind}" for kind, count in reading.needless.items())
             why = f"it has no cluster information; it contains {counts}"
-            passed.append(PassedOver(reading.source, why))
-        passed += [
+            skipped.append(PassedOver(reading.source, why))
+        skipped += [
             PassedOver(reading.source, _ACTS, line, text) for text, line in reading.actions.items()
         ]
-        passed += [
+        skipped += [
             PassedOver(reading.source, UNKNOWN_ATTRIBUTE, line, keyword)
             for state in reading.states
             for keyword, line in state.unknown.items()
         ]
-    return passed
+    return skipped

@@ -1,4 +1,9 @@
-"""Write one queue manager's rows as files that `clwl ingest` reads back."""
+"""Write one queue manager's rows as files that `clwl ingest` reads back.
+
+Its own objects become commands. Status and its view of the cluster become DISPLAY output.
+
+Source: CONTRACT, "What MQ's texts become", read backwards.
+"""
 
 import re
 from collections import Counter, defaultdict
@@ -30,10 +35,6 @@ from clwl_spark.snapshots.definitions import (
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import columns as c
 
-# MERGED display_rows:
-# Rows as DISPLAY shows them: what a queue manager sees of others, status, subscriptions.
-
-
 Pairs = list[tuple[str, str]]
 
 _MARGIN: Final = "   "
@@ -41,7 +42,7 @@ _COMMANDS: Final = {
     "cluster_channels": "DISPLAY CLUSQMGR(*) ALL\n",
     "queues": "DISPLAY QCLUSTER(*) ALL\n",
 }
-_OF_VIEWER: Final = frozenset(
+_DISPLAY_ONLY_TABLES: Final = frozenset(
     {
         "message_channel_status",
         "listeners",
@@ -51,9 +52,9 @@ _OF_VIEWER: Final = frozenset(
         "subscriptions",
     }
 )
-"""Tables of which all rows are what one queue manager has."""
+"""Tables whose rows are all written as DISPLAY output."""
 
-_HEADS: Final = {
+_HEADER_LINES: Final = {
     "cluster_channels": "AMQ8441I: Display Cluster Queue Manager details.",
     "queues": "AMQ8409I: Display Queue details.",
     "topics": "AMQ8633I: Display topic details.",
@@ -66,54 +67,54 @@ _HEADS: Final = {
 
 
 def displayed(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, list[Omission]]:
-    """The output of DISPLAY commands on one queue manager.
-
-    Args:
-        qmgr: the queue manager.
-        rows: by table name, all rows that belong into its texts.
-
-    Returns:
-        The output, and each row or attribute that DISPLAY cannot show.
-    """
-    seen = {table: _seen(table, table_rows, qmgr) for table, table_rows in rows.items()}
+    """Format a queue manager's rows as DISPLAY output, and also return what that cannot show."""
+    visible = {
+        table: _rows_to_display(table, table_rows, qmgr) for table, table_rows in rows.items()
+    }
     left_out: list[Omission] = []
     objects: list[tuple[str, Pairs]] = []
-    own = [x for x in rows.get("queue_managers", ()) if x.get(c.OBSERVER) == EVERYBODY]
-    objects += _cluster_queue_managers(qmgr, seen, own[0] if own else {}, left_out)
+    defined = [x for x in rows.get("queue_managers", ()) if x.get(c.OBSERVER) == EVERYBODY]
+    objects += _clusqmgr_records(qmgr, visible, defined[0] if defined else {}, left_out)
     for table in ("queues", "topics"):
-        for row in seen.get(table, []):
+        for row in visible.get(table, []):
             unnamed = row.get(c.QTYPE) == "QREMOTE" and row.get(c.RNAME) is None
             if unnamed and row[c.CLUSTER]:
                 why = "DISPLAY does not show RNAME, so ingest will use the queue's name"
                 left_out.append(left_out_of(table, row, c.RNAME, why))
             if row[c.CLUSTER]:
-                objects.append((table, _cluster_object(table, row)))
+                objects.append((table, _cluster_object_record(table, row)))
             else:
                 left_out.append(
                     left_out_of(table, row, "", "DISPLAY output includes only cluster objects")
                 )
 
     for table in ("channel_status", "message_channel_status"):
-        objects += [("channel_status", _status(table, row)) for row in seen.get(table, [])]
+        objects += [
+            ("channel_status", _chstatus_record(table, row)) for row in visible.get(table, [])
+        ]
     objects += [
-        ("listeners", [("LISTENER", x[c.LISTENER]), *_attributes(x, KEYWORDS["listeners"])])
-        for x in seen.get("listeners", [])
+        ("listeners", [("LISTENER", x[c.LISTENER]), *_display_attributes(x, KEYWORDS["listeners"])])
+        for x in visible.get("listeners", [])
         if x.get(c.STATUS)
     ]
-    objects += [("queue_status", _queue_status(row)) for row in seen.get("queue_status", [])]
-    objects += [("application_status", _application(x)) for x in seen.get("application_status", [])]
-    objects += [("subscriptions", _subscription(row)) for row in seen.get("subscriptions", [])]
-    commands = _commands(seen.get("views", []), {table for table, _ in objects}, left_out)
+    objects += [("queue_status", _qstatus_record(row)) for row in visible.get("queue_status", [])]
+    objects += [
+        ("application_status", _apstatus_record(x)) for x in visible.get("application_status", [])
+    ]
+    objects += [
+        ("subscriptions", _subscription_record(row)) for row in visible.get("subscriptions", [])
+    ]
+    commands = _echoed_commands(visible.get("views", []), {table for table, _ in objects}, left_out)
     lines: list[str] = []
     for table, pairs in objects:
-        lines += [commands.pop(table, ""), f"{_HEADS[table]}\n{_columns(pairs)}"]
+        lines += [commands.pop(table, ""), f"{_HEADER_LINES[table]}\n{_format_two_columns(pairs)}"]
     return "".join(lines), left_out
 
 
-def _commands(
+def _echoed_commands(
     views: Sequence[Row], shown_tables: AbstractSet[str], left_out: list[Omission]
 ) -> dict[str, str]:
-    """The commands that show a view to be whole, by table; they stand before its first object."""
+    """Return, by table, the DISPLAY command to print before its objects to mark a view complete."""
     commands: dict[str, str] = {}
     for row in views:
         table = row[c.TABLE]
@@ -125,88 +126,92 @@ def _commands(
     return commands
 
 
-def _seen(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
-    """The rows that no definition says, in the order of their keys."""
-    whole = table in _OF_VIEWER
-    visible = [row for row in rows if whole or row.get(c.OBSERVER) == qmgr]
-    if not whole and table in KEYS:
-        defined = {_object(table, x): x for x in rows if x.get(c.OBSERVER) == EVERYBODY}
+def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
+    """Select a table's rows that become DISPLAY output and not commands, in key order."""
+    is_display_only = table in _DISPLAY_ONLY_TABLES
+    visible = [row for row in rows if is_display_only or row.get(c.OBSERVER) == qmgr]
+    if not is_display_only and table in KEYS:
+        defined = {_object_key(table, x): x for x in rows if x.get(c.OBSERVER) == EVERYBODY}
         visible = [
-            _with_defaults(table, row, defined.get(_object(table, row), {})) for row in visible
+            _with_defaults(table, row, defined.get(_object_key(table, row), {})) for row in visible
         ]
     return sorted(visible, key=lambda row: key_of(table, row))
 
 
-def _object(table: str, row: Row) -> tuple[object, ...]:
-    """What a row is about, whoever sees it."""
+def _object_key(table: str, row: Row) -> tuple[object, ...]:
+    """Return a row's key without its observer."""
     return tuple(row.get(x) for x in KEYS[table] if x != c.OBSERVER)
 
 
 def _with_defaults(table: str, row: Row, defined: Row) -> Row:
-    """A row with MQ's defaults said, where what is left open would be read as it is defined."""
+    """Replace a displayed row's nulls with MQ's defaults where ingest would use the definition."""
     return {
         x: default_of(table, x) if value is None and defined.get(x) is not None else value
         for x, value in row.items()
     }
 
 
-def _cluster_queue_managers(
-    qmgr: str, seen: Mapping[str, Sequence[Row]], own: Row, left_out: list[Omission]
+def _clusqmgr_records(
+    qmgr: str, visible: Mapping[str, Sequence[Row]], definition: Row, left_out: list[Omission]
 ) -> list[tuple[str, Pairs]]:
-    """DISPLAY CLUSQMGR: the channels that a queue manager sees, and the identities it knows.
+    """Build the DISPLAY CLUSQMGR records for the channels and QMIDs that a queue manager sees.
 
-    What it does not show is read as the queue manager's own definition has it, or as MQ's default.
+    Ingest takes what they omit from the queue manager's own definition, or from MQ's defaults.
     """
     table = "cluster_channels"
-    shown_as: list[tuple[str, Pairs]] = []
-    for row in seen.get(table, []):
+    records: list[tuple[str, Pairs]] = []
+    for row in visible.get(table, []):
         deftype = "CLUSRCVR" if row[c.QMGR] == qmgr else "CLUSSDRA"
-        head = _clusqmgr(row[c.QMGR], row[c.CHANNEL], row[c.CLUSTER], deftype)
-        pairs = [*head, *_attributes(row, KEYWORDS["cluster_channels"]), *stamp_pairs(row, "CLUS")]
-        shown_as.append((table, pairs))
-    for row in seen.get("queue_managers", []):
+        head = _clusqmgr_header(row[c.QMGR], row[c.CHANNEL], row[c.CLUSTER], deftype)
+        pairs = [
+            *head,
+            *_display_attributes(row, KEYWORDS["cluster_channels"]),
+            *stamp_pairs(row, "CLUS"),
+        ]
+        records.append((table, pairs))
+    for row in visible.get("queue_managers", []):
         if not row.get(c.QMID):
             left_out.append(
                 left_out_of("queue_managers", row, "", "DISPLAY CLUSQMGR shows the QMID")
             )
             continue
-        read = own if row[c.QMGR] == qmgr else {}
+        read = definition if row[c.QMGR] == qmgr else {}
         left_out += [
             left_out_of("queue_managers", row, name, "DISPLAY CLUSQMGR does not show it")
             for name in KEYWORDS["queue_managers"]
             if name != c.QMID and _value_or_default(row, name) != _value_or_default(read, name)
         ]
         # Shown as a manually defined CLUSSDR, since such a one gives no other row.
-        head = _clusqmgr(row[c.QMGR], "TO.IT", "CLUSTER", "CLUSSDR")
+        head = _clusqmgr_header(row[c.QMGR], "TO.IT", "CLUSTER", "CLUSSDR")
         qmids = filter(None, [row[c.QMID], *(row.get(c.OTHER_QMIDS) or "").split(",")])
-        shown_as += [(table, [*head, ("QMID", x), *stamp_pairs(row, "CLUS")]) for x in qmids]
-    return shown_as
+        records += [(table, [*head, ("QMID", x), *stamp_pairs(row, "CLUS")]) for x in qmids]
+    return records
 
 
 def _value_or_default(row: Row, column: str) -> object:
-    """An attribute of a queue manager; null is MQ's default."""
+    """Return a queue manager's attribute, or MQ's default if it is null."""
     value = row.get(column)
     return default_of("queue_managers", column) if value is None else value
 
 
-def _clusqmgr(qmgr: str, channel: str, cluster: str, deftype: str) -> Pairs:
+def _clusqmgr_header(qmgr: str, channel: str, cluster: str, deftype: str) -> Pairs:
     return [("CLUSQMGR", qmgr), ("CHANNEL", channel), ("CLUSTER", cluster), ("DEFTYPE", deftype)]
 
 
-def _cluster_object(table: str, row: Row) -> Pairs:
-    """A cluster queue or topic."""
+def _cluster_object_record(table: str, row: Row) -> Pairs:
+    """Build the DISPLAY record of a cluster queue or topic."""
     if table == "topics":
         head = [("TOPIC", row[c.TOPIC]), ("TYPE", "CLUSTER")]
         mapping = KEYWORDS["topics"]
     else:
         head = [("QUEUE", row[c.QUEUE]), *_cluster_type(row)]
         mapping = KEYWORDS["queues"]
-    place = [("CLUSQMGR", row[c.QMGR]), ("CLUSTER", row[c.CLUSTER])]
-    return [*head, *place, *_attributes(row, mapping), *stamp_pairs(row, "CLUS")]
+    host = [("CLUSQMGR", row[c.QMGR]), ("CLUSTER", row[c.CLUSTER])]
+    return [*head, *host, *_display_attributes(row, mapping), *stamp_pairs(row, "CLUS")]
 
 
 def _cluster_type(row: Row) -> Pairs:
-    """CLUSQT; a QREMOTE without RNAME is shown as a queue manager alias."""
+    """Return a queue's TYPE and CLUSQT. A QREMOTE with a blank RNAME is a queue manager alias."""
     qtype = row.get(c.QTYPE)
     if qtype is None:
         return []
@@ -214,29 +219,33 @@ def _cluster_type(row: Row) -> Pairs:
     return [("TYPE", "QCLUSTER"), ("CLUSQT", "QMGR" if is_alias else qtype)]
 
 
-def _status(table: str, row: Row) -> Pairs:
+def _chstatus_record(table: str, row: Row) -> Pairs:
     head = [("CHANNEL", row[c.CHANNEL]), ("CHLTYPE", row[c.CHLTYPE])]
-    return [*head, ("RQMNAME", row[c.REMOTE_QMGR]), *_attributes(row, KEYWORDS[table])]
+    return [*head, ("RQMNAME", row[c.REMOTE_QMGR]), *_display_attributes(row, KEYWORDS[table])]
 
 
-def _queue_status(row: Row) -> Pairs:
-    return [("QUEUE", row[c.QUEUE]), ("TYPE", "QUEUE"), *_attributes(row, KEYWORDS["queue_status"])]
+def _qstatus_record(row: Row) -> Pairs:
+    return [
+        ("QUEUE", row[c.QUEUE]),
+        ("TYPE", "QUEUE"),
+        *_display_attributes(row, KEYWORDS["queue_status"]),
+    ]
 
 
-def _application(row: Row) -> Pairs:
+def _apstatus_record(row: Row) -> Pairs:
     head = [("APPLNAME", row[c.APPLNAME]), ("TYPE", row[c.STATUS_TYPE])]
     if keyword := values.SUBJECTS.get(row[c.STATUS_TYPE]):
         head.append((keyword, row[c.SUBJECT]))
-    return [*head, *_attributes(row, KEYWORDS["application_status"])]
+    return [*head, *_display_attributes(row, KEYWORDS["application_status"])]
 
 
-def _subscription(row: Row) -> Pairs:
-    pairs = [("SUB", row[c.SUB_NAME]), *_attributes(row, KEYWORDS["subscriptions"])]
+def _subscription_record(row: Row) -> Pairs:
+    pairs = [("SUB", row[c.SUB_NAME]), *_display_attributes(row, KEYWORDS["subscriptions"])]
     return [*pairs, *stamp_pairs(row, "ALT")]
 
 
-def _attributes(row: Row, mapping: Mapping[str, str]) -> Pairs:
-    """The attributes that are known."""
+def _display_attributes(row: Row, mapping: Mapping[str, str]) -> Pairs:
+    """Return a row's non-null attributes as (keyword, value), given the keyword of each column."""
     return [
         (keyword, shown(column, row[column]))
         for column, keyword in mapping.items()
@@ -244,8 +253,8 @@ def _attributes(row: Row, mapping: Mapping[str, str]) -> Pairs:
     ]
 
 
-def _columns(pairs: Sequence[tuple[str, str]]) -> str:
-    """Attributes in two columns, as runmqsc prints them; a long one has a line of its own."""
+def _format_two_columns(pairs: Sequence[tuple[str, str]]) -> str:
+    """Lay attributes out in two columns, as runmqsc does. A long one gets its own line."""
     lines: list[str] = []
     waiting = ""
     for keyword, value in pairs:
@@ -263,14 +272,6 @@ def _columns(pairs: Sequence[tuple[str, str]]) -> str:
     return "".join(f"{line}\n" for line in [*lines, *([f"{_MARGIN}{waiting}"] if waiting else [])])
 
 
-# MERGED mqsc_writer:
-# Write one queue manager's rows as files that `clwl ingest` reads back.
-#
-# Its own objects become commands. Status and its view of the cluster become DISPLAY output.
-#
-# Source: CONTRACT, "What MQ's texts become", read backwards.
-
-
 _NAME: Final = re.compile(r"[A-Za-z0-9._/%]{1,48}")
 _READ_ONLY: Final = {c.QMID: "QMID", c.QSGNAME: "QSGNAME", c.UNIFORM_CLUSTER: UNIFORM}
 """Attributes that ALTER QMGR does not take; they are written as comments, as dmpmqcfg does."""
@@ -285,14 +286,13 @@ def texts_of(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
     """Return the contents of a queue manager's files, and what they cannot express.
 
     There is one file, unless rows contradict each other: a file can define an object only once.
-
-    Args:
-        qmgr: the queue manager.
-        rows: by table name, those that it is the `row_owners.owner` of; nulls may be absent.
+    `rows` are those of which it is the `row_owner`, by table. Null columns may be absent.
     """
     if not _NAME.fullmatch(qmgr):
         why = f"'{qmgr}' is not a valid queue manager name in MQSC"
-        return [], [left_out_of(table, x, "", why) for table, own in rows.items() for x in own]
+        return [], [
+            left_out_of(table, x, "", why) for table, table_rows in rows.items() for x in table_rows
+        ]
     defined = QmgrDefinitions(qmgr, rows)
     files: dict[int, list[str]] = defaultdict(list)
     files[0] = sorted(
@@ -303,7 +303,7 @@ def texts_of(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
     for definition in defined.objects:
         if number := seen[definition.kind, definition.name]:
             files[number].append(f"* {BESIDE}(an earlier definition of it)")
-        files[number] += _lines(definition)
+        files[number] += _definition_lines(definition)
         seen[definition.kind, definition.name] += 1
     for cluster, is_suspended in defined.suspended.items():
         files[0].append(commands.suspend(cluster) if is_suspended else commands.resume(cluster))
@@ -312,14 +312,14 @@ def texts_of(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
         files[0].append(commands.wrapped(authority_command("SET", row, AUTHADD=granted)))
     files[0] += (commands.wrapped(rule_command(x, "REPLACE")) for x in defined.rules.values())
     others = [x for x in rows.get("subscriptions", ()) if ("sub", x[c.SUB_NAME]) not in seen]
-    shown, left_out = displayed(qmgr, {**rows, "subscriptions": others})
-    files[0] += [shown.rstrip("\n")] if shown else []
+    output, left_out = displayed(qmgr, {**rows, "subscriptions": others})
+    files[0] += [output.rstrip("\n")] if output else []
     head = [f"* Queue manager name: {qmgr}", _WARNING]
     texts = ["\n".join([*head, *lines, ""]) for lines in files.values() if lines]
     return texts, [*defined.left_out, *left_out]
 
 
-def _lines(definition: ObjectDefinition) -> Iterator[str]:
+def _definition_lines(definition: ObjectDefinition) -> Iterator[str]:
     """Yield an object's command, after the comments that ingest reads with it."""
     row = definition.row
     if stamp := stamp_pairs(row, "ALT"):

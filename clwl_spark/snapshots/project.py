@@ -1,4 +1,7 @@
-"""The project file, which maps paths to queue managers and environments."""
+"""The project file, which maps paths to queue managers, environments and template values.
+
+This module also keeps environments apart, and proposes entries for files that cannot be placed.
+"""
 
 import os
 import re
@@ -25,10 +28,6 @@ from clwl_spark.mq.read.owners import (
 from clwl_spark.mq.read.texts import FileReading, read_states
 from clwl_spark.text.encoding import decode
 from clwl_spark.text.parsers import YamlError, load_yaml
-
-# MERGED project:
-# The project file, which maps paths to queue managers and environments and has template values.
-
 
 PROJECT_FILE: Final = ".clwl-project.yml"
 
@@ -88,7 +87,7 @@ class Project:
                 )
         return found
 
-    def filled(self, text: str, file: str) -> str:
+    def fill_variables(self, text: str, file: str) -> str:
         """Replace the variables that have a value for this file, and leave the others."""
         values: dict[str, str] = {}
         for x in self.entry(file).values:
@@ -102,9 +101,11 @@ class Project:
 
         A corrected name in the project file must not look like a removed queue manager.
         """
-        own = load_project(root).entries
-        entries = (*own, *self.entries, *(Entry(x.path, values=x.values) for x in own))
-        files = {x: y for x in _values_files(entries) if (y := _values_in(root, x)) is not None}
+        earlier = load_project(root).entries
+        entries = (*earlier, *self.entries, *(Entry(x.path, values=x.values) for x in earlier))
+        files = {
+            x: y for x in _values_files(entries) if (y := _read_values_file(root, x)) is not None
+        }
         return Project(root, entries, {**self.values_files, **files})
 
 
@@ -125,8 +126,8 @@ def find_project(path: Path) -> Project:
 
 def project_of(projects: Iterable[Project], file: str) -> Project:
     """Return the innermost project with entries that contains a file, or else an empty one."""
-    own = (x for x in projects if x.entries and x.has(file))
-    return max(own, key=lambda x: len(x.root.parts), default=Project(Path()))
+    containing = (x for x in projects if x.entries and x.has(file))
+    return max(containing, key=lambda x: len(x.root.parts), default=Project(Path()))
 
 
 def load_project(root: Path, *, needs_values: bool = False) -> Project:
@@ -138,82 +139,90 @@ def load_project(root: Path, *, needs_values: bool = False) -> Project:
     file = root / PROJECT_FILE
     if not file.is_file():
         return Project(root)
-    document = _yaml(file) or {"files": []}
+    document = _read_yaml(file) or {"files": []}
     if not isinstance(document, dict) or [*document] != ["files"]:
         raise InputError(f"{file} must have one key, files, with a list of entries")
     if not isinstance(items := document["files"] or [], list):
         raise InputError(f"{file}: files must be a list of entries, each with a path")
-    entries = tuple(_entry(x, f"{file}, entry {n}") for n, x in enumerate(items, 1))
+    entries = tuple(_parse_entry(x, f"{file}, entry {n}") for n, x in enumerate(items, 1))
     files = {}
     for name in _values_files(entries):
-        if (values := _values_in(root, name)) is not None:
+        if (values := _read_values_file(root, name)) is not None:
             files[name] = values
         elif needs_values:
             raise InputError(f"{file}: there is no values file {name} in {root}")
     return Project(root, entries, files)
 
 
-def _entry(item: object, place: str) -> Entry:
+def _parse_entry(item: object, location: str) -> Entry:
+    """Validate one entry of a project file. `location` names it in errors."""
     if not isinstance(item, dict) or not isinstance(item.get("path"), str) or not item["path"]:
-        raise InputError(f"{place} needs a path, which is a file, a folder or a pattern")
+        raise InputError(f"{location} needs a path, which is a file, a folder or a pattern")
     for key in (x for x in item if x not in _KEYS):
-        raise InputError(f"{place} has the unknown key {key}; {did_you_mean(key, _KEYS)}")
-    qmgrs, values = _listed(item.get("qmgr")), _listed(item.get("values"))
+        raise InputError(f"{location} has the unknown key {key}; {did_you_mean(key, _KEYS)}")
+    qmgrs, values = _as_list(item.get("qmgr")), _as_list(item.get("values"))
     for name in (x for x in qmgrs if not (isinstance(x, str) and is_qmgr_name(x))):
-        raise InputError(f"{place}: {name} is not a valid queue manager name")
+        raise InputError(f"{location}: {name} is not a valid queue manager name")
     environment, skip = item.get("environment", ""), str(item.get("skip", "")).lower()
     if not isinstance(environment, str) or not re.fullmatch(r"[\w.-]*", environment):
-        raise InputError(f"{place}: environment must be one word, such as prod")
+        raise InputError(f"{location}: environment must be one word, such as prod")
     if skip not in ("", "true", "false"):
-        raise InputError(f"{place}: skip must be true or false")
+        raise InputError(f"{location}: skip must be true or false")
     if not all(isinstance(x, str | dict) for x in values):
-        raise InputError(f"{place}: values must be names with values, a file, or a list of these")
+        raise InputError(
+            f"{location}: values must be names with values, a file, or a list of these"
+        )
     return Entry(
         PurePath(item["path"]).as_posix(),
         tuple(qmgrs),
         environment,
-        tuple(x if isinstance(x, str) else dict(_flat(x)) for x in values),
+        tuple(x if isinstance(x, str) else dict(_flatten_values(x)) for x in values),
         skip == "true" if skip else None,
     )
 
 
-def _listed(value: object) -> list[Any]:
+def _as_list(value: object) -> list[Any]:
+    """Return a list as it is, wrap a single value, and turn an empty one into no values."""
     return value if isinstance(value, list) else [value] if value else []
 
 
 def _values_files(entries: Sequence[Entry]) -> set[str]:
+    """Return the names of the values files that entries refer to."""
     return {y for x in entries for y in x.values if isinstance(y, str)}
 
 
-def _values_in(root: Path, name: str) -> dict[str, str] | None:
-    """Read YAML, JSON or NAME=value lines. Reports are public, so other folders are off limits."""
+def _read_values_file(root: Path, name: str) -> dict[str, str] | None:
+    """Read a file of template values (YAML, JSON or NAME=value); None if it is missing.
+
+    Reports are public, so a file outside `root` counts as missing.
+    """
     file = root / name
     if not (file.is_file() and file.resolve().is_relative_to(root.resolve())):
         return None
     if file.suffix.lower() in (".yml", ".yaml", ".json"):
-        return dict(_flat(_yaml(file)))
-    return {x[1]: x[3] for x in _ASSIGNMENT.finditer(_text(file))}
+        return dict(_flatten_values(_read_yaml(file)))
+    return {x[1]: x[3] for x in _ASSIGNMENT.finditer(_read_text(file))}
 
 
-def _flat(value: object, name: str = "") -> Iterator[tuple[str, str]]:
+def _flatten_values(value: object, name: str = "") -> Iterator[tuple[str, str]]:
     """Yield nested values by dotted name. A value of several lines would shift line numbers."""
     if isinstance(value, dict):
         for key, inner in value.items():
-            yield from _flat(inner, f"{name}.{key}" if name else key)
+            yield from _flatten_values(inner, f"{name}.{key}" if name else key)
     elif isinstance(value, str) and "\n" not in value:
         yield name, value
 
 
-def _text(file: Path) -> str:
+def _read_text(file: Path) -> str:
     try:
         return decode(file.read_bytes(), None)
     except OSError as error:
         raise InputError(f"{file} cannot be read ({error.strerror})") from error
 
 
-def _yaml(file: Path) -> object:
+def _read_yaml(file: Path) -> object:
     try:
-        return load_yaml(_text(file), as_text=True)[1]
+        return load_yaml(_read_text(file), as_text=True)[1]
     except YamlError as error:
         raise InputError(f"{file}:{error.line}: {error}") from error
 
@@ -238,10 +247,6 @@ def _defines_backout_queue(file: Path) -> bool:
         return True  # Reading it reports the error.
 
 
-# MERGED environments:
-# Keep environments apart, and propose a project file for the files that cannot be placed.
-
-
 _STAGE: Final = re.compile(
     r"(?i)(?<![a-z0-9])(?:(?:pre|non)[-_]?prod|dev(?:elopment)?|te?st|qa|sit|uat|perf|sandbox"
     r"|stag(?:e|ing)|stg|prod(?:uction)?|prd)\d*(?![a-z0-9])"
@@ -251,7 +256,7 @@ _SHARED: Final = frozenset({"all", "base", "common", "shared"})
 
 
 def environments_of(files: Iterable[str]) -> dict[str, str]:
-    """Return the environment that each path shows, if the paths show more than one."""
+    """Infer each file's environment from its path; empty unless the paths show several."""
     paths = {x: PurePath(x) for x in files}
     shared = len(os.path.commonprefix([x.parent.parts for x in paths.values()]))  # noqa: RUF071
     found, twins = {}, dict[str, dict[str, str]]()
@@ -296,27 +301,28 @@ class _Proposal:
     qmgr: str = ""
 
     def overlaps(self, other: "_Proposal") -> bool:
+        """Return whether both groups define an object of the same name."""
         return any(
             defined_in(x).keys() & defined_in(y).keys() for x in self.files for y in other.files
         )
 
     def is_peer(self, other: "_Proposal") -> bool:
+        """Return whether the two groups seem to be queue managers that talk to each other."""
         return any(are_peers(x, y) for x in self.files for y in other.files)
 
 
 def refusal(
     problem: str, groups: Iterable[tuple[Owners, Collection[str]]], project: Project
 ) -> IngestError:
-    """Build an error with a note that has the project file to save.
+    """Build an `IngestError` with a note that proposes entries for the project file.
 
     Args:
-        problem: what is wrong.
         groups: the files of each environment, and those of them that need an entry.
         project: the current project file, or an empty one where it belongs.
     """
     entries: dict[str, dict[str, str]] = {}
     for owners, files in groups:
-        for file, entry in _proposed(owners, files).items():
+        for file, entry in _propose_entries(owners, files).items():
             if project.has(file):
                 path = absolute(file).relative_to(project.root).as_posix()
                 entries.setdefault(path, {"path": path, **entry})
@@ -329,40 +335,42 @@ def refusal(
         f"{problem}. Or check the names and environments below, which are guesses, and {action} "
         f"{target}"
     )
-    listed = yaml.safe_dump([entries[x] for x in sorted(entries)], sort_keys=False, width=1 << 16)
-    lines = [f"  {x}" for x in listed.splitlines()]
+    document = yaml.safe_dump([entries[x] for x in sorted(entries)], sort_keys=False, width=1 << 16)
+    lines = [f"  {x}" for x in document.splitlines()]
     error.add_note("\n".join(lines if project.entries else ["files:", *lines]))
     return error
 
 
-def _grouped(owners: Owners, files: Collection[str], default: str) -> list[_Proposal]:
+def _group_files(owners: Owners, files: Collection[str], default: str) -> list[_Proposal]:
     """Group the files of each folder that can run on one queue manager."""
     proposals: list[_Proposal] = []
     for x in (x for x in owners.readings if x.source in files):
         # A shell script can have a variable in place of the name.
         trial = x if x.states else read_states(x.script, x.source, "%") if x.script else x
         path = PurePath(x.source)
-        own = _Proposal([trial], path.parent, path.name.partition(".")[0])
-        own.qmgr = next(iter(x.qmgrs), "") or _likely_name(owners, trial, default)
-        same = (y for y in proposals if (y.folder, y.qmgr) == (own.folder, own.qmgr))
-        if group := next((y for y in same if not y.is_peer(own) and not y.overlaps(own)), None):
+        proposal = _Proposal([trial], path.parent, path.name.partition(".")[0])
+        proposal.qmgr = next(iter(x.qmgrs), "") or _guess_qmgr_name(owners, trial, default)
+        same = (y for y in proposals if (y.folder, y.qmgr) == (proposal.folder, proposal.qmgr))
+        if group := next(
+            (y for y in same if not y.is_peer(proposal) and not y.overlaps(proposal)), None
+        ):
             group.files.append(trial)
         else:
-            proposals.append(own)
+            proposals.append(proposal)
     return proposals
 
 
-def _proposed(owners: Owners, files: Collection[str]) -> dict[str, dict[str, str]]:
+def _propose_entries(owners: Owners, files: Collection[str]) -> dict[str, dict[str, str]]:
     """Guess one queue manager for each folder. Folders that repeat objects are environments."""
     declared = sorted(owners.declared_names())
     default = declared[0] if len(declared) == 1 else ""
-    proposals = _grouped(owners, files, default)
+    proposals = _group_files(owners, files, default)
     top = Path(os.path.commonpath([str(absolute(x.folder)) for x in proposals] or ["/"]))
     peers = {id(x) for pair in combinations(proposals, 2) if pair[0].is_peer(pair[1]) for x in pair}
     for x in proposals:
         is_alone = sum(y.folder == x.folder for y in proposals) == 1
-        words = [*absolute(x.folder).relative_to(top).parts, *([] if is_alone else [x.label])]
-        x.label = re.sub(r"[^\w.-]", "-", "-".join(words) or x.label)
+        parts = [*absolute(x.folder).relative_to(top).parts, *([] if is_alone else [x.label])]
+        x.label = re.sub(r"[^\w.-]", "-", "-".join(parts) or x.label)
         if not x.qmgr and id(x) in peers:
             x.qmgr = re.sub(r"[^A-Z0-9]", "_", x.label.upper())[-48:]
         x.qmgr = x.qmgr or default or "QM1"
@@ -374,7 +382,8 @@ def _proposed(owners: Owners, files: Collection[str]) -> dict[str, dict[str, str
     return entries
 
 
-def _likely_name(owners: Owners, script: FileReading, default: str) -> str:
+def _guess_qmgr_name(owners: Owners, script: FileReading, default: str) -> str:
+    """Guess a script's queue manager from its channels, its path and nearby files; '' if none."""
     path = PurePath(script.source)
     near = [x.deployment for x in owners.readings if PurePath(x.source).parent == path.parent]
     names = {y for x in near if x for y in (*x.resources, *x.names)} - {""}

@@ -1,4 +1,11 @@
-"""The rows that belong to each queue manager, and whether they are complete."""
+"""The rows that belong to each queue manager, and whether they are complete.
+
+A queue manager's DISPLAY of its own objects takes precedence over their definitions (SEMANTICS S2),
+but often shows only a few attributes. The rest are filled in from the definition. The row's source
+records which, so that they can be filled in again when the definition changes.
+
+Source: CONTRACT, "What MQ's texts become", 1.
+"""
 
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
@@ -32,34 +39,27 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-# MERGED row_owners:
-# Rows of the topology by the queue manager whose texts they are part of, as one narrow frame.
-#
-# The tables of the topology differ; where all of them go through one Python function, their rows
-# travel as JSON: (text_of, of, row).
-
-
 TEXT_OF: Final = "text_of"
-"""The queue manager: the owner of everybody's rows, else the one that sees the row so."""
+"""The column with a row's `row_owner`."""
 
 OF: Final = "of"
 ROW: Final = "row"
 
 
 def owner(row: Mapping[str, Any]) -> str:
-    """The queue manager whose text a row is part of."""
+    """Return the queue manager whose files a row belongs in: its observer, or else its definer."""
     observer = row.get(c.OBSERVER, EVERYBODY)
     return str(row[c.QMGR] if observer == EVERYBODY else observer)
 
 
 def owners_of(rows: pa.Table) -> pa.ChunkedArray:
-    """Return the `owner` of each row."""
+    """Return the `row_owner` of each row of an Arrow table."""
     first, *second = (rows[x] for x in (c.OBSERVER, c.QMGR) if x in rows.column_names)
     return pc.if_else(pc.equal(first, EVERYBODY), second[0], first) if second else first
 
 
 def owner_column(table: Table) -> Column:
-    """As `owner`, of a table's rows."""
+    """Return the `row_owner` of a table's rows as a Spark column."""
     if c.OBSERVER not in table.names:
         return F.col(c.QMGR)
     if c.QMGR not in table.names:
@@ -67,15 +67,15 @@ def owner_column(table: Table) -> Column:
     return F.when(F.col(c.OBSERVER) == EVERYBODY, F.col(c.QMGR)).otherwise(F.col(c.OBSERVER))
 
 
-def owned_rows(lake: TableSource, snapshot_id: str) -> DataFrame:
-    """All rows of a snapshot's topology.
+def owned_rows(source: TableSource, snapshot_id: str) -> DataFrame:
+    """Return all rows of a snapshot's tables in one frame, so that one function can process them.
 
-    Grain: one row per row of any table: text_of, of (the table), row (JSON without nulls).
+    Grain: one row per row of any table: its owner, its table, and its JSON without nulls.
     """
     frames = []
     for name in CONTENT:
         columns = [column for column in TABLES[name].names if column != c.SNAPSHOT_ID]
-        rows = lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
+        rows = source.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
         table = F.lit(name).alias(OF)
         row = F.to_json(F.struct(*columns)).alias(ROW)
         frames.append(rows.select(owner_column(TABLES[name]).alias(TEXT_OF), table, row))
@@ -83,37 +83,26 @@ def owned_rows(lake: TableSource, snapshot_id: str) -> DataFrame:
 
 
 def by_table(rows: Sequence[tuple[str, Row]]) -> dict[str, list[Row]]:
-    """(table, row) pairs as rows by table."""
+    """Group (table name, row) pairs by table name."""
     tables: dict[str, list[Row]] = {}
     for table, row in rows:
         tables.setdefault(table, []).append(row)
     return tables
 
 
-# MERGED own_display:
-# What a queue manager's DISPLAY shows of its own objects, beside their definitions.
-#
-# Such a row comes before the definition (SEMANTICS, S2), and often a display shows a few attributes
-# alone: DISPLAY CLUSQMGR tells the QMID of its queue manager and nothing else of it. What it leaves
-# open has the definition's value (`filled`), which its source says, so that the row can be filled
-# anew when the definition changes; what a later text tells of the object is displayed no more.
-#
-# Source: CONTRACT, "What MQ's texts become", 1.
-
-
 Key = tuple[Any, ...]
 Tables = Mapping[str, Sequence[Row]]
 
 TABLES_DISPLAYED: Final = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
-"""The tables with rows of what queue managers display of their own."""
+"""The tables in which a queue manager's display of its own objects has separate rows."""
 
 _FILLED: Final = ", as defined: "
-"""In the source of a displayed row, before the columns that the definition fills."""
+"""In the source of a displayed row, this precedes the columns that the definition filled in."""
 
 _UNDEFINED: Final = frozenset({c.SUSPENDED, c.QMTYPE})
-"""Attributes that a channel's own definition does not tell."""
+"""Attributes that a channel's own definition does not state."""
 
-_PLACES: Final = frozenset({c.SOURCE, c.ALTERED})
+_ORIGIN_COLUMNS: Final = frozenset({c.SOURCE, c.ALTERED})
 _ADVERTISED: Final = {
     QUEUES.name: [c.QTYPE, c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY, c.DEFBIND],
     **{x.name: columns_of(x.name, Role.RULE, Role.SETTING) for x in (CLUSTER_CHANNELS, TOPICS)},
@@ -122,49 +111,41 @@ _ADVERTISED: Final = {
 
 
 def key_of(table: str, row: Mapping[str, Any]) -> Key:
-    """(table, key) of a row; without an observer it is everybody's."""
+    """Return a row's table name followed by its key. A missing observer means the default view."""
     return (table, *map(row.get, KEYS[table], repeat(EVERYBODY)))
 
 
 def own_key(key: Key, qmgr: str) -> Key:
-    """The key of the row that a queue manager displays of an object that it defines; () = none.
-
-    Args:
-        key: (table, key) of the definition.
-        qmgr: the queue manager.
-    """
+    """Convert a definition's key to that of its owner's DISPLAY of it; () if `qmgr` is not that."""
     of_both = KEYS[key[0]][:2] == (c.OBSERVER, c.QMGR)
     return (key[0], qmgr, *key[2:]) if of_both and key[1:3] == (EVERYBODY, qmgr) else ()
 
 
 def is_displayed(row: Mapping[str, Any]) -> bool:
-    """Whether a row is what one queue manager sees, rather than a definition."""
+    """Return whether a row is from one queue manager's view, rather than a definition."""
     return bool(row.get(c.OBSERVER, EVERYBODY) != EVERYBODY)
 
 
 def is_own(row: Mapping[str, Any]) -> bool:
-    """Whether a row is what a queue manager displays of its own."""
+    """Return whether a row is a queue manager's display of one of its own objects."""
     return is_displayed(row) and row[c.OBSERVER] == row.get(c.QMGR)
 
 
 def as_displayed(table: str, row: Row) -> Row:
-    """A row without what a definition filled."""
-    place, is_filled, columns = str(row.get(c.SOURCE) or "").partition(_FILLED)
+    """Undo `fill_from_definition`: return a row with only what DISPLAY showed."""
+    location, is_filled, columns = str(row.get(c.SOURCE) or "").partition(_FILLED)
     if not is_filled:
         return row
-    displayed = {**row, **dict.fromkeys(columns.split(", ")), c.SOURCE: place}
+    displayed = {**row, **dict.fromkeys(columns.split(", ")), c.SOURCE: location}
     is_remote = table == QUEUES.name and displayed[c.QTYPE] == QueueType.QREMOTE
     if is_remote and displayed[c.RNAME] is None:
-        # No display of the cluster shows it, and the queue's own name stands there.
+        # DISPLAY QCLUSTER never shows RNAME, so the queue's own name stands in for it.
         displayed[c.RNAME] = row[c.QUEUE]
     return displayed
 
 
 def own_objects(tables: Tables, qmgr: str) -> dict[str, list[Row]]:
-    """What a queue manager displays of its own, as if that were the definitions.
-
-    Grain: one row per such row, with observer `*`; a table without one is left out.
-    """
+    """Return a queue manager's display of its own objects as rows of the default view, by table."""
     by_table = {
         table: [
             {**row, c.OBSERVER: EVERYBODY}
@@ -176,31 +157,32 @@ def own_objects(tables: Tables, qmgr: str) -> dict[str, list[Row]]:
     return {table: rows for table, rows in by_table.items() if rows}
 
 
-def supersede(rows: dict[Key, Row], key: Key, stated: Row, own: Key) -> None:
-    """Let what a later text tells of an object count against what was displayed of it.
+def supersede(rows: dict[Key, Row], key: Key, stated: Row, display_key: Key) -> None:
+    """Let the attributes that a later file states override an earlier DISPLAY of the object.
 
     Args:
-        rows: (table, key) -> row of a queue manager.
-        key: of the definition.
-        stated: what the text tells.
-        own: key of what is displayed; where it is not there, nothing happens.
+        rows: a queue manager's rows by `row_key`; changed in place.
+        key: the definition's key.
+        display_key: the displayed row's key. Nothing happens if there is no such row.
     """
-    if own not in rows:
+    if display_key not in rows:
         return
-    left = {*KEYS[own[0]], *_PLACES} | {x for x in _UNDEFINED if stated.get(x) is None}
+    left = {*KEYS[display_key[0]], *_ORIGIN_COLUMNS} | {
+        x for x in _UNDEFINED if stated.get(x) is None
+    }
     new = {x: value for x, value in stated.items() if x not in left}
-    shown = rows[own]
+    displayed = rows[display_key]
     if key not in rows:
-        rows[own] = {**shown, **new}
+        rows[display_key] = {**displayed, **new}
         return
-    if c.QTYPE in new and _has_no_rname(shown):
+    if c.QTYPE in new and _has_no_rname(displayed):
         new[c.RNAME] = None
-    # The definition tells the value from now on.
-    rows[own] = {**shown, **dict.fromkeys(new)}
+    # From now on, the definition supplies these values.
+    rows[display_key] = {**displayed, **dict.fromkeys(new)}
 
 
 def _has_no_rname(displayed: Row) -> bool:
-    """Whether a QREMOTE's own name stands for its RNAME, which no display of the cluster shows."""
+    """Return whether a displayed QREMOTE has its own name in place of the RNAME that is unknown."""
     is_remote = displayed.get(c.QTYPE) == QueueType.QREMOTE
     return is_remote and displayed[c.RNAME] == displayed[c.QUEUE]
 
@@ -220,10 +202,6 @@ def filled(table: str, row: Row, definition: Row) -> Row:
         return row
     source = row.get(c.SOURCE) and f"{row[c.SOURCE]}{_FILLED}{', '.join(taken)}"
     return row | taken | {c.SOURCE: source}
-
-
-# MERGED completeness:
-# Decide whether a snapshot has all objects of a queue manager, or only some of them.
 
 
 _LISTED_BY: Final = {QUEUES.name: ("QUEUE", c.QUEUE), TOPICS.name: ("TOPIC", c.TOPIC)}
@@ -248,7 +226,10 @@ class Inventories:
 
     def would_list(self, table: str, qmgr: str, name: str) -> bool:
         """Return whether the host's own files would define an object if it existed."""
-        if table not in _LISTED_BY or (capture := (qmgr, _LISTED_BY[table][0])) not in self._whole:
+        if (
+            table not in _LISTED_BY
+            or (capture := (qmgr, _LISTED_BY[table][0])) not in self._complete_captures
+        ):
             return False
         if (CAPTURES.name, *capture) in self.stated:
             return True
@@ -257,11 +238,13 @@ class Inventories:
         return observers.isdisjoint((EVERYBODY, qmgr)) and (self.merging or bool(observers))
 
     @cached_property
-    def _whole(self) -> set[tuple[str, str]]:
+    def _complete_captures(self) -> set[tuple[str, str]]:
+        """The (queue manager, subject) of each capture that lists all objects."""
         return {(x[c.QMGR], x[c.SUBJECT]) for x in self.captures.to_pylist() if x[c.WHOLE]}
 
     @cached_property
     def _earlier_observers(self) -> dict[Key, set[str]]:
+        """The observers that had each (table, queue manager, name) before the new files."""
         found: dict[Key, set[str]] = {}
         for table, (_, name) in _LISTED_BY.items():
             for row in self.earlier[table].select([c.OBSERVER, c.QMGR, name]).to_pylist():
@@ -296,9 +279,13 @@ def note_completeness(
             return False
         blank = dict.fromkeys(x for x in QUEUE_MANAGERS.names if x != c.SNAPSHOT_ID)
         rows[key] = {**blank, c.OBSERVER: EVERYBODY, c.QMGR: qmgr, c.SOURCE: source}
-    rows[key][c.QUEUES_COMPLETE] = _is_complete(states, earlier, merging=merging)
+    rows[key][c.QUEUES_COMPLETE] = _are_queues_complete(states, earlier, merging=merging)
     is_script = scripted and not any(DUMP in x.captured or x.rejects for x in states)
-    if is_script and (merging or not any(earlier.values())) and _is_whole_script(states, earlier):
+    if (
+        is_script
+        and (merging or not any(earlier.values()))
+        and _scripts_define_all_queues(states, earlier)
+    ):
         capture = {
             c.QMGR: qmgr,
             c.SUBJECT: SCRIPT,
@@ -311,14 +298,16 @@ def note_completeness(
     return is_implied and source is not None and rows[key].get(c.SOURCE) == source
 
 
-def _is_complete(states: Sequence[TextState], earlier: Tables, *, merging: bool) -> bool | None:
-    """Return the value of `queues_complete`; None stays in snapshots of earlier releases."""
+def _are_queues_complete(
+    states: Sequence[TextState], earlier: Tables, *, merging: bool
+) -> bool | None:
+    """Return whether all of a queue manager's queues are known. Earlier releases left it None."""
     objects = [x for state in states for x in state.objects.values() if not x.implied]
     scripted = [x for x in objects if not x.shown]
     if any(PARTIAL in x.attributes for x in scripted):
         return False
     is_dump = any(x.kind == "qmgr" and not x.is_change for x in scripted)
-    if is_dump or _all_displayed(states):
+    if is_dump or _display_lists_all_queues(states):
         return True
     heads, queues = (
         [x for x in earlier.get(table.name, ()) if x[c.OBSERVER] == EVERYBODY]
@@ -329,22 +318,22 @@ def _is_complete(states: Sequence[TextState], earlier: Tables, *, merging: bool)
         before = False
     # A script lists all queues unless it is a change to a base, or other queues are known.
     is_first = merging or not any(earlier.values())
-    return (is_first and _is_whole_script(states, earlier)) or before
+    return (is_first and _scripts_define_all_queues(states, earlier)) or before
 
 
-def _is_whole_script(states: Sequence[TextState], earlier: Tables) -> bool:
-    """Check that scripts define every queue that is known, apart from MQ's own."""
+def _scripts_define_all_queues(states: Sequence[TextState], earlier: Tables) -> bool:
+    """Return whether scripts define every known queue, apart from MQ's own."""
     objects = [x for state in states for x in state.objects.values() if not x.implied]
     scripted = [x for x in objects if not x.shown]
-    known = {x.name for x in objects if x.kind == "queue"}
-    known |= {x[c.QUEUE] for x in earlier.get(QUEUES.name, ()) if x[c.OBSERVER] == EVERYBODY}
-    others = known - {x.name for x in scripted if x.kind == "queue"}
+    queues = {x.name for x in objects if x.kind == "queue"}
+    queues |= {x[c.QUEUE] for x in earlier.get(QUEUES.name, ()) if x[c.OBSERVER] == EVERYBODY}
+    others = queues - {x.name for x in scripted if x.kind == "queue"}
     is_partial = any(PARTIAL in x.attributes for x in scripted)
     return bool(scripted) and not is_partial and all(x.startswith("SYSTEM.") for x in others)
 
 
-def _all_displayed(states: Sequence[TextState]) -> bool:
-    """Check that DISPLAY listed all queues, with the USAGE that identifies transmission queues."""
+def _display_lists_all_queues(states: Sequence[TextState]) -> bool:
+    """Return whether DISPLAY listed all queues, with the USAGE that marks transmission queues."""
     usable = [x for x in states if "queue" not in x.unread and QUEUES.name not in x.refused]
     local = [x for state in usable for x in state.objects.values() if x.subtype == "QLOCAL"]
     with_usage = {x.name for x in local if "USAGE" in x.attributes}

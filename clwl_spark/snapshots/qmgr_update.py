@@ -1,4 +1,16 @@
-"""Apply one queue manager's files to the rows that a snapshot has for it."""
+"""Apply one queue manager's files to the rows that a snapshot has for it.
+
+A file states a whole row (DEFINE), states part of one (DISPLAY) or changes one (ALTER, SUSPEND).
+Other attributes stay as they were. Of two statements, the one with the newer ALTDATE or CLUSDATE
+counts, or else the one that is ingested later. A later change to a definition also applies to the
+queue manager's own DISPLAY of the object (see `qmgr_rows`).
+
+Throughout, `rows` are the queue manager's rows by `row_key`, and are changed in place. `states` are
+its parsed files. `merging` means that the files add to the snapshot's input; otherwise they are a
+later change.
+
+Source: CONTRACT, "What MQ's texts become", 1, 2, 4, 6, 8, 9 and 10.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
@@ -51,10 +63,6 @@ from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
 
-# MERGED cluster_moves:
-# Objects that a text has in other clusters than before: pure Python.
-
-
 _CHANNELS: Final = {
     "cluster_channels": ("CLUSRCVR",),
     "cluster_senders": ("CLUSSDR",),
@@ -64,16 +72,10 @@ _CHANNELS: Final = {
 
 
 def move(rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, merging: bool) -> None:
-    """Drop the rows of objects in clusters that a text no longer has them in.
+    """Drop the rows of objects in clusters that the new rows, `merged`, no longer put them in.
 
-    The other attributes of a row that is told in part go along to its new cluster, or to one more;
-    so does what was displayed before of an object that a later text moves.
-
-    Args:
-        rows: (table, key) -> row of the queue manager.
-        qmgr: the queue manager.
-        merged: what its texts tell.
-        merging: the texts are no later than the rows.
+    A partly stated row takes its other attributes along to its new cluster. So does an earlier
+    DISPLAY of an object that a later file moves.
     """
     if not rows:
         return
@@ -92,12 +94,14 @@ def move(rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, mergi
         elsewhere = [key for key in old_keys if key[-1] not in clusters]
         if not all(row.knows(c.CLUSTER) for row in new_rows):
             continue
-        _leave(rows, elsewhere, new_rows)
-        _join(rows, [key for key in earlier.get(name, []) if key in rows], new_rows)
+        _leave_clusters(rows, elsewhere, new_rows)
+        _join_clusters(rows, [key for key in earlier.get(name, []) if key in rows], new_rows)
 
 
-def _leave(rows: dict[Key, Row], elsewhere: Sequence[Key], new_rows: Sequence[SourcedRow]) -> None:
-    """Drop an object's rows elsewhere, unless they are newer than the ones that move it."""
+def _leave_clusters(
+    rows: dict[Key, Row], elsewhere: Sequence[Key], new_rows: Sequence[SourcedRow]
+) -> None:
+    """Drop an object's rows in its former clusters, unless they are newer than the new rows."""
     newest = max(row.stamp for row in new_rows)
     for key in elsewhere:
         if is_newer(rows[key], newest):
@@ -109,8 +113,10 @@ def _leave(rows: dict[Key, Row], elsewhere: Sequence[Key], new_rows: Sequence[So
                 rows.setdefault((*key[:-1], cluster), {**old, c.CLUSTER: cluster})
 
 
-def _join(rows: dict[Key, Row], old_keys: Sequence[Key], new_rows: Sequence[SourcedRow]) -> None:
-    """Let a row of a cluster that is new have what is known of the object in one that stays."""
+def _join_clusters(
+    rows: dict[Key, Row], old_keys: Sequence[Key], new_rows: Sequence[SourcedRow]
+) -> None:
+    """Copy an object's attributes from a cluster that it stays in to each one that it joins."""
     for key in sorted(old_keys):
         for row in new_rows:
             if row.partial and not is_newer(rows[key], row.stamp):
@@ -119,42 +125,31 @@ def _join(rows: dict[Key, Row], old_keys: Sequence[Key], new_rows: Sequence[Sour
 
 
 def take_out(rows: dict[Key, Row], states: Sequence[TextState], *, merging: bool) -> bool:
-    """Drop the rows of channels that a text has in no cluster, or of another type.
-
-    No row of the text takes their place.
-
-    Args:
-        rows: (table, key) -> row of the queue manager.
-        states: its texts.
-        merging: the texts are no later than the rows.
-
-    Returns:
-        Whether there were any.
-    """
+    """Drop the rows of channels that left all clusters or changed type; return whether any did."""
     qmgr = states[0].qmgr
     observers = (EVERYBODY,) if merging else (EVERYBODY, qmgr)
-    channels = _channels(states) if rows else {}
+    channels = _final_channels(states) if rows else {}
     gone = [
         key
         for key, row in rows.items()
         if key[0] in _CHANNELS
         and row[c.QMGR] == qmgr
         and row.get(c.OBSERVER, EVERYBODY) in observers
-        and _is_out(key[0], row, channels.get(row[c.CHANNEL]))
+        and _no_longer_belongs(key[0], row, channels.get(row[c.CHANNEL]))
     ]
     for key in gone:
         del rows[key]
     return bool(gone)
 
 
-def _channels(states: Sequence[TextState]) -> dict[str, Definition]:
-    """The channels that texts have in the end, by name."""
+def _final_channels(states: Sequence[TextState]) -> dict[str, Definition]:
+    """Return each channel's definition after all files, by name."""
     definitions = (x for state in together(states) for x in state.objects.values())
     return {x.name: x for x in definitions if x.kind == "channel"}
 
 
-def _is_out(table: str, row: Row, new: Definition | None) -> bool:
-    """Whether a channel's definition, no older than a row, is none of the row's table."""
+def _no_longer_belongs(table: str, row: Row, new: Definition | None) -> bool:
+    """Return whether a definition, no older than a channel's row, removes it from its table."""
     if new is None or new.implied or is_newer(row, stamp(new.attributes, "ALT")):
         return False
     if new.subtype not in _CHANNELS[table]:
@@ -166,23 +161,12 @@ def _is_out(table: str, row: Row, new: Definition | None) -> bool:
 
 
 def is_newer(old: Mapping[str, Any], timestamp: str) -> bool:
-    """True where MQ says that a row was altered after this moment."""
+    """Return whether a row was altered after a timestamp. False if either time is unknown."""
     return bool(timestamp) and (old.get(c.ALTERED) or "") > timestamp
 
 
-# MERGED memberships:
-# What a queue manager is in its clusters, where its own channels' rows leave that open.
-#
-# Source: CONTRACT, "What MQ's texts become", 2, 4 and 10.
-
-
 def say_memberships(rows: Mapping[Key, Row], states: Sequence[TextState]) -> None:
-    """Say of own channels that are only displayed what texts say of the queue manager.
-
-    Args:
-        rows: (table, key) -> row of the queue manager; they are changed.
-        states: its texts.
-    """
+    """Fill in QMTYPE and SUSPEND on a queue manager's CLUSRCVRs that only DISPLAY shows."""
     displayed = [
         row
         for key, row in rows.items()
@@ -202,37 +186,24 @@ def say_memberships(rows: Mapping[Key, Row], states: Sequence[TextState]) -> Non
 
 
 def seen_of_new_repository(rows: Mapping[Key, Row], earlier: Tables, qmgr: str) -> set[Key]:
-    """What a queue manager shows of others in clusters of which it is a full repository since now.
+    """Return the keys of a queue manager's view of clusters whose full repository it has become.
 
-    Of texts that are merged it does not matter which come first. A later text (`--base`) does not
-    make what was shown before it newer than what has changed meanwhile.
-
-    Args:
-        rows: (table, key) -> row of the queue manager, after its texts.
-        earlier: its rows before them, by table.
-        qmgr: the queue manager.
-
-    Returns:
-        Keys of `rows`.
+    Those rows then count as newly stated, so that the order of merged files does not matter. This
+    is not done for a later change (`--base`), which must not make old output override newer facts.
     """
-    before = _full_in(earlier.get(CLUSTER_CHANNELS.name, ()), qmgr)
+    before = _repository_clusters(earlier.get(CLUSTER_CHANNELS.name, ()), qmgr)
     channels = [row for key, row in rows.items() if key[0] == CLUSTER_CHANNELS.name]
-    anew = _full_in(channels, qmgr) - before
+    added = _repository_clusters(channels, qmgr) - before
     return {
         key
         for key, row in rows.items()
-        if key[0] in TABLES_SHOWN and key[1] == qmgr != key[2] and row[c.CLUSTER] in anew
+        if key[0] in TABLES_SHOWN and key[1] == qmgr != key[2] and row[c.CLUSTER] in added
     }
 
 
-def _full_in(channels: Sequence[Row], qmgr: str) -> set[str]:
+def _repository_clusters(channels: Sequence[Row], qmgr: str) -> set[str]:
+    """Return the clusters of which a queue manager is a full repository, by its channels' rows."""
     return {cluster for name, cluster in full_repositories(channels) if name == qmgr}
-
-
-# MERGED namelists:
-# Name lists that a later text changes: snapshots of earlier releases do not store them.
-#
-# Source: CONTRACT, "What MQ's texts become", 8.
 
 
 _LISTS: Final = ("CLUSNL", "REPOSNL")
@@ -240,16 +211,12 @@ _SHARED: Final = ("CLUSTER", "REPOS", *_LISTS)
 
 
 def without_use(base: TextState, states: Sequence[TextState]) -> Iterator[Reject]:
-    """Name lists that a text defines while objects that only the snapshot has may hang on them.
+    """Reject the namelists that files define while objects in the snapshot may depend on them.
 
-    Which of them do is not known, so that such a definition moves nothing: it is a reject, like
-    an ALTER of it.
-
-    Args:
-        base: what the snapshot has of the queue manager.
-        states: the texts.
+    Snapshots of earlier releases do not store which objects use a namelist, so such a definition
+    could move nothing. `base` has the queue manager's earlier definitions.
     """
-    anew = {key for state in states for key, x in state.objects.items() if not x.implied}
+    redefined = {key for state in states for key, x in state.objects.items() if not x.implied}
     # A script's ALTER QMGR is never whole, but any REPOSNL in it was stored.
     is_current = any(
         INCOMPLETE not in x.attributes for x in base.objects.values() if x.kind == "channel"
@@ -257,18 +224,18 @@ def without_use(base: TextState, states: Sequence[TextState]) -> Iterator[Reject
     unknown = (
         x
         for key, x in base.objects.items()
-        if key not in anew
+        if key not in redefined
         and INCOMPLETE in x.attributes
         and not (x.kind == "qmgr" and is_current)
         and not any(PREFIX + name in x.attributes for name in _LISTS)
     )
-    clusters = [set(_clusters(x, base)) for x in unknown]
+    clusters = [set(_object_clusters(x, base)) for x in unknown]
     used = {name for kind, name in base.objects if kind == "namelist"}
-    used |= {x for state in states for x in _lists_used(state)}
-    used |= {x for state in states for script in state.open for x in _lists_named(script)}
+    used |= {x for state in states for x in _namelists_in_file(state)}
+    used |= {x for state in states for script in state.open for x in _namelists_in_command(script)}
     for state in states:
         for namelist in state.objects.values():
-            names = _names(namelist)
+            names = _namelist_members(namelist)
             if names and namelist.name not in used and any(x and x != names for x in clusters):
                 reason = (
                     f"the snapshot has no namelists, so changing {namelist.name} has no effect. "
@@ -278,32 +245,34 @@ def without_use(base: TextState, states: Sequence[TextState]) -> Iterator[Reject
                 yield Reject(state.source, namelist.line, f"NAMELIST({namelist.name})", reason)
 
 
-def _names(definition: Definition) -> set[str]:
-    """What a name list says that is defined, and not only shown."""
+def _namelist_members(definition: Definition) -> set[str]:
+    """Return the names in a namelist that is defined, not only displayed; else nothing."""
     if definition.kind != "namelist" or definition.shown:
         return set()
     return set(cook_list(definition.attributes.get("NAMES", ""))) - {""}
 
 
-def _clusters(definition: Definition, base: TextState) -> list[str]:
-    """The clusters of an object of the snapshot."""
+def _object_clusters(definition: Definition, base: TextState) -> list[str]:
+    """Return the clusters that an object names, directly or through a namelist in `base`."""
     clusters: list[str] = []
     for keyword in _SHARED:
         value = definition.attributes.get(keyword, "")
-        listed = base.objects.get(("namelist", value)) if keyword in _LISTS else None
-        clusters += cook_list(listed.attributes["NAMES"]) if listed else [value] if value else []
+        namelist = base.objects.get(("namelist", value)) if keyword in _LISTS else None
+        clusters += (
+            cook_list(namelist.attributes["NAMES"]) if namelist else [value] if value else []
+        )
     return clusters
 
 
-def _lists_used(state: TextState) -> Iterator[str]:
-    """The name lists that a text's definitions, and its SUSPEND and RESUME, name."""
+def _namelists_in_file(state: TextState) -> Iterator[str]:
+    """Yield the namelists that a file's definitions, SUSPEND and RESUME commands refer to."""
     for definition in state.objects.values():
         yield from (definition.attributes[x] for x in _LISTS if x in definition.attributes)
     yield from (name for keyword, name in state.suspensions if keyword in _LISTS)
 
 
-def _lists_named(script: Script) -> Iterator[str]:
-    """The name lists that a command about an object of another text names."""
+def _namelists_in_command(script: Script) -> Iterator[str]:
+    """Yield the namelists that one command refers to; none if it cannot be parsed."""
     try:
         attributes = parse(script.text, lenient=True).attributes
     except PieceRefusedError:
@@ -311,23 +280,8 @@ def _lists_named(script: Script) -> Iterator[str]:
     yield from (attributes[x] for x in _LISTS if x in attributes)
 
 
-# MERGED qmgr_update:
-# What texts of one queue manager make of the rows that a snapshot has of it: pure Python.
-#
-# A text tells a row whole (a DEFINE), in part (a DISPLAY) or changes it (an ALTER, a SUSPEND). What
-# it does not tell stays as it was; of two tellings the one with the newer ALTDATE or CLUSDATE
-# counts, and where MQ does not tell both, the one that is ingested later.
-#
-# What a queue manager's DISPLAY shows of its own objects comes before their definitions (SEMANTICS,
-# S2), and often it shows a few attributes alone: what it leaves open has the definition's value,
-# and
-# what a later text changes of the definition is changed there as well.
-#
-# Source: CONTRACT, "What MQ's texts become", 1, 6, 8 and 9.
-
-
 _EARLIER: Final = "\0earlier"
-"""Source of definitions that come of the snapshot's rows; no file can have this name."""
+"""The source of definitions that are rebuilt from the snapshot. No file can have this name."""
 
 _IDENTITY: Final = frozenset({c.QMID, c.QSGNAME, c.UNIFORM_CLUSTER})
 _KINDS: Final = {table: x.kind for table, x in OBJECT_TABLES.items()}
@@ -337,14 +291,13 @@ UNCOUNTED: Final = ("captures", TABLE)
 
 @dataclass(slots=True)
 class SettledRows:
-    """The rows of one queue manager after its texts.
+    """The rows of one queue manager after its files were applied.
 
     Attributes:
-        rows: (table, key) -> row, with `source` and `altered`; those that stay included.
-        given: rows that the texts gave or changed, by table.
-        rejects: what could not be used.
-        used: whether any part of the texts could be.
-        stated_keys: keys of the rows that the texts tell, as a whole or in part.
+        rows: by `row_key`, including the unchanged ones.
+        given: how many rows the files supplied or changed, by table.
+        used: whether any part of the files could be used.
+        stated_keys: the keys of the rows that the files state, wholly or in part.
     """
 
     rows: dict[Key, Row]
@@ -354,7 +307,7 @@ class SettledRows:
     stated_keys: set[Key] = field(default_factory=set)
 
     def count(self, table: str) -> None:
-        """Note a row that the texts gave."""
+        """Count one row that the files supplied for a table."""
         self.given[table] = self.given.get(table, 0) + 1
         self.used |= table not in UNCOUNTED
 
@@ -374,7 +327,7 @@ class Neighbours:
 
     @classmethod
     def of(cls, base: Mapping[str, pa.Table], states: Iterable[TextState]) -> "Neighbours":
-        """Collect them from a snapshot's tables and from the files that change it."""
+        """Collect receivers and cluster topics from a snapshot's tables and the new files."""
         found = cls()
         for row in base["topics"].to_pylist() if "topics" in base else ():
             if row[c.CLUSTER] and row[c.TOPICSTR] is not None:
@@ -385,10 +338,10 @@ class Neighbours:
                 found.receivers.setdefault(row[c.CHANNEL], {})[row[c.QMGR]] = row[c.CONNAME] or ""
         for state in states:
             found.topics.update(cluster_topics(state))
-            for own in (x for x in state.objects.values() if x.subtype == "CLUSRCVR"):
-                found.receivers.setdefault(own.name, {})[state.qmgr] = own.attributes.get(
+            for receiver in (x for x in state.objects.values() if x.subtype == "CLUSRCVR"):
+                found.receivers.setdefault(receiver.name, {})[state.qmgr] = receiver.attributes.get(
                     "CONNAME"
-                ) or found.receivers.get(own.name, {}).get(state.qmgr, "")
+                ) or found.receivers.get(receiver.name, {}).get(state.qmgr, "")
         return found
 
 
@@ -400,221 +353,214 @@ def settle(
     *,
     merging: bool,
 ) -> SettledRows:
-    """Bring the rows of one queue manager up to what its texts say.
-
-    Args:
-        qmgr: the queue manager.
-        states: what each text says of it, in order.
-        earlier: rows of the snapshot that its texts can be about (`row_owners.owner`), by table.
-        neighbours: objects of other queue managers.
-        merging: the texts are added to what the rows were made of; else they are later.
-    """
+    """Apply a queue manager's parsed files, in order, to its `earlier` rows by table."""
     earlier = {
         t: [as_displayed(t, row) if is_own(row) else row for row in rows]
         for t, rows in earlier.items()
     }
-    settled = SettledRows({key_of(t, row): {**row} for t, rows in earlier.items() for row in rows})
+    updated = SettledRows({key_of(t, row): {**row} for t, rows in earlier.items() for row in rows})
     base = earlier_state(earlier, qmgr, _EARLIER)
     states = [with_repository_names(x, neighbours.receivers) for x in states]
     base.cluster_topics.update(neighbours.topics)
-    fresh, after, rejects = _rows_of_texts(base, states)
-    _change(settled, _before(base), after, _places(states))
+    fresh, after, rejects = _run_files_on_base(base, states)
+    _apply_commands(updated, _base_rows(base), after, _command_locations(states))
     if not merging:
         displayed = earlier_state(own_objects(earlier, qmgr), qmgr, _EARLIER)
-        rejects = _change_displayed(settled, displayed, states, rejects)
+        rejects = _apply_commands_to_display(updated, displayed, states, rejects)
     rejects += without_use(base, states)
-    merged, conflicts = merge(_with_remote(fresh, settled, neighbours.receivers))
-    settled.rejects += [*rejects, *conflicts]
-    settled.used |= take_out(settled.rows, states, merging=merging)
-    move(settled.rows, qmgr, merged, merging=merging)
-    _forget_outdated(settled, qmgr, merged)
+    merged, conflicts = merge(_with_remote_qmgrs(fresh, updated, neighbours.receivers))
+    updated.rejects += [*rejects, *conflicts]
+    updated.used |= take_out(updated.rows, states, merging=merging)
+    move(updated.rows, qmgr, merged, merging=merging)
+    _drop_replaced_status(updated, qmgr, merged)
     if not merging:
-        _forget_unlisted(settled, merged)
-    _take_all(settled, qmgr, merged, merging=merging)
-    say_memberships(settled.rows, states)
-    if note_completeness(settled.rows, states, earlier, merging=merging):
-        settled.count("queue_managers")
+        _drop_unlisted_status(updated, merged)
+    _apply_rows(updated, qmgr, merged, merging=merging)
+    say_memberships(updated.rows, states)
+    if note_completeness(updated.rows, states, earlier, merging=merging):
+        updated.count("queue_managers")
     if merging:
-        settled.stated_keys |= seen_of_new_repository(settled.rows, earlier, qmgr)
+        updated.stated_keys |= seen_of_new_repository(updated.rows, earlier, qmgr)
     refused = {(x.file, x.line) for x in rejects}
-    settled.used = settled.used or any(
+    updated.used = updated.used or any(
         state.suspensions
         or state.rules
         or any((state.source, x.line) not in refused for x in state.open)
         for state in states
     )
-    existing = {(_KINDS[key[0]], _object_name(key)) for key in settled.rows if key[0] in _KINDS}
-    settled.rejects = [_with_consequence(x, existing) for x in settled.rejects]
-    return settled
+    existing = {(_KINDS[key[0]], _object_name(key)) for key in updated.rows if key[0] in _KINDS}
+    updated.rejects = [_with_consequence(x, existing) for x in updated.rejects]
+    return updated
 
 
-def _take_all(
-    settled: SettledRows, qmgr: str, rows: Sequence[SourcedRow], *, merging: bool
+def _apply_rows(
+    updated: SettledRows, qmgr: str, rows: Sequence[SourcedRow], *, merging: bool
 ) -> None:
-    # Definitions first: what these texts display of the same objects is no older.
+    """Apply all rows that the files state, and let later ones override earlier DISPLAY output."""
+    # Definitions go first, because DISPLAY output in the same files is at least as new.
     for row in sorted(rows, key=lambda x: is_displayed(x.values)):
-        settled.count(row.table)
-        for key, targeted in _aimed_at(settled, row):
-            stated = _take(settled, row, key, targeted)
-            if not (merging or is_newer(settled.rows.get(own_key(key, qmgr), {}), row.stamp)):
-                supersede(settled.rows, key, stated, own_key(key, qmgr))
+        updated.count(row.table)
+        for key, targeted in _target_keys(updated, row):
+            stated = _apply_row(updated, row, key, targeted)
+            if not (merging or is_newer(updated.rows.get(own_key(key, qmgr), {}), row.stamp)):
+                supersede(updated.rows, key, stated, own_key(key, qmgr))
 
 
-def _forget_outdated(settled: SettledRows, qmgr: str, rows: Sequence[SourcedRow]) -> None:
+def _drop_replaced_status(updated: SettledRows, qmgr: str, rows: Sequence[SourcedRow]) -> None:
     """Drop the records that new output replaces: refused DISPLAYs, and application status."""
     for table in {row.table for row in rows if row.partial}:
-        if settled.rows.get(("views", qmgr, table), {}).get(c.WHOLE) is False:
-            del settled.rows["views", qmgr, table]
+        if updated.rows.get(("views", qmgr, table), {}).get(c.WHOLE) is False:
+            del updated.rows["views", qmgr, table]
     # Instances come and go, so those of an application or a channel are replaced together.
     tables = ("application_status", "message_channel_status")
-    shown = {key_of(x.table, x.values) for x in rows if x.table in tables}
-    types = {key[:-1] for key in shown}
-    for key in [x for x in settled.rows if x[:-1] in types and x not in shown]:
-        del settled.rows[key]
+    displayed = {key_of(x.table, x.values) for x in rows if x.table in tables}
+    types = {key[:-1] for key in displayed}
+    for key in [x for x in updated.rows if x[:-1] in types and x not in displayed]:
+        del updated.rows[key]
 
 
-def _forget_unlisted(settled: SettledRows, rows: Sequence[SourcedRow]) -> None:
+def _drop_unlisted_status(updated: SettledRows, rows: Sequence[SourcedRow]) -> None:
     """Drop the earlier status of whatever a later, complete DISPLAY no longer lists."""
-    whole = {x.values[c.SUBJECT] for x in rows if x.table == "captures" and x.values[c.WHOLE]}
-    if not whole:
+    complete = {x.values[c.SUBJECT] for x in rows if x.table == "captures" and x.values[c.WHOLE]}
+    if not complete:
         return
     listed = {key_of(x.table, x.values) for x in rows}
-    for key, row in [*settled.rows.items()]:
-        if key[0].endswith("channel_status") and "CHSTATUS" in whole and key not in listed:
+    for key, row in [*updated.rows.items()]:
+        if key[0].endswith("channel_status") and "CHSTATUS" in complete and key not in listed:
             # DISPLAY CHSTATUS never lists inactive channels; those rows are from CLUSQMGR.
             if row[c.STATUS] != DEFAULT_STATUS:
-                del settled.rows[key]
-                settled.used = True
-        elif key[0] == "listeners" and "LSSTATUS" in whole:
+                del updated.rows[key]
+                updated.used = True
+        elif key[0] == "listeners" and "LSSTATUS" in complete:
             row[c.STATUS] = None
-        elif key[0] == "queue_managers" and "CLUSQMGR" in whole:
+        elif key[0] == "queue_managers" and "CLUSQMGR" in complete:
             row[c.OTHER_QMIDS] = None
 
 
 def _with_consequence(reject: Reject, existing: AbstractSet[tuple[str, str]]) -> Reject:
-    """A rejected DEFINE with what that means for its object."""
-    about = _refused_object(reject)
+    """Add to a rejected DEFINE's reason whether the object keeps its definition or is missing."""
+    about = _rejected_object(reject)
     if about is None or about[0] not in _KINDS.values() or reject.reason.endswith(IN_PART):
         return reject
     means = "keeps its previous definition" if about in existing else "was not created"
     return replace(reject, reason=f"{reject.reason}; {about[0]} {about[1]} {means}")
 
 
-def _refused_object(reject: Reject) -> tuple[str, str] | None:
-    """Kind and name of the object, where it is a definition that was refused."""
+def _rejected_object(reject: Reject) -> tuple[str, str] | None:
+    """Return the kind and name of the object that a rejected DEFINE was for, or None."""
     return defined_name(reject.text) or defined_name(f"DEFINE {reject.text}")
 
 
 def _object_name(key: Key) -> str:
-    """The object's name in a key of a row."""
+    """Extract the object's name from a row key."""
     return str(key[1 + KEYS[key[0]].index(OBJECT_TABLES[key[0]].name)])
 
 
-def _rows_of_texts(
+def _run_files_on_base(
     base: TextState, states: Sequence[TextState]
 ) -> tuple[list[SourcedRow], dict[Key, SourcedRow], list[Reject]]:
-    """Rows of the texts, earlier definitions after the texts' commands, and what was refused."""
+    """Return the files' own rows, the base's rows after the files' commands, and the rejects."""
     rows, rejects = rows_of([base, *states])
     fresh = [row for row in rows if row.file != _EARLIER]
     after = {key_of(x.table, x.values): x for x in rows if x.file == _EARLIER}
     return fresh, after, [x for x in rejects if x.file != _EARLIER]
 
 
-def _before(base: TextState) -> dict[Key, SourcedRow]:
-    """Earlier definitions as they come back of their rows: what `after` is compared with."""
+def _base_rows(base: TextState) -> dict[Key, SourcedRow]:
+    """Rebuild the base's rows from its definitions, to compare with those after the commands."""
     rows, _ = rows_of([base])
     return {key_of(row.table, row.values): row for row in rows}
 
 
-def _places(states: Sequence[TextState]) -> dict[tuple[str, str], str]:
-    """Where a text changes an object that it does not define: (kind, name) -> file and line."""
-    places: dict[tuple[str, str], str] = {}
+def _command_locations(states: Sequence[TextState]) -> dict[tuple[str, str], str]:
+    """Map each (kind, name) that the files change but do not define to its `file:line`."""
+    locations: dict[tuple[str, str], str] = {}
     for state in states:
         for (_, name), (_, line) in state.suspensions.items():
-            places["cluster", name] = f"{state.source}:{line}"
+            locations["cluster", name] = f"{state.source}:{line}"
         for script in state.open:
             try:
                 command = parse(script.text, lenient=True)
             except PieceRefusedError:
                 continue
-            places[command.kind, command.name] = f"{state.source}:{script.line}"
-    return places
+            locations[command.kind, command.name] = f"{state.source}:{script.line}"
+    return locations
 
 
-def _change(
-    settled: SettledRows,
+def _apply_commands(
+    updated: SettledRows,
     before: Mapping[Key, SourcedRow],
     after: Mapping[Key, SourcedRow],
-    places: Mapping[tuple[str, str], str],
+    locations: Mapping[tuple[str, str], str],
 ) -> None:
-    """Change the rows whose definitions the texts' commands changed, and drop deleted ones."""
+    """Update the rows whose definitions the files' commands changed, and drop deleted ones."""
     for key in before.keys() - after.keys():
-        settled.rows.pop(key, None)
-        settled.used = True
+        updated.rows.pop(key, None)
+        updated.used = True
     for key, row in after.items():
-        new = _new_of(before.get(key), row)
+        new = _changed_values(before.get(key), row)
         if not new:
             continue
-        known = settled.rows.get(key, {})
-        source = _place(row, key, places) or known.get(c.SOURCE)
-        settled.rows[key] = {**(known or row.values), **new, c.SOURCE: source, c.ALTERED: None}
-        settled.stated_keys.add(key)
-        settled.count(row.table)
+        existing = updated.rows.get(key, {})
+        source = _command_location(row, key, locations) or existing.get(c.SOURCE)
+        updated.rows[key] = {**(existing or row.values), **new, c.SOURCE: source, c.ALTERED: None}
+        updated.stated_keys.add(key)
+        updated.count(row.table)
 
 
-def _change_displayed(
-    settled: SettledRows, base: TextState, states: Sequence[TextState], rejects: Sequence[Reject]
+def _apply_commands_to_display(
+    updated: SettledRows, base: TextState, states: Sequence[TextState], rejects: Sequence[Reject]
 ) -> list[Reject]:
-    """Carry the texts' commands out on what was displayed of the queue manager's own as well.
+    """Also apply the files' commands to a queue manager's DISPLAY of its own objects.
 
     Args:
-        settled: the rows.
         base: what was displayed, as definitions.
-        states: the texts.
-        rejects: the commands that no definition takes.
+        rejects: the commands that apply to no definition.
 
     Returns:
-        Those of them that nothing that was displayed takes, either; and every definition, since
-        a display does not tell enough to make another object of.
+        Those that apply to no displayed object either. Rejected DEFINEs stay rejected, because a
+        display has too few attributes to copy from.
     """
     if not base.objects:
         return [*rejects]
-    _, after, refused = _rows_of_texts(base, states)
-    before = _before(base)
+    _, after, refused = _run_files_on_base(base, states)
+    before = _base_rows(base)
     for key in before.keys() - after.keys():
-        settled.rows.pop(own_key(key, base.qmgr), None)
-    places = _places(states)
+        updated.rows.pop(own_key(key, base.qmgr), None)
+    locations = _command_locations(states)
     for key, row in after.items():
-        new, own = _new_of(before.get(key), row), own_key(key, base.qmgr)
-        supersede(settled.rows, key, new, own)
-        if new and own and key not in settled.rows:
-            # No definition is known: what is displayed is all there is.
-            known = settled.rows.get(own, {**new, c.OBSERVER: base.qmgr})
-            source = _place(row, key, places) or known.get(c.SOURCE)
-            settled.rows[own] = {**known, c.SOURCE: source, c.ALTERED: None}
-            settled.count(row.table)
+        new, display_key = _changed_values(before.get(key), row), own_key(key, base.qmgr)
+        supersede(updated.rows, key, new, display_key)
+        if new and display_key and key not in updated.rows:
+            # The object has no definition, so its displayed row must record the change.
+            existing = updated.rows.get(display_key, {**new, c.OBSERVER: base.qmgr})
+            source = _command_location(row, key, locations) or existing.get(c.SOURCE)
+            updated.rows[display_key] = {**existing, c.SOURCE: source, c.ALTERED: None}
+            updated.count(row.table)
     still = {(x.file, x.line) for x in refused}
-    return [x for x in rejects if (x.file, x.line) in still or _refused_object(x)]
+    return [x for x in rejects if (x.file, x.line) in still or _rejected_object(x)]
 
 
-def _new_of(before: SourcedRow | None, after: SourcedRow) -> Row:
-    """The attributes that commands changed."""
+def _changed_values(before: SourcedRow | None, after: SourcedRow) -> Row:
+    """Return the attributes that differ after the commands."""
     old = {} if before is None else before.values
     return {x: value for x, value in after.values.items() if x not in old or old[x] != value}
 
 
-def _place(row: SourcedRow, key: Key, places: Mapping[tuple[str, str], str]) -> str | None:
-    """Where a text changes a definition."""
+def _command_location(
+    row: SourcedRow, key: Key, locations: Mapping[tuple[str, str], str]
+) -> str | None:
+    """Return the `file:line` of the command that changed a row, or None."""
     if row.table not in _KINDS:
-        return places.get(key[2:])
+        return locations.get(key[2:])
     kind, name = _KINDS[row.table], _object_name(key)
-    return places.get((kind, name)) or places.get(("cluster", str(row.values.get(c.CLUSTER))))
+    return locations.get((kind, name)) or locations.get(("cluster", str(row.values.get(c.CLUSTER))))
 
 
-def _with_remote(
-    fresh: Sequence[SourcedRow], settled: SettledRows, owners: Mapping[str, Iterable[str]]
+def _with_remote_qmgrs(
+    fresh: Sequence[SourcedRow], updated: SettledRows, owners: Mapping[str, Iterable[str]]
 ) -> list[SourcedRow]:
-    """The rows, a CLUSSDR's status with the queue manager that only other rows name."""
+    """Fill in the remote queue manager of CLUSSDR statuses that lack it, from known CLUSRCVRs."""
     blank = {
         str(row.values[c.CHANNEL])
         for row in fresh
@@ -623,66 +569,71 @@ def _with_remote(
     if not blank:
         return list(fresh)
     table = "cluster_channels"
-    known = [x for key, x in settled.rows.items() if key[0] == table and x[c.CHANNEL] in blank]
-    known += [
+    receivers = [x for key, x in updated.rows.items() if key[0] == table and x[c.CHANNEL] in blank]
+    receivers += [
         {c.OBSERVER: EVERYBODY, c.CHANNEL: channel, c.QMGR: qmgr}
         for channel in sorted(blank & owners.keys())
         for qmgr in owners[channel]
     ]
-    helpers = [SourcedRow(table, dict(values), _EARLIER, 0) for values in known]
+    helpers = [SourcedRow(table, dict(values), _EARLIER, 0) for values in receivers]
     return list(with_remote([*fresh, *helpers]))[: len(fresh)]
 
 
-def _aimed_at(settled: SettledRows, row: SourcedRow) -> list[tuple[Key, Row]]:
-    """The keys that a row is about, and its values with that key."""
+def _target_keys(updated: SettledRows, row: SourcedRow) -> list[tuple[Key, Row]]:
+    """Return the keys that a new row applies to, each with its values.
+
+    A row that omits its cluster applies to the object in all of its clusters.
+    """
     key = key_of(row.table, row.values)
     if row.values.get(c.CLUSTER) == "" and not row.knows(c.CLUSTER):
-        keys = [x for x in settled.rows if x[:-1] == key[:-1]]
+        keys = [x for x in updated.rows if x[:-1] == key[:-1]]
         if keys:
             return [(x, {**row.values, c.CLUSTER: x[-1]}) for x in keys]
     if row.values.get(c.CHLTYPE) == "CLUSSDR" and row.values[c.REMOTE_QMGR]:
-        # The end that was not known before.
-        settled.rows.pop((*key[:-1], ""), None)
+        # This replaces the row in which the remote queue manager was unknown.
+        updated.rows.pop((*key[:-1], ""), None)
     return [(key, row.values)]
 
 
-def _take(settled: SettledRows, row: SourcedRow, key: Key, values: Row) -> Row:
-    """Take a row in: whole, or what it tells of one that is there; give what it told."""
-    old = settled.rows.get(key)
+def _apply_row(updated: SettledRows, row: SourcedRow, key: Key, values: Row) -> Row:
+    """Store a new row or merge it into the existing one, and return the attributes that it set."""
+    old = updated.rows.get(key)
     if old is not None:
         if is_newer(old, row.stamp):
             return {}
         is_assumed = (old.get(c.SOURCE) or "").endswith(OUTSIDE_FILTER)
         old = None if is_assumed else as_displayed(row.table, old)
-    settled.stated_keys.add(key)
+    updated.stated_keys.add(key)
     if row.table == TABLE and old and row.partial:
         values = overlaid(old, values)
-    known = _stated_columns(row, values)
-    stated = values if known is None else {x: values[x] for x in values if x in known}
-    place = _read_from(row, values)
+    columns = _stated_columns(row, values)
+    stated = values if columns is None else {x: values[x] for x in values if x in columns}
+    location = _new_source(row, values)
     if old is None:
-        settled.rows[key] = {
+        updated.rows[key] = {
             **values,
-            c.SOURCE: place + row.filtered,
+            c.SOURCE: location + row.filtered,
             c.ALTERED: row.stamp or None,
         }
         return stated
-    retained = {} if known is None else old
+    retained = {} if columns is None else old
     altered = row.stamp or retained.get(c.ALTERED)
     mark = filter_of(old)
-    source = (_source(old, stated) or place).removesuffix(mark) + min(mark, row.filtered)
-    settled.rows[key] = {**retained, **stated, c.SOURCE: source, c.ALTERED: altered}
+    source = (_unchanged_source(old, stated) or location).removesuffix(mark) + min(
+        mark, row.filtered
+    )
+    updated.rows[key] = {**retained, **stated, c.SOURCE: source, c.ALTERED: altered}
     return stated
 
 
-def _read_from(row: SourcedRow, values: Row) -> str:
-    """The source of a row that a text tells."""
+def _new_source(row: SourcedRow, values: Row) -> str:
+    """Return a new row's `file:line`, with a mark if its cluster was not displayed."""
     is_placed = row.knows(c.CLUSTER) or values.get(c.CLUSTER) != ""
     return f"{row.file}:{row.line}" + ("" if is_placed else NOT_PLACED)
 
 
-def _source(old: Row, stated: Row) -> str | None:
-    """Where a row was read from of which nothing new is told; else None."""
+def _unchanged_source(old: Row, stated: Row) -> str | None:
+    """Return a row's existing source if the new statement adds nothing to it; else None."""
     same = all(old.get(column) == value for column, value in stated.items())
     source: str | None = old.get(c.SOURCE)
     is_open = c.CLUSTER in stated and (source or "").endswith(NOT_PLACED)
@@ -690,10 +641,10 @@ def _source(old: Row, stated: Row) -> str | None:
 
 
 def _stated_columns(row: SourcedRow, values: Row) -> frozenset[str] | None:
-    """The columns that a row tells; None = all.
+    """Return the columns that a new row states; None = all.
 
-    ALTER QMGR says what it changes, and DISPLAY CLUSQMGR the QMID alone. What a dump leaves out
-    has MQ's default, but for the names that no command sets.
+    ALTER QMGR states what it changes, and DISPLAY CLUSQMGR only the QMID. What a dump omits has
+    MQ's default, except for the names that no command sets.
     """
     if row.table != "queue_managers":
         return row.known()

@@ -1,4 +1,8 @@
-"""Read files into a snapshot's tables, in memory and without a session."""
+"""Read files into a snapshot's tables in memory. This needs neither a lake nor a session.
+
+Each queue manager's files are applied to its own rows (`qmgr_update`), and then the views of all
+queue managers are merged (`default_view`).
+"""
 
 import re
 from collections import Counter, defaultdict
@@ -31,13 +35,6 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import ADMINISTRATION, CAPTURES, INGEST_REJECTS, TABLES
 from clwl_spark.tables import columns as c
-
-# MERGED in_memory:
-# Read files into a snapshot's tables in memory. This needs neither a lake nor a session.
-#
-# Each queue manager's files are applied to its own rows (`qmgr_update`), and then the views of all
-# queue managers are merged (`for_everybody`).
-
 
 Tables = Mapping[str, pa.Table]
 
@@ -99,16 +96,14 @@ def read_snapshot(
     """Read files into the tables that `clwl ingest` would write.
 
     Args:
-        files: paths of files and folders, the result of `sources_of`, or files already read.
-        snapshot_id: the value of that column in the result.
+        files: paths of files and folders, the result of `find_sources`, or files already read.
         base: the tables of the snapshot that the files change. A missing table has no rows.
         merging: the files add to the input of `base`, instead of being a later change.
-        on_progress: called with (stage, done, total).
 
     Raises:
         IngestError: a file cannot be read, or its queue manager is unknown.
     """
-    readings, notes = _read(files, on_progress)
+    readings, notes = _parse_input(files, on_progress)
     merging = merging or base is None
     earlier = {x: _in_snapshot(x, (base or {}).get(x), snapshot_id) for x in CONTENT}
     states: dict[str, list[TextState]] = defaultdict(list)
@@ -120,13 +115,14 @@ def read_snapshot(
     owners = {name: owners_of(rows) for name, rows in earlier.items()}
 
     def rows_of(qmgrs: Collection[str], *, wanted: bool = True) -> Tables:
+        """Select the earlier rows that belong to these queue managers, or else to all others."""
         among = pa.array(qmgrs, pa.string())
         return {
             x: y.filter(pc.equal(pc.is_in(owners[x], among), wanted)) for x, y in earlier.items()
         }
 
     parts = [
-        _apply({x: states[x] for x in batch}, rows_of(batch), neighbours, merging=merging)
+        _update_batch({x: states[x] for x in batch}, rows_of(batch), neighbours, merging=merging)
         for batch in batches
     ]
     tables = {
@@ -151,7 +147,7 @@ def read_snapshot(
         qmgrs=frozenset(names),
         notes=tuple(notes),
         is_separable=is_separable,
-        repeatable=_repeatable(readings, given, rejects, merge) if is_separable else {},
+        repeatable=_repeatable_files(readings, given, rejects, merge) if is_separable else {},
     )
 
 
@@ -160,12 +156,13 @@ def reported(given: Counter[str]) -> dict[str, int]:
     return {x: given[x] for x in _COUNTED if given[x] or x not in ON_DEMAND}
 
 
-def _repeatable(
+def _repeatable_files(
     readings: Sequence[FileReading],
     given: Mapping[str, dict[str, int]],
     rejects: Sequence[Reject],
     merge: ViewMerge,
 ) -> dict[str, OwnFiles]:
+    """Find the queue managers whose files would change and report nothing if merged again."""
     files = defaultdict(list)
     noisy = {x.file for x in rejects} | {x.file for x in passed_over(readings)}
     # What a view shows is merged into definitions, so neither can be skipped without the other.
@@ -175,12 +172,13 @@ def _repeatable(
             files[state.qmgr].append(reading.source)
             if state.open or reading.states[1:] or reading.source in noisy:
                 excluded.add(state.qmgr)
-    return {x: OwnFiles(own, given[x]) for x, own in files.items() if x not in excluded}
+    return {x: OwnFiles(names, given[x]) for x, names in files.items() if x not in excluded}
 
 
-def _read(
+def _parse_input(
     files: Sources | Sequence[Path] | Sequence[FileReading], on_progress: OnProgress
 ) -> tuple[list[FileReading], list[str]]:
+    """Parse paths or sources, unless they are parsed already; also return the notes about them."""
     if isinstance(files, Sources):
         return read_with_notes(files, on_progress)
     if paths := [x for x in files if not isinstance(x, FileReading)]:
@@ -193,8 +191,8 @@ def _read(
 
 
 @dataclass(slots=True)
-class _Part:
-    """The rows of some queue managers after their files; see `SettledRows`."""
+class _UpdatedBatch:
+    """The rows of a batch of queue managers after their files; see `UpdatedRows`."""
 
     tables: Tables = field(default_factory=dict)
     stated: set[Key] = field(default_factory=set)
@@ -203,26 +201,27 @@ class _Part:
     used: bool = False
 
 
-def _apply(
+def _update_batch(
     states: Mapping[str, Sequence[TextState]],
     base: Tables,
     neighbours: Neighbours,
     *,
     merging: bool,
-) -> _Part:
+) -> _UpdatedBatch:
+    """Apply the files of a batch of queue managers to their rows in `base`."""
     earlier: dict[str, dict[str, list[Row]]] = {x: defaultdict(list) for x in states}
     for name, table in base.items():
         old = table.drop_columns(c.SNAPSHOT_ID).to_pylist()
         for qmgr, row in zip(owners_of(table).to_pylist(), old, strict=True):
             earlier[qmgr][name].append(row)
-    part, rows = _Part(), dict[Key, Row]()
-    for qmgr, own in states.items():
-        settled = settle(qmgr, own, earlier[qmgr], neighbours, merging=merging)
-        rows |= settled.rows
-        part.stated |= {x for x in settled.stated_keys if x[0] in (*TABLES_SHOWN, CAPTURES.name)}
-        part.given[qmgr] = settled.given
-        part.rejects += settled.rejects
-        part.used |= settled.used
+    part, rows = _UpdatedBatch(), dict[Key, Row]()
+    for qmgr, files in states.items():
+        updated = settle(qmgr, files, earlier[qmgr], neighbours, merging=merging)
+        rows |= updated.rows
+        part.stated |= {x for x in updated.stated_keys if x[0] in (*TABLES_SHOWN, CAPTURES.name)}
+        part.given[qmgr] = updated.given
+        part.rejects += updated.rejects
+        part.used |= updated.used
     part.tables = _as_tables(rows)
     return part
 
@@ -230,7 +229,7 @@ def _apply(
 def _merge_views(
     tables: dict[str, pa.Table], earlier: Tables, stated: set[Key], *, merging: bool
 ) -> ViewMerge:
-    """Merge the views into `tables`, if there are any."""
+    """Merge definitions and DISPLAY views in `tables`, in place, if there are any views."""
     inventories = Inventories(tables[CAPTURES.name], earlier, stated, merging)
     merge = ViewMerge({}, stated, merging, inventories)
     if any(
@@ -259,33 +258,30 @@ def count_changes(before: Tables, after: Tables) -> dict[str, dict[str, int]]:
 
 
 @cache
-def _schema(table: str) -> pa.Schema:
+def _arrow_schema(table: str) -> pa.Schema:
     return TABLES[table].arrow(TABLES[table].names)
 
 
 def _as_tables(rows: Mapping[Key, Row]) -> Tables:
+    """Convert rows by key into an Arrow table for each table name."""
     by_table = defaultdict(list)
     for key, row in rows.items():
         by_table[key[0]].append(row)
-    return {x: as_table(x, own) for x, own in by_table.items()}
+    return {x: as_table(x, table_rows) for x, table_rows in by_table.items()}
 
 
 def as_table(table: str, rows: Iterable[Row]) -> pa.Table:
-    """Convert rows to Arrow. Columns that they lack are null."""
-    return pa.Table.from_struct_array(pa.array([*rows], pa.struct(_schema(table))))
+    """Convert rows to an Arrow table with a contract table's schema. Missing columns are null."""
+    return pa.Table.from_struct_array(pa.array([*rows], pa.struct(_arrow_schema(table))))
 
 
 def _in_snapshot(table: str, rows: pa.Table | None, snapshot_id: str) -> pa.Table:
     """Return the rows with the table's schema, as rows of the given snapshot."""
-    schema = _schema(table)
+    schema = _arrow_schema(table)
     if rows is None or not rows.num_rows:
         return schema.empty_table()
     ids = pa.repeat(snapshot_id, rows.num_rows)
     return pa.table([ids if x == c.SNAPSHOT_ID else rows[x] for x in schema.names], schema=schema)
-
-
-# MERGED rejects:
-# The pieces of a snapshot's texts that could not be used, over all files merged into it.
 
 
 def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
@@ -298,16 +294,14 @@ def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
 def standing_rejects(
     lake: TableSource, snapshot_id: str, sources: Sources, outcome: SnapshotContent, before: Tables
 ) -> list[Reject]:
-    """The rejects of earlier files that a merge leaves: those of other queue managers.
+    """Return the stored rejects that survive a merge: those in other queue managers' files.
 
-    A reject names no queue manager; the rows that came from its file do. A text that is mended
-    may come under another name, so any text of one of them takes the file's rejects away.
+    A reject names no queue manager, but the rows from its file do. A corrected file may have a new
+    name, so any new file of that queue manager clears the old file's rejects.
 
     Args:
-        lake: has the snapshot.
-        snapshot_id: into which files are merged.
-        sources: these files.
-        outcome: what they make of it.
+        sources: the files that are merged into the snapshot.
+        outcome: the snapshot after the merge.
         before: its tables before the merge.
     """
     again = {*map(str, sources.files), *(x.file for x in outcome.rejects)}
@@ -316,7 +310,7 @@ def standing_rejects(
     earlier = [Reject(**x) for x in stored if x["file"] not in again]
     if not earlier:
         return []
-    whose = {
+    file_owners = {
         (re.sub(r":\d+(?:, .*)?$", "", source), qmgr)
         for table in before.values()
         if c.SOURCE in table.column_names
@@ -325,5 +319,5 @@ def standing_rejects(
         )
         if source and not source.endswith((SHOWS_IT, OUTSIDE_FILTER))
     }
-    standing = {x for x, _ in whose} - {x for x, qmgr in whose if qmgr in outcome.qmgrs}
+    standing = {x for x, _ in file_owners} - {x for x, qmgr in file_owners if qmgr in outcome.qmgrs}
     return [x for x in earlier if x.file in standing]

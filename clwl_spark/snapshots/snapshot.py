@@ -1,4 +1,7 @@
-"""One snapshot of the configuration: its rows, lookups by name, and edits in memory."""
+"""One snapshot of the configuration: its rows, lookups by name, and edits that write nothing.
+
+This module also derives a snapshot's caveats and the far ends of its sender channels.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -36,102 +39,84 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-# MERGED contradictions:
-# Two rows of one key, as only other programs write them: no plan can be made of them.
-
-
-_SHOWN: Final = 3
+_MAX_KEYS_IN_ERROR: Final = 3
 
 
 def consistent_topology(
-    lake: TableSource, snapshot_ids: Sequence[str], keep: Materialize = as_it_is
+    source: TableSource, snapshot_ids: Sequence[str], materialize: Materialize = as_it_is
 ) -> TopologyFrames:
-    """`read_topology` for plans, which can be made where no key is there twice.
+    """Read the topology for planning. Raise `LakeStateError` if a table has a duplicate key.
 
-    Args:
-        lake: the lake.
-        snapshot_ids: of the snapshots that are planned with.
-        keep: what to do with tables that several steps read.
-
-    Raises:
-        LakeStateError: a key is there twice; with the first keys.
-
-    Source: CONTRACT, "Topology" (nulls and ranges).
+    Only other programs write such rows. Source: CONTRACT, "Topology" (nulls and ranges).
     """
-    topology = read_topology(lake, snapshot_ids, keep)
-    _refuse_contradictions(topology)
+    topology = read_topology(source, snapshot_ids, materialize)
+    _check_unique_keys(topology)
     return topology
 
 
-def _refuse_contradictions(topology: TopologyFrames) -> None:
-    """Refuse a topology that has a key twice, in one query over all its tables."""
-    unseen = [
+def _check_unique_keys(topology: TopologyFrames) -> None:
+    """Raise `LakeStateError` if any topology table has a key twice."""
+    unchecked = [
         name
         for name in DEFAULTS
         if not is_seen_to_differ(getattr(topology, name), TABLES[name].keys)
     ]
-    names = _suspected(topology, unseen)
+    names = _tables_with_repeated_hashes(topology, unchecked)
     if not names:
         return
-    duplicates = reduce(DataFrame.unionAll, (_repeated(topology, name) for name in names))
-    rows = duplicates.limit(_SHOWN + 1).collect()
+    duplicates = reduce(DataFrame.unionAll, (_duplicate_keys(topology, name) for name in names))
+    rows = duplicates.limit(_MAX_KEYS_IN_ERROR + 1).collect()
     if not rows:
         return
-    keys = [f"{row['table']} ({row['row']}) {row['count']} times" for row in rows[:_SHOWN]]
-    more = " and more" if rows[_SHOWN:] else ""
+    keys = [
+        f"{row['table']} ({row['row']}) {row['count']} times" for row in rows[:_MAX_KEYS_IN_ERROR]
+    ]
+    more = " and more" if rows[_MAX_KEYS_IN_ERROR:] else ""
     raise LakeStateError(
         "cannot calculate routes, because the stored cluster configuration has duplicate keys: "
         f"{'; '.join(keys)}{more}. Keep one row per key, or ingest the files into a new snapshot."
     )
 
 
-def _suspected(topology: TopologyFrames, names: Sequence[str]) -> list[str]:
-    """The tables of which two rows' keys have one hash, as those of one key have.
+def _tables_with_repeated_hashes(topology: TopologyFrames, names: Sequence[str]) -> list[str]:
+    """Return the tables in which two keys have the same hash, and so may be duplicates.
 
-    Many statuses are grouped by a number each in a twentieth of the time that their keys take.
+    Grouping many statuses by a hash takes a twentieth of the time that their keys take.
     """
     if not names:
         return []
-    collisions = reduce(DataFrame.unionAll, (_hashes(topology, name) for name in names))
+    collisions = reduce(
+        DataFrame.unionAll, (_name_if_hash_repeats(topology, name) for name in names)
+    )
     return [row["table"] for row in collisions.collect()]
 
 
-def _hashes(topology: TopologyFrames, name: str) -> DataFrame:
-    """The table's name, if a hash is there twice.
-
-    Grain: one row at the most.
-    """
+def _name_if_hash_repeats(topology: TopologyFrames, name: str) -> DataFrame:
+    """Return one row with the table's name if two of its keys have the same hash, else no row."""
     frame: DataFrame = getattr(topology, name)
     hashes = frame.select(F.xxhash64(*TABLES[name].keys).alias("hash"))
     counts = hashes.groupBy("hash").agg(F.count(F.lit(1)).alias("rows"))
-    most = counts.agg(F.max("rows").alias("rows")).where(F.col("rows") > 1)
-    return most.select(F.lit(name).alias("table"))
+    largest = counts.agg(F.max("rows").alias("rows")).where(F.col("rows") > 1)
+    return largest.select(F.lit(name).alias("table"))
 
 
-def _repeated(topology: TopologyFrames, name: str) -> DataFrame:
-    """The keys that a table has more than once.
-
-    Grain: one row per such key: table, row (the key as text), count.
-    """
+def _duplicate_keys(topology: TopologyFrames, name: str) -> DataFrame:
+    """Return (table, row = the key as text, count) for each key that a table has more than once."""
     frame: DataFrame = getattr(topology, name)
     keys = TABLES[name].keys
-    shown = F.concat_ws(", ", *(F.coalesce(F.col(x).cast("string"), F.lit("null")) for x in keys))
+    text = F.concat_ws(", ", *(F.coalesce(F.col(x).cast("string"), F.lit("null")) for x in keys))
     counted = frame.groupBy(*keys).count().where(F.col("count") > 1)
-    return counted.select(F.lit(name).alias("table"), shown.alias("row"), "count")
+    return counted.select(F.lit(name).alias("table"), text.alias("row"), "count")
 
 
-# MERGED caveats:
-# Caveats: what a snapshot contains that routing does not model, and that can change an answer.
-
-
-_MOST_IN_MEMORY: Final = 100_000
+_MAX_CAVEAT_ROWS: Final = 100_000
 _ONLY_PUBLICATIONS: Final = frozenset({c.PSMODE, c.PSCLUS, c.PARENT})
 _OBJECTS: Final = [x for x in OBJECT_TABLES if columns_of(x, Role.CAVEAT)]
 
 
 @dataclass(frozen=True, slots=True)
 class Caveat:
-    """One reason to doubt the answers that involve an object.
+    """Something that routing does not model, and that can change the answers about an object.
 
     Attributes:
         qmgr: the queue manager that owns the object.
@@ -152,19 +137,20 @@ class Caveat:
     text: str
 
 
-def read_caveats(lake: TableSource, snapshot_id: str) -> list[Caveat]:
+def read_caveats(source: TableSource, snapshot_id: str) -> list[Caveat]:
     """Read all caveats of a snapshot, ordered by queue manager and object."""
-    caveats = {x for table in _OBJECTS for x in _of_attributes(lake, snapshot_id, table)}
-    return sorted({*caveats, *_of_refusals(lake, snapshot_id)}, key=lambda x: (x.qmgr, x.text))
+    caveats = {x for table in _OBJECTS for x in _attribute_caveats(source, snapshot_id, table)}
+    return sorted(
+        {*caveats, *_refusal_caveats(source, snapshot_id)}, key=lambda x: (x.qmgr, x.text)
+    )
 
 
 def caveats_for(
     caveats: Iterable[Caveat], objects: Collection[tuple[str, str, str]], object_type: str
 ) -> list[str]:
-    """Select the sentences for the objects on a message's path.
+    """Return the sentences of the caveats that apply to the objects on a message's path.
 
     Args:
-        caveats: the result of `read_caveats`.
         objects: (qmgr, kind, name) of each object, as in `Caveat`.
         object_type: QUEUE for a put, TOPIC for a publication.
     """
@@ -172,13 +158,14 @@ def caveats_for(
     return [x.text for x in relevant if (x.qmgr, x.kind, x.name) in objects]
 
 
-def _of_attributes(lake: TableSource, snapshot_id: str, table: str) -> Iterator[Caveat]:
+def _attribute_caveats(source: TableSource, snapshot_id: str, table: str) -> Iterator[Caveat]:
+    """Yield a caveat for each unmodelled attribute that an object in a table sets."""
     kind, name_column = OBJECT_TABLES[table].kind.upper(), OBJECT_TABLES[table].name
     columns = columns_of(table, Role.CAVEAT)
     names = [*dict.fromkeys((c.QMGR, name_column)), *columns]
-    rows = lake.few_in_memory(table, c.SNAPSHOT_ID, [snapshot_id], _MOST_IN_MEMORY, names=names)
+    rows = source.few_in_memory(table, c.SNAPSHOT_ID, [snapshot_id], _MAX_CAVEAT_ROWS, names=names)
     if rows is None:
-        every = lake.read_or_empty(table, c.SNAPSHOT_ID, [snapshot_id]).select(*names)
+        every = source.read_or_empty(table, c.SNAPSHOT_ID, [snapshot_id]).select(*names)
         flagged = every.where(F.concat_ws("", *columns) != "").distinct().collect()
         rows = pa.Table.from_pylist([x.asDict() for x in flagged], TABLES[table].arrow(names))
     for column in columns:
@@ -191,9 +178,10 @@ def _of_attributes(lake: TableSource, snapshot_id: str, table: str) -> Iterator[
             yield Caveat(qmgr, kind, name, attribute.keyword, value, applies_to, text)
 
 
-def _of_refusals(lake: TableSource, snapshot_id: str) -> Iterator[Caveat]:
+def _refusal_caveats(source: TableSource, snapshot_id: str) -> Iterator[Caveat]:
+    """Yield a caveat for each queue manager that refused a DISPLAY or did not answer."""
     unknown: dict[tuple[str, ObjectType | None], list[str]] = {}
-    for row in lake.in_memory(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
+    for row in source.in_memory(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
         if row[c.WHOLE] is False:
             applies_to = ObjectType.TOPIC if row[c.TABLE] in ("topics", "subscriptions") else None
             unknown.setdefault((row[c.OBSERVER], applies_to), []).append(row[c.TABLE])
@@ -207,60 +195,55 @@ def _of_refusals(lake: TableSource, snapshot_id: str) -> Iterator[Caveat]:
         yield Caveat(qmgr, "QMGR", qmgr, "DISPLAY", names, applies_to, text)
 
 
-# MERGED channel_links:
-# Where transmission queues lead: a sender channel's other end is the receiver of the same name.
-
-
 _RECEIVING: Final = ("RCVR", "RQSTR")
 
 
-def channel_links(lake: TableSource, snapshot_id: str) -> dict[tuple[str, str], str]:
+def channel_links(source: TableSource, snapshot_id: str) -> dict[tuple[str, str], str]:
     """Map (queue manager, transmission queue) to the queue manager at the other end.
 
     The RQMNAME in the sender's status decides. Without it, if several queue managers have a
     receiver of the sender's name, the one whose CLUSRCVR has the sender's CONNAME is taken. A
     transmission queue that remains ambiguous is left out.
     """
-    rows = lake.in_memory(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    rows = source.in_memory(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     receivers: dict[str, set[str]] = defaultdict(set)
     for row in rows:
         if row[c.CHLTYPE] in _RECEIVING:
             receivers[row[c.CHANNEL]].add(row[c.QMGR])
     senders = [(x, receivers[x[c.CHANNEL]] - {x[c.QMGR]}) for x in rows if x[c.XMITQ]]
     rivals = {name for _, names in senders if len(names) > 1 for name in names}
-    addresses = _addresses(lake, snapshot_id, rivals)
-    ends: dict[tuple[str, str], set[str]] = defaultdict(set)
+    addresses = _receiver_addresses(source, snapshot_id, rivals)
+    partners: dict[tuple[str, str], set[str]] = defaultdict(set)
     for sender, names in senders:
-        wanted = _split(sender[c.CONNAME])
-        matching = {x for x in names if addresses[x] & wanted}
-        ends[sender[c.QMGR], sender[c.XMITQ]] |= matching or names
+        conname = _split_conname(sender[c.CONNAME])
+        matching = {x for x in names if addresses[x] & conname}
+        partners[sender[c.QMGR], sender[c.XMITQ]] |= matching or names
     xmitqs = {(x[c.QMGR], x[c.CHANNEL]): x[c.XMITQ] for x, _ in senders}
-    for row in lake.in_memory(
+    for row in source.in_memory(
         MESSAGE_CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id]
     ).to_pylist():
         xmitq = xmitqs.get((row[c.QMGR], row[c.CHANNEL]), row[c.XMITQ])
         if xmitq and row[c.REMOTE_QMGR]:
-            ends[row[c.QMGR], xmitq] = {row[c.REMOTE_QMGR]}
-    return {xmitq: min(names) for xmitq, names in ends.items() if len(names) == 1}
+            partners[row[c.QMGR], xmitq] = {row[c.REMOTE_QMGR]}
+    return {xmitq: min(names) for xmitq, names in partners.items() if len(names) == 1}
 
 
-def _addresses(lake: TableSource, snapshot_id: str, qmgrs: set[str]) -> dict[str, set[str]]:
+def _receiver_addresses(
+    source: TableSource, snapshot_id: str, qmgrs: set[str]
+) -> dict[str, set[str]]:
+    """Return the addresses in the CLUSRCVR connection names of some queue managers."""
     addresses: dict[str, set[str]] = defaultdict(set)
     if qmgrs:
-        channels = lake.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])
-        own = channels.where(channels[c.QMGR].isin(*qmgrs)).select(c.QMGR, c.CONNAME)
-        for qmgr, conname in own.distinct().collect():
-            addresses[qmgr] |= _split(conname)
+        channels = source.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])
+        connames = channels.where(channels[c.QMGR].isin(*qmgrs)).select(c.QMGR, c.CONNAME)
+        for qmgr, conname in connames.distinct().collect():
+            addresses[qmgr] |= _split_conname(conname)
     return addresses
 
 
-def _split(conname: str | None) -> set[str]:
-    """The addresses of a CONNAME; 1414 is the default port, and host names ignore case."""
+def _split_conname(conname: str | None) -> set[str]:
+    """Return a CONNAME's addresses, in lower case and without the default port 1414."""
     return set((conname or "").lower().replace(" ", "").replace("(1414)", "").split(",")) - {""}
-
-
-# MERGED snapshot:
-# One snapshot of the configuration: its rows, lookups by name, and edits that write nothing.
 
 
 Condition = Callable[[Callable[[str], Any]], Any]
@@ -271,10 +254,10 @@ _Value = TypeVar("_Value")
 MOST_HELD: Final = 2_000_000
 """Larger tables stay in the lake. In practice these are the statuses of thousands of members."""
 
-_MOST_IN_A_FRAME: Final = 100_000
+_MAX_ROWS_IN_FRAME: Final = 100_000
 """The engine reads more rows from the lake, because copying them for each query is slower."""
 
-_MOST_LOOKED_UP: Final = 100_000
+_MAX_CACHED_LOOKUPS: Final = 100_000
 """Callers can ask for any number of unknown names, so a lookup's cache is emptied at this size."""
 
 LEADS_TO: Final = (c.TARGET, c.RNAME, c.RQMNAME, c.XMITQ, c.STREAMQ)
@@ -300,14 +283,14 @@ def any_of(conditions: Iterable[Condition]) -> Condition:
 class Memo:
     """Values that are computed once, even if several threads ask at the same time."""
 
-    def __init__(self, most: int | None = None) -> None:
-        """Keep all values, or only the `most` recently used ones."""
-        self._max_size = most
+    def __init__(self, max_size: int | None = None) -> None:
+        """Keep all values, or only the `max_size` most recently used ones."""
+        self._max_size = max_size
         self._lock = Lock()
         self._entries: dict[Hashable, tuple[Lock, list[Any]]] = {}
 
     def get(self, key: Hashable, compute: Callable[[], _Value]) -> _Value:
-        """Return the key's value. Only threads that ask for the same key wait for each other."""
+        """Return a key's value, computing it once. Only threads that need the same key wait."""
         with self._lock:
             lock, box = self._entries[key] = self._entries.pop(key, (Lock(), []))
             if self._max_size is not None and len(self._entries) > self._max_size:
@@ -319,7 +302,6 @@ class Memo:
         return value
 
     def clear(self) -> None:
-        """Forget all values."""
         with self._lock:
             self._entries.clear()
 
@@ -379,13 +361,13 @@ class Snapshot(TableSource):
         """Return a copy in which `rows` replace the rows that meet the condition."""
         schema = self.arrow_schema(table)
         if not isinstance(rows, pa.Table):
-            named = [{**x, c.SNAPSHOT_ID: self.snapshot_id} for x in rows]
-            rows = pa.Table.from_pylist(named, schema)
+            with_id = [{**x, c.SNAPSHOT_ID: self.snapshot_id} for x in rows]
+            rows = pa.Table.from_pylist(with_id, schema)
         edit = Edit(table, condition, rows.select(schema.names))
         return replace(self, source=self, edit=edit, memo=Memo())
 
     def ending(self, qmgrs: frozenset[str]) -> Self:
-        """Return the snapshot with some more queue managers ended."""
+        """Return a copy of the snapshot in which these queue managers have also ended."""
         if qmgrs <= self.ended:
             return self
         return replace(self, source=self, edit=None, ended=self.ended | qmgrs, memo=Memo())
@@ -397,17 +379,18 @@ class Snapshot(TableSource):
 
     def held(self, table: str) -> pa.Table | None:
         """Return all rows of a table, or None if there are too many to hold."""
-        return self.memo.get(table, lambda: self._read(table))
+        return self.memo.get(table, lambda: self._load_table(table))
 
-    def _read(self, table: str) -> pa.Table | None:
+    def _load_table(self, table: str) -> pa.Table | None:
+        """Read a table from the source and apply this snapshot's edit; None if it is too large."""
         source, edit, ids = self.source, self.edit, [self.snapshot_id]
         if not isinstance(source, Snapshot):
-            most = MOST_HELD if source.is_local else _MOST_IN_A_FRAME
-            rows = source.few_in_memory(table, c.SNAPSHOT_ID, ids, most)
+            limit = MOST_HELD if source.is_local else _MAX_ROWS_IN_FRAME
+            rows = source.few_in_memory(table, c.SNAPSHOT_ID, ids, limit)
             if rows is None and not source.reads_directly(table, c.SNAPSHOT_ID, ids):
                 frame = source.read_or_empty(table, c.SNAPSHOT_ID, ids)
-                rows = to_arrow(frame.select(*TABLES[table].names).limit(most + 1))
-            return None if rows is None or rows.num_rows > most else rows.combine_chunks()
+                rows = to_arrow(frame.select(*TABLES[table].names).limit(limit + 1))
+            return None if rows is None or rows.num_rows > limit else rows.combine_chunks()
         rows = source.held(table)
         if rows is None or edit is None or edit.table != table:
             return rows
@@ -438,11 +421,11 @@ class Snapshot(TableSource):
         )
 
     @cached_property
-    def _found(self) -> dict[_Lookup, dict[str, list[Row]]]:
+    def _lookup_cache(self) -> dict[_Lookup, dict[str, list[Row]]]:
         return {}
 
     @cached_property
-    def _groups(self) -> dict[tuple[str, str, str], dict[str, list[Row]]]:
+    def _group_cache(self) -> dict[tuple[str, str, str], dict[str, list[Row]]]:
         return {}
 
     def lookup(
@@ -454,38 +437,35 @@ class Snapshot(TableSource):
         observer: str | None = None,
         any_case: bool = False,
     ) -> list[Row]:
-        """Return the rows that have one of the values, in key order for each value.
+        """Return the rows whose text column has one of the values, in key order for each value.
 
         Rows have MQ's defaults in place of nulls.
 
         Args:
-            table: a table of snapshots.
-            column: a text column.
             values: fetched together, so ask for many at once where you can.
             observer: whose view; None = objects as their owners define them.
-            any_case: ignore letter case.
         """
         lookup = _Lookup(table.name, column, observer, any_case)
         fold: Callable[[str], str] = str.upper if any_case else str
-        wanted = dict.fromkeys(map(fold, values))
-        found = self._found.setdefault(lookup, {})
-        missing: dict[str, list[Row]] = {x: [] for x in wanted if x not in found}
+        keys = dict.fromkeys(map(fold, values))
+        found = self._lookup_cache.setdefault(lookup, {})
+        missing: dict[str, list[Row]] = {x: [] for x in keys if x not in found}
         if missing:
-            for row in _distinct(table, self._fetch(lookup, [*missing]).to_pylist()):
+            for row in _one_row_per_object(table, self._fetch(lookup, [*missing]).to_pylist()):
                 missing.setdefault(fold(row[column]), []).append(row)
             found |= missing
-            if len(found) > _MOST_LOOKED_UP:
-                self._found[lookup] = {}
-        return [row for value in wanted for row in found[value]]
+            if len(found) > _MAX_CACHED_LOOKUPS:
+                self._lookup_cache[lookup] = {}
+        return [row for value in keys for row in found[value]]
 
     def grouped(self, table: Table, qmgr: str, column: str) -> dict[str, list[Row]]:
         """Return one queue manager's own rows by their value in a column."""
         key = (table.name, qmgr, column)
-        if (groups := self._groups.get(key)) is None:
+        if (groups := self._group_cache.get(key)) is None:
             groups = {}
             for row in self.lookup(table, c.QMGR, [qmgr]):
                 groups.setdefault(row[column], []).append(row)
-            self._groups[key] = groups
+            self._group_cache[key] = groups
         return groups
 
     @cached_property
@@ -504,21 +484,22 @@ class Snapshot(TableSource):
 
     def queue(self, qmgr: str, name: str) -> Row | None:
         """Return a queue manager's definition of a queue, or its queue-sharing group's (S4)."""
-        if known := self._groups.get((QUEUES.name, qmgr, c.QUEUE), {}).get(name):
-            return known[0]
+        if cached := self._group_cache.get((QUEUES.name, qmgr, c.QUEUE), {}).get(name):
+            return cached[0]
         rows = [
             x for x in self.lookup(QUEUES, c.QUEUE, [name], any_case=True) if x[c.QUEUE] == name
         ]
-        own = next((x for x in rows if x[c.QMGR] == qmgr), None)
-        if own is not None or not (group := self.qmgr(qmgr).get(c.QSGNAME)):
-            return own
+        local = next((x for x in rows if x[c.QMGR] == qmgr), None)
+        if local is not None or not (group := self.qmgr(qmgr).get(c.QSGNAME)):
+            return local
         shared = (x for x in rows if x[c.QSGDISP] == SHARED)
         return next((x for x in shared if self.qmgr(x[c.QMGR]).get(c.QSGNAME) == group), None)
 
     def _fetch(self, lookup: _Lookup, values: list[str]) -> pa.Table:
+        """Read a lookup's rows from memory, or with a query if the table is too large."""
         table, column, observer, any_case = lookup
-        held, has_views = self.held(table), c.OBSERVER in TABLES[table].names
-        if held is None:
+        in_memory, has_views = self.held(table), c.OBSERVER in TABLES[table].names
+        if in_memory is None:
             name = F.upper(column) if any_case else F.col(column)
             frame = self.read_or_empty(table)
             frame = frame.where(name.isin(*values))
@@ -526,8 +507,8 @@ class Snapshot(TableSource):
                 owners = (F.lit(EVERYBODY), F.col(c.QMGR))
                 frame = frame.where(F.col(c.OBSERVER).isin(*([observer] if observer else owners)))
             return to_arrow(frame)
-        cells = pc.utf8_upper(held[column]) if any_case else held[column]
-        rows = held.filter(pc.is_in(cells, pa.array(values, cells.type)))
+        cells = pc.utf8_upper(in_memory[column]) if any_case else in_memory[column]
+        rows = in_memory.filter(pc.is_in(cells, pa.array(values, cells.type)))
         if has_views:
             by = rows[c.OBSERVER]
             is_owners = pc.or_(pc.equal(by, EVERYBODY), pc.equal(by, rows[c.QMGR]))
@@ -548,12 +529,12 @@ class Snapshot(TableSource):
         features that no row uses.
         """
         tables = Memo()
-        for name, condition in self._read_by(requests).items():
+        for name, condition in self._planning_filters(requests).items():
             tables.get(name, lambda: self.select(name, condition))  # noqa: B023  (called at once)
         return read_topology(replace(self, source=self, edit=None, memo=tables), [self.snapshot_id])
 
-    def _read_by(self, requests: Collection[Request]) -> Mapping[str, Condition]:
-        """Select, by table, at least the rows that the requests read (SEMANTICS 1 to 3, 9)."""
+    def _planning_filters(self, requests: Collection[Request]) -> Mapping[str, Condition]:
+        """Return a filter per table that keeps all rows the requests read (SEMANTICS 1 to 3, 9)."""
         senders = {x.qmgr for x in requests}
 
         def own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
@@ -623,7 +604,7 @@ class Snapshot(TableSource):
         """Return rows as a DataFrame, edits included."""
         if table not in CONTENT:
             return self.source.read_or_empty(table, column, values)
-        rows = self.few_in_memory(table, column, values, _MOST_IN_A_FRAME)
+        rows = self.few_in_memory(table, column, values, _MAX_ROWS_IN_FRAME)
         if rows is not None:
             return frame_from_arrow(self.spark, rows)
         frame = self.source.read_or_empty(table, c.SNAPSHOT_ID, [self.snapshot_id])
@@ -649,8 +630,8 @@ class Snapshot(TableSource):
         return self.source.is_local
 
 
-def _distinct(table: Table, rows: Iterable[Row]) -> list[Row]:
-    """Keep one row per object: the owner's own view goes before its definition (S2)."""
+def _one_row_per_object(table: Table, rows: Iterable[Row]) -> list[Row]:
+    """Keep one row per object, with defaults. Its owner's view overrides its definition (S2)."""
     keys = [x for x in table.keys if x != c.OBSERVER]
     defaults = FILLED.get(table.name, {})
     by_key = {

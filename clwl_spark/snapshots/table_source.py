@@ -93,9 +93,9 @@ class TableSource(ABC):
         rows = None if is_missed else self.few_in_memory(table, column, values, names=names)
         if rows is not None:
             return rows
-        wanted = self.arrow_schema(table, names)
+        schema = self.arrow_schema(table, names)
         read = self.read_or_empty if or_empty else self.read
-        return to_arrow(read(table, column, values).select(*wanted.names)).cast(wanted)
+        return to_arrow(read(table, column, values).select(*schema.names)).cast(schema)
 
     def rows(self, table: str, column: str = "", values: Values = ()) -> list[dict[str, Any]]:
         """Return the rows of `read` as dicts. Timestamps are in UTC, and a map is its pairs."""
@@ -103,7 +103,7 @@ class TableSource(ABC):
         return cast("list[dict[str, Any]]", rows.to_pylist())
 
     def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
-        """Return the `rows` that have the greatest number in a column."""
+        """Return the rows that have the greatest value in a numeric column, as dicts."""
         frame = self.read(table)
         if (rows := rows_at_hand(frame)) is not None:
             rows = rows.filter(pc.equal(rows[column], pc.max(rows[column])))
@@ -116,7 +116,7 @@ class TableSource(ABC):
         return self.read_or_empty(table).count()
 
     def scan(self, table: str, column: str, values: Sequence[str]) -> Dataset | DataFrame:
-        """Return at least the selected rows, to search; as a DataFrame only if necessary."""
+        """Return at least the selected rows, as an Arrow dataset or else as a DataFrame."""
         rows = self.few_in_memory(table, column, values)
         return self.read_or_empty(table, column, values) if rows is None else dataset(rows)
 
@@ -133,8 +133,8 @@ class WritableSource(TableSource):
 
     def arrow_rows(self, table: str, rows: Iterable[Sequence[Any]]) -> pa.Table:
         """Build rows of a table from the values of its columns, in order."""
-        named = [dict(zip(TABLES[table].names, row, strict=True)) for row in rows]
-        return pa.Table.from_pylist(named, schema=self.arrow_schema(table))
+        dicts = [dict(zip(TABLES[table].names, row, strict=True)) for row in rows]
+        return pa.Table.from_pylist(dicts, schema=self.arrow_schema(table))
 
 
 @dataclass(frozen=True)
@@ -167,21 +167,22 @@ class MemoryTables(WritableSource):
         """Append rows to a table in memory."""
         schema = self.arrow_schema(table)
         if isinstance(rows, DataFrame):
-            held = rows_at_hand(rows)
-            rows = to_arrow(rows.select(*schema.names)) if held is None else held
+            in_memory = rows_at_hand(rows)
+            rows = to_arrow(rows.select(*schema.names)) if in_memory is None else in_memory
         new = rows.select(schema.names).cast(schema)
         self.tables[table] = pa.concat_tables([self.in_memory(table), new])
 
-    def _other(self, table: str) -> TableSource | None:
+    def _delegate(self, table: str) -> TableSource | None:
+        """Return `base` if the table is not among `tables`, else None."""
         return None if table in self.tables else self.base
 
     def exists(self, table: str) -> bool:
         """Return whether the table was supplied."""
-        return other.exists(table) if (other := self._other(table)) else table in self.tables
+        return other.exists(table) if (other := self._delegate(table)) else table in self.tables
 
     def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
         """Return whether the table is not a DataFrame."""
-        if other := self._other(table):
+        if other := self._delegate(table):
             return other.reads_directly(table, column, values)
         return not isinstance(self.tables.get(table), DataFrame)
 
@@ -195,14 +196,14 @@ class MemoryTables(WritableSource):
         names: Sequence[str] = (),
     ) -> pa.Table | None:
         """Return rows, unless the table is a DataFrame. `most` limits only those of `base`."""
-        if other := self._other(table):
+        if other := self._delegate(table):
             return other.few_in_memory(table, column, values, most, names=names)
         rows = self.tables[table] if self.exists(table) else self.arrow_schema(table).empty_table()
         return None if isinstance(rows, DataFrame) else select_rows(rows, column, values, names)
 
     def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
         """Return rows as a DataFrame."""
-        if other := self._other(table):
+        if other := self._delegate(table):
             return other.read_or_empty(table, column, values)
         rows = self.tables.get(table)
         if isinstance(rows, DataFrame):

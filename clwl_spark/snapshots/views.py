@@ -1,4 +1,12 @@
-"""What each queue manager sees of a snapshot: clusters, objects and channels."""
+"""What each queue manager sees of a snapshot: clusters, objects and channels.
+
+`viewer` is the queue manager that looks (L in SEMANTICS), and `qmgr` is the owner of a row. A
+viewer sees other queue managers' objects through its own DISPLAY output if the snapshot has any,
+and otherwise through the default view, EVERYBODY. If its own view lacks a name, it asks the full
+repositories, which is a *first open*.
+
+Source: SEMANTICS 1 (S2 to S4, S2a), 3, P1, P2, P8, P35 to P37.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -38,16 +46,10 @@ from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import TABLES, TOPOLOGY_TABLES
 from clwl_spark.tables import columns as c
 
-# MERGED views:
-# What a queue manager sees of a snapshot: its clusters, its own objects, the others' objects.
-#
-# `viewer` is the queue manager that looks (L in SEMANTICS); `qmgr` is the owner of a row.
-# Source: SEMANTICS 1 (S2 to S4), P1, P2.
-
-
 VIEWER: Final = "viewer"
 CLUSTERS: Final = "clusters"
 EVERYBODY: Final = "*"
+"""The observer of definitions, and of what the full repositories know: the default view."""
 QUEUES_SEEN_BY: Final = "queues_seen_by"
 CHANNELS_SEEN_BY: Final = "channels_seen_by"
 TOPICS_SEEN_BY: Final = "topics_seen_by"
@@ -63,12 +65,12 @@ FILLED: Final = {
 }
 """Defaults in `TopologyFrames`. A null usage may be unknown, and a null PUB is ASPARENT."""
 
-_MOST_CANDIDATES: Final = 200_000
+_MAX_INLINE_CANDIDATES: Final = 200_000
 """Candidates that the driver holds while it plans inline."""
-_LEAST_WIDTH: Final = 10
+_MIN_CANDIDATES_PER_REQUEST: Final = 10
 """A request's own row costs about as much as this many candidates."""
-_OWNERS: Final = "_clwl_owners"
-"""Attribute of a topology table at hand: `_of_owners` by key."""
+_OWNER_ROWS_CACHE: Final = "_clwl_owners"
+"""The attribute of an in-memory DataFrame that caches `_cached_owner_rows` by key."""
 _ROW: Final = "row"
 _UNUSED: Final = (
     c.SOURCE,
@@ -79,7 +81,7 @@ _UNUSED: Final = (
         for x in columns_of(name, Role.COUNT, Role.CAVEAT, Role.DELIVERY)
     ),
 )
-"""Columns that no planning looks at."""
+"""Columns that planning never reads."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,8 +97,8 @@ class TopologyFrames:
     views: DataFrame
 
     def planning(self, requests: int) -> AbstractContextManager[None]:
-        """Suit the session to planning so many requests from these tables."""
-        is_small = self._is_at_hand and self.keep(requests) is inline
+        """Return a context in which Spark plans in one task, if the requests are few enough."""
+        is_small = self._is_in_memory and self.keep(requests) is inline
         return in_one_task(self.queues.sparkSession, when=is_small)
 
     def keep(self, requests: int) -> Materialize:
@@ -104,16 +106,18 @@ class TopologyFrames:
 
         On a JVM, planning 2,400 requests inline takes a tenth of the jobs and half the time.
         """
-        if not (capabilities(self.queues.sparkSession).runs_jobs and self._is_at_hand):
+        if not (capabilities(self.queues.sparkSession).runs_jobs and self._is_in_memory):
             return fitting(requests)
         is_few = requests <= INTERPRETED_REQUESTS
-        return inline if is_few or requests * self._widest() <= _MOST_CANDIDATES else checkpoint
+        fits = is_few or requests * self._max_candidates() <= _MAX_INLINE_CANDIDATES
+        return inline if fits else checkpoint
 
     @property
-    def _is_at_hand(self) -> bool:
+    def _is_in_memory(self) -> bool:
+        """Whether the driver holds the rows of all tables."""
         return all(rows_at_hand(getattr(self, x)) is not None for x in DEFAULTS)
 
-    def _widest(self) -> int:
+    def _max_candidates(self) -> int:
         """Estimate the most candidates of a request: a queue's instances, or the subscribers."""
         queues, subscriptions = (
             cast("pa.Table", rows_at_hand(x)) for x in (self.queues, self.subscriptions)
@@ -121,47 +125,43 @@ class TopologyFrames:
         shared = queues.filter(pc.field(c.CLUSTER) != "")
         hosts = shared.group_by(c.QUEUE).aggregate([(c.QMGR, "count_distinct")])
         instances = pc.max(hosts[f"{c.QMGR}_count_distinct"]).as_py() or 0
-        return int(max(instances, pc.count_distinct(subscriptions[c.QMGR]).as_py(), _LEAST_WIDTH))
+        return int(
+            max(
+                instances,
+                pc.count_distinct(subscriptions[c.QMGR]).as_py(),
+                _MIN_CANDIDATES_PER_REQUEST,
+            )
+        )
 
 
 def read_topology(
-    lake: TableSource, snapshot_ids: Sequence[str], keep: Materialize = as_it_is
+    source: TableSource, snapshot_ids: Sequence[str], materialize: Materialize = as_it_is
 ) -> TopologyFrames:
-    """Read the topology tables of the snapshots; tables that are not there have no rows.
+    """Read the topology tables of some snapshots, with MQ's defaults. Missing tables are empty.
 
-    Args:
-        lake: the lake.
-        snapshot_ids: of the snapshots.
-        keep: what to do with tables that several steps read.
-
-    Few rows are held at hand (`materialize.rows_at_hand`). Of more, statuses are not kept but read
-    where they are looked at: 5,000 queue managers that see one another have 9 million, and writing
-    them down takes longer than reading them twice.
-
-    Grain: as CONTRACT has it, one row per object, cluster and observer.
+    Small tables are held in memory (`rows_at_hand`), and larger ones are materialized. The
+    exception is channel status: 5,000 queue managers that see one another have 9 million rows, and
+    materializing those takes longer than reading them twice.
     """
-    most = max_driver_rows(lake.spark)
+    limit = max_driver_rows(source.spark)
 
     def read(name: str) -> DataFrame:
-        few = lake.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, most)
-        if few is not None:
-            return _at_hand(lake, name, few)
-        rows = lake.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids).drop(*_UNUSED)
+        in_memory = source.few_in_memory(name, c.SNAPSHOT_ID, snapshot_ids, limit)
+        if in_memory is not None:
+            return _in_memory_frame(source, name, in_memory)
+        rows = source.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids).drop(*_UNUSED)
         rows = rows.fillna(FILLED[name])
-        return rows if name == "channel_status" else keep(rows)
+        return rows if name == "channel_status" else materialize(rows)
 
-    frames = dict(zip(DEFAULTS, run_parallel(lake.spark, read, DEFAULTS), strict=True))
-    return _with_shared_queues(TopologyFrames(**frames), keep)
+    frames = dict(zip(DEFAULTS, run_parallel(source.spark, read, DEFAULTS), strict=True))
+    return _with_shared_queues(TopologyFrames(**frames), materialize)
 
 
 def has_row(table: DataFrame, condition: Callable[[Callable[[str], Any]], Any]) -> bool:
-    """Whether a row meets a condition; no query runs if the rows are at hand.
+    """Return whether any row meets a condition, without a query if the rows are in memory.
 
-    Planning uses it to skip the steps for features that a snapshot does not have.
-
-    Args:
-        table: the rows.
-        condition: builds the test from a function that returns a column, Spark's or Arrow's.
+    Planning uses this to skip the steps for features that a snapshot does not have. `condition`
+    builds the test from a function that returns a column, either Spark's or Arrow's.
     """
     rows = rows_at_hand(table)
     if rows is None:
@@ -170,12 +170,12 @@ def has_row(table: DataFrame, condition: Callable[[Callable[[str], Any]], Any]) 
 
 
 def group_members(queue_managers: DataFrame) -> DataFrame:
-    """The members of queue-sharing groups: (snapshot_id, qsgname, qmgr). Source: SEMANTICS S4."""
+    """Return the members of queue-sharing groups: (snapshot_id, qsgname, qmgr) (SEMANTICS S4)."""
     members = own_qmgrs(queue_managers).where(F.col(c.QSGNAME) != "")
     return members.select(c.SNAPSHOT_ID, c.QSGNAME, c.QMGR)
 
 
-def _with_shared_queues(topology: TopologyFrames, keep: Materialize) -> TopologyFrames:
+def _with_shared_queues(topology: TopologyFrames, materialize: Materialize) -> TopologyFrames:
     """Copy each QSGDISP(SHARED) queue to the members of its group that do not define it (S4)."""
     queues, qmgrs = topology.queues, topology.queue_managers
     if not has_row(qmgrs, lambda col: col(c.QSGNAME) != "") or not has_row(
@@ -183,44 +183,42 @@ def _with_shared_queues(topology: TopologyFrames, keep: Materialize) -> Topology
     ):
         return topology
     members = inline(group_members(qmgrs))
-    everybodys = F.col(c.OBSERVER) == EVERYBODY
-    own = queues.where(everybodys | (F.col(c.OBSERVER) == F.col(c.QMGR)))
+    is_default = F.col(c.OBSERVER) == EVERYBODY
+    defined = queues.where(is_default | (F.col(c.OBSERVER) == F.col(c.QMGR)))
     is_shared = (F.col(c.QSGDISP) == v.SHARED) & (F.col(c.QTYPE) == v.QueueType.QLOCAL.value)
     definer = F.min(c.QMGR).over(Window.partitionBy(c.SNAPSHOT_ID, c.QSGNAME, c.QUEUE))
     key = [c.SNAPSHOT_ID, c.QMGR, c.QUEUE]
     copies = (
-        own.where(is_shared)
+        defined.where(is_shared)
         .join(members, [c.SNAPSHOT_ID, c.QMGR])
         .withColumn("definer", definer)
         .where(F.col(c.QMGR) == F.col("definer"))
         .drop(c.QMGR)
         .join(members, [c.SNAPSHOT_ID, c.QSGNAME])
-        .join(own.select(*key), key, "left_anti")
-        .withColumn(c.OBSERVER, F.when(everybodys, EVERYBODY).otherwise(F.col(c.QMGR)))
+        .join(defined.select(*key), key, "left_anti")
+        .withColumn(c.OBSERVER, F.when(is_default, EVERYBODY).otherwise(F.col(c.QMGR)))
     )
     every = queues.unionByName(copies.select(*queues.columns))
-    return replace(topology, queues=keep(every) if rows_at_hand(queues) is None else inline(every))
+    return replace(
+        topology, queues=materialize(every) if rows_at_hand(queues) is None else inline(every)
+    )
 
 
-def _at_hand(lake: TableSource, name: str, rows: pa.Table) -> DataFrame:
-    """Rows of a topology table, with MQ's defaults in place of nulls."""
+def _in_memory_frame(source: TableSource, name: str, rows: pa.Table) -> DataFrame:
+    """Build a DataFrame from a topology table's Arrow rows, with MQ's defaults for nulls."""
     schema, defaults = TABLES[name].schema, FILLED[name]
     columns = {x.name: rows[x.name] for x in schema if x.name not in _UNUSED}
     for x, default in defaults.items():
         columns[x] = pc.fill_null(columns[x], pa.scalar(default, columns[x].type))
-    return frame_at_hand(lake.spark, pa.table(columns), StructType([schema[x] for x in columns]))
+    return frame_at_hand(source.spark, pa.table(columns), StructType([schema[x] for x in columns]))
 
 
 def viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """What there is to know about each sender once: clusters, sights, own attributes.
+    """Add to each distinct (snapshot_id, viewer) its attributes, clusters and observers to use.
 
-    Args:
-        senders: (snapshot_id, viewer), distinct.
-        topology: the tables.
-
-    Grain: one row per (snapshot_id, viewer); senders without rows have the defaults (P1).
+    A sender without rows gets MQ's defaults (P1).
     """
-    own_qmgr = own_rows(senders, topology.queue_managers, ()).drop(c.QMGR, c.OBSERVER)
+    attributes = own_rows(senders, topology.queue_managers, ()).drop(c.QMGR, c.OBSERVER)
     clusters = (
         own_rows(senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER))
         .where(F.col(c.CLUSTER) != "")
@@ -228,7 +226,7 @@ def viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
         .agg(F.collect_set(c.CLUSTER).alias(CLUSTERS))
     )
     frame = (
-        senders.join(own_qmgr, list(VIEW_KEY), "left")
+        senders.join(attributes, list(VIEW_KEY), "left")
         .join(clusters, list(VIEW_KEY), "left")
         .fillna(DEFAULTS["queue_managers"])
         .withColumn(CLUSTERS, F.coalesce(CLUSTERS, F.array().cast("array<string>")))
@@ -238,12 +236,12 @@ def viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
         (CHANNELS_SEEN_BY, topology.cluster_channels),
         (TOPICS_SEEN_BY, topology.topics),
     ):
-        frame = _with_sight(frame, table, name)
+        frame = _with_observer(frame, table, name)
     return frame
 
 
 def observers_of(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> dict[str, str]:
-    """Whose view of others' objects counts for a queue manager, by table: its own, or everybody's.
+    """Return, by table, whose view of remote objects a queue manager uses: its own or the default.
 
     Source: SEMANTICS S2.
     """
@@ -252,7 +250,7 @@ def observers_of(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> dict[
         "queues": topology.queues,
         "topics": topology.topics,
     }
-    own = (
+    displayed = (
         table.where(
             (F.col(c.SNAPSHOT_ID) == snapshot_id)
             & (F.col(c.OBSERVER) == qmgr)
@@ -260,7 +258,7 @@ def observers_of(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> dict[
         ).select(F.lit(name).alias(c.TABLE))
         for name, table in tables.items()
     )
-    with_own_view = {row[0] for row in reduce(DataFrame.union, own).distinct().collect()}
+    with_own_view = {row[0] for row in reduce(DataFrame.union, displayed).distinct().collect()}
     return {name: qmgr if name in with_own_view else EVERYBODY for name in tables}
 
 
@@ -270,15 +268,15 @@ def in_clusters(cluster: str) -> Column:
 
 
 def own_rows(senders: DataFrame, table: DataFrame, key: Sequence[str]) -> DataFrame:
-    """The senders' own rows, from everybody's and their own view; their own where both have one.
+    """Return each sender's rows about its own objects. Its own view overrides the default view.
 
     Grain: one row per (snapshot_id, viewer, *key). Source: SEMANTICS S2.
     """
     columns = [x for x in table.columns if x not in VIEW_KEY and x not in key]
-    here = _of_owners(table, tuple(key))
-    rows = table if here is None else here
+    cached = _cached_owner_rows(table, tuple(key))
+    rows = table if cached is None else cached
     joined = senders.select(*VIEW_KEY).join(rows.withColumn(VIEWER, F.col(c.QMGR)), list(VIEW_KEY))
-    if here is not None:
+    if cached is not None:
         return joined.select(*VIEW_KEY, *key, *columns)
     joined = joined.where(F.col(c.OBSERVER).isin(EVERYBODY) | (F.col(c.OBSERVER) == F.col(VIEWER)))
     best = F.max_by(F.struct(*columns), F.col(c.OBSERVER) != EVERYBODY)
@@ -286,93 +284,79 @@ def own_rows(senders: DataFrame, table: DataFrame, key: Sequence[str]) -> DataFr
 
 
 def own_qmgrs(queue_managers: DataFrame) -> DataFrame:
-    """The attributes that each queue manager goes by itself.
-
-    Grain: one row per (snapshot_id, qmgr), with the table's columns.
-    """
+    """Return one row per (snapshot_id, qmgr), preferring the queue manager's own view of itself."""
     senders = queue_managers.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     return own_rows(senders, queue_managers, ()).drop(VIEWER)
 
 
-def _of_owners(table: DataFrame, key: tuple[str, ...]) -> DataFrame | None:
-    """The rows of a table that tell of their owners; None where they are not at hand.
-
-    Grain: one row per (snapshot_id, qmgr, *key): the owner's own, else everybody's. None as well
-    where that is there twice.
-    """
+def _cached_owner_rows(table: DataFrame, key: tuple[str, ...]) -> DataFrame | None:
+    """Return `_owner_rows` of a DataFrame, cached on it; None if its rows are not in memory."""
     rows = rows_at_hand(table)
     if rows is None:
         return None
-    cache: dict[tuple[str, ...], DataFrame | None] = vars(table).setdefault(_OWNERS, {})
+    cache: dict[tuple[str, ...], DataFrame | None] = vars(table).setdefault(_OWNER_ROWS_CACHE, {})
     if key not in cache:
-        owned = _owners_rows(rows, [c.SNAPSHOT_ID, c.QMGR, *key])
+        owned = _owner_rows(rows, [c.SNAPSHOT_ID, c.QMGR, *key])
         cache[key] = (
             None if owned is None else frame_at_hand(table.sparkSession, owned, table.schema)
         )
     return cache[key]
 
 
-def _owners_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
-    """As `_of_owners`, by keys."""
+def _owner_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
+    """Keep one row per key: its owner's view, or else the default view's.
+
+    Return None if a key is null or still occurs twice.
+    """
     observer = rows[c.OBSERVER]
-    everybodys = rows.filter(pc.equal(observer, EVERYBODY))
-    own = rows.filter(pc.and_(pc.equal(observer, rows[c.QMGR]), pc.not_equal(observer, EVERYBODY)))
-    if own.num_rows:
-        numbered = everybodys.select(keys).append_column(
-            _ROW, pa.array(np.arange(everybodys.num_rows))
-        )
-        left = numbered.join(own.select(keys), [*keys], join_type="left anti")[_ROW]
-        everybodys = everybodys.take(left.sort())
-    owned = pa.concat_tables([everybodys, own])
-    is_whole = not any(owned[x].null_count for x in keys)
+    defined = rows.filter(pc.equal(observer, EVERYBODY))
+    displayed = rows.filter(
+        pc.and_(pc.equal(observer, rows[c.QMGR]), pc.not_equal(observer, EVERYBODY))
+    )
+    if displayed.num_rows:
+        numbered = defined.select(keys).append_column(_ROW, pa.array(np.arange(defined.num_rows)))
+        left = numbered.join(displayed.select(keys), [*keys], join_type="left anti")[_ROW]
+        defined = defined.take(left.sort())
+    owned = pa.concat_tables([defined, displayed])
+    has_no_nulls = not any(owned[x].null_count for x in keys)
     differ = owned.group_by([*keys]).aggregate([]).num_rows == owned.num_rows
-    return owned if is_whole and differ else None
+    return owned if has_no_nulls and differ else None
 
 
 def has_own_views(table: DataFrame) -> bool:
-    """Whether a topology table may have rows of another view than everybody's."""
+    """Return whether a topology table may have rows of any observer but the default one."""
     rows = rows_at_hand(table)
     return rows is None or pc.unique(rows[c.OBSERVER]).to_pylist() not in ([], [EVERYBODY])
 
 
 def with_limit(rows: DataFrame, queue_managers: DataFrame) -> DataFrame:
-    """Rows and the CLWLMRUC of the queue manager that puts.
-
-    Args:
-        rows: with snapshot_id and qmgr.
-        queue_managers: rows of the table.
-
-    Grain: one row per row, with `clwlmruc`.
-    """
+    """Add the sender's CLWLMRUC, from `queue_managers`, to rows that have snapshot_id and qmgr."""
     senders = rows.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    own = own_rows(senders, queue_managers, ()).select(
+    limits = own_rows(senders, queue_managers, ()).select(
         c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC
     )
-    known = F.coalesce(c.CLWLMRUC, F.lit(v.DEFAULT_MRUC))
-    return rows.join(own, [c.SNAPSHOT_ID, c.QMGR], "left").withColumn(c.CLWLMRUC, known)
+    limit = F.coalesce(c.CLWLMRUC, F.lit(v.DEFAULT_MRUC))
+    return rows.join(limits, [c.SNAPSHOT_ID, c.QMGR], "left").withColumn(c.CLWLMRUC, limit)
 
 
 def others_rows(
     looking: DataFrame, table: DataFrame, seen_by: str, also: Sequence[str] = ()
 ) -> DataFrame:
-    """The rows of other queue managers' objects that each viewer sees.
+    """Join viewers with the rows of other queue managers' objects that each of them sees (S2).
 
     Args:
-        looking: rows with snapshot_id, viewer and the column `seen_by` of `viewers`; may carry
-            more columns, which stay.
-        table: a topology table with an observer, or a selection of one.
-        seen_by: which sight: the observer whose rows the viewer sees in this table.
-        also: more columns of `looking` that the table's rows must agree with.
-
-    Grain: one row per (row of `looking`, row of the table). Source: SEMANTICS S2.
+        looking: rows with snapshot_id, viewer and the column `seen_by`. Other columns are kept.
+        table: rows of a topology table that has an observer.
+        seen_by: the column of `describe_viewers` that names the observer to use for this table.
+        also: other join columns.
     """
     seen = table.withColumnRenamed(c.OBSERVER, seen_by)
     joined = looking.join(seen, [c.SNAPSHOT_ID, seen_by, *also])
     return joined.where(F.col(VIEWER) != F.col(c.QMGR))
 
 
-def _with_sight(senders: DataFrame, table: DataFrame, name: str) -> DataFrame:
-    """Add column `name`: the viewer where it has rows of others' objects there, else everybody."""
+def _with_observer(senders: DataFrame, table: DataFrame, name: str) -> DataFrame:
+    """Add a column with the observer to use for a table: the viewer if it has a view, else `*`."""
     if not has_own_views(table):
         return senders.withColumn(name, F.lit(EVERYBODY))
     having_own = (
@@ -381,12 +365,6 @@ def _with_sight(senders: DataFrame, table: DataFrame, name: str) -> DataFrame:
         .distinct()
     )
     return senders.join(having_own, list(VIEW_KEY), "left").fillna({name: EVERYBODY})
-
-
-# MERGED first_opens:
-# What a queue manager asks for at a first open: names that its own view lacks.
-#
-# Source: SEMANTICS S2a, P35 to P37.
 
 
 QUEUES_FULL_IN: Final = "queues_full_in"
@@ -402,35 +380,34 @@ _LOOKED_UP: Final = (
 
 
 def with_first_opens(
-    known: DataFrame, topology: TopologyFrames, edition: Edition, senders: DataFrame | None = None
+    senders: DataFrame, topology: TopologyFrames, edition: Edition, keys: DataFrame | None = None
 ) -> DataFrame:
-    """Add whether the senders ask for queues and queue managers that their own view lacks.
+    """Add to `describe_viewers` whether each sender asks for names that its own view lacks.
+
+    The arrays `queues_full_in` and `channels_full_in` list the clusters in which it need not ask,
+    because it is a full repository. They are null if it never asks, as in the first edition.
 
     Args:
-        known: `viewers`.
-        topology: the tables.
-        edition: in the first one nobody asks.
-        senders: the senders' (snapshot_id, viewer), where these are simpler to have than `known`.
-
-    Grain: as `known`, with the arrays `queues_full_in` and `channels_full_in`: clusters that the
-    sender has the whole of, for it is a full repository; null where it does not ask at all.
+        keys: the same (snapshot_id, viewer), if that frame is cheaper to compute.
     """
     if edition == Edition.FIRST or not (
         has_own_views(topology.queues) or has_own_views(topology.cluster_channels)
     ):
         nobody = F.lit(None).cast("array<string>")
-        return known.withColumns({QUEUES_FULL_IN: nobody, CHANNELS_FULL_IN: nobody})
+        return senders.withColumns({QUEUES_FULL_IN: nobody, CHANNELS_FULL_IN: nobody})
     repositories = (
         own_rows(
-            known if senders is None else senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)
+            senders if keys is None else keys, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)
         )
         .where(F.col(c.QMTYPE) == QmType.REPOS.value)
         .groupBy(*VIEW_KEY)
         .agg(F.collect_set(c.CLUSTER).alias(_REPOSITORIES))
     )
     views = topology.views.where(F.col(c.WHOLE)).withColumnRenamed(c.OBSERVER, VIEWER)
-    whole = views.groupBy(*VIEW_KEY).agg(F.collect_set(c.TABLE).alias(_WHOLE))
-    frame = known.join(repositories, list(VIEW_KEY), "left").join(whole, list(VIEW_KEY), "left")
+    complete = views.groupBy(*VIEW_KEY).agg(F.collect_set(c.TABLE).alias(_WHOLE))
+    frame = senders.join(repositories, list(VIEW_KEY), "left").join(
+        complete, list(VIEW_KEY), "left"
+    )
     nowhere = F.array().cast("array<string>")
     for table, seen_by, name in _LOOKED_UP:
         is_whole = F.array_contains(_WHOLE, F.lit(table))
@@ -439,113 +416,93 @@ def with_first_opens(
     return frame.drop(_REPOSITORIES, _WHOLE)
 
 
-def without_asking(known: DataFrame) -> DataFrame:
-    """`with_first_opens` without its columns, where the rows are at hand and nobody asks."""
-    rows = rows_at_hand(known)
+def without_asking(senders: DataFrame) -> DataFrame:
+    """Drop the columns of `with_first_opens` if the rows are in memory and no sender ever asks."""
+    rows = rows_at_hand(senders)
     full = [QUEUES_FULL_IN, CHANNELS_FULL_IN]
     if rows is None or any(rows[x].null_count < rows.num_rows for x in full):
-        return known
-    schema = StructType([x for x in known.schema if x.name not in full])
-    return frame_from_arrow(known.sparkSession, rows.drop_columns(full), schema)
+        return senders
+    schema = StructType([x for x in senders.schema if x.name not in full])
+    return frame_from_arrow(senders.sparkSession, rows.drop_columns(full), schema)
 
 
-def sight_of(known: DataFrame, sight: Sequence[str]) -> tuple[str, ...]:
-    """The columns of a sight that `without_asking` has left.
-
-    Args:
-        known: it.
-        sight: QUEUES_SIGHT or CHANNELS_SIGHT.
-    """
-    return tuple(x for x in sight if x in known.columns)
+def sight_of(senders: DataFrame, columns: Sequence[str]) -> tuple[str, ...]:
+    """Return those of QUEUE_VIEW_COLUMNS or CHANNEL_VIEW_COLUMNS that the senders still have."""
+    return tuple(x for x in columns if x in senders.columns)
 
 
 def repositories_asked(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> list[str]:
-    """The full repositories that a queue manager asks: those of its clusters, by name.
-
-    Args:
-        qmgr: the queue manager that asks; it is none of them.
-        snapshot_id: of the topology.
-        topology: the tables.
-    """
+    """Return the names of the other full repositories in a queue manager's clusters, sorted."""
     defined = topology.cluster_channels.where(
         (F.col(c.SNAPSHOT_ID) == snapshot_id) & F.col(c.OBSERVER).isin(EVERYBODY, qmgr)
     )
-    its_own = defined.where((F.col(c.QMGR) == qmgr) & (F.col(c.CLUSTER) != ""))
+    memberships = defined.where((F.col(c.QMGR) == qmgr) & (F.col(c.CLUSTER) != ""))
     full = defined.where((F.col(c.QMTYPE) == QmType.REPOS.value) & (F.col(c.QMGR) != qmgr))
-    repositories = full.join(its_own.select(c.CLUSTER).distinct(), c.CLUSTER, "left_semi")
+    repositories = full.join(memberships.select(c.CLUSTER).distinct(), c.CLUSTER, "left_semi")
     return sorted(row[c.QMGR] for row in repositories.select(c.QMGR).distinct().collect())
 
 
 def clusters_held(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> set[str]:
-    """The clusters that a queue manager is a full repository of, by its own definitions."""
-    own = topology.cluster_channels.where(
+    """Return the clusters of which a queue manager is a full repository, by its own definitions."""
+    channels = topology.cluster_channels.where(
         (F.col(c.SNAPSHOT_ID) == snapshot_id)
         & (F.col(c.QMGR) == qmgr)
         & F.col(c.OBSERVER).isin(EVERYBODY, qmgr)
         & (F.col(c.QMTYPE) == QmType.REPOS.value)
     )
-    return {row[c.CLUSTER] for row in own.select(c.CLUSTER).distinct().collect()}
+    return {row[c.CLUSTER] for row in channels.select(c.CLUSTER).distinct().collect()}
 
 
 def partly_shown(
     qmgr: str, snapshot_id: str, topology: TopologyFrames, view: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """The tables of which a full repository's own view counts here, and is not whole.
+    """Return the tables in which a full repository uses its own view, although that is incomplete.
 
-    Args:
-        qmgr: the queue manager.
-        snapshot_id: of the topology.
-        topology: the tables.
-        view: `views.observers_of` of the queue manager.
+    `view` is the queue manager's `observers_by_table`.
     """
-    own = [table for table, observer in view.items() if observer == qmgr]
-    if not own or not clusters_held(qmgr, snapshot_id, topology):
+    displayed = [table for table, observer in view.items() if observer == qmgr]
+    if not displayed or not clusters_held(qmgr, snapshot_id, topology):
         return ()
-    whole = topology.views.where(
+    rows = topology.views.where(
         (F.col(c.SNAPSHOT_ID) == snapshot_id) & (F.col(c.OBSERVER) == qmgr) & F.col(c.WHOLE)
     )
-    known = {row[c.TABLE] for row in whole.select(c.TABLE).collect()}
-    return tuple(x for x in own if x not in known)
+    complete = {row[c.TABLE] for row in rows.select(c.TABLE).collect()}
+    return tuple(x for x in displayed if x not in complete)
 
 
 def others_asked(
-    looking: DataFrame, table: DataFrame, sight: Sequence[str], by: tuple[str, tuple[str, ...]]
+    looking: DataFrame,
+    table: DataFrame,
+    view_columns: Sequence[str],
+    by: tuple[str, tuple[str, ...]],
 ) -> DataFrame:
-    """As `others_rows`, and what everybody's view has of a name that the viewer's own lacks.
+    """Return `remote_rows`, plus the default view's rows for names that a viewer's own view lacks.
 
     Args:
-        looking: rows with snapshot_id, viewer and the columns of `sight`; may carry more.
-        table: queues or cluster_channels, or a selection of one.
-        sight: `sight_of`: whose rows the viewer sees, and where it is full, if anybody asks.
-        by: the table's column with the names that are asked for; and the columns of `looking`
-            that its rows must agree with, () = all names are.
+        looking: rows with snapshot_id, viewer and the `view_columns`. Other columns are kept.
+        table: rows of queues or cluster_channels.
+        view_columns: the result of `present_view_columns`.
+        by: the table's column of names, and other join columns.
 
-    Grain: one row per (row of `looking`, row of the table), with `first_open`: whether the row
-    counts by a first open.
+    Grain: one row per (row of `looking`, row of the table). `first_open` marks the added rows.
     """
-    (seen_by, *asks), (name, also) = sight, by
-    seen = others_rows(looking.drop(*asks), table, seen_by, also)
-    seen = seen.withColumn(c.FIRST_OPEN, F.lit(False))
+    (seen_by, *asks), (name, also) = view_columns, by
+    visible = others_rows(looking.drop(*asks), table, seen_by, also)
+    visible = visible.withColumn(c.FIRST_OPEN, F.lit(False))
     if not asks:
-        return seen
+        return visible
     (full_in,) = asks
     asking = looking.where(F.col(full_in).isNotNull()).withColumn(seen_by, F.lit(EVERYBODY))
-    known = table.where(F.col(c.OBSERVER) != F.col(c.QMGR)).select(
+    cached = table.where(F.col(c.OBSERVER) != F.col(c.QMGR)).select(
         c.SNAPSHOT_ID, F.col(c.OBSERVER).alias(VIEWER), name
     )
     looked_up = (
         others_rows(asking, table, seen_by, also)
         .where(~F.array_contains(full_in, F.col(c.CLUSTER)))
         .drop(full_in)
-        .join(known, [*VIEW_KEY, name], "left_anti")
+        .join(cached, [*VIEW_KEY, name], "left_anti")
     )
-    return seen.unionByName(looked_up.withColumn(c.FIRST_OPEN, F.lit(True)))
-
-
-# MERGED channels:
-# The CLUSRCVRs that a queue manager sees, and their status.
-#
-# Source: SEMANTICS 1 (S2, S2a), 3, P8.
+    return visible.unionByName(looked_up.withColumn(c.FIRST_OPEN, F.lit(True)))
 
 
 _CHANNEL_COLUMNS: Final = (
@@ -560,66 +517,63 @@ _CHANNEL_COLUMNS: Final = (
 
 
 def channels_in_view(
-    known: DataFrame, topology: TopologyFrames, ends: DataFrame | None = None
+    senders: DataFrame, topology: TopologyFrames, targets: DataFrame | None = None
 ) -> DataFrame:
-    """Every CLUSRCVR that each viewer sees, its own included, whatever the cluster.
+    """Return every CLUSRCVR that each sender sees in any cluster, including its own.
 
     Args:
-        known: `viewers`.
-        topology: the tables.
-        ends: (snapshot_id, viewer, qmgr), distinct: only the channels of these queue managers.
+        targets: distinct (snapshot_id, viewer, qmgr), to get only those queue managers' channels.
 
-    Grain: one row per (snapshot_id, viewer, qmgr, channel, cluster), with `clusters`, and
-    `suspended` true where any row of the queue manager for the cluster is (P8).
+    Grain: one row per (snapshot_id, viewer, qmgr, channel, cluster), with `clusters`. `suspended`
+    is true if any of the queue manager's channels in the cluster is (P8).
     """
-    looking, also = _looking(known, (CHANNELS_SEEN_BY,), ends)
+    looking, also = _channel_lookups(senders, (CHANNELS_SEEN_BY,), targets)
     others = others_rows(looking, topology.cluster_channels, CHANNELS_SEEN_BY, also)
-    return _in_view(others, _own_channels(known, topology, ends), _CHANNEL_COLUMNS, topology)
+    return _combine_channels(
+        others, _local_channels(senders, topology, targets), _CHANNEL_COLUMNS, topology
+    )
 
 
 def channels_asked(
-    known: DataFrame, topology: TopologyFrames, ends: DataFrame | None = None
+    senders: DataFrame, topology: TopologyFrames, targets: DataFrame | None = None
 ) -> DataFrame:
-    """As `channels_in_view`, and those that a first open brings.
+    """Return `channels_in_view`, plus the channels that a first open adds, marked `first_open`.
 
-    Args:
-        known: `with_first_opens`.
-        topology: the tables.
-        ends: as of `channels_in_view`.
-
-    Grain: as `channels_in_view`, with `first_open`: whether the row counts by a first open.
+    `senders` is the result of `with_first_opens`.
     """
-    sight = sight_of(known, CHANNELS_SIGHT)
-    looking, also = _looking(known, sight, ends)
-    others = others_asked(looking, topology.cluster_channels, sight, (c.QMGR, also))
-    mine = _own_channels(known, topology, ends).withColumn(c.FIRST_OPEN, F.lit(False))
-    return _in_view(others, mine, (*_CHANNEL_COLUMNS, c.FIRST_OPEN), topology)
+    view_columns = sight_of(senders, CHANNELS_SIGHT)
+    looking, also = _channel_lookups(senders, view_columns, targets)
+    others = others_asked(looking, topology.cluster_channels, view_columns, (c.QMGR, also))
+    local = _local_channels(senders, topology, targets).withColumn(c.FIRST_OPEN, F.lit(False))
+    return _combine_channels(others, local, (*_CHANNEL_COLUMNS, c.FIRST_OPEN), topology)
 
 
-def _looking(
-    known: DataFrame, sight: Sequence[str], ends: DataFrame | None
+def _channel_lookups(
+    senders: DataFrame, view_columns: Sequence[str], targets: DataFrame | None
 ) -> tuple[DataFrame, tuple[str, ...]]:
-    """Who looks for channels, with these columns; and by what, where it is for some of them."""
-    looking = known.select(*VIEW_KEY, CLUSTERS, *sight)
-    if ends is None:
+    """Return the viewers' rows to join with channels, and the extra join columns for `targets`."""
+    looking = senders.select(*VIEW_KEY, CLUSTERS, *view_columns)
+    if targets is None:
         return looking, ()
-    return ends.join(F.broadcast(looking), list(VIEW_KEY)), (c.QMGR,)
+    return targets.join(F.broadcast(looking), list(VIEW_KEY)), (c.QMGR,)
 
 
-def _own_channels(known: DataFrame, topology: TopologyFrames, ends: DataFrame | None) -> DataFrame:
-    """The viewers' own."""
-    mine = own_rows(known, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).join(
-        known.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
-    )
-    return mine if ends is None else mine.join(ends, [*VIEW_KEY, c.QMGR], "left_semi")
-
-
-def _in_view(
-    others: DataFrame, mine: DataFrame, columns: Sequence[str], topology: TopologyFrames
+def _local_channels(
+    senders: DataFrame, topology: TopologyFrames, targets: DataFrame | None
 ) -> DataFrame:
-    """Channels of others and own ones together; one that is suspended suspends all (P8)."""
+    """Return each sender's own CLUSRCVRs; with `targets`, only if it is its own target."""
+    local = own_rows(senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).join(
+        senders.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
+    )
+    return local if targets is None else local.join(targets, [*VIEW_KEY, c.QMGR], "left_semi")
+
+
+def _combine_channels(
+    others: DataFrame, local: DataFrame, columns: Sequence[str], topology: TopologyFrames
+) -> DataFrame:
+    """Combine remote and local channels. SUSPEND applies per queue manager and cluster (P8)."""
     names = (*VIEW_KEY, CLUSTERS, c.QMGR, *columns)
-    together = others.select(*names).union(mine.select(*names))
+    together = others.select(*names).union(local.select(*names))
     if alike(topology.cluster_channels, [c.SUSPENDED], [c.SNAPSHOT_ID, c.QMGR, c.CLUSTER]):
         return together
     of_cluster = Window.partitionBy(*VIEW_KEY, c.QMGR, c.CLUSTER)
@@ -627,52 +581,43 @@ def _in_view(
 
 
 def with_channel_status(
-    channels: DataFrame, topology: TopologyFrames, ends: DataFrame | None = None
+    channels: DataFrame, topology: TopologyFrames, targets: DataFrame | None = None
 ) -> DataFrame:
-    """Add `status` and `status_tier` as the viewer sees them.
+    """Add `status` and `status_tier` to `channels_in_view`, as the viewer sees them.
 
-    Args:
-        channels: `channels_in_view`.
-        topology: the tables.
-        ends: those that `channels` is of; status is not looked at for others.
+    A remote channel has the status of the viewer's CLUSSDR to it, and a local one the best status
+    of its instances. No status means INACTIVE. `targets` limits the statuses that are read.
 
-    A remote channel has the status of the viewer's CLUSSDR of its name to the queue manager, a
-    local one the best status of the CLUSRCVR's instances; none is INACTIVE.
-
-    Grain: as `channels`, which has viewer, qmgr and channel. Source: SEMANTICS 3.
+    Source: SEMANTICS 3.
     """
     is_sender = F.col(c.CHLTYPE) == v.ChannelType.CLUSSDR.value
     instances = topology.channel_status.where(
         ~is_sender | (F.col(c.REMOTE_QMGR) != F.col(c.QMGR))
     ).select(*status_ends(), c.CHANNEL, c.STATUS)
-    if ends is not None:
-        instances = instances.join(ends, [*VIEW_KEY, c.QMGR], "left_semi")
+    if targets is not None:
+        instances = instances.join(targets, [*VIEW_KEY, c.QMGR], "left_semi")
     tiered = instances.withColumn(c.STATUS_TIER, status_tier(F.col(c.STATUS)))
-    seen = tiered.groupBy(*VIEW_KEY, c.QMGR, c.CHANNEL).agg(
+    statuses = tiered.groupBy(*VIEW_KEY, c.QMGR, c.CHANNEL).agg(
         F.min(c.STATUS_TIER).alias(c.STATUS_TIER),
-        # In one text: for structs Sail reserves many times the memory that they take.
+        # Compared as one string, because Sail reserves far too much memory for structs.
         F.min_by(c.STATUS, F.concat_ws("", c.STATUS_TIER, c.STATUS)).alias(c.STATUS),
     )
-    return channels.join(seen, [*VIEW_KEY, c.QMGR, c.CHANNEL], "left").fillna(
+    return channels.join(statuses, [*VIEW_KEY, c.QMGR, c.CHANNEL], "left").fillna(
         {c.STATUS: v.DEFAULT_STATUS, c.STATUS_TIER: v.STATUS_TIERS[v.DEFAULT_STATUS]}
     )
 
 
 def status_ends() -> list[Column]:
-    """(snapshot_id, viewer, qmgr) of a row of channel_status: whose channel `viewer` sees so."""
+    """Return a status row's snapshot_id, the `viewer` that has it, and the CLUSRCVR's `qmgr`."""
     is_sender = F.col(c.CHLTYPE) == v.ChannelType.CLUSSDR.value
     to = F.when(is_sender, F.col(c.REMOTE_QMGR)).otherwise(F.col(c.QMGR))
     return [F.col(c.SNAPSHOT_ID), F.col(c.QMGR).alias(VIEWER), to.alias(c.QMGR)]
 
 
 def status_tier(status: Column) -> Column:
-    """The tier of a channel status, 1 = best. Source: SEMANTICS 3."""
+    """Return the tier of a channel status column; 1 is the best (SEMANTICS 3)."""
     pairs = [F.lit(x) for pair in v.STATUS_TIERS.items() for x in pair]
     return F.coalesce(F.create_map(*pairs)[status], F.lit(max(v.STATUS_TIERS.values())))
-
-
-# MERGED queue_managers:
-# Which queue managers are in a snapshot.
 
 
 class UnknownQueueManagerError(InputError):
@@ -680,40 +625,36 @@ class UnknownQueueManagerError(InputError):
 
 
 def defined_qmgrs(topology: TopologyFrames) -> DataFrame:
-    """The queue managers whose own definitions are known, and not only what others see of them.
-
-    Grain: one row per (snapshot_id, qmgr).
-    """
-    own = F.col(c.OBSERVER).isin(EVERYBODY) | (F.col(c.OBSERVER) == F.col(c.QMGR))
-    rows = (table.where(own).select(c.SNAPSHOT_ID, c.QMGR) for table in _owned(topology))
+    """Return the (snapshot_id, qmgr) whose own definitions are known, not only others' views."""
+    is_definition = F.col(c.OBSERVER).isin(EVERYBODY) | (F.col(c.OBSERVER) == F.col(c.QMGR))
+    rows = (
+        table.where(is_definition).select(c.SNAPSHOT_ID, c.QMGR) for table in _qmgr_tables(topology)
+    )
     return reduce(DataFrame.union, rows).distinct()
 
 
 def names_defined(topology: TopologyFrames) -> frozenset[str]:
-    """The names of `defined_qmgrs`, of a topology of one snapshot."""
+    """Collect the names of the `defined_qmgrs` in a topology of one snapshot."""
     return frozenset(str(row[c.QMGR]) for row in defined_qmgrs(topology).collect())
 
 
 def is_defined(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> bool:
-    """Whether a snapshot has any row that is about the queue manager's own."""
-    own = (F.col(c.QMGR) == qmgr) & (F.col(c.SNAPSHOT_ID) == snapshot_id)
-    rows = (table.where(own).select(c.QMGR).limit(1) for table in _owned(topology))
+    """Return whether a snapshot has any row about a queue manager, its channels or its queues."""
+    is_about_it = (F.col(c.QMGR) == qmgr) & (F.col(c.SNAPSHOT_ID) == snapshot_id)
+    rows = (table.where(is_about_it).select(c.QMGR).limit(1) for table in _qmgr_tables(topology))
     return not reduce(DataFrame.union, rows).isEmpty()
 
 
-def _owned(topology: TopologyFrames) -> tuple[DataFrame, ...]:
+def _qmgr_tables(topology: TopologyFrames) -> tuple[DataFrame, ...]:
+    """Return the tables whose rows show that a queue manager exists."""
     return topology.queue_managers, topology.cluster_channels, topology.queues
 
 
-def check_qmgr(qmgr: str, known: frozenset[str], snapshot_id: str) -> None:
-    """Refuse a queue manager that the snapshot does not define.
-
-    Raises:
-        UnknownQueueManagerError: it does not; the message names a few that it does.
-    """
-    if qmgr in known:
+def check_qmgr(qmgr: str, defined: frozenset[str], snapshot_id: str) -> None:
+    """Raise `UnknownQueueManagerError`, with similar names, unless `qmgr` is among `defined`."""
+    if qmgr in defined:
         return
     raise UnknownQueueManagerError(
         f"no queue manager '{qmgr}' in snapshot {snapshot_id} (names are case-sensitive); "
-        f"available: {near_names(qmgr, sorted(known)) or 'none'}"
+        f"available: {near_names(qmgr, sorted(defined)) or 'none'}"
     )

@@ -86,9 +86,9 @@ def looked_up(monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
         monkeypatch.setattr(owner, name, counted)
 
-    count(bindings, "_joinable", lambda _, result: result)
+    count(bindings, "_joinable_keys", lambda _, result: result)
     count(routed_before, "routed_before", lambda arguments, _: arguments[2])
-    count(duplicates.DuplicateFilter, "_routed_near", lambda _, result: result)
+    count(duplicates.DuplicateFilter, "_load_routed_keys", lambda _, result: result)
     return sizes
 
 

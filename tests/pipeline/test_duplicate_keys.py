@@ -54,7 +54,7 @@ def left_by(
             spool.add(to_ipc(pa.table({"put_seq": put_seq[own]})), to_ipc(pa.table(payload)))
         sender = np.array([QMGRS.index(x[0]) for x in keys], np.int32)
         window = Window(sender, put_seq, put_seq, places, places, places % 2, places // 2)
-        return duplicates.without(window, Payloads(spool, WITH_IDS)).plan.tolist()
+        return duplicates.remove_from(window, Payloads(spool, WITH_IDS)).plan.tolist()
 
 
 def questions(duplicates: DuplicateFilter) -> pa.Table:

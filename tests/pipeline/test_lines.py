@@ -150,8 +150,8 @@ def test_a_snapshot_is_in_force_from_its_very_microsecond_and_the_later_of_two_w
         SnapshotRef("D", 11),
     ]
     times = np.array([2**62, 9, 10, -5, 11, 10])
-    assert in_force(pins).words(times).to_pylist() == [*"DACADC"]
-    assert in_force(pins).places(times).tolist() == [3, 0, 2, 0, 3, 2]
+    assert in_force(pins).names_at(times).to_pylist() == [*"DACADC"]
+    assert in_force(pins).indexes_at(times).tolist() == [3, 0, 2, 0, 3, 2]
     assert in_force(pins[2:]) is None
 
 

@@ -31,7 +31,7 @@ def test_tables_are_put_together_until_blocks_are_worth_their_cost(
     monkeypatch: pytest.MonkeyPatch, worth: int, wanted: list[int]
 ) -> None:
     monkeypatch.setattr(blocks, "GATHERED_ROWS", 100)
-    monkeypatch.setattr(blocks, "_WORTH", worth)
+    monkeypatch.setattr(blocks, "_ROWS_PER_BLOCK", worth)
     tables = _tables(10, 100, 6)
     found = [*gathered(tables, 0)]
     assert [x.num_rows for x in found] == wanted
@@ -43,8 +43,8 @@ def test_rows_of_many_plans_are_put_together_though_queue_managers_are_few(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(blocks, "GATHERED_ROWS", 100)
-    monkeypatch.setattr(blocks, "_WORTH", 1)
-    monkeypatch.setattr(blocks, "_WORTH_NAMING", 10)
+    monkeypatch.setattr(blocks, "_ROWS_PER_BLOCK", 1)
+    monkeypatch.setattr(blocks, "_ROWS_PER_PLAN", 10)
     assert [x.num_rows for x in gathered(_tables(2, 100, 6, plans=30), 0)] == [300, 300]
 
 
@@ -56,7 +56,7 @@ def test_no_more_rows_are_put_together_than_fit(monkeypatch: pytest.MonkeyPatch)
 
 def test_names_that_are_no_dictionary_are_counted_too(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blocks, "GATHERED_ROWS", 100)
-    monkeypatch.setattr(blocks, "_WORTH", 20)
+    monkeypatch.setattr(blocks, "_ROWS_PER_BLOCK", 20)
     plain = [x.set_column(0, "qmgr", x["qmgr"].cast(pa.string())) for x in _tables(10, 100, 6)]
     found = [*gathered(plain, 0)]
     assert [x.num_rows for x in found] == [300, 300]

@@ -145,7 +145,7 @@ def chosen_in(sender: Sender, *snapshots: int) -> str:
     puts = Puts(plans, np.array(snapshots, np.int32), keys, -np.arange(count), np.arange(count))
     chosen, no_keys = np.full(count, NOT_CHOSEN), np.zeros(0, np.int64)
     sender.choose(puts, (no_keys, no_keys), 0, chosen, np.zeros(count, np.bool_))
-    sender.remember()
+    sender.write_back_history()
     return "".join("AB"[x] for x in chosen)
 
 

@@ -65,7 +65,7 @@ def test_every_attribute_that_is_not_modelled_yields_a_caveat(lake, tmp_path, mo
     assert chosen("QMGR", "QM1", "TOPIC") >= {"PSMODE", "PSCLUS", "PARENT"}
     assert chosen("QUEUE", "STUCK") == {"GET", "SCOPE"}
     assert chosen("QUEUE", "PLAIN") == chosen("SUB", "USUAL", "TOPIC") == set()
-    monkeypatch.setattr(module, "_MOST_IN_MEMORY", 1)
+    monkeypatch.setattr(module, "_MAX_CAVEAT_ROWS", 1)
     assert read_caveats(lake, "S") == caveats
 
 

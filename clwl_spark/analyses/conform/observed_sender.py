@@ -114,7 +114,7 @@ class ObservedSender:
     ) -> NDArray[np.int32]:
         """Return the index of the snapshot in force for each message."""
         in_force = self.evidence.in_force
-        return self._bucket.snapshot[plan] if in_force is None else in_force.places(time)
+        return self._bucket.snapshot[plan] if in_force is None else in_force.indexes_at(time)
 
     def run_trial(self, trial: Trial, limit: int | None = None) -> TrialResult:
         """Repeat up to `limit` choices under a trial, and compare each with its record."""

@@ -1,4 +1,7 @@
-"""Send DISPLAY commands to an mqweb server."""
+"""Send DISPLAY commands to an mqweb server, and tell a refusal from an empty result.
+
+Source: MQ REST API, "POST /admin/action/qmgr/{qmgrName}/mqsc" with a plain text command, "/login".
+"""
 
 import base64
 import hashlib
@@ -29,10 +32,6 @@ from clwl_spark.mq.read.records import CommandFailure, RefusedDisplay, Script
 from clwl_spark.snapshots.collect.inventory import Target
 from clwl_spark.text.parsers import load_json
 from clwl_spark.version import __version__
-
-# MERGED commands:
-# The DISPLAY commands that give a snapshot, and how to tell a refusal from an empty result.
-
 
 Reply = Mapping[str, Any]
 
@@ -71,7 +70,7 @@ _ZOS_DONE: Final = "CSQ9022I"
 
 
 def script() -> str:
-    """Return the same commands as a runmqsc script."""
+    """Return the DISPLAY commands that a collection runs, as a runmqsc script."""
     lines = [
         "* Run on every queue manager, then pass the output to clwl ingest:",
         "*   runmqsc QM1 < display.mqsc > exports/QM1.txt",
@@ -121,19 +120,13 @@ def refusal_in(reply: Reply) -> str:
 
 
 def _zos_refusal(lines: Sequence[str]) -> str:
+    """Return why a z/OS command failed, from its messages; '' if it succeeded."""
     # On z/OS, the completion codes can be 0 for a command that failed. Only the messages show it.
     if any(map(_ZOS_EMPTY.match, lines)):
         return ""
     if error := next(filter(_ZOS_ERROR.match, lines), ""):
         return error
     return "" if lines[-1].startswith(_ZOS_DONE) else "the output ends before the command completes"
-
-
-# MERGED client:
-# Send DISPLAY commands to one mqweb server.
-#
-# Source: MQ REST API, "POST /admin/action/qmgr/{qmgrName}/mqsc" with a plain text command,
-# "/login".
 
 
 CONNECT_SECONDS: Final = 10
@@ -246,12 +239,12 @@ class Client:
         if self._target.auth == "token" and not self._has_token:
             self._log_in()
         try:
-            return self._run(command)
+            return self._run_command(command)
         except RequestError as error:
             if not self._has_token or error.status != HTTPStatus.UNAUTHORIZED:
                 raise
         self._log_in()  # The token has expired, or the server has restarted.
-        return self._run(command)
+        return self._run_command(command)
 
     def close(self) -> None:
         """Log out, if there is a token, and close the connections."""
@@ -267,13 +260,14 @@ class Client:
         self._request("POST", "/login", credentials)
         self._has_token = True
 
-    def _run(self, command: str) -> Reply:
+    def _run_command(self, command: str) -> Reply:
+        """Post an MQSC command, and return the validated reply with passwords masked."""
         path = f"/admin/action/qmgr/{quote(self._target.name, safe='')}/mqsc"
         body = {"type": "runCommand", "parameters": {"command": command}}
         data = self._request("POST", path, body)
         try:
             reply = load_json(data)
-            items = [_item(x) for x in reply["commandResponse"]]
+            items = [_parse_reply_item(x) for x in reply["commandResponse"]]
             codes = {x: int(reply[x]) for x in ("overallCompletionCode", "overallReasonCode")}
         except (ValueError, LookupError, TypeError, OverflowError):
             reason = "the reply is not MQSC output; check that the URL is that of an mqweb server"
@@ -281,7 +275,7 @@ class Client:
         return {"commandResponse": items, **codes}
 
     def _request(self, method: str, path: str, body: _Body = None, seconds: float = 0) -> bytes:
-        """Return the body of a successful response."""
+        """Send an HTTP request within a hard time limit, and return the response's body."""
         # The timeouts of requests apply to each read, so they do not bound a server that trickles
         # bytes, or a DNS lookup. A daemon thread can be abandoned at the time limit or on Ctrl-C.
         seconds = seconds or self._limits.timeout
@@ -301,9 +295,10 @@ class Client:
         while not self._stop.is_set() and time.monotonic() < end:
             if wait([future], _POLL_SECONDS).done:
                 return future.result()
-        raise self._timed_out()
+        raise self._timeout_error()
 
     def _exchange(self, method: str, path: str, body: _Body, end: float) -> bytes:
+        """Do one HTTP exchange, and stop reading at the size limit or at the time `end`."""
         gateway = self._target.gateway if path != "/login" else ""
         timeout = self._limits.timeout
         with self._session.request(
@@ -323,12 +318,12 @@ class Client:
                         "--max-reply-mb"
                     )
                 if self._stop.is_set() or time.monotonic() > end:
-                    raise self._timed_out()
+                    raise self._timeout_error()
         if response.status_code not in (HTTPStatus.OK, HTTPStatus.NO_CONTENT):
             raise self._http_error(response, bytes(data))
         return bytes(data)
 
-    def _timed_out(self) -> RequestError:
+    def _timeout_error(self) -> RequestError:
         return RequestError(
             f"the mqweb server did not reply within {self._limits.timeout:g} seconds. Check the "
             "server, or increase --timeout",
@@ -336,6 +331,7 @@ class Client:
         )
 
     def _http_error(self, response: requests.Response, data: bytes) -> RequestError:
+        """Describe an HTTP error response, and whether a retry may succeed."""
         status = response.status_code
         message, reason = "", None
         with suppress(ValueError, LookupError, TypeError):
@@ -355,6 +351,7 @@ class Client:
         return RequestError(text, is_temporary=is_temporary, status=status, retry_after=delay)
 
     def _network_error(self, error: Exception) -> RequestError:
+        """Describe a TLS or connection failure, and whether a retry may succeed."""
         *_, cause = causes = list(_causes(error))
         for x in causes:
             if isinstance(x, ssl.SSLCertVerificationError):
@@ -377,7 +374,7 @@ class Client:
                 is_temporary=True,
             )
         if any(isinstance(x, TimeoutError) for x in causes):
-            return self._timed_out()
+            return self._timeout_error()
         text = getattr(cause, "strerror", None) or f"the connection failed: {cause}"
         proxy = "proxy: " if isinstance(error, requests.exceptions.ProxyError) else ""
         return RequestError(proxy + self._masked(text), is_temporary=True)
@@ -390,7 +387,7 @@ class Client:
         return " ".join(text.split())[:_LONGEST_MESSAGE]
 
 
-def _item(item: dict[str, Any]) -> dict[str, Any]:
+def _parse_reply_item(item: dict[str, Any]) -> dict[str, Any]:
     """Check one item of a reply, and mask the passwords that MQ displays in it."""
     codes = {x: int(item[x]) for x in ("completionCode", "reasonCode")}
     text = item.get("text", []) if codes["completionCode"] else item["text"]
@@ -398,15 +395,10 @@ def _item(item: dict[str, Any]) -> dict[str, Any]:
 
 
 def _causes(error: BaseException | None) -> Iterator[BaseException]:
+    """Yield an exception, followed by the chain of its causes."""
     while error is not None:
         yield error
         error = error.__cause__ or error.__context__
-
-
-# MERGED logins:
-# Stop using a password after its first rejection, because repeating it can lock the account.
-#
-# Servers often share a user directory, so a rejection by one applies to all, and to later runs.
 
 
 REJECTED_FILE: Final = ".rejected-logins"
@@ -414,7 +406,11 @@ _PATIENCE_SECONDS: Final = 1
 
 
 class Login:
-    """What is known about one user's password. All requests that use it share this object."""
+    """Stops sending a password after its first rejection, because repeats can lock the account.
+
+    Servers often share a user directory, so a rejection by one applies to all, and to later runs.
+    All requests that use the password share this object.
+    """
 
     def __init__(self, user: str, password: str, out: Path) -> None:
         """Look up the password in the rejections that earlier runs recorded in the folder `out`."""
@@ -433,7 +429,7 @@ class Login:
         Raises:
             RequestError: the password has been rejected, now or earlier.
         """
-        with self._turn(proxy or url):
+        with self._one_at_a_time(proxy or url):
             if self._rejected_by:
                 problem = f"not contacted, because {self._rejected_by} rejected the password"
                 raise RequestError(f"{problem} (HTTP 401). {self._remedy()}")
@@ -450,7 +446,8 @@ class Login:
             self._is_accepted = True
 
     @contextmanager
-    def _turn(self, url: str) -> Iterator[None]:
+    def _one_at_a_time(self, url: str) -> Iterator[None]:
+        """Hold a lock during the block, unless a server has already accepted the password."""
         if not self._is_accepted:
             if not self._trial.acquire(timeout=_PATIENCE_SECONDS):
                 # Hosts that are down must not queue up, or their timeouts use up the deadline.
@@ -465,6 +462,7 @@ class Login:
         yield
 
     def _remedy(self) -> str:
+        """Return the sentence that tells the user how to try the password again."""
         return (
             f"To avoid locking the account {self._user}, clwl no longer sends this password. "
             f"Change it, or delete {self._file} to try it again"
@@ -478,6 +476,7 @@ class Login:
 
 
 def _require_reachable(url: str) -> None:
+    """Raise a temporary `RequestError` unless the URL's host accepts a TCP connection."""
     parts = urlsplit(url)
     port = parts.port or (443 if parts.scheme == "https" else 80)
     try:

@@ -105,6 +105,7 @@ class _Reader:
     contexts: dict[tuple[str, ...], ssl.SSLContext] = field(default_factory=dict)
 
     def targets(self, root: yaml.Node) -> list[Target]:
+        """Read all queue managers, each with the defaults and the settings of its gateway."""
         defaults = self._mapping(root, (_LIST, *_SHARED_KEYS))
         listed = defaults.get(_LIST)
         if not isinstance(listed, yaml.SequenceNode) or not listed.value:
@@ -114,7 +115,7 @@ class _Reader:
         for node in listed.value:
             is_name = isinstance(node, yaml.ScalarNode)
             entry = {"name": node} if is_name else self._mapping(node, ("name", *_SHARED_KEYS))
-            name = self._name(entry, "name")
+            name = self._qmgr_name(entry, "name")
             if not name:
                 raise self._error(node, "this queue manager has no name; add `name:`")
             if name in entries:
@@ -123,15 +124,18 @@ class _Reader:
             entries[name] = entry
         targets = []
         for name, entry in entries.items():
-            gateway = self._name({**defaults, **entry}, "gateway")
+            gateway = self._qmgr_name({**defaults, **entry}, "gateway")
             inherited = {} if "url" in entry else entries.get(gateway, {})
-            targets.append(self._target(name, _merged(defaults, inherited, entry), gateway))
+            targets.append(
+                self._parse_target(name, _merge_entries(defaults, inherited, entry), gateway)
+            )
         return targets
 
-    def _target(self, name: str, entry: _Entry, gateway: str) -> Target:
-        user = self._text(entry, "user")
-        default = "certificate" if self._text(entry, "cert_file") and not user else "basic"
-        auth = self._text(entry, "auth").lower() or default
+    def _parse_target(self, name: str, entry: _Entry, gateway: str) -> Target:
+        """Validate one queue manager's merged entry, and load its credentials."""
+        user = self._scalar(entry, "user")
+        default = "certificate" if self._scalar(entry, "cert_file") and not user else "basic"
+        auth = self._scalar(entry, "auth").lower() or default
         if auth not in _AUTH:
             raise self._error(
                 entry["auth"], f"the authentication method (auth) must be one of {', '.join(_AUTH)}"
@@ -142,8 +146,8 @@ class _Reader:
                 f"the user name contains a colon, as in user:password; {_NO_PASSWORDS}",
             )
         urls = self._urls(name, entry)
-        password = "" if auth == "certificate" else self._secret(entry, "password")
-        if auth == "certificate" and not self._text(entry, "cert_file"):
+        password = "" if auth == "certificate" else self._read_secret(entry, "password")
+        if auth == "certificate" and not self._scalar(entry, "cert_file"):
             raise self._error(
                 entry["name"],
                 f"{name} is set to authenticate with a client certificate, but has none. Add "
@@ -152,20 +156,21 @@ class _Reader:
         if auth != "certificate" and not (user and password):
             fix = "add user with password_env or password_file, or add cert_file"
             raise self._error(entry["name"], f"{name} has no credentials; {fix}")
-        proxy = self._text(entry, "proxy")
+        proxy = self._scalar(entry, "proxy")
         if proxy and not re.fullmatch(r"http://[^\s@/]+/?", proxy):
             raise self._error(entry["proxy"], "proxy must be http://HOST:PORT, without credentials")
-        tls, server_name = self._tls(entry), self._text(entry, "server_name")
+        tls, server_name = self._tls_context(entry), self._scalar(entry, "server_name")
         gateway = "" if gateway == name else gateway
         return Target(name, urls, gateway, auth, user, password, tls, server_name, proxy)
 
     def _urls(self, name: str, entry: _Entry) -> tuple[str, ...]:
+        """Return an entry's distinct base URLs, of which there must be at least one."""
         node = entry.get("url")
         nodes = node.value if isinstance(node, yaml.SequenceNode) else [node] if node else []
         urls = [
             self._url(x, word)
             for x in nodes
-            for word in self._text({"url": x}, "url").replace(",", " ").split()
+            for word in self._scalar({"url": x}, "url").replace(",", " ").split()
         ]
         if not urls:
             fix = "add `url: https://HOST:9443`, or a gateway that has one"
@@ -193,8 +198,9 @@ class _Reader:
             f"https://{url.netloc}{prefix.rstrip('/')}/ibmmq/rest/{version[1] if version else 'v2'}"
         )
 
-    def _secret(self, entry: _Entry, key: str) -> str:
-        variable, file = self._text(entry, f"{key}_env"), self._file(entry, f"{key}_file")
+    def _read_secret(self, entry: _Entry, key: str) -> str:
+        """Read a password from the variable `KEY_env` or the file `KEY_file`; '' if unset."""
+        variable, file = (self._scalar(entry, f"{key}_env"), self._file_path(entry, f"{key}_file"))
         if variable and file:
             raise self._error(entry[f"{key}_env"], f"specify only one of {key}_env and {key}_file")
         if variable:
@@ -219,13 +225,14 @@ class _Reader:
             ) from None
         return text.rstrip("\r\n")
 
-    def _tls(self, entry: _Entry) -> ssl.SSLContext:
-        verify = _BOOLEANS.get(self._text(entry, "verify").lower() or "true")
+    def _tls_context(self, entry: _Entry) -> ssl.SSLContext:
+        """Return the TLS context for an entry's authorities and client certificate."""
+        verify = _BOOLEANS.get(self._scalar(entry, "verify").lower() or "true")
         if verify is None:
             problem = "verify must be true or false; to trust your own authority, use ca_file"
             raise self._error(entry["verify"], problem)
-        ca, cert, key = (self._file(entry, x) for x in ("ca_file", "cert_file", "key_file"))
-        passphrase = self._secret(entry, "key_password")
+        ca, cert, key = (self._file_path(entry, x) for x in ("ca_file", "cert_file", "key_file"))
+        passphrase = self._read_secret(entry, "key_password")
         # Loading the system's authorities takes tens of milliseconds, so contexts are shared.
         identity = (str(verify), ca, cert, key, passphrase)
         if identity in self.contexts:
@@ -253,8 +260,9 @@ class _Reader:
             raise self._error(entry["cert_file"], problem) from error
         return self.contexts.setdefault(identity, context)
 
-    def _file(self, entry: _Entry, key: str) -> str:
-        text = self._text(entry, key)
+    def _file_path(self, entry: _Entry, key: str) -> str:
+        """Return the path of the existing file that a key names; '' if the key is not set."""
+        text = self._scalar(entry, key)
         if not text:
             return ""
         path = self.path.parent / os.path.expanduser(text)  # noqa: PTH111  (never raises)
@@ -263,20 +271,23 @@ class _Reader:
             raise self._error(entry[key], problem)
         return str(path)
 
-    def _name(self, entry: _Entry, key: str) -> str:
-        name = self._text(entry, key)
+    def _qmgr_name(self, entry: _Entry, key: str) -> str:
+        """Return a key's value, which must be blank or a valid queue manager name."""
+        name = self._scalar(entry, key)
         if name and not _NAME.fullmatch(name):
             rule = "use up to 48 letters, digits and . _ / %"
             raise self._error(entry[key], f"{key} is not a valid queue manager name; {rule}")
         return name
 
-    def _text(self, entry: _Entry, key: str) -> str:
+    def _scalar(self, entry: _Entry, key: str) -> str:
+        """Return a key's single value as text; '' if it is absent or null."""
         node = entry.get(key)
         if node is not None and not isinstance(node, yaml.ScalarNode):
             raise self._error(node, f"{key} must be a single value, not a list or a mapping")
         return "" if node is None or node.tag.endswith(":null") else str(node.value).strip()
 
     def _mapping(self, node: yaml.Node, keys: tuple[str, ...]) -> _Entry:
+        """Read a YAML mapping with normalized keys, and reject unknown or repeated ones."""
         if not isinstance(node, yaml.MappingNode):
             raise self._error(
                 node,
@@ -285,7 +296,7 @@ class _Reader:
             )
         entry: dict[str, yaml.Node] = {}
         for key_node, value in node.value:
-            key = re.sub(r"[- ]", "_", self._text({"a key": key_node}, "a key").lower())
+            key = re.sub(r"[- ]", "_", self._scalar({"a key": key_node}, "a key").lower())
             if key not in keys:
                 shown = f" {key!r}" if key.isidentifier() else ""
                 raise self._error(key_node, f"unknown key{shown}; {did_you_mean(key, keys)}")
@@ -299,10 +310,11 @@ class _Reader:
         return entry
 
     def _error(self, node: yaml.Node, problem: str) -> InputError:
+        """Build an `InputError` that names the file and a node's line."""
         return InputError(f"{self.path}:{node.start_mark.line + 1}: {problem}")
 
 
-def _merged(*entries: _Entry) -> _Entry:
+def _merge_entries(*entries: _Entry) -> _Entry:
     """Let later entries override earlier ones. A password's two sources override each other."""
     merged: dict[str, yaml.Node] = {}
     for entry in entries:

@@ -1,4 +1,8 @@
-"""Query all queue managers within a deadline, and save their replies."""
+"""Query all queue managers, a few at a time and within a deadline, and save their replies.
+
+A collection is a folder with one JSON file per queue manager, which `clwl ingest` reads. Its name
+ends with a digest of what the replies mean for a snapshot, which shows whether anything changed.
+"""
 
 import hashlib
 import json
@@ -34,10 +38,6 @@ from clwl_spark.snapshots.collect import client
 from clwl_spark.snapshots.collect.client import Client, Limits, Login, RequestError
 from clwl_spark.snapshots.collect.inventory import Target
 
-# MERGED digest:
-# A hash of what a queue manager's replies mean for a snapshot, to detect that nothing changed.
-
-
 _IGNORED_COLUMNS: Final = ("source", "altered")
 _QUEUE: Final = re.compile(r"\bQUEUE\(([^()\s]+)\s*\)")
 _DYNAMIC: Final = re.compile(r"\bDEFTYPE\((?:TEMP|PERM|SHARE)DYN\s*\)")
@@ -54,11 +54,12 @@ def digest_of(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> str:
 
 
 def combined(parts: Iterable[str]) -> str:
-    """Hash a set of texts."""
+    """Hash a set of strings, ignoring their order and duplicates."""
     return hashlib.sha256("\n".join(sorted(set(parts))).encode()).hexdigest()[:12]
 
 
 def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Iterator[object]:
+    """Yield the parts of the rows that count for the digest, without counts and dynamic queues."""
     for row in rows:
         values = row.values
         name = str(values.get("queue") or values.get("profile") or values.get("object") or "")
@@ -72,10 +73,6 @@ def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Ite
             yield row.table, sorted(x for x in values.items() if x[0] not in ignored)
         elif values["ipprocs"] == 0 and not name.startswith("SYSTEM."):
             yield "no reader", name, bool(values["curdepth"])
-
-
-# MERGED folder:
-# The folder of one collection: one JSON file per queue manager, which `clwl ingest` reads.
 
 
 LAST_KNOWN: Final = "* Last known definitions, from snapshot"
@@ -125,11 +122,11 @@ def delete_expired(out: Path, now: datetime, keep: timedelta) -> int:
         try:
             if now.replace(microsecond=0) - datetime.fromisoformat(name[1]) <= keep:
                 continue
-            own = [x for x in folder.iterdir() if _is_own(x)]
-            for file in own:
+            files = [x for x in folder.iterdir() if _is_collected_file(x)]
+            for file in files:
                 file.unlink()
                 deleted += 1
-            if own and not any(folder.iterdir()):
+            if files and not any(folder.iterdir()):
                 folder.rmdir()
         except (OSError, ValueError) as error:
             why = f"the old replies in {folder} were not deleted: {error}"
@@ -137,7 +134,7 @@ def delete_expired(out: Path, now: datetime, keep: timedelta) -> int:
     return deleted
 
 
-def _is_own(path: Path) -> bool:
+def _is_collected_file(path: Path) -> bool:
     """Return whether both the name and the start of a file are as a collection writes them."""
     name = _OWN_FILE.fullmatch(path.name)
     if not name or path.is_symlink() or not path.is_file():
@@ -168,10 +165,6 @@ def rows_in(path: Path) -> list[SourcedRow]:
     """Read a saved file as ingest does."""
     states = read_states(path.read_text(encoding="utf-8"), path.name).states
     return [row for state in states for row in rows_of([state])[0]]
-
-
-# MERGED run:
-# Ask all queue managers, a few at a time and within a deadline, and save what they reply.
 
 
 INCOMPLETE: Final = "incomplete"
@@ -250,7 +243,7 @@ def collect_replies(
         logins = {x: Login(*x, out) for x in {(x.user, x.password) for x in targets}}
         run = _Run(limits, time.monotonic() + limits.deadline, logins)
         visits = [_Visit(x, hidden / names[x.name], run) for x in targets]
-        _schedule(visits, run, progress)
+        _run_visits(visits, run, progress)
         results = tuple(x.result or x.give_up(x.out_of_time()) for x in visits)
         is_complete = not any(x.gap for x in results)
         digest = combined(f"{x.qmgr} {x.digest}" for x in results) if is_complete else INCOMPLETE
@@ -273,7 +266,8 @@ class _Run:
     stop: threading.Event = field(default_factory=threading.Event)
 
 
-def _schedule(visits: Sequence["_Visit"], run: _Run, progress: OnProgress) -> None:
+def _run_visits(visits: Sequence["_Visit"], run: _Run, progress: OnProgress) -> None:
+    """Run the visits in a thread pool, with retries, until all are done or the deadline passes."""
     # A visit that waits for a retry holds no thread and then joins the end of the queue, so that
     # servers that are down do not use up the deadline before the others have had their turn.
     waiting = list(visits)
@@ -319,7 +313,7 @@ class _Visit:
         reasons: list[str] = []
         for url in self._target.urls:
             try:
-                self.result = self._ask(url)
+                self.result = self._run_remaining_commands(url)
             except RequestError as error:
                 errors.append(error)
                 reasons.append(f"{urlsplit(url).netloc}: {error}")
@@ -356,7 +350,8 @@ class _Visit:
         save(self._path, [self._record((self._todo or [client.QMGR])[0], GAP, reason)])
         return QmgrResult(self._target.name, self._path.name, gap=reason)
 
-    def _ask(self, url: str) -> QmgrResult:
+    def _run_remaining_commands(self, url: str) -> QmgrResult:
+        """Send the remaining commands to one address, and return the queue manager's result."""
         target, run = self._target, self._run
         login = run.logins[target.user, target.password]
         with closing(Client(target, url, run.limits, run.stop)) as client:
@@ -391,6 +386,7 @@ class _Visit:
         self._failures = 0
 
     def _finish(self) -> QmgrResult:
+        """Save the replies, check that they are this queue manager's, and return the result."""
         name = self._target.name
         save(self._path, self._records)
         rows = rows_in(self._path)
@@ -400,10 +396,11 @@ class _Visit:
         queues = next(x["reply"] for x in self._records if x["command"] == client.QUEUES)
         digest = digest_of(rows, dynamic_queues(client.lines_of(queues)))
         self._records = []
-        own = (x.values for x in rows if x.values.get("qmgr") == name)
-        clusters = frozenset(str(x["cluster"]) for x in own if x.get("qmtype") == "REPOS")
+        local = (x.values for x in rows if x.values.get("qmgr") == name)
+        clusters = frozenset(str(x["cluster"]) for x in local if x.get("qmtype") == "REPOS")
         return QmgrResult(name, self._path.name, "", tuple(self._refused), digest, clusters)
 
     def _record(self, command: str, key: str, value: object) -> dict[str, Any]:
+        """Build the timestamped record of a command's reply or failure."""
         now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         return {"qmgr": self._target.name, "command": command, "time": now, key: value}
