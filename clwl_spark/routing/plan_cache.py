@@ -186,7 +186,7 @@ class HeldPlans:
     """
 
     def __init__(self, source: TableSource, rule_set: RuleSet) -> None:
-        self.ladder = rule_set
+        self.rule_set = rule_set
         empty = {x: source.arrow_schema(x).empty_table() for x in _PRIVATE_TABLES}
         self.tables = MemoryTables.over(source, empty)
         self._available: dict[str, list[tuple[int, str]]] = {}
@@ -194,7 +194,7 @@ class HeldPlans:
 
     def make(self, requests: Mapping[int, Request], refs: Sequence[SnapshotRef]) -> PlanMaker:
         """Plan the requests that have no plan yet."""
-        spark, maker = self.tables.spark, PlanMaker(self.tables, refs, self.ladder)
+        spark, maker = self.tables.spark, PlanMaker(self.tables, refs, self.rule_set)
         with (
             self._lock,
             queries_released(spark),
@@ -226,7 +226,7 @@ class HeldPlans:
         scope = PlanScope(
             [x.snapshot_id for x in refs],
             frozenset(requests),
-            self.ladder.semantics.by_factor,
+            self.rule_set.semantics.by_factor,
             maker.lines,
             has_history=not has_state,
             available=self._channel_availability(senders, refs) if may_change else None,
@@ -244,7 +244,7 @@ class HeldPlans:
             pairs = [(name, x) for name in names for x in new]
             viewers = frame_from_rows(spark, pairs, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
             with queries_released(spark), releasing(), _interpret_if_few(spark, len(pairs)):
-                topology = PlanMaker(self.tables, refs, self.ladder).topology(names)
+                topology = PlanMaker(self.tables, refs, self.rule_set).topology(names)
                 with topology.planning(len(pairs)):
                     rows = to_arrow(
                         available_channels(viewers, topology, topology.keep(len(pairs)))

@@ -240,7 +240,7 @@ class Router:
             buckets = min(buckets, max(self.options.state_partitions, cores(spark)))
         rows = for_blocks(messages, self.pins, None, self._payload_columns(passed), amend)
         rows = rows.drop(*(OPTIONAL_KEYS.keys() - columns))
-        inputs = _with_states(frame_from_arrow(spark, facts), state.memories(hop))
+        inputs = _with_states(frame_from_arrow(spark, facts), state.sender_states(hop))
         return routed_blocks(rows, inputs, self._bucket_options(self.pins, buckets), unpack)
 
     def route_stream(
@@ -275,7 +275,7 @@ class Router:
         rows = for_blocks(
             messages, refs, None, [*self._payload_columns(passed), *OF_TEMPLATE], amend
         )
-        inputs = _with_states(frame_from_arrow(spark, facts), state.memories(1))
+        inputs = _with_states(frame_from_arrow(spark, facts), state.sender_states(1))
         inputs = inputs.groupBy(c.QMGR).agg(*(F.max(x).alias(x) for x in (FACTS, MEMORY)))
         settings = replace(
             self._bucket_options(refs, _STREAM_BUCKETS), operator=self.options.operator
@@ -356,7 +356,7 @@ class Router:
 
     def paths_of(self) -> PathsOf:
         """Return a function that opens a snapshot's `Paths` with this router's rules."""
-        return paths_by_snapshot(self.snapshots.source, self.plans().ladder)
+        return paths_by_snapshot(self.snapshots.source, self.plans().rule_set)
 
     def _store_endings(self, rows: Sequence[Row]) -> None:
         """Add rows of `hop_endings` to those that the snapshots keep."""

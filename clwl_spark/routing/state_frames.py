@@ -38,7 +38,7 @@ class HopState(Protocol):
     def last_arrival(self, hop: int) -> int:
         """Return the number after which the batch's arrivals at a hop are numbered."""
 
-    def memories(self, hop: int) -> DataFrame | None:
+    def sender_states(self, hop: int) -> DataFrame | None:
         """Return each sender's serialized routing state at a hop."""
 
     def update(self, hop: int, blocks: DataFrame) -> None:
@@ -76,7 +76,7 @@ class StateFrame:
         """Return a number above those of all earlier batches."""
         return self.batch_id * PER_BATCH
 
-    def memories(self, hop: int) -> DataFrame | None:
+    def sender_states(self, hop: int) -> DataFrame | None:
         """Return each sender's serialized state at a hop. A null one is damaged, not absent."""
         if self._before is None:
             return None

@@ -13,7 +13,7 @@ from clwl_spark.errors import IngestError, InputError
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.pipeline.snapshots.listing import list_snapshots
 from clwl_spark.pipeline.snapshots.write import DROPPED, withdraw
-from clwl_spark.snapshots import input_files as reading
+from clwl_spark.snapshots import input_files
 from clwl_spark.snapshots.diff import compare
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUES, SNAPSHOTS
@@ -92,7 +92,7 @@ def test_another_change_to_the_base_is_merged_into_what_was_made_of_it(lake, fol
 def test_workers_read_many_files_to_the_same_rows_and_rejects(lake, folder, monkeypatch):
     options = IngestOptions(NOON, "{folder}")
     here = ingest(lake, [folder / "whole"], "here", options)
-    monkeypatch.setattr(reading, "FEW_FILES", 1)
+    monkeypatch.setattr(input_files, "FEW_FILES", 1)
     spread = ingest(lake, [folder / "whole"], "spread", options)
     own = dict.fromkeys(("snapshot_id", "notes"))  # The notes name the snapshots that it replaces.
     assert spread.to_json() | own == here.to_json() | own

@@ -339,7 +339,7 @@ class BatchState:
         kept = (position_of(x)[0] for x in _by_hop(self.start)[hop].values())
         return max((x for x in kept if x != NO_PUT_SEQ), default=0)
 
-    def memories(self, hop: int) -> DataFrame:
+    def sender_states(self, hop: int) -> DataFrame:
         """Return (qmgr, memory) of a hop.
 
         Raises:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from clwl_spark.errors import IngestError
-from clwl_spark.snapshots import input_files as reading
+from clwl_spark.snapshots import input_files
 from clwl_spark.snapshots.input_files import read_here, sources_of
 from clwl_spark.snapshots.qmgr_update import Neighbours
 
@@ -97,24 +97,24 @@ def test_what_is_not_there_is_refused(tmp_path):
 def test_a_file_that_cannot_be_read_is_named(tmp_path, told):
     loop = tmp_path / "loop"
     loop.symlink_to(loop)
-    sources = reading.Sources((loop,), "loop", "QM1")
+    sources = input_files.Sources((loop,), "loop", "QM1")
     with pytest.raises(IngestError, match="loop cannot be read"):
         qmgrs(sources, told)
 
 
 def test_many_files_or_large_ones_are_for_the_workers(folder, monkeypatch):
     sources = sources_of([folder])
-    monkeypatch.setattr(reading, "FEW_BYTES", 2 * len(QUEUE) - 1)
+    monkeypatch.setattr(input_files, "FEW_BYTES", 2 * len(QUEUE) - 1)
     assert sources.are_many
     monkeypatch.undo()
-    monkeypatch.setattr(reading, "FEW_FILES", 1)
+    monkeypatch.setattr(input_files, "FEW_FILES", 1)
     assert sources.are_many
     # One file cannot be shared out, and standard input is here alone.
     assert not sources_of([folder / "a"]).are_many
 
 
 def test_only_receivers_tell_whose_a_channel_is():
-    (state,) = reading.read_states(RECEIVERS, "x", "QM1").states
+    (state,) = input_files.read_states(RECEIVERS, "x", "QM1").states
     assert [*Neighbours.of({}, [state]).receivers] == ["TO.QM1"]
     assert len(pickle.dumps(state)) < 2000
 
