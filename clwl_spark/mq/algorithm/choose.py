@@ -159,7 +159,7 @@ def route_in_turn(
 def route_as_wanted(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, routed: Routed
 ) -> None:
-    """Route as `choose_routes` does, but take the routes in `routed.wanted` where it has any.
+    """Route as `choose_in_order` does, but take the routes in `routed.wanted` where it has any.
 
     An override counts in the history like a route that the algorithm chose.
     """

@@ -41,7 +41,7 @@ UNKNOWN: Final = Meaning(
 
 
 class ReasonCode(NamedTuple):
-    """A reason or feedback code. `fix` is a template for `fill`."""
+    """A reason or feedback code. `fix` is a template for `fill_template`."""
 
     code: int
     name: str = ""

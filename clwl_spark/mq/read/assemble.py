@@ -79,7 +79,7 @@ def complete_clusters(states: Sequence[TextState]) -> None:
             if not this.shown or this.kind not in ("queue", "channel"):
                 continue
             stated = {x: this.attributes[x] for x in _CLUSTERS if x in this.attributes}
-            # `merge_rows` applies a queue with neither attribute to all of its rows.
+            # `merge_rows_by_key` applies a queue with neither attribute to all of its rows.
             if any(stated.values()) or (this.kind == "queue" and not stated):
                 continue
             for other in (x.objects[key].attributes for x in states if key in x.objects):
