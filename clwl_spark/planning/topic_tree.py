@@ -98,7 +98,7 @@ def publish_disabled(
 def with_blocks(
     rows: DataFrame, qmgr: str, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Add `blocked_levels` for `match_subscriptions`, if any topic has WILDCARD(BLOCK).
+    """Add `blocked_levels` for `join_subscriptions`, if any topic has WILDCARD(BLOCK).
 
     Args:
         rows: (snapshot_id, object_name = topic string, ...). A greater `blocked_levels` stays.

@@ -94,7 +94,7 @@ class Snapshots:
 
     Attributes:
         is_complete: they include all snapshots that a routing state has seen, as in a lake.
-        plans: a `PlanCache` for each rule set.
+        plans: an `InMemoryPlans` for each rule set.
         endings: the rows of `hop_endings` that hops refer to, by key.
     """
 
