@@ -1,1 +1,1 @@
-"""What must hold: quality gates of data, and assertions about a configuration."""
+"""Checks that turn flows into findings, and the quality gates on snapshots and outcomes."""

@@ -61,11 +61,12 @@ def channel_findings(usage: Usage) -> Iterator[Finding]:
             is_shared = (x[c.CHLTYPE], x[c.STATUS]) == ("CLUSSDR", "RETRYING")
             down[x[c.CHANNEL], x[c.STATUS], "" if is_shared else x[c.QMGR]].append(x)
         backed_up = network.snapshot.select(table.name, lambda col: col(c.BACKLOG) > 0)
-        yield from (_stalled(x) for x in backed_up.to_pylist() if is_stalled(x))
-    yield from (_down(usage, rows) for rows in down.values())
+        yield from (_backlog_finding(x) for x in backed_up.to_pylist() if is_stalled(x))
+    yield from (_down_channel_finding(usage, rows) for rows in down.values())
 
 
 def _obstacle_findings(usage: Usage) -> Iterator[Finding]:
+    """Yield a finding for each channel obstacle that a flow meets or the definitions show."""
     network = usage.network
     met: dict[Obstacle, set[Connection]] = defaultdict(set)
     shares: dict[Obstacle, Shares] = defaultdict(list)
@@ -75,13 +76,14 @@ def _obstacle_findings(usage: Usage) -> Iterator[Finding]:
                 qmgr, _, channel, dest = crossing.link
                 met[x].add(Connection(qmgr, channel, dest))
                 shares[x] += [(put, share * part) for put, share in puts]
-    for one in connections(network):
-        own = network.channel(one.qmgr, one.channel)
-        depth = network.row(QUEUE_STATUS, one.qmgr, c.QUEUE, own.get(c.XMITQ) or "").get(c.CURDEPTH)
-        for x in can_start(network, one).obstacles:
+    for connection in connections(network):
+        definition = network.channel(connection.qmgr, connection.channel)
+        xmitq = definition.get(c.XMITQ) or ""
+        depth = network.row(QUEUE_STATUS, connection.qmgr, c.QUEUE, xmitq).get(c.CURDEPTH)
+        for x in can_start(network, connection).obstacles:
             # A channel that no flow needs does not have to run.
             if x in met or x.cause != "CHANNEL_DOWN" or depth:
-                met[x].add(one)
+                met[x].add(connection)
     for x, own_connections in met.items():
         if (x.cause, x.answer) != ("NO_RECEIVER", Answer.UNKNOWN):  # That is a gap in the files.
             yield _obstacle_finding(usage, x, sorted(own_connections), shares[x])
@@ -90,12 +92,13 @@ def _obstacle_findings(usage: Usage) -> Iterator[Finding]:
 def _obstacle_finding(
     usage: Usage, obstacle: Obstacle, met: Sequence[Connection], shares: Shares
 ) -> Finding:
+    """Build the finding for an obstacle, given the connections and puts that meet it."""
     network, (_, channel, dest, is_automatic) = usage.network, met[0]
     statuses = {x: statuses_of(network, x) for x in met}
     flows, is_certain = usage.affected(shares), obstacle.answer == Answer.NO
-    held = max((row.get(c.CURDEPTH) or 0 for row, _ in obstacle.evidence), default=0)
+    waiting = max((row.get(c.CURDEPTH) or 0 for row, _ in obstacle.evidence), default=0)
     impact = Impact.HARM if is_certain else Impact.SUSPECTED
-    if not (flows or held):
+    if not (flows or waiting):
         is_cluster = network.channel(dest, channel).get(c.CHLTYPE) == "CLUSRCVR"
         impact = if_used(Impact.RISK, is_cluster or not usage.traffic)
     is_retrying = any("RETRYING" in x for x in statuses.values())
@@ -117,7 +120,7 @@ def _obstacle_finding(
         confirm=obstacle.confirm,
         evidence=tuple(x for row, text in obstacle.evidence for x in evidence_in(row, text)),
         flows=flows,
-        held=held,
+        held=waiting,
         depth=_DEPTHS.get(obstacle.cause, Depth.DEFINITION),
         subjects=tuple(subjects),
         explains=(("channel", channel),) if is_automatic else tuple(explains),
@@ -127,10 +130,10 @@ def _obstacle_finding(
 
 def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> str:
     """Return how to make a sender start by itself, if nothing does and `fix` does not say so."""
-    own = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
-    if own.get(c.CHLTYPE) != "SDR" or not network.queue(qmgr, own[c.XMITQ] or ""):
+    sender = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
+    if sender.get(c.CHLTYPE) != "SDR" or not network.queue(qmgr, sender[c.XMITQ] or ""):
         return ""
-    fault = trigger_fault(network, qmgr, own[c.XMITQ], channel)
+    fault = trigger_fault(network, qmgr, sender[c.XMITQ], channel)
     if not (fault and fault.is_certain):
         return ""
     if fault.fix in fix:
@@ -138,20 +141,21 @@ def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> st
     return f"Nothing restarts {channel} once it is idle, because {fault.text}: run {fault.fix}."
 
 
-def _stalled(row: Row) -> Finding:
-    qmgr, channel, status, held = (row[x] for x in (c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG))
+def _backlog_finding(row: Row) -> Finding:
+    """Build the finding for a channel that is not down, but does not move its messages."""
+    qmgr, channel, status, backlog = (row[x] for x in (c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG))
     return replace(
         status_finding([{**row, c.STATUS: status or "INACTIVE"}]),
         kind="backlog",
-        summary=f"Channel {channel} on {qmgr} is {status}, but has XQMSGSA({held}).",
+        summary=f"Channel {channel} on {qmgr} is {status}, but has XQMSGSA({backlog}).",
         fix="Check whether MSGS grows. If not, SUBSTATE shows what the channel waits for.",
         confirm=f"{commands.display('CHSTATUS', channel, 'MSGS', 'SUBSTATE')} on {qmgr}",
-        held=held,
+        held=backlog,
     )
 
 
 def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
-    """Describe a channel that has the same status on one or more queue managers."""
+    """Build the finding for a channel that has the same status on one or more queue managers."""
     qmgr, channel, status = (rows[0][x] for x in (c.QMGR, c.CHANNEL, c.STATUS))
     subjects: list[tuple[str, ...]] = [("status", x[c.QMGR], channel) for x in rows]
     summary = f"Channel {channel} is {status} on {listed(x[c.QMGR] for x in rows)}"
@@ -183,23 +187,24 @@ def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
     )
 
 
-def _down(usage: Usage, rows: Sequence[Row]) -> Finding:
+def _down_channel_finding(usage: Usage, rows: Sequence[Row]) -> Finding:
+    """Build the finding for a channel that is down. It is harm if messages wait for it."""
     network, first = usage.network, rows[0]
     qmgr, channel = first[c.QMGR], first[c.CHANNEL]
     receiver = network.row(CLUSTER_CHANNELS, first[c.REMOTE_QMGR], c.CHANNEL, channel)
-    own = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
-    found = status_finding(rows, (receiver or own or first).get(c.CONNAME) or "")
+    definition = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
+    found = status_finding(rows, (receiver or definition or first).get(c.CONNAME) or "")
     found = replace(found, lasting=_lasting_fix(network, qmgr, channel))
     if receiver and len(rows) > 1 and found.kind == "retrying":
         found = replace(found, qmgr=receiver[c.QMGR])
     backlogs = [x[c.BACKLOG] for x in rows]
     is_cluster = first[c.CHLTYPE].startswith("CLUS")
     if not is_cluster and None in backlogs:
-        xmitq = first[c.XMITQ] or own.get(c.XMITQ) or ""
+        xmitq = first[c.XMITQ] or definition.get(c.XMITQ) or ""
         backlogs = [network.row(QUEUE_STATUS, qmgr, c.QUEUE, xmitq).get(c.CURDEPTH)]
-    if held := sum(filter(None, backlogs)):
-        summary = f"{found.summary} Messages waiting for it: {held:,}."
-        return replace(found, summary=summary, impact=Impact.HARM, held=held)
+    if waiting := sum(filter(None, backlogs)):
+        summary = f"{found.summary} Messages waiting for it: {waiting:,}."
+        return replace(found, summary=summary, impact=Impact.HARM, held=waiting)
     # If a flow waits for the channel, that finding is merged into this one and raises its impact.
     is_idle = None not in backlogs and (usage.traffic or found.may_be_deliberate)
     return replace(found, impact=if_used(Impact.SUSPECTED, is_cluster or not is_idle))

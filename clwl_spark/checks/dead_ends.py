@@ -31,7 +31,7 @@ def all_endings(flow: Flow) -> dict[Ending, float]:
 
 
 def dead_end_findings(usage: Usage) -> Iterator[Finding]:
-    """Yield a finding for each way in which messages fail to reach a reader."""
+    """Yield a finding for each ending at which messages fail to reach a reader."""
     by_ending: dict[Ending, Shares] = defaultdict(list)
     blocked: dict[str, Shares] = defaultdict(list)
     for put, flow in usage.flows.items():
@@ -42,7 +42,7 @@ def dead_end_findings(usage: Usage) -> Iterator[Finding]:
                 blocked[ending.qmgr].append((put, share))
     for ending, shares in by_ending.items():
         flows = usage.affected(shares)
-        if impact := _impact(usage, ending, shares, is_used=bool(flows)):
+        if impact := _ending_impact(usage, ending, shares, is_used=bool(flows)):
             put = max((x for x, _ in shares), key=lambda x: usage.traffic.get(x, 0))
             found = ending_finding(usage.network, usage.flows[put], ending)
             subjects = found.subjects if impact.is_cause else found.subjects[:1]
@@ -50,10 +50,10 @@ def dead_end_findings(usage: Usage) -> Iterator[Finding]:
     for qmgr in usage.network.snapshot.lookup(
         QUEUE_MANAGERS, c.QMGR, sorted(usage.network.defined)
     ):
-        yield from _dead_letter_queue(usage, qmgr, blocked[qmgr[c.QMGR]])
+        yield from _dead_letter_queue_findings(usage, qmgr, blocked[qmgr[c.QMGR]])
 
 
-def _impact(usage: Usage, ending: Ending, shares: Shares, *, is_used: bool) -> Impact | None:
+def _ending_impact(usage: Usage, ending: Ending, shares: Shares, *, is_used: bool) -> Impact | None:
     """Return how much an ending matters; None if it is not worth a finding."""
     network = usage.network
     if ending.is_unknown:
@@ -80,11 +80,11 @@ def _looks_retired(network: Network, ending: Ending) -> bool:
     if ending.cause != FailedStep.ALIAS_TARGET:
         return False
     exists = network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object], any_case=True)
-    return not exists and not _similar(network, ending.qmgr, ending.object)
+    return not exists and not _similar_name(network, ending.qmgr, ending.object)
 
 
 @per_network
-def _similar(network: Network, qmgr: str, name: str) -> str:
+def _similar_name(network: Network, qmgr: str, name: str) -> str:
     """Return the queue or queue manager that a missing name may be a misspelling of."""
     shared = network.snapshot.lookup(QUEUES, c.CLUSTER, network.snapshot.clusters(qmgr))
     rows = (*network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]), *shared)
@@ -97,12 +97,12 @@ def spelling_hint(network: Network, ending: Ending) -> str:
     """Return a sentence to append if a put fails on a missing name that resembles another."""
     owner, name = ending.owner or ending.qmgr, ending.object
     is_missing = ending.reason and not network.queue(owner, name)
-    similar = _similar(network, owner, name) if is_missing else ""
+    similar = _similar_name(network, owner, name) if is_missing else ""
     return similar and f" A similar name is {similar}."
 
 
 def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
-    """Describe one ending of a flow, with the definitions on its path as evidence."""
+    """Build the finding for one ending of a flow, with the definitions on its path as evidence."""
     owner, name = ending.owner or ending.qmgr, ending.object
     if ending.is_unknown:
         return _doubt_finding(ending)
@@ -137,7 +137,9 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         evidence += evidence_in(x, f"subscription {x[c.SUB_NAME]} delivers to {x[c.DEST]}")
     for x in network.rows(MESSAGE_CHANNELS, ending.qmgr, c.CHANNEL, ending.channel):
         evidence += evidence_in(x, f"{x[c.CHLTYPE]} channel {ending.channel} on {ending.qmgr}")
-    shown = "QSTATUS" if is_of_status else "TOPIC" if ending.cause == FailedStep.TOPIC else "QUEUE"
+    subject = (
+        "QSTATUS" if is_of_status else "TOPIC" if ending.cause == FailedStep.TOPIC else "QUEUE"
+    )
     # The finding about a stray queue's definition has its depth, and absorbs this one.
     is_held = ending.has_arrived and ending.cause != "STRAY_QUEUE"
     found = Finding(
@@ -146,17 +148,18 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         name,
         summary,
         sentence(ending.fix),
-        confirm=f"{commands.display(shown, name or '*', 'ALL')} on {owner}",
+        confirm=f"{commands.display(subject, name or '*', 'ALL')} on {owner}",
         evidence=tuple(evidence)
         or evidence_in(network.snapshot.qmgr(owner), f"definitions of {owner}"),
         held=(status.get(c.CURDEPTH) or 0) if is_held else 0,
         depth=Depth.HINT if ending.has_arrived else Depth.DEFINITION,
         subjects=tuple(subjects),
     )
-    return _about_channels(found, ending)
+    return _relate_to_channels(found, ending)
 
 
 def _doubt_finding(ending: Ending) -> Finding:
+    """Build the finding for messages that cannot be followed to their end."""
     owner, texts = ending.owner or ending.qmgr, (sentence(ending.detail), sentence(ending.fix))
     found = Finding("not-followed", owner, ending.object, *texts, established=False)
     if not ending.channel or ending.cause == "NO_RECEIVER":
@@ -166,8 +169,8 @@ def _doubt_finding(ending: Ending) -> Finding:
     return replace(found, depth=Depth.EFFECT, subjects=(("status", at, ending.channel),))
 
 
-def _about_channels(found: Finding, ending: Ending) -> Finding:
-    """Relate a finding to the channels that it explains, or that explain it."""
+def _relate_to_channels(found: Finding, ending: Ending) -> Finding:
+    """Return a finding with the subjects that merge it with the findings about its channel."""
     channel, owner = ending.channel, found.qmgr
     if ending.cause == "REPOSITORIES":
         confirm = f"{commands.display('CLUSQMGR', '*', 'QMTYPE', 'STATUS')} on {owner}"
@@ -202,7 +205,8 @@ def status_text(status: Row) -> str:
     return " ".join(f"{x.upper()}({status[x]})" for x in known)
 
 
-def _dead_letter_queue(usage: Usage, row: Row, blocked: Shares) -> Iterator[Finding]:
+def _dead_letter_queue_findings(usage: Usage, row: Row, blocked: Shares) -> Iterator[Finding]:
+    """Yield a finding if a queue manager's DEADQ is missing or unusable, or holds messages."""
     network, qmgr, name = usage.network, row[c.QMGR], row[c.DEADQ]
     flows = usage.affected(blocked)
     # Some sites have no DEADQ on purpose, to keep messages in order.

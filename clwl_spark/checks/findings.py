@@ -21,7 +21,8 @@ _UNITS: Final = {
     "flows": ("flow", "flows"),
     "log_entries": ("log entry", "log entries"),
 }
-_WORDS: Final = frozenset(
+# The first words of clauses that are not names, and so may be capitalized.
+_OPENERS: Final = frozenset(
     "a advertise change channel check correct define find ingest leave listener look make no "  # noqa: SIM905
     "nothing open raise remove restore run set share start test the transmission unless use".split()
 )
@@ -80,28 +81,30 @@ class AffectedFlow(NamedTuple):
         return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=self.object_type)
 
 
+def put_names(put: Put) -> tuple[str, str, str, str]:
+    """Return the names in a put, in the order of `AffectedFlow`, without its options and length."""
+    return put.qmgr, put.object_name, put.object_qmgr, put.object_type
+
+
 def affected_flows(puts: Iterable[tuple[Put, float, float]]) -> tuple[AffectedFlow, ...]:
-    """Combine (put, share, recorded messages of the put) by the names in the put."""
+    """Sum (put, share, recorded messages) over the puts that differ only in options or length."""
     shares: dict[Put, float] = defaultdict(float)
     recorded = {}
     for put, share, messages in puts:
         shares[put], recorded[put] = shares[put] + share, messages
     flows: dict[tuple[str, str, str, str], tuple[float, float]] = {}
     for put, share in shares.items():
-        names = (put.qmgr, put.object_name, put.object_qmgr, put.object_type)
+        names = put_names(put)
         largest, messages = flows.get(names, (0.0, 0.0))
         flows[names] = (max(largest, share), messages + share * recorded[put])
     return tuple(AffectedFlow(*names, *sizes) for names, sizes in flows.items())
 
 
 class Cause(NamedTuple):
-    """A command, or a difference between two versions written as one.
+    """A command that is responsible for a finding, or a difference written as a command.
 
     Attributes:
-        qmgr: where it runs.
-        command: the command, or the difference in the form of one.
-        file: where it is.
-        line: its first line; 0 = unknown.
+        line: its first line in `file`; 0 = unknown.
         removed: the file and line are those of the earlier version.
         written: the command at that line, without secrets. Reports quote only this.
         difference: how two versions differ, in words.
@@ -117,7 +120,7 @@ class Cause(NamedTuple):
 
     @property
     def origin(self) -> "Cause":
-        """The same for every queue manager that runs this line of a shared script."""
+        """The cause without its queue manager, so it is equal wherever a shared script runs."""
         return self._replace(qmgr="") if self.line else self
 
     @property
@@ -188,7 +191,7 @@ class Finding:
 
     @property
     def verdict(self) -> Verdict:
-        """The verdict that it calls for; `ok` if it is only information."""
+        """The verdict that the finding calls for; `ok` if it is accepted or only information."""
         return Verdict.OK if self.accepted else self.impact.verdict
 
     @property
@@ -203,7 +206,7 @@ class Finding:
 
     @property
     def counts(self) -> dict[str, int]:
-        """Its size in each unit. The units can count the same messages, so do not add them."""
+        """The finding's size in each unit. Units can overlap, so do not add them."""
         recorded = self.recorded or round(sum(x.messages for x in self.flows))
         sizes = (recorded, self.held, len(self.flows), self.entries)
         return dict(zip(_UNITS, sizes, strict=True))
@@ -215,16 +218,16 @@ class Finding:
 
     @property
     def messages(self) -> int:
-        """The larger of the two counts of messages."""
+        """The messages affected: those seen undelivered or those recorded, whichever are more."""
         return max(self.held, self.counts["recorded_messages"])
 
     def concerns(self, put: Put) -> bool:
-        """Return whether it affects a put, whatever the put's options are."""
-        names = (put.qmgr, put.object_name, put.object_qmgr, put.object_type)
+        """Return whether the finding affects a put, whatever the put's options are."""
+        names = put_names(put)
         return any(x[:4] == names for x in self.flows)
 
     def to_json(self) -> dict[str, Any]:
-        """Return one item of `causes`."""
+        """Return one item of the JSON list `causes`."""
         return {
             "kind": self.kind,
             "qmgr": self.qmgr,
@@ -280,25 +283,29 @@ def ranked(findings: Iterable[Finding]) -> list[Finding]:
     """Merge each symptom into the finding that explains it, and put the most important first."""
     groups: list[list[Finding]] = []
     by_subject: dict[tuple[str, ...], list[list[Finding]]] = defaultdict(list)
-    for one in sorted(findings, key=lambda x: (-x.depth, rank(x))):
-        related = (group for subject in one.subjects for group in by_subject[subject])
-        group = next((x for x in related if x[0].depth > one.depth or x[0].kind == one.kind), [])
+    for finding in sorted(findings, key=lambda x: (-x.depth, rank(x))):
+        related = (group for subject in finding.subjects for group in by_subject[subject])
+        group = next(
+            (x for x in related if x[0].depth > finding.depth or x[0].kind == finding.kind), []
+        )
         if not group:
             groups.append(group)
-        group.append(one)
-        for subject in (*one.subjects, *one.explains):
+        group.append(finding)
+        for subject in (*finding.subjects, *finding.explains):
             if all(x[0].kind != group[0].kind for x in by_subject[subject]):
                 by_subject[subject].append(group)
-    return sorted(map(_merged, groups), key=rank)
+    return sorted(map(_merge_group, groups), key=rank)
 
 
 def _combined_flows(findings: Iterable[Finding]) -> list[AffectedFlow]:
+    """Return the flows that some findings affect, each put once, with the most messages first."""
     # Several findings can describe the same messages, so a put keeps only its largest share.
     every = sorted((flow for x in findings for flow in x.flows), key=lambda x: x.share)
     return sorted({x[:4]: x for x in every}.values(), key=lambda x: (-x.messages, -x.share, x))
 
 
-def _merged(group: list[Finding]) -> Finding:
+def _merge_group(group: list[Finding]) -> Finding:
+    """Merge related findings into the first, with the worst impact and all their evidence."""
     flows, impact = _combined_flows(group), min(x.impact for x in group)
     first = group[0]
     others = listed({x.name for x in group if x.kind == first.kind} - {first.name})
@@ -306,7 +313,7 @@ def _merged(group: list[Finding]) -> Finding:
     summary = f"{first.summary} This also concerns {others}." if others else first.summary
     # Messages that only take another route do not count among those that do not arrive.
     failing = _combined_flows(x for x in group if x.impact != Impact.DIVERTED)
-    lost, every = (round(sum(x.messages for x in own)) for own in (failing, flows))
+    lost, every = (round(sum(x.messages for x in part)) for part in (failing, flows))
     if is_mixed := impact == Impact.HARM and 0 < lost < every:
         summary += f" It also diverts {every - lost:,} of the recorded messages to other instances."
     return replace(
@@ -334,4 +341,4 @@ def evidence_in(row: Mapping[str, Any], text: str) -> tuple[Evidence, ...]:
 def sentence(text: str) -> str:
     """Turn a clause into a sentence. A name keeps its case, so only common words are changed."""
     first = text.partition(" ")[0]
-    return (text[0].upper() + text[1:] if first in _WORDS else text).removesuffix(".") + "."
+    return (text[0].upper() + text[1:] if first in _OPENERS else text).removesuffix(".") + "."

@@ -8,21 +8,21 @@ from clwl_spark.checks.dead_ends import dead_end_findings
 from clwl_spark.checks.findings import Finding
 from clwl_spark.checks.starvation import starvation_findings
 from clwl_spark.checks.usage import Usage
-from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ObjectType, QmType, QueueType
+from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ObjectType, QueueType
 from clwl_spark.paths.access import Entrance, names_senders, treatment
 from clwl_spark.paths.channels import is_stalled
 from clwl_spark.paths.connections import Connection, statuses_of
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, known_names
-from clwl_spark.paths.opens import repository_problem
+from clwl_spark.paths.opens import repository_problem, repository_receivers
 from clwl_spark.paths.queues import delivery, xmitq_rejection
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 
 
 def usage_of(paths: Paths, traffic: Mapping[Put, float], asked: Put | None = None) -> Usage:
-    """Follow the traffic, and every name that an application could open."""
+    """Follow the recorded puts, and a sample put to every name that an application could open."""
     traffic = paths.merged_by_persistence(traffic)
     puts = [*traffic, *_sample_puts(paths.network), *([asked] if asked else [])]
     return Usage(paths.network, paths.flows(puts), traffic, asked)
@@ -49,8 +49,8 @@ def _sample_puts(network: Network) -> list[Put]:
     for x in filter(is_stalled, backed_up.to_pylist()):
         cut_off[x[c.REMOTE_QMGR]].add(x[c.QMGR])
     for host in (x for x in senders if names_senders(network, x)):
-        cut_off[host] |= _treated_differently(network, host)
-    kinds = _kinds_of_senders(network, sorted(senders))
+        cut_off[host] |= _senders_by_chlauth_outcome(network, host)
+    kinds = _group_similar_senders(network, sorted(senders))
     names: dict[tuple[str, str, str], set[tuple[str, str]]] = defaultdict(set)
     for owner, cluster, kind, name, qmgr in known_names(network):
         if qmgr != owner:
@@ -63,7 +63,7 @@ def _sample_puts(network: Network) -> list[Put]:
             for owner, cluster in definitions
             if kind == ObjectType.TOPIC
             or (clusters and not cluster)
-            or not _is_plain(network, owner, qmgr or name)
+            or not _is_healthy_local_queue(network, owner, qmgr or name)
         }
         affected = {x for host, cluster in definitions if cluster for x in cut_off[host]}
         chosen |= {x for x in affected if network.snapshot.clusters(x) & clusters}
@@ -74,54 +74,53 @@ def _sample_puts(network: Network) -> list[Put]:
     return sorted(puts)
 
 
-def _treated_differently(network: Network, host: str) -> set[str]:
-    """Return one sender for each way in which a host's CHLAUTH rules treat the members."""
+def _senders_by_chlauth_outcome(network: Network, host: str) -> set[str]:
+    """Return one sender from each group of members that a host's CHLAUTH rules treat alike."""
     found: dict[Hashable, str] = {}
-    for own in network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [host]):
-        for x in network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [own[c.CLUSTER]]):
+    for receiver in network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [host]):
+        for x in network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [receiver[c.CLUSTER]]):
             if x[c.QMGR] != host:
-                entrance = Entrance(host, own[c.CHANNEL], x[c.QMGR])
+                entrance = Entrance(host, receiver[c.CHANNEL], x[c.QMGR])
                 is_running = "RUNNING" in statuses_of(
-                    network, Connection(x[c.QMGR], own[c.CHANNEL], host)
+                    network, Connection(x[c.QMGR], receiver[c.CHANNEL], host)
                 )
                 found.setdefault(
-                    (own[c.CHANNEL], is_running, treatment(network, entrance)), x[c.QMGR]
+                    (receiver[c.CHANNEL], is_running, treatment(network, entrance)), x[c.QMGR]
                 )
     return {*found.values()}
 
 
-def _is_plain(network: Network, qmgr: str, name: str) -> bool:
-    """Return whether a put to a queue manager's own queue can show nothing wrong with it."""
+def _is_healthy_local_queue(network: Network, qmgr: str, name: str) -> bool:
+    """Return whether a queue is local, put-enabled, not streamed, and has no delivery problem."""
     queue = network.queue(qmgr, name)
     is_open = queue.get(c.QTYPE) == QueueType.QLOCAL and queue[c.PUT_ENABLED]
     return bool(is_open and not queue[c.STREAMQ] and not delivery(network, qmgr, name, 0).cause)
 
 
-def _kinds_of_senders(network: Network, senders: Iterable[str]) -> dict[str, list[list[str]]]:
+def _group_similar_senders(network: Network, senders: Iterable[str]) -> dict[str, list[list[str]]]:
     """Group each cluster's members by what can make their puts differ."""
-    index = network.snapshot
-    repositories = {
-        x[c.QMGR] for x in index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
-    }
+    snapshot = network.snapshot
+    repositories = {x[c.QMGR] for x in repository_receivers(snapshot)}
     groups: dict[Hashable, list[str]] = defaultdict(list)
     for qmgr in senders:
-        clusters = frozenset(index.clusters(qmgr))
+        clusters = frozenset(snapshot.clusters(qmgr))
         is_special = (
-            qmgr in index.caveats
+            qmgr in snapshot.caveats
             or any(_broken_xmitqs(network, qmgr))
-            or any(repository_problem(index, qmgr, x) for x in clusters)
+            or any(repository_problem(snapshot, qmgr, x) for x in clusters)
         )
         groups[clusters, is_special and qmgr].append(qmgr)
     kinds = defaultdict(list)
     for members in groups.values():
         # A full repository is the least likely to have applications.
         members.sort(key=lambda x: x in repositories)
-        for cluster in index.clusters(members[0]):
+        for cluster in snapshot.clusters(members[0]):
             kinds[cluster].append(members)
     return kinds
 
 
 def _broken_xmitqs(network: Network, qmgr: str) -> Iterator[object]:
+    """Yield, for each cluster transmission queue, a true value if it is disabled or full."""
     for x in network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]):
         if x[c.CLCHNAME] or x[c.QUEUE].startswith(SYSTEM_CLUSTER_TRANSMIT):
             yield x[c.QGET] or not x[c.PUT_ENABLED] or xmitq_rejection(network, qmgr, x[c.QUEUE], 0)

@@ -50,7 +50,7 @@ def is_lopsided(weight: int, heaviest: int) -> bool:
 
 
 def starvation_findings(usage: Usage) -> Iterator[Finding]:
-    """Yield the settings that starve an instance, and the queues that shadow a cluster queue."""
+    """Yield findings for settings that starve an instance, and queues that hide a cluster queue."""
     shares: dict[_Setting, Shares] = defaultdict(list)
     starved: dict[_Setting, set[str]] = defaultdict(set)
     by_name: dict[str, list[tuple[Hop, Shares]]] = defaultdict(list)
@@ -62,33 +62,35 @@ def starvation_findings(usage: Usage) -> Iterator[Finding]:
         by_name[name].append((hop, puts))
         hosts = len({x[c.DEST_QMGR] for x in hop.candidates})
         is_asked = any(put == usage.asked for put, _ in puts)
-        for setting, host in dict.fromkeys(_settings(hop, name, is_asked=is_asked)):
+        for setting, host in dict.fromkeys(_starving_settings(hop, name, is_asked=is_asked)):
             shares[setting] += [(put, share / hosts) for put, share in puts]
             starved[setting].add(f"{name} on {host}")
     for setting, puts in shares.items():
         if flows := usage.affected(puts):
             lost = f"from {listed(x.qmgr for x in flows)} go to {listed(starved[setting])}"
-            yield replace(_starving(usage.network, setting, lost), flows=flows)
+            yield replace(_starved_instance_finding(usage.network, setting, lost), flows=flows)
     for name, hops in by_name.items():
-        yield from _unshared(usage, name, hops)
-    yield from _ignored_values(usage)
+        yield from _unshared_queue_findings(usage, name, hops)
+    yield from _ignored_clussdr_findings(usage)
 
 
-def _ignored_values(usage: Usage) -> Iterator[Finding]:
-    """Yield the manual CLUSSDRs with workload values that the CLUSRCVR does not have."""
+def _ignored_clussdr_findings(usage: Usage) -> Iterator[Finding]:
+    """Yield a finding for each manual CLUSSDR with workload values that its CLUSRCVR lacks."""
     network = usage.network
     rows = network.snapshot.lookup(CLUSTER_SENDERS, c.QMGR, sorted(network.defined))
     for row in {(x[c.QMGR], x[c.CHANNEL]): x for x in rows}.values():
         qmgr, channel = row[c.QMGR], row[c.CHANNEL]
-        given = {x: row[x] for x, usual in _WORKLOAD.items() if row[x] not in (None, usual)}
-        receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel] if given else [])
+        stated = {x: row[x] for x, usual in _WORKLOAD.items() if row[x] not in (None, usual)}
+        receivers = network.snapshot.lookup(
+            CLUSTER_CHANNELS, c.CHANNEL, [channel] if stated else []
+        )
         receiver = next((x for x in receivers if x[c.QMGR] != qmgr), None)
-        ignored = {x: y for x, y in given.items() if receiver and receiver[x] != y}
+        ignored = {x: y for x, y in stated.items() if receiver and receiver[x] != y}
         if not (receiver and ignored):
             continue
         host, values = receiver[c.QMGR], {x.upper(): y for x, y in ignored.items()}
-        fact = f"CLUSSDR {channel} on {qmgr} has {_values_text(ignored)}"
-        in_effect = _values_text({x: receiver[x] or _WORKLOAD[x] for x in ignored})
+        fact = f"CLUSSDR {channel} on {qmgr} has {_format_attributes(ignored)}"
+        in_effect = _format_attributes({x: receiver[x] or _WORKLOAD[x] for x in ignored})
         flows = usage.affected(
             share
             for step, puts in usage.steps
@@ -110,12 +112,12 @@ def _ignored_values(usage: Usage) -> Iterator[Finding]:
         )
 
 
-def _values_text(values: Row) -> str:
+def _format_attributes(values: Row) -> str:
     return " ".join(commands.parameter(x.upper(), y) for x, y in values.items())
 
 
-def _settings(hop: Hop, name: str, *, is_asked: bool) -> Iterator[tuple[_Setting, str]]:
-    """Yield each host that a hop avoids for good, after the setting that is responsible."""
+def _starving_settings(hop: Hop, name: str, *, is_asked: bool) -> Iterator[tuple[_Setting, str]]:
+    """Yield (setting, host) for each host that a hop permanently avoids because of that setting."""
     chosen = [x for x in hop.candidates if x[c.ELIMINATED_BY] is None]
     # When a channel delivers to a local instance, the choice was the sender's.
     is_delivery = hop.place.via == Via.CLUSTER and all(x[c.IS_LOCAL] for x in chosen)
@@ -144,13 +146,15 @@ def _settings(hop: Hop, name: str, *, is_asked: bool) -> Iterator[tuple[_Setting
             # A local instance has no channel to compare, and other senders may still choose it.
             if not is_asked and (is_standby or (x[c.IS_LOCAL] and compared.startswith("channel"))):
                 continue
-            first = _holder(hop, name, best, compared)
+            first = _attribute_owner(hop, name, best, compared)
             # Resetting only the highest value would move everything to the next highest.
-            rivals = {_holder(hop, name, y, compared) for y in hop.candidates if y[compared]}
+            rivals = {
+                _attribute_owner(hop, name, y, compared) for y in hop.candidates if y[compared]
+            }
             yield _Setting(column, *first, others=tuple(sorted(rivals - {first}))), host
 
 
-def _holder(hop: Hop, name: str, candidate: Row, compared: str) -> tuple[str, str, bool]:
+def _attribute_owner(hop: Hop, name: str, candidate: Row, compared: str) -> tuple[str, str, bool]:
     """Return the queue manager and the object that give a candidate its rank or priority."""
     # A queue manager alias has its own rank and priority in place of the channel's.
     is_alias = hop.plan[c.KIND] == PlanKind.QMGR and candidate[c.IS_ALIAS]
@@ -158,7 +162,8 @@ def _holder(hop: Hop, name: str, candidate: Row, compared: str) -> tuple[str, st
     return candidate[c.DEST_QMGR], candidate[c.CHANNEL] if is_channel else name, is_channel
 
 
-def _starving(network: Network, setting: _Setting, lost: str) -> Finding:
+def _starved_instance_finding(network: Network, setting: _Setting, lost: str) -> Finding:
+    """Build the finding for a setting that keeps messages from an instance, with its reset."""
     column, qmgr, name, is_channel, others = setting
     keyword = "PUT" if column == c.PUT_ENABLED else column.upper()
     if column == c.SUSPENDED:
@@ -200,8 +205,10 @@ def _starving(network: Network, setting: _Setting, lost: str) -> Finding:
     )
 
 
-def _unshared(usage: Usage, name: str, hops: Sequence[tuple[Hop, Shares]]) -> Iterator[Finding]:
-    """Yield the queues on cluster members that have a cluster queue's name, but are not shared."""
+def _unshared_queue_findings(
+    usage: Usage, name: str, hops: Sequence[tuple[Hop, Shares]]
+) -> Iterator[Finding]:
+    """Yield findings for queues on cluster members that have a cluster queue's name, unshared."""
     network = usage.network
     rows = network.snapshot.lookup(QUEUES, c.QUEUE, [name or ""])
     hosts = {x[c.QMGR] for x in rows if x[c.CLUSTER] in network.snapshot.clusters(x[c.QMGR])}
@@ -209,26 +216,29 @@ def _unshared(usage: Usage, name: str, hops: Sequence[tuple[Hop, Shares]]) -> It
         qmgr, others = row[c.QMGR], shadowed(network, row)
         is_local = row[c.QTYPE] == QueueType.QLOCAL
         twins = [x for x in others if all(x[y] == row[y] for y in (c.QTYPE, c.TARGET, c.RQMNAME))]
-        own = [(hop, puts) for hop, puts in hops if hop.place.qmgr == qmgr]
+        local_hops = [(hop, puts) for hop, puts in hops if hop.place.qmgr == qmgr]
         # A queue that others reach through an alias or by its queue manager's name is not stray.
-        is_reached = any(put.qmgr != qmgr for _, puts in own for put, _ in puts)
+        is_reached = any(put.qmgr != qmgr for _, puts in local_hops for put, _ in puts)
         status = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name)
         is_unread = status.get(c.IPPROCS) == 0 and not row[c.TRIGGERED]
         if not others or (is_reached and not is_unread):
             continue
-        captured = usage.affected(x for hop, puts in own if not hop.place.object_qmgr for x in puts)
+        captured = usage.affected(
+            x for hop, puts in local_hops if not hop.place.object_qmgr for x in puts
+        )
         if is_local and (is_unread or (usage.traffic and captured)):
-            found = _stray(row, others, status)
+            found = _stray_queue_finding(row, others, status)
             impact = Impact.HARM if is_unread else Impact.DIVERTED
             yield replace(found, flows=captured, impact=if_used(impact, captured or found.held))
         elif twins:
             choices = (x for hop, puts in hops if hop.place.qmgr in hosts for x in puts)
             flows = usage.affected((put, share / (len(hosts) + 1)) for put, share in choices)
             impact = if_used(Impact.DIVERTED, flows or not usage.traffic)
-            yield replace(_private(row, twins), flows=flows, impact=impact)
+            yield replace(_unshared_instance_finding(row, twins), flows=flows, impact=impact)
 
 
-def _private(row: Row, others: Sequence[Row]) -> Finding:
+def _unshared_instance_finding(row: Row, others: Sequence[Row]) -> Finding:
+    """Build the finding for a queue that is like a cluster queue's instances, but not shared."""
     qmgr, name, cluster = row[c.QMGR], row[c.QUEUE], others[0][c.CLUSTER]
     return Finding(
         "unshared-instance",
@@ -245,8 +255,9 @@ def _private(row: Row, others: Sequence[Row]) -> Finding:
     )
 
 
-def _stray(row: Row, others: Sequence[Row], status: Row) -> Finding:
-    found = _private(row, others)
+def _stray_queue_finding(row: Row, others: Sequence[Row], status: Row) -> Finding:
+    """Build the finding for a local queue that captures the messages for a cluster queue."""
+    found = _unshared_instance_finding(row, others)
     qmgr, name = found.qmgr, found.object
     state = f" It has {status_text(status)}." if status_text(status) else ""
     delete = commands.with_warning(commands.command("DELETE", "QLOCAL", name))

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from clwl_spark.checks.findings import AffectedFlow, Impact
+from clwl_spark.checks.findings import AffectedFlow, Impact, put_names
 from clwl_spark.paths.flows import Flow, Step
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network
@@ -27,25 +27,26 @@ class Usage:
     asked: Put | None = None
 
     def affected(self, shares: Iterable[tuple[Put, float]]) -> tuple[AffectedFlow, ...]:
-        """Return the puts that count, combining those that differ only in options or length."""
+        """Return the affected flows among some (put, share), leaving out puts that nobody makes."""
         totals: dict[Put, float] = defaultdict(float)
         for put, share in shares:
-            is_asked = put == self.asked and _names(put) not in self._messages
+            is_asked = put == self.asked and put_names(put) not in self._recorded
             if put in self.traffic or not self.traffic or is_asked:
                 totals[put] = min(totals[put] + share, 1.0)
         weights: dict[tuple[str, str, str, str], float] = defaultdict(float)
         for put, share in totals.items():
-            weights[_names(put)] += share * self.traffic.get(put, 1.0)
+            weights[put_names(put)] += share * self.traffic.get(put, 1.0)
         return tuple(
-            AffectedFlow(*names, x / self._messages.get(names, 1.0), x * (names in self._messages))
+            AffectedFlow(*names, x / self._recorded.get(names, 1.0), x * (names in self._recorded))
             for names, x in weights.items()
         )
 
     @cached_property
-    def _messages(self) -> dict[tuple[str, str, str, str], float]:
+    def _recorded(self) -> dict[tuple[str, str, str, str], float]:
+        """The recorded messages of each put, summed over its options and lengths."""
         totals: dict[tuple[str, str, str, str], float] = defaultdict(float)
         for put, messages in self.traffic.items():
-            totals[_names(put)] += messages
+            totals[put_names(put)] += messages
         return totals
 
     @cached_property
@@ -61,7 +62,3 @@ class Usage:
 def if_used(impact: Impact, use: object) -> Impact:
     """Return the impact of a fault, unless there is no sign that anything uses the object."""
     return impact if use else Impact.UNUSED
-
-
-def _names(put: Put) -> tuple[str, str, str, str]:
-    return put.qmgr, put.object_name, put.object_qmgr, put.object_type

@@ -58,28 +58,31 @@ class _Rule:
 
 
 def names_senders(network: Network, qmgr: str) -> bool:
-    """Return whether a queue manager's rules can treat one sender differently from another."""
+    """Return whether a queue manager's CHLAUTH rules can treat senders differently by name."""
     return any(x[c.SUBTYPE] == "QMGRMAP" for x in network.definitions(qmgr, CHLAUTH).values())
 
 
 def has_all_rules(network: Network, qmgr: str) -> bool:
-    """Return whether the files list every rule. A full dump shows at least MQ's default ones."""
+    """Return whether the files list every CHLAUTH rule. A full dump shows at least the defaults."""
     is_dumped = network.captured(qmgr, "DUMP") and network.definitions(qmgr, CHLAUTH)
     return bool(is_dumped or network.captured(qmgr, "SCRIPT") or network.captured(qmgr, "CHLAUTH"))
 
 
-def _is_enabled(network: Network, qmgr: str) -> bool:
+def _is_chlauth_enabled(network: Network, qmgr: str) -> bool:
     return network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") != "DISABLED"
 
 
-def _matches(pattern: str, text: str) -> bool:
+def matches_pattern(pattern: str, text: str) -> bool:
+    """Return whether a text matches a pattern whose only wildcard is *."""
     return fnmatchcase(text, pattern.replace("[", "[[]").replace("?", "[?]"))
 
 
-def _applicable(network: Network, qmgr: str, channel: str) -> list[tuple[Row, dict[str, str]]]:
-    """Return the rules whose profile matches a channel, with their values, in MQ's order."""
+def _rules_for_channel(
+    network: Network, qmgr: str, channel: str
+) -> list[tuple[Row, dict[str, str]]]:
+    """Return the CHLAUTH rules that match a channel's name, with their values, in MQ's order."""
     rows = network.definitions(qmgr, CHLAUTH).values()
-    if not (rows and _is_enabled(network, qmgr)):
+    if not (rows and _is_chlauth_enabled(network, qmgr)):
         return []
 
     def precedence(rule: tuple[Row, dict[str, str]]) -> tuple[object, ...]:
@@ -91,26 +94,27 @@ def _applicable(network: Network, qmgr: str, channel: str) -> list[tuple[Row, di
         return kind != "BLOCKADDR", *order
 
     rules = ((x, json.loads(x[c.ATTRIBUTES])) for x in rows)
-    matching = (x for x in rules if _matches(cook(x[1]["CHLAUTH"]), channel))
+    matching = (x for x in rules if matches_pattern(cook(x[1]["CHLAUTH"]), channel))
     return sorted((x for x in matching if x[1].get("WARN") != "YES"), key=precedence)
 
 
 @per_network
-def _possible(network: Network, entrance: Entrance) -> list[_Rule]:
-    """Return the rules that may decide, in order. The last one matches every connection."""
+def _possible_rules(network: Network, entrance: Entrance) -> list[_Rule]:
+    """Return the CHLAUTH rules that may decide a connection, in order. The last always matches."""
     qmgr, channel, remote = entrance
-    own = network.channel(qmgr, channel)
+    definition = network.channel(qmgr, channel)
     user = network.attribute(qmgr, "channel", channel, "MCAUSER") or ""
-    skipped = {"BLOCKUSER", "QMGRMAP" if own.get(c.CHLTYPE) in CLIENT_CHANNELS else "USERMAP"}
-    skipped |= {"SSLPEERMAP"} if network.cipher(own) == "" else set()
+    is_client = definition.get(c.CHLTYPE) in CLIENT_CHANNELS
+    skipped = {"BLOCKUSER", "QMGRMAP" if is_client else "USERMAP"}
+    skipped |= {"SSLPEERMAP"} if network.cipher(definition) == "" else set()
     found = []
-    for row, values in _applicable(network, qmgr, channel):
+    for row, values in _rules_for_channel(network, qmgr, channel):
         if row[c.SUBTYPE] == "BLOCKADDR":
             conditions = [{"ADDRESS": x} for x in cook_list(values.get("ADDRLIST", ""))]
         else:
             conditions = [{x: cook(values[x]) for x in RULE_CONDITIONS if x in values}]
         for one in conditions if row[c.SUBTYPE] not in skipped else ():
-            if remote and not _matches(one.pop("QMNAME", "*"), remote):
+            if remote and not matches_pattern(one.pop("QMNAME", "*"), remote):
                 continue
             source = "NOACCESS" if row[c.SUBTYPE] == "BLOCKADDR" else values.get("USERSRC", "MAP")
             mapped = cook(values.get("MCAUSER", "")) if source == "MAP" else user
@@ -123,11 +127,11 @@ def _possible(network: Network, entrance: Entrance) -> list[_Rule]:
 
 
 def treatment(network: Network, entrance: Entrance) -> Hashable:
-    """Return a value that is equal for senders to which the same rules apply."""
-    return tuple(_possible(network, entrance))
+    """Return a key that is equal for the senders to which the same CHLAUTH rules apply."""
+    return tuple(_possible_rules(network, entrance))
 
 
-def _parts(rule: _Rule) -> dict[str, str]:
+def _rule_patterns(rule: _Rule) -> dict[str, str]:
     """Return a rule's patterns, with one for each part of a distinguished name."""
     parts: dict[str, str] = {}
     for keyword, pattern in rule.conditions:
@@ -141,14 +145,17 @@ def _parts(rule: _Rule) -> dict[str, str]:
 
 def _covers(one: _Rule, other: _Rule) -> bool:
     """Return whether a rule matches every connection that another one does."""
-    theirs = _parts(other)
-    return all(x in theirs and _matches(y, theirs[x]) for x, y in _parts(one).items())
+    theirs = _rule_patterns(other)
+    return all(
+        x in theirs and matches_pattern(y, theirs[x]) for x, y in _rule_patterns(one).items()
+    )
 
 
 def _may_overlap(one: _Rule, other: _Rule) -> bool:
-    own, theirs = _parts(one), _parts(other)
-    for keyword in own.keys() & theirs.keys():
-        a, b = own[keyword], theirs[keyword]
+    """Return whether some connection could match both CHLAUTH rules."""
+    ours, theirs = _rule_patterns(one), _rule_patterns(other)
+    for keyword in ours.keys() & theirs.keys():
+        a, b = ours[keyword], theirs[keyword]
         if keyword == "ADDRESS":
             # A host name can stand for any address. A range is taken to be the whole octet.
             if not (_IP_ADDRESS.fullmatch(a) and _IP_ADDRESS.fullmatch(b)):
@@ -161,10 +168,12 @@ def _may_overlap(one: _Rule, other: _Rule) -> bool:
 
 
 @per_network
-def _outcomes(network: Network, entrance: Entrance) -> list[tuple[_Rule | None, _Rule]]:
-    """Pair each rule that may decide with the one that let the same connection in before."""
-    before, now = network.before, _possible(network, entrance)
-    old = _possible(before, entrance) if before and before.channel(*entrance[:2]) else []
+def _rules_before_and_after(
+    network: Network, entrance: Entrance
+) -> list[tuple[_Rule | None, _Rule]]:
+    """Pair each rule that may decide a connection with the one that admitted it before a change."""
+    before, now = network.before, _possible_rules(network, entrance)
+    old = _possible_rules(before, entrance) if before and before.channel(*entrance[:2]) else []
     pairs: list[tuple[_Rule | None, _Rule]] = []
     for at, was in enumerate(old):
         for rule in () if was.blocks else now:
@@ -179,12 +188,12 @@ def _outcomes(network: Network, entrance: Entrance) -> list[tuple[_Rule | None, 
 def admission(network: Network, entrance: Entrance) -> Check:
     """Check that no CHLAUTH rule blocks a channel."""
     qmgr, channel, remote = entrance
-    pairs = _outcomes(network, entrance)
+    pairs = _rules_before_and_after(network, entrance)
     is_blocked = all(x.blocks for _, x in pairs)
     rule = next((x for was, x in pairs if x.blocks and (was or is_blocked)), None)
     if rule is None:
-        has_blocks = any(x.blocks for x in _possible(network, entrance))
-        doubts = [*_unseen_rules(network, qmgr), *_blocked_users(network, entrance)]
+        has_blocks = any(x.blocks for x in _possible_rules(network, entrance))
+        doubts = [*_unseen_rule_doubts(network, qmgr), *_blocked_user_doubts(network, entrance)]
         return Check(doubts, is_assumed=has_blocks)
     is_enabled = network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") or network.is_scripted(qmgr)
     answer = (
@@ -208,17 +217,20 @@ def admission(network: Network, entrance: Entrance) -> Check:
     return Check([Obstacle(answer, "CHLAUTH", *about)])
 
 
-def _unseen_rules(network: Network, qmgr: str) -> Iterator[Obstacle]:
+def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:
+    """Yield a doubt if a change enables CHLAUTH, and the files do not list all rules."""
     before = network.before
-    is_switched_on = before and not _is_enabled(before, qmgr) and _is_enabled(network, qmgr)
+    is_switched_on = (
+        before and not _is_chlauth_enabled(before, qmgr) and _is_chlauth_enabled(network, qmgr)
+    )
     if is_switched_on and not has_all_rules(network, qmgr):
-        shown = commands.display("CHLAUTH", "*", "ALL")
+        display = commands.display("CHLAUTH", "*", "ALL")
         text = f"{qmgr} now has CHLAUTH(ENABLED), and its rules are not in the files"
-        fix = f"add the output of {shown} from {qmgr}"
-        yield Obstacle(Answer.UNKNOWN, "CHLAUTH", qmgr, qmgr, text, fix, f"{shown} on {qmgr}")
+        fix = f"add the output of {display} from {qmgr}"
+        yield Obstacle(Answer.UNKNOWN, "CHLAUTH", qmgr, qmgr, text, fix, f"{display} on {qmgr}")
 
 
-def _blocked_users(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
+def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
     """Yield a doubt if a change adds a user that clients may run as to a BLOCKUSER rule."""
     qmgr, channel, _ = entrance
     before = network.before
@@ -226,22 +238,25 @@ def _blocked_users(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
         return
 
     def blocked(side: Network) -> set[str]:
-        if not _is_enabled(side, qmgr):
+        if not _is_chlauth_enabled(side, qmgr):
             return set()
-        lists = (y for x, y in _applicable(side, qmgr, channel) if x[c.SUBTYPE] == "BLOCKUSER")
+        lists = (
+            y for x, y in _rules_for_channel(side, qmgr, channel) if x[c.SUBTYPE] == "BLOCKUSER"
+        )
         # Scripts leave out MQ's default rule.
         default = "" if side.captured(qmgr, "DUMP") else "*MQADMIN"
         return {*cook_list(next((x["USERLIST"] for x in lists), default))} - _NOBODY
 
-    added, users = blocked(network) - blocked(before), _users(network, entrance)
+    added, users = blocked(network) - blocked(before), _possible_users(network, entrance)
     if added and ("" in users or "*MQADMIN" in added or not added.isdisjoint(users)):
         text = f"a CHLAUTH rule on {qmgr} now blocks {listed(added)} on channel {channel}"
         check = f"{commands.display('CHSTATUS', channel, 'MCAUSER')} on {qmgr}"
         yield Obstacle(Answer.UNKNOWN, "CHLAUTH", qmgr, channel, text, f"run {check}", check)
 
 
-def _users(network: Network, entrance: Entrance) -> set[str]:
-    return {x.user for _, x in _outcomes(network, entrance) if not x.blocks}
+def _possible_users(network: Network, entrance: Entrance) -> set[str]:
+    """Return the users that a channel may run as, under the rules that admit it."""
+    return {x.user for _, x in _rules_before_and_after(network, entrance) if not x.blocks}
 
 
 def changed_identity(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
@@ -249,7 +264,7 @@ def changed_identity(network: Network, entrance: Entrance) -> Iterator[Obstacle]
     qmgr, channel, _ = entrance
     is_client = network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
     texts = []
-    for was, rule in _outcomes(network, entrance):
+    for was, rule in _rules_before_and_after(network, entrance):
         if was is None or rule.blocks:
             continue
         if was.user != rule.user and (is_client or rule.user not in _PRIVILEGED):
@@ -266,11 +281,13 @@ def changed_identity(network: Network, entrance: Entrance) -> Iterator[Obstacle]
 
 
 def _uses_context(network: Network, entrance: Entrance) -> bool:
+    """Return whether a channel's PUTAUT makes it put as the user of each message."""
     value = network.attribute(entrance.qmgr, "channel", entrance.channel, "PUTAUT")
     return value in ("CTX", "ALTMCA")
 
 
 def _now_uses_context(network: Network, entrance: Entrance) -> bool:
+    """Return whether a change makes an existing channel put as the user of each message."""
     before = network.before
     if not before or not before.channel(entrance.qmgr, entrance.channel):
         return False
@@ -286,13 +303,14 @@ class _Grant(NamedTuple):
     rows: tuple[Row, ...] = ()
 
     def is_less_than(self, old: "_Grant") -> bool:
+        """Return whether the user lacks more than before, or a group that could help is gone."""
         kept = {x for x in old.groups if x[1] in self.missing}
         return not (self.missing <= old.missing and kept <= self.groups)
 
 
 @per_network
-def _grant(network: Network, qmgr: str, user: str, queues: tuple[str, ...]) -> _Grant:
-    """Look up a user's authority to connect, or else to put to any one of some queues."""
+def _look_up_authority(network: Network, qmgr: str, user: str, queues: tuple[str, ...]) -> _Grant:
+    """Return what a user lacks to put to any one of `queues`, or to connect if there are none."""
     if user in _PRIVILEGED:
         return _Grant()
     objtype, needed = ("QUEUE", {"PUT", "SETALL"}) if queues else ("QMGR", {"CONNECT", "SETALL"})
@@ -301,17 +319,19 @@ def _grant(network: Network, qmgr: str, user: str, queues: tuple[str, ...]) -> _
         if row[c.PROFILE].lower() != "@class":
             whose = (row[c.ENTITY_TYPE], row[c.ENTITY].partition("@")[0])
             records.setdefault(whose, {})[row[c.PROFILE]] = row
-    name, own, groups, rows = user.partition("@")[0], set[str](), set(), []
+    name, granted, groups, rows = user.partition("@")[0], set[str](), set(), []
     for (kind, entity), profiles in records.items():
         chosen = {deciding(profiles, x) for x in queues} if queues else profiles
         for row in (profiles[x] for x in chosen if x is not None):
-            words = expanded_authorities(objtype, (row[c.AUTHORITIES] or "").split(",")) & needed
+            permissions = (
+                expanded_authorities(objtype, (row[c.AUTHORITIES] or "").split(",")) & needed
+            )
             if (kind, entity) == ("PRINCIPAL", name):
-                own |= words
+                granted |= permissions
                 rows.append(row)
             elif kind == "GROUP" and entity not in _ADMINISTRATORS:
-                groups |= {(entity, x) for x in words}
-    missing = frozenset(needed - own)
+                groups |= {(entity, x) for x in permissions}
+    missing = frozenset(needed - granted)
     # An administrator needs no records, so a user that has some is probably not one.
     is_ordinary = user in _NOBODY or any(x == name for _, x in records)
     looks_refused = is_ordinary and not missing <= {x for _, x in groups}
@@ -327,8 +347,8 @@ def authority(network: Network, entrance: Entrance, queues: tuple[str, ...] = ()
     if queues and _uses_context(network, entrance):
         doubts = changed_identity(network, entrance) if _now_uses_context(network, entrance) else ()
         return Check([*doubts], is_assumed=True)
-    pairs = [x for x in _outcomes(network, entrance) if not x[1].blocks]
-    grants = {x.user: _grant(network, qmgr, x.user, queues) for _, x in pairs}
+    pairs = [x for x in _rules_before_and_after(network, entrance) if not x[1].blocks]
+    grants = {x.user: _look_up_authority(network, qmgr, x.user, queues) for _, x in pairs}
     # Without a change, the sender is taken to match a rule whose user has the authority.
     suspects = [*grants] if all(x.looks_refused for x in grants.values()) else []
     is_new = (
@@ -336,27 +356,30 @@ def authority(network: Network, entrance: Entrance, queues: tuple[str, ...] = ()
     )
     for was, rule in pairs if not is_new else ():
         if before and was:
-            old, new = _grant(before, qmgr, was.user, queues), grants[rule.user]
+            old, new = _look_up_authority(before, qmgr, was.user, queues), grants[rule.user]
             if new.missing and (was.user != rule.user or new.is_less_than(old)):
                 suspects.insert(0, rule.user)
             elif rule.user in suspects and not old.looks_refused:
                 suspects.remove(rule.user)  # The change only grants something.
     if not suspects:
         return Check(is_assumed=any(x.missing for x in grants.values()))
-    return Check([_unauthorized(entrance, suspects[0], grants[suspects[0]], queues)])
+    return Check([_authority_obstacle(entrance, suspects[0], grants[suspects[0]], queues)])
 
 
-def _unauthorized(entrance: Entrance, user: str, grant: _Grant, queues: Sequence[str]) -> Obstacle:
+def _authority_obstacle(
+    entrance: Entrance, user: str, grant: _Grant, queues: Sequence[str]
+) -> Obstacle:
+    """Return the doubt that a channel's user has the authority, with the command that grants it."""
     qmgr, channel, _ = entrance
-    subject, words = queues[0] if queues else "the queue manager", sorted(grant.missing)
+    subject, permissions = queues[0] if queues else "the queue manager", sorted(grant.missing)
     text = (
         f"channel {channel} on {qmgr} runs as {spelled(user)}, who has no authority record with "
-        f"{listed(words)} for {subject}. Unless a group grants that, it fails with 2035"
+        f"{listed(permissions)} for {subject}. Unless a group grants that, it fails with 2035"
     )
     about = {"OBJTYPE": "QUEUE" if queues else "QMGR", "PRINCIPAL": user}
     name = queues[0] if queues else None
     check = f"{commands.command('DISPLAY', 'ENTAUTH', None, OBJNAME=name, **about)} on {qmgr}"
-    add = commands.command("SET", "AUTHREC", None, PROFILE=name, **about, AUTHADD=words)
+    add = commands.command("SET", "AUTHREC", None, PROFILE=name, **about, AUTHADD=permissions)
     fix = f"run {check}. If the authority is missing, run {add}"
     evidence = tuple((x, f"{user} has {x[c.AUTHORITIES] or 'no authority'}") for x in grant.rows)
     return Obstacle(Answer.UNKNOWN, "AUTHORITY", qmgr, channel, text, fix, check, evidence)

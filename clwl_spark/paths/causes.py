@@ -1,4 +1,10 @@
-"""Why a put fails, and how to fix it."""
+"""Why a put fails or leaves out a queue instance, and how to fix it.
+
+A plan names the step and the object at which it failed (`failed_step`, `failed_object`). `_BY_STEP`
+has one function per step. Each looks the object up, and returns what is wrong and the fix.
+
+Source: SEMANTICS 1 (S2, S3), 2, 3, P4, P5.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -21,22 +27,14 @@ from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, QUEUES, TOPICS, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import listed
 
-# MERGED instances:
-# Why a queue that exists in the snapshot is not a candidate of a put.
-#
-# Source: SEMANTICS 1 (S2, S3), 2, 3, P4, P5.
-
-
 _LEAVE_BLANK: Final = "leave the queue manager name blank"
 
 
 class Exclusion(NamedTuple):
-    """Instances of a queue that are left out for the same reason.
+    """The instances of a queue on `hosts` that are not candidates, all for the same reason.
 
     Attributes:
-        hosts: the queue managers that define them.
         why: a clause that can follow "because".
-        fix: what would make them candidates.
         is_by_name: only the queue manager name in the put keeps them out.
     """
 
@@ -71,7 +69,7 @@ def exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
     put.index.lookup(CLUSTER_CHANNELS, c.QMGR, by_host)
     hosts: dict[tuple[str, str], list[str]] = defaultdict(list)
     for host, row in by_host.items():
-        hosts[next(_obstacles(put, row, clusters))].append(host)
+        hosts[next(_exclusion_reasons(put, row, clusters))].append(host)
     return [
         Exclusion(
             names, why, fix.replace(") on the host", f") on {listed(names)}"), fix == _LEAVE_BLANK
@@ -80,8 +78,10 @@ def exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
     ]
 
 
-def _obstacles(put: PlannedPut, queue: Row, clusters: set[str]) -> Iterator[tuple[str, str]]:
-    """Yield (why, fix) for whatever keeps an instance out, the most basic obstacle first."""
+def _exclusion_reasons(
+    put: PlannedPut, queue: Row, clusters: set[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield (why, fix) for each thing that excludes a queue instance, the most basic first."""
     qmgr, name, cluster = put.qmgr, queue[c.QUEUE], queue[c.CLUSTER]
     if queue[c.QMGR] == qmgr:
         yield (
@@ -106,7 +106,7 @@ def _obstacles(put: PlannedPut, queue: Row, clusters: set[str]) -> Iterator[tupl
     if not cluster:
         yield "it is not shared in a cluster", share
     if cluster not in clusters:
-        yield _other_cluster(put, cluster, clusters, share)
+        yield _explain_other_cluster(put, cluster, clusters, share)
     yield from _resolution_obstacles(put, name)
     if cluster not in put.index.clusters(queue[c.QMGR]):
         yield (
@@ -119,29 +119,28 @@ def _obstacles(put: PlannedPut, queue: Row, clusters: set[str]) -> Iterator[tupl
     )
 
 
-def _other_cluster(put: PlannedPut, cluster: str, own: set[str], share: str) -> tuple[str, str]:
-    why = f"it is shared in cluster {cluster}, while {put.qmgr} is in {listed(own)}"
-    if cluster.upper() in {x.upper() for x in own}:
+def _explain_other_cluster(
+    put: PlannedPut, cluster: str, sender_clusters: set[str], share: str
+) -> tuple[str, str]:
+    """Return (why, fix) for an instance that is shared in a cluster which the sender is not in."""
+    why = f"it is shared in cluster {cluster}, while {put.qmgr} is in {listed(sender_clusters)}"
+    if cluster.upper() in {x.upper() for x in sender_clusters}:
         return f"{why} (names are case-sensitive)", share
     return why, f"share it in a cluster of {put.qmgr}, or advertise an alias for it on a gateway"
 
 
 def _resolution_obstacles(put: PlannedPut, name: str) -> Iterator[tuple[str, str]]:
-    """Yield the obstacle, if any, that keeps name resolution from looking in the cluster."""
+    """Yield (why, fix) if name resolution never looks for a queue in the cluster."""
     qmgr = next((qmgr for at, qmgr in reversed(put.path) if at == name), put.named_qmgr)
-    own = put.own(name)
+    local = put.own(name)
     if qmgr:
         yield f"the put names queue manager {qmgr}", _LEAVE_BLANK
-    elif own is not None and (name != put.name or not put.candidates):
-        shared = ", which is not shared in a cluster," if own[c.QTYPE] == QueueType.QLOCAL else ""
+    elif local is not None and (name != put.name or not put.candidates):
+        shared = ", which is not shared in a cluster," if local[c.QTYPE] == QueueType.QLOCAL else ""
         yield (
-            f"{object_text(own)} on {put.qmgr}{shared} takes precedence",
+            f"{object_text(local)} on {put.qmgr}{shared} takes precedence",
             "delete or rename the local definition",
         )
-
-
-# MERGED stale_entries:
-# Find the objects that a cluster cache lists on a host whose complete definitions lack them.
 
 
 class StaleEntry(NamedTuple):
@@ -154,50 +153,45 @@ class StaleEntry(NamedTuple):
 
 
 def stale_queues(network: Network, name: str) -> Sequence[StaleEntry]:
-    """Return the stale entries for one queue name."""
+    """Return the cluster cache entries for a queue name that their hosts no longer define."""
     found = network.snapshot.memo.get(
-        "stale queues", lambda: _grouped(network, QUEUES, c.QUEUE, by=c.QUEUE)
+        "stale queues", lambda: _find_stale_entries(network, QUEUES, c.QUEUE, by=c.QUEUE)
     )
     return found.get(name, ())
 
 
 def stale_topics(network: Network, string: str) -> Sequence[StaleEntry]:
-    """Return the stale entries for a topic string and its ancestors."""
+    """Return the cache entries for a topic string or its ancestors that no host defines now."""
     found = network.snapshot.memo.get(
-        "stale topics", lambda: _grouped(network, TOPICS, c.TOPIC, by=c.TOPICSTR)
+        "stale topics", lambda: _find_stale_entries(network, TOPICS, c.TOPIC, by=c.TOPICSTR)
     )
     ancestors = (x for x in sorted(found) if not x or f"{string}/".startswith(f"{x}/"))
     return [entry for x in ancestors for entry in found[x]]
 
 
-def _grouped(network: Network, table: Table, column: str, by: str) -> dict[str, list[StaleEntry]]:
+def _find_stale_entries(
+    network: Network, table: Table, column: str, by: str
+) -> dict[str, list[StaleEntry]]:
     """Return a table's stale entries by the value of `by`; `column` has the objects' names."""
-    held, key = network.snapshot, [c.QMGR, column]
+    snapshot, key = network.snapshot, [c.QMGR, column]
     found: dict[str, list[StaleEntry]] = {}
-    cached = held.select(table.name, lambda col: col(c.OBSERVER) != EVERYBODY)
+    cached = snapshot.select(table.name, lambda col: col(c.OBSERVER) != EVERYBODY)
     if not cached.num_rows:
         return found
-    defined = held.select(table.name, lambda col: col(c.OBSERVER) == EVERYBODY).select(key)
-    complete = held.names(
+    defined = snapshot.select(table.name, lambda col: col(c.OBSERVER) == EVERYBODY).select(key)
+    complete = snapshot.names(
         CAPTURES.name, c.QMGR, lambda col: (col(c.SUBJECT) == column.upper()) & col(c.WHOLE)
     )
     entries = cached.select([*{*key, by, c.OBSERVER, c.CLUSTER}])
     for row in entries.join(defined, key, join_type="left anti").to_pylist():
         host, name = row[c.QMGR], row[column]
-        own = (
+        definition = (
             network.queue(host, name) if table is QUEUES else network.row(table, host, column, name)
         )
-        if host in complete and not own:
+        if host in complete and not definition:
             entry = StaleEntry(row[c.OBSERVER], host, row[c.CLUSTER], name)
             found.setdefault(row[by] or "", []).append(entry)
     return {name: sorted(entries) for name, entries in found.items()}
-
-
-# MERGED causes:
-# Why a put fails and how to fix it, derived from the step that failed.
-#
-# A plan names the step and the object (`failed_step`, `failed_object`). `_BY_STEP` has one function
-# per step, which looks the object up in the snapshot.
 
 
 _RANK_RULES: Final = (3, 4)
@@ -209,14 +203,9 @@ _STOPS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """Why a put fails.
+    """Why a put fails: its MQRC, the `FailedStep`, the object, what is wrong and the fix.
 
     Attributes:
-        reason: the MQRC.
-        step: the `FailedStep`.
-        object: the object at which it failed.
-        text: what is wrong.
-        fix: what to change.
         dead_letter_queue: where a channel puts the message instead; None = nowhere.
         consequence: what the channel does with the message; '' if an application made the put.
     """
@@ -231,12 +220,12 @@ class Cause:
 
     @property
     def advice(self) -> list[str]:
-        """The lines that follow the cause on a screen."""
+        """The lines that are printed below the cause: its consequence, if any, and the fix."""
         return [*filter(None, [self.consequence]), f"fix: {self.fix}"]
 
 
 def causes_of(put: PlannedPut) -> list[Cause]:
-    """Return the cause of a failing plan, or one for each way in which some of its routes fail.
+    """Return why a plan fails, or else each distinct reason why some of its routes fail.
 
     A plan that an earlier release stored does not name its step, and has no cause.
     """
@@ -252,7 +241,7 @@ def causes_of(put: PlannedPut) -> list[Cause]:
             if x[c.PUT_REASON] and x[c.ELIMINATED_BY] is None
         ]
     return [
-        Cause(reason, str(step), name, *diagnosis_of(put, step, name), *_dead_letter(put))
+        Cause(reason, str(step), name, *diagnosis_of(put, step, name), *_dead_letter_outcome(put))
         for reason, step, name in dict.fromkeys(failures)
         if step
     ]
@@ -263,15 +252,11 @@ def diagnosis_of(put: PlannedPut, step: str, name: str) -> Diagnosis:
     return _BY_STEP[step](put, name)
 
 
-def _network(put: PlannedPut) -> Network:
-    return Network(put.index)
-
-
-def _dead_letter(put: PlannedPut) -> tuple[str | None, str]:
+def _dead_letter_outcome(put: PlannedPut) -> tuple[str | None, str]:
     """Return the dead-letter queue that takes a channel's message, and a sentence on its fate."""
     if not put.has_arrived:
         return None, ""
-    network = _network(put)
+    network = Network(put.index)
     fallbacks = (dead_lettering(network, put.qmgr, x, 0) for x in put.channels or [""])
     _, queue, _, why, _ = min(fallbacks, key=lambda x: x.queue)
     if queue:
@@ -280,38 +265,40 @@ def _dead_letter(put: PlannedPut) -> tuple[str | None, str]:
     return None, f"{why}{'; unless it has one,' if is_unknown else ', so'} {_STOPS}"
 
 
-def _own_text(put: PlannedPut, name: str) -> str:
+def _describe_local_queue(put: PlannedPut, name: str) -> str:
+    """Format the type and name of a queue on the putting queue manager; QLOCAL if it has none."""
     return object_text(put.own(name) or {c.QTYPE: QueueType.QLOCAL.value, c.QUEUE: name})
 
 
-def _alter_own(put: PlannedPut, name: str, **attributes: object) -> str:
+def _alter_local_queue(put: PlannedPut, name: str, **attributes: object) -> str:
+    """Return the ALTER command for a queue on the putting queue manager."""
     queue = put.own(name)
     return commands.alter(queue[c.QTYPE] if queue else "QLOCAL", name, **attributes)
 
 
-def _put_disabled(put: PlannedPut, name: str, role: str = "") -> Diagnosis:
-    queue = _own_text(put, name)
+def _explain_put_disabled(put: PlannedPut, name: str, role: str = "") -> Diagnosis:
+    queue = _describe_local_queue(put, name)
     return (
         f"{queue} on {put.qmgr}{f', {role},' if role else ''} has PUT(DISABLED)",
-        f"{_alter_own(put, name, PUT=True)} on {put.qmgr}",
+        f"{_alter_local_queue(put, name, PUT=True)} on {put.qmgr}",
     )
 
 
-def _referrer(put: PlannedPut) -> Row | None:
-    """The remote queue or queue manager alias that supplied the queue manager name."""
+def _referring_qremote(put: PlannedPut) -> Row | None:
+    """Return the remote queue or queue manager alias that supplied the queue manager name."""
     remotes = [x for x in put.definitions if x[c.QTYPE] == QueueType.QREMOTE]
     return next((x for x in reversed(remotes) if x[c.RQMNAME] == put.named_qmgr), None)
 
 
-def _missing_queue(put: PlannedPut, name: str) -> Diagnosis:
-    """A queue name that resolves to nothing, whether it was opened or is an alias's target."""
+def _explain_missing_queue(put: PlannedPut, name: str) -> Diagnosis:
+    """Explain a queue name that resolves to nothing, whether opened or the target of an alias."""
     missing = f"{put.qmgr} has no queue {name}"
     if name.startswith("SYSTEM.") and not any(x[c.CLUSTER] for x in instances(put, name)):
         return (
             f"the snapshot shows no queue {name} on {put.qmgr}, though MQ may have created it",
             f"ingest the output of dmpmqcfg -a for {put.qmgr}, which includes SYSTEM queues",
         )
-    if caches := {x.observer for x in stale_queues(_network(put), name) if x.host == put.qmgr}:
+    if caches := {x.observer for x in stale_queues(Network(put.index), name) if x.host == put.qmgr}:
         return (
             f"{missing}, but DISPLAY QCLUSTER on {listed(caches)} still lists it there",
             (
@@ -322,7 +309,7 @@ def _missing_queue(put: PlannedPut, name: str) -> Diagnosis:
     if found := exclusions(put, name):
         hosts, why, fix, is_by_name = found[0]
         if is_by_name:
-            why, fix = _own_name(put)
+            why, fix = _explain_local_qmgr_name(put)
         return f"{missing}; it exists on {listed(hosts)}, but {why}", fix
     if similar := {x[c.QUEUE] for x in instances(put, name)} - {name}:
         return missing, f"use the exact name, {listed(map(named, similar))}"
@@ -334,18 +321,18 @@ def _missing_queue(put: PlannedPut, name: str) -> Diagnosis:
     )
 
 
-def _own_name(put: PlannedPut) -> Diagnosis:
-    """Who named the putting queue manager, which restricts resolution to its own definitions."""
+def _explain_local_qmgr_name(put: PlannedPut) -> Diagnosis:
+    """Explain what named the putting queue manager, so that only its local definitions count."""
     only = f"names queue manager {put.named_qmgr}, so only local definitions count"
-    if (remote := _referrer(put)) is not None:
-        return f"{object_text(remote)} {only}", _alter_own(put, remote[c.QUEUE], RQMNAME="")
+    if (remote := _referring_qremote(put)) is not None:
+        return f"{object_text(remote)} {only}", _alter_local_queue(put, remote[c.QUEUE], RQMNAME="")
     if not put.has_arrived:
         return f"the open {only}", "leave the object queue manager name blank"
     first = put.own(put.plan[c.OBJECT_NAME])
     if first is not None and first[c.CLUSTER] and put.is_from_cluster and not put.is_addressed:
         fix = "open with MQOO_BIND_NOT_FIXED, or set DEFBIND(NOTFIXED) on the queue that is opened"
         if first[c.DEFBIND] != DefBind.NOTFIXED:
-            fix += f": {_alter_own(put, first[c.QUEUE], DEFBIND='NOTFIXED')} on {put.qmgr}"
+            fix += f": {_alter_local_queue(put, first[c.QUEUE], DEFBIND='NOTFIXED')} on {put.qmgr}"
         return f"the message is bound to {put.qmgr}: its header {only}", fix
     return (
         f"the message's header {only}",
@@ -353,7 +340,8 @@ def _own_name(put: PlannedPut) -> Diagnosis:
     )
 
 
-def _alias_target(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_alias_target(put: PlannedPut, name: str) -> Diagnosis:
+    """Explain an alias whose TARGET is missing or of the wrong type."""
     aliases = [x for x in put.definitions if (x[c.QTYPE], x[c.TARGET]) == (QueueType.QALIAS, name)]
     alias = object_text(aliases[0]) if aliases else "the alias"
     if put.plan[c.KIND] == PlanKind.TOPIC:
@@ -375,14 +363,15 @@ def _alias_target(put: PlannedPut, name: str) -> Diagnosis:
             ),
             f"set TARGET of {alias} to a local, remote or cluster queue",
         )
-    text, fix = _missing_queue(put, name)
+    text, fix = _explain_missing_queue(put, name)
     return f"{alias} has TARGET({named(name)}), and {text}", fix
 
 
-def _remote_queue(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_remote_queue(put: PlannedPut, name: str) -> Diagnosis:
+    """Explain a QREMOTE that is put-disabled, has no RNAME, or resolves to another QREMOTE."""
     remote = put.own(name)
     if put.reason == Reason.PUT_INHIBITED:
-        return _put_disabled(put, name)
+        return _explain_put_disabled(put, name)
     if remote is not None and not remote[c.RNAME]:
         return (
             f"{object_text(remote)} has a blank RNAME, so it is a queue manager alias, not a queue",
@@ -394,12 +383,13 @@ def _remote_queue(put: PlannedPut, name: str) -> Diagnosis:
     )
 
 
-def _qmgr_name(put: PlannedPut, name: str) -> Diagnosis:
-    remote = _referrer(put)
+def _explain_qmgr_name(put: PlannedPut, name: str) -> Diagnosis:
+    """Explain why the object queue manager name of a put does not resolve."""
+    remote = _referring_qremote(put)
     subject = name if remote is None else f"{name} (RQMNAME of {object_text(remote)})"
     own_queue = put.own(name)
     if put.reason != Reason.UNKNOWN_REMOTE_Q_MGR:
-        return _transmission_queue(put, name, f"named like queue manager {name}")
+        return _explain_transmission_queue(put, name, f"named like queue manager {name}")
     if own_queue is not None and own_queue[c.QTYPE] != QueueType.QALIAS:
         return (
             (
@@ -414,17 +404,18 @@ def _qmgr_name(put: PlannedPut, name: str) -> Diagnosis:
             f"{subject} is in queue-sharing group {group}, but {put.qmgr} has no route to it",
             f"ALTER QMGR IGQ(ENABLED) on {put.qmgr}, or define a transmission queue {named(name)}",
         )
-    return _unknown_qmgr(put, name, subject)
+    return _explain_unknown_qmgr(put, name, subject)
 
 
-def _unknown_qmgr(put: PlannedPut, name: str, subject: str) -> Diagnosis:
-    theirs, own = put.index.clusters(name), put.index.clusters(put.qmgr)
+def _explain_unknown_qmgr(put: PlannedPut, name: str, subject: str) -> Diagnosis:
+    """Explain why the sender knows no cluster member, alias or transmission queue of this name."""
+    theirs, ours = put.index.clusters(name), put.index.clusters(put.qmgr)
     no_route = "no transmission queue or queue manager alias of that name, and no DEFXMITQ"
     define = f"define a transmission queue or a queue manager alias {named(name)} on {put.qmgr}"
-    if theirs & own:
+    if theirs & ours:
         return (
             (
-                f"{subject} is in cluster {listed(theirs & own)}, but DISPLAY CLUSQMGR on "
+                f"{subject} is in cluster {listed(theirs & ours)}, but DISPLAY CLUSQMGR on "
                 f"{put.qmgr} does not list it"
             ),
             f"check the channels from {name} and from {put.qmgr} to the full repositories",
@@ -448,10 +439,11 @@ def _unknown_qmgr(put: PlannedPut, name: str, subject: str) -> Diagnosis:
     )
 
 
-def _transmission_queue(put: PlannedPut, name: str, role: str) -> Diagnosis:
+def _explain_transmission_queue(put: PlannedPut, name: str, role: str) -> Diagnosis:
+    """Explain a transmission queue that is put-disabled, missing, or of the wrong type or usage."""
     queue = put.own(name)
     if put.reason == Reason.PUT_INHIBITED:
-        return _put_disabled(put, name, role)
+        return _explain_put_disabled(put, name, role)
     if queue is None:
         return (
             f"{name}, {role}, is not defined on {put.qmgr}",
@@ -462,27 +454,29 @@ def _transmission_queue(put: PlannedPut, name: str, role: str) -> Diagnosis:
         return f"{subject} is not a local queue", "use a QLOCAL with USAGE(XMITQ)"
     return (
         f"{subject} has USAGE({Usage.NORMAL})",
-        f"use another queue, or {_alter_own(put, name, USAGE='XMITQ')} on {put.qmgr}",
+        f"use another queue, or {_alter_local_queue(put, name, USAGE='XMITQ')} on {put.qmgr}",
     )
 
 
-def _xmitq(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_named_xmitq(put: PlannedPut, name: str) -> Diagnosis:
+    """Explain why the XMITQ that a remote queue definition names cannot be used."""
     remotes = [x for x in put.definitions if x[c.XMITQ] == name]
     role = f"the XMITQ of {object_text(remotes[-1])}" if remotes else "the transmission queue"
-    return _transmission_queue(put, name, role)
+    return _explain_transmission_queue(put, name, role)
 
 
-def _default_xmitq(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_default_xmitq(put: PlannedPut, name: str) -> Diagnosis:
+    """Explain why the queue manager's DEFXMITQ cannot be used."""
     role = f"the DEFXMITQ used for the unknown queue manager {put.named_qmgr}"
     if put.reason == Reason.DEF_XMIT_Q_USAGE_ERROR and name == SCTQ:
         return (
             f"{name} is {role}, but MQ does not allow it as a default transmission queue",
             f"set DEFXMITQ of {put.qmgr} to another transmission queue, or to blank",
         )
-    return _transmission_queue(put, name, role)
+    return _explain_transmission_queue(put, name, role)
 
 
-def _loop(put: PlannedPut, _name: str) -> Diagnosis:
+def _explain_resolution_loop(put: PlannedPut, _name: str) -> Diagnosis:
     names = listed(object_text(x) for x in put.definitions)
     return (
         f"name resolution loops, or exceeds {MOST_STEPS} steps, through {names} on {put.qmgr}",
@@ -490,7 +484,7 @@ def _loop(put: PlannedPut, _name: str) -> Diagnosis:
     )
 
 
-def _topic(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_publish_disabled(put: PlannedPut, name: str) -> Diagnosis:
     rows = [x for x in put.index.lookup(TOPICS, c.TOPIC, [name]) if x[c.PUB_ENABLED] is False]
     is_own = any(x[c.QMGR] == put.qmgr for x in rows)
     hosts = put.qmgr if is_own else listed(x[c.QMGR] for x in rows if x[c.CLUSTER]) or "its host"
@@ -502,13 +496,14 @@ def _topic(put: PlannedPut, name: str) -> Diagnosis:
 
 
 def _chosen_name(put: PlannedPut) -> str:
-    """The queue, topic or queue manager alias whose instances were chosen from."""
+    """Return the queue, topic or queue manager alias whose instances the put chooses from."""
     return put.named_qmgr if put.plan[c.KIND] == PlanKind.QMGR else put.name
 
 
-def _choice(put: PlannedPut, _name: str) -> Diagnosis:
+def _explain_no_destination(put: PlannedPut, _name: str) -> Diagnosis:
+    """Explain why the workload algorithm is left without a destination."""
     if put.reason == Reason.CLUSTER_PUT_INHIBITED:
-        return _all_disabled(put)
+        return _explain_all_put_disabled(put)
     if any(x[c.ELIMINATED_BY] == EXIT for x in put.candidates):
         return (
             "the cluster workload exit eliminated every destination",
@@ -525,7 +520,8 @@ def _choice(put: PlannedPut, _name: str) -> Diagnosis:
     )
 
 
-def _all_disabled(put: PlannedPut) -> Diagnosis:
+def _explain_all_put_disabled(put: PlannedPut) -> Diagnosis:
+    """Explain a put whose remaining cluster instances are all put-disabled."""
     disabled = {x[c.DEST_QMGR] for x in put.candidates if x[c.ELIMINATED_BY] == PUT_ENABLED}
     word = "PUB" if put.is_publication else "PUT"
     name = _chosen_name(put)
@@ -547,32 +543,33 @@ def _all_disabled(put: PlannedPut) -> Diagnosis:
     return f"{text}; it is enabled on {others}, which an earlier rule eliminated", fix
 
 
-def _streamq(put: PlannedPut, name: str) -> Diagnosis:
-    queue, copy = _own_text(put, put.name), put.own(name)
+def _explain_streamq(put: PlannedPut, name: str) -> Diagnosis:
+    """Explain a put that fails because its STRMQOS(MUSTDUP) copy cannot be put."""
+    queue, copy = _describe_local_queue(put, put.name), put.own(name)
     detail, fix = "the copy cannot be put", f"explain a put to {name} on {put.qmgr} to see why"
     if copy is not None and not copy[c.PUT_ENABLED]:
-        detail, fix = _put_disabled(put, name)
+        detail, fix = _explain_put_disabled(put, name)
     elif copy is None and put.reason == Reason.UNKNOWN_OBJECT_NAME:
-        detail, fix = _missing_queue(put, name)
+        detail, fix = _explain_missing_queue(put, name)
     return (
         f"{queue} on {put.qmgr} has STREAMQ({named(name)}) with STRMQOS(MUSTDUP), and {detail}",
-        f"{fix}; or {_alter_own(put, put.name, STRMQOS='BESTEF')} if copies may be lost",
+        f"{fix}; or {_alter_local_queue(put, put.name, STRMQOS='BESTEF')} if copies may be lost",
     )
 
 
 _BY_STEP: Final[Mapping[str, Callable[[PlannedPut, str], Diagnosis]]] = {
-    FailedStep.OBJECT_NAME: _missing_queue,
-    FailedStep.ALIAS: _put_disabled,
-    FailedStep.ALIAS_TARGET: _alias_target,
-    FailedStep.LOCAL_QUEUE: _put_disabled,
-    FailedStep.REMOTE_QUEUE: _remote_queue,
-    FailedStep.QMGR_ALIAS: partial(_put_disabled, role="a queue manager alias"),
-    FailedStep.QMGR_NAME: _qmgr_name,
-    FailedStep.XMITQ: _xmitq,
-    FailedStep.DEFXMITQ: _default_xmitq,
-    FailedStep.LOOP: _loop,
-    FailedStep.TOPIC: _topic,
-    FailedStep.CHOICE: _choice,
-    FailedStep.CLUSTER_XMITQ: partial(_put_disabled, role="the cluster transmission queue"),
-    FailedStep.STREAMQ: _streamq,
+    FailedStep.OBJECT_NAME: _explain_missing_queue,
+    FailedStep.ALIAS: _explain_put_disabled,
+    FailedStep.ALIAS_TARGET: _explain_alias_target,
+    FailedStep.LOCAL_QUEUE: _explain_put_disabled,
+    FailedStep.REMOTE_QUEUE: _explain_remote_queue,
+    FailedStep.QMGR_ALIAS: partial(_explain_put_disabled, role="a queue manager alias"),
+    FailedStep.QMGR_NAME: _explain_qmgr_name,
+    FailedStep.XMITQ: _explain_named_xmitq,
+    FailedStep.DEFXMITQ: _explain_default_xmitq,
+    FailedStep.LOOP: _explain_resolution_loop,
+    FailedStep.TOPIC: _explain_publish_disabled,
+    FailedStep.CHOICE: _explain_no_destination,
+    FailedStep.CLUSTER_XMITQ: partial(_explain_put_disabled, role="the cluster transmission queue"),
+    FailedStep.STREAMQ: _explain_streamq,
 }

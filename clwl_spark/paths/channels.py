@@ -19,7 +19,7 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.connections import Connection, can_put, can_start
 from clwl_spark.paths.model import Answer, Check, Diagnosis, Ending, Put, refused, unknown
-from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.network import Network, capture_advice, per_network
 from clwl_spark.paths.queues import XQH_LENGTH, dead_lettering, exceeded, xmitq_rejection
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import is_shown
@@ -50,12 +50,12 @@ class Link(NamedTuple):
         return Ending(*where, 0, cause, name, owner, self.channel, diagnosis=diagnosis)
 
     def doubt(self, cause: str, name: str, owner: str, diagnosis: Diagnosis) -> Ending:
-        """Return the doubt that the channel delivers."""
+        """Return the unknown ending of messages that the channel may not deliver."""
         waiting = self.waiting(cause, name, owner, diagnosis)
         return replace(waiting, disposition=Disposition.UNKNOWN, queue="")
 
     def endings(self, check: Check) -> list[Ending]:
-        """Return a wait for each certain obstacle, and a doubt for each other one."""
+        """Return a waiting ending for each certain obstacle, and an unknown one for each other."""
         return [
             (self.waiting if x.answer == Answer.NO else self.doubt)(
                 x.cause, x.object, x.owner, (x.text, x.fix)
@@ -65,10 +65,9 @@ class Link(NamedTuple):
 
 
 class Crossing(NamedTuple):
-    """What happens to a message between two queue managers.
+    """What happens to a message on the channel between two queue managers.
 
     Attributes:
-        link: what it travels over.
         failure: why it never crosses.
         wait: why it does not cross now.
         doubts: why the snapshot cannot show that it crosses.
@@ -84,7 +83,7 @@ class Crossing(NamedTuple):
     check: Check = Check()
 
     def delivering(self, network: Network, put: Put) -> "Crossing":
-        """Add whether the receiving end may make its put."""
+        """Return the crossing with a check that the receiving end has authority for its put."""
         link, (obstacles, is_assumed) = self.link, self.check
         check = can_put(network, Connection(link.qmgr, link.channel, link.dest), put)
         if check == Check():
@@ -95,7 +94,7 @@ class Crossing(NamedTuple):
 
 @per_network
 def cluster_crossing(network: Network, link: Link, status: str, length: int) -> Crossing:
-    """Return the crossing of a cluster channel that has this status on the sender."""
+    """Return what happens to a message on a cluster channel with this status on the sender."""
     receiving = [
         x
         for x in network.rows(CHANNEL_STATUS, link.dest, c.CHANNEL, link.channel)
@@ -107,14 +106,14 @@ def cluster_crossing(network: Network, link: Link, status: str, length: int) -> 
     is_stale = is_shown(ends[0].get(c.SOURCE)) and network.captured(link.dest, "CHANNEL")
     if is_stale and status != "RUNNING":
         text = f"a full repository shows channel {link.channel}, but {link.dest} does not define it"
-        capture = _capture("CHANNEL", link.dest)
+        capture = capture_advice("CHANNEL", link.dest)
         problems.append(unknown(link.dest, "STALE_CACHE", link.channel, text, capture))
     return _crossing(network, link, ends, problems, length)._replace(check=check)
 
 
 @per_network
 def sender_crossing(network: Network, qmgr: str, xmitq: str, dest: str, length: int) -> Crossing:
-    """Return the crossing of the best sender or server channel of a transmission queue."""
+    """Return what happens to a message on a transmission queue's best SDR or SVR channel."""
     hosts = [qmgr]
     if network.queue(qmgr, xmitq).get(c.QSGDISP) == SHARED:
         group = network.snapshot.qmgr(qmgr).get(c.QSGNAME)
@@ -124,22 +123,24 @@ def sender_crossing(network: Network, qmgr: str, xmitq: str, dest: str, length: 
     if not senders and not network.has_all_channels(qmgr):
         senders = network.rows(MESSAGE_CHANNEL_STATUS, qmgr, c.XMITQ, xmitq)
     crossings = [
-        _by_sender(network, Link(x[c.QMGR], xmitq, x[c.CHANNEL], dest), x, length) for x in senders
+        _cross_sender(network, Link(x[c.QMGR], xmitq, x[c.CHANNEL], dest), x, length)
+        for x in senders
     ]
     if crossings:
         return min(crossings, key=lambda x: (bool(x.wait), bool(x.failure), bool(x.doubts)))
     link = Link(qmgr, xmitq, "", dest)
     stoppages = _stoppages(network, link, "", (), Check(), MESSAGE_CHANNEL_STATUS)
-    return _crossing(network, link, (), [*stoppages, *_unserved(network, link)], length)
+    return _crossing(network, link, (), [*stoppages, *_unserved_endings(network, link)], length)
 
 
-def _by_sender(network: Network, link: Link, sender: Row, length: int) -> Crossing:
-    own, receiving = (
+def _cross_sender(network: Network, link: Link, sender: Row, length: int) -> Crossing:
+    """Return what happens to a message on one sender or server channel."""
+    sending, receiving = (
         network.rows(MESSAGE_CHANNEL_STATUS, x, c.CHANNEL, link.channel)
         for x in (link.qmgr, link.dest)
     )
     receiving = [x for x in receiving if x[c.REMOTE_QMGR] in ("", link.qmgr)]
-    status = min((x[c.STATUS] or "" for x in own), key=_tier, default="INACTIVE")
+    status = min((x[c.STATUS] or "" for x in sending), key=_status_tier, default="INACTIVE")
     status = "STOPPED" if (link.qmgr, link.channel) in network.stopped else status
     receiver = network.row(MESSAGE_CHANNELS, link.dest, c.CHANNEL, link.channel)
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest))
@@ -147,7 +148,8 @@ def _by_sender(network: Network, link: Link, sender: Row, length: int) -> Crossi
     return _crossing(network, link, (sender, receiver), problems, length)._replace(check=check)
 
 
-def _tier(status: str) -> int:
+def _status_tier(status: str) -> int:
+    """Return the workload rank of a channel status. An unknown status gets the best."""
     return STATUS_TIERS.get(status, 1)
 
 
@@ -155,19 +157,19 @@ def is_stalled(status: Row) -> bool:
     """Return whether a channel is not down, but does not seem to move its messages."""
     backlog = status[c.BACKLOG] or 0
     least = _LONG_BACKLOG if status[c.STATUS] == "RUNNING" else 1
-    return backlog >= least and _tier(status[c.STATUS]) < TIER_OF_WAITING
+    return backlog >= least and _status_tier(status[c.STATUS]) < TIER_OF_WAITING
 
 
 def _stoppages(
     network: Network, link: Link, status: str, receiving: Sequence[Row], check: Check, table: Table
 ) -> Iterator[Ending]:
-    """Yield what keeps a channel of any type from sending, the most basic cause first."""
+    """Yield an ending for each thing that keeps a channel from sending, the most basic first."""
     qmgr, xmitq, channel, dest = link
     # The channel of a shared transmission queue can run on another member than the put.
     for end in (x for x in (dest, qmgr) if x in network.down):
         yield link.waiting("QMGR_DOWN", end, end, (f"{end} is down", f"start {end}"))
     # MQ itself sets GET(DISABLED) when a sender stops, but not on a cluster's transmission queue.
-    is_side_effect = table is MESSAGE_CHANNEL_STATUS and _tier(status) >= TIER_OF_WAITING
+    is_side_effect = table is MESSAGE_CHANNEL_STATUS and _status_tier(status) >= TIER_OF_WAITING
     if network.queue(qmgr, xmitq).get(c.QGET) and not is_side_effect:
         fix = f"{commands.alter('QLOCAL', xmitq, GET=True)} on {qmgr}"
         if channel and table is MESSAGE_CHANNEL_STATUS and status != "RUNNING":
@@ -187,24 +189,25 @@ def _stoppages(
         fix = f"{commands.start_channel(channel)} on {qmgr}"
         yield link.waiting("CHANNEL_DOWN", channel, qmgr, (text, fix))
     yield from link.endings(check)
-    if _tier(status) >= TIER_OF_WAITING:
+    if _status_tier(status) >= TIER_OF_WAITING:
         fix = f"look for the channel's errors in the error log of {qmgr}"
         yield link.waiting("CHANNEL_DOWN", channel, qmgr, (text, fix))
-    yield from _backlog(network, link, status, table)
+    yield from _backlog_doubts(network, link, status, table)
 
 
-def _backlog(network: Network, link: Link, status: str, table: Table) -> Iterator[Ending]:
-    """Doubt a channel with a backlog, unless a change has given it another status."""
+def _backlog_doubts(network: Network, link: Link, status: str, table: Table) -> Iterator[Ending]:
+    """Yield a doubt if a channel has a backlog, unless a change has given it another status."""
     qmgr, _, channel, dest = link
     for row in network.snapshot.unedited.grouped(table, qmgr, c.CHANNEL).get(channel, ()):
         if row[c.STATUS] == status and row[c.REMOTE_QMGR] in ("", dest) and is_stalled(row):
-            shown = commands.display("CHSTATUS", channel, "MSGS", "SUBSTATE")
+            display = commands.display("CHSTATUS", channel, "MSGS", "SUBSTATE")
             text = f"channel {channel} on {qmgr} is {status}, but has XQMSGSA({row[c.BACKLOG]})"
-            fix = f"check whether MSGS grows in {shown} on {qmgr}"
+            fix = f"check whether MSGS grows in {display} on {qmgr}"
             yield link.doubt("BACKLOG", channel, qmgr, (text, fix))
 
 
-def _unserved(network: Network, link: Link) -> Iterator[Ending]:
+def _unserved_endings(network: Network, link: Link) -> Iterator[Ending]:
+    """Yield the wait or doubt for a transmission queue that no channel in the snapshot serves."""
     qmgr, xmitq = link.qmgr, link.xmitq
     if xmitq == QSG_TRANSMIT_QUEUE or (qmgr, xmitq) in network.stated:
         return
@@ -214,11 +217,7 @@ def _unserved(network: Network, link: Link) -> Iterator[Ending]:
         yield link.waiting("NO_CHANNEL", xmitq, qmgr, (text, fix))
     else:
         text = f"the snapshot shows no channel for transmission queue {xmitq} on {qmgr}"
-        yield unknown(qmgr, "NO_CHANNEL", xmitq, text, _capture("CHANNEL", qmgr))
-
-
-def _capture(subject: str, qmgr: str) -> str:
-    return f"ingest the output of {commands.display(subject, '*', 'ALL')} from {qmgr}"
+        yield unknown(qmgr, "NO_CHANNEL", xmitq, text, capture_advice("CHANNEL", qmgr))
 
 
 def _crossing(
@@ -231,7 +230,7 @@ def _crossing(
     doubts = [x for x in problems if x.is_unknown]
     if network.captured(qmgr, "CHSTATUS") is False:
         text = f"DISPLAY CHSTATUS failed on {qmgr}"
-        doubts.append(unknown(qmgr, "DISPLAY", qmgr, text, _capture("CHSTATUS", qmgr)))
+        doubts.append(unknown(qmgr, "DISPLAY", qmgr, text, capture_advice("CHSTATUS", qmgr)))
     for end in ends:
         if end.get(c.MSGEXIT):
             text = f"channel {channel} has MSGEXIT({end[c.MSGEXIT]}), which can redirect messages"

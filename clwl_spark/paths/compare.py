@@ -14,12 +14,13 @@ from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import listed
 
-_TOLERANCE: Final = 1e-9
+SHARE_TOLERANCE: Final = 1e-9
+"""Shares that differ by no more than this count as equal."""
 
 
 @dataclass(frozen=True)
 class FlowChange:
-    """One put before and after a change, and the number of its messages.
+    """The flow of one put before and after a change, and the number of its messages.
 
     `is_exposed` means that it can meet the change after it has left the snapshot.
     """
@@ -31,11 +32,11 @@ class FlowChange:
 
     @property
     def put(self) -> Put:
-        """The put."""
         return self.after.put
 
     @property
-    def _pairs(self) -> list[tuple[Endings, Endings]]:
+    def _ending_pairs(self) -> list[tuple[Endings, Endings]]:
+        """The streamed, eventual and current endings, each as (before, after)."""
         old, new = self.before, self.after
         return [
             (old.streamed, new.streamed),
@@ -48,19 +49,23 @@ class FlowChange:
         """Whether any ending, share or doubt differs."""
         if self.before is self.after:
             return False
-        pairs = [*self._pairs, (self.before.problems, self.after.problems)]
+        pairs = [*self._ending_pairs, (self.before.problems, self.after.problems)]
         return any(_gains(old, new) or _gains(new, old) for old, new in pairs)
 
     @cached_property
     def is_touched(self) -> bool:
         """Whether the change is on the flow's path, even if the endings are the same."""
         old, new = self.before, self.after
-        return self.is_exposed or self.is_changed or (old is not new and _path(old) != _path(new))
+        return (
+            self.is_exposed
+            or self.is_changed
+            or (old is not new and _path_key(old) != _path_key(new))
+        )
 
     @property
     def is_new(self) -> bool:
         """Whether the name or the sender did not exist before."""
-        return self.is_changed and all(_is_unnamed(self.put, x) for x in self.before.endings)
+        return self.is_changed and all(_is_unknown_name(self.put, x) for x in self.before.endings)
 
     @cached_property
     def new_harm(self) -> dict[Ending, float]:
@@ -70,20 +75,20 @@ class FlowChange:
         channel. Waiting messages are harmed if they would no longer arrive after the wait.
         """
         found: dict[Ending, float] = {}
-        for old, new in self._pairs if self.is_changed else ():
+        for old, new in self._ending_pairs if self.is_changed else ():
             gains = {x: y for x, y in _gains(old, new).items() if x.is_harm}
-            is_worse = self.is_new or _harm(new) > _harm(old) + _TOLERANCE
+            is_worse = self.is_new or _harmful_share(new) > _harmful_share(old) + SHARE_TOLERANCE
             # One subscriber's gain does not make up for another's loss.
             is_worse |= self.after.is_publication and any(x.has_arrived for x in _gains(new, old))
-            blocks = _blocking(new) > _blocking(old) + _TOLERANCE
+            blocks = _blocking_share(new) > _blocking_share(old) + SHARE_TOLERANCE
             found |= gains if is_worse or blocks else {}
         return found or self._lost_copies()
 
     def _lost_copies(self) -> dict[Ending, float]:
-        """The subscribers that a publication no longer reaches, although no put fails."""
+        """Return an ending for each subscriber that loses its copy, although no put fails."""
         old, new = self.before, self.after
         kept = new.share(*ARRIVED, Disposition.UNKNOWN)
-        if not self.is_changed or kept > old.share(*ARRIVED, Disposition.UNKNOWN) - _TOLERANCE:
+        if not self.is_changed or kept > old.share(*ARRIVED, Disposition.UNKNOWN) - SHARE_TOLERANCE:
             return {}
         lost = {}
         for x, share in _gains(new.endings, old.endings).items():
@@ -96,7 +101,7 @@ class FlowChange:
 
     @property
     def unknowns(self) -> dict[Ending, float]:
-        """What is not known about the flow after the change."""
+        """The unknown endings and doubts of the flow after the change, with their shares."""
         return {x: y for x, y in self.after.problems.items() if x.is_unknown}
 
     @property
@@ -109,7 +114,10 @@ class FlowChange:
     def repaired(self) -> dict[Ending, float]:
         """The harmful endings whose messages now arrive."""
         old, new = self.before, self.after
-        if self.is_new or _readable(new.endings) < _readable(old.endings) + _TOLERANCE:
+        if (
+            self.is_new
+            or _readable_share(new.endings) < _readable_share(old.endings) + SHARE_TOLERANCE
+        ):
             return {}
         return {x: y for x, y in _gains(new.endings, old.endings).items() if x.is_harm}
 
@@ -121,30 +129,34 @@ class FlowChange:
         return {x: gains[x] for x in unread}
 
 
-def _path(flow: Flow) -> list[object]:
+def _path_key(flow: Flow) -> list[object]:
     """Return a flow's names, candidates and channels, without what identifies the snapshot."""
     rows = (x for hop in flow.hops for x in (hop.plan, *hop.candidates))
-    links = (x.crossing.link for step in flow.steps for x in step.transfers if x.crossing)
+    links = (x.link for x in flow.crossings)
     return [*(x | {c.SNAPSHOT_ID: "", c.PLAN_ID: 0} for x in rows), *links]
 
 
 def _gains(old: Endings, new: Endings) -> dict[Ending, float]:
-    return {x: gain for x, y in new.items() if (gain := y - old.get(x, 0.0)) > _TOLERANCE}
+    """Return the endings whose share is larger in `new` than in `old`, with the increase."""
+    return {x: gain for x, y in new.items() if (gain := y - old.get(x, 0.0)) > SHARE_TOLERANCE}
 
 
-def _harm(endings: Endings) -> float:
+def _harmful_share(endings: Endings) -> float:
     return sum(y for x, y in endings.items() if x.is_harm)
 
 
-def _readable(endings: Endings) -> float:
+def _readable_share(endings: Endings) -> float:
+    """Return the share of the messages that arrive where an application can get them."""
     return sum(y for x, y in endings.items() if x.has_arrived and not x.is_harm)
 
 
-def _blocking(endings: Endings) -> float:
+def _blocking_share(endings: Endings) -> float:
+    """Return the share of the messages that block a channel."""
     return sum(y for x, y in endings.items() if x.disposition == Disposition.BLOCKING)
 
 
-def _is_unnamed(put: Put, ending: Ending) -> bool:
+def _is_unknown_name(put: Put, ending: Ending) -> bool:
+    """Return whether an ending only means that the put's name or its sender does not exist."""
     return ending.qmgr == put.qmgr and (ending.cause, ending.object) in (
         (FailedStep.OBJECT_NAME, put.object_name),
         (FailedStep.QMGR_NAME, put.object_qmgr),
@@ -161,13 +173,13 @@ class Impact:
     messages: float = 0.0
 
     def to_json(self) -> Row:
-        """The keys of the ending, with `messages` and `puts`."""
+        """Return the JSON keys of the ending, with `messages` and `puts`."""
         puts = [x.put.to_json() for x in self.changes]
         return {**self.ending.to_json(), "messages": round(self.messages, 6), "puts": puts}
 
 
 def impacts(changes: Iterable[FlowChange], part: Callable[[FlowChange], Endings]) -> list[Impact]:
-    """Group one part of each change by ending, with the most messages first."""
+    """Group the endings that `part` selects from each flow, with the most messages first."""
     groups: dict[Ending, Impact] = {}
     for change in changes:
         for ending, share in part(change).items():
@@ -179,11 +191,9 @@ def impacts(changes: Iterable[FlowChange], part: Callable[[FlowChange], Endings]
 
 @dataclass(frozen=True)
 class Comparison:
-    """Flows before and after a change.
+    """The flows of some puts before and after a change.
 
-    Attributes:
-        changes: one for each put.
-        all_matter: the user named these puts, so an unknown path counts even if it is unchanged.
+    `all_matter` means that the user named the puts, so even an unchanged unknown path counts.
     """
 
     changes: Sequence[FlowChange]
@@ -196,7 +206,7 @@ class Comparison:
 
     @cached_property
     def unknowns(self) -> list[Impact]:
-        """What is not known about the flows that matter."""
+        """The unknown endings of the flows that the change touches, or of all if `all_matter`."""
         uncertain = (x for x in self.changes if x.unknowns and (self.all_matter or x.is_touched))
         return impacts(uncertain, lambda x: x.unknowns)
 
@@ -243,7 +253,7 @@ class Comparison:
         return {x: (round(y[0], 6), round(y[1], 6)) for x in Disposition if (y := counts.get(x))}
 
     def to_json(self) -> Row:
-        """The verdict, the totals and the four lists of impacts."""
+        """Return the verdict, the totals and the four lists of impacts."""
         lists = ("new_harm", "unknowns", "old_problems", "repaired")
         return {
             **self.assessment.to_json(),

@@ -1,4 +1,11 @@
-"""Whether a channel can start, and whether it can put a message."""
+"""Whether a channel can start, and whether it can put a message.
+
+`can_start` and `can_put` answer yes, no or unknown, with the evidence. A channel that is RUNNING
+outweighs its definitions, except for a fault that a change introduces: it keeps its old definitions
+only until it restarts. After a change, whatever the files cannot confirm is unknown too.
+
+Source: SEMANTICS 11.
+"""
 
 import re
 from collections import defaultdict
@@ -9,6 +16,7 @@ from functools import cached_property
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
+from clwl_spark.mq.syntax import split_conname
 from clwl_spark.mq.vocabulary import CLIENT_CHANNELS, SCTQ, STATUS_TIERS, ObjectType
 from clwl_spark.paths.access import Entrance, admission, authority, changed_identity, names_senders
 from clwl_spark.paths.model import ANY_QUEUE, Answer, Check, Obstacle, Put
@@ -26,12 +34,6 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import listed
 
-# MERGED triggering:
-# Whether a message on a transmission queue starts its channel.
-#
-# Source: SEMANTICS 11.
-
-
 _CHANNEL_INITQ: Final = "SYSTEM.CHANNEL.INITQ"
 
 
@@ -44,15 +46,15 @@ class TriggerFault(NamedTuple):
 
 
 def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> TriggerFault | None:
-    """Return the first reason why the files show no working trigger for a channel."""
+    """Return the first reason why a message on a transmission queue may not trigger its channel."""
 
     def value(keyword: str, default: str = "") -> str | None:
         return network.attribute(qmgr, "queue", xmitq, keyword, default)
 
     def fault(text: str, *, is_certain: bool = True) -> TriggerFault:
         lowest = 0 if value("TRIGMPRI", "0") not in (None, "0") else None
-        wanted = {"TRIGTYPE": "FIRST", "INITQ": _CHANNEL_INITQ, "TRIGDATA": channel}
-        command = commands.command("ALTER", "QLOCAL", xmitq, "TRIGGER", **wanted, TRIGMPRI=lowest)
+        settings = {"TRIGTYPE": "FIRST", "INITQ": _CHANNEL_INITQ, "TRIGDATA": channel}
+        command = commands.command("ALTER", "QLOCAL", xmitq, "TRIGGER", **settings, TRIGMPRI=lowest)
         initiation = network.queue(qmgr, _CHANNEL_INITQ)
         if initiation and (initiation[c.QGET] or not initiation[c.PUT_ENABLED]):
             command += f" and {commands.alter('QLOCAL', _CHANNEL_INITQ, GET=True, PUT=True)}"
@@ -84,17 +86,6 @@ def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> Trig
     return None if text is None else fault(text, is_certain=text in reasons)
 
 
-# MERGED connections:
-# The one model of whether a channel can start, and whether it can put a message.
-#
-# `can_start` and `can_put` answer yes, no or unknown, with the evidence. A channel that is RUNNING
-# outweighs its definitions, except for a fault that a change introduces: it keeps its old
-# definitions
-# only until it restarts. After a change, whatever the files cannot confirm is unknown too.
-#
-# Source: SEMANTICS 11.
-
-
 RECEIVERS: Final = ("RCVR", "RQSTR")
 _DEFAULT_PORT: Final = 1414
 _ROUTER_PORT: Final = 443
@@ -120,7 +111,7 @@ class Connection(NamedTuple):
 
 @dataclass(frozen=True)
 class _Ends:
-    """The definitions of a connection. A row is empty if the snapshot lacks it."""
+    """The definitions at both ends of a connection. A row is empty if the snapshot lacks it."""
 
     network: Network
     connection: Connection
@@ -128,10 +119,12 @@ class _Ends:
 
     @cached_property
     def receiver(self) -> Row:
+        """The definition of the channel's receiving end."""
         return self.network.channel(self.connection.dest, self.connection.channel)
 
     @cached_property
     def sender(self) -> Row:
+        """The definition of the sending end, which is the CLUSRCVR for an automatic CLUSSDR."""
         qmgr, channel, _, is_automatic = self.connection
         return self.receiver if is_automatic else self.network.channel(qmgr, channel)
 
@@ -156,7 +149,7 @@ class _Ends:
 
     @property
     def caller(self) -> Row:
-        """The definition whose CONNAME is used."""
+        """The definition of the end that opens the connection, whose CONNAME is used."""
         return self.receiver if self.is_requested else self.sender
 
     @property
@@ -167,37 +160,40 @@ class _Ends:
 
     @cached_property
     def addresses(self) -> list[Address]:
-        return _addresses(self.caller)
+        """The (host, port) pairs in the caller's CONNAME."""
+        return _parse_addresses(self.caller)
 
     @cached_property
     def listeners(self) -> dict[int, Row]:
-        """The listeners at the entrance, by port."""
+        """The listeners of the queue manager that accepts the connection, by port."""
         rows = [
             x
             for x in self.network.snapshot.lookup(LISTENERS, c.QMGR, [self.entrance.qmgr])
             if x[c.PORT] or x[c.STATUS] or not x[c.LISTENER].startswith("SYSTEM.DEFAULT.")
         ]
-        rows.sort(key=lambda x: (x[c.STATUS] == "RUNNING", _starts_itself(x)))
+        rows.sort(key=lambda x: (x[c.STATUS] == "RUNNING", _starts_with_qmgr(x)))
         return {x[c.PORT] or _DEFAULT_PORT: x for x in rows}
 
     @property
     def matching(self) -> list[Row]:
-        """The listeners on a port that CONNAME names."""
+        """The listeners on a port that the caller's CONNAME names."""
         return [self.listeners[x] for _, x in self.addresses if x in self.listeners]
 
     @cached_property
     def statuses(self) -> set[str]:
+        """The statuses of the channel's sending end."""
         return statuses_of(self.network, self.connection)
 
     @property
     def calling(self) -> str:
-        """The caller and its CONNAME, in words."""
+        """The calling channel and its CONNAME, as a clause for a message."""
         row = self.caller
         conname = commands.parameter("CONNAME", row.get(c.CONNAME) or "")
         return f"{row[c.CHLTYPE]} {row[c.CHANNEL]} on {row[c.QMGR]} has {conname}"
 
     @property
     def ping(self) -> str:
+        """The command that shows whether the channel connects, and where to run it."""
         where = self.connection.qmgr or f"a queue manager that sends to {self.connection.dest}"
         if self.receiver.get(c.CHLTYPE) in CLIENT_CHANNELS:
             shown = commands.display("CHSTATUS", self.connection.channel, "ALL")
@@ -216,7 +212,7 @@ class _Ends:
 
 
 def statuses_of(network: Network, connection: Connection) -> set[str]:
-    """Return the statuses of a connection's sending end, or all of them if that is not known."""
+    """Return the statuses of a channel's sending end, or of all ends if the sender is unknown."""
     qmgr, channel, dest, _ = connection
     tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
     if qmgr:
@@ -232,14 +228,14 @@ def can_start(network: Network, connection: Connection) -> Check:
     """Return whether the definitions let a channel start, whatever its status is now."""
     qmgr, _, dest, is_automatic = connection
     if not (is_automatic and qmgr):
-        return _checked(network, connection, _CHECKS)
+        return _run_checks(network, connection, _CHECKS)
     # All senders use the CLUSRCVR's address, so it is checked only once.
     anyone = connection._replace(qmgr="")
     check = can_start(network, anyone)
     if names_senders(network, dest) or (network.before and names_senders(network.before, dest)):
-        own = _checked(network, connection, ())
+        specific = _run_checks(network, connection, ())
         shared = [x for x in check.obstacles if x.cause not in ("CHLAUTH", "AUTHORITY")]
-        check = Check([*shared, *own.obstacles], own.is_assumed)
+        check = Check([*shared, *specific.obstacles], specific.is_assumed)
     if check.obstacles and not network.before and "RUNNING" in statuses_of(network, connection):
         return Check()
     return check
@@ -250,28 +246,31 @@ def can_put(network: Network, connection: Connection, put: Put) -> Check:
     qmgr, channel, dest, _ = connection
     if put.object_type == ObjectType.TOPIC or put.object_name == ANY_QUEUE:
         return Check()
-    name, named = put.object_name, put.object_qmgr
+    name, object_qmgr = put.object_name, put.object_qmgr
     queues: tuple[str, ...] = (name,)
-    if named not in ("", dest) or not network.queue(dest, name):
+    if object_qmgr not in ("", dest) or not network.queue(dest, name):
         # Which of these MQ checks for a message in transit depends on qm.ini.
-        alias = network.queue(dest, named)
-        others = (named, alias.get(c.XMITQ), alias.get(c.RQMNAME), SCTQ)
+        alias = network.queue(dest, object_qmgr)
+        others = (object_qmgr, alias.get(c.XMITQ), alias.get(c.RQMNAME), SCTQ)
         queues = (name, *filter(None, others))
     return authority(network, Entrance(dest, channel, qmgr), queues)
 
 
-def _checked(network: Network, connection: Connection, checks: tuple["_Inspection", ...]) -> Check:
+def _run_checks(
+    network: Network,
+    connection: Connection,
+    checks: tuple[Callable[[_Ends], Iterator[Obstacle]], ...],
+) -> Check:
+    """Run `checks` and the security checks. Of a running channel's faults, only new ones count."""
+
     def inspect(ends: _Ends) -> Check:
         found = [x for check in checks for x in check(ends)]
-        entrance, dest = (
-            ends.entrance,
-            Entrance(connection.dest, connection.channel, connection.qmgr),
-        )
+        dest = Entrance(connection.dest, connection.channel, connection.qmgr)
         if any((x.cause, x.answer) == ("PORT", Answer.NO) for x in found):
             found = [x for x in found if x.cause != "ADDRESS"]
         if not ends.receiver:
             return Check(found)
-        parts = [admission(ends.network, entrance)]
+        parts = [admission(ends.network, ends.entrance)]
         if connection.qmgr or connection.is_automatic:
             parts.append(authority(ends.network, dest))
         else:
@@ -303,12 +302,12 @@ def connections(network: Network) -> Iterator[Connection]:
     yield from (Connection(*x, receivers[x[1]]) for x in sorted(manual) if x[1] in receivers)
     for row in snapshot.lookup(MESSAGE_CHANNELS, c.CHLTYPE, ["SDR", "SVR"]):
         if row[c.XMITQ] or row[c.CONNAME]:
-            yield Connection(row[c.QMGR], row[c.CHANNEL], _partner(network, row))
+            yield Connection(row[c.QMGR], row[c.CHANNEL], _identify_partner(network, row))
 
 
-def _addresses(row: Row) -> list[Address]:
-    parts = (row.get(c.CONNAME) or "").lower().replace(" ", "").split(",")
-    found = (_ADDRESS.fullmatch(x) for x in parts if x)
+def _parse_addresses(row: Row) -> list[Address]:
+    """Return the (host, port) pairs in a channel's CONNAME."""
+    found = map(_ADDRESS.fullmatch, split_conname(row.get(c.CONNAME)))
     return [(x[1], int(x[2] or _DEFAULT_PORT)) for x in found if x]
 
 
@@ -317,39 +316,40 @@ def _advertisers(network: Network) -> dict[Address, set[str]]:
     """Map each address that a CLUSRCVR advertises to its queue managers."""
     owners = defaultdict(set)
     for row in network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, sorted(network.defined)):
-        for address in _addresses(row):
+        for address in _parse_addresses(row):
             owners[address].add(row[c.QMGR])
     return dict(owners)
 
 
-def _addressee(network: Network, sender: Row) -> str:
+def _address_owner(network: Network, sender: Row) -> str:
     """Return the one other queue manager that advertises a sender's address, if there is one."""
-    owners = {x for y in _addresses(sender) for x in _advertisers(network).get(y, ())}
+    owners = {x for y in _parse_addresses(sender) for x in _advertisers(network).get(y, ())}
     owners -= {sender[c.QMGR]}
     return min(owners) if len(owners) == 1 else ""
 
 
-def _partner(network: Network, sender: Row) -> str:
+def _identify_partner(network: Network, sender: Row) -> str:
     """Identify a sender's partner by its receiver, transmission queue, status or address."""
     qmgr = sender[c.QMGR]
     status = network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, sender[c.CHANNEL])
-    named = network.other_end(qmgr, sender[c.XMITQ] or "", status.get(c.REMOTE_QMGR, ""))
-    return named or _addressee(network, sender)
+    linked = network.other_end(qmgr, sender[c.XMITQ] or "", status.get(c.REMOTE_QMGR, ""))
+    return linked or _address_owner(network, sender)
 
 
-def _alter(row: Row, **attributes: object) -> str:
+def _alter_channel(row: Row, **attributes: object) -> str:
+    """Return the ALTER CHANNEL command for a definition, and where to run it."""
     command = commands.alter("CHANNEL", row[c.CHANNEL], CHLTYPE=row[c.CHLTYPE], **attributes)
     return f"{command} on {row[c.QMGR]}"
 
 
-def _pair(ends: _Ends) -> Iterator[Obstacle]:
+def _check_channel_pair(ends: _Ends) -> Iterator[Obstacle]:
     """Check that the two ends exist, and that their types go together."""
     network, sender, receiver = ends.network, ends.sender, ends.receiver
     qmgr, channel, dest, is_automatic = ends.connection
     if is_automatic or not qmgr or sender.get(c.CHLTYPE) == "CLUSSDR":
         return
     if dest and receiver.get(c.CHLTYPE) not in RECEIVERS:
-        yield from _no_receiver(ends)
+        yield from _missing_receiver_obstacles(ends)
     elif receiver and sender.get(c.CHLTYPE) == "SVR":
         callers = (sender, receiver) if ends.is_requested else (sender,)
         is_known = all(x[c.CONNAME] is not None or network.is_scripted(x[c.QMGR]) for x in callers)
@@ -359,15 +359,23 @@ def _pair(ends: _Ends) -> Iterator[Obstacle]:
                 f"{receiver[c.CHLTYPE]} on {dest}, and {ends.caller[c.QMGR]} has no CONNAME for it"
             )
             yield ends.obstacle(
-                Answer.NO, "PAIR", text, _alter(ends.caller, CONNAME=...), ends.caller
+                Answer.NO,
+                "PAIR",
+                text,
+                _alter_channel(ends.caller, CONNAME=...),
+                ends.caller,
             )
 
 
-def _no_receiver(ends: _Ends) -> Iterator[Obstacle]:
+def _missing_receiver_obstacles(ends: _Ends) -> Iterator[Obstacle]:
+    """Yield the obstacle, or the doubt, for a sender whose partner has no matching receiver."""
     network, (qmgr, channel, dest, _) = ends.network, ends.connection
     sender = ends.sender or network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel)
     is_linked = (qmgr, sender.get(c.XMITQ)) in network.links
-    is_partner = is_linked or dest in (sender.get(c.XMITQ), sender and _addressee(network, sender))
+    is_partner = is_linked or dest in (
+        sender.get(c.XMITQ),
+        sender and _address_owner(network, sender),
+    )
     is_missing = network.has_all_channels(dest) and not network.snapshot.qmgr(dest).get(c.CHAD)
     if is_partner and (is_missing or ends.receiver):
         text = f"channel {channel} cannot start, because {dest} has no receiver of that name"
@@ -386,13 +394,16 @@ def _no_receiver(ends: _Ends) -> Iterator[Obstacle]:
 
 def _similar_receiver(network: Network, qmgr: str, channel: str) -> str:
     """Return a receiver without a sender that has nearly this name."""
-    own = (x for y in RECEIVERS for x in network.rows(MESSAGE_CHANNELS, qmgr, c.CHLTYPE, y))
-    namesakes = (network.snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [x[c.CHANNEL]]) for x in own)
+    receivers = (x for y in RECEIVERS for x in network.rows(MESSAGE_CHANNELS, qmgr, c.CHLTYPE, y))
+    namesakes = (
+        network.snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [x[c.CHANNEL]]) for x in receivers
+    )
     unpaired = {x[0][c.CHANNEL].upper(): x[0][c.CHANNEL] for x in namesakes if len(x) == 1}
     return "".join(unpaired[x] for x in get_close_matches(channel.upper(), unpaired, 1))
 
 
-def _loopback(ends: _Ends) -> Iterator[Obstacle]:
+def _check_loopback(ends: _Ends) -> Iterator[Obstacle]:
+    """Doubt a CONNAME of localhost if other queue managers advertise real hosts."""
     called, is_automatic = ends.entrance.qmgr, ends.connection.is_automatic
     if not (called and ends.addresses and all(_LOOPBACK.fullmatch(x) for x, _ in ends.addresses)):
         return
@@ -403,38 +414,42 @@ def _loopback(ends: _Ends) -> Iterator[Obstacle]:
             f"{ends.calling}, but other queue managers are on {listed(hosts)}. A sender connects "
             f"to its own machine instead of {called}"
         )
-        fix = f"{_alter(ends.caller, CONNAME=...)}, with the real address of {called}"
+        fix = f"{_alter_channel(ends.caller, CONNAME=...)}, with the real address of {called}"
         yield ends.obstacle(Answer.UNKNOWN, "LOCALHOST", text, fix, ends.caller)
 
 
 @per_network
 def _real_hosts(network: Network, column: str, *values: str) -> set[str]:
+    """Return the hosts, other than localhost, in the CONNAMEs of the selected CLUSRCVRs."""
     rows = network.snapshot.lookup(CLUSTER_CHANNELS, column, values)
-    return {x for row in rows for x, _ in _addresses(row) if x and not _LOOPBACK.fullmatch(x)}
+    return {x for row in rows for x, _ in _parse_addresses(row) if x and not _LOOPBACK.fullmatch(x)}
 
 
-def _address(ends: _Ends) -> Iterator[Obstacle]:
+def _check_address(ends: _Ends) -> Iterator[Obstacle]:
     """Doubt a changed address that nothing confirms, and one that is not the advertised one."""
     called, new = ends.entrance.qmgr, {*ends.addresses}
     if not ends.caller:
         return
     if ends.earlier and (ends.old or ends.is_replacement):
         old = {*ends.earlier.addresses}
-        known = old | _known_addresses(ends.earlier.network, called)
-        known |= {(host, port) for host, _ in known for port in ends.listeners}
-        if not (old <= new if old else not ends.is_replacement) and known.isdisjoint(new - old):
+        confirmed = old | _known_addresses(ends.earlier.network, called)
+        confirmed |= {(host, port) for host, _ in confirmed for port in ends.listeners}
+        if not (old <= new if old else not ends.is_replacement) and confirmed.isdisjoint(new - old):
             text = f"{ends.calling}, and nothing shows that {called or 'its partner'} answers there"
             yield ends.unconfirmed("ADDRESS", text, ends.caller)
     if ends.connection.is_automatic or "RETRYING" not in ends.statuses:
         return
     rows = ends.network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [called])
     real = {
-        x: row for row in rows for x in _addresses(row) if not _LOOPBACK.fullmatch(x[0] or "::1")
+        x: row
+        for row in rows
+        for x in _parse_addresses(row)
+        if not _LOOPBACK.fullmatch(x[0] or "::1")
     }
     if real and new.isdisjoint(real):
         conname = real[min(real)][c.CONNAME]
         text = f"{ends.calling} and retries, but {called} advertises {conname}"
-        fix = _alter(ends.caller, CONNAME=conname)
+        fix = _alter_channel(ends.caller, CONNAME=conname)
         yield ends.obstacle(Answer.UNKNOWN, "ADDRESS", text, fix, ends.caller)
 
 
@@ -444,14 +459,14 @@ def _known_addresses(network: Network, qmgr: str) -> set[Address]:
     rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
     for sender in (x for x, other in network.links.items() if other == qmgr):
         rows += network.rows(MESSAGE_CHANNELS, sender[0], c.XMITQ, sender[1])
-    return {x for row in rows for x in _addresses(row)}
+    return {x for row in rows for x in _parse_addresses(row)}
 
 
-def _starts_itself(listener: Row) -> bool:
+def _starts_with_qmgr(listener: Row) -> bool:
     return listener[c.CONTROL] in ("QMGR", "STARTONLY")
 
 
-def _listener(ends: _Ends) -> Iterator[Obstacle]:
+def _check_listener(ends: _Ends) -> Iterator[Obstacle]:
     """Check that a listener runs on the port. One that runmqlsr started has no definition."""
     called, old, ports = ends.entrance.qmgr, ends.old, [x for _, x in ends.addresses]
     confirm = f"{commands.display('LSSTATUS', '*', 'PORT')} on {called}"
@@ -473,7 +488,8 @@ def _listener(ends: _Ends) -> Iterator[Obstacle]:
         is_certain = is_certain and not (old and ends.listeners.keys() < old.listeners.keys())
         corrected = ",".join(f"{host}({min(ends.listeners)})" for host, _ in ends.addresses)
         text = f"{ends.calling}, but {called} listens on port {listed(map(str, ends.listeners))}"
-        fix = f"{_alter(ends.caller, CONNAME=corrected)}, or start a listener on port {ports[0]}"
+        alter = _alter_channel(ends.caller, CONNAME=corrected)
+        fix = f"{alter}, or start a listener on port {ports[0]}"
         answer = Answer.NO if is_certain else Answer.UNKNOWN
         found = ends.obstacle(answer, "PORT", text, fix, ends.caller)
         yield replace(found, confirm=confirm, evidence=(*found.evidence, *evidence))
@@ -481,16 +497,19 @@ def _listener(ends: _Ends) -> Iterator[Obstacle]:
         listener = ends.matching[0]
         if listener[c.STATUS] or ends.network.captured(called, "LSSTATUS"):
             text = f"listener {listener[c.LISTENER]} on {called} is not running"
-            start = commands.command("START", "LISTENER", listener[c.LISTENER])
-            if not _starts_itself(listener):
-                alter = commands.alter(
-                    "LISTENER", listener[c.LISTENER], TRPTYPE="TCP", CONTROL="QMGR"
-                )
-                start += f" and, so that it starts with its queue manager, {alter}"
-            yield about(listener, text, f"{start} on {called}")
+            yield about(listener, text, f"{_start_listener_advice(listener)} on {called}")
     if old and (loss := _lost_listener(old, ends)):
         text = f"listener {loss[0][c.LISTENER]} on {called} {loss[1]}"
         yield about(loss[0], text, f"check that senders still connect, and run {confirm}")
+
+
+def _start_listener_advice(listener: Row) -> str:
+    """Return the commands that start a listener now, and with its queue manager in future."""
+    start = commands.command("START", "LISTENER", listener[c.LISTENER])
+    if _starts_with_qmgr(listener):
+        return start
+    alter = commands.alter("LISTENER", listener[c.LISTENER], TRPTYPE="TCP", CONTROL="QMGR")
+    return f"{start} and, so that it starts with its queue manager, {alter}"
 
 
 def _lost_listener(old: _Ends, new: _Ends) -> tuple[Row, str] | None:
@@ -503,42 +522,48 @@ def _lost_listener(old: _Ends, new: _Ends) -> tuple[Row, str] | None:
         now = next(iter(new.matching), None) if old.matching else new.listeners.get(port)
         if now is None:
             return was, f"no longer listens on port {port}"
-        if _starts_itself(was) and not _starts_itself(now):
+        if _starts_with_qmgr(was) and not _starts_with_qmgr(now):
             return now, "no longer starts with its queue manager"
         if now[c.IPADDR] and now[c.IPADDR] != was[c.IPADDR]:
             return now, f"now listens only on {now[c.IPADDR]}"
     return None
 
 
-def _ciphers_conflict(own: str, other: str) -> bool:
+def _ciphers_conflict(one: str, other: str) -> bool:
     """Return whether two CipherSpecs certainly have no cipher in common."""
-    if own == other or not (own and other):
-        return own != other
+    if one == other or not (one and other):
+        return one != other
     # z/OS also accepts a CipherSpec's number, and ANY negotiates whatever the other end has.
-    if any(x in ("ANY", "ANY_TLS12_OR_HIGHER") or "_" not in x for x in (own, other)):
+    if any(x in ("ANY", "ANY_TLS12_OR_HIGHER") or "_" not in x for x in (one, other)):
         return False
-    is_same_protocol = bool(_TLS_13.fullmatch(own)) == bool(_TLS_13.fullmatch(other))
-    return not (is_same_protocol and any(x.startswith("ANY") for x in (own, other)))
+    is_same_protocol = bool(_TLS_13.fullmatch(one)) == bool(_TLS_13.fullmatch(other))
+    return not (is_same_protocol and any(x.startswith("ANY") for x in (one, other)))
 
 
-def _cipher(ends: _Ends) -> Iterator[Obstacle]:
+def _check_cipher(ends: _Ends) -> Iterator[Obstacle]:
+    """Check that SSLCIPH agrees at both ends, and doubt a changed one that nothing confirms."""
     network, old, channel = ends.network, ends.old, ends.connection.channel
     rows = (ends.sender, ends.receiver)
-    own, other = map(network.cipher, rows)
-    if own is not None and other is not None and _ciphers_conflict(own, other):
-        here, there = (commands.parameter("SSLCIPH", x) for x in (own, other))
+    sending, receiving = map(network.cipher, rows)
+    if sending is not None and receiving is not None and _ciphers_conflict(sending, receiving):
+        here, there = (commands.parameter("SSLCIPH", x) for x in (sending, receiving))
         text = (
             f"channel {channel} has {here} on {rows[0][c.QMGR]}, but {there} on {rows[1][c.QMGR]}"
         )
-        fix = _alter(rows[not other], SSLCIPH=other or own)  # Never advise turning TLS off.
+        # Never advise turning TLS off.
+        fix = _alter_channel(rows[not receiving], SSLCIPH=receiving or sending)
         yield ends.obstacle(Answer.NO, "SSLCIPH", text, fix, rows[0])
         return
-    earlier = [old.network.cipher(x) for x in (old.sender, old.receiver)] if old else [own, other]
-    for row, was, now in zip(rows, earlier, (own, other), strict=True):
+    earlier = (
+        [old.network.cipher(x) for x in (old.sender, old.receiver)] if old else [sending, receiving]
+    )
+    for row, was, now in zip(rows, earlier, (sending, receiving), strict=True):
         if old is None or was is None or now in (None, was):
             continue
         text = f"channel {channel} on {row[c.QMGR]} now has {commands.parameter('SSLCIPH', now)}"
-        if own != other and (None in (own, other) or not str(other).startswith("ANY")):
+        if sending != receiving and (
+            None in (sending, receiving) or not str(receiving).startswith("ANY")
+        ):
             yield ends.unconfirmed("SSLCIPH", f"{text}, which its other end may not accept", row)
         elif now and not _has_certificate(old.network, row[c.QMGR], now):
             text += f", and nothing shows that {row[c.QMGR]} has a certificate for it"
@@ -551,29 +576,31 @@ def _has_certificate(network: Network, qmgr: str, cipher: str) -> bool:
     return any(x and ("ECDSA" in x or "ECDSA" not in cipher) for x in map(network.cipher, rows))
 
 
-def _sequence_wrap(ends: _Ends) -> Iterator[Obstacle]:
+def _check_seqwrap(ends: _Ends) -> Iterator[Obstacle]:
+    """Check that SEQWRAP agrees at both ends, and doubt a change if the other end is unknown."""
+
     def values(side: _Ends) -> list[str | None]:
         names = ((x.get(c.QMGR, ""), x.get(c.CHANNEL, "")) for x in (side.sender, side.receiver))
         return [side.network.attribute(x, "channel", y, "SEQWRAP", "999999999") for x, y in names]
 
-    (own, other), rows = values(ends), (ends.sender, ends.receiver)
+    (sending, receiving), rows = values(ends), (ends.sender, ends.receiver)
     channel = ends.connection.channel
-    if own and other and own.lstrip("0") != other.lstrip("0"):
+    if sending and receiving and sending.lstrip("0") != receiving.lstrip("0"):
         text = (
-            f"channel {channel} has SEQWRAP({own}) on {rows[0][c.QMGR]}, but SEQWRAP({other}) on "
-            f"{rows[1][c.QMGR]}"
+            f"channel {channel} has SEQWRAP({sending}) on {rows[0][c.QMGR]}, but "
+            f"SEQWRAP({receiving}) on {rows[1][c.QMGR]}"
         )
-        at = int(own == "999999999")
-        fix = _alter(rows[at], SEQWRAP=own if at else other)
+        at = int(sending == "999999999")
+        fix = _alter_channel(rows[at], SEQWRAP=sending if at else receiving)
         yield ends.obstacle(Answer.NO, "SEQWRAP", text, fix, rows[at])
-    elif ends.old and own != other:
-        for row, was, now in zip(rows, values(ends.old), (own, other), strict=True):
+    elif ends.old and sending != receiving:
+        for row, was, now in zip(rows, values(ends.old), (sending, receiving), strict=True):
             if was and now and was != now:
                 text = f"channel {channel} on {row[c.QMGR]} now has SEQWRAP({now})"
                 yield ends.unconfirmed("SEQWRAP", f"{text}, which its other end must match", row)
 
 
-def _starter(ends: _Ends) -> Iterator[Obstacle]:
+def _check_channel_is_started(ends: _Ends) -> Iterator[Obstacle]:
     """Check that something starts a sender or server channel that is not running."""
     network, (qmgr, channel, _, is_automatic) = ends.network, ends.connection
     sender = ends.sender or network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel)
@@ -606,14 +633,14 @@ def _starter(ends: _Ends) -> Iterator[Obstacle]:
         answer = Answer.NO if is_certain else Answer.UNKNOWN
         evidence = rows if depth else rows[:1]
         yield Obstacle(answer, "CHANNEL_DOWN", qmgr, channel, text, fix, confirm, evidence)
-    elif fault and _is_left_to_itself(ends, fault.text):
+    elif fault and _now_needs_manual_start(ends, fault.text):
         text = f"nothing may start channel {channel} on {qmgr} once it is idle: {fault.text}"
         fix = f"check that something else starts it, or run {fault.fix}"
         yield Obstacle(Answer.UNKNOWN, "TRIGGER", qmgr, channel, text, fix, confirm, rows[:1])
 
 
-def _calling_server(ends: _Ends) -> Iterator[Obstacle]:
-    """Doubt a server that messages used to start, if it loses its address or its trigger."""
+def _check_server_trigger(ends: _Ends) -> Iterator[Obstacle]:
+    """Doubt a SVR channel that messages used to start, if it loses its address or its trigger."""
     (qmgr, channel, *_), old = ends.connection, ends.old
     if not (old and old.sender.get(c.CHLTYPE) == "SVR" and old.sender[c.CONNAME]):
         return
@@ -622,14 +649,14 @@ def _calling_server(ends: _Ends) -> Iterator[Obstacle]:
     was, now = (
         trigger_fault(x.network, qmgr, x.sender.get(c.XMITQ) or "", channel) for x in (old, ends)
     )
-    if not was and (now or {*_addresses(old.sender)} - {*_addresses(ends.sender)}):
+    if not was and (now or {*_parse_addresses(old.sender)} - {*_parse_addresses(ends.sender)}):
         text = f"messages may no longer start the server channel {channel} on {qmgr}"
         fix = "check that its requester starts it, or restore its CONNAME and trigger"
         confirm = f"{commands.display('CHSTATUS', channel)} on {qmgr}"
         yield Obstacle(Answer.UNKNOWN, "TRIGGER", qmgr, channel, text, fix, confirm)
 
 
-def _is_left_to_itself(ends: _Ends, fault: str) -> bool:
+def _now_needs_manual_start(ends: _Ends, fault: str) -> bool:
     """Return whether a change makes a channel without a trigger depend on a manual start."""
     qmgr, channel, *_ = ends.connection
     if (old := ends.old) is None:
@@ -642,14 +669,13 @@ def _is_left_to_itself(ends: _Ends, fault: str) -> bool:
     return (not was.is_certain and was.text != fault) or bool(before and now and now < before)
 
 
-_Inspection = Callable[[_Ends], Iterator[Obstacle]]
 _CHECKS: Final = (
-    _pair,
-    _cipher,
-    _sequence_wrap,
-    _loopback,
-    _listener,
-    _address,
-    _starter,
-    _calling_server,
+    _check_channel_pair,
+    _check_cipher,
+    _check_seqwrap,
+    _check_loopback,
+    _check_listener,
+    _check_address,
+    _check_channel_is_started,
+    _check_server_trigger,
 )

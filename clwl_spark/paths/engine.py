@@ -1,4 +1,12 @@
-"""The path engine: follow puts to their dispositions, in one batch per hop."""
+"""The path engine: follow any number of puts to their dispositions, in one batch per hop.
+
+>>> paths = Paths(open_network(lake, snapshot_id), rules)
+>>> flows = paths.flows([Put("QM1", "ORDERS")])
+
+A change is a second `Paths` on a changed `Snapshot`, and `compare_flows` finds the differences.
+
+Source: SEMANTICS 11; Hughson's deck, "Routing Into and Out of clusters".
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -26,80 +34,72 @@ from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import as_it_is
 from clwl_spark.tables import columns as c
 
-# MERGED hops:
-# Where each route of a planned put leads: to the next put, or to the end of the path.
-#
-# Source: SEMANTICS 11; Hughson's deck, "Routing Into and Out of clusters".
-
 
 def hop_of(
-    place: Put, plan: Row, routes: Sequence[Row], network: Network, candidates: Sequence[Row] = ()
+    put: Put, plan: Row, routes: Sequence[Row], network: Network, candidates: Sequence[Row] = ()
 ) -> Hop:
     """Return a put's hop, with one branch for each route that gets messages."""
     if plan[c.REASON] != 0:
-        branches = [Branch(1.0, end=_dead_end(place, plan[c.REASON]))]
+        branches = [Branch(1.0, end=_dead_end(put, plan[c.REASON]))]
     elif plan[c.KIND] == PlanKind.LOCAL:
-        branches = [Branch(1.0, end=WayEnd(_end(plan), place.qmgr, plan[c.RESOLVED_OBJECT]))]
+        branches = [Branch(1.0, end=WayEnd(_end_kind(plan), put.qmgr, plan[c.RESOLVED_OBJECT]))]
     elif plan[c.KIND] == PlanKind.XMITQ:
-        branches = [_point_to_point(place, plan, network)]
+        branches = [_point_to_point_branch(put, plan, network)]
     else:
-        branches = [_in_cluster(place, plan, x, network) for x in routes if x[EXPECTED_SHARE] > 0]
-    return Hop(place, plan, routes, branches, candidates)
+        branches = [_cluster_branch(put, plan, x, network) for x in routes if x[EXPECTED_SHARE] > 0]
+    return Hop(put, plan, routes, branches, candidates)
 
 
-def _point_to_point(place: Put, plan: Row, network: Network) -> Branch:
+def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
+    """Return the branch of a put that resolves to the transmission queue of a sender channel."""
     name, for_qmgr, xmitq = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR], plan[c.XMITQ]
-    other = network.other_end(place.qmgr, xmitq, for_qmgr)
+    other = network.other_end(put.qmgr, xmitq, for_qmgr)
     if other is None:
-        return Branch(1.0, end=WayEnd(End.LEAVES, place.qmgr, name, for_qmgr, xmitq=xmitq))
+        return Branch(1.0, end=WayEnd(End.LEAVES, put.qmgr, name, for_qmgr, xmitq=xmitq))
     # Its `via` is LOCAL, because only cluster channels prefer the local instance (rule 6).
-    return Branch(1.0, to=Put(other, name, for_qmgr, length=place.length))
+    return Branch(1.0, to=Put(other, name, for_qmgr, length=put.length))
 
 
-def _in_cluster(place: Put, plan: Row, route: Row, network: Network) -> Branch:
+def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch:
+    """Return where one route of a cluster workload choice leads: to the next put, or to its end."""
     dest, name, share = route[c.DEST_QMGR], route[c.DEST_OBJECT], route[EXPECTED_SHARE]
-    end = WayEnd(_end(plan), dest, name)
+    end = WayEnd(_end_kind(plan), dest, name)
     is_copy = end.end == End.TOPIC and plan[c.CLROUTE] != ClusterRoute.TOPICHOST
     if route.get(c.PUT_REASON):
-        end = _dead_end(place, route[c.PUT_REASON])
+        end = _dead_end(put, route[c.PUT_REASON])
     elif not (route[c.IS_LOCAL] or is_copy):
         if dest in network.defined:
-            return Branch(share, route, _next_put(place, plan, dest))
+            return Branch(share, route, _next_put(put, plan, dest))
         if plan[c.KIND] == PlanKind.QMGR:
-            end = WayEnd(End.LEAVES, place.qmgr, name, plan[c.RESOLVED_QMGR], xmitq=route[c.XMITQ])
+            end = WayEnd(End.LEAVES, put.qmgr, name, plan[c.RESOLVED_QMGR], xmitq=route[c.XMITQ])
     return Branch(share, route, end=end)
 
 
-def _next_put(place: Put, plan: Row, dest: str) -> Put:
+def _next_put(put: Put, plan: Row, dest: str) -> Put:
     """Return the put that a cluster channel makes at its receiving end."""
     string, via = topic_string(plan), Via.CLUSTER.value
     if string is not None:
-        return Put(dest, string, place.qmgr, via, ObjectType.TOPIC.value, length=place.length)
-    named = header_qmgr(plan[c.KIND], plan[c.RESOLVED_QMGR], dest, place.bind, plan[c.BIND_DEFAULT])
-    return Put(dest, plan[c.RESOLVED_OBJECT], named, via, length=place.length)
+        return Put(dest, string, put.qmgr, via, ObjectType.TOPIC.value, length=put.length)
+    object_qmgr = header_qmgr(
+        plan[c.KIND], plan[c.RESOLVED_QMGR], dest, put.bind, plan[c.BIND_DEFAULT]
+    )
+    return Put(dest, plan[c.RESOLVED_OBJECT], object_qmgr, via, length=put.length)
 
 
-def _dead_end(place: Put, reason: int) -> WayEnd:
-    return WayEnd(End.DEAD_END, place.qmgr, place.object_name, place.object_qmgr, reason)
+def _dead_end(put: Put, reason: int) -> WayEnd:
+    """Return the end of a route whose put fails with this reason code."""
+    return WayEnd(End.DEAD_END, put.qmgr, put.object_name, put.object_qmgr, reason)
 
 
-def _end(plan: Row) -> End:
+def _end_kind(plan: Row) -> End:
+    """Return whether a plan ends at a queue or at a topic."""
     return End.QUEUE if topic_string(plan) is None else End.TOPIC
-
-
-# MERGED engine:
-# The path engine: follow any number of puts to their dispositions, in one batch per hop.
-#
-# >>> paths = Paths(network_of(lake, snapshot_id), ladder)
-# >>> flows = paths.flows([Place("QM1", "ORDERS")])
-#
-# A change is a second `Paths` on a changed `Snapshot`, and `compare` finds the differences.
 
 
 Planner = Callable[[Collection[Request]], Mapping[Request, PutPlan]]
 """Returns the plans that it can supply more cheaply than a planning pass, such as cached ones."""
 
-_MOST_PER_PASS: Final = 50_000
+_MAX_REQUESTS_PER_PASS: Final = 50_000
 _FLOWS_AT_ONCE: Final = 2_500
 
 
@@ -107,13 +107,7 @@ _FLOWS_AT_ONCE: Final = 2_500
 class Paths:
     """The paths through one network. Each put is planned once, however many flows share it.
 
-    Attributes:
-        network: the snapshot.
-        ladder: the rules, and the workload exit.
-        shortcut: asked for plans first.
-        plans: the plans so far.
-        steps: the steps so far.
-        subscribers: the subscriptions that have been matched so far.
+    `shortcut` is asked for plans first. `plans`, `steps` and `subscribers` are caches.
     """
 
     network: Network
@@ -128,11 +122,11 @@ class Paths:
         return self.flows([put], most_hops)[put]
 
     def flows(self, puts: Iterable[Put], most_hops: int = MOST_HOPS) -> dict[Put, Flow]:
-        """Follow puts to their dispositions."""
-        flows = self._without_streams(puts, most_hops)
+        """Follow puts over all their hops, and return the flow of each, with its STREAMQ copies."""
+        flows = self._flows_without_streams(puts, most_hops)
         streams = {put: found for put, flow in flows.items() if (found := self.streams(flow))}
         # Copies are not copied again.
-        copies = self._without_streams((x for y in streams.values() for x, _ in y), most_hops)
+        copies = self._flows_without_streams((x for y in streams.values() for x, _ in y), most_hops)
         for put, found in streams.items():
             endings: dict[Ending, float] = defaultdict(float)
             for copy, share in found:
@@ -157,10 +151,13 @@ class Paths:
     def merged_by_persistence(
         self, traffic: Mapping[Put, float], *changed: Network
     ) -> dict[Put, float]:
-        """Count nonpersistent messages apart only where a channel cannot dead-letter a message."""
+        """Merge each nonpersistent put's count into its persistent twin, unless they can differ.
+
+        They differ only if a channel cannot dead-letter a message, here or in a changed network.
+        """
 
         def can_block(flow: Flow) -> bool:
-            links = {y.crossing.link for x in flow.steps for y in x.transfers if y.crossing}
+            links = {x.link for x in flow.crossings}
             return any(
                 dead_lettering(network, x.dest, x.channel, 0).consequence
                 for network in (self.network, *changed)
@@ -178,19 +175,15 @@ class Paths:
     def replies(
         self, flow: Flow, queue: str, qmgr: str = "", most_hops: int = MOST_HOPS
     ) -> list[tuple[Flow, float]]:
-        """Follow the reply from each queue manager that gets the request, with its share of them.
+        """Follow the reply from each queue manager that gets a request, with its share of them.
 
-        Args:
-            flow: the request.
-            queue: the ReplyToQ that the requester sets.
-            qmgr: its ReplyToQMgr, which MQ fills in if it is blank.
-            most_hops: as in `flows`.
+        `queue` and `qmgr` are the request's ReplyToQ and ReplyToQMgr, which MQ fills in if blank.
         """
         shares = self.reply_puts(flow, queue, qmgr)
         return [(x, shares[put]) for put, x in self.flows(sorted(shares), most_hops).items()]
 
     def reply_puts(self, flow: Flow, queue: str, qmgr: str = "") -> dict[Put, float]:
-        """Return the puts that `replies` follows, with their shares."""
+        """Return the reply put of each queue manager that gets a request, with its share."""
         alias = self.network.queue(flow.put.qmgr, queue)
         if not qmgr and alias.get(c.QTYPE) == QueueType.QREMOTE and alias[c.RNAME]:
             queue, qmgr = alias[c.RNAME], alias[c.RQMNAME]
@@ -206,31 +199,33 @@ class Paths:
         seen = {**level}
         while level:
             following: dict[Put, int] = {}
-            for place, step in self.steps_at(level).items():
+            for put, step in self.steps_at(level).items():
                 for to in step.next_puts:
-                    number = level[place] + (to.qmgr != place.qmgr)
+                    number = level[put] + (to.qmgr != put.qmgr)
                     if number < seen.get(to, most_hops + 1):
                         seen[to] = following[to] = number
             level = following
 
-    def steps_at(self, places: Collection[Put]) -> dict[Put, Step]:
+    def steps_at(self, puts: Collection[Put]) -> dict[Put, Step]:
         """Return what happens at each of some puts, without following them further."""
         network, name = self.network, self.network.snapshot_id
-        if new := {x: x.request(name) for x in places if x not in self.steps}:
+        if new := {x: x.request(name) for x in puts if x not in self.steps}:
             plans = self.plans_of(new.values())
             hops = [
-                hop_of(place, plans[x].plan, plans[x].routes, network, plans[x].candidates)
-                for place, x in new.items()
+                hop_of(put, plans[x].plan, plans[x].routes, network, plans[x].candidates)
+                for put, x in new.items()
             ]
             self.steps.update(zip(new, self.steps_of(hops), strict=True))
-        return {x: self.steps[x] for x in places}
+        return {x: self.steps[x] for x in puts}
 
     def steps_of(self, hops: Collection[Hop]) -> list[Step]:
-        """Return what happens on hops that the caller has planned. The steps are not kept."""
+        """Return the steps of hops that the caller has planned, without caching them."""
         network, has_exit = self.network, self.ladder.exit_function is not None
         hosts = {x[c.DEST_QMGR] for hop in hops for x in hop.routes}
         network.prefetch(hosts | {x.place.qmgr for x in hops})
-        self._match({x for hop in hops for x in arrivals_of(hop, network.snapshot_id)})
+        self._match_subscriptions(
+            {x for hop in hops for x in arrivals_of(hop, network.snapshot_id)}
+        )
         return [step_of(network, x, self.subscribers, has_exit=has_exit) for x in hops]
 
     def plans_of(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
@@ -241,19 +236,21 @@ class Paths:
             new = [x for x in new if x not in self.plans]
         if not self.ladder.exit_function:  # An exit sees only the puts that are really made.
             new = [x for x in with_later_hops(self.network, new) if x not in self.plans]
-        ladder = replace(self.ladder, is_onward=True)
-        for start in range(0, len(new), _MOST_PER_PASS):
-            batch = new[start : start + _MOST_PER_PASS]
-            self.plans.update(planned(batch, self.network.snapshot.topology_for(batch), ladder))
+        rules = replace(self.ladder, is_onward=True)
+        for start in range(0, len(new), _MAX_REQUESTS_PER_PASS):
+            batch = new[start : start + _MAX_REQUESTS_PER_PASS]
+            self.plans.update(planned(batch, self.network.snapshot.topology_for(batch), rules))
         return {x: self.plans[x] for x in requests}
 
-    def _match(self, arrivals: Collection[Arrival]) -> None:
+    def _match_subscriptions(self, arrivals: Collection[Arrival]) -> None:
+        """Find and cache the subscriptions that get each publication."""
         if new := [x for x in arrivals if x not in self.subscribers]:
             puts = [Request(x.snapshot_id, x.qmgr, ObjectType.TOPIC.value, x.topic) for x in new]
             found = subscriptions_at(new, self.network.snapshot.topology_for(puts), as_it_is)
             self.subscribers.update({x: found.get(x, []) for x in new})
 
-    def _without_streams(self, puts: Iterable[Put], most_hops: int) -> dict[Put, Flow]:
+    def _flows_without_streams(self, puts: Iterable[Put], most_hops: int) -> dict[Put, Flow]:
+        """Follow puts, but not the copies that streaming queues make."""
         distinct = dict.fromkeys(puts)
         self.explore(distinct, most_hops)
         return {x: flow_of(x, self.steps, self.network, most_hops) for x in distinct}

@@ -1,4 +1,11 @@
-"""Flows: all paths of one put, and the share of its messages with each disposition."""
+"""Flows: all paths of one put, and the share of its messages with each disposition.
+
+A `Step` says what becomes of the messages on each route of one hop, and a `Flow` adds up the steps
+of a put. The hops form a Markov chain: each passes fixed shares on, and the rest ends there. Where
+messages can return to a hop, one system of linear equations per loop sums all rounds exactly.
+
+Source: SEMANTICS 11.
+"""
 
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -10,7 +17,6 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import (
     DEFAULT_STATUS,
     ClusterRoute,
@@ -34,7 +40,7 @@ from clwl_spark.paths.model import (
     refused,
     unknown,
 )
-from clwl_spark.paths.network import Network
+from clwl_spark.paths.network import Network, capture_advice
 from clwl_spark.paths.opens import (
     doubts_about,
     failed_put,
@@ -55,29 +61,21 @@ from clwl_spark.rows import Row
 from clwl_spark.tables import QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 
-# MERGED chances:
-# Where a message ends that goes from place to place by chance. Pure Python and numpy, no Spark.
-#
-# A place is left for others with fixed shares; what is missing to 1 ends there. A message may come
-# back to a place: then the shares along all its ways, however often it goes round, are summed,
-# which
-# a system of linear equations per loop does exactly.
-
-
 Ways = Sequence[Mapping[int, float]]
-"""For each place the shares of the places that come next."""
+"""For each hop, the share of its messages that goes on to each other hop, by index."""
 ROUNDED = 12
+"""Decimal places to which shares are rounded."""
 _NOTHING_LEFT = 1e-9
 
 
 @dataclass(frozen=True, slots=True)
 class Loop:
-    """Places that lead back to one another.
+    """Hops that lead back to one another.
 
     Attributes:
-        places: one way round, without the first place repeated at its end.
-        share: messages that get into it.
-        is_closed: nothing leads out of it: its messages never end.
+        places: the indexes of the hops on one round, without the first repeated at the end.
+        share: of the messages that enter it.
+        is_closed: nothing leads out of it, so its messages never end.
     """
 
     places: tuple[int, ...]
@@ -87,93 +85,90 @@ class Loop:
 
 @dataclass(frozen=True, slots=True)
 class Chances:
-    """What becomes of a message that starts at place 0.
-
-    Attributes:
-        visits: (places,) how often it is put to each place on average; infinite in a closed loop.
-        loops: in the order of their first place.
-    """
+    """The average visits of one message to each hop (infinite in a closed loop), and its loops."""
 
     visits: list[float]
     loops: list[Loop] = field(default_factory=list)
 
 
-def chances(ways: Ways) -> Chances:
-    """Follow all ways from place 0.
-
-    Args:
-        ways: (places,) for each place the shares of those that come next, summing to 1 at most.
-    """
-    if all(to > at for at, shares in enumerate(ways) for to in shares):
-        return _without_loops(ways)
-    coming = np.zeros(len(ways))
-    coming[0] = 1.0
-    visits = np.zeros(len(ways))
+def chances(transitions: Ways) -> Chances:
+    """Return how often a message from hop 0 visits each hop on average, and its loops."""
+    if all(to > at for at, shares in enumerate(transitions) for to in shares):
+        return _visits_without_loops(transitions)
+    inflow = np.zeros(len(transitions))
+    inflow[0] = 1.0
+    visits = np.zeros(len(transitions))
     loops = []
-    for group in _groups(ways):
-        entering = round(float(coming[group].sum()), ROUNDED)
-        goes_round = len(group) > 1 or group[0] in ways[group[0]]
-        is_closed = goes_round and _is_closed(ways, group)
+    for group in _strongly_connected_groups(transitions):
+        entering = round(float(inflow[group].sum()), ROUNDED)
+        goes_round = len(group) > 1 or group[0] in transitions[group[0]]
+        is_closed = goes_round and _is_closed_loop(transitions, group)
         if goes_round and entering > 0:
-            loops.append(Loop(_round(ways, min(group)), entering, is_closed))
+            loops.append(Loop(_shortest_cycle(transitions, min(group)), entering, is_closed))
         if is_closed:
             visits[group] = np.inf if entering > 0 else 0.0
             continue
-        visits[group] = _loop_visits(ways, group, coming[group]) if goes_round else coming[group]
-        _send_on(ways, group, visits, coming)
+        visits[group] = (
+            _solve_loop(transitions, group, inflow[group]) if goes_round else inflow[group]
+        )
+        _add_outflow(transitions, group, visits, inflow)
     loops.sort(key=lambda loop: loop.places)
     return Chances([round(float(x), ROUNDED) for x in visits], loops)
 
 
-def _without_loops(ways: Ways) -> Chances:
-    """The common case, in which every place leads only to later ones."""
-    visits = [1.0] + [0.0] * (len(ways) - 1)
-    for at, shares in enumerate(ways):
+def _visits_without_loops(transitions: Ways) -> Chances:
+    """Return the expected visits in the common case, where each hop leads only to later ones."""
+    visits = [1.0] + [0.0] * (len(transitions) - 1)
+    for at, shares in enumerate(transitions):
         for to, share in shares.items():
             visits[to] += visits[at] * share
     return Chances([round(x, ROUNDED) for x in visits])
 
 
-def _send_on(
-    ways: Ways, group: list[int], visits: NDArray[np.float64], coming: NDArray[np.float64]
+def _add_outflow(
+    transitions: Ways, group: list[int], visits: NDArray[np.float64], inflow: NDArray[np.float64]
 ) -> None:
-    """Add to `coming` what leaves a group for other places."""
+    """Add the messages that leave a group of hops to the inflow of the hops that they go to."""
     inside = set(group)
-    for place in group:
-        for other, share in ways[place].items():
+    for hop in group:
+        for other, share in transitions[hop].items():
             if other not in inside:
-                coming[other] += visits[place] * share
+                inflow[other] += visits[hop] * share
 
 
-def _loop_visits(ways: Ways, group: list[int], coming: NDArray[np.float64]) -> NDArray[np.float64]:
-    """Visits of the places of a loop that can be left: those that come in, and come round."""
-    return np.linalg.solve(np.eye(len(group)) - _inner(ways, group), coming).astype(np.float64)
+def _solve_loop(
+    transitions: Ways, group: list[int], inflow: NDArray[np.float64]
+) -> NDArray[np.float64]:
+    """Return the expected visits to the hops of a loop that messages can leave, over all rounds."""
+    matrix = _transition_matrix(transitions, group)
+    return np.linalg.solve(np.eye(len(group)) - matrix, inflow).astype(np.float64)
 
 
-def _inner(ways: Ways, group: list[int]) -> NDArray[np.float64]:
-    """The transition matrix between the places of a loop."""
-    at = {place: position for position, place in enumerate(group)}
-    inner = np.zeros((len(group), len(group)))
-    for place in group:
-        for other, share in ways[place].items():
+def _transition_matrix(transitions: Ways, group: list[int]) -> NDArray[np.float64]:
+    """Return the matrix of the shares that pass between the hops of a loop."""
+    at = {hop: position for position, hop in enumerate(group)}
+    matrix = np.zeros((len(group), len(group)))
+    for hop in group:
+        for other, share in transitions[hop].items():
             if other in at:
-                inner[at[other], at[place]] += share
-    return inner
+                matrix[at[other], at[hop]] += share
+    return matrix
 
 
-def _is_closed(ways: Ways, group: list[int]) -> bool:
-    """Whether the loop never empties. Copies of a publication can even multiply in it."""
-    return bool(1 - np.abs(np.linalg.eigvals(_inner(ways, group))).max() < _NOTHING_LEFT)
+def _is_closed_loop(transitions: Ways, group: list[int]) -> bool:
+    """Return whether a loop never empties. Copies of a publication can even multiply in it."""
+    eigenvalues = np.linalg.eigvals(_transition_matrix(transitions, group))
+    return bool(1 - np.abs(eigenvalues).max() < _NOTHING_LEFT)
 
 
-def _groups(ways: Ways) -> list[list[int]]:
-    """Places that lead to one another, together; whoever leads to another group comes first."""
-    reached = [_reached(ways, place) for place in range(len(ways))]
+def _strongly_connected_groups(transitions: Ways) -> list[list[int]]:
+    """Group the hops that lead to one another, with each group before those that it leads to."""
+    reached = [_reachable_hops(transitions, hop) for hop in range(len(transitions))]
     groups: list[list[int]] = []
     placed: set[int] = set()
-    for place in range(len(ways)):
-        if place not in placed:
-            group = sorted(x for x in reached[place] if place in reached[x]) or [place]
+    for hop in range(len(transitions)):
+        if hop not in placed:
+            group = sorted(x for x in reached[hop] if hop in reached[x]) or [hop]
             groups.append(group)
             placed.update(group)
     # A group reaches all that a later one reaches, and itself.
@@ -181,37 +176,31 @@ def _groups(ways: Ways) -> list[list[int]]:
     return groups
 
 
-def _reached(ways: Ways, start: int) -> set[int]:
-    """The places that a place leads to; itself only where it leads back."""
+def _reachable_hops(transitions: Ways, start: int) -> set[int]:
+    """Return the hops that a hop leads to. That includes itself only if it is in a loop."""
     reached: set[int] = set()
-    waiting = list(ways[start])
+    waiting = list(transitions[start])
     while waiting:
-        place = waiting.pop()
-        if place not in reached:
-            reached.add(place)
-            waiting.extend(ways[place])
+        hop = waiting.pop()
+        if hop not in reached:
+            reached.add(hop)
+            waiting.extend(transitions[hop])
     return reached
 
 
-def _round(ways: Ways, start: int) -> tuple[int, ...]:
-    """A shortest way from a place back to itself."""
+def _shortest_cycle(transitions: Ways, start: int) -> tuple[int, ...]:
+    """Return the hops on a shortest path from a hop back to itself."""
     waiting: deque[tuple[int, ...]] = deque([(start,)])
     seen: set[int] = set()
     while waiting:
-        way = waiting.popleft()
-        for other in sorted(ways[way[-1]]):
+        path = waiting.popleft()
+        for other in sorted(transitions[path[-1]]):
             if other == start:
-                return way
+                return path
             if other not in seen:
                 seen.add(other)
-                waiting.append((*way, other))
+                waiting.append((*path, other))
     return (start,)
-
-
-# MERGED transfers:
-# What becomes of the messages on each route of a hop.
-#
-# Source: SEMANTICS 11.
 
 
 Subscribers = Mapping[Arrival, Sequence[Subscription]]
@@ -242,7 +231,7 @@ class Transfer(NamedTuple):
 
     @property
     def wait(self) -> Ending | None:
-        """Why the messages stay on the transmission queue, if they do."""
+        """The ending that explains why the messages stay on the transmission queue, if they do."""
         return self.crossing.wait if self.crossing else None
 
 
@@ -255,6 +244,11 @@ class Step:
     doubts: Sequence[Ending] = ()
 
     @property
+    def crossings(self) -> list[Crossing]:
+        """The channel crossings of the messages that leave the hop's queue manager."""
+        return [x.crossing for x in self.transfers if x.crossing]
+
+    @property
     def next_puts(self) -> list[Put]:
         """The puts that the routes and subscriptions lead to, even if nothing gets there."""
         onward = [x.to for x in self.hop.branches if x.to]
@@ -265,15 +259,15 @@ class Step:
 
 
 def arrivals_of(hop: Hop, snapshot_id: str) -> list[Arrival]:
-    """Return where a hop's publication meets subscriptions, its own queue manager first."""
-    string, place = topic_string(hop.plan), hop.place
+    """Return the queue managers where a hop's publication meets subscriptions, its own first."""
+    string, put = topic_string(hop.plan), hop.place
     if string is None or hop.plan[c.REASON]:
         return []
     # A put to an alias of a topic is published wherever the alias is.
-    is_origin = place.via != Via.CLUSTER or place.object_type != ObjectType.TOPIC
-    others = {x.qmgr for x, _ in hop.endings if x.end == End.TOPIC} - {place.qmgr}
-    own = Arrival(snapshot_id, place.qmgr, string, is_origin)
-    return [own, *(Arrival(snapshot_id, x, string, is_local=False) for x in sorted(others))]
+    is_origin = put.via != Via.CLUSTER or put.object_type != ObjectType.TOPIC
+    others = {x.qmgr for x, _ in hop.endings if x.end == End.TOPIC} - {put.qmgr}
+    local = Arrival(snapshot_id, put.qmgr, string, is_origin)
+    return [local, *(Arrival(snapshot_id, x, string, is_local=False) for x in sorted(others))]
 
 
 def step_of(network: Network, hop: Hop, subscribers: Subscribers, *, has_exit: bool) -> Step:
@@ -286,39 +280,44 @@ def step_of(network: Network, hop: Hop, subscribers: Subscribers, *, has_exit: b
     for qmgr in arrivals:
         doubts += publication_doubts(network, qmgr, is_clustered=bool(hop.routes))
     transfers: list[Transfer] = []
-    own = arrivals.get(hop.place.qmgr)
-    if own and (own.is_local or hop.place.object_qmgr != own.qmgr):
-        transfers += _copies(network, hop, Transfer(1.0, None), own, subscribers.get(own, ()))
-        transfers += _forwarding(network, hop, own)
+    local = arrivals.get(hop.place.qmgr)
+    if local and (local.is_local or hop.place.object_qmgr != local.qmgr):
+        transfers += _fan_out(network, hop, Transfer(1.0, None), local, subscribers.get(local, ()))
+        transfers += _forward_from_topic_host(network, hop, local)
     statuses = {(x[c.DEST_QMGR], x[c.CHANNEL]): x[c.STATUS] for x in hop.candidates}
     for branch in hop.branches:
-        transfer = _transfer(network, hop, branch, _crossing(network, hop, branch, statuses))
+        transfer = _follow_branch(
+            network, hop, branch, _branch_crossing(network, hop, branch, statuses)
+        )
         if transfer.ending or transfer.to:
             transfers.append(transfer)
         elif transfer.crossing:
             arrival = arrivals[transfer.crossing.link.dest]
-            transfers += _copies(network, hop, transfer, arrival, subscribers.get(arrival, ()))
+            transfers += _fan_out(network, hop, transfer, arrival, subscribers.get(arrival, ()))
     doubts += (x for y in transfers if y.crossing for x in y.crossing.doubts)
     return Step(hop, transfers, doubts)
 
 
-def _crossing(
+def _branch_crossing(
     network: Network, hop: Hop, branch: Branch, statuses: Mapping[tuple[str, str], str]
 ) -> Crossing | None:
-    place, route = hop.place, branch.route
+    """Return what happens on a route's channel; None if the route is local or its put fails."""
+    put, route = hop.place, branch.route
     if branch.end and branch.end.reason:
         return None
     if hop.plan[c.KIND] == PlanKind.XMITQ:
         dest = branch.to.qmgr if branch.to else ""
-        return sender_crossing(network, place.qmgr, hop.plan[c.XMITQ], dest, place.length)
+        return sender_crossing(network, put.qmgr, hop.plan[c.XMITQ], dest, put.length)
     if route is None or route[c.IS_LOCAL]:
         return None
-    link = Link(place.qmgr, route[c.XMITQ], route[c.CHANNEL], route[c.DEST_QMGR])
+    link = Link(put.qmgr, route[c.XMITQ], route[c.CHANNEL], route[c.DEST_QMGR])
     status = statuses.get((link.dest, link.channel), DEFAULT_STATUS)
-    return cluster_crossing(network, link, status, place.length)
+    return cluster_crossing(network, link, status, put.length)
 
 
-def _transfer(network: Network, hop: Hop, branch: Branch, crossing: Crossing | None) -> Transfer:
+def _follow_branch(
+    network: Network, hop: Hop, branch: Branch, crossing: Crossing | None
+) -> Transfer:
     """Follow one route. The result is incomplete if it hands a publication to subscriptions."""
     share = branch.share * (hop.plan["choices"] if branch.route else 1)
     if crossing and crossing.failure:
@@ -332,14 +331,14 @@ def _transfer(network: Network, hop: Hop, branch: Branch, crossing: Crossing | N
         ending = failed_put(network, hop, branch.route)
     elif end and end.end != End.TOPIC:
         ending = (
-            _outside(network, end, crossing.link)
+            _ending_outside_snapshot(network, end, crossing.link)
             if crossing
             else delivery(network, end.qmgr, end.object_name, hop.place.length)
         )
     return Transfer(share, branch, crossing, ending)
 
 
-def _outside(network: Network, end: WayEnd, link: Link) -> Ending:
+def _ending_outside_snapshot(network: Network, end: WayEnd, link: Link) -> Ending:
     """Return the ending of a route to a queue manager whose definitions the snapshot lacks."""
     seen = network.snapshot.lookup(QUEUES, c.QUEUE, [end.object_name], observer=link.qmgr)
     is_final = any((x[c.QMGR], x[c.QTYPE]) == (link.dest, QueueType.QLOCAL) for x in seen)
@@ -350,7 +349,7 @@ def _outside(network: Network, end: WayEnd, link: Link) -> Ending:
     return replace(not_ingested(dest, dest, text), queue=end.object_name)
 
 
-def _copies(
+def _fan_out(
     network: Network,
     hop: Hop,
     transfer: Transfer,
@@ -363,19 +362,20 @@ def _copies(
         ending = Ending(Disposition.NO_SUBSCRIBER, qmgr)
         if not network.captured(qmgr, "SUB"):
             text = f"the snapshot does not show which subscription on {qmgr} gets its copy"
-            capture = f"ingest the output of {commands.display('SUB', '*', 'ALL')} from {qmgr}"
-            ending = unknown(qmgr, "SUBSCRIPTION", arrival.topic, text, capture)
+            ending = unknown(qmgr, "SUBSCRIPTION", arrival.topic, text, capture_advice("SUB", qmgr))
         yield transfer._replace(ending=ending)
     channel = transfer.crossing.link.channel if transfer.crossing else ""
-    for one in subscriptions:
-        copy = transfer._replace(subscription=one)
+    for subscription in subscriptions:
+        copy = transfer._replace(subscription=subscription)
         # MQ creates the queue of a managed subscription, and dumps leave it out.
-        is_managed = (one.dest or "").startswith(("SYSTEM.MANAGED.", "AMQ."))
-        if not one.dest or (is_managed and not network.queue(qmgr, one.dest)):
-            yield copy._replace(ending=Ending(Disposition.DELIVERED, qmgr, one.dest or ""))
+        is_managed = (subscription.dest or "").startswith(("SYSTEM.MANAGED.", "AMQ."))
+        if not subscription.dest or (is_managed and not network.queue(qmgr, subscription.dest)):
+            yield copy._replace(ending=Ending(Disposition.DELIVERED, qmgr, subscription.dest or ""))
         else:
-            put = Put(qmgr, one.dest, one.dest_qmgr or "", length=length)
-            yield copy._replace(to=put, fallback=_undeliverable(network, arrival, channel, length))
+            put = Put(qmgr, subscription.dest, subscription.dest_qmgr or "", length=length)
+            yield copy._replace(
+                to=put, fallback=_publication_fallback(network, arrival, channel, length)
+            )
 
 
 def _topics_above(network: Network, arrival: Arrival) -> list[Row]:
@@ -387,34 +387,41 @@ def _topics_above(network: Network, arrival: Arrival) -> list[Row]:
     return sorted(seen, key=lambda x: (-len(x[c.TOPICSTR]), x[c.QMGR] != arrival.qmgr))
 
 
-def _inherited(topics: Sequence[Row], column: str) -> str | None:
+def _inherited_topic_value(topics: Sequence[Row], column: str) -> str | None:
+    """Return an attribute's value on the nearest topic object that sets it."""
     return next((x[column] for x in topics if x[column]), None)
 
 
-def _forwarding(network: Network, hop: Hop, own: Arrival) -> Iterator[Transfer]:
+def _forward_from_topic_host(network: Network, hop: Hop, arrival: Arrival) -> Iterator[Transfer]:
     """Yield the put by which a topic host sends its own application's publication to others.
 
     The application's plan is local, so the copies are planned as if the host had received it.
     """
-    topics, qmgr = _topics_above(network, own), own.qmgr
+    topics, qmgr = _topics_above(network, arrival), arrival.qmgr
     hosts = {x[c.QMGR] for x in topics if x[c.CLUSTER] and x[c.CLROUTE] == ClusterRoute.TOPICHOST}
-    is_kept = Reach.QMGR in (hop.place.scope, _inherited(topics, c.PUB_SCOPE))
-    if own.is_local and hop.plan[c.KIND] == PlanKind.LOCAL and qmgr in hosts and not is_kept:
+    is_kept = Reach.QMGR in (hop.place.scope, _inherited_topic_value(topics, c.PUB_SCOPE))
+    if arrival.is_local and hop.plan[c.KIND] == PlanKind.LOCAL and qmgr in hosts and not is_kept:
         received = (Via.CLUSTER.value, ObjectType.TOPIC.value)
-        yield Transfer(1.0, None, to=Put(qmgr, own.topic, qmgr, *received, length=hop.place.length))
+        yield Transfer(
+            1.0, None, to=Put(qmgr, arrival.topic, qmgr, *received, length=hop.place.length)
+        )
 
 
-def _undeliverable(network: Network, arrival: Arrival, channel: str, length: int) -> Fallback:
+def _publication_fallback(
+    network: Network, arrival: Arrival, channel: str, length: int
+) -> Fallback:
     """Return what becomes of a persistent publication that a subscriber's queue does not take."""
     qmgr = arrival.qmgr
     topics = _topics_above(network, arrival)
     fallback = dead_lettering(network, qmgr, "", length)
     why = (
-        "the topic has USEDLQ(NO)" if _inherited(topics, c.USEDLQ) == "NO" else fallback.consequence
+        "the topic has USEDLQ(NO)"
+        if _inherited_topic_value(topics, c.USEDLQ) == "NO"
+        else fallback.consequence
     )
     if not why:
         return fallback
-    if _inherited(topics, c.PMSGDLV) == "ALLAVAIL":
+    if _inherited_topic_value(topics, c.PMSGDLV) == "ALLAVAIL":
         return Fallback(Disposition.DISCARDED, consequence=why)
     why += ", so the publication fails with 2502, also for other subscribers"
     if arrival.is_local:
@@ -422,23 +429,18 @@ def _undeliverable(network: Network, arrival: Arrival, channel: str, length: int
     return dead_lettering(network, qmgr, channel, length)._replace(consequence=why)
 
 
-# MERGED flows:
-# A flow: all paths of one put, and the share of its messages that ends in each way.
-
-
 Endings = Mapping[Ending, float]
 
 
 @dataclass(frozen=True, slots=True)
 class Flow:
-    """What becomes of the messages of one put.
+    """Where the messages of one put go, and how they end.
 
     Attributes:
-        put: the put.
         steps: each put that messages get to, once, nearest first.
         visits: by step, how often a message is put there on average.
-        endings: the share of the messages that ends in each way. The shares add up to 1, except
-            in a publication, where each subscriber's copy counts as 1.
+        endings: the share of the messages with each ending. The shares add up to 1, except in a
+            publication, where each subscriber's copy counts as 1.
         eventual: the endings once all waiting messages have been sent.
         streamed: the endings of the copies that streaming queues make.
     """
@@ -452,12 +454,16 @@ class Flow:
 
     @property
     def hops(self) -> list[Hop]:
-        """The hops of `steps`."""
         return [x.hop for x in self.steps]
 
     @property
+    def crossings(self) -> list[Crossing]:
+        """The channel crossings of all steps."""
+        return [x for step in self.steps for x in step.crossings]
+
+    @property
     def is_publication(self) -> bool:
-        """Whether the endings are those of copies."""
+        """Whether the flow is published at some hop, so that its endings are those of copies."""
         return any(topic_string(x.hop.plan) is not None for x in self.steps)
 
     @property
@@ -477,14 +483,12 @@ class Flow:
     @property
     def assumed(self) -> set[str]:
         """The queue managers whose channels are assumed to run, for lack of their status."""
-        crossings = (x.crossing for step in self.steps for x in step.transfers)
-        return {x.link.qmgr for x in crossings if x and x.is_assumed}
+        return {x.link.qmgr for x in self.crossings if x.is_assumed}
 
     @property
     def trusted(self) -> set[str]:
         """The queue managers whose CHLAUTH rules or groups are assumed to admit the channels."""
-        crossings = (x.crossing for step in self.steps for x in step.transfers)
-        return {x.link.dest for x in crossings if x and x.check.is_assumed}
+        return {x.link.dest for x in self.crossings if x.check.is_assumed}
 
     def share(self, *dispositions: Disposition) -> float:
         """Return the share of the messages, or the number of copies, with these dispositions."""
@@ -496,9 +500,9 @@ class Flow:
         nearest: list[Hop] = []
         for step in self.steps:
             path = [*paths[step.hop.place], step.hop]
-            own = (*step.doubts, *(y for x in step.transfers for y in (x.wait, x.ending)))
+            met = (*step.doubts, *(y for x in step.transfers for y in (x.wait, x.ending)))
             if any(
-                x == ending or (x and x.reason and fault_of(x) == fault_of(ending)) for x in own
+                x == ending or (x and x.reason and fault_of(x) == fault_of(ending)) for x in met
             ):
                 return path
             if not nearest or step.hop.place.qmgr == ending.qmgr:
@@ -513,7 +517,7 @@ class Flow:
         return ranked(self.endings)
 
     def to_json(self) -> Row:
-        """The keys `dispositions` and `doubts`."""
+        """Return the JSON keys `dispositions` and `doubts`."""
         doubts = (x for x in self.problems if x.is_unknown and x not in self.endings)
         return {
             "dispositions": [{**x.to_json(), "share": share} for x, share in self.ranked()],
@@ -522,19 +526,19 @@ class Flow:
 
 
 def walk(
-    start: Put, onward: Callable[[Put], Iterable[tuple[Put, float]]], most_hops: int
+    start: Put, onward: Callable[[Put], Iterable[tuple[Put, float]]], max_hops: int
 ) -> tuple[dict[Put, int], Chances]:
     """Return the puts that a put leads to, each with its hop number, and their expected visits."""
     levels, positions, queue = {start: 1}, {start: 0}, [start]
     transitions = []
-    for place in queue:
+    for put in queue:
         shares: dict[int, float] = {}
-        level = levels[place]
-        for to, share in onward(place):
+        level = levels[put]
+        for to, share in onward(put):
             if (at := positions.get(to)) is None:
                 # A subscriber's queue on the same queue manager is not a further hop.
-                is_hop = to.qmgr != place.qmgr
-                if level + is_hop > most_hops:
+                is_hop = to.qmgr != put.qmgr
+                if level + is_hop > max_hops:
                     continue
                 at = positions[to] = len(queue)
                 levels[to] = level + is_hop
@@ -552,39 +556,40 @@ def not_put(put: Put) -> Flow:
 
 
 def flow_of(
-    put: Put, steps: Mapping[Put, Step], network: Network, most_hops: int, *, waits: bool = True
+    put: Put, steps: Mapping[Put, Step], network: Network, max_hops: int, *, waits: bool = True
 ) -> Flow:
-    """Add up the endings of a put whose steps are all planned."""
+    """Add up the steps of a put, which must all be planned, into its flow."""
     if put.qmgr in network.down:
         return not_put(put)
 
-    def onward(place: Put) -> list[tuple[Put, float]]:
-        return [(x.to, x.share) for x in steps[place].transfers if x.to and not (waits and x.wait)]
+    def onward(source: Put) -> list[tuple[Put, float]]:
+        return [(x.to, x.share) for x in steps[source].transfers if x.to and not (waits and x.wait)]
 
-    levels, odds = walk(put, onward, most_hops)
+    levels, expected = walk(put, onward, max_hops)
     reached = {x: steps[x] for x in levels}
     totals: dict[Ending, float] = defaultdict(float)
     # A refusal belongs to whoever made the put: the application here, and otherwise a channel.
     for refusal, share in _refusals(steps[put]):
         by_channel = put.via == Via.CLUSTER and dead_lettering(network, put.qmgr, "", put.length)
         totals[by_channel.applied_to(refusal) if by_channel else refusal] += share
-    for step, visits in zip(reached.values(), odds.visits, strict=True):
+    for step, visits in zip(reached.values(), expected.visits, strict=True):
         for transfer in step.transfers if isfinite(visits) else ():
             wait = waits and transfer.wait
-            for ending, share in [(wait, 1.0)] if wait else _endings(transfer, reached):
+            for ending, share in [(wait, 1.0)] if wait else _transfer_endings(transfer, reached):
                 totals[ending] += visits * transfer.share * share
-    for loop in (x for x in odds.loops if x.is_closed):
-        totals[_looping([[*levels][x] for x in loop.places])] += loop.share
-    totals = totals if put.is_persistent else _nonpersistent(network, totals)
+    for loop in (x for x in expected.loops if x.is_closed):
+        totals[_loop_ending([[*levels][x] for x in loop.places])] += loop.share
+    totals = totals if put.is_persistent else _nonpersistent_endings(network, totals)
     endings = {x: round(share, ROUNDED) for x, share in totals.items() if share > 0}
     endings = endings or {Ending(Disposition.NO_SUBSCRIBER, put.qmgr): 1.0}
     eventual: Endings = endings
     if any(x.disposition == Disposition.WAITING for x in endings):
-        eventual = flow_of(put, steps, network, most_hops, waits=False).endings
-    return Flow(put, [*reached.values()], odds.visits, endings, eventual)
+        eventual = flow_of(put, steps, network, max_hops, waits=False).endings
+    return Flow(put, [*reached.values()], expected.visits, endings, eventual)
 
 
-def _nonpersistent(network: Network, endings: Endings) -> dict[Ending, float]:
+def _nonpersistent_endings(network: Network, endings: Endings) -> dict[Ending, float]:
+    """Convert a flow's endings to those that nonpersistent messages would have."""
     totals: dict[Ending, float] = defaultdict(float)
     for ending, share in endings.items():
         totals[as_nonpersistent(network, ending)] += share
@@ -592,6 +597,7 @@ def _nonpersistent(network: Network, endings: Endings) -> dict[Ending, float]:
 
 
 def _refusals(step: Step) -> list[tuple[Ending, float]]:
+    """Return the endings with which the step's own put fails, each with its share."""
     return [
         (x.ending, x.share)
         for x in step.transfers
@@ -599,8 +605,10 @@ def _refusals(step: Step) -> list[tuple[Ending, float]]:
     ]
 
 
-def _endings(transfer: Transfer, reached: Mapping[Put, Step]) -> list[tuple[Ending, float]]:
-    """Return the endings that a transfer accounts for, as shares of it."""
+def _transfer_endings(
+    transfer: Transfer, reached: Mapping[Put, Step]
+) -> list[tuple[Ending, float]]:
+    """Return how a transfer's messages end at its hop or are refused at the next, with shares."""
     ending, to = transfer.ending, transfer.to
     if to is None:
         return [(ending, 1.0)] if ending and ending.disposition != Disposition.REFUSED else []
@@ -610,10 +618,11 @@ def _endings(transfer: Transfer, reached: Mapping[Put, Step]) -> list[tuple[Endi
     return [(unknown(to.qmgr, "HOP_LIMIT", to.object_name, text, "increase --hops"), 1.0)]
 
 
-def _looping(places: Sequence[Put]) -> Ending:
-    first = min(places)
+def _loop_ending(puts: Sequence[Put]) -> Ending:
+    """Return the ending of messages that circle through these puts forever."""
+    first = min(puts)
     name = first.object_name if first.object_qmgr in ("", first.qmgr) else first.object_qmgr
-    text = f"the path {' > '.join(x.qmgr for x in (*places, places[0]))} has no way out"
+    text = f"the path {' > '.join(x.qmgr for x in (*puts, puts[0]))} has no way out"
     fix = f"correct the definitions that resolve {name} on one of these queue managers"
     fault = ("LOOP", name, first.qmgr)
     return Ending(Disposition.LOOPING, first.qmgr, "", 0, *fault, diagnosis=(text, fix))

@@ -1,4 +1,4 @@
-"""What the path engine works with: puts, hops, and the ways in which a path can end."""
+"""The types of the path engine: puts, hops, channel obstacles, and the endings of messages."""
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -26,7 +26,7 @@ ANY_QUEUE: Final = "*"
 ARRIVED: Final = frozenset({Disposition.DELIVERED, Disposition.NO_READER})
 HARMFUL: Final = frozenset(Disposition) - ARRIVED - {Disposition.NO_SUBSCRIBER, Disposition.UNKNOWN}
 UNREADABLE: Final = ("GET_DISABLED", "STRAY_QUEUE")
-"""The causes with which a queue without a reader is harm, because it will not get one."""
+"""The causes that make a queue without a reader harmful, because it will never get one."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -34,11 +34,9 @@ class Put:
     """A put on one queue manager, made by an application or by a channel.
 
     Attributes:
-        qmgr: where the put is made.
         object_name: queue name, or topic string.
-        object_qmgr: object queue manager. At a topic host, where the publication came from.
+        object_qmgr: at a topic host, this is where the publication came from.
         via: CLUSTER if a cluster channel makes the put, otherwise LOCAL.
-        object_type: QUEUE or TOPIC.
         bind: the application's bind option. Channels use DEFBIND.
         length: of the message in bytes; 0 = unknown.
         scope: QMGR for a publication that stays on its queue manager, otherwise blank.
@@ -57,23 +55,23 @@ class Put:
 
     @classmethod
     def of(cls, request: Request, bind: str = Bind.AS_Q_DEF.value, length: int = 0) -> "Put":
-        """Return the put that a request stands for."""
+        """Build a put from a planning request, a bind option and a message length."""
         names = (request.qmgr, request.object_name, request.object_qmgr)
         return cls(*names, request.via, request.object_type, bind, length, request.scope or "")
 
     def request(self, snapshot_id: str) -> Request:
-        """Return the part of the put that its plan depends on."""
+        """Return the planning request: the fields of the put that its plan depends on."""
         names = (self.object_type, self.object_name, self.object_qmgr)
         return Request(snapshot_id, self.qmgr, *names, self.via, self.scope or None)
 
     @property
     def target(self) -> str:
-        """What is put to, in words."""
+        """The put's destination as text, such as `ORDERS on QM1`."""
         name = "any queue" if self.object_name == ANY_QUEUE else self.object_name
         return f"{name} on {self.object_qmgr}" if self.object_qmgr else name
 
     def to_json(self) -> Row:
-        """The names of the put."""
+        """Return the queue manager and the object's names, without the put's options."""
         names = ("qmgr", "object_type", "object_name", "object_qmgr")
         return {x: getattr(self, x) for x in names}
 
@@ -108,10 +106,9 @@ class Branch(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Hop:
-    """A put and the routes that its queue manager chooses from.
+    """A put (`place`), and the routes that its queue manager chooses from.
 
     Attributes:
-        place: the put.
         plan: its row of `route_plans`, without `reset_epoch`.
         routes: as in `clwl explain --json`.
         branches: the routes that get messages.
@@ -126,7 +123,7 @@ class Hop:
 
     @property
     def onward(self) -> list[tuple[Put, float]]:
-        """The next puts, with their shares."""
+        """The puts that channels make at the next hop, each with its share of the messages."""
         shares: dict[Put, float] = {}
         for branch in self.branches:
             if branch.to:
@@ -135,13 +132,13 @@ class Hop:
 
     @property
     def endings(self) -> list[tuple[WayEnd, float]]:
-        """The routes that end here, with their shares."""
+        """The routes that lead to no further put, each with its share of the messages."""
         return [(x.end, x.share) for x in self.branches if x.end]
 
 
 @dataclass(frozen=True, slots=True)
 class Hit:
-    """A channel that senders see in another state; `on` is the sender, '' = every one."""
+    """The status that an outage gives a cluster channel on sender `on`; '' = on every sender."""
 
     on: str
     dest_qmgr: str
@@ -150,12 +147,12 @@ class Hit:
 
     @property
     def tier(self) -> int:
-        """The tier of the status."""
+        """The rank of the status in the workload algorithm; higher is worse."""
         return STATUS_TIERS[self.status]
 
 
 Hits = Mapping[tuple[str, str], Sequence[Hit]]
-"""(queue manager, its CLUSRCVR) -> the hits on that channel, the worst last."""
+"""(queue manager, its CLUSRCVR) -> the overrides for that channel, the worst last."""
 
 Diagnosis = tuple[str, str]
 """What is wrong or missing, and how to fix or capture it."""
@@ -176,10 +173,8 @@ class Obstacle:
     Attributes:
         answer: NO if the files prove it, otherwise UNKNOWN.
         cause: a word such as PORT or CHLAUTH.
-        owner: the queue manager of the object at fault.
-        object: the channel or listener.
+        owner: the queue manager of `object`, which is the channel or listener at fault.
         text: what is wrong, with the deciding values.
-        fix: what to do.
         confirm: the command that would settle it.
         evidence: the snapshot's rows that show it, each with a description.
     """
@@ -206,7 +201,7 @@ class Check(NamedTuple):
 
     @property
     def answer(self) -> Answer:
-        """The worst answer."""
+        """Whether the channel works: the answer of its worst obstacle, or YES if it has none."""
         return self.obstacles[0].answer if self.obstacles else Answer.YES
 
 
@@ -229,12 +224,10 @@ class Ending:
     """How some of a flow's messages end. Flows that end for the same cause have equal endings.
 
     Attributes:
-        disposition: what becomes of the messages.
-        qmgr: where.
-        queue: the queue that holds them: the destination, a transmission queue or the dead-letter
-            queue. Blank if there is none, or it is not known.
+        queue: the queue on `qmgr` that holds them: the destination, a transmission queue or the
+            dead-letter queue. Blank if there is none, or it is not known.
         reason: the MQRC of the put that failed, or 0.
-        cause: the kind of cause: a `FailedStep`, or a word such as QUEUE_FULL or CHANNEL_DOWN.
+        cause: a `FailedStep`, or a word such as QUEUE_FULL or CHANNEL_DOWN.
         object: the name of the object at fault, which may be one that does not exist.
         owner: the queue manager on which to fix that object.
         channel: the channel that the messages wait for or block.
@@ -270,32 +263,32 @@ class Ending:
 
     @property
     def root_cause(self) -> Hashable:
-        """What endings with one cause share, such as those on each sender of a channel."""
+        """A key that is equal for endings with one cause, such as those on a channel's senders."""
         return self.cause, self.reason, self.channel or (self.owner or self.qmgr, self.object)
 
     @property
     def detail(self) -> str:
         """What is wrong, or what is missing from the snapshot."""
-        return "; ".join(filter(None, (self._diagnosed()[0], self.consequence)))
+        return "; ".join(filter(None, (self._detail_and_fix()[0], self.consequence)))
 
     @property
     def fix(self) -> str:
         """How to fix it, or the command that captures what is missing."""
-        return self._diagnosed()[1]
+        return self._detail_and_fix()[1]
 
-    def _diagnosed(self) -> Diagnosis:
+    def _detail_and_fix(self) -> Diagnosis:
         return self.diagnosis(self) if callable(self.diagnosis) else self.diagnosis
 
     @property
     def phrase(self) -> str:
-        """The disposition, place and reason code, in words that can follow "are"."""
+        """The disposition, location and reason code, as text that can follow "messages are"."""
         channel = f"channel {self.channel}" if self.channel else "their channel"
         queue = "any queue" if self.queue == ANY_QUEUE else self.queue or "a subscriber's queue"
         text = _PHRASES[self.disposition].format(qmgr=self.qmgr, queue=queue, channel=channel)
         return f"{text} with {reason_text(self.reason)}" if self.reason else text
 
     def to_json(self) -> Row:
-        """An element of `dispositions`, without its share."""
+        """Return an element of the JSON list `dispositions`, without its share."""
         names = ("qmgr", "queue", "reason", "cause", "object", "owner", "channel", "detail", "fix")
         return {
             "disposition": self.disposition.value,
@@ -316,7 +309,7 @@ def refused(qmgr: str, reason: int, cause: str, name: str, diagnosis: Diagnosis)
 
 
 def ranked(endings: Mapping[Ending, float]) -> list[tuple[Ending, float]]:
-    """Order endings: harm, unknown and the rest, each by amount."""
+    """Sort endings with harm first, then the unknown ones, and each group by falling amount."""
     return sorted(
         endings.items(),
         key=lambda x: (not x[0].is_harm, not x[0].is_unknown, -x[1], fault_of(x[0]), x[0].queue),
@@ -324,5 +317,5 @@ def ranked(endings: Mapping[Ending, float]) -> list[tuple[Ending, float]]:
 
 
 def fault_of(ending: Ending) -> tuple[str, int, str, str]:
-    """Return what two endings with the same fault have in common."""
+    """Return a key that is equal for endings at the same fault, whatever their disposition."""
     return ending.qmgr, ending.reason, ending.cause, ending.object

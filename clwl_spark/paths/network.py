@@ -1,4 +1,4 @@
-"""A snapshot as the path engine reads it: objects, links and entry points."""
+"""A snapshot as the path engine reads it: objects by name, channel links and entry points."""
 
 import json
 from collections import defaultdict
@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
+from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.syntax import cook
 from clwl_spark.mq.vocabulary import CHLAUTH, ClusterRoute, ObjectType, QueueType, Usage, Via
@@ -35,10 +36,6 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-# MERGED network:
-# A snapshot as the path engine reads it: objects by name, and where channels lead.
-
-
 Links = Mapping[tuple[str, str], str]
 """(queue manager, transmission queue) -> the queue manager at the other end of its channel."""
 
@@ -59,11 +56,11 @@ def per_network(
 
     @wraps(function)
     def cached(
-        network: "Network", /, *args: _Arguments.args, **named: _Arguments.kwargs
+        network: "Network", /, *args: _Arguments.args, **kwargs: _Arguments.kwargs
     ) -> _Result:
-        key = (function, *args, *named.items())
+        key = (function, *args, *kwargs.items())
         if key not in network.results:
-            network.results[key] = function(network, *args, **named)
+            network.results[key] = function(network, *args, **kwargs)
         result: _Result = network.results[key]
         return result
 
@@ -94,7 +91,6 @@ class Network:
 
     @property
     def snapshot_id(self) -> str:
-        """The snapshot's name."""
         return self.snapshot.snapshot_id
 
     @cached_property
@@ -116,7 +112,7 @@ class Network:
 
     @cached_property
     def defined(self) -> frozenset[str]:
-        """The queue managers with rows of their own, and not only in another's view."""
+        """The queue managers with rows of their own, not only in another one's cluster cache."""
 
         def is_own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
             return (col(c.OBSERVER) == EVERYBODY) | (col(c.OBSERVER) == col(c.QMGR))
@@ -127,9 +123,9 @@ class Network:
 
     @cached_property
     def links(self) -> Links:
-        """The transmission queues whose other end is known."""
-        held = self.snapshot
-        found = held.memo.get("links", lambda: channel_links(held, held.snapshot_id))
+        """The queue manager that each transmission queue leads to, where that is known."""
+        snapshot = self.snapshot
+        found = snapshot.memo.get("links", lambda: channel_links(snapshot, snapshot.snapshot_id))
         return {**found, **self.stated}
 
     def other_end(self, qmgr: str, xmitq: str, meant_for: str) -> str | None:
@@ -137,8 +133,8 @@ class Network:
         linked = self.links.get((qmgr, xmitq))
         if linked is not None:
             return linked if linked in self.defined else None
-        named = (name for name in (xmitq, meant_for) if name in self.defined and name != qmgr)
-        return next(named, None)
+        guesses = (name for name in (xmitq, meant_for) if name in self.defined and name != qmgr)
+        return next(guesses, None)
 
     def prefetch(self, qmgrs: Iterable[str]) -> None:
         """Read the rows of several queue managers at once, ahead of single lookups."""
@@ -155,23 +151,23 @@ class Network:
         return self.snapshot.grouped(table, qmgr, column).get(value, [])
 
     def row(self, table: Table, qmgr: str, column: str, value: str) -> Row:
-        """Return the first of `rows`; empty if there is none."""
+        """Return a queue manager's first row with a value in a column; empty if there is none."""
         return next(iter(self.rows(table, qmgr, column, value)), {})
 
     def queue(self, qmgr: str, name: str) -> Row:
         """Return a queue's definition; empty if the snapshot has none."""
-        own = self.row(QUEUES, qmgr, c.QUEUE, name)
-        if own or not self.snapshot.qmgr(qmgr).get(c.QSGNAME):
-            return own
+        local = self.row(QUEUES, qmgr, c.QUEUE, name)
+        if local or not self.snapshot.qmgr(qmgr).get(c.QSGNAME):
+            return local
         return self.snapshot.queue(qmgr, name) or {}
 
     def channel(self, qmgr: str, name: str) -> Row:
         """Return the definition of a channel of any type; empty if the snapshot has none."""
-        if own := self.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, name):
-            return own
+        if row := self.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, name):
+            return row
         for table, chltype in ((CLUSTER_CHANNELS, "CLUSRCVR"), (CLUSTER_SENDERS, "CLUSSDR")):
-            if own := self.row(table, qmgr, c.CHANNEL, name):
-                return own | {c.CHLTYPE: chltype}
+            if row := self.row(table, qmgr, c.CHANNEL, name):
+                return row | {c.CHLTYPE: chltype}
         stored = self.definitions(qmgr, "channel").get(name, {})
         return stored and stored | {c.CHANNEL: name, c.CHLTYPE: stored[c.SUBTYPE]}
 
@@ -207,7 +203,8 @@ class Network:
 
         return self.snapshot.memo.get("channel definitions", read).get((qmgr, kind), {})
 
-    def _definition(self, qmgr: str, kind: str, name: str) -> Row:
+    def _find_definition(self, qmgr: str, kind: str, name: str) -> Row:
+        """Return an object's row of `definitions`; empty if there is none."""
         found = self.definitions(qmgr, kind).get(name)
         if found or kind != "queue":
             return found or {}
@@ -216,13 +213,13 @@ class Network:
 
     def is_whole(self, qmgr: str, kind: str, name: str) -> bool:
         """Return whether the attributes that an object's definition omits have MQ's defaults."""
-        return bool(self._definition(qmgr, kind, name).get(c.WHOLE))
+        return bool(self._find_definition(qmgr, kind, name).get(c.WHOLE))
 
     def attribute(
         self, qmgr: str, kind: str, name: str, keyword: str, default: str = ""
     ) -> str | None:
-        """Return an attribute that has no column, without quotes; None if it was not captured."""
-        row = self._definition(qmgr, kind, name)
+        """Return an MQSC attribute that has no column, without quotes; None if not captured."""
+        row = self._find_definition(qmgr, kind, name)
         value = json.loads(row.get(c.ATTRIBUTES) or "{}").get(keyword)
         if value is None:
             return default if row.get(c.WHOLE) else None
@@ -263,8 +260,13 @@ class Network:
         return bool(self.captured(qmgr, "DUMP") or self.captured(qmgr, "SCRIPT"))
 
 
+def capture_advice(subject: str, qmgr: str) -> str:
+    """Return the advice to ingest `DISPLAY subject(*) ALL` from a queue manager."""
+    return f"ingest the output of {commands.display(subject, '*', 'ALL')} from {qmgr}"
+
+
 def is_read_differently(old: Row | None, new: Row | None) -> bool:
-    """Return whether paths depend on how a row of `definitions` changes, apart from other rows."""
+    """Return whether a change to a row of `definitions` can alter a path."""
     if not (old and new) or new[c.KIND] == CHLAUTH:
         return (old or new or {}).get(c.KIND) in (CHLAUTH, "qmgr")
     before, after = (json.loads(x[c.ATTRIBUTES] or "{}") for x in (old, new))
@@ -274,12 +276,7 @@ def is_read_differently(old: Row | None, new: Row | None) -> bool:
 
 
 def network_of(lake: TableSource, snapshot_id: str, links: Links | None = None) -> Network:
-    """Open a snapshot for the path engine.
-
-    Args:
-        lake: where it is. This can be a `Snapshot` with changes, or `MemoryTables`.
-        snapshot_id: the snapshot.
-        links: in addition to those in the table `xmitq_links`.
+    """Open a snapshot for the path engine, with `links` added to the table `xmitq_links`.
 
     Raises:
         LakeStateError: a table has the same key twice.
@@ -294,10 +291,6 @@ def network_of(lake: TableSource, snapshot_id: str, links: Links | None = None) 
         check_qmgr(qmgr, network.defined, snapshot_id)
         check_qmgr(other, network.defined, snapshot_id)
     return network
-
-
-# MERGED entry_points:
-# List the puts that applications can make in a snapshot: every sender and every name it knows.
 
 
 _INTERNAL: Final = ("SYSTEM.", "AMQ.", "$SYS")
@@ -317,7 +310,6 @@ def entry_points(
     contribute one topic string.
 
     Args:
-        network: the snapshot.
         addressed: also put to `ANY_QUEUE` on each queue manager and alias that the sender knows,
             as replies do.
         select: narrows the senders of each name, before the puts are listed.
@@ -348,6 +340,7 @@ def known_names(network: Network) -> set[_Name]:
 
 
 def _queue_names(network: Network) -> Iterator[_Name]:
+    """Yield the queues, queue manager aliases and cluster members that a put can name."""
     kind, snapshot = ObjectType.QUEUE.value, network.snapshot
     columns = (c.OBSERVER, c.QMGR, c.CLUSTER, c.QUEUE, c.QTYPE, c.RNAME, c.USAGE)
     for observer, host, *row in snapshot.distinct(QUEUES.name, columns):
@@ -364,6 +357,7 @@ def _queue_names(network: Network) -> Iterator[_Name]:
 
 
 def _topic_strings(network: Network) -> Iterator[_Name]:
+    """Yield each topic object's string, and a string that matches each subscription."""
     kind, snapshot = ObjectType.TOPIC.value, network.snapshot
     topics = snapshot.distinct(TOPICS.name, (c.QMGR, c.CLUSTER, c.TOPICSTR, c.TOPIC))
     topics = [x[:3] for x in topics if x[2] and not x[3].startswith(_INTERNAL)]
@@ -374,48 +368,46 @@ def _topic_strings(network: Network) -> Iterator[_Name]:
         if not pattern or name.startswith(_INTERNAL):
             continue
         levels = pattern.split("/")
-        yield host, "", kind, _example(levels, []), ""
+        yield host, "", kind, _example_topic_string(levels, []), ""
         for cluster, root in shared:
-            string = _example(levels, root.split("/"))
+            string = _example_topic_string(levels, root.split("/"))
             if f"{string}/".startswith(f"{root}/"):
                 yield host, cluster, kind, string, ""
 
 
-def _example(pattern: list[str], root: list[str]) -> str:
+def _example_topic_string(pattern: list[str], root: list[str]) -> str:
     """Return a string that matches a pattern, filling its wildcards from `root` where possible."""
     fillers = [*root, *["any"] * len(pattern)]
     return "/".join(fillers[at] if x in _WILDCARDS else x for at, x in enumerate(pattern))
 
 
-# MERGED lookahead:
-# Guess the requests of later hops, so that one planning pass can cover a whole path.
-#
-# A pass has a high fixed cost, and a few more requests add almost nothing to it. A wrong guess is
-# never used, and a request that was not guessed is planned in the next pass.
-
-
-_MOST: Final = 100
+_MAX_GUESSES: Final = 100
 _FEW_REQUESTS: Final = 1_000
 
 
 def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Request]:
-    """Return the requests and, if they are few, those that they probably lead to."""
+    """Return the requests and, if they are few, a guess at the requests of their later hops.
+
+    A planning pass has a high fixed cost, and a few more requests add almost nothing to it. A wrong
+    guess is never used, and a request that was not guessed is planned in the next pass.
+    """
     found, seen = [*requests], {*requests}
     if len(found) > _FEW_REQUESTS:
         return found
     network.snapshot.lookup(QUEUES, c.QMGR, {x.qmgr for x in found})
     network.snapshot.lookup(QUEUES, c.QUEUE, {x.object_qmgr or x.object_name for x in found})
     for request in found:
-        if len(found) >= _MOST + 2 * len(requests):
+        if len(found) >= _MAX_GUESSES + 2 * len(requests):
             break
-        guess = _next if request.object_type == ObjectType.QUEUE else _at_topic_hosts
-        new = [x for x in dict.fromkeys(guess(network, request)) if x not in seen][:_MOST]
+        guess = _guess_queue_hops if request.object_type == ObjectType.QUEUE else _guess_topic_hops
+        new = [x for x in dict.fromkeys(guess(network, request)) if x not in seen][:_MAX_GUESSES]
         found += new
         seen.update(new)
     return found
 
 
-def _at_topic_hosts(network: Network, request: Request) -> Iterator[Request]:
+def _guess_topic_hops(network: Network, request: Request) -> Iterator[Request]:
+    """Yield the requests that a publication probably causes on its topic hosts."""
     if request.via != Via.CLUSTER:
         onward = request._replace(object_qmgr=request.qmgr, via=Via.CLUSTER.value)
         for row in network.snapshot.lookup(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
@@ -423,17 +415,20 @@ def _at_topic_hosts(network: Network, request: Request) -> Iterator[Request]:
                 yield onward._replace(qmgr=row[c.QMGR])
 
 
-def _next(network: Network, request: Request) -> Iterator[Request]:
+def _guess_queue_hops(network: Network, request: Request) -> Iterator[Request]:
+    """Yield the requests that a put to a queue probably causes at the next hop."""
     qmgr, name = request.qmgr, request.object_name
-    named = "" if request.object_qmgr == qmgr else request.object_qmgr
-    own = network.queue(qmgr, named or name)
-    name = own.get(c.TARGET) or own.get(c.RNAME) or name
-    named = own[c.RQMNAME] if own.get(c.QTYPE) == QueueType.QREMOTE else named
-    onward = request._replace(object_name=name, object_qmgr=named, via=Via.CLUSTER.value)
-    if other := network.links.get((qmgr, own.get(c.XMITQ) or named)):
+    object_qmgr = "" if request.object_qmgr == qmgr else request.object_qmgr
+    queue = network.queue(qmgr, object_qmgr or name)
+    name = queue.get(c.TARGET) or queue.get(c.RNAME) or name
+    object_qmgr = queue[c.RQMNAME] if queue.get(c.QTYPE) == QueueType.QREMOTE else object_qmgr
+    onward = request._replace(object_name=name, object_qmgr=object_qmgr, via=Via.CLUSTER.value)
+    if other := network.links.get((qmgr, queue.get(c.XMITQ) or object_qmgr)):
         yield onward._replace(qmgr=other, via=Via.LOCAL.value)
-    elif named in network.defined:
-        yield onward._replace(qmgr=named)
-    for row in network.snapshot.lookup(QUEUES, c.QUEUE, [named or name]):
+    elif object_qmgr in network.defined:
+        yield onward._replace(qmgr=object_qmgr)
+    for row in network.snapshot.lookup(QUEUES, c.QUEUE, [object_qmgr or name]):
         if row[c.CLUSTER] and (host := row[c.QMGR]) != qmgr:
-            yield from (onward._replace(qmgr=host, object_qmgr=named or x) for x in ("", host))
+            yield from (
+                onward._replace(qmgr=host, object_qmgr=object_qmgr or x) for x in ("", host)
+            )

@@ -1,4 +1,10 @@
-"""How far the result of an MQOPEN can be trusted, given what a snapshot shows."""
+"""How far the result of an MQOPEN can be trusted, given what a snapshot shows and lacks.
+
+Plans assume that the full repositories answer. A member that never reached one knows no cluster
+queue, and no other member knows its queues.
+
+Source: SEMANTICS 11.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -21,7 +27,7 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.paths.causes import StaleEntry, diagnosis_of, stale_queues, stale_topics
 from clwl_spark.paths.model import ANY_QUEUE, Diagnosis, Ending, Hit, Hits, Hop, refused, unknown
-from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.network import Network, capture_advice, per_network
 from clwl_spark.paths.put_plans import UNKNOWN_NAMES, PlannedPut, topic_string
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import OUTSIDE_FILTER, SHOWS_IT, filter_of
@@ -37,18 +43,11 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import listed
 
-# MERGED repositories:
-# Whether a snapshot shows that a queue manager can reach the full repositories of a cluster.
-#
-# Plans assume that the full repositories answer. A member that never reached one knows no cluster
-# queue, and nobody knows its queues.
-
 
 class RepositoryProblem(NamedTuple):
-    """Evidence that no channel to a full repository works.
+    """Evidence, as a clause, that no channel to a full repository works.
 
     Attributes:
-        evidence: a clause.
         may_have_joined: the channels may have worked earlier.
         is_unanswered: a temporary name shows that no repository has ever answered.
         has_untried: the channel to another full repository has no status, so it may start.
@@ -60,41 +59,49 @@ class RepositoryProblem(NamedTuple):
     has_untried: bool = False
 
 
+def repository_receivers(snapshot: Snapshot) -> list[Row]:
+    """Return the CLUSRCVRs of the full repositories of all clusters."""
+    return snapshot.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
+
+
 def repository_problem(
-    index: Snapshot, qmgr: str, cluster: str, hits: Hits | None = None
+    snapshot: Snapshot, qmgr: str, cluster: str, hits: Hits | None = None
 ) -> RepositoryProblem | None:
-    """Return the evidence against a member's connection to the full repositories, if any."""
-    own = [x for x in index.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr]) if x[c.CLUSTER] == cluster]
-    if not own or any(x[c.QMTYPE] == QmType.REPOS for x in own):
+    """Return the evidence that a member cannot reach a cluster's full repositories, if any."""
+    membership = [
+        x for x in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr]) if x[c.CLUSTER] == cluster
+    ]
+    if not membership or any(x[c.QMTYPE] == QmType.REPOS for x in membership):
         return None
-    shown = index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value], observer=qmgr)
-    shown = [x for x in shown if x[c.CLUSTER] == cluster]
-    defined = index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
-    receivers = {x[c.CHANNEL] for x in (*shown, *defined) if x[c.CLUSTER] == cluster}
-    senders = index.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr])
+    cached = snapshot.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value], observer=qmgr)
+    cached = [x for x in cached if x[c.CLUSTER] == cluster]
+    defined = repository_receivers(snapshot)
+    receivers = {x[c.CHANNEL] for x in (*cached, *defined) if x[c.CLUSTER] == cluster}
+    senders = snapshot.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr])
     manual = {x[c.CHANNEL] for x in senders if x[c.CLUSTER] == cluster}
     elsewhere = {x[c.CHANNEL] for x in senders} - manual
     statuses = [
         x
-        for x in index.lookup(CHANNEL_STATUS, c.QMGR, [qmgr])
+        for x in snapshot.lookup(CHANNEL_STATUS, c.QMGR, [qmgr])
         if x[c.CHLTYPE] == ChannelType.CLUSSDR
         # A status has no cluster: the manual CLUSSDRs show which one a temporary name is in.
         and (x[c.CHANNEL] in receivers or (_is_temporary(x) and x[c.CHANNEL] not in elsewhere))
     ]
     if hits:
-        ends = {(x[c.QMGR], x[c.CHANNEL]) for x in (*shown, *defined) if x[c.CLUSTER] == cluster}
+        ends = {(x[c.QMGR], x[c.CHANNEL]) for x in (*cached, *defined) if x[c.CLUSTER] == cluster}
         own_hits = (x for end in ends for x in hits.get(end, ()) if x.on in ("", qmgr))
-        statuses = _worsened(statuses, own_hits)
+        statuses = _apply_status_overrides(statuses, own_hits)
     if statuses:
         untried = receivers - {x[c.CHANNEL] for x in statuses}
-        return _by_status(statuses, untried, has_joined=bool(shown))
-    is_scripted = not any((x[c.SOURCE] or "").endswith(SHOWS_IT) for x in own)
-    if shown or manual & receivers or not is_scripted:
+        return _problem_from_statuses(statuses, untried, has_joined=bool(cached))
+    is_scripted = not any((x[c.SOURCE] or "").endswith(SHOWS_IT) for x in membership)
+    if cached or manual & receivers or not is_scripted:
         return None
-    return _by_definitions(index, qmgr, manual, receivers)
+    return _problem_from_definitions(snapshot, qmgr, manual, receivers)
 
 
-def _worsened(statuses: list[Row], hits: Iterable[Hit]) -> list[Row]:
+def _apply_status_overrides(statuses: list[Row], hits: Iterable[Hit]) -> list[Row]:
+    """Return channel statuses with those of an outage wherever they are worse."""
     rows = {(x[c.CHANNEL], x[c.REMOTE_QMGR]): x for x in statuses}
     for hit in hits:
         key = (hit.channel, hit.dest_qmgr)
@@ -104,12 +111,14 @@ def _worsened(statuses: list[Row], hits: Iterable[Hit]) -> list[Row]:
 
 
 def _is_temporary(status: Row) -> bool:
+    """Return whether a status names its partner SYSTEM.TEMP..., as MQ does before first contact."""
     return bool(status[c.REMOTE_QMGR].startswith(TEMPORARY_NAMES))
 
 
-def _by_status(
+def _problem_from_statuses(
     statuses: list[Row], untried: set[str], *, has_joined: bool
 ) -> RepositoryProblem | None:
+    """Return the repository problem that the statuses of a member's CLUSSDRs show, if any."""
     temporary = [x for x in statuses if _is_temporary(x)]
     unanswered = {x[c.CHANNEL] for x in temporary}
     if any(STATUS_TIERS.get(x[c.STATUS]) == 1 and x[c.CHANNEL] not in unanswered for x in statuses):
@@ -123,25 +132,20 @@ def _by_status(
     return RepositoryProblem(evidence, may_have_joined=True, has_untried=bool(untried))
 
 
-def _by_definitions(
-    index: Snapshot, qmgr: str, manual: set[str], receivers: set[str]
+def _problem_from_definitions(
+    snapshot: Snapshot, qmgr: str, manual: set[str], receivers: set[str]
 ) -> RepositoryProblem | None:
+    """Return the repository problem of a member whose manual CLUSSDR is wrong or missing."""
     if manual:
         # Without any known repository, the other end was probably just not ingested.
-        ends = index.lookup(CLUSTER_CHANNELS, c.CHANNEL, manual)
+        ends = snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, manual)
         is_wrong = receivers or any(x[c.QMTYPE] == QmType.NORMAL for x in ends)
         evidence = f"CLUSSDR {listed(manual)} matches no CLUSRCVR of a full repository"
         return RepositoryProblem(evidence) if is_wrong else None
     # Only a snapshot that holds manual CLUSSDRs at all can show that one is missing.
-    if index.lookup(CLUSTER_SENDERS, c.CHANNEL, receivers):
+    if snapshot.lookup(CLUSTER_SENDERS, c.CHANNEL, receivers):
         return RepositoryProblem(f"the snapshot has no CLUSSDR of {qmgr} in this cluster")
     return None
-
-
-# MERGED opens:
-# How far the result of an open can be trusted, given what the snapshot shows and what it lacks.
-#
-# Source: SEMANTICS 11.
 
 
 def not_ingested(qmgr: str, name: str, text: str = "") -> Ending:
@@ -165,10 +169,13 @@ def failed_put(network: Network, hop: Hop, route: Row | None) -> Ending:
     disabled = (x[c.DEST_QMGR] for x in hop.candidates if x[c.ELIMINATED_BY] == PUT_ENABLED)
     owner = min(disabled, default=put.qmgr) if step == FailedStep.CHOICE else put.qmgr
     fault = (reason, str(step or ""), name or "", owner)
-    return Ending(Disposition.REFUSED, put.qmgr, "", *fault, diagnosis=partial(_diagnose, put))
+    return Ending(
+        Disposition.REFUSED, put.qmgr, "", *fault, diagnosis=partial(_explain_failed_put, put)
+    )
 
 
-def _diagnose(put: PlannedPut, ending: Ending) -> Diagnosis:
+def _explain_failed_put(put: PlannedPut, ending: Ending) -> Diagnosis:
+    """Return what is wrong and the fix, for the ending of a put that fails."""
     if not ending.cause:  # An earlier release stored the plan.
         return "", ""
     has_arrived = ending.disposition != Disposition.REFUSED
@@ -192,24 +199,31 @@ def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending
     cluster = put.misses_in_cluster and _unseen_cluster(network, qmgr)
     if cluster and not network.snapshot.lookup(QUEUES, c.QUEUE, [name], any_case=True):
         text = f"{name} is not in the snapshot, which has no full repository of {cluster}"
-        shown = " and ".join(commands.display(x, "*", "ALL") for x in ("QCLUSTER", "CLUSQMGR"))
-        return unknown(qmgr, "NOT_INGESTED", name, text, f"ingest {shown} from a full repository")
+        displays = " and ".join(commands.display(x, "*", "ALL") for x in ("QCLUSTER", "CLUSQMGR"))
+        return unknown(
+            qmgr, "NOT_INGESTED", name, text, f"ingest {displays} from a full repository"
+        )
     return None
 
 
 @per_network
 def _unseen_cluster(network: Network, qmgr: str) -> str:
     """Return a cluster of the queue manager whose full repositories were not ingested, if any."""
-    index = network.snapshot
-    repositories = index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
-    unseen = index.clusters(qmgr) - {x[c.CLUSTER] for x in repositories}
-    senders = (x for x in index.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr]) if x[c.CLUSTER] in unseen)
-    outward = (x for x in senders if not index.lookup(CLUSTER_CHANNELS, c.CHANNEL, [x[c.CHANNEL]]))
+    snapshot = network.snapshot
+    repositories = repository_receivers(snapshot)
+    unseen = snapshot.clusters(qmgr) - {x[c.CLUSTER] for x in repositories}
+    senders = (
+        x for x in snapshot.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr]) if x[c.CLUSTER] in unseen
+    )
+    outward = (
+        x for x in senders if not snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [x[c.CHANNEL]])
+    )
     return min((x[c.CLUSTER] for x in outward), default="")
 
 
 @per_network
-def _isolation(network: Network, qmgr: str, cluster: str) -> RepositoryProblem | None:
+def _find_isolation(network: Network, qmgr: str, cluster: str) -> RepositoryProblem | None:
+    """Return why a member reaches no full repository of a cluster; None if it may reach one."""
     problem = repository_problem(network.snapshot, qmgr, cluster, network.hits)
     return problem if problem and not problem.has_untried else None
 
@@ -233,13 +247,13 @@ def isolated_by_outage(network: Network) -> set[str]:
 @per_network
 def is_isolated(network: Network, qmgr: str) -> bool:
     """Return whether a queue manager reaches no full repository in one of its clusters."""
-    return any(_isolation(network, qmgr, x) for x in network.snapshot.clusters(qmgr))
+    return any(_find_isolation(network, qmgr, x) for x in network.snapshot.clusters(qmgr))
 
 
 def repository_access(network: Network, qmgr: str) -> tuple[object, ...]:
-    """Return all that paths read about a member's full repositories, to compare two networks."""
+    """Return a key that differs between networks if a member's access to repositories does."""
     clusters = sorted(network.snapshot.clusters(qmgr))
-    return _unseen_cluster(network, qmgr), *(_isolation(network, qmgr, x) for x in clusters)
+    return _unseen_cluster(network, qmgr), *(_find_isolation(network, qmgr, x) for x in clusters)
 
 
 def lookup_problem(network: Network, hop: Hop) -> Ending | None:
@@ -247,13 +261,15 @@ def lookup_problem(network: Network, hop: Hop) -> Ending | None:
     qmgr, plan = hop.place.qmgr, hop.plan
     if plan[c.KIND] == PlanKind.TOPIC or any(x[c.IS_LOCAL] for x in hop.candidates):
         return None
-    problems = [_isolation(network, qmgr, x) for x in sorted({y[c.CLUSTER] for y in hop.routes})]
+    problems = [
+        _find_isolation(network, qmgr, x) for x in sorted({y[c.CLUSTER] for y in hop.routes})
+    ]
     if not all(problems) or not (problem := next(iter(problems), None)):
         return None
     is_queue = plan[c.KIND] == PlanKind.QUEUE
     name = plan[c.RESOLVED_OBJECT if is_queue else c.RESOLVED_QMGR]
     caches = ((QUEUES, c.QUEUE), (CLUSTER_CHANNELS, c.QMGR))
-    if any(_cached(network, qmgr, *x, [name]) for x in caches):
+    if any(_cached_rows(network, qmgr, *x, [name]) for x in caches):
         return None
     text = f"{qmgr} cannot reach a full repository ({problem.evidence})"
     if plan[c.FIRST_OPEN] or problem.is_unanswered:
@@ -263,13 +279,16 @@ def lookup_problem(network: Network, hop: Hop) -> Ending | None:
     # A running channel to a destination shows that the cluster cache is in use.
     if any(x[c.STATUS] == "RUNNING" for x in hop.candidates):
         return None
-    shown = commands.display("QCLUSTER" if is_queue else "CLUSQMGR", "*", "ALL")
+    capture = capture_advice("QCLUSTER" if is_queue else "CLUSQMGR", qmgr)
     text = f"{text}, so a name that it has not cached fails with 2189"
-    return unknown(qmgr, "REPOSITORIES", qmgr, text, f"ingest the output of {shown} from {qmgr}")
+    return unknown(qmgr, "REPOSITORIES", qmgr, text, capture)
 
 
 def doubts_about(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Ending]:
-    """Yield what can make MQ route differently; `has_exit` means that clwl runs a model of it."""
+    """Yield the reasons why MQ may route a hop differently from its plan.
+
+    `has_exit` means that clwl runs a model of the workload exit.
+    """
     qmgr = hop.place.qmgr
     is_choice = any(not x[c.IS_LOCAL] for x in hop.candidates)
     for caveat in network.snapshot.caveats.get(qmgr, ()):
@@ -280,16 +299,15 @@ def doubts_about(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Endi
             yield not_ingested(qmgr, qmgr, text)
     for route in hop.routes if topic_string(hop.plan) is None else ():
         host = route[c.DEST_QMGR]
-        problem = None if route[c.IS_LOCAL] else _isolation(network, host, route[c.CLUSTER])
-        if problem and not problem.may_have_joined and not _has_met(network, hop, host):
+        problem = None if route[c.IS_LOCAL] else _find_isolation(network, host, route[c.CLUSTER])
+        if problem and not problem.may_have_joined and not _sender_knows_host(network, hop, host):
             text = f"{host} may never have reached a full repository: {problem.evidence}"
-            capture = f"ingest the output of {commands.display('CLUSQMGR', '*', 'ALL')} from {qmgr}"
-            yield unknown(host, "REPOSITORIES", host, text, capture)
-    yield from _stale_advertisements(network, hop)
-    yield from _local_remotes(network, hop)
+            yield unknown(host, "REPOSITORIES", host, text, capture_advice("CLUSQMGR", qmgr))
+    yield from _stale_cache_doubts(network, hop)
+    yield from _local_qremote_doubts(network, hop)
 
 
-def _local_remotes(network: Network, hop: Hop) -> Iterator[Ending]:
+def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     """Doubt a QREMOTE that names no other queue manager. IBM documents 2087 for it."""
     qmgr, plan = hop.place.qmgr, hop.plan
     if plan[c.REASON] or (len(plan[c.RESOLUTION_PATH] or ()) <= 1 and not plan[c.XMITQ]):
@@ -302,15 +320,15 @@ def _local_remotes(network: Network, hop: Hop) -> Iterator[Ending]:
             yield unknown(qmgr, "RQMNAME", name, text, fix)
 
 
-def _cached(
+def _cached_rows(
     network: Network, qmgr: str, table: Table, column: str, values: Iterable[str]
 ) -> list[Row]:
-    """Return the rows that a queue manager displayed, without those that ingest assumed."""
+    """Return the rows that a queue manager's cluster cache displayed, without assumed ones."""
     rows = network.snapshot.lookup(table, column, values, observer=qmgr)
     return [x for x in rows if not (x[c.SOURCE] or "").endswith(OUTSIDE_FILTER)]
 
 
-def _entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEntry]]:
+def _stale_entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEntry]]:
     """Return a DISPLAY keyword, and the stale entries that may be unseen in the sender's cache."""
     qmgr, plan = hop.place.qmgr, hop.plan
     if (string := topic_string(plan)) is not None:
@@ -320,43 +338,41 @@ def _entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEn
         name = plan[c.RESOLVED_OBJECT if plan[c.KIND] == PlanKind.QUEUE else c.RESOLVED_QMGR]
         entries = stale_queues(network, name) if any(not x[c.IS_LOCAL] for x in hop.routes) else ()
         keyword, column, lookup = "QCLUSTER", c.QUEUE, (QUEUES, c.QUEUE, {name})
-    cached = _cached(network, qmgr, *lookup) if entries else []
+    cached = _cached_rows(network, qmgr, *lookup) if entries else []
     # The sender's own instances do not record whether their DISPLAY had a filter.
     if any(x[c.QMGR] != qmgr and not filter_of(x) for x in cached):
         return keyword, ()
-    shown = {(x[c.QMGR], x[column]) for x in cached}
-    return keyword, [x for x in entries if (x.host, x.name) not in shown]
+    displayed = {(x[c.QMGR], x[column]) for x in cached}
+    return keyword, [x for x in entries if (x.host, x.name) not in displayed]
 
 
-def _stale_advertisements(network: Network, hop: Hop) -> Iterator[Ending]:
+def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     """Yield a doubt if the sender may have learned a deleted instance from a full repository."""
-    index, qmgr = network.snapshot, hop.place.qmgr
-    keyword, entries = _entries_to_learn(network, hop)
+    snapshot, qmgr = network.snapshot, hop.place.qmgr
+    keyword, entries = _stale_entries_to_learn(network, hop)
     if not entries:
         return
-    full = {
-        (x[c.QMGR], x[c.CLUSTER])
-        for x in index.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
-    }
+    full = {(x[c.QMGR], x[c.CLUSTER]) for x in repository_receivers(snapshot)}
     for observer, host, cluster, name in entries:
-        if host != qmgr and (observer, cluster) in full and cluster in index.clusters(qmgr):
+        if host != qmgr and (observer, cluster) in full and cluster in snapshot.clusters(qmgr):
             text = (
                 f"full repository {observer} still lists {name} on {host}, which does not define it"
             )
-            shown = commands.display(keyword, "*", "ALL")
-            capture = f"ingest a new {shown} from {observer}, and a new dump of {host}"
+            display = commands.display(keyword, "*", "ALL")
+            capture = f"ingest a new {display} from {observer}, and a new dump of {host}"
             yield unknown(host, "STALE_CACHE", name, text, capture)
             return
 
 
-def _has_met(network: Network, hop: Hop, host: str) -> bool:
+def _sender_knows_host(network: Network, hop: Hop, host: str) -> bool:
+    """Return whether a running channel or its cluster cache shows that a sender knows a host."""
     if any((x[c.DEST_QMGR], x[c.STATUS]) == (host, "RUNNING") for x in hop.candidates):
         return True
-    return bool(_cached(network, hop.place.qmgr, CLUSTER_CHANNELS, c.QMGR, [host]))
+    return bool(_cached_rows(network, hop.place.qmgr, CLUSTER_CHANNELS, c.QMGR, [host]))
 
 
 def publication_doubts(network: Network, qmgr: str, *, is_clustered: bool) -> Iterator[Ending]:
-    """Yield what can change which subscribers get a publication on a queue manager."""
+    """Yield a doubt for each setting of a queue manager that can change who gets a publication."""
     for caveat in network.snapshot.caveats.get(qmgr, ()):
         is_harmless = caveat.value == "COMPAT" or (
             caveat.attribute == "PSCLUS" and not is_clustered

@@ -1,4 +1,7 @@
-"""Plan several puts in one pass, and collect their plans on the driver."""
+"""Plan several puts in one pass, and collect their plans on the driver.
+
+Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -35,23 +38,16 @@ from clwl_spark.spark.materialize import Materialize, fitting
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-# MERGED planned_put:
-# A planned put together with its snapshot: the input of causes and caveats.
-
-
 UNKNOWN_NAMES: Final = frozenset({2082, 2085, 2087})
 """Reasons of puts to a name that the queue manager does not know."""
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedPut:
-    """One put on one queue manager.
+    """A put's plan together with its snapshot (`index`): the input of causes and caveats.
 
     Attributes:
-        index: the snapshot.
-        plan: its row of `route_plans`.
-        candidates: its rows of `route_candidates`.
-        routes: as in `clwl explain --json`.
+        plan, candidates, routes: as in `PutPlan`.
         has_arrived: a channel makes the put, so its names come from the transmission header.
         channels: the channels that it arrives over, as far as they are known.
         is_addressed: the sender named this queue manager; a binding did not put it in the header.
@@ -126,7 +122,7 @@ class PlannedPut:
         return [x for x in map(self.own, dict.fromkeys(names)) if x is not None]
 
     def own(self, name: str) -> Row | None:
-        """Return the putting queue manager's definition of a queue."""
+        """Return the definition of a queue on the putting queue manager, if it has one."""
         return self.index.queue(self.qmgr, name)
 
 
@@ -137,14 +133,8 @@ def topic_string(plan: Row) -> str | None:
 
 
 def object_text(queue: Row) -> str:
-    """Name a queue as MQSC does: `QALIAS(ORDERS)`."""
+    """Format a queue's type and name as MQSC does: `QALIAS(ORDERS)`."""
     return f"{queue[c.QTYPE]}({named(queue[c.QUEUE])})"
-
-
-# MERGED put_plans:
-# A few puts planned at once, and what was found brought to the driver.
-#
-# Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
 
 
 Statuses = Mapping[tuple[str, str], str]
@@ -155,14 +145,13 @@ CANDIDATE_ORDER: Final = (c.CHOICE, *ROUTE_ORDER, c.INSTANCE_CLUSTER, c.CHANNEL_
 
 @dataclass(frozen=True, slots=True)
 class PutPlan:
-    """What one put comes to.
+    """The resolved name, candidates and surviving routes of one put.
 
     Attributes:
-        plan: its row of `route_plans`, less `reset_epoch`.
+        plan: its row of `route_plans`, without `reset_epoch`.
         candidates: its rows of `route_candidates`, in route order.
-        routes: as in `clwl explain --json`, copies of a publication one after the other; none
-            where the plan's reason is not 0.
-        clwlmruc: CLWLMRUC of the queue manager that puts; None where there is no candidate.
+        routes: as in `clwl explain --json`, a publication's copy by copy; empty if the put fails.
+        clwlmruc: of the putting queue manager; None if there is no candidate.
     """
 
     plan: Row
@@ -172,39 +161,37 @@ class PutPlan:
 
 
 def planned(
-    requests: Collection[Request], topology: TopologyFrames, ladder: RuleSet
+    requests: Collection[Request], topology: TopologyFrames, rules: RuleSet
 ) -> dict[Request, PutPlan]:
-    """Plan puts in one pass.
-
-    Args:
-        requests: distinct.
-        topology: the snapshots that they name.
-        ladder: which rules.
-    """
+    """Plan distinct requests in one pass, and return the plan of each."""
     if not requests:
         return {}
     spark, keep = topology.queues.sparkSession, topology.keep(len(requests))
     rows = frame_from_rows(spark, ((spark_hash(x), *x) for x in requests), REQUESTS)
     types = {request.object_type for request in requests}
     with topology.planning(len(requests)):
-        draft = unjudged(rows, topology, ladder, keep, types)
-        return {_request(x): x for x in _judged(draft, ladder, keep)}
+        draft = unjudged(rows, topology, rules, keep, types)
+        return {_request_for_plan(x): x for x in _apply_rules(draft, rules, keep)}
 
 
 def with_statuses(
-    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, ladder: RuleSet
+    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, rules: RuleSet
 ) -> list[PutPlan]:
     """Apply the rules again to plans of a snapshot, each with other statuses of some channels."""
     if not variants:
         return []
     spark, keep = snapshot.spark, fitting(len(variants))
-    bases = {_request(x): x for x, _ in variants}
+    bases = {_request_for_plan(x): x for x, _ in variants}
     # A plan with candidates has resolved its name, so any failure came from the rules.
     resolved = {c.REASON: 0, c.FAILED_STEP: None, c.FAILED_OBJECT: ""}
     plans = (x.plan | resolved | {c.PLAN_ID: at} for at, (x, _) in enumerate(variants))
     rows = (x for base in bases.values() for x in base.candidates)
     ids = ((x.candidates[0][c.PLAN_ID], at) for at, (x, _) in enumerate(variants))
-    edits = ((at, *x, status) for at, (_, own) in enumerate(variants) for x, status in own.items())
+    edits = (
+        (at, *x, status)
+        for at, (_, statuses) in enumerate(variants)
+        for x, status in statuses.items()
+    )
     candidates = patched(
         frame_from_rows(spark, rows, ROUTE_CANDIDATES.schema),
         frame_from_rows(spark, ids, VARIANTS),
@@ -215,57 +202,59 @@ def with_statuses(
     topology = snapshot.topology_for(bases)
     drafts = frame_from_rows(spark, plans, ROUTE_PLANS.schema).drop("choices")
     draft = DraftPlans(drafts, keep(candidates), keep(viewers(senders, topology)), topology)
-    judged = sorted(_judged(draft, ladder, keep), key=lambda x: x.plan[c.PLAN_ID])
-    for new, (old, _) in zip(judged, variants, strict=True):
+    replanned = sorted(_apply_rules(draft, rules, keep), key=lambda x: x.plan[c.PLAN_ID])
+    for new, (old, _) in zip(replanned, variants, strict=True):
         for row in (new.plan, *new.candidates):
             row[c.PLAN_ID] = old.plan[c.PLAN_ID]
-    return judged
+    return replanned
 
 
-def _request(put: PutPlan) -> Request:
+def _request_for_plan(put: PutPlan) -> Request:
     return Request(*(put.plan[name] for name in REQUEST))
 
 
-def _judged(prepared: DraftPlans, ladder: RuleSet, keep: Materialize) -> Iterator[PutPlan]:
-    """Apply the rules to drafts, and collect the plans with their routes."""
-    judged = judged_by(ladder, prepared, keep)
-    plans = _rows(judged.plans)
+def _apply_rules(draft: DraftPlans, rules: RuleSet, keep: Materialize) -> Iterator[PutPlan]:
+    """Apply the rules to draft plans, and yield each plan with its candidates and routes."""
+    evaluated = judged_by(rules, draft, keep)
+    plans = _collect_rows(evaluated.plans)
     candidates: dict[int, list[Row]] = defaultdict(list)
-    for row in _rows(judged.candidates):
+    for row in _collect_rows(evaluated.candidates):
         candidates[row[c.PLAN_ID]].append(row)
-    known = _senders(prepared) if candidates else {}
+    senders = _collect_sender_settings(draft) if candidates else {}
     for plan in plans:
         rows = sorted(candidates[plan[c.PLAN_ID]], key=candidate_order)
-        sender = known.get((plan[c.SNAPSHOT_ID], plan[c.QMGR]), {})
-        routes = _routes(rows, sender) if plan[c.REASON] == 0 else []
+        sender = senders.get((plan[c.SNAPSHOT_ID], plan[c.QMGR]), {})
+        routes = _surviving_routes(rows, sender) if plan[c.REASON] == 0 else []
         limit = sender.get(c.CLWLMRUC) if rows else None
         yield PutPlan(plan, rows, routes, limit)
 
 
-def _rows(frame: DataFrame) -> list[Row]:
+def _collect_rows(frame: DataFrame) -> list[Row]:
     """Collect a frame through Arrow, which is several times faster than `collect`."""
-    held = rows_at_hand(frame)
-    rows: list[Row] = (typed_rows(frame)[0] if held is None else held).to_pylist()
+    table = rows_at_hand(frame)
+    rows: list[Row] = (typed_rows(frame)[0] if table is None else table).to_pylist()
     return rows
 
 
 def candidate_order(row: Row) -> tuple[Any, ...]:
-    """What a plan's candidates are sorted by: route order, copy by copy."""
+    """Return the sort key of a plan's candidates: copy by copy, and then in route order."""
     return tuple(row[name] for name in CANDIDATE_ORDER)
 
 
-def _senders(prepared: DraftPlans) -> dict[tuple[str, str], Row]:
-    """What the senders have to do with routes beyond the plans, by (snapshot_id, qmgr)."""
-    rows = _rows(senders_among(prepared.known, prepared.topology))
+def _collect_sender_settings(draft: DraftPlans) -> dict[tuple[str, str], Row]:
+    """Return each sender's CLWLMRUC and transmission queue settings, by (snapshot_id, qmgr)."""
+    rows = _collect_rows(senders_among(draft.known, draft.topology))
     return {(row[c.SNAPSHOT_ID], row[VIEWER]): row for row in rows}
 
 
-def _routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
-    """The survivors among a plan's candidates, with transmission queue and long-run share."""
+def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
+    """Return a plan's surviving candidates as routes, with XMITQ and long-run share."""
     queues = transmission_queues(sender)
     copies = shares_by_choice(candidates, sender.get(c.CLWLMRUC, 1))
     return [
-        _route(row, queues, float(x / len(copies))) for own in copies.values() for row, x in own
+        _route_json(row, queues, float(x / len(copies)))
+        for survivors in copies.values()
+        for row, x in survivors
     ]
 
 
@@ -276,17 +265,18 @@ def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tup
     for choice, group in groupby(surviving, key=lambda row: row[c.CHOICE]):
         rows = [*group]
         seen = tuple((r[c.DEST_QMGR], r[c.CHANNEL], r[c.IS_LOCAL], r[c.CLWLWGHT]) for r in rows)
-        found[choice] = [*zip(rows, _shares(seen, mruc), strict=True)]
+        found[choice] = [*zip(rows, _cached_shares(seen, mruc), strict=True)]
     return found
 
 
 @lru_cache(maxsize=1024)
-def _shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int) -> list[Fraction]:
-    """Cached, because most senders of a cluster have the same routes to a queue."""
+def _cached_shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int) -> list[Fraction]:
+    """Return the long-run shares of routes. Most senders of a cluster have the same routes."""
     return [*long_run_shares([Route(*x) for x in routes], mruc)]
 
 
-def _route(row: Row, queues: TransmissionQueues, share: float) -> Row:
+def _route_json(row: Row, queues: TransmissionQueues, share: float) -> Row:
+    """Return a candidate as an element of `routes` in `clwl explain --json`."""
     is_local = row[c.IS_LOCAL]
     return {
         **{name: row[name] for name in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL)},

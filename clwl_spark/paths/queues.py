@@ -1,4 +1,9 @@
-"""What happens at a queue or topic: whether it accepts a message, and who reads it."""
+"""What happens at a queue or topic: whether it accepts a message, and who reads it.
+
+MQ ignores readers when it chooses a route, so they do not affect routing.
+
+Source: SEMANTICS 9 and 11, P19, P39; Hughson's deck, "Cluster Topic Hosts".
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -42,13 +47,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import listed
 
-# MERGED readers:
-# Find out whether anything reads the queue instances that messages go to.
-#
-# MQ ignores readers when it chooses a route, so nothing here affects routing.
-
-
-_MOST_APPLICATIONS: Final = 5
+_MAX_APPLICATIONS: Final = 5
 
 
 class ReaderState(StrEnum):
@@ -64,15 +63,12 @@ class ReaderState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class InstanceReaders:
-    """A queue instance, its share of a put's messages, and its readers.
+    """A queue instance, its share of a put's messages (0 to 1), and its readers.
 
     Attributes:
-        qmgr: the queue manager that the messages go to.
         queue: the local queue; for an alias, its target.
-        share: 0 to 1.
-        state: whether it has a reader.
         ipprocs: handles open for input, for a shared queue on all members; None = unknown.
-        curdepth: messages on the queue; None = unknown.
+        curdepth: None = unknown.
     """
 
     qmgr: str
@@ -96,7 +92,7 @@ def readers_of(put: PlannedPut) -> list[InstanceReaders]:
 
 
 def readers_at(
-    index: Snapshot, destinations: Iterable[tuple[str, str, float]]
+    snapshot: Snapshot, destinations: Iterable[tuple[str, str, float]]
 ) -> list[InstanceReaders]:
     """Return the readers of each distinct (queue manager, queue, share).
 
@@ -106,34 +102,42 @@ def readers_at(
     for qmgr, name, share in destinations:
         shares[qmgr, name] += share
     # Each lookup scans a table, so fill the cache for all destinations at once.
-    index.lookup(QUEUE_MANAGERS, c.QMGR, (qmgr for qmgr, _ in shares))
-    index.lookup(QUEUES, c.QUEUE, (name for _, name in shares), any_case=True)
+    snapshot.lookup(QUEUE_MANAGERS, c.QMGR, (qmgr for qmgr, _ in shares))
+    snapshot.lookup(QUEUES, c.QUEUE, (name for _, name in shares), any_case=True)
     resolved: dict[tuple[str, str], float] = defaultdict(float)
     for (qmgr, name), share in shares.items():
-        resolved[qmgr, _base_queue(index, qmgr, name)] += share
+        resolved[qmgr, _base_queue(snapshot, qmgr, name)] += share
     names = {name for _, name in resolved}
-    index.lookup(QUEUES, c.QUEUE, names, any_case=True)
-    index.lookup(QUEUE_STATUS, c.QUEUE, names)
-    found = (_instance(index, *key, share) for key, share in sorted(resolved.items()) if share > 0)
+    snapshot.lookup(QUEUES, c.QUEUE, names, any_case=True)
+    snapshot.lookup(QUEUE_STATUS, c.QUEUE, names)
+    found = (
+        _instance_readers(snapshot, *key, share)
+        for key, share in sorted(resolved.items())
+        if share > 0
+    )
     return [x for x in found if x is not None]
 
 
-def _base_queue(index: Snapshot, qmgr: str, name: str) -> str:
-    queue = index.queue(qmgr, name)
+def _base_queue(snapshot: Snapshot, qmgr: str, name: str) -> str:
+    """Return the target of a queue alias, or else the name itself."""
+    queue = snapshot.queue(qmgr, name)
     if queue is None or queue[c.QTYPE] != QueueType.QALIAS or queue[c.TARGTYPE] == TargetType.TOPIC:
         return name
     return str(queue[c.TARGET] or name)
 
 
-def _instance(index: Snapshot, qmgr: str, name: str, share: float) -> InstanceReaders | None:
-    statuses = {x[c.QMGR]: x for x in index.lookup(QUEUE_STATUS, c.QUEUE, [name])}
-    queue: Row = index.queue(qmgr, name) or {}
+def _instance_readers(
+    snapshot: Snapshot, qmgr: str, name: str, share: float
+) -> InstanceReaders | None:
+    """Return whether a queue instance has a reader; None for a queue that MQ itself reads."""
+    statuses = {x[c.QMGR]: x for x in snapshot.lookup(QUEUE_STATUS, c.QUEUE, [name])}
+    queue: Row = snapshot.queue(qmgr, name) or {}
     if name.startswith("SYSTEM.") or queue.get(c.USAGE) == Usage.XMITQ:
         return None
     hosts = {qmgr}
-    if queue.get(c.QSGDISP) == SHARED and (group := index.qmgr(qmgr).get(c.QSGNAME)):
+    if queue.get(c.QSGDISP) == SHARED and (group := snapshot.qmgr(qmgr).get(c.QSGNAME)):
         # Each member of a queue-sharing group counts only its own handles.
-        hosts |= {x[c.QMGR] for x in index.lookup(QUEUE_MANAGERS, c.QSGNAME, [group])}
+        hosts |= {x[c.QMGR] for x in snapshot.lookup(QUEUE_MANAGERS, c.QSGNAME, [group])}
     handles = [statuses.get(x, {}).get(c.IPPROCS) for x in hosts]
     depths = (statuses.get(x, {}).get(c.CURDEPTH) for x in hosts)
     depth = max((x for x in depths if x is not None), default=None)
@@ -169,7 +173,7 @@ def instances_text(state: ReaderState, readers: Iterable[InstanceReaders]) -> st
 
 
 def reader_warnings(readers: Sequence[InstanceReaders], puts: str = "these puts") -> list[str]:
-    """Warn of the instances without a reader."""
+    """Return a warning if some messages go to queue instances without a reader."""
     share = unread_share(readers)
     if not share:
         return []
@@ -177,21 +181,21 @@ def reader_warnings(readers: Sequence[InstanceReaders], puts: str = "these puts"
     return [f"{share:.1%} of {puts} go to an instance without a reader: {instances}"]
 
 
-def reader_notes(index: Snapshot, readers: Sequence[InstanceReaders]) -> list[str]:
-    """Note the instances whose readers are uncertain, and why some may have none."""
+def reader_notes(snapshot: Snapshot, readers: Sequence[InstanceReaders]) -> list[str]:
+    """Return notes on the instances whose readers are uncertain, and on why some have none."""
     if unread_share(readers) is None:
         return []
     notes = []
-    if unknown := instances_text(ReaderState.UNKNOWN, readers):
-        notes.append(f"the readers of {unknown} are unknown; ingest DISPLAY QSTATUS to check")
+    if uncertain := instances_text(ReaderState.UNKNOWN, readers):
+        notes.append(f"the readers of {uncertain} are unknown; ingest DISPLAY QSTATUS to check")
     if triggered := instances_text(ReaderState.TRIGGERED, readers):
         notes.append(f"nothing reads {triggered} now, but a message triggers a reader")
-    findings = applications_near(index, readers)[:_MOST_APPLICATIONS]
+    findings = applications_near(snapshot, readers)[:_MAX_APPLICATIONS]
     return [*notes, *(f"application {x.applname}: {x.detail}" for x in findings)]
 
 
 def applications_near(
-    index: Snapshot, readers: Sequence[InstanceReaders]
+    snapshot: Snapshot, readers: Sequence[InstanceReaders]
 ) -> list[ApplicationFinding]:
     """Return the findings about applications in the clusters of the instances without a reader.
 
@@ -199,21 +203,15 @@ def applications_near(
     """
     hosts = {x.qmgr for x in readers if x.state == ReaderState.NO_READER}
     types = ("APPL", "QMGR", "LOCAL") if hosts else ()
-    statuses = index.lookup(APPLICATION_STATUS, c.STATUS_TYPE, types)
+    statuses = snapshot.lookup(APPLICATION_STATUS, c.STATUS_TYPE, types)
     if not statuses:
         return []
-    clusters = {x[c.CLUSTER] for x in index.lookup(CLUSTER_CHANNELS, c.QMGR, hosts)}
-    channels = index.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
+    clusters = {x[c.CLUSTER] for x in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, hosts)}
+    channels = snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
     members = hosts | {x[c.QMGR] for x in channels}
-    qmgrs = index.lookup(QUEUE_MANAGERS, c.QMGR, members)
+    qmgrs = snapshot.lookup(QUEUE_MANAGERS, c.QMGR, members)
     findings = application_findings([x for x in statuses if x[c.QMGR] in members], channels, qmgrs)
     return [x for x in findings if x.cluster in clusters or not x.cluster]
-
-
-# MERGED queues:
-# Whether a queue takes a message, and what becomes of a message that cannot be put.
-#
-# Source: SEMANTICS 11.
 
 
 XQH_LENGTH: Final = 428
@@ -239,7 +237,7 @@ class Fallback(NamedTuple):
     retry: tuple[str, str] | None = None
 
     def applied_to(self, refusal: Ending) -> Ending:
-        """Return the ending of a message whose put was refused."""
+        """Turn a refused put into the ending that follows, such as dead-lettered or blocking."""
         disposition, queue, channel, why, retry = self
         if retry and refusal.reason in _RETRIED:
             disposition, queue, (channel, why) = Disposition.BLOCKING, "", retry
@@ -257,7 +255,7 @@ def length_limits(values: Iterable[int | None]) -> list[int]:
 
 
 def exceeded(network: Network, row: Row, column: str, amount: int) -> str:
-    """Return an object's MAXDEPTH or MAXMSGL in words if an amount exceeds it, otherwise ''."""
+    """Return an object's MAXDEPTH or MAXMSGL as text if an amount exceeds it, otherwise ''."""
     if (limit := row.get(column)) is not None:
         return f"{column.upper()}({limit})" if amount > limit else ""
     default = int(default_of(QUEUES.name, column))
@@ -330,13 +328,15 @@ def shadowed(network: Network, queue: Row) -> list[Row]:
         return []
     clusters = network.snapshot.clusters
     rows = network.snapshot.lookup(QUEUES, c.QUEUE, [queue[c.QUEUE]])
-    own = clusters(queue[c.QMGR])
-    shared = [x for x in rows if x[c.CLUSTER] in own and x[c.CLUSTER] in clusters(x[c.QMGR])]
+    host_clusters = clusters(queue[c.QMGR])
+    shared = [
+        x for x in rows if x[c.CLUSTER] in host_clusters and x[c.CLUSTER] in clusters(x[c.QMGR])
+    ]
     return [] if any(x[c.QMGR] == queue[c.QMGR] for x in shared) else shared
 
 
 def xmitq_rejection(network: Network, qmgr: str, xmitq: str, length: int) -> Ending | None:
-    """Return the failure of a put to a transmission queue that planning accepted."""
+    """Return the failure of a put to a transmission queue that is full, too small or no XMITQ."""
     if network.queue(qmgr, xmitq).get(c.USAGE) != Usage.NORMAL:
         return rejection(network, qmgr, xmitq, length and length + XQH_LENGTH)
     text = f"transmission queue {xmitq} on {qmgr} has USAGE(NORMAL)"
@@ -347,7 +347,7 @@ def xmitq_rejection(network: Network, qmgr: str, xmitq: str, length: int) -> End
 
 @per_network
 def dead_lettering(network: Network, qmgr: str, channel: str, length: int) -> Fallback:
-    """Return what a channel on this queue manager does with a message that it cannot pass on."""
+    """Return whether a channel dead-letters a message that it cannot put, or blocks on it."""
     name = network.snapshot.qmgr(qmgr).get(c.DEADQ)
     caveats = network.snapshot.caveats.get(qmgr, ())
     if any((x.attribute, x.kind, x.name) == ("USEDLQ", "CHANNEL", channel) for x in caveats):
@@ -356,13 +356,13 @@ def dead_lettering(network: Network, qmgr: str, channel: str, length: int) -> Fa
         why = f"the snapshot shows no DEADQ for {qmgr}"
     elif not name:
         why = f"{qmgr} has no dead-letter queue (DEADQ)"
-    elif not (why := _unusable(network, qmgr, name, length)):
+    elif not (why := _dead_letter_queue_problem(network, qmgr, name, length)):
         return Fallback(Disposition.DEAD_LETTERED, name, retry=_long_retry(network, qmgr, channel))
     return Fallback(Disposition.BLOCKING, "", channel, why)
 
 
 def _long_retry(network: Network, qmgr: str, channel: str) -> tuple[str, str] | None:
-    """Return a receiving channel and its retry settings, if it holds a message for a long time."""
+    """Return (channel, explanation) if its MRRTY and MRTMR retry a put for an hour or more."""
     count, pause = (
         network.attribute(qmgr, "channel", channel, *x) or ""
         for x in (("MRRTY", "10"), ("MRTMR", "1000"))
@@ -387,7 +387,7 @@ def as_nonpersistent(network: Network, ending: Ending) -> Ending:
     return replace(ending, disposition=Disposition.DISCARDED, consequence=why)
 
 
-def _unusable(network: Network, qmgr: str, name: str, length: int) -> str:
+def _dead_letter_queue_problem(network: Network, qmgr: str, name: str, length: int) -> str:
     """Return why a dead-letter queue cannot take a message, or an empty string."""
     queue = network.queue(qmgr, name)
     if not queue:
@@ -401,12 +401,6 @@ def _unusable(network: Network, qmgr: str, name: str, length: int) -> str:
     return f"the dead-letter queue cannot take it: {failure.detail}" if failure else ""
 
 
-# MERGED subscriptions:
-# Which subscriptions a publication is handed to where it comes to.
-#
-# Source: SEMANTICS 9, P19, P39; Hughson's deck, "Cluster Topic Hosts".
-
-
 _ARRIVED: Final = (
     f"{c.SNAPSHOT_ID} string, {c.QMGR} string, {c.OBJECT_NAME} string, {c.IS_LOCAL} boolean"
 )
@@ -414,14 +408,7 @@ _ARRIVED: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Arrival:
-    """A publication at a queue manager.
-
-    Attributes:
-        snapshot_id: the snapshot.
-        qmgr: where it has come to.
-        topic: its topic string.
-        is_local: it was published there.
-    """
+    """A publication to a topic string at one queue manager; `is_local` = it was published there."""
 
     snapshot_id: str
     qmgr: str
@@ -431,14 +418,12 @@ class Arrival:
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """A user subscription that gets a publication.
+    """A subscription on `qmgr` that gets a publication.
 
     Attributes:
-        qmgr: queue manager that holds it.
-        sub_name: its name.
-        topicstr: its topic string, which may have wildcards.
-        dest: destination queue; None = not known.
-        dest_qmgr: destination queue manager; None or blank = its own.
+        topicstr: may have wildcards.
+        dest: destination queue; None = unknown.
+        dest_qmgr: None or blank = the subscription's own queue manager.
     """
 
     qmgr: str
@@ -451,12 +436,9 @@ class Subscription:
 def subscriptions_at(
     arrivals: Iterable[Arrival], topology: TopologyFrames, keep: Materialize
 ) -> dict[Arrival, list[Subscription]]:
-    """The subscriptions by arrival, in order of their names; those without have no key.
+    """Return the subscriptions that get each distinct publication, sorted by name.
 
-    Args:
-        arrivals: distinct.
-        topology: the tables.
-        keep: what to do with frames that several steps read.
+    A publication without a subscriber has no key.
     """
     session = topology.subscriptions.sparkSession
     arrived = frame_from_rows(session, map(astuple, arrivals), _ARRIVED)

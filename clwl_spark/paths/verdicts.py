@@ -27,13 +27,7 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """A verdict, with its reason in one sentence.
-
-    Attributes:
-        verdict: the verdict.
-        summary: the sentence, without the verdict.
-        assumption: what an `ok` takes for granted; blank if nothing.
-    """
+    """A verdict, its reason in one sentence, and what an `ok` assumes (blank if nothing)."""
 
     verdict: Verdict
     summary: str
@@ -41,11 +35,11 @@ class Assessment:
 
     @property
     def sentence(self) -> str:
-        """The line that an answer starts with."""
+        """The verdict and its reason, as the first line of a command's output."""
         return f"{self.verdict.upper()}: {self.summary}"
 
     def to_json(self) -> Row:
-        """The keys that every answer with a verdict has."""
+        """Return the JSON keys that every answer with a verdict has."""
         return {
             "verdict": self.verdict.value,
             "verdict_text": self.summary,
@@ -54,14 +48,14 @@ class Assessment:
 
 
 def verdict_of(endings: Collection[Ending]) -> Verdict:
-    """Return the verdict that the worst of some endings calls for."""
+    """Return HARM if any ending is harmful, else UNKNOWN if any is unknown, else OK."""
     if any(x.is_harm for x in endings):
         return Verdict.HARM
     return Verdict.UNKNOWN if any(x.is_unknown for x in endings) else Verdict.OK
 
 
 def assumption_of(flows: Iterable[Flow]) -> str:
-    """Return the line that says what is assumed about channels, or an empty string."""
+    """Return what flows assume about channel status and channel security, or an empty string."""
     without_status, trusted = set(), set()
     for flow in flows:
         without_status |= flow.assumed
@@ -74,7 +68,7 @@ def assumption_of(flows: Iterable[Flow]) -> str:
 
 
 def assumption_about(names: Iterable[str]) -> str:
-    """Return the line that says that the channels of these queue managers are assumed to run."""
+    """Return the sentence that these queue managers' channels are assumed to run; '' if none."""
     qmgrs = listed(names)
     return qmgrs and f"This assumes that channels run: no channel status of {qmgrs} was ingested."
 
@@ -88,15 +82,15 @@ def assess(flow: Flow, replies: Collection[tuple[Flow, float]] = ()) -> Assessme
     problems, total = flow.problems, sum(flow.endings.values())
     verdict = verdict_of([*problems, *lost])
     if verdict == Verdict.OK:
-        text = _arrival_text(flow) + (", and the replies arrive" if replies else "")
+        text = _describe_arrival(flow) + (", and the replies arrive" if replies else "")
         return Assessment(verdict, f"{text}.", assumption_of([flow, *(x for x, _ in replies)]))
     if verdict_of(problems) != verdict:
-        return Assessment(verdict, _problem_text(lost, total, "replies"))
+        return Assessment(verdict, _describe_worst_ending(lost, total, "replies"))
     if verdict == Verdict.HARM and verdict_of(flow.endings) != verdict:
-        return Assessment(verdict, _problem_text(flow.streamed, total, "STREAMQ copies"))
+        return Assessment(verdict, _describe_worst_ending(flow.streamed, total, "STREAMQ copies"))
     what = "copies" if flow.is_publication else "messages"
-    own = flow.endings if verdict == Verdict.HARM else problems
-    return Assessment(verdict, _problem_text(own, total, what))
+    endings = flow.endings if verdict == Verdict.HARM else problems
+    return Assessment(verdict, _describe_worst_ending(endings, total, what))
 
 
 def percent(share: float) -> str:
@@ -104,18 +98,22 @@ def percent(share: float) -> str:
     return f"{share:.1%}".replace(".0%", "%")
 
 
-def _problem_text(endings: Endings, total: float, what: str) -> str:
+def _describe_worst_ending(endings: Endings, total: float, subject: str) -> str:
+    """Return the sentence for the worst ending and its share of `total`, such as of "replies"."""
     worst, share = ranked(endings)[0]
     if worst.is_unknown:
-        return f"cannot confirm that the {what} arrive: {worst.detail}."
+        return f"cannot confirm that the {subject} arrive: {worst.detail}."
     lost = sum(y for x, y in endings.items() if x.is_harm)
-    part = f"{percent(share / total)} of the {what}"
+    part = f"{percent(share / total)} of the {subject}"
     if lost > share:
-        part = f"{percent(lost / total)} of the {what} do not arrive, and {percent(share / total)}"
+        part = (
+            f"{percent(lost / total)} of the {subject} do not arrive, and {percent(share / total)}"
+        )
     return f"{part} are {worst.phrase}: {worst.detail}."
 
 
-def _arrival_text(flow: Flow) -> str:
+def _describe_arrival(flow: Flow) -> str:
+    """Return the clause that says where the messages of a flow without problems arrive."""
     arrived = [x for x in flow.endings if x.has_arrived]
     if not arrived:
         return "the publication is accepted, but no subscription in the snapshot matches it"

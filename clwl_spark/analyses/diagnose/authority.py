@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
 from typing import Any, Final
 
 from clwl_spark.checks.findings import Depth, Finding, Impact
@@ -13,12 +12,13 @@ from clwl_spark.mq.evidence.error_logs import LogEvent, time_text
 
 NOT_AUTHORIZED: Final = 2035
 
-_QUIET: Final = timedelta(hours=2)
-_OF_MESSAGES: Final = frozenset(
+# The permissions that applications need to send and receive messages.
+_MESSAGING: Final = frozenset(
     "connect put get browse pub sub resume passid passall setid setall altusr".split()  # noqa: SIM905
 )
-_OF_TOOLS: Final = ("SYSTEM.ADMIN.COMMAND.", "SYSTEM.MQEXPLORER.", "SYSTEM.MQSC.", "SYSTEM.REST.")
-_SHOWN: Final = 3
+# The queues of administration and monitoring tools.
+_TOOLING: Final = ("SYSTEM.ADMIN.COMMAND.", "SYSTEM.MQEXPLORER.", "SYSTEM.MQSC.", "SYSTEM.REST.")
+_MAX_OBJECTS_LISTED: Final = 3
 _GROUP_NOTE: Final = (
     " On AIX and Linux, PRINCIPAL grants it to the user's primary group by default."
 )
@@ -28,25 +28,17 @@ _Key = tuple[str, str, str, str]
 
 
 def denial(qmgr: str, name: str, user: str = "") -> tuple[str, ...]:
-    """Return the subject of a 2035. The name is '' for a connection, and * if it is unknown."""
+    """Return the subject that merges 2035 findings. `name` is '' for a connect, * if unknown."""
     return "denied", qmgr, name, user
 
 
-def is_long_before(time: str, log_end: str) -> bool:
-    """Return whether a log goes on for hours after a failure, so that it may be over."""
-    try:
-        return datetime.fromisoformat(log_end[:19]) - datetime.fromisoformat(time[:19]) > _QUIET
-    except (ValueError, TypeError):
-        return False
-
-
 def authority_findings(
-    events: Iterable[LogEvent], log_end: Callable[[LogEvent], str]
+    events: Iterable[LogEvent], is_old: Callable[[LogEvent], bool]
 ) -> Iterator[Finding]:
-    """Yield a finding for each user and what was denied to it."""
-    for (qmgr, kind, user, name), group in _grouped(events).items():
-        own = [x for x in group if x.meaning.kind == group[0].meaning.kind]
-        latest = max(own, key=lambda x: x.order)
+    """Yield a finding for each user and what was denied to it. An old denial is only suspected."""
+    for (qmgr, kind, user, name), group in _group_by_cause(events).items():
+        alike = [x for x in group if x.meaning.kind == group[0].meaning.kind]
+        latest = max(alike, key=lambda x: x.order)
         values = {key: value for x in (*reversed(group), latest) for key, value in x.values.items()}
         values |= {"qmgr": qmgr, "name": user}
         meaning, channel = latest.meaning, values.get("channel", "")
@@ -68,16 +60,16 @@ def authority_findings(
             depth=Depth.ERROR,
         )
         if meaning.kind == "not-authorized":
-            found = _with_grants(found, user, own)
+            found = _with_grants(found, user, alike)
         elif kind == "chlauth":
-            found = replace(found, confirm=_runcheck(values) or found.confirm)
+            found = replace(found, confirm=_runcheck_command(values) or found.confirm)
         if found.impact == Impact.RISK:
             yield found
             continue
         time = latest.order[0]
         if not time:
             found = replace(found, impact=Impact.SUSPECTED, established=False)
-        elif is_long_before(time, log_end(latest)):
+        elif is_old(latest):
             summary = f"{found.summary} The log shows no such entry after {time_text(time)}."
             found = replace(found, summary=summary, impact=Impact.SUSPECTED, established=False)
         users = {"", user, values.get("login", "")}
@@ -88,7 +80,7 @@ def authority_findings(
         yield replace(found, subjects=() if user else links, explains=(*denials, *links))
 
 
-def _grouped(events: Iterable[LogEvent]) -> dict[_Key, list[LogEvent]]:
+def _group_by_cause(events: Iterable[LogEvent]) -> dict[_Key, list[LogEvent]]:
     """Group the entries by cause. MQ writes up to three for one rejected connection."""
     groups: dict[_Key, list[LogEvent]] = defaultdict(list)
     connects: dict[tuple[str, ...], _Key] = {}
@@ -96,12 +88,12 @@ def _grouped(events: Iterable[LogEvent]) -> dict[_Key, list[LogEvent]]:
     for x in sorted(ordered, key=lambda x: x.message_id[:7] in ("AMQ9557", "AMQ5540")):
         kind, get = x.meaning.kind, x.values.get
         user, name = get("name", ""), get("channel" if kind == "chlauth" else "queue", "")
-        if kind == "not-authorized" and _is_of_tool(x):
+        if kind == "not-authorized" and _affects_only_tools(x):
             kind, name = "tool-not-authorized", ""
         key = (x.qmgr, kind, user, name)
         if kind == "user-rejected":
-            known = (connects.get((x.qmgr, y)) for y in (get("login"), user) if y)
-            key = next(filter(None, known), key)
+            earlier = (connects.get((x.qmgr, y)) for y in (get("login"), user) if y)
+            key = next(filter(None, earlier), key)
         elif kind == "password-missing" and not user:
             key = connects.get((x.qmgr, kind, x.order[0][:16]), key)
         elif kind.startswith("password") or "connect" in _permissions(x):
@@ -112,76 +104,81 @@ def _grouped(events: Iterable[LogEvent]) -> dict[_Key, list[LogEvent]]:
 
 
 def _permissions(event: LogEvent) -> set[str]:
+    """Return the permissions that a log entry reports as missing."""
     return set(filter(None, event.values.get("permissions", "").split("/")))
 
 
-def _is_of_tool(event: LogEvent) -> bool:
-    """Detect a denial that stops an administration or monitoring tool, but no message."""
-    asked = _permissions(event)
+def _affects_only_tools(event: LogEvent) -> bool:
+    """Return whether a denial stops an administration or monitoring tool, but no message."""
+    missing = _permissions(event)
     # JMS inquires about the queue manager and its queues, and fails if it may not.
-    is_administration = bool(asked) and asked.isdisjoint(_OF_MESSAGES) and asked != {"inq"}
-    return is_administration or event.values.get("queue", "").startswith(_OF_TOOLS)
+    is_administration = bool(missing) and missing.isdisjoint(_MESSAGING) and missing != {"inq"}
+    return is_administration or event.values.get("queue", "").startswith(_TOOLING)
 
 
 def _with_grants(found: Finding, user: str, events: Sequence[LogEvent]) -> Finding:
-    """Name the missing permissions, and the commands that grant only those."""
+    """Return a finding with the missing permissions, and the commands that grant only those."""
     missing: dict[tuple[str, str], set[str]] = defaultdict(set)
     # Old entries do not state the object's type.
     types = {x.values.get("queue", ""): x.values["type"] for x in events if "type" in x.values}
     for x in events:
         name = x.values.get("queue", "")
         missing[name, x.values.get("type") or types.get(name, "")] |= _permissions(x)
-    shown = sorted(missing)[:_SHOWN]
+    objects = sorted(missing)[:_MAX_OBJECTS_LISTED]
     lacks = "; ".join(
         f"{', '.join(sorted(missing[name, kind])).upper()} authority for ".lstrip()
         + (f"{'queue manager ' * (kind == 'qmgr')}{name}" if name else "an object")
-        for name, kind in shown
+        for name, kind in objects
     )
-    if more := len(missing) - len(shown):
+    if more := len(missing) - len(objects):
         lacks += f"; and authority for {more:,} more"
     summary = f"{f'User {user}' if user else 'A user'} lacks {lacks}, so its calls fail with 2035."
-    asked, (name, kind) = set[str]().union(*missing.values()), shown[0]
-    grants = " and ".join(_grant(user, *x, missing[x]) for x in shown)
+    requested, (name, kind) = set[str]().union(*missing.values()), objects[0]
+    grants = " and ".join(_grant_command(user, *x, missing[x]) for x in objects)
     fix = f"If the access is intended, run {grants}."
-    if name.startswith("SYSTEM.CLUSTER.TRANSMIT.") and "put" in asked:
+    if name.startswith("SYSTEM.CLUSTER.TRANSMIT.") and "put" in requested:
         fix = (
             "Authority for this queue would allow puts to every queue in the cluster. Instead, "
             "define a local alias for the cluster queue, make the application open it, and run "
-            f"{_grant(user, '', 'queue', asked)} for the alias."
+            f"{_grant_command(user, '', 'queue', requested)} for the alias."
         )
     elif name == "SYSTEM.BASE.TOPIC":
         fix = (
             "Authority for this topic would cover the whole topic tree. Instead, define a topic "
-            f"object for the application's topic string, and run {_grant(user, '', kind, asked)}."
+            "object for the application's topic string, and run "
+            f"{_grant_command(user, '', kind, requested)}."
         )
     impact = found.impact
     if found.kind == "tool-not-authorized":
         impact = Impact.RISK
         summary += " This affects administration or monitoring, not messages."
-    elif asked == {"inq"}:
+    elif requested == {"inq"}:
         impact = Impact.SUSPECTED
         summary += " This stops a JMS application, but it may be only a monitoring tool."
-    elif not asked:
+    elif not requested:
         impact = Impact.SUSPECTED
         fix += " The EXPLANATION of the entry lists the permissions."
-    confirm = commands.display("ENTAUTH", PRINCIPAL=user or ..., **_target("OBJNAME", name, kind))
+    confirm = commands.display(
+        "ENTAUTH", PRINCIPAL=user or ..., **_name_and_type("OBJNAME", name, kind)
+    )
     return replace(found, summary=summary, fix=fix + _GROUP_NOTE, impact=impact, confirm=confirm)
 
 
-def _target(keyword: str, name: str, kind: str) -> dict[str, Any]:
+def _name_and_type(keyword: str, name: str, kind: str) -> dict[str, Any]:
+    """Return the MQSC parameters that name an object and its type in an authority command."""
     return {keyword: None if kind == "qmgr" else name or ..., "OBJTYPE": kind.upper() or ...}
 
 
-def _grant(user: str, name: str, kind: str, permissions: set[str]) -> str:
+def _grant_command(user: str, name: str, kind: str, permissions: set[str]) -> str:
     added = sorted(x.upper() for x in permissions)
-    attributes = _target("PROFILE", name, kind) | {
+    attributes = _name_and_type("PROFILE", name, kind) | {
         "PRINCIPAL": user or ...,
         "AUTHADD": added or ...,
     }
     return commands.command("SET", "AUTHREC", None, **attributes)
 
 
-def _runcheck(values: dict[str, str]) -> str:
+def _runcheck_command(values: dict[str, str]) -> str:
     """Build the command that shows the CHLAUTH rule that matched."""
     if not (values.get("channel") and values.get("host")):
         return ""

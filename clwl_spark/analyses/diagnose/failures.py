@@ -1,4 +1,4 @@
-"""Explain observed failures: failed calls, dead letters and waiting messages."""
+"""Explain observed failures: failed MQ calls, dead letters and waiting messages."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from dataclasses import replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from clwl_spark.analyses.diagnose.authority import NOT_AUTHORIZED, denial, is_long_before
+from clwl_spark.analyses.diagnose.authority import NOT_AUTHORIZED, denial
+from clwl_spark.analyses.diagnose.logs import is_long_before
 from clwl_spark.checks.findings import Depth, Finding, Impact, sentence
 from clwl_spark.mq import commands
 from clwl_spark.mq.evidence.browsed import BrowsedMessages
@@ -18,10 +19,6 @@ from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
 from clwl_spark.paths.model import Put
 
-# MERGED failures:
-# Explain failures that were observed: dead letters, waiting messages and reason codes.
-
-
 if TYPE_CHECKING:
     from clwl_spark.paths.engine import Paths
     from clwl_spark.paths.flows import Flow
@@ -29,17 +26,15 @@ if TYPE_CHECKING:
 
 _GENERATED: Final = re.compile(r"(?:AMQ|CSQ)\..*|.*(?=[0-9]*[A-F])[0-9A-F]{16}")
 """MQ completes the name of a dynamic queue with 16 hexadecimal digits."""
-_GONE: Final = (Reason.UNKNOWN_OBJECT_NAME, 2052)
+_QUEUE_GONE: Final = (Reason.UNKNOWN_OBJECT_NAME, 2052)
 
 
 class Failure(NamedTuple):
-    """Messages of one put that did not arrive.
+    """A number of messages of one put that did not arrive, and where they were seen.
 
     Attributes:
         put: the put that failed, which a retry repeats. Its queue manager can be unknown.
         reason: the reason code; None if the messages wait on a transmission queue.
-        messages: how many.
-        evidence: where they were seen.
         queue: the dead-letter or transmission queue; None if an application's put was refused.
         channel: the channel that they wait for, if it is known.
     """
@@ -53,7 +48,7 @@ class Failure(NamedTuple):
 
 
 def browsed_failures(browsed: BrowsedMessages) -> Iterator[Failure]:
-    """Yield one failure for each destination and reason."""
+    """Yield one failure for each destination and reason among browsed messages."""
     for x, group in browsed.groups.items():
         # Most reasons arise at the destination, so that is where the dead-letter queue is.
         is_elsewhere = x.reason in (
@@ -73,25 +68,27 @@ def failure_findings(failures: Sequence[Failure], paths: Paths | None) -> Iterat
     combined: dict[tuple[object, ...], Failure] = {}
     for x in failures:
         put = x.put
-        if _is_dynamic(x):  # Each requester has its own queue, but the cause is the same.
+        # Each requester has its own queue, but the cause is the same.
+        if _is_deleted_dynamic_queue(x):
             put = replace(put, object_name=put.object_name[:-16])
         first = combined.setdefault(key := (put, x.reason, x.queue), x._replace(messages=0))
         combined[key] = first._replace(messages=first.messages + x.messages)
-    known = paths.network.defined if paths else ()
-    puts = [x.put for x in combined.values() if x.put.qmgr in known and x.put.object_name]
+    defined = paths.network.defined if paths else ()
+    puts = [x.put for x in combined.values() if x.put.qmgr in defined and x.put.object_name]
     flows = paths.flows(puts) if paths else {}
     for x in combined.values():
-        found = _waiting(x) if x.reason is None else _failed(x, x.reason)
-        if paths and x.put in flows and not _is_dynamic(x):
+        found = _waiting_finding(x) if x.reason is None else _failed_put_finding(x, x.reason)
+        if paths and x.put in flows and not _is_deleted_dynamic_queue(x):
             found = with_definitions(found, x, paths.network, flows[x.put])
         yield found
 
 
-def _is_dynamic(failure: Failure) -> bool:
-    return failure.reason in _GONE and bool(_GENERATED.fullmatch(failure.put.object_name))
+def _is_deleted_dynamic_queue(failure: Failure) -> bool:
+    return failure.reason in _QUEUE_GONE and bool(_GENERATED.fullmatch(failure.put.object_name))
 
 
-def _waiting(failure: Failure) -> Finding:
+def _waiting_finding(failure: Failure) -> Finding:
+    """Build the finding for messages that were seen on a transmission queue."""
     put, channel = failure.put, failure.channel
     count = "1 message" if failure.messages == 1 else f"{failure.messages:,} messages"
     return Finding(
@@ -111,7 +108,8 @@ def _waiting(failure: Failure) -> Finding:
     )
 
 
-def _failed(failure: Failure, code: int) -> Finding:
+def _failed_put_finding(failure: Failure, code: int) -> Finding:
+    """Build the finding for messages that were refused or dead-lettered with a reason code."""
     put, reason, is_one = failure.put, reason_code(code), failure.messages == 1
     name, is_denied = put.object_name, code == NOT_AUTHORIZED
     if failure.queue is None:
@@ -121,7 +119,7 @@ def _failed(failure: Failure, code: int) -> Finding:
         count, verb = ("1 message", "was") if is_one else (f"{failure.messages:,} messages", "were")
         summary = f"{count} for {put.target} {verb} dead-lettered with {reason}."
     fix = fill(reason.fix, {"queue": name})
-    if _is_dynamic(failure):
+    if _is_deleted_dynamic_queue(failure):
         summary += " The name is that of a dynamic queue, which was deleted before the reply came."
         fix = (
             "Make the requester wait longer, or give its replies an expiry or a permanent queue. "
@@ -151,10 +149,7 @@ def _failed(failure: Failure, code: int) -> Finding:
 def with_definitions(found: Finding, failure: Failure, network: Network, flow: Flow) -> Finding:
     """Repeat the put in the snapshot, to find the fault and the outcome of a retry."""
     # Without definitions, a diagnosis must not import the path engine.
-    from clwl_spark.checks.dead_ends import (  # noqa: PLC0415
-        ending_finding,
-        spelling_hint,
-    )
+    from clwl_spark.checks.dead_ends import ending_finding, spelling_hint  # noqa: PLC0415
 
     harms = [x for x in flow.problems if x.is_harm]
     if same := next((x for x in harms if x.reason == (failure.reason or 0)), None):
@@ -205,16 +200,8 @@ def _can_be_checked(reason: int, network: Network, flow: Flow) -> bool:
     return reason in REASON_TEXTS and "TOO_BIG" not in REASON_TEXTS[reason]
 
 
-# MERGED calls:
-# Explain the MQ calls that failed in applications.
-
-
-if TYPE_CHECKING:
-    from clwl_spark.paths.engine import Paths
-    from clwl_spark.paths.network import Network
-
 _WRONG_QMGR, _NO_LISTENER, _UNKNOWN_CHANNEL = 2058, 2538, 2540
-_PASSING: Final = (2003, 2009, 2161, 2162, 2202, 2203)
+_TRANSIENT_REASONS: Final = (2003, 2009, 2161, 2162, 2202, 2203)
 """Reasons after which an application normally reconnects or retries."""
 _ACTIONS: Final = {
     "connect": "connect",
@@ -228,35 +215,37 @@ _ACTIONS: Final = {
 def call_findings(calls: FailedCalls, paths: Paths | None) -> Iterator[Finding]:
     """Yield a finding for each distinct call, checked against the definitions if there are any."""
     # Applications often log the bare reason, and then the exception with the names.
-    named = {(y.source, x.reason) for x, y in calls.groups.items() if not _is_bare(x, y)}
-    for call, seen in calls.groups.items():
-        if _is_bare(call, seen) and (seen.source, call.reason) in named:
+    detailed = {(y.source, x.reason) for x, y in calls.groups.items() if not _has_only_reason(x, y)}
+    for call, occurrences in calls.groups.items():
+        if _has_only_reason(call, occurrences) and (occurrences.source, call.reason) in detailed:
             continue
-        found = _finding(call, _evidence(call, seen))
-        found = replace(found, entries=seen.total)
-        is_old = is_long_before(seen.time, calls.latest[seen.source])
+        found = _call_finding(call, _call_evidence(call, occurrences))
+        found = replace(found, entries=occurrences.total)
+        is_old = is_long_before(occurrences.time, calls.latest[occurrences.source])
         is_named = call.name or call.channel or call.user
-        if seen.time and is_named and not is_old and call.reason not in _PASSING:
+        if occurrences.time and is_named and not is_old and call.reason not in _TRANSIENT_REASONS:
             found = replace(found, impact=Impact.HARM)
         if paths:
-            found = _compared(found, call, paths)
+            found = _check_against_definitions(found, call, paths)
         if is_old:
-            note = f"The log shows no such failure after {seen.time[:19]}."
+            note = f"The log shows no such failure after {occurrences.time[:19]}."
             found = replace(found, summary=f"{found.summary} {note}")
         yield found
 
 
 def reason_finding(call: Call, paths: Paths | None) -> Finding:
     """Explain a reason code that the user specified without a complete put."""
-    found = _finding(call, Evidence("", 0, f"reason {call.reason}, as you specified"))
-    return _compared(found, call, paths) if paths else found
+    found = _call_finding(call, Evidence("", 0, f"reason {call.reason}, as you specified"))
+    return _check_against_definitions(found, call, paths) if paths else found
 
 
-def _is_bare(call: Call, seen: Occurrences) -> bool:
-    return call == Call(call.reason, qmgr=seen.source.qmgr)
+def _has_only_reason(call: Call, occurrences: Occurrences) -> bool:
+    """Return whether a logged call has a reason code, but no verb, object, channel or user."""
+    return call == Call(call.reason, qmgr=occurrences.source.qmgr)
 
 
-def _evidence(call: Call, seen: Occurrences) -> Evidence:
+def _call_evidence(call: Call, occurrences: Occurrences) -> Evidence:
+    """Return the file, line and details of a failed call as evidence."""
     fields = {
         "call": call.verb,
         "reason": call.reason,
@@ -265,13 +254,14 @@ def _evidence(call: Call, seen: Occurrences) -> Evidence:
         "channel": call.channel,
         "host": call.host,
         "user": call.user,
-        "last at": seen.time[:19],
+        "last at": occurrences.time[:19],
     }
     text = ", ".join(f"{label} {value}" for label, value in fields.items() if value)
-    return Evidence(seen.source.file, seen.line, text)
+    return Evidence(occurrences.source.file, occurrences.line, text)
 
 
-def _finding(call: Call, evidence: Evidence) -> Finding:
+def _call_finding(call: Call, evidence: Evidence) -> Finding:
+    """Build the finding for a failed MQ call, from its reason code and names only."""
     reason, cause = reason_code(call.reason), client_cause(call.cause)
     values = {"queue": call.name, "qmgr": call.qmgr, "channel": call.channel, "host": call.host}
     action = _ACTIONS.get(call.verb, "use")
@@ -314,6 +304,7 @@ def _finding(call: Call, evidence: Evidence) -> Finding:
 
 
 def _authority_fix(call: Call) -> str:
+    """Return the advice for a call that failed with 2035."""
     if call.racf:
         resource, kind, access = call.racf
         return (
@@ -341,15 +332,15 @@ def _authority_fix(call: Call) -> str:
     return f"{log} If it is this queue and the access is intended, run {grant}."
 
 
-def _compared(found: Finding, call: Call, paths: Paths) -> Finding:
-    """Add what the definitions show. They never make a call more certain than its evidence."""
+def _check_against_definitions(found: Finding, call: Call, paths: Paths) -> Finding:
+    """Add what the definitions show about a failed call. They never make it more certain."""
     network = paths.network
-    qmgr = call.qmgr or _only_candidate(call, network)
+    qmgr = call.qmgr or _infer_qmgr(call, network)
     if note := _connection_note(call, qmgr, network):
         return replace(found, summary=f"{found.summary} {note}")
     if qmgr not in network.defined or not call.name or call.verb not in ("put", "open", ""):
         return found
-    if call.reason == NOT_AUTHORIZED or call.reason in _PASSING:
+    if call.reason == NOT_AUTHORIZED or call.reason in _TRANSIENT_REASONS:
         return found
     kind = ObjectType.TOPIC if call.is_topic else ObjectType.QUEUE
     put = Put(qmgr, call.name, call.object_qmgr, object_type=kind.value)
@@ -368,7 +359,7 @@ def _compared(found: Finding, call: Call, paths: Paths) -> Finding:
     )
 
 
-def _only_candidate(call: Call, network: Network) -> str:
+def _infer_qmgr(call: Call, network: Network) -> str:
     """Return the only queue manager that the call can have been made on, or ''."""
     names = [*network.defined]
     if len(names) > 1 and call.name and call.reason != Reason.UNKNOWN_OBJECT_NAME:
@@ -378,7 +369,7 @@ def _only_candidate(call: Call, network: Network) -> str:
 
 
 def _connection_note(call: Call, qmgr: str, network: Network) -> str:
-    """Compare the names and the port that a client used with those that are defined."""
+    """Return a sentence if a client's queue manager, channel or port is not a defined one."""
     from clwl_spark.tables import LISTENERS  # noqa: PLC0415
     from clwl_spark.tables import columns as c  # noqa: PLC0415
 

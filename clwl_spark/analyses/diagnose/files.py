@@ -1,4 +1,4 @@
-"""The one way in for evidence: unwrap each file, classify all its text, and record its source."""
+"""Read evidence: unpack each file, classify all its text, and record its source."""
 
 import re
 import shutil
@@ -57,19 +57,16 @@ _QMGR_FOLDER: Final = re.compile(r"qmgrs[/\\]([\w.!%]+)[/\\]errors[/\\]")
 
 @dataclass(slots=True)
 class EvidenceFiles:
-    """What some files contain.
+    """The evidence in some files, sorted by kind.
 
     Attributes:
         damage: the files and entries that could not be read.
         skipped: the files that have nothing to do with a diagnosis.
-        logs: the error logs.
         browsed: the output of amqsbcg and dmpmqmsg.
-        calls: the failed calls of applications.
         readings: definitions and DISPLAY output.
         guessed: the names that were made up for definitions that name no queue manager.
         traffic: the names and paths of files and Delta tables that may be traffic. They are unread.
-        count: the number of files.
-        recognized: the number of those with logs, browsed messages or application errors.
+        recognized: how many of the `count` files have logs, browsed messages or failed calls.
     """
 
     damage: Damage = field(default_factory=Damage)
@@ -115,14 +112,14 @@ def evidence_files(
     Raises:
         InputError: a path does not exist, or a file exceeds a limit.
     """
-    named = [x for x in paths if str(x) != STANDARD_INPUT]
-    if missing := next((x for x in named if not x.exists()), None):
+    files = [x for x in paths if str(x) != STANDARD_INPUT]
+    if missing := next((x for x in files if not x.exists()), None):
         raise InputError(f"no such file or folder: {missing}")
     with TemporaryDirectory(prefix="clwl-diagnose-") as folder:
         sorter = _Sorter(EvidenceFiles(), Path(folder), observer, encoding)
-        if named:
-            sorter.add_paths(named)
-        if len(named) < len(paths):
+        if files:
+            sorter.add_paths(files)
+        if len(files) < len(paths):
             sorter.add_standard_input()
         for name, content in uploads:
             sorter.add_upload(name, content)
@@ -131,6 +128,8 @@ def evidence_files(
 
 @dataclass(slots=True)
 class _Sorter:
+    """Passes each file's text to the readers that recognize it, and collects the results."""
+
     found: EvidenceFiles
     folder: Path
     observer: str | None
@@ -140,6 +139,7 @@ class _Sorter:
     sources: Sources = field(default_factory=lambda: Sources((), ""))
 
     def add_paths(self, paths: Sequence[Path]) -> None:
+        """Read files and folders. Delta tables among them are noted as traffic."""
         self.sources = definitions_in(paths, self.observer, self.encoding)
         for x in self.sources.passed:
             self.found.damage.add(x.file, 0, f"skipped, because it is {x.why}")
@@ -155,17 +155,19 @@ class _Sorter:
             self._add_path(path, str(path))
 
     def add_standard_input(self) -> None:
+        """Read the evidence on standard input, which can be an archive."""
         head = sys.stdin.buffer.read(_BLOCK)
         if container_of(head):  # An archive is not read in order, so it needs a copy.
-            self._add_path(self._copy(head, sys.stdin.buffer), "standard input")
+            self._add_path(self._copy_to_temporary_file(head, sys.stdin.buffer), "standard input")
         else:
-            self._add(head, sys.stdin.buffer, "standard input", None)
+            self._add_stream(head, sys.stdin.buffer, "standard input", None)
 
     def add_upload(self, name: str, content: bytes) -> None:
-        self._add_path(self._copy(content, BytesIO()), name)
+        """Read the evidence in an uploaded file's content."""
+        self._add_path(self._copy_to_temporary_file(content, BytesIO()), name)
 
     def finished(self, member: Sequence[str]) -> EvidenceFiles:
-        """Name the queue manager of pasted output, which is better than rejecting it."""
+        """Return the evidence, after guessing the queue manager of output that names none."""
         found = self.found
         logged = {x.qmgr for x in found.logs.ends if x.qmgr}
         found.readings = Owners(found.readings).infer(self.observer, parse_members(member)).readings
@@ -179,13 +181,14 @@ class _Sorter:
             qmgr = re.sub(r"[^A-Za-z0-9_]", "_", Path(source).name.partition(".")[0])[:48] or "_"
             if len(logged) == len(unnamed) == 1:
                 qmgr = min(logged)
-            found.readings[at] = _configuration(self.unnamed[source], source, qmgr)
+            found.readings[at] = _read_configuration(self.unnamed[source], source, qmgr)
             found.guessed.add(qmgr)
             problem = f"it names no queue manager, so it was read as {qmgr}; use --observer NAME"
             found.damage.add(source, 0, problem)
         return found
 
     def _add_path(self, path: Path, source: str) -> None:
+        """Read a file or each member of an archive, and record errors as damage."""
         try:
             with path.open("rb") as file:
                 for name, stream in members(file, source):
@@ -193,22 +196,23 @@ class _Sorter:
                         self.found.damage.add(name, 0, "skipped, because it is a link or a device")
                     else:
                         own_path = path if stream is file else None
-                        self._add(stream.read(_BLOCK), stream, name, own_path)
+                        self._add_stream(stream.read(_BLOCK), stream, name, own_path)
         except (ArchiveError, OSError) as error:
             self.found.damage.add(source, 0, str(error))
 
-    def _copy(self, head: bytes, rest: IO[bytes]) -> Path:
+    def _copy_to_temporary_file(self, head: bytes, rest: IO[bytes]) -> Path:
         with NamedTemporaryFile(dir=self.folder, delete=False) as copy:
             copy.write(head)
             shutil.copyfileobj(rest, copy)
         return Path(copy.name)
 
-    def _add(self, head: bytes, rest: IO[bytes], name: str, path: Path | None) -> None:
+    def _add_stream(self, head: bytes, rest: IO[bytes], name: str, path: Path | None) -> None:
+        """Read one file as evidence or definitions, or else note it as traffic or unrecognized."""
         text, lower = decode(head, self.encoding), name.lower()
         is_evidence = log_entries.is_log(text) or browsed.is_browsed(text)
         if not is_evidence and path is None:  # It may be traffic, which is read from a file.
-            with (copy := self._copy(head, rest)).open("rb") as file:
-                self._add(file.read(_BLOCK), file, name, copy)
+            with (copy := self._copy_to_temporary_file(head, rest)).open("rb") as file:
+                self._add_stream(file.read(_BLOCK), file, name, copy)
             return
         self.found.count += 1
         if not text.strip():  # MQ creates AMQERR02.LOG and AMQERR03.LOG empty.
@@ -238,17 +242,17 @@ class _Sorter:
             self.found.traffic.append((name, path))
 
     def _classify(self, blocks: Iterator[str], name: str, *, is_configuration: bool) -> bool:
-        """Give each part of a text to every reader that finds something in it."""
+        """Pass each part of a text to the readers, and return whether any recognized something."""
         folder = _QMGR_FOLDER.search(name)
         # In the name of a queue manager's folder, MQ writes ! for a period.
         qmgr = folder[1].replace("!", ".") if folder else observer_of(self.observer, name)
         unwrapper = envelopes.Unwrapper(Source(name, qmgr=qmgr or ""), self.found.damage)
         line, is_recognized, definitions = 1, False, _Definitions(name)
         try:
-            for block in _pieces(blocks, name):
+            for block in _split_between_entries(blocks, name):
                 # Text from a web page has non-breaking spaces.
                 passages = unwrapper.passages(block.replace("\xa0", " "), line)
-                others = [self._read(x) for x in passages]
+                others = [self._read_passage(x) for x in passages]
                 is_recognized |= any(x for x, _ in others)
                 is_configuration = is_configuration or any(_has_configuration(x) for _, x in others)
                 if is_configuration and unwrapper.is_export:
@@ -262,15 +266,15 @@ class _Sorter:
             self.found.browsed.finish()
             self.found.recognized += is_recognized
         if text := "".join(definitions.parts):
-            how = replace(self.sources, observer=self.observer, parse=_configuration)
+            how = replace(self.sources, observer=self.observer, parse=_read_configuration)
             readings = read_text(text, name, how)
             if readings[0].error:
                 self.unnamed[name] = text
             self.found.readings += readings
         return is_recognized or bool(text)
 
-    def _read(self, passage: Passage) -> tuple[bool, str]:
-        """Return whether a passage is evidence, and the text that may hold definitions too."""
+    def _read_passage(self, passage: Passage) -> tuple[bool, str]:
+        """Read a passage. Return whether it is evidence, and the text that may have definitions."""
         found, text = self.found, passage.text
         if text.count("\n", 0, 1 << 14) > 1 and not _NO_LOG_LINE.search(text):
             found.logs.read(passage)  # Searching it for other evidence would take as long again.
@@ -301,6 +305,7 @@ class _Definitions:
     size: int = 0
 
     def add(self, text: str, line: int) -> None:
+        """Append text that starts at a line number, and fail if the file exceeds the limits."""
         self.parts.append(text if self.parts else "\n" * (line - 1) + text)
         self.size += len(text)
         if self.size > limits.DUMP_BYTES or line + text.count("\n") > limits.DUMP_LINES:
@@ -310,11 +315,11 @@ class _Definitions:
             )
 
 
-def _pieces(blocks: Iterator[str], name: str) -> Iterator[str]:
-    """Cut a text where no log entry or row is divided. An export is kept whole if possible."""
+def _split_between_entries(blocks: Iterator[str], name: str) -> Iterator[str]:
+    """Cut a text into chunks that divide no log entry or row. An export stays whole if possible."""
     text = next(blocks)
     if envelopes.is_wrapped(text):
-        yield from _export_pieces(chain([text], blocks), name)
+        yield from _split_export(chain([text], blocks), name)
         return
     for block in blocks:
         cut = log_entries.last_entry_start(text)
@@ -323,7 +328,8 @@ def _pieces(blocks: Iterator[str], name: str) -> Iterator[str]:
     yield text
 
 
-def _export_pieces(blocks: Iterable[str], name: str) -> Iterator[str]:
+def _split_export(blocks: Iterable[str], name: str) -> Iterator[str]:
+    """Cut a CSV or JSON export of logs into chunks within the size limit, not inside a cell."""
     parts: list[str] = []
     size = quotes = 0
     is_table = is_document = None
@@ -349,17 +355,20 @@ def _export_pieces(blocks: Iterable[str], name: str) -> Iterator[str]:
 
 
 def _has_configuration(text: str) -> bool:
+    """Return whether a text has a line that looks like MQSC or DISPLAY output."""
     return any(x.search(f"\n{text}") for x in _CONFIGURATION)
 
 
 def _reads_as_configuration(text: str, name: str) -> bool:
+    """Return whether the ingest parser recognizes a text, such as a qm.ini or a REST response."""
     if '"commandResponse"' in text:
         return True
     probe = read_states(text, name)
     return bool(probe.states or probe.ini or probe.error or probe.needless)
 
 
-def _configuration(text: str, name: str, observer: str | None) -> FileReading:
+def _read_configuration(text: str, name: str, observer: str | None) -> FileReading:
+    """Parse definitions as ingest does, without rejecting the log entries among them."""
     reading = read_states(text, name, observer)
     return replace(
         reading, rejects=tuple(x for x in reading.rejects if not log_entries.is_log(x.text))

@@ -32,7 +32,7 @@ _RETRY: Final = timedelta(minutes=30)
 _QUIET: Final = timedelta(hours=2)
 """By default, a channel that still fails does so every 20 minutes."""
 _CLIENT: Final = re.compile(r"SVRCON|SRVCON|CLIENT|CLNT", re.IGNORECASE)
-_OF_ADDRESS: Final = ("unreachable", "unknown-host")
+_ADDRESS_ERRORS: Final = ("unreachable", "unknown-host")
 _NEVER: Final[Order] = ("", -1)
 _NO_TIME: Final = "The entry has no time, so this may be over."
 _REPEATS: Final = 3
@@ -42,12 +42,11 @@ _RECENT: Final = timedelta(days=1)
 
 @dataclass(frozen=True, slots=True)
 class _History:
-    """All that one log says about a channel.
+    """All that one log says about a channel: its starts, ends and errors.
 
     Attributes:
-        events: its starts, ends and errors.
         log_end: the time of the log's latest entry.
-        status: as `StatusOf` returns it.
+        status: as `StatusLookup` returns it.
         worked_elsewhere: the latest normal end in any log of the same queue manager.
     """
 
@@ -58,32 +57,34 @@ class _History:
 
 
 def log_findings(logs: ErrorLogs, status_of: StatusOf) -> Iterator[Finding]:
-    """Yield what the logs report, and whether it continues."""
+    """Yield a finding for each problem in the error logs, with whether it still continues."""
     histories: dict[tuple[Log, str], list[LogEvent]] = defaultdict(list)
     worked = _latest_normal_ends(logs)
     denials = {id(x): x for x in logs.events.values() if x.meaning.role == "authority"}
     for event in logs.events.values():
         role, name = event.meaning.role, event.values.get("channel") or event.values.get("queue")
         if role == "risk":
-            yield _limited(replace(_finding([event]), impact=Impact.RISK, subjects=()), event)
+            yield _limit_certainty(
+                replace(_error_finding([event]), impact=Impact.RISK, subjects=()), event
+            )
         elif role == "problem":
             subjects = (("dead letters", event.qmgr),)
-            yield _limited(replace(_finding([event]), subjects=subjects), event)
+            yield _limit_certainty(replace(_error_finding([event]), subjects=subjects), event)
         elif role != "authority" or "channel" in event.values:
-            histories[event.log, name or _address(event) or event.message_id].append(event)
+            histories[event.log, name or _partner_address(event) or event.message_id].append(event)
     for (log, name), events in histories.items():
         if not (errors := _latest_errors(events)):
             continue
         status = status_of(log.qmgr, name)
         history = _History(events, logs.ends.get(log, ""), status, worked[log.qmgr, name])
-        impact, note = _state(errors, history)
+        impact, note = _assess_failure(errors, history)
         if errors[0].meaning.role == "authority":
             # Each user is a cause of its own, unless a message channel has connected since.
             if impact != Impact.RECOVERED:
                 continue
             for error in errors:
                 denials.pop(id(error), None)
-        found = _finding(errors)
+        found = _error_finding(errors)
         yield replace(
             found,
             summary=f"{found.summary} {note}".strip(),
@@ -92,7 +93,9 @@ def log_findings(logs: ErrorLogs, status_of: StatusOf) -> Iterator[Finding]:
             # An error that is over must not be taken for the cause of a current symptom.
             subjects=found.subjects if impact.is_cause and impact != Impact.RISK else (),
         )
-    yield from authority_findings([*denials.values()], lambda x: logs.ends.get(x.log, ""))
+    yield from authority_findings(
+        denials.values(), lambda x: is_long_before(x.order[0], logs.ends.get(x.log, ""))
+    )
     yield from _first_failure_findings(logs)
 
 
@@ -106,8 +109,8 @@ def _latest_normal_ends(logs: ErrorLogs) -> dict[tuple[str, str], str]:
     return worked
 
 
-def _limited(found: Finding, event: LogEvent) -> Finding:
-    """Claim no more than an entry without a time or a subject can show."""
+def _limit_certainty(found: Finding, event: LogEvent) -> Finding:
+    """Lower a finding to a suspicion if its log entry has no time, or names no object."""
     is_named = "channel" in event.values or "queue" in event.values
     if event.log.is_timed and (is_named or found.impact != Impact.HARM):
         return found
@@ -128,23 +131,24 @@ def _first_failure_findings(logs: ErrorLogs) -> Iterator[Finding]:
             x.probe or "FDC",
             f"MQ recorded an internal error in an FDC file ({fields or 'without details'}).",
             "Search IBM's support pages for the probe ID, or send the file to IBM.",
-            Impact.RECOVERED if _between(x.time, log_end) > _RECENT else Impact.UNCLEAR,
+            Impact.RECOVERED if _elapsed(x.time, log_end) > _RECENT else Impact.UNCLEAR,
             established=False,
             evidence=(Evidence(x.file, x.line, f"FDC {fields}".strip()),),
             depth=Depth.HINT,
         )
 
 
-def _address(event: LogEvent) -> str:
+def _partner_address(event: LogEvent) -> str:
     """Return a partner's IP address, or else its name. MQ writes one partner in several forms."""
     return min(_host_names(event), key=lambda x: (not x[0].isdigit(), x), default="")
 
 
-def _last(events: Sequence[LogEvent], *roles: str) -> Order:
+def _latest(events: Sequence[LogEvent], *roles: str) -> Order:
+    """Return the time and position of the latest event that has one of these roles."""
     return max((x.order for x in events if x.meaning.role in roles), default=_NEVER)
 
 
-def _between(earlier: str, later: str) -> timedelta:
+def _elapsed(earlier: str, later: str) -> timedelta:
     """Return the time between two entries, or zero if it is unknown."""
     try:
         return datetime.fromisoformat(later[:19]) - datetime.fromisoformat(earlier[:19])
@@ -152,45 +156,53 @@ def _between(earlier: str, later: str) -> timedelta:
         return timedelta()
 
 
+def is_long_before(time: str, later: str) -> bool:
+    """Return whether more than two hours lie between two entries, so that a failure may be over."""
+    return _elapsed(time, later) > _QUIET
+
+
 def _latest_errors(events: Sequence[LogEvent]) -> list[LogEvent]:
     """Return the errors of the last attempt that failed, starting with its cause.
 
     If that attempt shows only symptoms, an earlier one since the channel last worked can show why.
     """
-    failed = _last(events, *_DEPTHS)
+    failed = _latest(events, *_DEPTHS)
     before = [x for x in events if x.order < failed]
-    started, worked = _last(before, "start"), _last(before, "end")
+    started, worked = _latest(before, "start"), _latest(before, "end")
     errors = sorted(
         (x for x in events if x.meaning.role in _DEPTHS and x.order > worked),
         key=lambda x: x.order,
         reverse=True,
     )
-    last = [x for x in errors if x.order > started and _between(x.order[0], failed[0]) <= _ATTEMPT]
+    last = [x for x in errors if x.order > started and _elapsed(x.order[0], failed[0]) <= _ATTEMPT]
     if all(_DEPTHS[x.meaning.role] < Depth.ERROR for x in last):
-        earlier = (x for x in errors if _between(x.order[0], failed[0]) <= _QUIET)
-        last += [x for x in earlier if x.meaning.role == "failure" and x.meaning.kind != "stopped"][
-            :1
-        ]
+        earlier = (x for x in errors if not is_long_before(x.order[0], failed[0]))
+        causes = [x for x in earlier if x.meaning.role == "failure" and x.meaning.kind != "stopped"]
+        last += causes[:1]
     return sorted(last, key=lambda x: [*_DEPTHS].index(x.meaning.role))
 
 
-def _state(errors: Sequence[LogEvent], history: _History) -> tuple[Impact, str]:
-    """Decide whether a failure continues. The first case that applies wins."""
+def _assess_failure(errors: Sequence[LogEvent], history: _History) -> tuple[Impact, str]:
+    """Return the impact of a channel's failure, and a note on whether it continues.
+
+    The first case that applies wins.
+    """
     events, log_end, status = history.events, history.log_end, history.status
     cause, is_timed = errors[0].meaning, errors[0].log.is_timed
-    failed, started, worked = _last(errors, *_DEPTHS), _last(events, "start"), _last(events, "end")
-    has_ended = _last(errors, "abend") != _NEVER
+    failed = _latest(errors, *_DEPTHS)
+    started, worked = _latest(events, "start"), _latest(events, "end")
+    has_ended = _latest(errors, "abend") != _NEVER
     is_named = any("channel" in x.values or "queue" in x.values for x in errors)
     # MQ logs the start of message channels only.
     is_message_channel = started != _NEVER or status is not None
     is_client = not is_message_channel and bool(_CLIENT.search(errors[0].values.get("channel", "")))
     is_dropped = cause.role == "dropped"
     is_stopped = cause.kind == "stopped"
-    has_restarted = started > failed and (is_stopped or _between(started[0], log_end) > _ATTEMPT)
+    has_restarted = started > failed and (is_stopped or _elapsed(started[0], log_end) > _ATTEMPT)
     has_recovered = is_timed and (worked > failed or has_restarted)
     abends = [x for x in events if x.meaning.role == "abend"]
     again = sorted(y for x in abends for y in (x.order, x.previous))[-2:-1] or [_NEVER]
-    keeps_failing = again[0] > worked and _between(again[0][0], failed[0]) <= _RETRY
+    keeps_failing = again[0] > worked and _elapsed(again[0][0], failed[0]) <= _RETRY
     cases = (
         (cause.role == "unknown" and not has_ended, Impact.UNCLEAR, ""),
         (
@@ -201,7 +213,7 @@ def _state(errors: Sequence[LogEvent], history: _History) -> tuple[Impact, str]:
         (is_stopped and started < failed and status != "RUNNING", Impact.SUSPECTED, ""),
         (
             max(started, worked) > failed
-            and _between(failed[0], log_end) <= _QUIET
+            and not is_long_before(failed[0], log_end)
             and _only_others_worked(errors, events),
             Impact.SUSPECTED,
             "It works for other partners, but the log does not show that this one has recovered.",
@@ -210,8 +222,8 @@ def _state(errors: Sequence[LogEvent], history: _History) -> tuple[Impact, str]:
             has_recovered
             and is_message_channel
             and sum(x.count for x in abends) >= _REPEATS
-            and _between(again[0][0], log_end) <= _RECENT
-            and _between(again[0][0], failed[0]) > _RETRY,
+            and _elapsed(again[0][0], log_end) <= _RECENT
+            and _elapsed(again[0][0], failed[0]) > _RETRY,
             Impact.RISK,
             f"It works in between, but has failed {sum(x.count for x in abends):,} times.",
         ),
@@ -249,7 +261,7 @@ def _state(errors: Sequence[LogEvent], history: _History) -> tuple[Impact, str]:
             "Another log of a queue manager with this name shows it working later.",
         ),
         (
-            _between(failed[0], log_end) > _QUIET,
+            is_long_before(failed[0], log_end),
             Impact.SUSPECTED,
             f"The log shows neither a failure nor a recovery after {time_text(failed[0])}.",
         ),
@@ -258,14 +270,14 @@ def _state(errors: Sequence[LogEvent], history: _History) -> tuple[Impact, str]:
 
 
 def _only_others_worked(errors: Sequence[LogEvent], events: Sequence[LogEvent]) -> bool:
-    """Detect a receiver with several partners, whose starts and ends say nothing of each other."""
+    """Return whether a receiver has ended normally since, but only for its other partners."""
     cause = errors[0]
     failing = {y for x in errors for y in _host_names(x)}
-    if not failing or cause.meaning.role == "dropped" or cause.meaning.kind in _OF_ADDRESS:
+    if not failing or cause.meaning.role == "dropped" or cause.meaning.kind in _ADDRESS_ERRORS:
         return False
     ends = [x for x in events if x.meaning.role == "end" and _host_names(x)]
-    own = [x for x in ends if failing & _host_names(x)]
-    return len(own) < len(ends) and all(x.order < cause.order for x in own)
+    same_partner = [x for x in ends if failing & _host_names(x)]
+    return len(same_partner) < len(ends) and all(x.order < cause.order for x in same_partner)
 
 
 def _host_names(event: LogEvent) -> set[str]:
@@ -274,8 +286,8 @@ def _host_names(event: LogEvent) -> set[str]:
     return {x for x in parts if not x.isdigit()}
 
 
-def _finding(errors: Sequence[LogEvent]) -> Finding:
-    """Describe the first error, with values from the others where it has none."""
+def _error_finding(errors: Sequence[LogEvent]) -> Finding:
+    """Build the finding for the first error, with values from the others where it has none."""
     cause, meaning = errors[0], errors[0].meaning
     values = {name: value for x in reversed(errors) for name, value in x.values.items()}
     values |= {"qmgr": cause.qmgr, "id": cause.message_id, "text": cause.message}
@@ -293,7 +305,7 @@ def _finding(errors: Sequence[LogEvent]) -> Finding:
         subjects.append(("status", cause.qmgr, channel))
     if channel and meaning.kind != "stopped":
         subjects.append(("channel", channel))
-    if meaning.kind in _OF_ADDRESS:
+    if meaning.kind in _ADDRESS_ERRORS:
         subjects += [("address", x) for x in hosts]
     return Finding(
         meaning.kind,

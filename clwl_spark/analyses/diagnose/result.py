@@ -10,10 +10,6 @@ from clwl_spark.mq.evidence.passages import Damage
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.text.lists import listed
 
-# MERGED result:
-# The result of a diagnosis: the verdict, the ranked causes, and what was examined.
-
-
 _NOUNS: Final = {
     "files": ("file", "files"),
     "log_entries": ("log entry", "log entries"),
@@ -55,8 +51,7 @@ class Diagnosis:
 
     Attributes:
         findings: all of them, most important first.
-        examined: the evidence.
-        damage: the parts of it that could not be read.
+        damage: the parts of the evidence that could not be read.
         snapshot_id: the lake's snapshot that was used, if any.
         assumption: the line that says whose channels are assumed to run.
         skipped: unrelated files, which do not affect the verdict.
@@ -76,7 +71,7 @@ class Diagnosis:
 
     @property
     def folded(self) -> dict[Impact, list[Finding]]:
-        """The other findings, by impact."""
+        """The findings that are only counted and not listed as causes, by impact."""
         impacts = Counter(x.impact for x in self.findings if not x.impact.is_cause)
         return {impact: [x for x in self.findings if x.impact == impact] for impact in impacts}
 
@@ -89,7 +84,7 @@ class Diagnosis:
             return Assessment(
                 Verdict.HARM, f"some messages do not arrive, and {which} concerns {harms[0].name}."
             )
-        if doubt := self._doubt():
+        if doubt := self._reason_for_unknown():
             return Assessment(Verdict.UNKNOWN, f"no harm is established, but {doubt}.")
         text = "nothing in this evidence keeps messages from arriving"
         if unread := next((x for x in causes if x.impact == Impact.UNREAD), None):
@@ -100,15 +95,18 @@ class Diagnosis:
             )
         return Assessment(Verdict.OK, f"{text}.", self.assumption)
 
-    def _doubt(self) -> str:
-        seen = self.examined
+    def _reason_for_unknown(self) -> str:
+        """Return why the evidence does not allow the verdict `ok`; blank if it does."""
+        examined = self.examined
         if doubts := sum(x.verdict == Verdict.UNKNOWN for x in self.findings):
             return f"this evidence cannot settle {doubts:,} finding{'s' * (doubts > 1)}"
         if self.damage.count:
             return "part of the input could not be read"
-        if seen.qmgrs and not seen.qmgrs_with_status:
+        if examined.qmgrs and not examined.qmgrs_with_status:
             return "no channel status was captured: add the output of DISPLAY CHSTATUS(*) ALL"
-        if not seen.qmgrs and (seen.messages or not (seen.log_entries or seen.browsed_messages)):
+        if not examined.qmgrs and (
+            examined.messages or not (examined.log_entries or examined.browsed_messages)
+        ):
             return "there are no definitions to follow: add the output of dmpmqcfg -a"
         return ""
 
@@ -134,19 +132,15 @@ class Diagnosis:
         }
 
 
-# MERGED guesses:
-# Keep a queue manager name that was only guessed from deciding a verdict.
-
-
-_OF_STATUS: Final = ("stopped", "retrying", "paused", "backlog", "dead-letters")
+_STATUS_KINDS: Final = ("stopped", "retrying", "paused", "backlog", "dead-letters")
 """The kinds of finding that only repeat a queue manager's own status."""
-_OF_NAMES: Final = ("qmgr-name", "defxmitq", "loop", "channel-chlauth", "channel-qmname")
+_NAME_KINDS: Final = ("qmgr-name", "defxmitq", "loop", "channel-chlauth", "channel-qmname")
 """The kinds of finding that compare a name with those of the queue managers."""
 
 
 @dataclass(frozen=True, slots=True)
 class Guesses:
-    """The names of queue managers that the evidence does not prove.
+    """The queue manager names that the evidence does not prove, and that must not decide a verdict.
 
     Attributes:
         invented: given to definitions that may belong to any queue manager, even a named one.
@@ -158,9 +152,9 @@ class Guesses:
 
     def applied_to(self, found: Finding) -> Finding:
         """Return a finding from the definitions as a suspicion, if it may rest on a guess."""
-        is_own_status = found.kind in _OF_STATUS and found.qmgr not in self.invented
+        is_own_status = found.kind in _STATUS_KINDS and found.qmgr not in self.invented
         names = [*(() if is_own_status else self.invented)]
-        names += self.unconfirmed if found.kind in _OF_NAMES else ()
+        names += self.unconfirmed if found.kind in _NAME_KINDS else ()
         if not names:
             return found
         guessed = f"names {listed(names)} were" if names[1:] else f"name {names[0]} was"

@@ -35,8 +35,8 @@ def split_of(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
         if ending.has_arrived:
             shares[ending.qmgr, ending.queue] += share
     left_out: dict[tuple[str, str], str] = {}
-    for hop, _ in _choices(network, flow):
-        used = {x[c.DEST_QMGR] for x in _taken(hop)}
+    for hop, _ in _deciding_hops(network, flow):
+        used = {x[c.DEST_QMGR] for x in _routes_in_use(hop)}
         whys = reasons_why(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
         for x, why in zip(hop.candidates, whys, strict=True):
             if x[c.DEST_QMGR] not in used:
@@ -47,7 +47,7 @@ def split_of(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
 
 
 def split_findings(usage: Usage, put: Put, known: Sequence[Finding]) -> Iterator[Finding]:
-    """Yield the causes that are ordinary configuration, and so are reported only on request.
+    """Yield the ordinary settings that make a put's split uneven. They are reported on request.
 
     `known` has the findings about the whole snapshot, which are not repeated.
     """
@@ -60,19 +60,19 @@ def split_findings(usage: Usage, put: Put, known: Sequence[Finding]) -> Iterator
         for x in known
         if x.kind in ("unshared-instance", "stray-queue") and x.concerns(put)
     }
-    for hop, planned in _choices(network, flow):
+    for hop, planned in _deciding_hops(network, flow):
         found = (
-            *_local_preferred(network, hop, planned),
-            *_by_status(hop),
-            *_by_channels(network, hop),
-            *_recently_used(network, hop),
-            *_not_candidates(planned, reached, unshared),
-            *_bound(network, hop, planned),
+            *_local_preference_findings(network, hop, planned),
+            *_channel_status_findings(hop),
+            *_uneven_channel_findings(network, hop),
+            *_clwlmruc_findings(network, hop),
+            *_excluded_instance_findings(planned, reached, unshared),
+            *_bind_on_open_findings(network, hop, planned),
         )
         yield from (replace(x, flows=flows) for x in found)
 
 
-def _choices(network: Network, flow: Flow) -> Iterator[tuple[Hop, PlannedPut]]:
+def _deciding_hops(network: Network, flow: Flow) -> Iterator[tuple[Hop, PlannedPut]]:
     """Yield the hops that decide where a queue's messages go."""
     for hop in flow.hops:
         planned = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
@@ -80,11 +80,13 @@ def _choices(network: Network, flow: Flow) -> Iterator[tuple[Hop, PlannedPut]]:
             yield hop, planned
 
 
-def _taken(hop: Hop) -> list[Row]:
+def _routes_in_use(hop: Hop) -> list[Row]:
+    """Return the routes of a hop that get a share of its messages."""
     return [x for x in hop.routes if x[EXPECTED_SHARE]]
 
 
-def _diverted(kind: str, row: Row, name: str, fact: str, effect: str, fix: str) -> Finding:
+def _diverted_finding(kind: str, row: Row, name: str, fact: str, effect: str, fix: str) -> Finding:
+    """Build the finding for a setting that moves messages elsewhere, possibly on purpose."""
     return Finding(
         kind,
         row.get(c.QMGR, ""),
@@ -97,7 +99,10 @@ def _diverted(kind: str, row: Row, name: str, fact: str, effect: str, fix: str) 
     )
 
 
-def _local_preferred(network: Network, hop: Hop, planned: PlannedPut) -> Iterator[Finding]:
+def _local_preference_findings(
+    network: Network, hop: Hop, planned: PlannedPut
+) -> Iterator[Finding]:
+    """Yield a finding if CLWLUSEQ(LOCAL) keeps all messages on the sender."""
     qmgr, name = hop.place.qmgr, planned.name
     others = {x[c.DEST_QMGR] for x in hop.candidates if x[c.ELIMINATED_BY] == _USE_LOCAL}
     if others and hop.place.via == Via.LOCAL:
@@ -107,10 +112,11 @@ def _local_preferred(network: Network, hop: Hop, planned: PlannedPut) -> Iterato
             fact += ", which it inherits from its queue manager"
         effect = f"all messages stay on {qmgr}, and none go to {listed(others)}"
         fix = f"run {commands.alter('QLOCAL', name, CLWLUSEQ='ANY')} on {qmgr}"
-        yield _diverted("local-queue-preferred", row, name, fact, effect, fix)
+        yield _diverted_finding("local-queue-preferred", row, name, fact, effect, fix)
 
 
-def _by_status(hop: Hop) -> Iterator[Finding]:
+def _channel_status_findings(hop: Hop) -> Iterator[Finding]:
+    """Yield a finding for each candidate that is eliminated for the status of its channel."""
     qmgr = hop.place.qmgr
     for x in (x for x in hop.candidates if x[c.ELIMINATED_BY] in _BY_STATUS):
         channel = x[c.CHANNEL]
@@ -128,9 +134,9 @@ def _by_status(hop: Hop) -> Iterator[Finding]:
         )
 
 
-def _by_channels(network: Network, hop: Hop) -> Iterator[Finding]:
-    """Yield what gives hosts different shares: their weights, and how many channels they have."""
-    routes = _taken(hop)
+def _uneven_channel_findings(network: Network, hop: Hop) -> Iterator[Finding]:
+    """Yield findings for hosts whose CLWLWGHT or number of CLUSRCVRs gives them another share."""
+    routes = _routes_in_use(hop)
     weights: Counter[str] = Counter()
     for x in routes:
         weights[x[c.DEST_QMGR]] += x[c.CLWLWGHT]
@@ -150,7 +156,7 @@ def _by_channels(network: Network, hop: Hop) -> Iterator[Finding]:
             fact += ", and its higher NETPRTY excludes the host's other channels and their weights"
         alter = commands.alter("CHANNEL", channel, CHLTYPE="CLUSRCVR", CLWLWGHT=DEFAULT_WEIGHT)
         row, fix = network.channel(host, channel), f"run {alter} on {host}"
-        found = _diverted("uneven-weights", row, channel, fact, effect, fix)
+        found = _diverted_finding("uneven-weights", row, channel, fact, effect, fix)
         yield replace(found, qmgr=host)
     for host in (x for x, count in counts.items() if count > min(counts.values())):
         first, *others = sorted(x[c.CHANNEL] for x in routes if x[c.DEST_QMGR] == host)
@@ -160,25 +166,28 @@ def _by_channels(network: Network, hop: Hop) -> Iterator[Finding]:
         netprty = min((row.get(c.NETPRTY) or 0) + 1, 9)
         alter = commands.alter("CHANNEL", first, CHLTYPE="CLUSRCVR", NETPRTY=netprty)
         fix = f"divide the host's CLWLWGHT among them, or prefer one with {alter} on {host}"
-        yield replace(_diverted("several-receivers", row, first, fact, effect, fix), qmgr=host)
+        yield replace(
+            _diverted_finding("several-receivers", row, first, fact, effect, fix), qmgr=host
+        )
 
 
-def _recently_used(network: Network, hop: Hop) -> Iterator[Finding]:
+def _clwlmruc_findings(network: Network, hop: Hop) -> Iterator[Finding]:
+    """Yield a finding if CLWLMRUC keeps messages from some routes."""
     qmgr = hop.place.qmgr
     row = network.snapshot.qmgr(qmgr)
     is_limited = any(x[c.ELIMINATED_BY] == RECENTLY_USED for x in hop.candidates)
-    if is_limited or len(_taken(hop)) < len(hop.routes):
+    if is_limited or len(_routes_in_use(hop)) < len(hop.routes):
         fact = f"{qmgr} has CLWLMRUC({row.get(c.CLWLMRUC)})"
         effect = "it keeps to the channels that it used most recently"
         fix = f"run {commands.alter('QMGR', CLWLMRUC=DEFAULT_MRUC)} on {qmgr}"
-        yield _diverted("starved-by-clwlmruc", row, qmgr, fact, effect, fix)
+        yield _diverted_finding("starved-by-clwlmruc", row, qmgr, fact, effect, fix)
 
 
-def _not_candidates(
+def _excluded_instance_findings(
     planned: PlannedPut, reached: set[str], reported: set[tuple[str, str]]
 ) -> Iterator[Finding]:
-    """Yield the instances in the sender's clusters that take no part in the choice."""
-    index, qmgr = planned.index, planned.qmgr
+    """Yield findings for the instances in the sender's clusters that are not candidates."""
+    snapshot, qmgr = planned.index, planned.qmgr
     seen = set(reached)
     for name in dict.fromkeys(name for name, _ in planned.path if (qmgr, name) not in reported):
         for x in exclusions(planned, name):
@@ -187,12 +196,12 @@ def _not_candidates(
                 for host in x.hosts
                 if host not in seen
                 and (host, name) not in reported
-                and index.clusters(host) & index.clusters(qmgr)
+                and snapshot.clusters(host) & snapshot.clusters(qmgr)
             ]
             if not hosts:
                 continue
             seen.update(hosts)
-            fix, row = sentence(x.fix), index.queue(hosts[0], name) or {}
+            fix, row = sentence(x.fix), snapshot.queue(hosts[0], name) or {}
             remotes = (y for y in planned.definitions if y[c.RNAME] == name and y[c.RQMNAME])
             if x.is_by_name and (remote := next(remotes, None)):
                 row = remote
@@ -210,8 +219,9 @@ def _not_candidates(
             )
 
 
-def _bound(network: Network, hop: Hop, planned: PlannedPut) -> Iterator[Finding]:
-    hosts = sorted({x[c.DEST_QMGR] for x in _taken(hop)})
+def _bind_on_open_findings(network: Network, hop: Hop, planned: PlannedPut) -> Iterator[Finding]:
+    """Yield a finding if DEFBIND(OPEN) sends all messages of a handle to one of several hosts."""
+    hosts = sorted({x[c.DEST_QMGR] for x in _routes_in_use(hop)})
     # Over a cluster channel, the binding is the one that the sender chose.
     if len(hosts) <= 1 or planned.is_from_cluster or hop.plan[c.BIND_DEFAULT] != DefBind.OPEN:
         return

@@ -50,7 +50,7 @@ def puts_in(lake: TableSource, *, by_persistence: bool = True) -> Counter[Put]:
 
 
 def puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Put]:
-    """Count the messages of files that were read but not loaded, as `puts_in` does."""
+    """Count by put the messages of files that were read, but not loaded into a lake."""
     tables = [x.rows[MESSAGES.name] for x in files if MESSAGES.name in x.rows]
     if not tables:
         return Counter()
@@ -78,7 +78,7 @@ def failed_puts(files: Sequence["LoadFile"]) -> Iterator[Failure]:
 
 
 def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:
-    """Yield the channels whose latest recorded status is down."""
+    """Yield a finding for each channel whose latest recorded event shows that it is down."""
     events = (
         {**row, c.SOURCE: x.name}
         for x in files

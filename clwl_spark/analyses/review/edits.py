@@ -74,7 +74,7 @@ class State:
         return cook(str(self.values.get(keyword, self.defaults.get(keyword, ""))))
 
     def text(self, keyword: str) -> str:
-        """Return an attribute as a command states it."""
+        """Format an attribute as MQSC, such as `MAXDEPTH(5000)`."""
         value = (self.initial | self.defaults | self.values).get(keyword, "<default>")
         return commands.stored_parameter(keyword, value)
 
@@ -93,7 +93,7 @@ class Edit:
 
     @property
     def sides(self) -> list[State]:
-        """The object on the sides where it exists."""
+        """The object before and after the change, leaving out a side on which it does not exist."""
         return [x for x in (self.old, self.new) if x]
 
     @property
@@ -108,7 +108,7 @@ class Edit:
 
     @cached_property
     def keywords(self) -> list[str]:
-        """The attributes that differ."""
+        """The MQSC keywords of the attributes that differ."""
         old, new = ((x or State()).values for x in (self.old, self.new))
         differing = (x for x in old.keys() | new.keys() if old.get(x) != new.get(x))
         return sorted(
@@ -123,11 +123,11 @@ class Edit:
     @cached_property
     def cause(self) -> Cause:
         """The script's command, or else the difference as a command, at the line that changed."""
-        wanted = {*(self.interpreted or self.keywords)}
+        changed = {*(self.interpreted or self.keywords)}
 
         def relevance(x: Statement) -> tuple[bool, bool]:
             is_alter = x.command is not None and x.command.verb == "ALTER"
-            return not is_alter or bool(wanted & x.keywords), not x.is_removed
+            return not is_alter or bool(changed & x.keywords), not x.is_removed
 
         if self.statements:
             found = max(reversed(self.statements), key=relevance).cause
@@ -136,20 +136,22 @@ class Edit:
         else:
             file, line, _ = evidence_in({c.SOURCE: self.sides[-1].source}, "")[0]
             found = Cause(self.qmgr, "", file, line, self.new is None)
-        return found._replace(command=self._described(), difference=self._in_words())
+        return found._replace(command=self._as_command(), difference=self._as_clause())
 
     @property
     def _label(self) -> str:
+        """The object as MQSC names it, such as `QLOCAL(ORDERS)`."""
         word = self.sides[-1].subtype if self.kind == "queue" else self.kind.upper()
         return commands.parameter(word, self.name) if self.name else word
 
-    def _in_words(self) -> str:
+    def _as_clause(self) -> str:
+        """Describe the difference in plain words."""
         old, new = self.old, self.new
         if self.kind == "suspension":
             clusters = ", ".join(sorted(new.clusters)) if new else "no cluster"
             return f"the queue manager is now suspended from {clusters}"
         if self.kind == CHLAUTH or (self.kind == "qmgr" and not self.is_altered):
-            return self._described()
+            return self._as_command()
         if new is None:
             return f"{self._label} is no longer {'listed' if self.is_status else 'defined'}"
         if old and self.is_altered:
@@ -158,7 +160,8 @@ class Edit:
         values = " ".join(new.text(x) for x in self.interpreted if x in new.values)
         return f"{self._label} is new" + (f", with {values}" if values else "")
 
-    def _described(self) -> str:
+    def _as_command(self) -> str:
+        """Describe the difference as the MQSC command that would make it, where there is one."""
         old, new, label = self.old, self.new, self._label
         if self.kind == "suspension":
             was, now = ((x or State()).clusters for x in (old, new))
@@ -174,11 +177,13 @@ class Edit:
             return f"{label} is no longer listed" if self.is_status else f"DELETE {label}"
         verb = "" if self.is_status else "ALTER" if self.is_altered else "DEFINE"
         chltype = f"CHLTYPE({new.subtype})" if self.kind == "channel" else ""
-        shown = (
+        keywords = (
             self.keywords if self.is_altered else [x for x in self.interpreted if x in new.values]
         )
-        text = " ".join(filter(None, (verb, label, chltype, *map(new.text, shown))))
-        return f"{text}, was {' '.join(map(old.text, shown))}" if old and self.is_altered else text
+        text = " ".join(filter(None, (verb, label, chltype, *map(new.text, keywords))))
+        return (
+            f"{text}, was {' '.join(map(old.text, keywords))}" if old and self.is_altered else text
+        )
 
 
 @dataclass(eq=False)
@@ -209,7 +214,7 @@ def edits_between(
     rows = [(x.table, x.versions[0]) for x in changed_rows(before, after, _TABLES)]
     qmgrs = {x[c.QMGR] for _, x in rows}
     names = {x[_TABLES[table][1]] for table, x in rows} | qmgrs
-    old, new = (_states(x, qmgrs, names) for x in (before, after))
+    old, new = (_object_states(x, qmgrs, names) for x in (before, after))
     about: dict[Key, list[Statement]] = defaultdict(list)
     for x in statements:
         if x.operates_channel:
@@ -237,6 +242,7 @@ def edits_between(
 def _authority_edits(
     before: Snapshot, after: Snapshot, statements: Sequence[Statement], *, is_scripted: bool
 ) -> Iterator[AuthorityEdit]:
+    """Yield the authority records that differ, each with the commands about it."""
     about: dict[tuple[str, AuthorityKey], list[Statement]] = defaultdict(list)
     for statement in statements:
         for change in statement.authorities:
@@ -247,8 +253,10 @@ def _authority_edits(
             x and State(values={"AUTHLIST": x[c.AUTHORITIES] or "NONE"})
             for x in (row.before, row.after)
         )
-        name, own = qmgr if key.objtype == "QMGR" else key.profile, about[qmgr, key]
-        yield AuthorityEdit(qmgr, AUTHREC, name, old or None, new or None, own, is_scripted, key)
+        name, related = qmgr if key.objtype == "QMGR" else key.profile, about[qmgr, key]
+        yield AuthorityEdit(
+            qmgr, AUTHREC, name, old or None, new or None, related, is_scripted, key
+        )
 
 
 def record_key(row: Row) -> AuthorityKey:
@@ -256,7 +264,8 @@ def record_key(row: Row) -> AuthorityKey:
     return AuthorityKey(*(row[x] for x in AuthorityKey._fields))
 
 
-def _states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, State]:
+def _object_states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, State]:
+    """Return the state of each object with one of these names on these queue managers."""
     states: dict[Key, State] = defaultdict(State)
     for table, (kind, column) in _TABLES.items() if qmgrs else ():
         own_rows = snapshot.select(table, lambda col: among(col(c.QMGR), qmgrs))
@@ -273,11 +282,11 @@ def _states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, S
                 continue
             if name in names:
                 own = kind or row[c.KIND]
-                _add(states[qmgr, own, "" if own == "qmgr" else name], table, row)
+                _add_row_to_state(states[qmgr, own, "" if own == "qmgr" else name], table, row)
             if row.get(c.QMTYPE) == QmType.REPOS:
-                _share(states[qmgr, "qmgr", ""], "REPOS", row[c.CLUSTER])
+                _add_cluster(states[qmgr, "qmgr", ""], "REPOS", row[c.CLUSTER])
             if row.get(c.SUSPENDED):
-                _share(states[qmgr, "suspension", ""], "CLUSTER", row[c.CLUSTER])
+                _add_cluster(states[qmgr, "suspension", ""], "CLUSTER", row[c.CLUSTER])
     return {**states}
 
 
@@ -289,15 +298,16 @@ def state_of(network: Network, key: Key) -> State | None:
     for table, (_, column) in tables:
         rows = network.rows(TABLES[table], qmgr, column, name or qmgr)
         for row in (x for x in rows if x.get(c.KIND, kind) == kind):
-            _add(state, table, row)
+            _add_row_to_state(state, table, row)
             is_found = True
     if kind == "qmgr":
         for row in network.rows(TABLES["cluster_channels"], qmgr, c.QMTYPE, QmType.REPOS):
-            _share(state, "REPOS", row[c.CLUSTER])
+            _add_cluster(state, "REPOS", row[c.CLUSTER])
     return state if is_found or state.clusters else None
 
 
-def _add(state: State, table: str, row: Row) -> None:
+def _add_row_to_state(state: State, table: str, row: Row) -> None:
+    """Add the attributes in one row of a snapshot to an object's state."""
     state.source = row[c.SOURCE] or state.source
     if table == "definitions":
         state.subtype, state.is_whole = row[c.SUBTYPE] or "", bool(row[c.WHOLE])
@@ -309,7 +319,7 @@ def _add(state: State, table: str, row: Row) -> None:
         return
     if table in OBJECT_TABLES:
         state.subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or OBJECT_TABLES[table].subtypes[0]
-        _share(state, "REPOS" if table == "queue_managers" else "CLUSTER", row.get(c.CLUSTER))
+        _add_cluster(state, "REPOS" if table == "queue_managers" else "CLUSTER", row.get(c.CLUSTER))
     for column, attribute in ATTRIBUTES[table].items():
         if attribute.keyword not in _STORED_APART:
             state.defaults[attribute.keyword] = value_text(attribute, attribute.null_equals)
@@ -319,7 +329,8 @@ def _add(state: State, table: str, row: Row) -> None:
                 state.values[attribute.keyword] = value_text(attribute, row[column])
 
 
-def _share(state: State, keyword: str, cluster: str | None) -> None:
+def _add_cluster(state: State, keyword: str, cluster: str | None) -> None:
+    """Add a cluster to an object's state, as a value of CLUSTER or REPOS."""
     state.defaults[keyword] = "' '"
     state.stated.add(keyword)
     if cluster:

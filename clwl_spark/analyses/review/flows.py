@@ -1,4 +1,4 @@
-"""Describe how flows differ, grouped by the commands that are responsible."""
+"""Describe how a change affects flows and outside senders, grouped by the responsible commands."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -16,7 +16,7 @@ from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, QmType, Reason
 from clwl_spark.paths.access import has_all_rules
 from clwl_spark.paths.changes.effect import Effect, lost_sources
 from clwl_spark.paths.changes.outages import single_points_of_failure
-from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.compare import SHARE_TOLERANCE, FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Ending, Put
 from clwl_spark.paths.network import Network, per_network
@@ -27,12 +27,7 @@ from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import listed
 
-# MERGED flows:
-# Describe how flows differ, grouped by the commands that are responsible.
-
-
-_TOLERANCE: Final = 1e-9
-_MOST_SHARES: Final = 4
+_MAX_SHARES_LISTED: Final = 4
 _DISABLED: Final = (Reason.PUT_INHIBITED, Reason.CLUSTER_PUT_INHIBITED)
 
 
@@ -49,7 +44,7 @@ class _Difference(NamedTuple):
 
 @dataclass(frozen=True)
 class FlowReview:
-    """Turns the compared flows of a change into concerns.
+    """Turns the compared flows of a change into findings.
 
     `recorded_senders` are the queue managers on which the traffic has puts.
     """
@@ -61,44 +56,46 @@ class FlowReview:
     finds_single_points: bool = True
 
     def concerns(self, changes: Sequence[FlowChange]) -> Iterator[Finding]:
-        """Yield one concern for each kind of difference and set of causes."""
-        found = [y for x in changes if x.is_touched for y in self._differences(x)]
+        """Yield one finding for each kind of difference in flows and each set of causes."""
+        found = [y for x in changes if x.is_touched for y in self._classify_differences(x)]
         failing = {x.change.put for x in found if x.verdict != Verdict.OK or x.kind == Kind.STOPPED}
         if self.finds_single_points:
-            found += self._single_points(x for x in changes if x.put not in failing)
+            found += self._new_single_points(x for x in changes if x.put not in failing)
         groups: dict[tuple[Kind, Verdict, bool], dict[tuple[Cause, ...], list[_Difference]]]
         groups = defaultdict(lambda: defaultdict(list))
         for x in found:
-            accepted, accept = self._acceptance(x) if x.verdict != Verdict.OK else (False, [])
+            accepted, accept = self._check_acceptance(x) if x.verdict != Verdict.OK else (False, [])
             causes = self.blame.causes(x.change, x.ending)
             origins = tuple(sorted({y.origin for y in causes}))
             groups[x.kind, x.verdict, accepted][origins].append(
                 x._replace(causes=causes, accept=accept)
             )
         for (*_, accepted), by_causes in groups.items():
-            for group in _merged(by_causes).values():
-                yield _concern(self.effect, group, accepted=accepted)
+            for group in _merge_by_causes(by_causes).values():
+                yield _group_finding(self.effect, group, accepted=accepted)
 
-    def _acceptance(self, one: _Difference) -> tuple[bool, list[str]]:
+    def _check_acceptance(self, difference: _Difference) -> tuple[bool, list[str]]:
         """Return whether a difference is accepted, and the narrowest patterns that would do it."""
-        change, ending, covers = one.change, one.ending, self.acceptance.covers
+        change, ending, covers = difference.change, difference.ending, self.acceptance.covers
         put, name, defined = change.put, opened_name(change.put), self.effect.changed.defined
-        is_removed = all(_is_missing(put, x) for x in change.after.endings)
+        is_removed = all(_is_name_gone(put, x) for x in change.after.endings)
         is_covered = covers(put, is_removed=is_removed)
         if put.qmgr not in defined or not ending:
             return is_covered, [f"*@{put.qmgr}"]
-        if one.kind == Kind.CHANNEL:
+        if difference.kind == Kind.CHANNEL:
             names = (ending.object, ending.channel)
             return any(covers(Put(ending.owner, x)) for x in names), [ending.object]
-        if one.kind == Kind.DIVERTED:
+        if difference.kind == Kind.DIVERTED:
             pattern = f"{name}={ending.queue}" if ending.queue else name
             return covers(put, moved_to=ending.queue), [pattern]
         if lost := _lost_subscriptions(change, ending):
             # A subscription is accepted by its own name, or with its retired queue manager.
-            own = [Put(x.qmgr, x.sub_name if x.qmgr in defined else x.qmgr) for x in lost]
+            subscribers = [Put(x.qmgr, x.sub_name if x.qmgr in defined else x.qmgr) for x in lost]
             kept = partial(self.effect.changed.row, SUBSCRIPTIONS, column=c.SUB_NAME)
-            is_named = all(covers(x, is_removed=not kept(x.qmgr, value=x.object_name)) for x in own)
-            return is_covered or is_named, [x.object_name for x in own]
+            is_named = all(
+                covers(x, is_removed=not kept(x.qmgr, value=x.object_name)) for x in subscribers
+            )
+            return is_covered or is_named, [x.object_name for x in subscribers]
         if not (ending.is_harm and self.blame.is_redirected(change.after, ending)):
             return is_covered, [name]
         # Nobody means a new route to fail, except at an object that is switched off for now.
@@ -106,7 +103,8 @@ class FlowReview:
         is_named = is_off and covers(Put(ending.owner, ending.object))
         return is_covered and is_named, [name, ending.object] if is_off else []
 
-    def _differences(self, change: FlowChange) -> list[_Difference]:
+    def _classify_differences(self, change: FlowChange) -> list[_Difference]:
+        """Return each harm, doubt, repair, diversion and shifted share in one flow."""
         harm = {x: y for x, y in change.new_harm.items() if not self._is_inherited(change, x)}
         is_delay = bool(harm) and self._is_unused_route(change, harm)
         # A new name for a partner's queue can never be followed, but it takes nothing away.
@@ -122,12 +120,12 @@ class FlowReview:
             (Kind.REPAIRED, Verdict.OK, change.repaired),
         ]
         found = [
-            _Difference(Kind.CHANNEL if _is_of_channel(kind, x) else kind, verdict, change, y, x)
+            _Difference(Kind.CHANNEL if _is_channel_doubt(kind, x) else kind, verdict, change, y, x)
             for kind, verdict, part in parts
             for x, y in part.items()
         ]
         found += self._diversions(change)
-        moved = sum(abs(new - old) for old, new in _shifts(change).values())
+        moved = sum(abs(new - old) for old, new in _share_shifts(change).values())
         if moved and not change.is_new and all(x.kind == Kind.NO_READER for x in found):
             found.append(_Difference(Kind.SHIFTED, Verdict.OK, change, min(moved / 2, 1.0)))
         return found
@@ -154,21 +152,21 @@ class FlowReview:
         is_disabled = ending.reason in _DISABLED or ending.cause == "GET_DISABLED"
         if is_disabled and not network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object]):
             return ending.qmgr == change.put.qmgr
-        places = [x.place for x in change.after.path_to(ending)]
-        met = [(x.qmgr, y) for x in places for y in (x.object_name, x.object_qmgr) if y]
+        puts = [x.place for x in change.after.path_to(ending)]
+        met = [(x.qmgr, y) for x in puts for y in (x.object_name, x.object_qmgr) if y]
         met += [(ending.owner, ending.object), (ending.owner, opened_name(change.put))]
         return ending.owner != change.put.qmgr and not any(self.blame.is_edited(*x) for x in met)
 
     def _diversions(self, change: FlowChange) -> Iterator[_Difference]:
         """Yield the new destinations that are more than another instance of the same queue."""
-        put, shifts = change.put, _shifts(change)
+        put, shifts = change.put, _share_shifts(change)
         lost = {queue for (_, queue), (old, new) in shifts.items() if new < old}
         # Messages that used to leave the snapshot and now stay in it are diverted too.
         left = (
             x for x in change.before.eventual if x.is_unknown and x not in change.after.eventual
         )
         lost |= {x.queue for x in left if x.queue and x.qmgr not in self.effect.changed.defined}
-        earlier = _arrivals(change.before)
+        earlier = _arrival_shares(change.before)
         passed = {x.place.qmgr for x in change.before.hops}
         for ending, share in change.after.eventual.items() if lost else ():
             if not ending.has_arrived or (ending.qmgr, ending.queue) in earlier:
@@ -181,13 +179,14 @@ class FlowReview:
             verdict = Verdict.OK if is_usual else Verdict.HARM
             yield _Difference(Kind.DIVERTED, verdict, change, share, ending)
 
-    def _single_points(self, changes: Iterable[FlowChange]) -> Iterator[_Difference]:
+    def _new_single_points(self, changes: Iterable[FlowChange]) -> Iterator[_Difference]:
+        """Yield the flows that have more single points of failure than before."""
         narrowed = {
             x.put: x
             for x in changes
             if x.before is not x.after
             and not (x.before.problems or x.after.problems)
-            and _routes(x.before) - _routes(x.after)
+            and _possible_routes(x.before) - _possible_routes(x.after)
         }
         now = single_points_of_failure(self.effect.after, [*narrowed]) if narrowed else {}
         exposed = [x for x, points in now.items() if points]
@@ -201,13 +200,14 @@ class FlowReview:
                 yield _Difference(Kind.SINGLE_POINT, Verdict.OK, narrowed[put], 1.0, points=points)
 
 
-def _is_of_channel(kind: Kind, ending: Ending) -> bool:
-    """Return whether the channel may work all the same, so that its name accepts the finding."""
+def _is_channel_doubt(kind: Kind, ending: Ending) -> bool:
+    """Return whether an ending's channel may work after all, so that its name can accept it."""
     is_unsure = ending.is_unknown or ending.cause == "PORT"
     return kind != Kind.REPAIRED and bool(ending.channel) and is_unsure
 
 
-def _is_missing(put: Put, ending: Ending) -> bool:
+def _is_name_gone(put: Put, ending: Ending) -> bool:
+    """Return whether a put fails on its sender because its name or the sender no longer exists."""
     is_unknown_name = ending.reason in UNKNOWN_NAMES and ending.object == opened_name(put)
     return ending.qmgr == put.qmgr and (is_unknown_name or ending.cause == "NOT_INGESTED")
 
@@ -231,12 +231,12 @@ def _lost_subscriptions(change: FlowChange, ending: Ending) -> list[Subscription
 
 
 def sender_rank(effect: Effect, put: Put) -> tuple[bool, ...]:
-    """Sort the puts that an application is likely to make first, to use them as examples."""
-    return put.object_name == ANY_QUEUE, *_role(effect.before.network, put.qmgr)
+    """Return a sort key for examples, which prefers puts that an application is likely to make."""
+    return put.object_name == ANY_QUEUE, *_sender_role(effect.before.network, put.qmgr)
 
 
 @per_network
-def _role(network: Network, qmgr: str) -> tuple[bool, bool]:
+def _sender_role(network: Network, qmgr: str) -> tuple[bool, bool]:
     """Return whether a queue manager is a full repository, and whether it lacks client channels."""
     receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
     channels = network.definitions(qmgr, "channel").items()
@@ -255,11 +255,13 @@ def _is_balanced(flow: Flow, ending: Ending) -> bool:
     )
 
 
-def _routes(flow: Flow) -> set[object]:
+def _possible_routes(flow: Flow) -> set[object]:
+    """Return the routes that a flow takes or could fall back on, each with its sender."""
     return {(x.hop.place.qmgr, y) for x in flow.steps for y in alternatives(x)}
 
 
-def _arrivals(flow: Flow) -> dict[tuple[str, str], float]:
+def _arrival_shares(flow: Flow) -> dict[tuple[str, str], float]:
+    """Return the share of a flow that eventually arrives on each (queue manager, queue)."""
     shares: dict[tuple[str, str], float] = defaultdict(float)
     for ending, share in (*flow.eventual.items(), *flow.streamed.items()):
         if ending.has_arrived:
@@ -267,12 +269,15 @@ def _arrivals(flow: Flow) -> dict[tuple[str, str], float]:
     return shares
 
 
-def _shifts(change: FlowChange) -> dict[tuple[str, str], tuple[float, float]]:
-    old, new = _arrivals(change.before), _arrivals(change.after)
-    return {x: (old[x], new[x]) for x in sorted({*old, *new}) if abs(old[x] - new[x]) > _TOLERANCE}
+def _share_shifts(change: FlowChange) -> dict[tuple[str, str], tuple[float, float]]:
+    """Return the (old, new) share of each (queue manager, queue) whose share has changed."""
+    old, new = _arrival_shares(change.before), _arrival_shares(change.after)
+    return {
+        x: (old[x], new[x]) for x in sorted({*old, *new}) if abs(old[x] - new[x]) > SHARE_TOLERANCE
+    }
 
 
-def _merged(
+def _merge_by_causes(
     groups: Mapping[tuple[Cause, ...], list[_Difference]],
 ) -> dict[tuple[Cause, ...], list[_Difference]]:
     """Add each group to one with more flows whose causes include its own."""
@@ -287,7 +292,9 @@ def _merged(
     return merged
 
 
-def _concern(effect: Effect, group: Sequence[_Difference], *, accepted: bool) -> Finding:
+def _group_finding(effect: Effect, group: Sequence[_Difference], *, accepted: bool) -> Finding:
+    """Build one finding for similar differences, with the most relevant put as its example."""
+
     def interest(x: _Difference) -> tuple[object, ...]:
         """Prefer traffic, then an application's put, then the sender furthest from the change."""
         hops = max(len(y.steps) for y in (x.change.before, x.change.after))
@@ -300,14 +307,16 @@ def _concern(effect: Effect, group: Sequence[_Difference], *, accepted: bool) ->
 
     ordered = sorted(group, key=interest)
     first = ordered[0]
-    share = sum(x.share for x in ordered if x.change is first.change and _is_alike(x, first))
+    share = sum(
+        x.share for x in ordered if x.change is first.change and _has_same_disposition(x, first)
+    )
     ending = first.ending if first.kind != Kind.REPAIRED else None
     # The usual advice for an unknown name does not suit one that was just removed.
-    has_fix = ending and first.kind != Kind.DIVERTED and not _is_missing(first.change.put, ending)
+    has_fix = ending and first.kind != Kind.DIVERTED and not _is_name_gone(first.change.put, ending)
     return concern(
         first.kind,
         first.verdict,
-        _text(first._replace(share=share)),
+        _describe_difference(first._replace(share=share)),
         sorted({y for x in group for y in x.causes}),
         affected_flows((x.change.put, x.share, x.change.messages) for x in ordered),
         about=(ending.owner, ending.object) if ending else ("", ""),
@@ -319,7 +328,8 @@ def _concern(effect: Effect, group: Sequence[_Difference], *, accepted: bool) ->
     )
 
 
-def _is_alike(one: _Difference, other: _Difference) -> bool:
+def _has_same_disposition(one: _Difference, other: _Difference) -> bool:
+    """Return whether two differences have the same disposition and reason code."""
     return len({x.ending and (x.ending.disposition, x.ending.reason) for x in (one, other)}) == 1
 
 
@@ -328,40 +338,38 @@ def path_text(flow: Flow, ending: Ending) -> list[str]:
     return [f"{x.place.qmgr} ({opened_name(x.place)})" for x in flow.path_to(ending)]
 
 
-def _destination(ending: Ending) -> str:
+def _describe_destination(ending: Ending) -> str:
     return Put("", ending.queue or "a subscriber's queue", ending.qmgr).target
 
 
-def _text(one: _Difference) -> str:
-    change, ending, put = one.change, one.ending, one.change.put
+def _describe_difference(difference: _Difference) -> str:
+    """Return the clause that says what now happens to the messages of one flow."""
+    change, ending, put = difference.change, difference.ending, difference.change.put
     messages = f"messages from {put.qmgr} to {put.target}"
-    if one.kind == Kind.SINGLE_POINT:
-        return f"{messages} now depend on {one.points}"
+    if difference.kind == Kind.SINGLE_POINT:
+        return f"{messages} now depend on {difference.points}"
     if ending is None:
-        shifts = sorted(_shifts(change).items(), key=lambda x: -abs(x[1][1] - x[1][0]))
-        shown = [
-            f"{x} from {percent(a)} to {percent(b)}" for (x, _), (a, b) in shifts[:_MOST_SHARES]
+        shifts = sorted(_share_shifts(change).items(), key=lambda x: -abs(x[1][1] - x[1][0]))
+        parts = [
+            f"{x} from {percent(a)} to {percent(b)}"
+            for (x, _), (a, b) in shifts[:_MAX_SHARES_LISTED]
         ]
-        return f"the share of {messages} changes on {', '.join(shown)}" + (
-            ", ..." if shifts[_MOST_SHARES:] else ""
+        return f"the share of {messages} changes on {', '.join(parts)}" + (
+            ", ..." if shifts[_MAX_SHARES_LISTED:] else ""
         )
     if ending.is_unknown:
         return f"cannot confirm that {messages} arrive: {ending.detail}"
     if ending in change.after.streamed or change.after.is_publication:
         messages = f"copies of the {messages}"
-    elif one.share < 1 - _TOLERANCE:
-        messages = f"{percent(one.share)} of the {messages}"
-    if one.kind == Kind.DIVERTED:
-        earlier = listed(_destination(x) for x in change.before.eventual if not x.is_harm)
-        own = ", the sender itself," if ending.qmgr == put.qmgr else ""
-        return f"{messages} now end on {_destination(ending)}{own} instead of {earlier}"
-    if one.kind == Kind.REPAIRED:
+    elif difference.share < 1 - SHARE_TOLERANCE:
+        messages = f"{percent(difference.share)} of the {messages}"
+    if difference.kind == Kind.DIVERTED:
+        earlier = listed(_describe_destination(x) for x in change.before.eventual if not x.is_harm)
+        itself = ", the sender itself," if ending.qmgr == put.qmgr else ""
+        return f"{messages} now end on {_describe_destination(ending)}{itself} instead of {earlier}"
+    if difference.kind == Kind.REPAIRED:
         return f"{messages} now arrive; they were {ending.phrase}"
     return f"{messages} are {ending.phrase}: {ending.detail}"
-
-
-# MERGED sources:
-# Report what a change takes from clients, partners and other senders that no flow shows.
 
 
 def source_concerns(
@@ -371,8 +379,8 @@ def source_concerns(
     blame: Blame,
     acceptance: Acceptance,
 ) -> Iterator[Finding]:
-    """Yield a finding for each obstacle, unless a flow meets the same one."""
-    yield from _unseen_removals(effect.before.network, statements, acceptance)
+    """Yield a finding for each new obstacle to clients and partners that no flow meets too."""
+    yield from _unseen_rule_removals(effect.before.network, statements, acceptance)
     lost = lost_sources(effect.after.network)
     changed = (x for x in flows if x.is_changed) if lost else ()
     met = {(y.cause, y.owner, y.object) for x in changed for y in x.after.problems}
@@ -391,23 +399,23 @@ def source_concerns(
         )
 
 
-def _unseen_removals(
+def _unseen_rule_removals(
     network: Network, statements: Iterable[Statement], acceptance: Acceptance
 ) -> Iterator[Finding]:
-    """Doubt the removal of a mapping rule that the files lack, which may let a channel in."""
+    """Yield a doubt for each removed CHLAUTH mapping rule that the files do not have."""
     for x in statements:
         if not x.rule or x.is_removed or not x.rule.action.startswith("REMOVE"):
             continue
         is_known = any(is_about(x.rule, name) for name in network.definitions(x.qmgr, CHLAUTH))
         if not (is_known or x.rule.type.startswith("BLOCK") or has_all_rules(network, x.qmgr)):
-            profile, shown = x.key[2], commands.display("CHLAUTH", "*", "ALL")
+            profile, display = x.key[2], commands.display("CHLAUTH", "*", "ALL")
             yield concern(
                 Kind.CHANNEL,
                 Verdict.UNKNOWN,
                 f"the removed CHLAUTH rule for {profile} on {x.qmgr} is not in the files",
                 [x.cause],
                 about=(x.qmgr, profile),
-                fix=f"add the output of {shown} from {x.qmgr}",
-                confirm=f"{shown} on {x.qmgr}",
+                fix=f"add the output of {display} from {x.qmgr}",
+                confirm=f"{display} on {x.qmgr}",
                 accepted=acceptance.covers(Put(x.qmgr, profile), is_removed=True),
             )

@@ -3,35 +3,337 @@
 A put passes only through the states of the few commands that it can meet. So a state is built from
 only those commands, and one snapshot holds the states of all puts that do not contradict each
 other. The work grows with the most commands that one put meets, not with the script's length.
+
+As in `paths.changes.scope`, a message reaches an object only through names. The names that commands
+state are followed too, so the commands that a put can meet are right for every state between the
+start and the end. They can be too many, but never too few.
 """
 
+import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from functools import cached_property
 from itertools import accumulate, groupby
 from operator import or_
 from typing import Final, NamedTuple
 
-from clwl_spark.analyses.review.blame import Bits, Steps, members
-from clwl_spark.analyses.review.edits import Edit, edits_between
+from clwl_spark.analyses.review.blame import POINTERS
+from clwl_spark.analyses.review.edits import AUTHREC, Edit, edits_between
 from clwl_spark.analyses.review.flows import path_text, sender_rank
 from clwl_spark.analyses.review.result import Acceptance, Kind, concern, opened_name
 from clwl_spark.analyses.review.scripts import applied
-from clwl_spark.analyses.review.statements import Statement
+from clwl_spark.analyses.review.statements import Key, Statement
 from clwl_spark.checks.findings import Finding, affected_flows
 from clwl_spark.errors import first_names
-from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.mq.attributes import effective
+from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, ObjectType, QmType, TargetType
 from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.scope import AT, NAME, PUBLICATION, TO, Node, edges, is_implicit
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Put
-from clwl_spark.paths.network import Network, entry_points
+from clwl_spark.paths.network import READ_ATTRIBUTES, Network, entry_points
 from clwl_spark.paths.verdicts import Verdict
+from clwl_spark.snapshots.snapshot import Condition, every_row
 from clwl_spark.spark.embedded import queries_released
+from clwl_spark.tables import AUTHORITIES, MESSAGE_CHANNELS, QUEUES, SUBSCRIPTIONS, TOPICS
+from clwl_spark.tables import columns as c
 
-_MOST_ORDERS: Final = 20
+_MAX_ORDERS: Final = 20
 """Other orders to try before reporting that no safe one was found."""
+
+
+Bits = int
+"""A set of commands: bit n stands for the command at index n."""
+
+_CHANNEL: Final = MESSAGE_CHANNELS.name
+_TOPIC: Final = "topic"
+"""The kind of node that a publication meets for each level of its topic string."""
+_INERT: Final = frozenset({"CHLTYPE", "CLWLWGHT"})
+"""A weight divides messages among the same routes."""
+_WORKLOAD: Final = _INERT | {"CLWLPRTY", "CLWLRANK", "NETPRTY"}
+_LIMITS: Final = frozenset({"MAXDEPTH", "MAXMSGL"})
+
+
+def members(bits: Bits) -> Iterator[int]:
+    """Yield the indexes of a set of commands, in ascending order."""
+    while bits:
+        lowest = bits & -bits
+        yield lowest.bit_length() - 1
+        bits ^= lowest
+
+
+class Steps:
+    """The commands of a script that can change where messages end.
+
+    `taking` has those after which a put that worked can fail.
+    """
+
+    def __init__(
+        self, effect: Effect, statements: Sequence[Statement], edits: Sequence[Edit]
+    ) -> None:
+        """Take the whole change, its commands in order, and the objects that it changes."""
+        self._sides = (effect.before.network, effect.changed)
+        self._has_exit = effect.before.ladder.exit_function is not None
+        self._statements = statements
+        self._by_key: dict[Key, list[int]] = defaultdict(list)
+        for at, x in enumerate(statements):
+            if _can_affect_paths(x):
+                self._by_key[x.key].append(at)
+        lasting = {y for x in edits if _edit_affects_paths(x) for y in x.statements}
+        for key, (first, *others) in [*self._by_key.items()]:
+            x = statements[first]
+            if x.command and not (others or x in lasting or key[1] == "namelist"):
+                del self._by_key[key]
+        self.taking = _to_bits(y for x in self._by_key for y in self._risky_commands(x))
+        self._reached: dict[Node, tuple[Bits, Bits]] = {}
+
+    @property
+    def can_fail(self) -> bool:
+        """Whether there can be a state in between that is worse than both ends."""
+        return bool(self.taking) and sum(map(len, self._by_key.values())) > 1
+
+    def met_by(self, put: Put) -> Bits:
+        """Return the commands that a put's flow can depend on."""
+        nodes = [(NAME, put.object_name), (NAME, put.object_qmgr)]
+        if put.object_type == ObjectType.TOPIC:
+            levels = accumulate(put.object_name.split("/"), "{}/{}".format)
+            nodes = [(_TOPIC, x) for x in ("", *levels)]
+        objects = qmgrs = 0
+        for node in ((AT, put.qmgr), *nodes):
+            more = self._commands_reached(node)
+            objects, qmgrs = objects | more[0], qmgrs | more[1]
+        return objects & qmgrs | self._graph.everywhere
+
+    def _commands_reached(self, start: Node) -> tuple[Bits, Bits]:
+        """Return two sets of commands: a node leads to their object, or to their queue manager."""
+        if start not in self._reached:
+            graph, found, queue = self._graph, {start}, [start]
+            objects = qmgrs = 0
+            for node in queue:
+                objects |= graph.about.get(node, 0)
+                qmgrs |= graph.run_on.get(node, 0)
+                queue += (new := graph.onward.get(node, set()) - found)
+                found |= new
+            self._reached[start] = objects, qmgrs
+        return self._reached[start]
+
+    @cached_property
+    def _graph(self) -> "_Graph":
+        """The graph of names and queue managers, with the script's commands attached."""
+        graph = _Graph(self._sides, self._statements)
+        for key, indexes in self._by_key.items():
+            graph.add(key, [self._statements[x] for x in indexes], _to_bits(indexes))
+            graph.everywhere |= _to_bits(indexes) if self._has_exit else 0
+        graph.onward[PUBLICATION] = {x for x in graph.onward if x[0] == _TOPIC}
+        return graph
+
+    def _risky_commands(self, key: Key) -> Iterator[int]:
+        """Yield the index of each command about an object, except grants and higher limits."""
+        limits: Mapping[str, int] = {}
+        if key[1] == "queue" and (row := self._sides[0].queue(key[0], key[2])):
+            limits = {
+                x: int(str(effective(QUEUES.name, x.lower(), row[x.lower()]))) for x in _LIMITS
+            }
+        for at in self._by_key[key]:
+            x = self._statements[at]
+            stated = x.command.attributes if x.command and x.command.verb == "ALTER" else {}
+            new = {y: int(z) for y, z in stated.items() if y in limits and z.isdecimal()}
+            is_raised = all(value >= limits[y] for y, value in new.items())
+            if not (
+                (new and is_raised and _path_keywords(x) <= new.keys()) or self._only_grants(x)
+            ):
+                yield at
+            limits = {**limits, **new} if stated else {}
+
+    def _only_grants(self, statement: Statement) -> bool:
+        """Return whether a command only adds authority, and hides no generic profile's."""
+        return bool(statement.authorities) and not any(
+            x.removed
+            or x.gone
+            or x.whole
+            or self._generic_profiles[statement.qmgr, x.key.entity, x.key.objtype] - {x.key.profile}
+            for x in statement.authorities
+        )
+
+    @cached_property
+    def _generic_profiles(self) -> dict[tuple[str, ...], set[str]]:
+        """The generic profiles of each queue manager, entity and object type."""
+        columns = (c.QMGR, c.ENTITY, c.OBJTYPE, c.PROFILE)
+        found: dict[tuple[str, ...], set[str]] = defaultdict(set)
+        for side in self._sides:
+            for *key, profile in side.snapshot.distinct(AUTHORITIES.name, columns):
+                found[tuple(key)] |= {profile} if re.search("[*?]", profile) else set()
+        return found
+
+
+class _Graph:
+    """Where a flow can go from each node, and the commands that it meets there.
+
+    A flow meets a command if it reaches both its object (`about`) and its queue manager (`run_on`).
+    """
+
+    def __init__(self, sides: Sequence[Network], statements: Sequence[Statement]) -> None:
+        self.onward: dict[Node, set[Node]] = defaultdict(set)
+        self.about: dict[Node, Bits] = defaultdict(int)
+        self.run_on: dict[Node, Bits] = defaultdict(int)
+        self.everywhere: Bits = 0
+        self._sides = sides
+        self._qmgrs = {(AT, x) for side in sides for x in side.defined}
+        self._topics: dict[Key, set[Node]] = defaultdict(set)
+        self._link_definitions()
+        self._templates = {(x.qmgr, y) for x in statements for y in _stated_values([x], "LIKE")}
+        self._repositories = {x.qmgr for x in statements if _stated_values([x], "REPOS", "REPOSNL")}
+        self._repositories |= self._names_on_either_side(
+            "cluster_channels", c.QMGR, lambda col: col(c.QMTYPE) == QmType.REPOS.value
+        )
+        self._channels = self._names_on_either_side(_CHANNEL, c.CHANNEL)
+        self._channels |= self._names_on_either_side("message_channel_status", c.CHANNEL)
+        self._channels |= {x.key[2] for x in statements if x.key[1] == "channel"}
+        self._clustered = self._names_on_either_side("cluster_channels", c.CHANNEL)
+        self._clustered |= self._names_on_either_side("cluster_senders", c.CHANNEL)
+        self._clustered |= {
+            x.key[2] for x in statements if _stated_values([x], "CHLTYPE") & {"CLUSRCVR", "CLUSSDR"}
+        }
+
+    def _names_on_either_side(
+        self, table: str, column: str, condition: Condition = every_row
+    ) -> set[str]:
+        return {x for side in self._sides for x in side.snapshot.names(table, column, condition)}
+
+    def _link(self, sources: Iterable[Node], targets: Iterable[Node]) -> None:
+        """Add an edge from each source node to each target node."""
+        nodes = {(AT if kind == TO else kind, name) for kind, name in targets}
+        for kind, name in (x for x in sources if x[1] or x[0] == _TOPIC):
+            self.onward[AT if kind == TO else kind, name] |= nodes
+
+    def _link_definitions(self) -> None:
+        """Add the edges that the definitions before and after the change imply."""
+        for at in self._qmgrs:
+            self._link([(NAME, at[1])], [at])
+        for side in self._sides:
+            distinct = side.snapshot.distinct
+            for source, target in edges(side):
+                self._link([source], [target])
+            for qmgr, queue in distinct("queue_managers", (c.QMGR, c.DEADQ)):
+                self._link([(AT, qmgr)], [(NAME, queue)])
+            for qmgr, channel, xmitq in distinct(_CHANNEL, (c.QMGR, c.CHANNEL, c.XMITQ)):
+                self._link([(_CHANNEL, channel)], [] if xmitq else [(AT, qmgr)])
+            columns = (c.QMGR, c.SUB_NAME, c.TOPICSTR, c.DEST, c.DEST_QMGR)
+            for qmgr, name, string, *names in distinct(SUBSCRIPTIONS.name, columns):
+                self._topics[qmgr, "sub", name].add(_topic_root_node(string))
+                self._link([_topic_root_node(string)], [(AT, qmgr), *((NAME, x) for x in names)])
+            columns = (c.QMGR, c.TOPIC, c.TOPICSTR, c.CLUSTER, c.PROXYSUB)
+            for qmgr, name, string, cluster, proxy in distinct(TOPICS.name, columns):
+                self._topics[qmgr, "topic", name].add(_topic_root_node(string))
+                hosts = self._qmgrs if proxy == "FORCE" else [(AT, qmgr)]
+                self._link([_topic_root_node(string)], hosts if cluster else [])
+
+    def add(self, key: Key, statements: Sequence[Statement], bits: Bits) -> None:
+        """Add the commands about one object, and the names that they state."""
+        qmgr, kind, name = key
+        here, nodes = (AT, qmgr), self._nodes_reading(key, statements)
+        names = [(NAME, x) for x in _stated_values(statements, *POINTERS, "DEADQ", "LIKE")]
+        sources = [(NAME, name)] if kind == "queue" else nodes
+        if kind == "channel":
+            self._link(names, [(_CHANNEL, name)])
+            is_receiver = _stated_values(statements, "CHLTYPE") & {"RCVR", "RQSTR"}
+            self._link([(_CHANNEL, name)], [here] if is_receiver else [])
+        else:
+            self._link(sources, names)
+        if kind in ("topic", "sub") or _stated_values(statements, "CLUSTER", "CLUSNL", "LIKE"):
+            self._link(
+                sources,
+                self._qmgrs if "FORCE" in _stated_values(statements, "PROXYSUB") else [here],
+            )
+        if TargetType.TOPIC in _stated_values(statements, "TARGTYPE"):
+            self._link(sources, [PUBLICATION])
+        self._link([(NAME, qmgr)], [here])
+        is_implicit_queue = kind == "queue" and (
+            _stated_values(statements, "CLCHNAME")
+            or any(is_implicit(x, qmgr, name) for x in self._sides)
+        )
+        if is_implicit_queue or name.startswith("SYSTEM.") or (qmgr, name) in self._templates:
+            nodes = [*nodes, here]
+        for node in nodes:
+            self.about[node] |= bits
+        self.run_on[here] |= bits
+        # All members depend on reaching a full repository.
+        is_routing = kind in ("queue", "suspension") or all(
+            x.command and x.command.verb == "ALTER" and _path_keywords(x) <= _WORKLOAD
+            for x in statements
+        )
+        if here in nodes and qmgr in self._repositories and not is_routing:
+            self.everywhere |= bits
+
+    def _nodes_reading(self, key: Key, statements: Sequence[Statement]) -> list[Node]:
+        """Return the nodes at which a flow reads an object."""
+        qmgr, kind, name = key
+        if kind == "queue":
+            return [(NAME, name)]
+        if kind in ("topic", "sub"):
+            strings = _stated_values(statements, "TOPICSTR") | {
+                "" for _ in _stated_values(statements, "TOPICOBJ", "LIKE")
+            }
+            return [*self._topics[key], *map(_topic_root_node, strings)] or [_topic_root_node("")]
+        if kind in ("channel", CHLAUTH):
+            clustered, others = (
+                _names_matching_profile(x, name) for x in (self._clustered, self._channels)
+            )
+            return [*((_CHANNEL, x) for x in others), *([(AT, qmgr)] if clustered else [])]
+        if kind == AUTHREC:
+            return [
+                (NAME, y.key.profile)
+                if y.key.objtype == "QUEUE"
+                and not re.search(r"[*?]|^SYSTEM\.", y.key.profile)
+                and not any(is_implicit(z, qmgr, y.key.profile) for z in self._sides)
+                else (AT, qmgr)
+                for x in statements
+                for y in x.authorities
+            ]
+        return [(AT, qmgr)]
+
+
+def _names_matching_profile(names: set[str], profile: str) -> set[str]:
+    return {x for x in names if fnmatchcase(x, profile)} if "*" in profile else names & {profile}
+
+
+def _topic_root_node(string: str | None) -> Node:
+    """Return the node for the leading levels of a topic pattern, up to its first wildcard."""
+    literal, *wildcards = re.split("[#+*?%]", string or "")
+    return _TOPIC, literal.rpartition("/")[0] if wildcards else literal
+
+
+def _stated_values(statements: Iterable[Statement], *keywords: str) -> set[str]:
+    """Return the values, other than blanks, that commands give to some attributes."""
+    attributes = (x.command.attributes for x in statements if x.command)
+    return {value for x in attributes for y in keywords if (value := x.get(y, "").strip())}
+
+
+def _to_bits(indexes: Iterable[int]) -> Bits:
+    """Return the set of commands with these indexes."""
+    return sum(1 << x for x in indexes)
+
+
+def _path_keywords(statement: Statement) -> set[str]:
+    """Return the stated attributes that can decide whether a message arrives."""
+    command = statement.command
+    return {*command.attributes, *command.others & READ_ATTRIBUTES} - _INERT if command else set()
+
+
+def _can_affect_paths(statement: Statement) -> bool:
+    """Return whether a command changes anything that the path engine reads."""
+    if not statement.command:
+        return bool(statement.operates_channel or statement.rule or statement.authorities)
+    return statement.command.verb != "ALTER" or bool(_path_keywords(statement))
+
+
+def _edit_affects_paths(edit: Edit) -> bool:
+    """Return whether an edit adds or removes an object, or alters what decides arrival."""
+    keywords = {*edit.interpreted, *READ_ATTRIBUTES.intersection(edit.keywords)}
+    return not edit.is_altered or bool(keywords - _INERT)
 
 
 class _State(NamedTuple):
@@ -56,10 +358,11 @@ def failure_of(change: FlowChange) -> Ending | None:
     """Return how a put that worked at the start fails in a state between two commands."""
     # Waiting for a channel that the script restarts is not a failure.
     endings = (x for x in change.new_harm if x.disposition != Disposition.WAITING)
-    return next(endings, None) if _worked(change.before) and not change.is_new else None
+    return next(endings, None) if _is_working(change.before) and not change.is_new else None
 
 
-def _worked(flow: Flow) -> bool:
+def _is_working(flow: Flow) -> bool:
+    """Return whether at least some of a flow's messages are not harmed."""
     return not all(x.is_harm for x in flow.endings)
 
 
@@ -68,11 +371,9 @@ class StepCheck:
     """Examines the states between the start and the end of a change.
 
     Attributes:
-        effect: the whole change.
         statements: the commands that ran, in order.
         edits: the objects that differ in the end.
         changes: the flows that were compared between the start and the end.
-        traffic: the recorded messages of each put.
         acceptance: it applies only to failures that no other order avoids.
     """
 
@@ -86,7 +387,7 @@ class StepCheck:
 
     def concerns(self) -> Iterator[Finding]:
         """Yield a finding for each command after which puts begin to fail."""
-        if not (unsafe := self._unsafe(range(len(self.statements)))):
+        if not (unsafe := self._unsafe_commands(range(len(self.statements)))):
             return
         verdict, fix, order = self._remedy()
         for at, failing in sorted(unsafe.items()):
@@ -113,13 +414,14 @@ class StepCheck:
             )
 
     @cached_property
-    def _steps(self) -> Steps:
+    def _commands(self) -> Steps:
+        """The script's commands that can change where messages end."""
         return Steps(self.effect, self.statements, self.edits)
 
     @cached_property
-    def _puts(self) -> dict[Bits, list[Put]]:
+    def _puts_at_risk(self) -> dict[Bits, list[Put]]:
         """The puts that work at both ends and can fail in between, by the commands they meet."""
-        steps, found = self._steps, defaultdict(list)
+        steps, found = self._commands, defaultdict(list)
         if not steps.can_fail:
             return {}
         compared = {x.put: x for x in self.changes}
@@ -127,27 +429,27 @@ class StepCheck:
             (*entry_points(self.effect.before.network), *self.traffic, *compared)
         ):
             met, change = steps.met_by(put), compared.get(put)
-            works = not change or (_worked(change.before) and not change.new_harm)
+            works = not change or (_is_working(change.before) and not change.new_harm)
             if works and met & steps.taking and met.bit_count() > 1:
                 found[met].append(put)
         return {**found}
 
-    def _unsafe(self, order: Sequence[int]) -> dict[int, _Failures]:
+    def _unsafe_commands(self, order: Sequence[int]) -> dict[int, _Failures]:
         """Return the commands after which puts begin to fail, if they run in this order."""
         position = {x: at for at, x in enumerate(order)}
         states: list[tuple[int, _State]] = []
-        for met in self._puts:
+        for met in self._puts_at_risk:
             # The state after the last command is the end state.
-            own = sorted(members(met), key=position.__getitem__)[:-1]
-            prefixes = zip(own, accumulate((1 << x for x in own), or_), strict=True)
+            indexes = sorted(members(met), key=position.__getitem__)[:-1]
+            prefixes = zip(indexes, accumulate((1 << x for x in indexes), or_), strict=True)
             states += (
-                (x, _State(met, done)) for x, done in prefixes if self._steps.taking >> x & 1
+                (x, _State(met, done)) for x, done in prefixes if self._commands.taking >> x & 1
             )
-        self._examine(x for _, x in states)
+        self._examine_states(x for _, x in states)
         pairs = [
             (at, x._replace(done=x.done ^ 1 << at), x) for at, x in states if self._failures[x]
         ]
-        self._examine(x for _, x, _ in pairs)
+        self._examine_states(x for _, x, _ in pairs)
         unsafe: dict[int, _Failures] = defaultdict(dict)
         for at, old, new in pairs:
             for put, failure in self._failures[new].items():
@@ -155,8 +457,8 @@ class StepCheck:
                     unsafe[at][put] = failure
         return {**unsafe}
 
-    def _examine(self, states: Iterable[_State]) -> None:
-        """Find the failures of some states, in as few snapshots as first fit gives."""
+    def _examine_states(self, states: Iterable[_State]) -> None:
+        """Record the failing puts of each new state, packing the states into few snapshots."""
         batches: list[_Batch] = []
         for state in dict.fromkeys(states):
             if state not in self._failures:
@@ -165,13 +467,14 @@ class StepCheck:
                     batches.append(_Batch(state.met, state.done, [state]))
         for batch in batches:
             with queries_released(self.effect.changed.snapshot.spark):
-                self._follow(batch.done, batch.states)
+                self._follow_puts(batch.done, batch.states)
 
-    def _follow(self, done: Bits, states: Collection[_State]) -> None:
+    def _follow_puts(self, done: Bits, states: Collection[_State]) -> None:
+        """Apply the commands in `done`, and record which puts of these states then fail."""
         start = self.effect.before
         snapshot, _ = applied(start.network.snapshot, (self.statements[x] for x in members(done)))
         effect = Effect(start, Network(snapshot, start.network.stated))
-        puts = {y: x for x in states for y in self._puts[x.met] if effect.affects(y)}
+        puts = {y: x for x in states for y in self._puts_at_risk[x.met] if effect.affects(y)}
         for change in effect.comparison(dict.fromkeys(puts, 0.0)).changes:
             if ending := failure_of(change):
                 path = path_text(change.after, ending)
@@ -182,7 +485,7 @@ class StepCheck:
         """Return the verdict, the fix, and the commands involved in their safe order."""
         statements, indexes = self.statements, range(len(self.statements))
         # Nothing says in which order the files of different queue managers run.
-        files = [[*own] for _, own in groupby(indexes, key=lambda x: statements[x].file)]
+        files = [[*group] for _, group in groupby(indexes, key=lambda x: statements[x].file)]
         if found := self._safe_order(files, lambda x: x.qmgr):
             names = ", then ".join(dict.fromkeys(statements[x].file for x in found[1]))
             return Verdict.OK, f"run the other files first, then {names}", found[0]
@@ -198,41 +501,41 @@ class StepCheck:
     def _safe_order(
         self, runs: Sequence[Sequence[int]], subject: Callable[[Statement], object]
     ) -> tuple[list[int], list[int]] | None:
-        """Move unsafe runs to the end until none is left. Runs with one subject keep their order.
+        """Move unsafe runs of commands to the end until none is left, or return None.
 
-        Returns:
-            The commands that were moved or that a failing put meets, and those that were moved.
+        Runs with one subject keep their order. The result is the commands that were moved or that a
+        failing put meets, and those that were moved.
         """
         tried: list[list[int]] = []
         moved: set[int] = set()
         involved: Bits = 0
-        while (order := [y for x in runs for y in x]) not in tried and len(tried) <= _MOST_ORDERS:
+        while (order := [y for x in runs for y in x]) not in tried and len(tried) <= _MAX_ORDERS:
             tried.append(order)
-            if not (unsafe := self._unsafe(order)):
-                shown = [x for x in order if x in moved or involved >> x & 1]
+            if not (unsafe := self._unsafe_commands(order)):
+                relevant = [x for x in order if x in moved or involved >> x & 1]
                 is_valid = self._has_same_result(order, moved)
-                return (shown, [x for x in order if x in moved]) if is_valid else None
+                return (relevant, [x for x in order if x in moved]) if is_valid else None
             for put in {y for x in unsafe.values() for y in x}:
-                involved |= self._steps.met_by(put)
+                involved |= self._commands.met_by(put)
             first, last, waiting = [], [], set[object]()
             for run in runs:
-                own = {subject(self.statements[x]) for x in run}
-                if waiting.isdisjoint(own) and unsafe.keys().isdisjoint(run):
+                subjects = {subject(self.statements[x]) for x in run}
+                if waiting.isdisjoint(subjects) and unsafe.keys().isdisjoint(run):
                     first.append(run)
                 else:
                     last.append(run)
-                    waiting |= own
+                    waiting |= subjects
                     moved.update(run)
             runs = [*first, *last]
         return None
 
     def _has_same_result(self, order: Sequence[int], moved: Collection[int]) -> bool:
-        """LIKE and default objects can make the result depend on the order."""
+        """Return whether a new order gives the same objects. LIKE and defaults can prevent that."""
         qmgrs = {self.statements[x].qmgr for x in moved}
-        own = [x for x in order if self.statements[x].qmgr in qmgrs]
+        affected = [x for x in order if self.statements[x].qmgr in qmgrs]
         (new, rejects), (old, _) = (
             applied(self.effect.before.network.snapshot, (self.statements[y] for y in x))
-            for x in (own, sorted(own))
+            for x in (affected, sorted(affected))
         )
         return not (rejects or edits_between(new, old))
 

@@ -1,4 +1,4 @@
-"""Find the MQSC in a repository, and build the snapshots of two versions."""
+"""Find the MQSC in a repository and whose it is, and build the snapshots of two versions."""
 
 import hashlib
 import os
@@ -52,11 +52,7 @@ from clwl_spark.spark.machine import map_in_processes
 from clwl_spark.tables import columns as c
 from clwl_spark.text.limits import DUMP_BYTES
 
-# MERGED repository:
-# Read a repository as it is: find its MQSC, whose it is, and the environments to compare.
-
-
-_OF_MQ: Final = re.compile(rf"\b(?:{MQ_SYNTAX.statement}|AMQ\d{{4}})")
+_MQ_CONTENT: Final = re.compile(rf"\b(?:{MQ_SYNTAX.statement}|AMQ\d{{4}})")
 _STATEMENT: Final = re.compile(rf"\b{MQ_SYNTAX.statement}(?:(?<=\()|[ \t]+(?:\w+ ?\(|[+${{]))")
 """A command with an argument, unlike a task that is called "stop qmgr if running"."""
 _AUTOMATION: Final = re.compile(r"(?i)\.(?:bash|bat|cmd|expect|ksh|ps1|sh|tf|ya?ml)$")
@@ -101,23 +97,25 @@ class Tree:
     readings: Sequence[FileReading] = ()
 
     def read(self, sources: Sources, earlier: "Tree | None" = None) -> None:
-        """Read the files. Work done for `earlier` is not repeated."""
+        """Read and parse the files, reusing the results for those that `earlier` has too."""
         unopened = [x for x in sources.files if x != self.actual and is_program_or_media(x.name)]
         for file in (*unopened, *(Path(x.file) for x in sources.skipped)):
-            self.others[self.shown(file)] = _outline(file)
+            self.others[self.shown(file)] = _hash_and_mqsc(file)
         for file in self.actual.rglob(".env*") if self.actual.is_dir() else ():
             if file.is_file() and not file.is_symlink():
-                self.others[self.shown(file)] = _bytes(file).decode(errors="replace")
+                self.others[self.shown(file)] = _read_bytes_or_empty(file).decode(errors="replace")
         self.skipped = {self.shown(x.file): x.why for x in sources.skipped}
         self.sources = replace(sources, files=tuple(sorted({*sources.files} - {*unopened})))
-        parsed = earlier.parsed if earlier else _parsed_on_all_cores(self.sources)
+        parsed = earlier.parsed if earlier else _parse_in_parallel(self.sources)
 
         def parse(text: str, path: str, observer: str | None) -> FileReading:
             name, key = self.shown(path), (text, observer_of(observer, path))
             known = parsed.get(key)
             is_reusable = known and not (known.error or known.ini)
             reading = (
-                _moved(known, name) if known and is_reusable else read_states(text, name, key[1])
+                _with_file_name(known, name)
+                if known and is_reusable
+                else read_states(text, name, key[1])
             )
             if path != str(self.actual) and is_foreign(text, reading):
                 self.others[name] = text
@@ -134,7 +132,7 @@ class Tree:
         return str(Path(str(path).replace(str(self.actual), str(self.root), 1)))
 
     def relative(self, name: str) -> str:
-        """Return the part of a file's name that both versions share."""
+        """Return a file's name without the root, which is the same in both versions."""
         prefix = "" if self.root == Path() else str(self.root)
         return name.removeprefix(prefix).lstrip("/\\")
 
@@ -145,7 +143,7 @@ class Tree:
 
     @property
     def unreadable(self) -> list[Reject]:
-        """The links and devices, which could have definitions."""
+        """The links and devices that were not read, although they could have definitions."""
         return [Reject(self.shown(x.file), 0, "", f"it is {x.why}") for x in self.sources.passed]
 
 
@@ -158,10 +156,10 @@ class Part(NamedTuple):
     @property
     def contents(self) -> list[tuple[str, str, tuple[str, ...]]]:
         """The name, text and queue managers of each file that has to do with MQ."""
-        own = (x for x in self.owners.readings if x.source in self.tree.texts)
+        readings = (x for x in self.owners.readings if x.source in self.tree.texts)
         return [
             (self.tree.relative(x.source), x.script or self.tree.texts[x.source], x.qmgrs)
-            for x in own
+            for x in readings
         ]
 
 
@@ -174,30 +172,40 @@ def environments(trees: Sequence[Tree]) -> dict[str, list[Part]]:
         IngestError: some files cannot be placed. The error has a project file for them.
     """
     files = [(x, y) for x in trees for y in x.readings if y.source in x.texts or y.deployment]
-    places = environments_of(x.relative(y.source) for x, y in files)
-    places |= {x.relative(y.source): z for x, y in files if (z := x.entry(y.source).environment)}
-    found = {x: _parts(trees, places, x) for x in sorted({*places.values()}) or [""]}
+    env_by_file = environments_of(x.relative(y.source) for x, y in files)
+    env_by_file |= {
+        x.relative(y.source): z for x, y in files if (z := x.entry(y.source).environment)
+    }
+    found = {
+        x: _environment_files(trees, env_by_file, x)
+        for x in sorted({*env_by_file.values()}) or [""]
+    }
     changed = {x: y for x, y in found.items() if not y[1:] or y[0].contents != y[1].contents}
     reviewed = changed or dict([max(found.items(), key=lambda x: len(x[1][-1].contents))])
-    problems = {x: [*_problems(parts, places)] for x, parts in found.items()}
+    problems = {x: [*_unplaced_files(parts, env_by_file)] for x, parts in found.items()}
     if problem := next((why for x in reviewed for _, _, why in problems[x]), ""):
-        raise _refusal(problem, trees[-1], [y for x in problems.values() for y in x])
+        raise _placement_error(problem, trees[-1], [y for x in problems.values() for y in x])
     return reviewed
 
 
-def _parts(trees: Sequence[Tree], places: Mapping[str, str], name: str) -> list[Part]:
-    """Name the queue managers so that both versions agree, unless their deployments differ."""
+def _environment_files(
+    trees: Sequence[Tree], env_by_file: Mapping[str, str], name: str
+) -> list[Part]:
+    """Return one environment's files in each version, with queue manager names that agree.
+
+    The names differ only if the deployments do.
+    """
 
     def named(tree: Tree, other: Part | None) -> Part:
         # An environment's own files can override the shared ones, so they come last.
-        own = [
+        readings = [
             x
-            for place in dict.fromkeys(("", name))
+            for environment in dict.fromkeys(("", name))
             for x in tree.readings
-            if places.get(tree.relative(x.source), "") == place
+            if env_by_file.get(tree.relative(x.source), "") == environment
         ]
-        known = _known_from(other, tree, own) if other else {}
-        owners = Owners(own).infer(tree.sources.observer, tree.sources.members, known)
+        inherited = _owners_from_other_version(other, tree, readings) if other else {}
+        owners = Owners(readings).infer(tree.sources.observer, tree.sources.members, inherited)
         return Part(tree, owners.guess(other.owners if other else None))
 
     old = named(trees[0], None)
@@ -208,27 +216,34 @@ def _parts(trees: Sequence[Tree], places: Mapping[str, str], name: str) -> list[
     return [named(trees[0], new) if is_open else old, new]
 
 
-def _known_from(other: Part, tree: Tree, readings: Sequence[FileReading]) -> dict[str, Owner]:
-    """A change may remove or misspell the very channel that showed whose file it is."""
-    known: dict[str, Owner] = {}
+def _owners_from_other_version(
+    other: Part, tree: Tree, readings: Sequence[FileReading]
+) -> dict[str, Owner]:
+    """Return each file's queue manager as the other version shows it.
+
+    A change may remove or misspell the very channel that showed whose file it is.
+    """
+    by_file: dict[str, Owner] = {}
     for x in (x for x in other.owners.readings if x.qmgrs):
         owner = other.owners.inferred.get(x.source, Owner(x.qmgrs, Evidence.OTHER_VERSION))
         if owner.evidence in (Evidence.MOUNT, Evidence.RESOURCE):
             owner = replace(owner, evidence=Evidence.OTHER_VERSION)
         is_whole = not (owner.hidden or x.qmgrs[1:])
         if is_whole and owner.evidence != Evidence.PLACEHOLDER:
-            known[other.tree.relative(x.source)] = owner
+            by_file[other.tree.relative(x.source)] = owner
     names = {y.upper(): y for x in other.owners.readings for y in x.qmgrs}
     found = {}
     for x in readings:
         if name := names.get(PurePath(x.source).stem.upper()):
             found[x.source] = Owner((name,), Evidence.FILE_NAME)
-        if same := known.get(tree.relative(x.source)):
+        if same := by_file.get(tree.relative(x.source)):
             found[x.source] = same
     return found
 
 
-def _problems(parts: Sequence[Part], places: Mapping[str, str]) -> Iterator[tuple[Part, str, str]]:
+def _unplaced_files(
+    parts: Sequence[Part], env_by_file: Mapping[str, str]
+) -> Iterator[tuple[Part, str, str]]:
     """Yield the files that need an entry in the project file, each with the reason."""
     for part in reversed(parts):
         tree, owners = part
@@ -239,7 +254,7 @@ def _problems(parts: Sequence[Part], places: Mapping[str, str]) -> Iterator[tupl
             if text not in earlier and read_states(text, x.source, "%").states:
                 why = "a variable stands for its queue manager. Specify it with --observer"
                 yield part, x.source, f"{x.source}: {why}"
-        for one, two in _alternatives(part, places):
+        for one, two in _conflicting_scripts(part, env_by_file):
             why = (
                 f"{one.source} and {two.source} define the same objects on {one.qmgrs[0]}, so they "
                 "seem to be for different environments. Review one folder at a time"
@@ -247,7 +262,9 @@ def _problems(parts: Sequence[Part], places: Mapping[str, str]) -> Iterator[tupl
             yield from ((part, x.source, why) for x in (one, two))
 
 
-def _alternatives(part: Part, places: Mapping[str, str]) -> Iterator[tuple[FileReading, ...]]:
+def _conflicting_scripts(
+    part: Part, env_by_file: Mapping[str, str]
+) -> Iterator[tuple[FileReading, ...]]:
     """Yield the pairs of scripts in different folders that are unlikely to both run."""
     tree, owners = part
     by_qmgr: dict[str, list[FileReading]] = {}
@@ -256,14 +273,18 @@ def _alternatives(part: Part, places: Mapping[str, str]) -> Iterator[tuple[FileR
             by_qmgr.setdefault(x.qmgrs[0], []).append(x)
     for pair in (y for x in by_qmgr.values() for y in combinations(x, 2)):
         one, two = (PurePath(tree.relative(x.source)) for x in pair)
-        is_apart = one.parent != two.parent and places.get(str(one)) == places.get(str(two))
+        is_apart = one.parent != two.parent and env_by_file.get(str(one)) == env_by_file.get(
+            str(two)
+        )
         is_doubtful = one.name == two.name or all(x.source in owners.inferred for x in pair)
         if is_apart and is_doubtful and defined_in(pair[0]).keys() & defined_in(pair[1]).keys():
             yield pair
 
 
-def _refusal(problem: str, latest: Tree, problems: Sequence[tuple[Part, str, str]]) -> Exception:
-    """Propose entries for the files of both versions, under their names in the later one."""
+def _placement_error(
+    problem: str, latest: Tree, problems: Sequence[tuple[Part, str, str]]
+) -> Exception:
+    """Build the error for unplaced files, with project file entries for both versions."""
     groups = []
     for part in {id(x): x for x, _, _ in problems}.values():
 
@@ -291,7 +312,7 @@ def is_foreign(text: str, reading: FileReading) -> bool:
     if is_documentation(reading.source) or not text.strip():
         return True
     is_read = reading.states or reading.ini or reading.error
-    evidence = _STATEMENT if _AUTOMATION.search(reading.source) else _OF_MQ
+    evidence = _STATEMENT if _AUTOMATION.search(reading.source) else _MQ_CONTENT
     return not (is_read or is_mqsc_file(reading.source) or evidence.search(text))
 
 
@@ -309,30 +330,32 @@ def hidden_mqsc(root: Path) -> list[Path]:
         x
         for x in sorted(found)
         if x.is_file() and not x.is_symlink() and x.stat().st_size <= DUMP_BYTES
-        if is_mqsc_file(x.name) or _STATEMENT.search(_bytes(x).decode(errors="replace"))
+        if is_mqsc_file(x.name)
+        or _STATEMENT.search(_read_bytes_or_empty(x).decode(errors="replace"))
     ]
 
 
-def _bytes(file: Path) -> bytes:
+def _read_bytes_or_empty(file: Path) -> bytes:
     with suppress(OSError):
         return file.read_bytes()
     return b""
 
 
-def _outline(file: Path) -> str:
-    data = _bytes(file)
+def _hash_and_mqsc(file: Path) -> str:
+    """Return a file's hash and, for a program, its lines that look like MQSC."""
+    data = _read_bytes_or_empty(file)
     text = data.decode(errors="replace") if _PROGRAMS.search(file.name) else ""
     return "\n".join([hashlib.sha256(data).hexdigest(), *_COMMAND_LINE.findall(text)])
 
 
-def _parsed_on_all_cores(sources: Sources) -> dict[tuple[str, str | None], FileReading]:
-    """Parse many files ahead, as `Tree.parsed` holds them. Few files are not worth it."""
+def _parse_in_parallel(sources: Sources) -> dict[tuple[str, str | None], FileReading]:
+    """Parse many files ahead, by text and observer. The result is empty for a few small ones."""
     if not sources.are_many:
         return {}
     files: list[tuple[str, str, str | None]] = []
 
     def collect(text: str, path: str, observer: str | None) -> FileReading:
-        if is_mqsc_file(path) or _OF_MQ.search(text):
+        if is_mqsc_file(path) or _MQ_CONTENT.search(text):
             files.append((text, path, observer_of(observer, path)))
         return FileReading(path, (), ())
 
@@ -344,7 +367,9 @@ def _parsed_on_all_cores(sources: Sources) -> dict[tuple[str, str | None], FileR
     return {(x[0], x[2]): y for x, y in zip(files, readings, strict=True)}
 
 
-def _moved(reading: FileReading, name: str) -> FileReading:
+def _with_file_name(reading: FileReading, name: str) -> FileReading:
+    """Return a parsed file under another name, in its rejected records too."""
+
     def renamed(rejects: Sequence[Reject]) -> list[Reject]:
         return [replace(x, file=name) for x in rejects]
 
@@ -352,23 +377,12 @@ def _moved(reading: FileReading, name: str) -> FileReading:
     return replace(reading, source=name, states=states, rejects=tuple(renamed(reading.rejects)))
 
 
-# MERGED versions:
-# Build the snapshots of two versions, and find the commands in which they differ.
-
-
 _SIMILAR: Final = 0.8
 
 
 @dataclass
 class Version:
-    """The definitions of one environment on one side of a change.
-
-    Attributes:
-        part: its files, after each has been given its queue managers.
-        snapshot_id: the name of its snapshot.
-        tables: the snapshot.
-        rejects: the records that could not be used.
-    """
+    """One environment on one side of a change: its files, snapshot tables and rejected records."""
 
     part: Part
     snapshot_id: str
@@ -377,13 +391,13 @@ class Version:
 
     @property
     def readings(self) -> Sequence[FileReading]:
-        """What each file says."""
+        """The parsed files, each with its queue managers."""
         return self.part.owners.readings
 
     def build(self, earlier: "Version | None" = None) -> None:
-        """Build the snapshot. Work done for `earlier` is not repeated."""
+        """Build the snapshot, reusing the rows of queue managers that `earlier` has unchanged."""
         kept = self._unchanged_qmgrs(earlier) if earlier else set()
-        base = _rows_of(earlier.tables, kept) if earlier and kept else None
+        base = _rows_owned_by(earlier.tables, kept) if earlier and kept else None
         rest = [
             replace(x, states=tuple(y for y in x.states if y.qmgr not in kept))
             for x in self.readings
@@ -404,7 +418,7 @@ class Version:
         return same if is_isolated and not has_views else set()
 
     def states(self) -> dict[str, list[TextState]]:
-        """Return what each file says, by queue manager."""
+        """Return the parsed content of the files, by queue manager."""
         found: dict[str, list[TextState]] = {}
         for state in (y for x in self.readings for y in x.states):
             found.setdefault(state.qmgr, []).append(state)
@@ -412,13 +426,13 @@ class Version:
 
     def statements(self, other: "Version") -> list[Statement]:
         """Return the commands of the files that the other version does not have as they are."""
-        same = {(text, own) for (_, text), own in other.scripts().items()}
+        same = {(text, qmgrs) for (_, text), qmgrs in other.scripts().items()}
         found: list[Statement] = []
-        for (file, text), own in self.scripts().items():
-            for x in () if (text, own) in same else statements_in(text, file)[0]:
-                names = [x.qmgr if x.qmgr in own else ""]
+        for (file, text), qmgrs in self.scripts().items():
+            for x in () if (text, qmgrs) in same else statements_in(text, file)[0]:
+                names = [x.qmgr if x.qmgr in qmgrs else ""]
                 if x.qmgr == UNNAMED:
-                    names = [*own] or ["" if x.is_stored else UNNAMED]
+                    names = [*qmgrs] or ["" if x.is_stored else UNNAMED]
                 found += (replace(x, qmgr=name) for name in names)
         return found
 
@@ -427,10 +441,10 @@ class Version:
         qmgrs = {x[0] for x in keys}
         found: dict[Key, Statement] = {}
         for (file, text), names in self.scripts().items():
-            own = qmgrs.intersection(names)
-            for x in statements_in(text, file)[0] if own else ():
-                named = (replace(x, qmgr=y) for y in own if x.qmgr in (y, UNNAMED))
-                found |= {y.key: y for y in named if y.words[0] == "DEFINE" and y.key in keys}
+            targets = qmgrs.intersection(names)
+            for x in statements_in(text, file)[0] if targets else ():
+                placed = (replace(x, qmgr=y) for y in targets if x.qmgr in (y, UNNAMED))
+                found |= {y.key: y for y in placed if y.words[0] == "DEFINE" and y.key in keys}
         return found
 
     def scripts(self) -> dict[tuple[str, str], tuple[str, ...]]:
@@ -444,24 +458,27 @@ class Version:
 
 
 def _same_qmgrs(old: Mapping[str, list[TextState]], new: Mapping[str, list[TextState]]) -> set[str]:
-    return {x for x in new if _contents(new[x]) == _contents(old.get(x, ()))}
+    """Return the queue managers whose files have the same content in both versions."""
+    return {x for x in new if _without_file_names(new[x]) == _without_file_names(old.get(x, ()))}
 
 
-def _contents(states: Sequence[TextState]) -> list[object]:
+def _without_file_names(states: Sequence[TextState]) -> list[object]:
+    """Return parsed files without their names, to compare their content."""
     return [(replace(x, source="", rejects=[]), [y.text for y in x.rejects]) for x in states]
 
 
-def _rows_of(tables: Tables, qmgrs: set[str]) -> Mapping[str, pa.Table]:
+def _rows_owned_by(tables: Tables, qmgrs: set[str]) -> Mapping[str, pa.Table]:
+    """Return the rows of each table that come from these queue managers' files."""
     names = pa.array(sorted(qmgrs))
     return {x: rows.filter(pc.is_in(owners_of(rows), names)) for x, rows in tables.items()}
 
 
 def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Version]) -> Snapshot:
-    """Apply `with_current_views` to the definitions as the files state them, without any view."""
+    """Return `after` with its cluster caches updated from the definitions that the files change."""
     if not tables_with_views(after):
         return after
     sides = [
-        {x: [replace(y, views=[]) for y in own] for x, own in side.states().items()}
+        {x: [replace(y, views=[]) for y in group] for x, group in side.states().items()}
         for side in versions
     ]
     same = _same_qmgrs(*sides)
@@ -491,10 +508,11 @@ def new_qmgrs(before: Version, after: Version) -> set[str]:
 def changed_statements(before: Version, after: Version) -> list[Statement]:
     """Return the commands that only one version has, the removed ones first."""
     old, new = before.statements(after), after.statements(before)
-    return [*(replace(x, is_removed=True) for x in _lacking(old, new)), *_lacking(new, old)]
+    return [*(replace(x, is_removed=True) for x in _unmatched(old, new)), *_unmatched(new, old)]
 
 
-def _lacking(statements: Sequence[Statement], others: Sequence[Statement]) -> Iterator[Statement]:
+def _unmatched(statements: Sequence[Statement], others: Sequence[Statement]) -> Iterator[Statement]:
+    """Yield the commands that `others` lacks, counting repeats and ignoring spacing."""
     spare = Counter((x.qmgr, *x.text.split()) for x in others)
     for x in statements:
         key = (x.qmgr, *x.text.split())
@@ -511,13 +529,13 @@ def unreadable_changes(
     added = [x.text for x in changed if not x.is_removed]
     found = {}
     for x in changed:
-        place = (x.file, x.line, x.is_removed)
-        reason = reasons.get(place) or x.problem
+        location = (x.file, x.line, x.is_removed)
+        reason = reasons.get(location) or x.problem
         # A command that MQ rejects had no effect. A corrected line is judged by its new form.
         if reason and not (
             x.is_removed and (x.rejection or get_close_matches(x.text, added, 1, _SIMILAR))
         ):
-            found[place] = unreadable(x, reason)
+            found[location] = unreadable(x, reason)
     spare = Counter(x.text for x in old)
     # An unchanged line can have the same text as a new one.
     for reject in sorted(new, key=lambda x: (x.file, x.line, False) in found):

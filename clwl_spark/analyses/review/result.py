@@ -1,24 +1,21 @@
-"""The result of a review: findings, accepted flows and the verdict."""
+"""The result of a review: its findings, the flows that the user accepts, and the verdict."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Final
 
 from clwl_spark.checks.findings import AffectedFlow, Cause, Finding, Impact, rank, worst_verdict
 from clwl_spark.errors import InputError
+from clwl_spark.paths.access import matches_pattern
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.model import ANY_QUEUE, Put
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row
 from clwl_spark.small_files import read_small_text
 from clwl_spark.text.lists import listed
-
-# MERGED result:
-# The result of a review: its findings, and the verdict that follows from them.
 
 
 class Kind(StrEnum):
@@ -116,7 +113,7 @@ class BackOut:
     verified: bool
 
     def to_json(self) -> Row:
-        """Return the value of `back_out`."""
+        """Return the value of the JSON key `back_out`."""
         return {"scripts": {**self.scripts}, "limits": [*self.limits], "verified": self.verified}
 
 
@@ -192,20 +189,16 @@ class Review:
         }
 
 
-# MERGED combined:
-# Combine the reviews of several environments into one.
-
-
 def combined(reviews: Mapping[str, Review]) -> Review:
-    """Return one review, given those of the environments by name. A lone one has the name ''."""
+    """Merge the reviews of several environments, given by name. A lone one has the name ''."""
     first, *others = reviews.values()
     if "" in reviews:
         return first
-    places: dict[Finding, list[str]] = {}
+    environments: dict[Finding, list[str]] = {}
     for name, review in reviews.items():
         for x in review.concerns:
-            places.setdefault(x, []).append(name)
-    concerns = (replace(x, summary=f"in {listed(y)}, {x.summary}") for x, y in places.items())
+            environments.setdefault(x, []).append(name)
+    concerns = (replace(x, summary=f"in {listed(y)}, {x.summary}") for x, y in environments.items())
     note = f"Each environment is reviewed separately. This review covers {listed(reviews)}."
     return replace(
         first,
@@ -215,21 +208,18 @@ def combined(reviews: Mapping[str, Review]) -> Review:
         old_problems=sum(x.old_problems for x in reviews.values()),
         is_exhaustive=all(x.is_exhaustive for x in reviews.values()),
         notes=[note, *dict.fromkeys(y for x in reviews.values() for y in x.notes)],
-        back_out=_back_out(reviews) if others and first.back_out else first.back_out,
+        back_out=_combine_back_outs(reviews) if others and first.back_out else first.back_out,
     )
 
 
-def _back_out(reviews: Mapping[str, Review]) -> BackOut:
+def _combine_back_outs(reviews: Mapping[str, Review]) -> BackOut:
+    """Merge the environments' back-outs, with scripts named ENVIRONMENT-QMGR."""
     parts = {name: x.back_out for name, x in reviews.items() if x.back_out}
     return BackOut(
         {f"{name}-{qmgr}": text for name, x in parts.items() for qmgr, text in x.scripts.items()},
         [*dict.fromkeys(y for x in parts.values() for y in x.limits)],
         all(x.verified for x in parts.values()),
     )
-
-
-# MERGED acceptance:
-# The flows that a change is meant to stop or divert.
 
 
 ACCEPT_FILE: Final = ".clwl-accept"
@@ -256,19 +246,14 @@ class Acceptance:
     inherited: Sequence[str] = ()
 
     def covers(self, put: Put, *, is_removed: bool = False, moved_to: str = "") -> bool:
-        """Return whether the change to a put is intended."""
+        """Return whether a pattern declares the change to a put intended."""
         name = opened_name(put)
         for x in (*self.patterns, *(self.inherited if is_removed else ())):
             text = f"{name}@{put.qmgr}" if "@" in x else name
-            is_move = bool(moved_to) and "=" in x and _matches(f"{text}={moved_to}", x)
-            if x == name or _matches(text, x) or is_move:
+            is_move = bool(moved_to) and "=" in x and matches_pattern(x, f"{text}={moved_to}")
+            if x == name or matches_pattern(x, text) or is_move:
                 return True
         return False
-
-
-def _matches(text: str, pattern: str) -> bool:
-    # Topic strings can contain the characters that are fnmatch's other wildcards.
-    return fnmatchcase(text, pattern.replace("[", "[[]").replace("?", "[?]"))
 
 
 def opened_name(put: Put) -> str:

@@ -41,13 +41,11 @@ _OUT_OF_SCOPE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What is reviewed.
+    """The networks before and after a change, and what reading the change found.
 
     Attributes:
-        before: the network before the change.
-        after: the network after it.
         statements: the commands that a script ran, or those that only one version of the files has.
-        concerns: what was found while reading them.
+        concerns: the findings from reading them.
         is_scripted: the statements run in order.
         notes: what was assumed while reading.
         rejects: the records that could not be read, before and after.
@@ -91,11 +89,7 @@ def review_change(
 ) -> Review:
     """Compare every flow that the change can affect, and check its channels, commands and result.
 
-    Args:
-        change: what is reviewed.
-        criteria: how.
-        effect: that of the change, if the caller has planned some of its flows already.
-        only: judge the change only by what it does to these flows.
+    Pass `effect` if some of its flows are planned already. `only` limits the review to those flows.
     """
     before, after, traffic = change.before, change.after, criteria.traffic
     sides, acceptance = (before.snapshot, after.snapshot), criteria.acceptance
@@ -167,7 +161,10 @@ def _unused_qmgrs(change: Change, comparison: Comparison) -> frozenset[str]:
 def _lost_repositories(
     after: Network, edits: Sequence[Edit], acceptance: Acceptance
 ) -> Iterator[Finding]:
-    """Report clusters left with fewer than two. Cached names hide that from flows for weeks."""
+    """Yield a finding for each cluster that is left with fewer than two full repositories.
+
+    Cached names hide that from flows for weeks.
+    """
     lost: dict[str, list[Cause]] = {}
     for edit in (x for x in edits if x.kind == "qmgr" and x.old):
         for cluster in sorted(edit.sides[0].clusters - (edit.new.clusters if edit.new else set())):
@@ -192,6 +189,7 @@ def _lost_repositories(
 
 
 def _failing_assertions(change: Change, criteria: Criteria) -> Iterator[Finding]:
+    """Yield a finding for each assertion that fails after the change. Only a new one is harm."""
     if not criteria.assertions:
         return
     results = judge(criteria.assertions, SnapshotAnswers(change.after, criteria.ladder)).results

@@ -1,4 +1,8 @@
-"""Run change scripts as runmqsc would, and build their back-out scripts."""
+"""Run change scripts on a snapshot as runmqsc would, and build the scripts that undo them.
+
+`Interpreter` decides which commands MQ would reject, given the objects that exist by then. As in
+runmqsc, such a command is skipped and the script continues.
+"""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -44,16 +48,12 @@ from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import QUEUE_STATUS, TOPICS
 from clwl_spark.tables import columns as c
 
-# MERGED rejections:
-# Decide which commands of a script MQ would reject, given the objects that exist by then.
-
-
 EXISTS: Final = "it already exists, and the command has no REPLACE"
 MISSING: Final = "it does not exist"
 SAME_RULE: Final = "the rule already exists, and the command has no ACTION(REPLACE)"
 
 _TYPE_FIRST: Final = re.compile(r"[^)]*\)[\s,]*CHLTYPE\b", re.IGNORECASE)
-_OF_ZOS: Final = frozenset({"CMDSCOPE", "DEFCDISP", "IGQ", "QSGDISP", "QSGNAME", "SQQMNAME"})
+_ZOS_KEYWORDS: Final = frozenset({"CMDSCOPE", "DEFCDISP", "IGQ", "QSGDISP", "QSGNAME", "SQQMNAME"})
 _SOME_CLUSTER: Final = "CLUSTER or CLUSNL"
 """The key of a cluster if the files do not show which of the two attributes names it."""
 _INITIAL: Final = {"USAGE": "NORMAL", "CLROUTE": "DIRECT", "SUBSCOPE": "ALL", "WSCHEMA": "TOPIC"}
@@ -88,13 +88,15 @@ class Interpreter:
         if statement.rejection or statement.problem or command is None:
             return statement.rejection
         if statement.rule:
-            return self._set_rule(statement.qmgr, statement.rule)
+            return self._set_chlauth(statement.qmgr, statement.rule)
         if not statement.is_stored or key[1] == "suspension":
-            return self._empty(key) if statement.action.startswith(("CLEAR Q", "MOVE Q")) else ""
-        old = self._object(key)
-        if why := self._conflict(statement, command, old):
+            return (
+                self._clear_queue(key) if statement.action.startswith(("CLEAR Q", "MOVE Q")) else ""
+            )
+        old = self._look_up(key)
+        if why := self._existence_conflict(statement, command, old):
             return why
-        new = None if command.verb == "DELETE" else self._after(key, command, old)
+        new = None if command.verb == "DELETE" else self._object_after(key, command, old)
         if new and (why := next(self._broken_rules(key, command, old, new), "")):
             return why
         self._warn_of_platform(statement, command, old)
@@ -107,22 +109,27 @@ class Interpreter:
         """Return why MQ would reject one of the commands that the network was built from."""
         command, key = statement.parsed, statement.key
         is_defining = statement.is_stored and statement.words[0] in ("DEFINE", "ALTER")
-        if statement.rejection or not (command and is_defining and (new := self._object(key))):
+        if statement.rejection or not (command and is_defining and (new := self._look_up(key))):
             return statement.rejection
         # A changed DEFINE can be meant for a queue manager that is built from scratch.
-        old = _stored(earlier, key) if command.verb == "ALTER" else None
+        old = _stored_object(earlier, key) if command.verb == "ALTER" else None
         return next(self._broken_rules(key, command, old, new), "")
 
-    def _empty(self, key: Key) -> str:
-        if (queue := self._object(key)) and queue.subtype not in ("", "QLOCAL"):
+    def _clear_queue(self, key: Key) -> str:
+        """Record a CLEAR or MOVE of a queue, or return why MQ would reject it."""
+        if (queue := self._look_up(key)) and queue.subtype not in ("", "QLOCAL"):
             return f"it is a {queue.subtype}, not a QLOCAL"
         self._emptied.add(key)
         return ""
 
-    def _object(self, key: Key) -> _Object | None:
-        return self._changed[key] if key in self._changed else _stored(self.network, key)
+    def _look_up(self, key: Key) -> _Object | None:
+        """Return an object as the commands so far have left it; None if it does not exist."""
+        return self._changed[key] if key in self._changed else _stored_object(self.network, key)
 
-    def _conflict(self, statement: Statement, command: ParsedCommand, old: _Object | None) -> str:
+    def _existence_conflict(
+        self, statement: Statement, command: ParsedCommand, old: _Object | None
+    ) -> str:
+        """Return why a command fails on an object that exists, is missing or has another type."""
         qmgr, kind, name = key = statement.key
         subtype = _stored_type(command)
         if old and old.subtype and subtype and old.subtype != subtype:
@@ -142,8 +149,9 @@ class Interpreter:
         return ""
 
     def _define_conflict(self, key: Key, command: ParsedCommand, old: _Object | None) -> str:
+        """Return why MQ would reject a DEFINE: a wrong LIKE, no topic, or a missing REPLACE."""
         values, subtype = command.values, _stored_type(command)
-        model = self._object((*key[:2], values["LIKE"])) if values.get("LIKE") else None
+        model = self._look_up((*key[:2], values["LIKE"])) if values.get("LIKE") else None
         if model and model.subtype not in ("", subtype):
             return f"LIKE names a {model.subtype}, not a {subtype}"
         if old is None:
@@ -152,7 +160,8 @@ class Interpreter:
         is_same = _is_group(old.values) == _is_group(values)
         return EXISTS if is_same and "REPLACE" not in values else ""
 
-    def _after(self, key: Key, command: ParsedCommand, old: _Object | None) -> _Object:
+    def _object_after(self, key: Key, command: ParsedCommand, old: _Object | None) -> _Object:
+        """Return an object as a DEFINE or ALTER leaves it."""
         subtype, values = _stored_type(command), command.values
         if command.verb == "ALTER":
             kept = {**old.values} if old else {}
@@ -160,13 +169,15 @@ class Interpreter:
                 kept.pop(_SOME_CLUSTER, None)
             return _Object(subtype, kept | values)
         like = values.get("LIKE") or DEFAULT_OBJECTS.get((key[1], subtype), "")
-        model = self._object((*key[:2], like))
-        initial = {} if "LIKE" in values else _initial(key[1], subtype)
+        model = self._look_up((*key[:2], like))
+        initial = {} if "LIKE" in values else _initial_values(key[1], subtype)
         return _Object(subtype, initial | {**(model.values if model else {}), **values})
 
     def _broken_rules(
         self, key: Key, command: ParsedCommand, old: _Object | None, new: _Object
     ) -> Iterator[str]:
+        """Yield MQ's rules on attribute values that a DEFINE or ALTER newly breaks."""
+
         def broken(x: _Object) -> Iterator[str]:
             either = {"CLUSTER": x.values[_SOME_CLUSTER]} if _SOME_CLUSTER in x.values else {}
             return conflicts(key[2], {**x.values, **either})
@@ -181,27 +192,31 @@ class Interpreter:
                 yield "CLROUTE cannot be changed while the topic is in a cluster"
         stream = command.values.get("STREAMQ")
         if stream and not (old and old.values.get("STREAMQ") == stream):
-            target = new if stream == key[2] else self._object((*key[:2], stream))
+            target = new if stream == key[2] else self._look_up((*key[:2], stream))
             if target and target.subtype == "QMODEL":
                 yield f"MQ does not support streaming to a model queue, such as {stream}"
             if target and target.values.get("STREAMQ"):
                 yield f"MQ does not support streaming to {stream}, which has a STREAMQ itself"
         is_new_topic = (command.verb, key[1]) == ("DEFINE", "topic") and not old
-        if is_new_topic and (other := self._topic_with(key, new.values.get("TOPICSTR", ""))):
+        if is_new_topic and (other := self._topic_with_string(key, new.values.get("TOPICSTR", ""))):
             yield f"topic {other} already has this topic string"
 
-    def _topic_with(self, key: Key, string: str) -> str:
+    def _topic_with_string(self, key: Key, string: str) -> str:
+        """Return another topic object on the queue manager with this topic string, or ''."""
         rows = self.network.rows(TOPICS, key[0], c.TOPICSTR, string)
         names = {x[c.TOPIC] for x in rows if x[c.OBSERVER] == EVERYBODY}
         names |= {x[2] for x in self._changed if x[:2] == key[:2]}
         for name in sorted(names - {key[2]}) if string else ():
-            other = self._object((*key[:2], name))
+            other = self._look_up((*key[:2], name))
             if other and other.values.get("TOPICSTR") == string:
                 return str(name)
         return ""
 
-    def _set_rule(self, qmgr: str, rule: RuleChange) -> str:
-        """MQ adds to a list of blocked users or addresses, but not to a mapping rule."""
+    def _set_chlauth(self, qmgr: str, rule: RuleChange) -> str:
+        """Record a SET CHLAUTH, or return why MQ would reject it.
+
+        MQ adds to a list of blocked users or addresses, but not to a mapping rule.
+        """
         if qmgr not in self._rules:
             self._rules[qmgr] = {*self.network.definitions(qmgr, CHLAUTH)}
         rules = self._rules[qmgr]
@@ -214,9 +229,10 @@ class Interpreter:
         return ""
 
     def _warn_of_platform(self, x: Statement, command: ParsedCommand, old: _Object | None) -> None:
+        """Warn if CHLTYPE does not follow a channel's name, which only z/OS allows."""
         if command.kind == "channel" and command.verb != "DELETE" and not _TYPE_FIRST.match(x.text):
-            qmgr = self._object((x.qmgr, "qmgr", ""))
-            if _OF_ZOS.isdisjoint(y for z in (command, old, qmgr) if z for y in z.values):
+            qmgr = self._look_up((x.qmgr, "qmgr", ""))
+            if _ZOS_KEYWORDS.isdisjoint(y for z in (command, old, qmgr) if z for y in z.values):
                 why = "except on z/OS, CHLTYPE must come directly after the channel's name"
                 self.warnings.append(unreadable(x, why))
 
@@ -230,9 +246,9 @@ class Interpreter:
         usages = {y.get("USAGE") for y in (old.values, command.values)} - {None}
         what = "the DELETE" if command.verb == "DELETE" else "a new USAGE without FORCE"
         is_blocked = command.verb == "DELETE" or (len(usages) > 1 and "FORCE" not in command.values)
-        shown = " ".join(f"{y.upper()}({status[y]})" for y in columns if status.get(y))
-        if is_blocked and shown:
-            text = f"MQ rejects {what} of {command.name} while it still has {shown}"
+        in_use = " ".join(f"{y.upper()}({status[y]})" for y in columns if status.get(y))
+        if is_blocked and in_use:
+            text = f"MQ rejects {what} of {command.name} while it still has {in_use}"
             self.warnings.append(concern(Kind.REJECTED, Verdict.OK, text, [x.cause]))
 
 
@@ -247,7 +263,8 @@ def with_rejections(
     return [*found, *(x for x in unread if causes.isdisjoint(x.causes))]
 
 
-def _stored(network: Network, key: Key) -> _Object | None:
+def _stored_object(network: Network, key: Key) -> _Object | None:
+    """Return an object's type and known attributes in a snapshot; None if it does not exist."""
     state = state_of(network, key)
     if state is None:
         return None
@@ -260,10 +277,13 @@ def _stored(network: Network, key: Key) -> _Object | None:
         elif single in values and not (is_whole or key[1] == "topic"):
             cluster = values.pop(single)
             values |= {_SOME_CLUSTER: cluster} if key[1] == "queue" else {}
-    return _Object(state.subtype, (_initial(key[1], state.subtype) if is_whole else {}) | values)
+    return _Object(
+        state.subtype, (_initial_values(key[1], state.subtype) if is_whole else {}) | values
+    )
 
 
 def _stored_type(command: ParsedCommand) -> str:
+    """Return the queue or channel type that a command names; blank for other objects."""
     return command.subtype if command.kind in ("queue", "channel") else ""
 
 
@@ -272,12 +292,12 @@ def _is_group(values: Mapping[str, str]) -> bool:
     return values.get("QSGDISP") == "GROUP"
 
 
-def _initial(kind: str, subtype: str) -> dict[str, str]:
+def _initial_values(kind: str, subtype: str) -> dict[str, str]:
     """Return the initial values of the attributes that the rules depend on."""
-    own = syntax.parameters("DEFINE", kind, subtype)
+    parameters = syntax.parameters("DEFINE", kind, subtype)
     return {
         x: _INITIAL.get(x) or initial_value(kind, subtype, x)
-        for x, rule in own.items()
+        for x, rule in parameters.items()
         if x in _INITIAL or (rule.is_fixed and kind == "sub")
     }
 
@@ -290,10 +310,6 @@ def _changed_keywords(command: ParsedCommand, old: _Object, new: _Object) -> Ite
         is_suffix = keyword == "TOPICSTR" and old.values.get("TOPICOBJ")
         if was != now and not (is_suffix and (not now or was.endswith(f"/{now}"))):
             yield keyword
-
-
-# MERGED scripts:
-# Run change scripts on a snapshot as runmqsc would: it skips a command that fails, and goes on.
 
 
 class UnknownTargetError(InputError):
@@ -311,13 +327,12 @@ class Scripts(dict[str, str]):
     """The texts of scripts by file name, with the project file's entries and the skipped files."""
 
     def __init__(self) -> None:
-        """Start without scripts."""
         super().__init__()
         self.entries: dict[str, Entry] = {}
         self.skipped: dict[str, str] = {}
 
     def only(self, files: Iterable[str]) -> "Scripts":
-        """Return some of the scripts."""
+        """Return the scripts of these files, with the same project entries."""
         found = Scripts()
         found.update({x: self[x] for x in files})
         found.entries, found.skipped = self.entries, self.skipped
@@ -340,11 +355,11 @@ def read_scripts(
     statements: list[Statement] = []
     rejects: list[Reject] = []
     for file, text in texts.items():
-        own, refused = statements_in(text, file)
+        found, refused = statements_in(text, file)
         stated = () if observer or not isinstance(texts, Scripts) else texts.entries[file].qmgrs
-        named = (replace(x, qmgr=y) if x.qmgr == UNNAMED else x for y in stated for x in own)
-        statements += dict.fromkeys(named) or _with_qmgrs(
-            own, network.defined, observer_of(observer, file)
+        placed = (replace(x, qmgr=y) if x.qmgr == UNNAMED else x for y in stated for x in found)
+        statements += dict.fromkeys(placed) or _assign_qmgr(
+            found, network.defined, observer_of(observer, file)
         )
         rejects += refused
     return statements, rejects
@@ -375,7 +390,7 @@ def lacks_commands(text: str, *, or_comments: bool = False) -> bool:
 
 
 def without_commands(file: str) -> Finding:
-    """Report a script in which no command was read."""
+    """Build the finding for a script in which no command was read."""
     text, fix = f"no MQSC command was read in {file}", "check that this is the right file"
     return concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [Cause("", "no command", file)], fix=fix)
 
@@ -395,7 +410,7 @@ def run_statements(
     )
     reasons = {(x.file, x.line): x for x in (*rejects, *refused)}
     ran = [x for x in tried if (x.file, x.line) not in reasons]
-    concerns = [*_rejections(snapshot, failures, ran), *objects.warnings]
+    concerns = [*_rejection_findings(snapshot, failures, ran), *objects.warnings]
     for x in statements:
         reject = reasons.pop((x.file, x.line), None)
         if x not in failures and (why := reject.reason if reject else x.problem):
@@ -407,39 +422,39 @@ def run_statements(
 def applied(snapshot: Snapshot, statements: Iterable[Statement]) -> tuple[Snapshot, list[Reject]]:
     """Return the snapshot after some commands, and those of them that could not be applied."""
     readings = []
-    for (file, qmgr), own in groupby(statements, key=lambda x: (x.file, x.qmgr)):
+    for (file, qmgr), group in groupby(statements, key=lambda x: (x.file, x.qmgr)):
         events = tuple(
-            Script(x.line, x.text, x.action.partition(" ")[0], cut=x.is_cut) for x in own
+            Script(x.line, x.text, x.action.partition(" ")[0], cut=x.is_cut) for x in group
         )
         states, rejects = gather([Section(qmgr, "", events)], file)
         readings.append(FileReading(file, tuple(states), tuple(rejects)))
     return apply_readings(snapshot, readings) if readings else (snapshot, [])
 
 
-def _with_qmgrs(
-    statements: Sequence[Statement], known: Collection[str], observer: str | None
+def _assign_qmgr(
+    statements: Sequence[Statement], qmgrs: Collection[str], observer: str | None
 ) -> list[Statement]:
-    """Name the commands' queue manager after the observer, or else the file or its folder."""
+    """Give commands their queue manager: the observer, or else the one in the file's path."""
     if not statements:
         return []
-    path, by_upper = PurePath(statements[0].file), {x.upper(): x for x in known}
-    words = [x for x in re.split(r"[-_. ]", path.stem) if x.upper() in by_upper]
-    guesses = (path.stem, *(words if len(words) == 1 else ()), path.parent.name)
-    found = (x if x in known else by_upper.get(x.upper()) for x in guesses)
+    path, by_upper = PurePath(statements[0].file), {x.upper(): x for x in qmgrs}
+    parts = [x for x in re.split(r"[-_. ]", path.stem) if x.upper() in by_upper]
+    guesses = (path.stem, *(parts if len(parts) == 1 else ()), path.parent.name)
+    found = (x if x in qmgrs else by_upper.get(x.upper()) for x in guesses)
     name = next(filter(None, found), None)
-    if observer and (observer in known or observer not in (path.stem, path.parent.name)):
+    if observer and (observer in qmgrs or observer not in (path.stem, path.parent.name)):
         name = observer
     # change.mqsc is for the only queue manager, but QM2.mqsc is not for QM1.
-    elif not name and len(known) == 1 and not path.stem.isupper():
-        (name,) = known
+    elif not name and len(qmgrs) == 1 and not path.stem.isupper():
+        (name,) = qmgrs
     return [
         replace(x, qmgr=name or observer or path.stem) if x.qmgr == UNNAMED else x
         for x in statements
     ]
 
 
-def _check_qmgrs(statements: Sequence[Statement], known: Collection[str]) -> None:
-    """Accept an unknown queue manager only if its script defines a channel named after it."""
+def _check_qmgrs(statements: Sequence[Statement], qmgrs: Collection[str]) -> None:
+    """Fail on an unknown queue manager, unless its script defines a channel named after it."""
     new = {
         x.qmgr
         for x in statements
@@ -448,15 +463,15 @@ def _check_qmgrs(statements: Sequence[Statement], known: Collection[str]) -> Non
         and x.qmgr in x.command.name
     }
     for x in statements:
-        if x.qmgr and x.qmgr not in known and x.qmgr not in new:
-            raise UnknownTargetError(x.file, x.qmgr, did_you_mean(x.qmgr, known))
+        if x.qmgr and x.qmgr not in qmgrs and x.qmgr not in new:
+            raise UnknownTargetError(x.file, x.qmgr, did_you_mean(x.qmgr, qmgrs))
 
 
-def _rejections(
+def _rejection_findings(
     snapshot: Snapshot, failures: Mapping[Statement, str], ran: Sequence[Statement]
 ) -> Iterator[Finding]:
-    """Report rejected commands. They are harmless if the result is what the script asks for."""
-    repeated = {x: y for x, why in failures.items() if (y := _replacing(x, why))}
+    """Yield findings for rejected commands. One is harmless if the result is as it intends."""
+    repeated = {x: y for x, why in failures.items() if (y := _with_replace(x, why))}
     forced, _ = applied(snapshot, repeated.values())
     differing = {(x.qmgr, x.kind, x.name): {*x.keywords} for x in edits_between(snapshot, forced)}
     defined = {x.key for x in ran if x.command and x.command.verb == "DEFINE"}
@@ -469,55 +484,55 @@ def _rejections(
             yield rejected(x, why, Verdict.OK if is_redundant else Verdict.HARM)
 
 
-def _replacing(statement: Statement, why: str) -> Statement | None:
+def _with_replace(statement: Statement, why: str) -> Statement | None:
     """Return a command that failed because its object exists, in the form that replaces it."""
     option = {EXISTS: "REPLACE", SAME_RULE: "ACTION(REPLACE)"}.get(why)
     return replace(statement, text=f"{statement.text.rstrip('; ')} {option}") if option else None
 
 
 def resets(edits: Iterable[Edit]) -> Iterator[Finding]:
-    """Report the attributes that change only because a new DEFINE does not repeat them."""
+    """Yield findings for attributes that change only because a new DEFINE omits them."""
     for edit in edits:
-        own = [x for x in edit.statements if x.key[1] == edit.kind]
-        defines = [at for at, x in enumerate(own) if x.command and x.command.verb == "DEFINE"]
+        statements = [x for x in edit.statements if x.key[1] == edit.kind]
+        defines = [
+            at for at, x in enumerate(statements) if x.command and x.command.verb == "DEFINE"
+        ]
         if not (defines and edit.old and edit.is_altered):
             continue
-        stated = {y.removeprefix("NO") for x in own[defines[-1] :] for y in x.keywords}
+        stated = {y.removeprefix("NO") for x in statements[defines[-1] :] for y in x.keywords}
         stated |= {"CLUSTER", "CLUSNL"} if stated & {"CLUSTER", "CLUSNL"} else set()
         if lost := " ".join(edit.old.text(x) for x in edit.keywords if x not in stated):
             text = f"{edit.name} on {edit.qmgr} loses {lost}, which the new definition omits"
             fix = "use ALTER, or repeat these attributes"
-            yield concern(Kind.RESET, Verdict.OK, text, [own[defines[-1]].cause], fix=fix)
-
-
-# MERGED back_out:
-# Build the scripts that undo a change, and verify them by running them on its result.
+            yield concern(Kind.RESET, Verdict.OK, text, [statements[defines[-1]].cause], fix=fix)
 
 
 def back_out(
     before: Snapshot, after: Snapshot, edits: Sequence[Edit], changed: Sequence[Statement]
 ) -> BackOut:
-    """Return the back-out of a change, given its edits and its commands.
+    """Build the MQSC that undoes a change, and verify it by running it on the change's result.
 
     It is verified only if MQ's rules allow each of its commands, and it leaves nothing changed.
     """
-    scripts = _scripts(after, before)
+    scripts = _restoring_scripts(after, before)
     undone = {*_restore_channels(scripts, edits), *_restore_listeners(scripts, edits, changed)}
     limits, network = [], Network(before)
     for statement in (
         x for x in changed if x.words[0] not in ("START", "STOP") or x.key not in undone
     ):
-        for limit in _limits(statement, network, changed):
+        for limit in _back_out_limits(statement, network, changed):
             limits.append(limit)
             if statement.qmgr in scripts:
                 scripts[statement.qmgr].limits.append(limit)
     # A queue manager that the change adds has no earlier state to restore.
-    known = {x: y for x, y in scripts.items() if x in before.qmgrs()}
+    existing = {x: y for x, y in scripts.items() if x in before.qmgrs()}
     failures = [
         *limits,
-        *(f"{x}: {z}" for x, y in known.items() for z in y.limits if z not in limits),
+        *(f"{x}: {z}" for x, y in existing.items() for z in y.limits if z not in limits),
     ]
-    notes = [f"{x}: {z}" for x, y in scripts.items() for z in (y.notes if x in known else y.limits)]
+    notes = [
+        f"{x}: {z}" for x, y in scripts.items() for z in (y.notes if x in existing else y.limits)
+    ]
     texts = {x: f"* Queue manager name: {x}\n{y.text()}" for x, y in scripts.items() if y.commands}
     undoing = [y for x, text in texts.items() for y in statements_in(text, f"{x}.mqsc")[0]]
     run = run_statements(Network(after), undoing)
@@ -536,16 +551,19 @@ def _restore_channels(scripts: dict[str, ChangeScript], edits: Sequence[Edit]) -
     for edit in (x for x in edits if x.kind == "chstatus" and x.statements):
         last = edit.statements[-1]
         was, now = (x is not None and x.get("STATUS") == "STOPPED" for x in (edit.old, edit.new))
-        own = scripts.setdefault(last.qmgr, ChangeScript()).commands
+        script = scripts.setdefault(last.qmgr, ChangeScript()).commands
         undo = (commands.stop_channel if was else commands.start_channel)(edit.name)
-        own += [undo] if was != now and undo not in own and last.key not in new else []
+        script += [undo] if was != now and undo not in script and last.key not in new else []
         yield last.key
 
 
 def _restore_listeners(
     scripts: dict[str, ChangeScript], edits: Sequence[Edit], changed: Sequence[Statement]
 ) -> Iterator[Key]:
-    """Do the same for listeners. MQ does not delete one that is running."""
+    """Add the commands that stop and start listeners again, and yield those listeners.
+
+    MQ does not delete a listener that is running.
+    """
     new = {(x.qmgr, x.kind, x.name) for x in edits if x.old is None}
     operations = (x for x in changed if x.words[0] in ("START", "STOP") and not x.is_removed)
     last = {
@@ -554,27 +572,31 @@ def _restore_listeners(
         if x.key[1] == "listener" and x.parsed and x.parsed.name
     }
     for key, verb in last.items():
-        own = scripts.setdefault(key[0], ChangeScript()).commands
+        script = scripts.setdefault(key[0], ChangeScript()).commands
         if verb == "START" and key in new:
-            own.insert(0, commands.command("STOP", "LISTENER", key[2]))
+            script.insert(0, commands.command("STOP", "LISTENER", key[2]))
         elif verb == "STOP" and key not in new:
-            own.append(commands.command("START", "LISTENER", key[2]))
+            script.append(commands.command("START", "LISTENER", key[2]))
         yield key
 
 
-def _scripts(current: Snapshot, wanted: Snapshot) -> dict[str, ChangeScript]:
-    qmgrs = {x.versions[0][c.QMGR] for x in changed_rows(wanted, current, DEFINING_TABLES)}
+def _restoring_scripts(current: Snapshot, target: Snapshot) -> dict[str, ChangeScript]:
+    """Return, by queue manager, the MQSC that turns one snapshot's definitions into another's."""
+    qmgrs = {x.versions[0][c.QMGR] for x in changed_rows(target, current, DEFINING_TABLES)}
     rows = (
         {
             x: side.select(x, lambda col: among(col(c.QMGR), qmgrs)).to_pylist()
             for x in DEFINING_TABLES
         }
-        for side in (current, wanted)
+        for side in (current, target)
     )
     return change_scripts(*rows)
 
 
-def _limits(statement: Statement, before: Network, changed: Sequence[Statement]) -> Iterator[str]:
+def _back_out_limits(
+    statement: Statement, before: Network, changed: Sequence[Statement]
+) -> Iterator[str]:
+    """Yield a sentence for each effect of a command that a back-out cannot undo."""
     where = statement.cause.location
     if _overwrites_secret(statement, before, changed):
         yield f"A secret that {where} sets is not restored, because secrets are not stored."

@@ -45,7 +45,7 @@ _MQSC_SUFFIXES: Final = (".mqsc", ".mqs", ".tst")
 _WITHOUT_EFFECT: Final = frozenset({"DIS", "DISPLAY", "PING", "PIN", *ENDS})
 _NAME: Final = re.compile(r"\(\s*(?:'([^']*)'|([^\s)]*))")
 _VARIABLE: Final = re.compile(r"\$\{|\$\(|\$[A-Za-z_]|\{\{|\{%")
-_SHOWN: Final = 200
+_MAX_COMMAND_LENGTH: Final = 200
 
 
 @dataclass(frozen=True)
@@ -54,9 +54,6 @@ class Statement:
 
     Attributes:
         qmgr: where it runs; blank if it is not read as a command of any queue manager.
-        text: the command.
-        file: its file.
-        line: its first line.
         is_cut: it ends within quotes, parentheses or a continuation.
         is_removed: only the earlier version of the file has it.
     """
@@ -70,14 +67,14 @@ class Statement:
 
     @cached_property
     def command(self) -> Command | None:
-        """Its parts, if it is a valid command about an object that snapshots store."""
+        """The command as ingest parses it; None unless it is valid and about a stored object."""
         with suppress(PieceRefusedError):
             return parse(self.text.replace("+QMNAME+", self.qmgr), lenient=True)
         return None
 
     @property
     def parsed(self) -> ParsedCommand | None:
-        """Its parts, if it is well-formed, for any verb and type of object."""
+        """The command as the strict parser reads it, for any verb and object; None if malformed."""
         return parsed(self.text)
 
     @cached_property
@@ -115,7 +112,7 @@ class Statement:
 
     @cached_property
     def rule(self) -> RuleChange | None:
-        """Its parts, if it is a valid SET CHLAUTH."""
+        """The CHLAUTH rule that it changes; None unless it is a valid SET CHLAUTH."""
         with suppress(PieceRefusedError):
             if is_rule_command(self.text):
                 return commanded_rule(Script(self.line, self.text, "SET", cut=self.is_cut))
@@ -123,7 +120,7 @@ class Statement:
 
     @cached_property
     def key(self) -> Key:
-        """The object that it is about."""
+        """The queue manager, kind and name of the object that the command is about."""
         if command := self.command:
             is_membership = command.verb in ("SUSPEND", "RESUME")
             return self.qmgr, "suspension" if is_membership else command.kind, command.name
@@ -170,7 +167,7 @@ class Statement:
     def cause(self) -> Cause:
         """The command as a report shows it, without secrets."""
         text = " ".join(without_passwords(self.text).split())
-        text = text if len(text) <= _SHOWN else f"{text[:_SHOWN]} ..."
+        text = text if len(text) <= _MAX_COMMAND_LENGTH else f"{text[:_MAX_COMMAND_LENGTH]} ..."
         qmgr = "" if self.qmgr == UNNAMED else self.qmgr
         return Cause(qmgr, text, self.file, self.line, self.is_removed, written=text)
 
@@ -203,13 +200,13 @@ def statements_in(text: str, file: str) -> tuple[list[Statement], list[Reject]]:
 
 
 def unreadable(statement: Statement, reason: str) -> Finding:
-    """Report a changed line whose effect is not known."""
+    """Build the finding for a changed line whose effect is not known."""
     text = f"{statement.cause.location} could not be read: {reason}"
     return concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [statement.cause])
 
 
 def rejected(statement: Statement, reason: str, verdict: Verdict = Verdict.HARM) -> Finding:
-    """Report a command that MQ would not carry out."""
+    """Build the finding for a command that MQ would reject."""
     name = statement.parsed.name if statement.parsed else ""
     text = f"MQ would reject {statement.action}{f'({name})' if name else ''} on {statement.qmgr}"
     return concern(Kind.REJECTED, verdict, f"{text}: {reason}", [statement.cause])

@@ -86,15 +86,10 @@ class _Doubt(NamedTuple):
 
 @dataclass(frozen=True)
 class UnprovenChanges:
-    """Judges each changed attribute, authority and command by its declaration.
+    """Checks each changed attribute, authority and command against its declared risk.
 
     Attributes:
-        effect: the change.
-        flows: the compared flows.
-        edits: the objects that differ.
-        statements: as in `Change`.
-        is_scripted: as in `Change`.
-        existing: as in `Change`.
+        statements, is_scripted, existing: as in `ReviewedChange`.
         only_these_flows: report only what can affect `flows`.
         unused: new queue managers, whose settings take nothing from anyone.
     """
@@ -109,13 +104,13 @@ class UnprovenChanges:
     unused: frozenset[str] = frozenset()
 
     def concerns(self, acceptance: Acceptance, reported: Iterable[Finding]) -> Iterator[Finding]:
-        """Yield a finding for each object, unless one in `reported` already fails its command."""
+        """Yield a finding for each unproven change, unless `reported` already fails its command."""
         blamed = {y for x in reported if x.verdict != Verdict.OK for y in x.causes}
         removed = self._before.defined - self.effect.changed.defined
         doubts = (
-            *(y for x in self.edits for y in self._of_object(x)),
-            *self._of_authorities(),
-            *self._of_commands(),
+            *(y for x in self.edits for y in self._object_doubts(x)),
+            *self._authority_doubts(),
+            *self._command_doubts(),
         )
         groups: dict[tuple[str, str, str, str, bool], list[_Doubt]] = defaultdict(list)
         for x in doubts:
@@ -140,18 +135,20 @@ class UnprovenChanges:
 
     @property
     def _before(self) -> Network:
+        """The network before the change."""
         return self.effect.before.network
 
     # ---- objects that snapshots store
 
-    def _of_object(self, edit: Edit) -> Iterator[_Doubt]:
+    def _object_doubts(self, edit: Edit) -> Iterator[_Doubt]:
+        """Yield the doubts about one new, altered or deleted object whose effect no flow shows."""
         old, new, key = edit.old, edit.new, (edit.qmgr, edit.kind, edit.name)
         if edit.kind not in _WHO_USES or edit.name in _TEMPLATES:
             return
         if new and not old and edit.qmgr not in self.unused and self._is_omitted(edit):
             old = State(new.subtype)
         if not old:
-            yield from self._of_new_object(edit, edit.sides[0])
+            yield from self._new_object_doubts(edit, edit.sides[0])
             return
         confirm = _WHO_USES.get(old.subtype) or _WHO_USES[edit.kind]
         is_followed = self.only_these_flows or self._is_followed(edit)
@@ -164,9 +161,11 @@ class UnprovenChanges:
         risky = {
             keyword: declaration
             for keyword in edit.keywords
-            if (declaration := self._risk(edit, old, new, keyword, is_followed=is_followed))
+            if (
+                declaration := self._unproven_risk(edit, old, new, keyword, is_followed=is_followed)
+            )
         }
-        yield from _of_attributes(edit, risky, confirm)
+        yield from _attribute_doubts(edit, risky, confirm)
 
     def _is_omitted(self, edit: Edit) -> bool:
         """Return whether a seemingly new object exists. Most scripts omit MQ's own objects."""
@@ -177,8 +176,8 @@ class UnprovenChanges:
         is_own = edit.name.startswith(_SYSTEM) and edit.qmgr in self._before.defined
         return is_own and not self._before.queue(edit.qmgr, DEFAULT_OBJECTS["queue", "QLOCAL"])
 
-    def _of_new_object(self, edit: Edit, new: State) -> Iterator[_Doubt]:
-        """Judge a new object by what it takes from the flows that already exist."""
+    def _new_object_doubts(self, edit: Edit, new: State) -> Iterator[_Doubt]:
+        """Yield a doubt if a new queue or topic restricts flows that already exist."""
         if new.subtype == QueueType.QLOCAL:
             keywords = self._lower_limits(edit.qmgr, edit.name)
         else:
@@ -190,7 +189,7 @@ class UnprovenChanges:
                 and self._is_subscribed(new.get("TOPICSTR"))
             ]
         risky = {x: declaration_of(edit.kind, x) for x in keywords}
-        yield from _of_attributes(edit, risky, _WHO_USES[edit.kind])
+        yield from _attribute_doubts(edit, risky, _WHO_USES[edit.kind])
 
     def _is_subscribed(self, topic: str) -> bool:
         """Return whether an earlier subscription can be above, at or below a topic string."""
@@ -218,15 +217,15 @@ class UnprovenChanges:
     def _earlier_queues(self) -> dict[tuple[str, str], list[set[tuple[str, str]]]]:
         """For each queue that flows begin to use, the queues that each of them used before."""
         found = defaultdict(list)
-        for x in self._affected:
+        for x in self._affected_flows:
             if x.before.is_publication or not x.is_touched:
                 continue
-            if old := _queues_of(self._before, x.before):
-                for queue in _queues_of(self._after, x.after) - old:
+            if old := _queues_used_by(self._before, x.before):
+                for queue in _queues_used_by(self._after, x.after) - old:
                     found[queue].append(old)
         return found
 
-    def _risk(
+    def _unproven_risk(
         self, edit: Edit, old: State, new: State, keyword: str, *, is_followed: bool
     ) -> Declaration | None:
         """Return an attribute's declaration, unless its change is checked or takes nothing away."""
@@ -238,8 +237,8 @@ class UnprovenChanges:
         is_modelled = declaration.risk == Risk.MODELLED or subtype in declaration.modelled_on
         if declaration.risk == Risk.HARMLESS or (is_modelled and is_followed):
             return None
-        before = partial(_value, self._before, edit, old)
-        after = partial(_value, self._after, edit, new)
+        before = partial(_effective_value, self._before, edit, old)
+        after = partial(_effective_value, self._after, edit, new)
         was, now = before(keyword), after(keyword)
         # Two captures can show different attributes of an object that has not changed.
         if UNSTATED in (was, now) and not any(keyword in x.keywords for x in edit.statements):
@@ -258,6 +257,7 @@ class UnprovenChanges:
 
     @property
     def _after(self) -> Network:
+        """The network after the change."""
         return self.effect.changed
 
     def _is_followed(self, edit: Edit) -> bool:
@@ -274,30 +274,32 @@ class UnprovenChanges:
         return edit.kind not in ("sub", "namelist") or not name.startswith(_SYSTEM)
 
     def _is_queue_followed(self, edit: Edit) -> bool:
+        """Return whether the compared flows show all that depends on a changed queue."""
         state, qmgr, name = edit.sides[0], edit.qmgr, edit.name
         if name.startswith(_SYSTEM) or state.subtype == QueueType.QMODEL:
-            return (qmgr, name) in self._used and state.subtype != QueueType.QMODEL
+            return (qmgr, name) in self._objects_in_use and state.subtype != QueueType.QMODEL
         if state.get("USAGE") == Usage.XMITQ and not state.get("CLCHNAME"):
             senders = self._before.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, name)
-            return (qmgr, name) in self._used or (
+            return (qmgr, name) in self._objects_in_use or (
                 self._before.has_all_channels(qmgr)
                 and all(self._is_channel_followed(qmgr, x[c.CHANNEL]) for x in senders)
             )
         # Only another member's flows show the effect of leaving a cluster.
         left = state.clusters - (edit.new or state).clusters
-        return all(self._members(x) - {qmgr} for x in left)
+        return all(self._ingested_members(x) - {qmgr} for x in left)
 
     def _is_channel_followed(self, qmgr: str, name: str) -> bool:
         """Return whether a channel's other end is in the files, or it carries nothing anyway."""
         snapshot = self._before.snapshot
         ends = {x[c.QMGR] for x in snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [name])}
         for row in snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [name]):
-            ends |= self._members(row[c.CLUSTER]) if row[c.QMGR] == qmgr else {row[c.QMGR]}
+            ends |= self._ingested_members(row[c.CLUSTER]) if row[c.QMGR] == qmgr else {row[c.QMGR]}
         statuses = self._before.rows(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, name)
         is_stopped = {x[c.STATUS] for x in statuses} == {"STOPPED"}
-        return (qmgr, name) in self._used or bool(ends - {qmgr}) or is_stopped
+        return (qmgr, name) in self._objects_in_use or bool(ends - {qmgr}) or is_stopped
 
-    def _members(self, cluster: str) -> set[str]:
+    def _ingested_members(self, cluster: str) -> set[str]:
+        """Return the members of a cluster whose own definitions were ingested."""
         rows = self._before.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
         return {x[c.QMGR] for x in rows if self._before.is_ingested(x[c.QMGR])}
 
@@ -314,14 +316,15 @@ class UnprovenChanges:
         return reached >= full - {qmgr} if qmgr in full else bool(reached)
 
     @cached_property
-    def _affected(self) -> list[FlowChange]:
+    def _affected_flows(self) -> list[FlowChange]:
+        """The compared flows that the change can affect."""
         return [x for x in self.flows if self.effect.affects(x.put)]
 
     @cached_property
-    def _used(self) -> set[tuple[str, str]]:
+    def _objects_in_use(self) -> set[tuple[str, str]]:
         """The transmission queues, channels and final queues that flows used before the change."""
-        flows = [x.before for x in self._affected]
-        links = {y.crossing.link for x in flows for z in x.steps for y in z.transfers if y.crossing}
+        flows = [x.before for x in self._affected_flows]
+        links = {y.link for x in flows for y in x.crossings}
         return {
             *((y.qmgr, y.queue) for x in flows for y in x.eventual if y.has_arrived),
             *((x.qmgr, y) for x in links for y in (x.xmitq, x.channel)),
@@ -330,11 +333,12 @@ class UnprovenChanges:
 
     @cached_property
     def _has_subscribers(self) -> bool:
-        """Dumps omit the subscriptions that applications make, so there may be none to follow."""
-        publications = (x.before for x in self._affected if x.before.is_publication)
+        """Whether an affected publication has a subscriber. Dumps omit those of applications."""
+        publications = (x.before for x in self._affected_flows if x.before.is_publication)
         return any(y.has_arrived for x in publications for y in x.eventual)
 
     def _is_relevant(self, key: Key) -> bool:
+        """Return whether an object can affect the flows that the review is limited to, if any."""
         if not self.only_these_flows:
             return True
         qmgr, kind, name = key
@@ -344,8 +348,8 @@ class UnprovenChanges:
 
     # ---- authority records
 
-    def _of_authorities(self) -> Iterator[_Doubt]:
-        """Yield the losses of authority. The files show neither the applications nor the groups."""
+    def _authority_doubts(self) -> Iterator[_Doubt]:
+        """Yield a doubt for each lost authority. The files show neither applications nor groups."""
         causes: dict[tuple[str, AuthorityKey], Cause] = {}
         revoked: dict[tuple[str, AuthorityKey], frozenset[str]] = {}
         for x in (y for y in self.statements if not y.is_removed):
@@ -354,7 +358,7 @@ class UnprovenChanges:
                 revoked[x.qmgr, change.key] = change.removed or frozenset({"ALL"})
         causes |= {(x.qmgr, x.record): x.cause for x in self.edits if isinstance(x, AuthorityEdit)}
         for (qmgr, key), cause in causes.items():
-            lost = self._lost(qmgr, key, revoked.get((qmgr, key), frozenset()))
+            lost = self._lost_authorities(qmgr, key, revoked.get((qmgr, key), frozenset()))
             if lost and qmgr not in self.unused:
                 name = qmgr if key.objtype == "QMGR" else key.profile
                 who = f"{key.entity_type.lower()} {key.entity}"
@@ -366,9 +370,9 @@ class UnprovenChanges:
                     [cause],
                 )
 
-    def _lost(self, qmgr: str, key: AuthorityKey, revoked: frozenset[str]) -> set[str]:
+    def _lost_authorities(self, qmgr: str, key: AuthorityKey, revoked: frozenset[str]) -> set[str]:
         """Return what an entity can no longer do with the objects that a profile matches."""
-        old, new = (_grants(x, qmgr, key) for x in (self._before, self._after))
+        old, new = (_authorities_by_profile(x, qmgr, key) for x in (self._before, self._after))
         names = {key.profile}
         if key.objtype in ("QUEUE", "TOPIC"):
             # A record matters only for objects that exist before and after the change.
@@ -390,7 +394,8 @@ class UnprovenChanges:
 
     # ---- commands that change no stored object
 
-    def _of_commands(self) -> Iterator[_Doubt]:
+    def _command_doubts(self) -> Iterator[_Doubt]:
+        """Yield the doubts about commands whose effect no stored object shows."""
         about: dict[Key, list[Statement]] = defaultdict(list)
         for x in self.statements:
             # Other verbs, such as CLEAR and RESET, suggest a queue manager that is in use.
@@ -398,8 +403,8 @@ class UnprovenChanges:
             if not (is_setup or (x.is_removed and x.rejection)):
                 about[x.key].append(x)
         edited = {(x.qmgr, x.kind, x.name): x for x in self.edits}
-        for key, own in about.items():
-            for x in own:
+        for key, statements in about.items():
+            for x in statements:
                 verb, word = x.words
                 variant = x.parameters.get("TYPE", "") if verb == "REFRESH" else ""
                 declaration = command_declaration(verb, word, variant.strip().upper())
@@ -409,9 +414,9 @@ class UnprovenChanges:
                 elif self.is_scripted and (verb, word) == ("DELETE", "QLOCAL") and self._purges(x):
                     what, declaration = f"purging {key[2]}", command_declaration("CLEAR", word)
                 elif verb in ("DEFINE", "ALTER", "DELETE") and declaration == Declaration():
-                    what, declaration = self._of_definition(x, own, edited.get(key))
+                    what, declaration = self._describe_hidden_change(x, statements, edited.get(key))
                 else:
-                    what = self._of_action(x, own, declaration)
+                    what = self._describe_risky_action(x, statements, declaration)
                 if what:
                     other = f"DISPLAY {word}({{}}) ALL" if key[2] else _WHO_USES["qmgr"]
                     confirm = declaration.confirm or _WHO_USES.get(key[1], other)
@@ -423,15 +428,17 @@ class UnprovenChanges:
         depth = self._before.row(QUEUE_STATUS, x.qmgr, c.QUEUE, x.key[2]).get(c.CURDEPTH)
         return "PURGE" in x.keywords and depth != 0
 
-    def _of_action(self, x: Statement, own: Sequence[Statement], declaration: Declaration) -> str:
-        """Name a command such as STOP or RESET, or return nothing if it is safe."""
+    def _describe_risky_action(
+        self, x: Statement, related: Sequence[Statement], declaration: Declaration
+    ) -> str:
+        """Return a label for a command such as STOP or RESET; blank if it is safe."""
         verb, word = x.words
         label = f"{verb} {word}({x.key[2]})" if x.key[2] else f"{verb} {word}"
-        kept = [y.words[0] for y in own if not y.is_removed]
+        kept = [y.words[0] for y in related if not y.is_removed]
         last = next((y for y in reversed(kept) if y in ("START", "STOP")), "")
         if x.is_removed:
             # A container runs its script at each start.
-            is_deleted = not kept and any(y.words[0] == "DEFINE" for y in own)
+            is_deleted = not kept and any(y.words[0] == "DEFINE" for y in related)
             is_dropped = verb == "START" and word != "CHANNEL" and not (last or is_deleted)
             return f"removing {label}" if is_dropped else ""
         if verb == "STOP" and last == "START":
@@ -441,13 +448,13 @@ class UnprovenChanges:
             return "" if self.is_scripted and is_followed else label
         return label if x.action and declaration.risk == Risk.CAN_STOP else ""
 
-    def _of_definition(
-        self, x: Statement, own: Sequence[Statement], edit: Edit | None
+    def _describe_hidden_change(
+        self, x: Statement, related: Sequence[Statement], edit: Edit | None
     ) -> tuple[str, Declaration]:
-        """Judge what `_of_object` cannot see: secrets, and objects that snapshots do not hold."""
+        """Return the label and risk of a change to a secret or unstored object; blank if safe."""
         (verb, word), (_, kind, name) = x.words, x.key
         safe, deleting = ("", Declaration()), f"deleting {word}({name})"
-        defining = [y for y in own if y.words[0] in ("DEFINE", "ALTER")]
+        defining = [y for y in related if y.words[0] in ("DEFINE", "ALTER")]
         is_kept = any(not y.is_removed for y in defining)
         if name in _TEMPLATES or (x.is_removed and (x.is_stored or is_kept or verb == "DELETE")):
             return safe
@@ -477,7 +484,7 @@ class UnprovenChanges:
         )
 
     def _may_exist(self, x: Statement) -> bool:
-        """Return whether a definition has an object's name, or refers to it."""
+        """Return whether a command's object may exist, as a definition has or uses its name."""
         name = x.key[2]
         rows = self._before.snapshot.lookup(DEFINITIONS, c.QMGR, [x.qmgr])
         mentions = (f'"{name}"', f"\"'{name}'\"")
@@ -488,7 +495,10 @@ class UnprovenChanges:
         )
 
 
-def _of_attributes(edit: Edit, risky: Mapping[str, Declaration], confirm: str) -> Iterator[_Doubt]:
+def _attribute_doubts(
+    edit: Edit, risky: Mapping[str, Declaration], confirm: str
+) -> Iterator[_Doubt]:
+    """Yield one doubt for all the risky attributes of an edit, if there are any."""
     if risky:
         values = " ".join(map(edit.sides[-1].text, risky))
         dangers = "; ".join(dict.fromkeys(x.danger for x in risky.values()))
@@ -497,9 +507,9 @@ def _of_attributes(edit: Edit, risky: Mapping[str, Declaration], confirm: str) -
         yield _Doubt((edit.qmgr, edit.kind, edit.name), what, dangers, confirm, [edit.cause])
 
 
-def _queues_of(network: Network, flow: Flow) -> set[tuple[str, str]]:
+def _queues_used_by(network: Network, flow: Flow) -> set[tuple[str, str]]:
     """Return the queues that must accept a flow's messages."""
-    links = (y.crossing.link for x in flow.steps for y in x.transfers if y.crossing)
+    links = (x.link for x in flow.crossings)
     ends = {(x.qmgr, x.queue) for x in flow.eventual if x.has_arrived}
     if any(network.queue(*x).get(c.STRMQOS) == StreamQuality.MUSTDUP for x in ends):
         ends |= {(x.qmgr, x.queue) for x in flow.streamed if x.has_arrived}
@@ -518,7 +528,7 @@ def _dropped_keywords(statement: Statement) -> set[str]:
     return dropped | (ignored & command.attributes.keys())
 
 
-def _value(network: Network, edit: Edit, state: State, keyword: str) -> str:
+def _effective_value(network: Network, edit: Edit, state: State, keyword: str) -> str:
     """Return an attribute's value, which is MQ's initial one if a whole definition omits it."""
     is_whole = state.is_whole or (edit.kind == "qmgr" and network.is_scripted(edit.qmgr))
     if keyword not in state.stated and not is_whole:
@@ -528,7 +538,7 @@ def _value(network: Network, edit: Edit, state: State, keyword: str) -> str:
     return initial_value(edit.kind, state.subtype, keyword)
 
 
-def _grants(network: Network, qmgr: str, key: AuthorityKey) -> dict[str, set[str]]:
+def _authorities_by_profile(network: Network, qmgr: str, key: AuthorityKey) -> dict[str, set[str]]:
     """Return the authorities of a record's entity for its type of object, by profile."""
     return {
         x[c.PROFILE]: {*filter(None, (x[c.AUTHORITIES] or "").split(","))}

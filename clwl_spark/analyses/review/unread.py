@@ -51,6 +51,8 @@ def unread_changes(old: Tree, new: Tree) -> tuple[list[Finding], list[str]]:
 
 
 class _Doubt(NamedTuple):
+    """Why a changed file may alter the MQSC that runs, and what to do about it."""
+
     why: str
     fix: str = f"review the rendered MQSC, or name the file under values in {PROJECT_FILE}"
     verdict: Verdict = Verdict.UNKNOWN
@@ -94,7 +96,7 @@ class _Files:
             return None if is_same else _Doubt("has MQSC that a program may run", fix)
         if was and now and _DEPLOYS.search(file):
             both = _script_names(self.old) & _script_names(self.new)
-            if names := first_names(_redeployed(both, was, now)):
+            if names := first_names(_redeployed_scripts(both, was, now)):
                 return _Doubt(f"no longer deploys {names} as before", "review the rendered MQSC")
         is_values = bool(_VALUES_FILE.search(file)) and file not in self.scripts
         if not (is_values or self._templates):
@@ -120,7 +122,9 @@ class _Files:
         texts = {x: dict.fromkeys((self.before[x], self.after[x])) for x in files}
         values = [y for x in files if _VALUES_FILE.search(x) for y in texts[x]]
         found = (
-            _template(x, y, values, is_script=x in self.scripts) for x in files for y in texts[x]
+            _parse_template(x, y, values, is_script=x in self.scripts)
+            for x in files
+            for y in texts[x]
         )
         return [x for x in found if x]
 
@@ -140,7 +144,7 @@ class _Template(NamedTuple):
     is_chart: bool
 
     def set_by(self, file: str, keys: set[str], *, is_values: bool) -> set[str]:
-        """Return its variables among the changed keys of a file."""
+        """Return the template's variables that are among the changed keys of a file."""
         if is_values:
             return self.variables & keys
         if self.is_chart:
@@ -148,7 +152,10 @@ class _Template(NamedTuple):
         return self.variables & keys - (set() if file == self.file else self.assigned)
 
 
-def _template(file: str, text: str, values: Sequence[str], *, is_script: bool) -> _Template | None:
+def _parse_template(
+    file: str, text: str, values: Sequence[str], *, is_script: bool
+) -> _Template | None:
+    """Return the variables and logic with which a file decides what MQSC runs; None if none."""
     # A Helm template can choose a file of MQSC.
     is_chooser = ".Files." in text and "mqsc" in text.lower()
     if not ((is_script or is_chooser) and _EXPRESSION.search(text)):
@@ -174,6 +181,7 @@ def _template(file: str, text: str, values: Sequence[str], *, is_script: bool) -
 
 
 def _variables_in(line: str) -> set[str]:
+    """Return the names of the template or shell variables that a line uses."""
     found = (re.sub(r"\"[^\"]*\"|'[^']*'", "", "".join(x)) for x in _EXPRESSION.findall(line))
     names = (y for x in found for y in re.findall(r"[\w.][\w.-]*", x))
     return {x.rpartition(".")[2] for x in names if not x.startswith("item.")}
@@ -189,6 +197,7 @@ def _changed_lines(text: str, other: str) -> Iterator[tuple[str, set[str]]]:
 
 
 def _nested_lines(text: str) -> Iterator[tuple[str, ...]]:
+    """Yield each line of a text, preceded by the less indented lines that it is nested in."""
     above: list[tuple[int, str]] = []
     for line in (x for x in text.splitlines() if x.strip() and not x.lstrip().startswith("#")):
         # YAML allows a list's items at the same indentation as their key.
@@ -198,12 +207,13 @@ def _nested_lines(text: str) -> Iterator[tuple[str, ...]]:
 
 
 def _script_names(tree: Tree) -> set[str]:
+    """Return the file names of a version's MQSC scripts, also of those inside deployments."""
     items = (y for x in tree.readings if x.deployment for y in x.deployment.items)
     names = {x.key for x in items if is_mqsc_file(x.key)}
     return names | {PurePath(x).name for x in tree.texts}
 
 
-def _redeployed(names: Iterable[str], was: str, now: str) -> list[str]:
+def _redeployed_scripts(names: Iterable[str], was: str, now: str) -> list[str]:
     """Return the scripts that a deployment file mentions more or less often than before."""
     sides = [re.sub(r"(?m)(?:^|\s)#.*", "", x) for x in (was, now)]
     old, new = (Counter(re.findall(r"[\w.-]+", x)) for x in sides)
@@ -211,8 +221,8 @@ def _redeployed(names: Iterable[str], was: str, now: str) -> list[str]:
 
 
 def hidden_changes(old: Part, new: Part) -> list[Finding]:
-    """Doubt a change that another file cancels, unless both certainly run on one queue manager."""
-    before, after = _definitions(old), _definitions(new)
+    """Return findings for changes that another file may cancel on the same queue manager."""
+    before, after = _definitions_by_file(old), _definitions_by_file(new)
     inferred = {x.tree.relative(y): z for x in (old, new) for y, z in x.owners.inferred.items()}
     certain = (Evidence.MOUNT, Evidence.FILE_NAME)
     unsure = {x for x, y in inferred.items() if y.evidence not in certain}
@@ -254,7 +264,9 @@ def hidden_changes(old: Part, new: Part) -> list[Finding]:
     ]
 
 
-def _definitions(part: Part) -> dict[tuple[str, str], dict[tuple[str, str], Mapping[str, str]]]:
+def _definitions_by_file(
+    part: Part,
+) -> dict[tuple[str, str], dict[tuple[str, str], Mapping[str, str]]]:
     """Return the attributes of each object, by file and queue manager."""
-    own = [x for x in part.owners.readings if len(x.qmgrs) == 1]
-    return {(part.tree.relative(x.source), x.qmgrs[0]): defined_in(x) for x in own}
+    readings = [x for x in part.owners.readings if len(x.qmgrs) == 1]
+    return {(part.tree.relative(x.source), x.qmgrs[0]): defined_in(x) for x in readings}

@@ -1,4 +1,12 @@
-"""Compare MQ's message counts with the predicted ones."""
+"""Compare MQ's message counts with the predicted ones: which differ beyond chance, and why.
+
+If every choice were random with the predicted shares, some count would differ from the expected one
+by more than `max_deviation` in one lake of a hundred (Bernstein's inequality, over all counts).
+MQ's round robin varies less, so a larger difference has a cause. The bounds also allow for messages
+put close to the ends of a time window, and for the cluster's administration messages.
+
+Source: SEMANTICS 5 (a history is shared by all objects; C1, reset) and 6 (binding).
+"""
 
 import math
 from collections.abc import Sequence
@@ -12,6 +20,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 from pyspark.sql.pandas.functions import pandas_udf
 
+from clwl_spark.checks.gates.views import blank_if_null
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType
 from clwl_spark.snapshots.catalog import semantics_of
 from clwl_spark.snapshots.table_source import TableSource
@@ -28,48 +37,44 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR, HOP
 from clwl_spark.tables.timestamps import HOUR, SECOND
 
-# MERGED count_attribution:
-# What messages of a time went to, as it is counted: channels, queues, transmission queues.
-
-
 PUTTER: Final = "putter"
 _OBJECT: Final = [c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.REMOTE_QMGR]
 _PLAN: Final = [PUTTER, c.PLAN_ID]
-_WAY: Final = [c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL]
+_ROUTE: Final = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL)
 
 
 @dataclass(frozen=True, slots=True)
 class TimeWindow:
-    """A time, in microseconds since 1970, UTC; its end is not within."""
+    """A period in microseconds since 1970, UTC, which excludes its end."""
 
     start: int
     end: int
 
     @property
     def micros(self) -> int:
-        """Its length."""
+        """The window's length in microseconds."""
         return self.end - self.start
 
     def has(self, at: pd.Series) -> pd.Series:
-        """Which moments are within."""
+        """Return which timestamps are inside the window."""
         return (at >= self.start) & (at < self.end)
 
     def near(self, at: pd.Series, micros: int) -> pd.Series:
-        """Which moments are so close to one of its ends."""
+        """Return which timestamps are within `micros` of the window's start or end."""
         near_start = (at >= self.start - micros) & (at < self.start + micros)
         return near_start | ((at >= self.end - micros) & (at < self.end + micros))
 
 
 @dataclass(frozen=True, slots=True)
 class RoutedCounts:
-    """What routing gives, in times between the moments at which counts begin and end.
+    """Routed messages, counted in the slots between the starts and ends of MQ's counts.
 
     Attributes:
-        taken: at, qmgr, plan_id, dest_qmgr, dest_object, channel, xmitq, outcomes: so many
-            messages put from `at` on, in microseconds; text is blank where nothing is.
+        taken: at, qmgr, plan_id, dest_qmgr, dest_object, channel, xmitq, outcomes: the messages
+            put in the slot that starts at `at`, in microseconds. Missing text is blank.
         ways: qmgr, plan_id, dest_qmgr, dest_object, channel: the routes of each plan.
         opens: plan_id, first_at, last_at, squares, largest: opens and groups of more than one
-            message; `squares` sums (size - 1) * size of them.
+            message; `squares` sums their (size - 1) * size.
         resets: qmgr, at: when a history was reset.
     """
 
@@ -80,22 +85,23 @@ class RoutedCounts:
 
 
 def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
-    """What counts each message: its channel, its transmission queue, and the queue it comes to.
+    """Attribute routed messages to the channel, transmission queue and queue that count them.
 
-    A channel counts it twice: with the queue manager at the other end, and for a count that does
-    not name one.
+    A channel has two rows: with the queue manager at its other end, and for counts that name none.
 
-    Grain: one row per object and plan; `outcomes` are the messages, `channels` those that take a
-    transmission queue.
+    Grain: one row per object and plan. `outcomes` counts the messages, and `channels` the channels
+    that use a transmission queue.
     """
     sent = taken[taken[c.CHANNEL] != ""].assign(**{c.OBJECT_TYPE: "CHANNEL"})
     sent = sent.assign(**{c.OBJECT_NAME: sent[c.CHANNEL], c.REMOTE_QMGR: sent[c.DEST_QMGR]})
     queued = taken.assign(**{c.OBJECT_TYPE: "QUEUE", c.REMOTE_QMGR: ""})
     waiting = queued[queued[c.XMITQ] != ""]
     waiting = waiting.assign(**{c.OBJECT_NAME: waiting[c.XMITQ]})
-    come = queued[queued[c.DEST_OBJECT] != ""]
-    come = come.assign(**{c.OBJECT_NAME: come[c.DEST_OBJECT], "owner": come[c.DEST_QMGR]})
-    parts = [sent, sent.assign(**{c.REMOTE_QMGR: ""}), waiting, come]
+    arrived = queued[queued[c.DEST_OBJECT] != ""]
+    arrived = arrived.assign(
+        **{c.OBJECT_NAME: arrived[c.DEST_OBJECT], "owner": arrived[c.DEST_QMGR]}
+    )
+    parts = [sent, sent.assign(**{c.REMOTE_QMGR: ""}), waiting, arrived]
     rows = pd.concat([x if "owner" in x else x.assign(owner=x[c.QMGR]) for x in parts])
     rows = rows.rename(columns={c.QMGR: PUTTER, "owner": c.QMGR})
     takes = rows[c.CHANNEL].where((rows[c.OBJECT_NAME] == rows[c.XMITQ]) & (rows[c.CHANNEL] != ""))
@@ -104,25 +110,23 @@ def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
 
 
 def of_plans(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
-    """What each plan of a time gives to what counts its messages, and what chance may change.
+    """Return the messages that each plan gives each counted object in a window, and their variance.
 
     Grain: one row per object and plan: outcomes, tried (all messages of the plan), spread (the
-    variance if each message chose), open_spread and largest (if each open did), shared (other
+    variance if each message is balanced), open_spread and largest (if each open is), shared (other
     plans of the queue manager share a channel, but not all), was_reset.
     """
     taken = routed.taken[window.has(routed.taken["at"])]
-    of_plan = taken.groupby([c.QMGR, c.PLAN_ID], as_index=False).agg(tried=("outcomes", "sum"))
-    here = routed.ways.merge(of_plan[[c.QMGR, c.PLAN_ID]], on=[c.QMGR, c.PLAN_ID])
-    routes = pd.concat([taken, here.assign(outcomes=0, xmitq="")])
-    of_plan = of_plan.merge(_choices(routes), on=[c.QMGR, c.PLAN_ID])
-    of_plan = of_plan.merge(
-        _opens__from_count_attribution(routed.opens, window), on=c.PLAN_ID, how="left"
-    )
-    of_plan = of_plan.fillna({"squares": 0, "largest": 1})
+    by_plan = taken.groupby([c.QMGR, c.PLAN_ID], as_index=False).agg(tried=("outcomes", "sum"))
+    plan_routes = routed.ways.merge(by_plan[[c.QMGR, c.PLAN_ID]], on=[c.QMGR, c.PLAN_ID])
+    routes = pd.concat([taken, plan_routes.assign(outcomes=0, xmitq="")])
+    by_plan = by_plan.merge(_route_flags_by_plan(routes), on=[c.QMGR, c.PLAN_ID])
+    by_plan = by_plan.merge(_opens_in_window(routed.opens, window), on=c.PLAN_ID, how="left")
+    by_plan = by_plan.fillna({"squares": 0, "largest": 1})
     resets = routed.resets[window.has(routed.resets["at"])]
-    of_plan["was_reset"] = of_plan[c.QMGR].isin(resets[c.QMGR]).astype(int)
-    counts = attributed_counts(routes).merge(of_plan.rename(columns={c.QMGR: PUTTER}), on=_PLAN)
-    # One message added to each side: a route that got nothing might have got some.
+    by_plan["was_reset"] = by_plan[c.QMGR].isin(resets[c.QMGR]).astype(int)
+    counts = attributed_counts(routes).merge(by_plan.rename(columns={c.QMGR: PUTTER}), on=_PLAN)
+    # One message is added to each side, because a route that got none might have got some.
     share = (counts.outcomes + 1) / (counts.tried + 2)
     each = np.where(counts.several, share * (1 - share), 0)
     counts["spread"] = each * counts.tried
@@ -130,55 +134,40 @@ def of_plans(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
     return counts
 
 
-def _choices(routes: pd.DataFrame) -> pd.DataFrame:
-    """Whether a plan has several ways, and shares one with a plan that has others.
-
-    Grain: one row per plan.
-    """
-    ways = routes[[c.QMGR, c.PLAN_ID, *_WAY]].drop_duplicates()
-    remote = ways.assign(way=ways[c.DEST_QMGR] + " " + ways[c.CHANNEL])
+def _route_flags_by_plan(routes: pd.DataFrame) -> pd.DataFrame:
+    """Return whether each plan has `several` routes, and one `shared` with a different plan."""
+    distinct = routes[[c.QMGR, c.PLAN_ID, *_ROUTE]].drop_duplicates()
+    remote = distinct.assign(way=distinct[c.DEST_QMGR] + " " + distinct[c.CHANNEL])
     remote = remote[remote[c.CHANNEL] != ""]
     sets = remote.groupby([c.QMGR, c.PLAN_ID])["way"].agg(frozenset).rename("those")
     remote = remote.join(sets, on=[c.QMGR, c.PLAN_ID])
     others = remote.groupby([c.QMGR, "way"])["those"].transform("nunique")
     shared = remote.assign(shared=others > 1).groupby([c.QMGR, c.PLAN_ID])["shared"].max()
-    several = ways.groupby([c.QMGR, c.PLAN_ID]).size().gt(1).rename("several")
+    several = distinct.groupby([c.QMGR, c.PLAN_ID]).size().gt(1).rename("several")
     flags = pd.concat([several, shared], axis=1).reset_index()
     return flags.assign(shared=flags["shared"].eq(other=True).astype(int))
 
 
-def _opens__from_count_attribution(opens: pd.DataFrame, window: TimeWindow) -> pd.DataFrame:
-    """Opens that have messages in a time, by plan."""
+def _opens_in_window(opens: pd.DataFrame, window: TimeWindow) -> pd.DataFrame:
+    """Sum the sizes of the opens that have messages in a window, by plan."""
     within = opens[(opens.first_at < window.end) & (opens.last_at >= window.start)]
     return within.groupby(c.PLAN_ID, as_index=False).agg(
         squares=("squares", "sum"), largest=("largest", "max")
     )
 
 
-# MERGED deviations:
-# Counts that MQ gave against counts that routing gives: which differ by more than chance, and why.
-#
-# The test: were every choice drawn by lot with the shares that routing gave, a count would differ
-# from the expected one by more than `room` in one lake of a hundred (Bernstein's inequality, shared
-# over all counts). MQ takes turns and differs by less, so what is beyond has a cause. To that come
-# the messages put close to the ends of the time, and administration messages. No Spark here.
-#
-# Source: SEMANTICS 5 (a history is shared by all objects; C1, reset) and 6 (binding).
-
-
 CHANCE: Final = 0.01
-"""How likely it is that any count of a lake is told of though chance alone is at work."""
+"""The probability that some count of a lake is reported although it differs only by chance."""
 EDGE_MICROS: Final = 5 * SECOND
-"""Time between a put and its count: what is put so close to an end may count on the other side."""
+"""The delay between a put and its count. A put this close to a window's end may cross it."""
 ADMINISTRATION_PER_HOUR: Final = 12.0
-"""Messages of the cluster itself on a channel, where idle channels do not say that it is more."""
+"""The cluster's own messages on a channel, unless idle channels show that there are more."""
 
 _IDLE_CHANNELS: Final = 3
-_KEY: Final = [c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.REMOTE_QMGR]
 
 
 class DeviationCause(StrEnum):
-    """What most likely made a count deviate; blank = it does not."""
+    """The most likely reason why a count deviates; blank = it does not."""
 
     NONE = ""
     OTHER_TRAFFIC = "OTHER_TRAFFIC"
@@ -190,66 +179,55 @@ class DeviationCause(StrEnum):
 
 
 def compare(counts: pd.DataFrame, routed: RoutedCounts) -> pd.DataFrame:
-    """Tell what each count was expected to be, and why it is another where it is.
+    """Add the expected value and bounds to each observed count, and the cause if it deviates.
 
-    Grain: one row per count, before and after.
-
-    Args:
-        counts: the columns of `observed_counts`, times in microseconds, none of them null.
-        routed: what routing gives in those times.
-
-    Returns:
-        The counts with `expected`, `tried` (messages that might have come there), `lowest`,
-        `highest` (what chance and administration explain) and `cause`.
+    `counts` has the columns of `observed_counts`, with times in microseconds and no nulls. The
+    result adds `expected`, `tried` (messages that might have gone there), `lowest` and `highest`
+    (what chance and administration explain), and `cause`.
     """
     level = math.log(2 * max(1, len(counts)) / CHANCE)
     times = counts[["from_time", "to_time"]].drop_duplicates().to_numpy().tolist()
-    compared = [_of_window(counts, TimeWindow(start, end), routed, level) for start, end in times]
-    return pd.concat(compared, ignore_index=True) if compared else _nothing(counts)
+    compared = [
+        _compare_window(counts, TimeWindow(start, end), routed, level) for start, end in times
+    ]
+    if not compared:
+        return counts.assign(expected=0.0, tried=0.0, lowest=0.0, highest=0.0, cause="")
+    return pd.concat(compared, ignore_index=True)
 
 
 def room(variance: pd.Series, largest: pd.Series | int, level: float) -> pd.Series:
-    """How far a sum of independent choices may be from its mean.
+    """Return how far a sum of independent choices can be from its mean, by Bernstein's inequality.
 
-    Args:
-        variance: of the sum.
-        largest: the most that one choice adds.
-        level: logarithm of how unlikely it is to be farther.
+    `largest` is the most that one choice adds. A larger deviation has the probability exp(-level).
     """
     third = level / 3 * largest
     return third + (third**2 + 2 * level * variance).pow(0.5)
 
 
-def _of_window(
+def _compare_window(
     counts: pd.DataFrame, window: TimeWindow, routed: RoutedCounts, level: float
 ) -> pd.DataFrame:
-    """The counts of one time.
-
-    Grain: one row per count of that time.
-    """
+    """Return the counts of one time window with their expected values, bounds and causes."""
     plans = of_plans(routed, window)
     counts = counts[(counts.from_time == window.start) & (counts.to_time == window.end)]
-    table = counts.merge(_expected(plans), on=_KEY, how="left")
+    table = counts.merge(_expected_by_object(plans), on=_OBJECT, how="left")
     near = attributed_counts(routed.taken[window.near(routed.taken["at"], EDGE_MICROS)])
-    edges = near.groupby(_KEY, as_index=False).agg(edge=("outcomes", "sum"))
-    table = table.merge(edges, on=_KEY, how="left")
+    edges = near.groupby(_OBJECT, as_index=False).agg(edge=("outcomes", "sum"))
+    table = table.merge(edges, on=_OBJECT, how="left")
     numbers = {*table.columns} - {*counts.columns}
     table = table.fillna({**dict.fromkeys(numbers, 0), "largest": 1})
-    table["administration"] = _administration(table, window)
+    table["administration"] = _administration_allowance(table, window)
     chance = room(table.spread, 1, level)
     above = room(table.spread + table.administration, 1, level)
     table["lowest"] = np.floor(np.maximum(0, table.expected - table.edge - chance))
     table["highest"] = np.ceil(table.expected + table.edge + table.administration + above)
-    table["cause"] = _causes(table, _totals(table, plans, level), level)
+    table["cause"] = _likely_causes(table, _total_deviations(table, plans, level), level)
     return table
 
 
-def _expected(plans: pd.DataFrame) -> pd.DataFrame:
-    """What plans give a counted object.
-
-    Grain: from one row per object and plan to one per object.
-    """
-    return plans.groupby(_KEY, as_index=False).agg(
+def _expected_by_object(plans: pd.DataFrame) -> pd.DataFrame:
+    """Sum the expected messages and their variance over the plans, for each counted object."""
+    return plans.groupby(_OBJECT, as_index=False).agg(
         expected=("outcomes", "sum"),
         tried=("tried", "sum"),
         spread=("spread", "sum"),
@@ -261,31 +239,30 @@ def _expected(plans: pd.DataFrame) -> pd.DataFrame:
     )
 
 
-def _administration(table: pd.DataFrame, window: TimeWindow) -> pd.Series:
-    """Messages of the cluster itself that a count may have, from channels that carry no others.
+def _administration_allowance(table: pd.DataFrame, window: TimeWindow) -> pd.Series:
+    """Estimate the cluster's own messages in each count, from channels that carry no others.
 
     A transmission queue has those of each of its channels.
     """
     hours = window.micros / HOUR
     is_channel = table[c.OBJECT_TYPE] == "CHANNEL"
     idle = table[is_channel & (table.tried == 0)].groupby(c.QMGR)["messages"]
-    known = idle.median()[idle.size() >= _IDLE_CHANNELS]
+    medians = idle.median()[idle.size() >= _IDLE_CHANNELS]
     least = ADMINISTRATION_PER_HOUR * hours
-    a_channel = np.maximum(table[c.QMGR].map(known).fillna(0).astype(float), least)
+    a_channel = np.maximum(table[c.QMGR].map(medians).fillna(0).astype(float), least)
     allowed: pd.Series = a_channel * table.channels.where(~is_channel, 1)
     return allowed
 
 
-def _totals(table: pd.DataFrame, plans: pd.DataFrame, level: float) -> pd.DataFrame:
-    """Whether the counts that share messages deviate together, where all of them are there.
+def _total_deviations(table: pd.DataFrame, plans: pd.DataFrame, level: float) -> pd.DataFrame:
+    """Return, for each count, whether the total of its family is `above` or `below` the expected.
 
-    Channels of one queue manager share them, and queues of one name.
-
-    Grain: one row per count, in the order of `table`: above, below.
+    A family shares messages: the channels of one queue manager, or the queues of one name. Its
+    total is compared only if MQ counted all its members.
     """
     is_channel = table[c.OBJECT_TYPE] == "CHANNEL"
     family = table[c.OBJECT_TYPE] + " " + table[c.QMGR].where(is_channel, table[c.OBJECT_NAME])
-    counted = plans.merge(table[_KEY].assign(family=family), on=_KEY)
+    counted = plans.merge(table[_OBJECT].assign(family=family), on=_OBJECT)
     of_plan = counted.groupby(["family", PUTTER, c.PLAN_ID]).agg(
         here=("outcomes", "sum"), tried=("tried", "first")
     )
@@ -303,8 +280,8 @@ def _totals(table: pd.DataFrame, plans: pd.DataFrame, level: float) -> pd.DataFr
     )
 
 
-def _causes(table: pd.DataFrame, totals: pd.DataFrame, level: float) -> pd.Series:
-    """The likeliest cause, what the figures show before what may be."""
+def _likely_causes(table: pd.DataFrame, totals: pd.DataFrame, level: float) -> pd.Series:
+    """Return each count's `DeviationCause`, preferring those that the numbers prove."""
     above, below = table.messages > table.highest, table.messages < table.lowest
     of_opens = room(table.open_spread + table.administration, table.largest, level)
     by_opens = (table.messages - table.expected).abs() <= table.edge + table.administration + (
@@ -332,19 +309,6 @@ def _causes(table: pd.DataFrame, totals: pd.DataFrame, level: float) -> pd.Serie
     return pd.Series(chosen, index=table.index)
 
 
-def _nothing(counts: pd.DataFrame) -> pd.DataFrame:
-    """No counts."""
-    return counts.assign(expected=0.0, tried=0.0, lowest=0.0, highest=0.0, cause="")
-
-
-# MERGED route_counts:
-# What routing gave between moments, grouped by plan and route, for counts to be compared with.
-#
-# Outcomes are read once, and again with messages where some are bound; what is left of them has to
-# fit into the driver's memory.
-
-
-_ROUTE: Final = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL)
 _AT: Final = "at"
 _FIRST: Final = "first_at"
 _LAST: Final = "last_at"
@@ -352,48 +316,45 @@ _SIZE: Final = "size"
 
 
 @dataclass(frozen=True, slots=True)
-class _CountMoments:
-    """The moments at which counts begin and end, those near to them included; microseconds."""
+class _TimeSlots:
+    """The sorted timestamps, in microseconds, at or near which MQ's counts start and end."""
 
     starts: tuple[int, ...]
 
     def slot(self, at: Column) -> Column:
-        """The last of these moments that is not after a moment between the first and the last."""
+        """Return the start of the slot that a timestamp is in."""
         starts = np.array(self.starts)
 
-        def last(moments: pd.Series) -> pd.Series:
-            return pd.Series(starts[np.searchsorted(starts, moments, side="right") - 1])
+        def last(times: pd.Series) -> pd.Series:
+            return pd.Series(starts[np.searchsorted(starts, times, side="right") - 1])
 
         return pandas_udf(last, "bigint")(at)  # type: ignore[call-overload, no-any-return]
 
     def has(self, at: Column) -> Column:
-        """Which moments lie between the first and the last."""
+        """True for timestamps between the first and the last boundary."""
         return at.between(self.starts[0], self.starts[-1])
 
 
-def routed_between(lake: TableSource, moments: Sequence[int]) -> RoutedCounts:
-    """What routing gave, on later hops too, from the first moment to the last.
+def routed_between(lake: TableSource, timestamps: Sequence[int]) -> RoutedCounts:
+    """Count the routed messages, on later hops too, in the slots between sorted timestamps.
 
-    Args:
-        lake: where outcomes are.
-        moments: in order, microseconds since 1970; messages are told apart by the last of these
-            that is not after their put_time.
+    Timestamps are in microseconds since 1970. Outcomes are read once, and again with the messages
+    if some are bound. The grouped result must fit into the driver's memory.
 
     Raises:
         MissingLakeError: there is no table of outcomes, or none of messages where some are bound.
     """
-    bounds = _CountMoments(tuple(moments) or (0,))
-    taken = _taken(lake, bounds).toPandas()
+    bounds = _TimeSlots(tuple(timestamps) or (0,))
+    taken = _messages_by_route(lake, bounds).toPandas()
     bound = taken.pop(c.BOUND).fillna(0).sum()
-    opens = _opens(lake, bounds) if bound else _opens(lake, bounds).limit(0)
-    return RoutedCounts(taken, _ways(lake).toPandas(), opens.toPandas(), _resets(lake).toPandas())
+    opens = _open_sizes(lake, bounds) if bound else _open_sizes(lake, bounds).limit(0)
+    return RoutedCounts(
+        taken, _plan_routes(lake).toPandas(), opens.toPandas(), _history_resets(lake).toPandas()
+    )
 
 
-def _taken(lake: TableSource, bounds: _CountMoments) -> DataFrame:
-    """Messages that were put in these times and routed, on their hops too.
-
-    Grain: one row per moment of `bounds`, plan and route.
-    """
+def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
+    """Count the successful puts of all hops, by time slot, plan and route."""
     first = lake.read(OUTCOMES.name).withColumn(HOP, F.lit(1))
     later = lake.read_or_empty(HOPS.name).where(F.col(HOP) > 1)
     later = later.withColumn(c.QMGR, F.col(AT_QMGR)).withColumn(c.BOUND, F.lit(False))
@@ -408,34 +369,31 @@ def _taken(lake: TableSource, bounds: _CountMoments) -> DataFrame:
         .select(
             bounds.slot(at).alias(_AT),
             c.QMGR,
-            _plan(F.col(HOP)),
+            _plan_key(F.col(HOP)),
             c.BOUND,
-            *(_text(x) for x in texts),
-            F.when(~is_topic, _text(c.DEST_OBJECT)).otherwise("").alias(c.DEST_OBJECT),
+            *(blank_if_null(x) for x in texts),
+            F.when(~is_topic, blank_if_null(c.DEST_OBJECT)).otherwise("").alias(c.DEST_OBJECT),
         )
         .groupBy(_AT, c.QMGR, c.PLAN_ID, *_ROUTE, c.XMITQ)
         .agg(F.count("*").alias("outcomes"), F.count_if(c.BOUND).alias(c.BOUND))
     )
 
 
-def _ways(lake: TableSource) -> DataFrame:
-    """Grain: one row per route of a plan; a local one has no channel."""
+def _plan_routes(lake: TableSource) -> DataFrame:
+    """Return one row per surviving route of a plan. A local route has a blank channel."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.QMGR)
     routes = lake.read_or_empty(ROUTE_CANDIDATES.name).where(F.col(c.ELIMINATED_BY).isNull())
-    channel = F.when(F.col(c.IS_LOCAL), "").otherwise(_text(c.CHANNEL)).alias(c.CHANNEL)
+    channel = F.when(F.col(c.IS_LOCAL), "").otherwise(blank_if_null(c.CHANNEL)).alias(c.CHANNEL)
     return (
         routes.withColumn(c.CHANNEL, channel)
         .join(plans, c.PLAN_ID)
-        .select(c.QMGR, _plan(F.lit(1)), *(_text(x) for x in _ROUTE))
+        .select(c.QMGR, _plan_key(F.lit(1)), *(blank_if_null(x) for x in _ROUTE))
         .distinct()
     )
 
 
-def _opens(lake: TableSource, bounds: _CountMoments) -> DataFrame:
-    """Opens and groups of several messages in these times.
-
-    Grain: one row per plan and the moments of `bounds` from which they begin and end.
-    """
+def _open_sizes(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
+    """Sum the sizes of opens and groups of several messages, by plan and first and last slot."""
     default = (
         F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, Bind.ON_OPEN.value)
         .when(F.col(c.BIND_DEFAULT) == DefBind.GROUP.value, Bind.ON_GROUP.value)
@@ -460,20 +418,20 @@ def _opens(lake: TableSource, bounds: _CountMoments) -> DataFrame:
     each = (
         put.join(messages, [c.QMGR, c.PUT_SEQ])
         .join(F.broadcast(plans), c.PLAN_ID)
-        .groupBy(_plan(F.lit(1)), key.alias("key"))
+        .groupBy(_plan_key(F.lit(1)), key.alias("key"))
         .agg(F.min(_AT).alias(_FIRST), F.max(_AT).alias(_LAST), F.count("*").alias(_SIZE))
         .where(F.col("key").isNotNull() & (F.col(_SIZE) > 1))
     )
-    size = F.col(_SIZE)
+    size, slots = F.col(_SIZE), (bounds.slot(F.col(x)).alias(x) for x in (_FIRST, _LAST))
     return (
-        each.select(c.PLAN_ID, _slot_of(bounds, _FIRST), _slot_of(bounds, _LAST), _SIZE)
+        each.select(c.PLAN_ID, *slots, _SIZE)
         .groupBy(c.PLAN_ID, _FIRST, _LAST)
         .agg(F.sum(size * (size - 1)).alias("squares"), F.max(size).alias("largest"))
     )
 
 
-def _resets(lake: TableSource) -> DataFrame:
-    """Grain: one row per reset of a queue manager's history."""
+def _history_resets(lake: TableSource) -> DataFrame:
+    """Return the queue manager and time of each reset of a balancing history."""
     starts = lake.read_or_empty(SNAPSHOTS.name).select(
         c.SNAPSHOT_ID, F.unix_micros(c.VALID_FROM).alias(_AT)
     )
@@ -481,14 +439,6 @@ def _resets(lake: TableSource) -> DataFrame:
     return resets.join(starts, c.SNAPSHOT_ID).select(c.QMGR, _AT)
 
 
-def _plan(hop: Column) -> Column:
-    """A plan's name: plans of later hops have numbers of their own."""
+def _plan_key(hop: Column) -> Column:
+    """Return a plan ID prefixed with its hop, because later hops number their plans separately."""
     return F.concat_ws(" ", hop, c.PLAN_ID).alias(c.PLAN_ID)
-
-
-def _slot_of(bounds: _CountMoments, name: str) -> Column:
-    return bounds.slot(F.col(name)).alias(name)
-
-
-def _text(name: str) -> Column:
-    return F.coalesce(F.col(name), F.lit("")).alias(name)

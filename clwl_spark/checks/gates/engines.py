@@ -1,7 +1,7 @@
-"""Two engines for the same SQL: SQLite in memory where the rows fit, Spark beyond.
+"""Two engines for the same gate SQL: SQLite if the rows fit in memory, and Spark otherwise.
 
-Rules are written in SQL that both understand (`runs_on: any`); a rule of users runs on Spark
-unless it promises that. SQLite starts at once, where Spark needs a third of a second per query.
+Built-in rules use SQL that both understand (`runs_on: any`). A user's rule runs on Spark unless it
+declares the same. SQLite starts at once, whereas Spark needs a third of a second per query.
 """
 
 import sqlite3
@@ -19,7 +19,7 @@ from clwl_spark.rows import Row
 from clwl_spark.spark.frames import NamedFrames, frame_from_arrow
 from clwl_spark.spark.materialize import checkpoint
 
-_PREPARED: Final = (
+_PRAGMAS: Final = (
     "PRAGMA case_sensitive_like = ON",
     "PRAGMA journal_mode = OFF",
     "PRAGMA temp_store = MEMORY",
@@ -30,14 +30,14 @@ _AFFINITY: Final = {"int": "INTEGER", "boo": "INTEGER", "dou": "REAL", "flo": "R
 
 @dataclass(frozen=True, slots=True)
 class SqlView:
-    """A table that SQL can name: made from others by a query."""
+    """A named query that rules can read like a table."""
 
     name: str
     query: str
 
 
 class SqliteEngine:
-    """Rows in memory."""
+    """Runs the SQL of rules on an in-memory SQLite database."""
 
     name = "sqlite"
 
@@ -47,28 +47,25 @@ class SqliteEngine:
         views: Iterable[SqlView],
         indexes: Mapping[str, Sequence[str]],
     ) -> None:
-        """Load the tables, make the views of them as tables, and index both.
-
-        `indexes` has by table the column lists that rules join on.
-        """
+        """Load the tables, materialize the views, and create the `indexes` of each by name."""
         self._database = sqlite3.connect(":memory:", isolation_level=None)
-        for statement in _PREPARED:
+        for statement in _PRAGMAS:
             self._database.execute(statement)
         self._database.execute("BEGIN")
         for name, table in tables.items():
-            self._load(name, table)
-            self._index(name, indexes.get(name, ()))
+            self._load_table(name, table)
+            self._create_indexes(name, indexes.get(name, ()))
         for view in views:
             self._database.execute(f'CREATE TABLE "{view.name}" AS {view.query}')
-            self._index(view.name, indexes.get(view.name, ()))
+            self._create_indexes(view.name, indexes.get(view.name, ()))
         self._database.execute("COMMIT")
 
     def add_rows(self, name: str, table: pa.Table) -> None:
         """Add a table that was computed later."""
-        self._load(name, table)
+        self._load_table(name, table)
 
     def failing(self, sql: str) -> GateFinding:
-        """The rows that the SQL returns."""
+        """Run a rule's SQL, and return its count and first rows as failures, or else its error."""
         try:
             cursor = self._database.execute(sql)
             if cursor.description is None:
@@ -81,14 +78,13 @@ class SqliteEngine:
         return GateFinding(len(rows) + more, rows)
 
     def close(self) -> None:
-        """Give the memory back."""
         self._database.close()
 
-    def _index(self, name: str, lists: Sequence[str]) -> None:
+    def _create_indexes(self, name: str, lists: Sequence[str]) -> None:
         for columns in lists:
             self._database.execute(f'CREATE INDEX "{name} by {columns}" ON "{name}" ({columns})')
 
-    def _load(self, name: str, table: pa.Table) -> None:
+    def _load_table(self, name: str, table: pa.Table) -> None:
         columns = ", ".join(
             f'"{x.name}" {_AFFINITY.get(str(x.type)[:3], "TEXT")}' for x in table.schema
         )
@@ -96,29 +92,28 @@ class SqliteEngine:
         marks = ", ".join("?" * table.num_columns)
         insert = f'INSERT INTO "{name}" VALUES ({marks})'  # noqa: S608  (our own names)
         for batch in table.to_batches(_BATCH):
-            cells = (_cells(column) for column in batch.columns)
+            cells = (_sqlite_values(column) for column in batch.columns)
             self._database.executemany(insert, zip(*cells, strict=True))
 
 
 class SparkSqlEngine:
-    """Rows as Spark has them."""
+    """Runs the SQL of rules on DataFrames."""
 
     name = "spark"
 
     def __init__(
         self, spark: SparkSession, tables: Mapping[str, DataFrame], views: Iterable[SqlView]
     ) -> None:
-        """Name the tables and the views of them."""
         self._spark = spark
         self._named = NamedFrames(spark)
         self._large: set[str] = set()
         for name, frame in tables.items():
-            self._add(name, frame)
+            self._add_checkpointed(name, frame)
         for view in views:
-            self._add(view.name, self._named.query(view.query))
+            self._add_checkpointed(view.name, self._named.query(view.query))
 
     def failing(self, sql: str) -> GateFinding:
-        """The rows that the SQL returns."""
+        """Run a rule's SQL, and return its count and first rows as failures, or else its error."""
         try:
             frame = self._named.query(sql)
             rows = tuple(_jsonable(x.asDict(recursive=True)) for x in frame.take(KEPT_ROWS))
@@ -130,36 +125,36 @@ class SparkSqlEngine:
 
     def add_rows(self, name: str, table: pa.Table) -> None:
         """Add a table that was computed later."""
-        self._add(name, frame_from_arrow(self._spark, table))
+        self._add_checkpointed(name, frame_from_arrow(self._spark, table))
 
     def add_large(self, name: str, frame: DataFrame) -> None:
-        """Name a table without copying its rows."""
+        """Let SQL read a DataFrame by name, without copying its rows."""
         if name not in self._large:
             self._large.add(name)
             self._named.add(name, frame)
 
     def close(self) -> None:
-        """Take the names back."""
+        """Unregister the tables and views."""
         self._named.forget()
 
-    def _add(self, name: str, frame: DataFrame) -> None:
-        # Views are made of views: with the queries still in them, their plans would double each
-        # time and fill the memory.
+    def _add_checkpointed(self, name: str, frame: DataFrame) -> None:
+        """Materialize a DataFrame, and let SQL read it by name."""
+        # Views are built on views. Without a checkpoint, their plans would double at each level
+        # and fill the memory.
         self._named.add(name, checkpoint(frame))
 
 
-def _cells(column: pa.Array) -> list[Any]:
-    """Cells as SQLite takes them: moments and lists as text."""
+def _sqlite_values(column: pa.Array) -> list[Any]:
+    """Return a column's values for SQLite, with timestamps, dates and nested values as text."""
     cells: list[Any] = column.to_pylist()
-    if pa.types.is_timestamp(column.type) or pa.types.is_date(column.type):
-        return [None if x is None else str(x) for x in cells]
-    if pa.types.is_nested(column.type):
+    kind = column.type
+    if pa.types.is_timestamp(kind) or pa.types.is_date(kind) or pa.types.is_nested(kind):
         return [None if x is None else str(x) for x in cells]
     return cells
 
 
 def _jsonable(row: Row) -> Row:
-    """Cells that JSON can say."""
+    """Return a row with every value that JSON cannot hold converted to text."""
     return {
         name: x if isinstance(x, (str, int, float, bool, type(None))) else str(x)
         for name, x in row.items()

@@ -1,4 +1,8 @@
-"""Evaluate the SQL gates on a snapshot."""
+"""Evaluate SQL gates, and the built-in expectations that a review needs.
+
+Rules run on SQLite if the rows fit in memory, and on Spark otherwise. Great Expectations takes
+several seconds to import, so only `clwl validate` uses it, and a review uses `unexpected_rows`.
+"""
 
 import re
 import time
@@ -36,7 +40,6 @@ from clwl_spark.checks.gates.views import (
 )
 from clwl_spark.errors import InputError
 from clwl_spark.mq.read.records import Reject
-from clwl_spark.paths.network import Network
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -50,21 +53,18 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-# MERGED arrow_expectations:
-# The built-in expectations on Arrow tables, for a review.
-#
-# Great Expectations takes several seconds to import, so only `clwl validate` uses it.
 
-
-def _outside(values: pa.Array, min_value: int | None = None, max_value: int | None = None) -> Any:  # noqa: ANN401
+def _is_out_of_bounds(
+    values: pa.Array, min_value: int | None = None, max_value: int | None = None
+) -> Any:  # noqa: ANN401
     # A missing bound is null, which these two functions skip.
     low, high = (pa.scalar(x, pa.int64()) for x in (min_value, max_value))
     return pc.not_equal(values, pc.max_element_wise(pc.min_element_wise(values, high), low))
 
 
 _IS_UNEXPECTED: Final[dict[str, Callable[..., Any]]] = {
-    "expect_column_values_to_be_between": _outside,
-    "expect_column_value_lengths_to_be_between": lambda x, **bounds: _outside(
+    "expect_column_values_to_be_between": _is_out_of_bounds,
+    "expect_column_value_lengths_to_be_between": lambda x, **bounds: _is_out_of_bounds(
         pc.utf8_length(x), **bounds
     ),
     "expect_column_values_to_be_in_set": lambda x, value_set: pc.and_(
@@ -77,49 +77,44 @@ _IS_UNEXPECTED: Final[dict[str, Callable[..., Any]]] = {
 }
 
 
-def unexpected_rows(words: ExpectationWords, table: pa.Table) -> Iterator[Row]:
+def unexpected_rows(expectation: ExpectationWords, table: pa.Table) -> Iterator[Row]:
     """Yield the rows that fail an expectation, each with a `detail`.
 
     Raises:
         KeyError, TypeError: this kind of expectation, or one of its arguments, is not implemented.
     """
-    arguments = {**words.arguments}
-    if words.expect == "expect_table_row_count_to_be_between":
-        if _outside(pa.array([table.num_rows]), **arguments)[0].as_py():
+    arguments = {**expectation.arguments}
+    if expectation.expect == "expect_table_row_count_to_be_between":
+        if _is_out_of_bounds(pa.array([table.num_rows]), **arguments)[0].as_py():
             yield {"detail": f"{table.num_rows} rows"}
-    elif words.expect == "expect_compound_columns_to_be_unique":
-        yield from _duplicates(table, **arguments)
+    elif expectation.expect == "expect_compound_columns_to_be_unique":
+        yield from _duplicate_keys(table, **arguments)
     else:
-        is_unexpected, column = _IS_UNEXPECTED[words.expect], arguments.pop("column")
+        is_unexpected, column = _IS_UNEXPECTED[expectation.expect], arguments.pop("column")
         for row in table.filter(is_unexpected(table[column], **arguments)).to_pylist():
             yield row | {"detail": f"{column} {row[column]!r}"}
 
 
-def _duplicates(table: pa.Table, column_list: Sequence[str]) -> Iterator[Row]:
+def _duplicate_keys(table: pa.Table, column_list: Sequence[str]) -> Iterator[Row]:
+    """Yield each combination of values, other than all nulls, that several rows have."""
     counts = table.group_by([*column_list]).aggregate([([], "count_all")])
     for row in counts.filter(pc.field("count_all") > 1).to_pylist():
         if any(row[x] is not None for x in column_list):
             yield row | {"detail": f"{row['count_all']} rows"}
 
 
-# MERGED judge:
-# Rules on a snapshot: each is evaluated by SQLite where the snapshot fits, by Spark beyond.
-
-
 IN_MEMORY_ROWS: Final = 1_500_000
-"""Rows of a table up to which a snapshot is judged in memory."""
+"""A snapshot is validated in memory if no table has more rows than this."""
 
 
 @dataclass(frozen=True)
 class GateInput:
-    """Rows, and the engines that evaluate rules on them, made when they are first needed.
+    """The tables that rules read, and the SQL engines for them, which start on first use.
 
     Attributes:
-        lake: whose session Spark's engine uses.
-        arrow: tables in memory; empty where they do not fit.
-        spark: the same tables as frames.
-        views: what is made of the tables.
-        indexes: what rules join on, by view.
+        arrow: the tables in memory; empty if they do not fit.
+        spark: the same tables as DataFrames.
+        indexes: the columns that rules join on, by table or view.
         read_table: returns a table or view of the lake; None = rules cannot read those.
         paths: a snapshot's flows, which are computed only if a rule names one of their tables.
     """
@@ -135,16 +130,16 @@ class GateInput:
 
     @cached_property
     def in_memory(self) -> SqliteEngine:
-        """The engine for small data."""
+        """The SQLite engine, with the tables loaded."""
         return SqliteEngine(self.arrow, self.views, self.indexes)
 
     @cached_property
     def in_spark(self) -> SparkSqlEngine:
-        """The engine for all data."""
+        """The Spark engine, with the tables registered."""
         return SparkSqlEngine(self.lake.spark, self.spark, self.views)
 
     def engine_of(self, rule: Rule) -> SqliteEngine | SparkSqlEngine:
-        """The engine that evaluates a rule."""
+        """Choose the engine for a rule, and add the lake or path tables that its SQL names."""
         views = LAKE_VIEWS.keys() & tables_of(rule)
         is_large = rule.words.runs_on != "any" or views or TABLES.keys() & tables_of(rule)
         if self.read_table and is_large:
@@ -160,14 +155,14 @@ class GateInput:
         return engine
 
     def close(self) -> None:
-        """Give back what the engines hold."""
+        """Close the engines that were started."""
         for name in ("in_memory", "in_spark"):
             if name in self.__dict__:
                 getattr(self, name).close()
 
 
 def snapshot_judged(lake: TableSource, rows: SnapshotRows) -> GateInput:
-    """A snapshot's rows as rules see them."""
+    """Return a snapshot's rows with the views and indexes that rules expect."""
     return GateInput(
         lake,
         {RAW.format(name): table for name, table in rows.arrow.items()},
@@ -178,14 +173,14 @@ def snapshot_judged(lake: TableSource, rows: SnapshotRows) -> GateInput:
     )
 
 
-def run_rules(rules: Iterable[Rule], judged: GateInput) -> list[GateResult]:
-    """Evaluate rules, in their order."""
-    return [_run(rule, judged) for rule in rules]
+def run_rules(rules: Iterable[Rule], tables: GateInput) -> list[GateResult]:
+    """Evaluate SQL rules in order, and return the result of each."""
+    return [_run_rule(rule, tables) for rule in rules]
 
 
-def _run(rule: Rule, judged: GateInput) -> GateResult:
+def _run_rule(rule: Rule, tables: GateInput) -> GateResult:
     started = time.monotonic()
-    engine = judged.engine_of(rule)
+    engine = tables.engine_of(rule)
     finding = engine.failing(rule.words.sql)
     return GateResult(
         gate=rule.words.id,
@@ -204,16 +199,18 @@ def _run(rule: Rule, judged: GateInput) -> GateResult:
 def causes_of(
     rows: SnapshotRows, rules: Sequence[Rule], results: Sequence[GateResult]
 ) -> tuple[Finding, ...]:
-    """Rank what a validation of a snapshot found, as `clwl diagnose` does."""
+    """Return the causes that a snapshot's validation found, ranked as in `clwl diagnose`."""
     of_paths = rows.paths.findings if rows.paths.is_computed else ()
-    return tuple(x for x in ranked([*of_paths, *_findings(rules, results)]) if x.impact.is_cause)
+    return tuple(
+        x for x in ranked([*of_paths, *_rule_findings(rules, results)]) if x.impact.is_cause
+    )
 
 
 def risk_findings(snapshot: Snapshot) -> list[Finding]:
     """Run the built-in rules whose failures are causes, such as a stopped repository manager."""
     rules = [x for x in load_gates(Scope.TOPOLOGY).rules if x.words.confirm]
-    results = _evaluated(rules, snapshot, {x: snapshot.select(x) for x in CONTENT})
-    return [_located(snapshot, x) for x in _findings(rules, results)]
+    results = _run_rules_in_memory(rules, snapshot, {x: snapshot.select(x) for x in CONTENT})
+    return [_with_evidence(snapshot, x) for x in _rule_findings(rules, results)]
 
 
 def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[Finding]:
@@ -225,7 +222,7 @@ def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[F
     rows = [{"file": x.file, "line": x.line, "text": x.text, "reason": x.reason} for x in rejects]
     schema = INGEST_REJECTS.arrow(INGEST_REJECTS.names)
     tables[INGEST_REJECTS.name] = pa.Table.from_pylist(rows, schema)
-    results = zip(gates.rules, _evaluated(gates.rules, snapshot, tables), strict=True)
+    results = zip(gates.rules, _run_rules_in_memory(gates.rules, snapshot, tables), strict=True)
     select = cache(snapshot.select)
     failures = (
         *((x.words, unexpected_rows(x.words, select(x.table))) for x in gates.expectations),
@@ -235,7 +232,7 @@ def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[F
         Finding(
             gate.id,
             str(row.get(c.QMGR) or ""),
-            _object_of(row),
+            _object_name(row),
             f"{gate.title} Found: {row.get('detail')}",
             gate.remedy,
         )
@@ -246,6 +243,7 @@ def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[F
 
 @cache
 def _error_gates() -> Gates:
+    """Return the built-in snapshot gates of severity error."""
     gates = load_gates(Scope.TOPOLOGY)
     return Gates(
         tuple(x for x in gates.expectations if x.severity == Severity.ERROR),
@@ -253,49 +251,50 @@ def _error_gates() -> Gates:
     )
 
 
-def _evaluated(
+def _run_rules_in_memory(
     rules: Sequence[Rule], snapshot: Snapshot, tables: Mapping[str, pa.Table]
 ) -> list[GateResult]:
-    """Evaluate rules in memory. The tables that are not given are empty."""
+    """Evaluate rules on SQLite, and fail if one is broken. Tables that are not given are empty."""
     empty = {x.name: x.arrow(x.names).empty_table() for x in SNAPSHOT_TABLES}
     rows = SnapshotRows(with_derived({x: tables.get(x, y) for x, y in empty.items()}), {})
-    with closing(snapshot_judged(snapshot, rows)) as judged:
-        results = run_rules(rules, judged)
+    with closing(snapshot_judged(snapshot, rows)) as gate_input:
+        results = run_rules(rules, gate_input)
     refuse_broken(results)
     return results
 
 
-def _object_of(row: Mapping[str, object]) -> str:
+def _object_name(row: Mapping[str, object]) -> str:
+    """Return the name of the object that a failing row is about, or an empty string."""
     names = (c.CHANNEL, c.QUEUE, c.TOPIC, c.CLUSTER, c.CONNAME, c.QMID, c.QMGR)
     return next((str(row[x]) for x in names if row.get(x)), "")
 
 
-def _located(snapshot: Snapshot, found: Finding) -> Finding:
-    """Add the rows of the finding's object as evidence."""
-    index = Network(snapshot).snapshot
+def _with_evidence(snapshot: Snapshot, found: Finding) -> Finding:
+    """Return a finding with the snapshot's rows of its object as evidence."""
     lookups = (
         (QUEUE_STATUS, c.QUEUE),
         (CLUSTER_SENDERS, c.CHANNEL),
         *((CLUSTER_CHANNELS, x) for x in (c.CHANNEL, c.CONNAME, c.CLUSTER)),
     )
-    rows = (x for table, column in lookups for x in index.lookup(table, column, [found.object]))
-    own = [x for x in rows if found.qmgr in ("", x[c.QMGR])] or [index.qmgr(found.qmgr)]
+    rows = (x for table, column in lookups for x in snapshot.lookup(table, column, [found.object]))
+    matching = [x for x in rows if found.qmgr in ("", x[c.QMGR])] or [snapshot.qmgr(found.qmgr)]
     return replace(
         found,
         evidence=tuple(
-            y for x in own for y in evidence_in(x, f"{found.object} on {x.get(c.QMGR)}")
+            y for x in matching for y in evidence_in(x, f"{found.object} on {x.get(c.QMGR)}")
         ),
     )
 
 
-def _findings(rules: Sequence[Rule], results: Sequence[GateResult]) -> Iterator[Finding]:
+def _rule_findings(rules: Sequence[Rule], results: Sequence[GateResult]) -> Iterator[Finding]:
+    """Yield a finding for each failing row of the rules that have a `confirm` command."""
     confirm = {x.words.id: x.words.confirm for x in rules}
     for gate in (x for x in results if confirm.get(x.gate)):
         for row in gate.found.rows:
             yield Finding(
                 gate.gate,
                 str(row.get(c.QMGR) or ""),
-                _object_of(row),
+                _object_name(row),
                 f"Expected: {gate.title} Found: {row.get('detail')}. {gate.why}",
                 gate.remedy,
                 Impact.SUSPECTED,
@@ -306,11 +305,7 @@ def _findings(rules: Sequence[Rule], results: Sequence[GateResult]) -> Iterator[
 
 
 def refuse_broken(results: Sequence[GateResult]) -> None:
-    """Say which gate could not be evaluated.
-
-    Raises:
-        InputError: there is one; it is the gate that is wrong, not the data.
-    """
+    """Raise InputError if a gate could not be evaluated. The gate is then wrong, not the data."""
     broken = [x for x in results if x.found.error]
     if broken:
         first, more = broken[0], len(broken) - 1

@@ -1,4 +1,9 @@
-"""Run expectations with Great Expectations, and build its Data Docs."""
+"""Run expectations with Great Expectations, on pandas or Spark, and build its Data Docs.
+
+It sees pandas' types for a table in memory, and Spark's otherwise. Expectations about types and
+timestamps are converted here, so that both give the same verdict. Routing never calls this module:
+a batch has CHECK constraints and counts its own rows.
+"""
 
 import tempfile
 import time
@@ -6,7 +11,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
-from datetime import time as time__from_datetime
 from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final, Self
@@ -41,12 +45,6 @@ from clwl_spark.checks.gates.views import pandas_of
 from clwl_spark.errors import SettingsError, UsageError
 from clwl_spark.rows import Row
 
-# MERGED column_types:
-# Make expectations about types and timestamps independent of where they are evaluated.
-#
-# Great Expectations sees pandas' types for a table in memory, and Spark's otherwise.
-
-
 TYPE_ARGUMENTS: Final = {
     "expect_column_values_to_be_of_type": "type_",
     "expect_column_values_to_be_in_type_list": "type_list",
@@ -64,7 +62,7 @@ _OTHER_NAMES: Final = {
     "map": "dict object",
 }
 """By Spark's name of a type, its names in pandas, Python and SQL."""
-_KNOWN: Final = {
+_TYPE_NAMES: Final = {
     *_OTHER_NAMES,
     *" ".join(_OTHER_NAMES.values()).split(),
     *(x.lower() for x in spark_types.__all__),
@@ -73,29 +71,27 @@ _KNOWN: Final = {
 _TIME_ARGUMENTS: Final = ("min_value", "max_value", "value_set")
 
 
-def has_type(stored: DataType, wanted: str | list[str] | None) -> bool:
-    """Return whether a column's type has one of the wanted names.
+def has_type(stored: DataType, expected: str | list[str] | None) -> bool:
+    """Return whether a Spark type has one of these names, in Spark, pandas, Python or SQL.
 
     Raises:
         ValueError: none of them is the name of a type.
     """
-    if wanted is None:
+    if expected is None:
         return True
-    names = {x.lower() for x in ([wanted] if isinstance(wanted, str) else wanted)}
-    own = {stored.typeName(), *_OTHER_NAMES.get(stored.typeName(), "").split()}
-    own.update(x.__name__.lower() for x in type(stored).__mro__ if issubclass(x, DataType))
+    names = {x.lower() for x in ([expected] if isinstance(expected, str) else expected)}
+    aliases = {stored.typeName(), *_OTHER_NAMES.get(stored.typeName(), "").split()}
+    aliases.update(x.__name__.lower() for x in type(stored).__mro__ if issubclass(x, DataType))
     bases = {"atomictype", "numerictype", "integraltype", "fractionaltype"}
-    if names.isdisjoint({*own, *bases, *_KNOWN}):
-        raise ValueError(f"unknown type {wanted!r}. Use a Spark type, such as IntegerType")
-    return not names.isdisjoint(own)
+    if names.isdisjoint({*aliases, *bases, *_TYPE_NAMES}):
+        raise ValueError(f"unknown type {expected!r}. Use a Spark type, such as IntegerType")
+    return not names.isdisjoint(aliases)
 
 
 def with_times(arguments: Mapping[str, Any], *, as_local: bool) -> dict[str, Any]:
     """Convert the bounds and values of an expectation on a timestamp. The default zone is UTC.
 
-    Args:
-        arguments: the expectation's.
-        as_local: give local times without a zone, which is how Spark returns aggregates.
+    `as_local` gives local times without a zone, which is how Spark returns aggregates.
 
     Raises:
         ValueError: a value is not a valid timestamp.
@@ -107,23 +103,16 @@ def with_times(arguments: Mapping[str, Any], *, as_local: bool) -> dict[str, Any
         value = parse(value) if isinstance(value, str) else value
         if not isinstance(value, date):
             return value
-        given = (
-            value if isinstance(value, datetime) else datetime.combine(value, time__from_datetime())
-        )
+        midnight = datetime.min.time()
+        given = value if isinstance(value, datetime) else datetime.combine(value, midnight)
         aware = given.astimezone(UTC) if given.tzinfo else given.replace(tzinfo=UTC)
         return aware.astimezone().replace(tzinfo=None) if as_local else aware
 
     return {x: converted(y) if x in _TIME_ARGUMENTS else y for x, y in arguments.items()}
 
 
-# MERGED expectations:
-# Expectations run by Great Expectations: on pandas frames, or on Spark frames.
-#
-# It is never called while messages are routed: a batch has CHECK constraints and counts itself.
-
-
 OnValidated = Callable[[ExpectationSuiteValidationResult], None]
-"""Takes what Great Expectations found of a table, its suites' names joined."""
+"""Receives the result of Great Expectations for one table, named after all its suites."""
 
 _IDENTITY: Final = "gate"
 _GX_SEVERITY: Final = {
@@ -134,13 +123,7 @@ _GX_SEVERITY: Final = {
 
 @dataclass(frozen=True, slots=True)
 class TableRows:
-    """A table's rows of what is judged.
-
-    Attributes:
-        frame: the rows, in pandas or in Spark.
-        keys: the columns that tell one row from another.
-        schema: the types of the columns, as they are stored; None = not known.
-    """
+    """The rows of a table to validate, its key columns, and its stored schema if known."""
 
     frame: pd.DataFrame | DataFrame
     keys: tuple[str, ...]
@@ -148,7 +131,7 @@ class TableRows:
 
     @classmethod
     def in_memory(cls, table: pa.Table, keys: tuple[str, ...]) -> Self:
-        """Convert rows to pandas."""
+        """Convert an Arrow table to pandas, and keep its schema."""
         return cls(pandas_of(table), keys, from_arrow_schema(table.schema))
 
     def type_of(self, expectation: Expectation) -> DataType | None:
@@ -158,15 +141,11 @@ class TableRows:
 
 
 def keep_nothing(_validation: ExpectationSuiteValidationResult) -> None:
-    """Let it go."""
+    """Do nothing: the `OnValidated` for runs without Data Docs."""
 
 
 def check_words(expectations: Sequence[Expectation]) -> None:
-    """Refuse expectations that Great Expectations does not have, or arguments it does not take.
-
-    Raises:
-        SettingsError: with file and line.
-    """
+    """Raise SettingsError, with file and line, for an unknown expectation or argument."""
     for expectation in expectations:
         _gx_expectation(expectation)
 
@@ -176,12 +155,9 @@ def run_expectations(
     tables: Mapping[str, TableRows],
     keep: OnValidated = keep_nothing,
 ) -> list[GateResult]:
-    """Evaluate expectations, table by table, in their order.
+    """Evaluate expectations table by table, and return their results in the given order.
 
-    Args:
-        expectations: what has to hold; each one's table is in `tables`.
-        tables: the rows by table.
-        keep: given each table's validation, for Data Docs.
+    `keep` receives each table's validation, for Data Docs.
     """
     by_table: dict[str, list[Expectation]] = {}
     for expectation in expectations:
@@ -189,24 +165,24 @@ def run_expectations(
     results: dict[str, GateResult] = {}
     with quiet():
         for table, these in by_table.items():
-            for result in _of_table(these, tables[table], keep):
+            for result in _run_on_table(these, tables[table], keep):
                 results[result.gate] = result
     return [results[x.words.id] for x in expectations]
 
 
-def _of_table(
+def _run_on_table(
     expectations: Sequence[Expectation], rows: TableRows, keep: OnValidated
 ) -> list[GateResult]:
-    """One validation per table; on Spark the failing rows are asked for where there are some."""
+    """Evaluate one table's expectations together. On Spark, only failures fetch their rows."""
     started = time.monotonic()
     in_memory = isinstance(rows.frame, pd.DataFrame)
-    validation = _validated(expectations, rows, "SUMMARY" if in_memory else "BOOLEAN_ONLY")
-    findings = {_gate(x): _finding(x, rows.keys) for x in validation.results}
+    validation = _validate_with_gx(expectations, rows, "SUMMARY" if in_memory else "BOOLEAN_ONLY")
+    findings = {_gate_id(x): _gate_finding(x, rows.keys) for x in validation.results}
     failed = [x for x in expectations if findings[x.words.id].failing and not in_memory]
     if failed:
-        again = {_gate(x): x for x in _validated(failed, rows, "SUMMARY").results}
-        findings |= {gate: _finding(x, rows.keys) for gate, x in again.items()}
-        validation.results = [again.get(_gate(x), x) for x in validation.results]
+        again = {_gate_id(x): x for x in _validate_with_gx(failed, rows, "SUMMARY").results}
+        findings |= {gate: _gate_finding(x, rows.keys) for gate, x in again.items()}
+        validation.results = [again.get(_gate_id(x), x) for x in validation.results]
     keep(validation)
     seconds = round((time.monotonic() - started) / len(expectations), 4)
     engine = "pandas" if in_memory else "spark"
@@ -227,20 +203,20 @@ def _of_table(
     ]
 
 
-def _validated(
+def _validate_with_gx(
     expectations: Sequence[Expectation], rows: TableRows, how: str
 ) -> ExpectationSuiteValidationResult:
-    """What Great Expectations says of a table."""
+    """Validate a table with Great Expectations, in the result format `how`."""
     names = ", ".join(dict.fromkeys(x.suite for x in expectations))
     of_types = [x for x in expectations if x.words.expect in TYPE_ARGUMENTS and rows.type_of(x)]
-    others = [_for_rows(x, rows) for x in expectations if x not in of_types]
+    others = [_gx_expectation_for_rows(x, rows) for x in expectations if x not in of_types]
     suite = gx.ExpectationSuite(names, expectations=others)
     result_format: dict[str, Any] = {"result_format": how}
     if how != "BOOLEAN_ONLY":
-        # On Spark, too, this is how many rows come to the driver, whatever else is wrong.
+        # On Spark, this also limits the rows that are collected on the driver.
         result_format["partial_unexpected_count"] = KEPT_ROWS
         result_format["unexpected_index_column_names"] = list(rows.keys)
-    validation: ExpectationSuiteValidationResult = _batch(rows.frame).validate(
+    validation: ExpectationSuiteValidationResult = _gx_batch(rows.frame).validate(
         suite, result_format=result_format
     )
     validation.results += [_type_result(x, rows) for x in of_types]
@@ -248,7 +224,7 @@ def _validated(
     return validation
 
 
-def _for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
+def _gx_expectation_for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
     """Build the expectation, with timestamps in the form that the rows' engine compares."""
     if not isinstance(rows.type_of(expectation), TimestampType):
         return _gx_expectation(expectation)
@@ -259,9 +235,10 @@ def _for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
 
 def _type_result(expectation: Expectation, rows: TableRows) -> ExpectationValidationResult:
     """Compare the expected type with the stored one, instead of the one that pandas gave it."""
-    stored, words = rows.type_of(expectation) or DataType(), expectation.words
+    stored, definition = rows.type_of(expectation) or DataType(), expectation.words
     try:
-        success, error = has_type(stored, words.arguments.get(TYPE_ARGUMENTS[words.expect])), ""
+        expected = definition.arguments.get(TYPE_ARGUMENTS[definition.expect])
+        success, error = has_type(stored, expected), ""
     except ValueError as problem:
         success, error = False, str(problem)
     return ExpectationValidationResult(
@@ -276,27 +253,28 @@ def _type_result(expectation: Expectation, rows: TableRows) -> ExpectationValida
     )
 
 
-def _gate(validation: ExpectationValidationResult) -> str:
-    """The gate that it is about."""
-    words: Any = validation.expectation_config
-    return str(words.meta[_IDENTITY])
+def _gate_id(validation: ExpectationValidationResult) -> str:
+    """Return the ID of the gate that a result of Great Expectations belongs to."""
+    config: Any = validation.expectation_config
+    return str(config.meta[_IDENTITY])
 
 
-def _batch(frame: pd.DataFrame | DataFrame) -> Any:  # noqa: ANN401  (its type is not exported)
-    sources = _context().data_sources
+def _gx_batch(frame: pd.DataFrame | DataFrame) -> Any:  # noqa: ANN401  (its type is not exported)
+    """Wrap a pandas or Spark DataFrame as a batch that Great Expectations can validate."""
+    sources = _gx_context().data_sources
     if isinstance(frame, pd.DataFrame):
         source = sources.add_or_update_pandas("clwl pandas")
     else:
         # persist=True, its default, would leave a persisted frame behind after each run.
         source = sources.add_or_update_spark("clwl spark", persist=False)
     asset = source.add_dataframe_asset("rows")
-    # No batch definition: with each one the context would write out all that it has.
+    # A batch definition would make the context serialize all that it holds, each time.
     return asset.get_batch(asset.build_batch_request({"dataframe": frame}))
 
 
 @cache
-def _context() -> Any:  # noqa: ANN401
-    """A context that keeps nothing on disk."""
+def _gx_context() -> Any:  # noqa: ANN401
+    """Return the shared Great Expectations context, which keeps nothing on disk."""
     context = gx.get_context(mode="ephemeral")
     context.variables.progress_bars = ProgressBarsConfig(globally=False)
     return context
@@ -305,53 +283,53 @@ def _context() -> Any:  # noqa: ANN401
 def _gx_expectation(
     expectation: Expectation, convert: Callable[[dict[str, Any]], dict[str, Any]] = dict
 ) -> GxExpectation:
-    """The expectation as Great Expectations has it, with its arguments converted.
+    """Build the Great Expectations object for an expectation, with its arguments converted.
 
     Raises:
         SettingsError: there is none of that name, or it does not take these arguments.
     """
-    words = expectation.words
+    definition = expectation.words
     try:
-        return get_expectation_impl(words.expect)(
-            **convert(words.arguments),
+        return get_expectation_impl(definition.expect)(
+            **convert(definition.arguments),
             severity=_GX_SEVERITY[expectation.severity],
-            meta={_IDENTITY: words.id},
+            meta={_IDENTITY: definition.id},
         )
     except ExpectationNotFoundError as error:
         raise SettingsError(
-            f"{expectation.where}: {words.id}: unknown expectation {words.expect!r}. "
+            f"{expectation.where}: {definition.id}: unknown expectation {definition.expect!r}. "
             "Use a Great Expectations name, such as expect_column_values_to_not_be_null"
         ) from error
     except (ValueError, TypeError, GreatExpectationsError) as error:
         reason = " ".join(str(error).split())
         raise SettingsError(
-            f"{expectation.where}: {words.id}: invalid arguments for {words.expect}: {reason}. "
-            "Correct them in that file"
+            f"{expectation.where}: {definition.id}: invalid arguments for {definition.expect}: "
+            f"{reason}. Correct them in that file"
         ) from error
 
 
-def _finding(validation: ExpectationValidationResult, keys: Sequence[str]) -> GateFinding:
-    """What an expectation found; one that raised has an error and no verdict."""
-    if error := _raised(validation.exception_info):
+def _gate_finding(validation: ExpectationValidationResult, keys: Sequence[str]) -> GateFinding:
+    """Convert a result of Great Expectations to failing rows, or to an error if it raised one."""
+    if error := _exception_message(validation.exception_info):
         return GateFinding(0, error=error)
     result = validation.result or {}
     checked = result.get("element_count")
     if validation.success:
         return GateFinding(0, checked=checked)
     failing = result.get("unexpected_count")
-    rows = tuple(_rows(validation, keys))
+    rows = tuple(_failing_rows(validation, keys))
     return GateFinding(failing or max(1, len(rows)), rows, checked)
 
 
-def _rows(validation: ExpectationValidationResult, keys: Sequence[str]) -> list[Row]:
-    """The failing rows: their keys and the value; without keys the values or the figure alone."""
+def _failing_rows(validation: ExpectationValidationResult, keys: Sequence[str]) -> list[Row]:
+    """Return an expectation's failing rows with their keys, or else its unexpected values."""
     result = validation.result or {}
     configuration = validation.expectation_config
     arguments = configuration.kwargs if configuration else {}
     columns = str(arguments.get("column") or ", ".join(arguments.get("column_list", ())) or "rows")
     indexed = result.get("partial_unexpected_index_list") or ()
     if indexed:
-        return [_row(x, columns, keys) for x in indexed[:KEPT_ROWS]]
+        return [_failing_row(x, columns, keys) for x in indexed[:KEPT_ROWS]]
     values = result.get("partial_unexpected_list") or ()
     if values:
         return [{"detail": f"{columns}: {_jsonable(x)!r}"} for x in values[:KEPT_ROWS]]
@@ -360,14 +338,15 @@ def _rows(validation: ExpectationValidationResult, keys: Sequence[str]) -> list[
     return []
 
 
-def _row(unexpected: Mapping[str, Any], columns: str, keys: Sequence[str]) -> Row:
+def _failing_row(unexpected: Mapping[str, Any], columns: str, keys: Sequence[str]) -> Row:
+    """Return the keys of a failing row, and its unexpected values as `detail`."""
     row = {key: _jsonable(unexpected.get(key)) for key in keys}
     value = ", ".join(f"{x} {_jsonable(unexpected.get(x))!r}" for x in columns.split(", "))
     return row | {"detail": value}
 
 
 def _jsonable(value: Any) -> Any:  # noqa: ANN401  (whatever a cell has)
-    """A value that JSON can say; moments as text."""
+    """Convert a cell for JSON: NumPy to Python, NaN to None, and timestamps and bytes to text."""
     if hasattr(value, "item"):
         value = value.item()
     if isinstance(value, (float, datetime)) and value != value:  # noqa: PLR0124  (NaN, NaT)
@@ -375,10 +354,10 @@ def _jsonable(value: Any) -> Any:  # noqa: ANN401  (whatever a cell has)
     return str(value) if isinstance(value, (datetime, bytes, bytearray)) else value
 
 
-def _raised(info: Mapping[str, Any] | None) -> str:
-    """What an expectation raised, in one line; blank = nothing.
+def _exception_message(info: Mapping[str, Any] | None) -> str:
+    """Return the error that an expectation raised, in one line; blank if none.
 
-    The document has one level, or one for each metric that raised.
+    `info` is one dictionary, or has one for each metric that raised.
     """
     documents = [info or {}, *(x for x in (info or {}).values() if isinstance(x, Mapping))]
     for document in documents:
@@ -387,22 +366,15 @@ def _raised(info: Mapping[str, Any] | None) -> str:
     return ""
 
 
-# MERGED data_docs:
-# Data Docs: Great Expectations' own pages about what expectations found, as an export.
-#
-# The pages load styles from the network; the report of `page` does not.
-
-
 _SITE: Final = "clwl"
 _BATCH: Final = "rows"
 
 
 @contextmanager
 def data_docs(folder: Path | None) -> Iterator[OnValidated]:
-    """Write what is kept within the block as Data Docs at its end, in place of an earlier run's.
+    """Collect validations within the block, and then replace the Data Docs in `folder` with them.
 
-    Args:
-        folder: where to, its `index.html` first; None = nowhere.
+    With None, nothing is written. Unlike clwl's own report, the pages load styles from the network.
 
     Raises:
         UsageError: the folder has pages that clwl did not write.
@@ -416,7 +388,7 @@ def data_docs(folder: Path | None) -> Iterator[OnValidated]:
     yield keep_nothing if folder is None else validations.append
     if folder is not None:
         with quiet(), tempfile.TemporaryDirectory(prefix="clwl-docs-") as project:
-            _write(validations, folder, project)
+            _write_data_docs(validations, folder, project)
 
 
 def _foreign_pages(folder: Path) -> set[Path]:
@@ -430,30 +402,32 @@ def _foreign_pages(folder: Path) -> set[Path]:
     return {x for x in pages - ours if not x.name.startswith(".")}
 
 
-def _write(
+def _write_data_docs(
     validations: Sequence[ExpectationSuiteValidationResult], folder: Path, project: str
 ) -> None:
-    """Render in a project of its own: what is on disk of another one is not touched."""
+    """Render Data Docs in a temporary project, so that no other project's files are touched."""
     context = gx.get_context(mode="file", project_root_dir=project)
-    context.add_data_docs_site(_SITE, _site(folder))
+    context.add_data_docs_site(_SITE, _site_config(folder))
     run = RunIdentifier(run_name=_SITE, run_time=datetime.now(UTC))
     for validation in validations:
         name = str(validation.suite_name)
-        context.suites.add(_suite(name, validation))
+        context.suites.add(_evaluated_suite(name, validation))
         validation.meta["run_id"] = run
         key = ValidationResultIdentifier(ExpectationSuiteIdentifier(name), run, _BATCH)
         context.validation_results_store.set(key, validation)
     context.build_data_docs(site_names=[_SITE])
 
 
-def _suite(name: str, validation: ExpectationSuiteValidationResult) -> gx.ExpectationSuite:
-    """The suite that was evaluated."""
-    words: list[Any] = [x.expectation_config for x in validation.results]
-    return gx.ExpectationSuite(name, expectations=[x.to_domain_obj() for x in words])
+def _evaluated_suite(
+    name: str, validation: ExpectationSuiteValidationResult
+) -> gx.ExpectationSuite:
+    """Rebuild the suite of a validation from the expectations in its results."""
+    configs: list[Any] = [x.expectation_config for x in validation.results]
+    return gx.ExpectationSuite(name, expectations=[x.to_domain_obj() for x in configs])
 
 
-def _site(folder: Path) -> Any:  # noqa: ANN401  (its type is not exported)
-    """A folder as Great Expectations describes it."""
+def _site_config(folder: Path) -> Any:  # noqa: ANN401  (its type is not exported)
+    """Return the configuration of a Data Docs site that is stored in a folder."""
     return {
         "class_name": "SiteBuilder",
         "store_backend": {

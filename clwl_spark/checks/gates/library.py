@@ -1,4 +1,4 @@
-"""Great Expectations, imported with its telemetry off; other modules take it from here."""
+"""Import Great Expectations with its telemetry off. Other modules import its names from here."""
 
 import importlib.util
 import logging
@@ -13,53 +13,53 @@ from typing import Final
 os.environ.setdefault("GX_ANALYTICS_ENABLED", "False")
 warnings.filterwarnings("ignore", module=r"great_expectations|marshmallow")
 
-# It imports Spark Connect, which takes a process whose main module has no file (`python -c`, a
-# test process beside others) for its own doctests, and ends it.
+# Great Expectations imports Spark Connect. That mistakes a process whose main module has no file
+# (`python -c`, a parallel test worker) for its own doctest run, and exits.
 if _lent_file := not hasattr(sys.modules["__main__"], "__file__"):
     sys.modules["__main__"].__file__ = __file__
 
-_PUT_OFF: Final = ("altair", "scipy.sparse", "scipy.stats")
-"""Libraries that it imports for a few expectations: a third of its own import."""
+_DEFERRED: Final = ("altair", "scipy.sparse", "scipy.stats")
+"""Libraries that it imports for only a few expectations. They take a third of its import time."""
 
 
 class _LazyModule(ModuleType):
-    """A module that runs when something of it is first asked for.
+    """A module that is executed when one of its attributes is first read.
 
-    importlib's own LazyLoader, as of Python 3.11, takes `import` itself for such a question.
+    In Python 3.11, importlib's LazyLoader counts an `import` statement as such a read.
     """
 
     def __getattr__(self, name: str) -> object:
-        """What is there once it has run."""
+        """Execute the module, and return its attribute."""
         self.__class__ = ModuleType  # type: ignore[assignment]
         if self.__spec__ is not None and self.__spec__.loader is not None:
             self.__spec__.loader.exec_module(self)
         return getattr(self, name)
 
 
-def _put_off(name: str) -> None:
-    """Put off a module, unless somebody has imported it."""
+def _defer_import(name: str) -> None:
+    """Register a lazy stand-in for a module, unless it is already imported."""
     spec = importlib.util.find_spec(name)
     if spec is None or name in sys.modules:
         return
     module = importlib.util.module_from_spec(spec)
     module.__class__ = _LazyModule
     sys.modules[name] = module
-    parent, _, own = name.rpartition(".")
+    parent, _, child = name.rpartition(".")
     if parent:
-        setattr(sys.modules[parent], own, module)
+        setattr(sys.modules[parent], child, module)
 
 
-def _is_own_process() -> bool:
-    """Whether this process is the `clwl` program, started as a script or with `python -m`."""
+def _is_clwl_process() -> bool:
+    """Return whether this process is the `clwl` program, run as a script or with `python -m`."""
     start = getattr(sys.modules["__main__"], "run", None)
     return getattr(start, "__globals__", {}).get("__package__") == "clwl_spark"
 
 
 # Stand-ins save the command over a second, but must never replace a module in someone's notebook.
 # Without Great Expectations these may be missing too, and it is what has to be installed.
-if _is_own_process() and importlib.util.find_spec("great_expectations"):
-    for _name in _PUT_OFF:
-        _put_off(_name)
+if _is_clwl_process() and importlib.util.find_spec("great_expectations"):
+    for _name in _DEFERRED:
+        _defer_import(_name)
 
 import great_expectations as gx  # noqa: E402  (its telemetry is switched off before)
 from great_expectations.core import (  # noqa: E402
@@ -104,7 +104,7 @@ __all__ = [
 
 @contextmanager
 def quiet() -> Iterator[None]:
-    """Great Expectations logs what it also returns."""
+    """Suppress the logs and warnings of Great Expectations, which repeat its results."""
     logger = logging.getLogger("great_expectations")
     before = logger.level
     logger.setLevel(logging.CRITICAL)

@@ -1,4 +1,15 @@
-"""The tables that gates on outcomes can query."""
+"""The tables that gates on outcomes can query, each built in one pass over the data.
+
+- `outcome_counts`: outcomes by plan, route, reason and day.
+- `rejected_counts`: rejected messages by queue manager and error.
+- `accounts`, `message_offences`, `binding_offences`: whether each message has the right outcomes.
+- `plans`, `candidates`, `routes`: the plans with their sender's CLWLMRUC, and their routes.
+- `message_words`: messages by day, object and options.
+- `ordered_words`: the messages put in logical order, by object and binding.
+- `stale_causes`: why some outcomes need a restatement.
+
+Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -10,8 +21,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.engines import SqlView
-from clwl_spark.checks.gates.views import TABLE as ORDERED_WORDS
-from clwl_spark.checks.gates.views import ordered_words
+from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, ordered_words
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError
 from clwl_spark.pipeline.horizon import horizon
@@ -36,9 +46,6 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import RESTATES
 from clwl_spark.tables.timestamps import DAY, micros, moment_at, moment_text
-
-# MERGED period:
-# The period of puts that a validation of outcomes is limited to.
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,14 +100,8 @@ class PutPeriod:
 ALL_PUTS: Final = PutPeriod()
 
 
-# MERGED accounts:
-# What became of each message: messages, outcomes and rejects brought together once.
-#
-# Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
-
-
 KEPT_OFFENCES: Final = 5_005
-"""Offences of a kind that gates are given; the figures count all of them."""
+"""The most offences of one kind that gates get as rows. The totals count all of them."""
 _OWNER: Final = "owner_hash"
 _MESSAGES: Final = "messages"
 _OUTCOMES: Final = "outcomes"
@@ -115,6 +116,7 @@ _DEFAULT: Final = "default_option"
 _ROUTE: Final = "route"
 _BOUND: Final = "bound_rows"
 _LATE: Final = "late_rows"
+_DETAILS: Final = (_COPIES, _OPEN_KEY, _GROUP_KEY, _OPTION, _DEFAULT, _ROUTE, _BOUND, _LATE)
 _KEY: Final = "binding_key"
 _OPEN: Final = 1
 _GROUP: Final = 2
@@ -127,13 +129,13 @@ _SUSPICIOUS: Final = "suspicious"
 
 @dataclass(frozen=True, slots=True)
 class Accounts:
-    """What was found.
+    """The result of matching messages with their outcomes and rejections.
 
     Attributes:
-        figures: messages, lost, repeated, orphans, wrong, unbound: how many of each.
+        figures: the totals, such as messages, lost, repeated, orphan, wrong and unbound.
         offences: (qmgr, put_seq, messages, outcomes, rejects, copies, offence), the first of each
             kind.
-        bindings: (qmgr, put_seq, detail) of bound messages that left their binding, the first.
+        bindings: the same columns for the first bound messages that left their binding.
     """
 
     figures: dict[str, int]
@@ -142,7 +144,7 @@ class Accounts:
 
 
 def account(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
-    """Account for the messages of a period that have not expired."""
+    """Match a period's unexpired messages with their outcomes, allowing for the backlog."""
     oldest = horizon(lake) if lake.exists(RUNS.name) else None
     is_expired = F.unix_micros(c.PUT_TIME) < micros(oldest) if oldest else F.lit(False)
     is_kept = ~F.coalesce(is_expired, F.lit(False))
@@ -152,8 +154,8 @@ def account(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
     figures["starts_within_day"] = int(bool(period.since and micros(period.since) % DAY))
     if period and figures["lost"] and count_backlog(lake) != 0:
         # The backlog is known only for the whole lake, and must not hide a loss in the period.
-        whole = account(lake).figures
-        figures["waiting"] = max(0, figures["lost"] - max(0, whole["lost"] - whole["waiting"]))
+        totals = account(lake).figures
+        figures["waiting"] = max(0, figures["lost"] - max(0, totals["lost"] - totals["waiting"]))
     return found
 
 
@@ -168,48 +170,51 @@ def left_bindings(lake: Lake) -> DataFrame:
 def account_for(
     lake: TableSource, semantics: Semantics, is_kept: Column, *, has_horizon: bool
 ) -> Accounts:
-    """Bring messages and what became of them together, in one pass over both.
+    """Match messages with their outcomes and rejections in one pass, and return the offences.
 
     Rows are read again only if something is wrong. `has_horizon` means that earlier messages were
     routed, but are not among these.
     """
-    each = _each_message(lake, semantics, is_kept).withColumns(
+    each = _rows_by_message(lake, semantics, is_kept).withColumns(
         {OFFENCE: _offence(), _KEY: _binding_key()}
     )
-    summed = _summed(each).collect()[0].asDict()
+    summed = _offence_totals(each).collect()[0].asDict()
     suspicious = summed.pop(_SUSPICIOUS)
     figures = {name: int(count or 0) for name, count in summed.items()}
     puts = figures.pop(_PUTS)
-    figures["waiting"] = _waiting(lake, puts, figures) if isinstance(lake, Lake) else 0
+    figures["waiting"] = _count_waiting(lake, puts, figures) if isinstance(lake, Lake) else 0
     figures |= {"has_horizon": int(has_horizon), "starts_within_day": 0}
-    kinds = [_first(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
+    kinds = [_first_offences(each.where(F.col(OFFENCE) == x)) for x in _OFFENCES if figures[x]]
     bad = reduce(DataFrame.unionByName, kinds) if kinds else each.limit(0)
-    strayed = _first(_strayed(each, has_horizon=has_horizon)) if suspicious else each.limit(0)
+    strayed = (
+        _first_offences(_messages_off_binding(each, has_horizon=has_horizon))
+        if suspicious
+        else each.limit(0)
+    )
     return Accounts(figures, _with_qmgr_names(lake, bad), _with_qmgr_names(lake, strayed))
 
 
-def _each_message(lake: TableSource, semantics: Semantics, is_kept: Column) -> DataFrame:
-    """Grain: one row per (queue manager, put_seq), wherever it is found."""
+def _rows_by_message(lake: TableSource, semantics: Semantics, is_kept: Column) -> DataFrame:
+    """Count the message, outcome and rejection rows of each (queue manager, put_seq)."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(is_kept)
     is_duplicate = F.col(c.ERROR).eqNullSafe(F.lit(RejectError.DUPLICATE.value))
     sides = [
-        _side(_of_messages(lake, semantics).where(is_kept), _MESSAGES),
-        _side(_of_outcomes(lake).where(is_kept), _OUTCOMES),
-        _side(rejected.where(~is_duplicate), _REJECTS),
-        _side(rejected.where(is_duplicate), _DUPLICATES),
+        _as_counted_rows(_messages_with_binding_keys(lake, semantics).where(is_kept), _MESSAGES),
+        _as_counted_rows(_outcomes_with_routes(lake).where(is_kept), _OUTCOMES),
+        _as_counted_rows(rejected.where(~is_duplicate), _REJECTS),
+        _as_counted_rows(rejected.where(is_duplicate), _DUPLICATES),
     ]
     united = reduce(DataFrame.unionByName, sides)
-    highest = (_COPIES, _OPEN_KEY, _GROUP_KEY, _OPTION, _DEFAULT, _ROUTE, _BOUND, _LATE)
     return united.groupBy(_OWNER, c.PUT_SEQ).agg(
         *(F.sum(x).alias(x) for x in _COUNTED),
-        *(F.max(x).alias(x) for x in highest),
+        *(F.max(x).alias(x) for x in _DETAILS),
     )
 
 
-def _of_messages(lake: TableSource, semantics: Semantics) -> DataFrame:
-    """Messages with the keys that they may be bound by."""
+def _messages_with_binding_keys(lake: TableSource, semantics: Semantics) -> DataFrame:
+    """Return the messages with their bind option and hashes of their open and their group."""
     object_qmgr = F.coalesce(F.col(c.OBJECT_QMGR), F.lit(""))
-    words = (c.QMGR, F.col(c.OBJECT_NAME), object_qmgr)
+    names = (c.QMGR, F.col(c.OBJECT_NAME), object_qmgr)
     has_open = F.lit(semantics.shares_null_opens) | F.col(c.OPEN_ID).isNotNull()
     option = (
         F.when(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value, _NEITHER)
@@ -221,14 +226,14 @@ def _of_messages(lake: TableSource, semantics: Semantics) -> DataFrame:
         c.QMGR,
         c.PUT_SEQ,
         c.PUT_TIME,
-        F.when(has_open, F.xxhash64(*words, c.OPEN_ID)).alias(_OPEN_KEY),
-        F.when(F.col(c.GROUP_ID).isNotNull(), F.xxhash64(*words, c.GROUP_ID)).alias(_GROUP_KEY),
+        F.when(has_open, F.xxhash64(*names, c.OPEN_ID)).alias(_OPEN_KEY),
+        F.when(F.col(c.GROUP_ID).isNotNull(), F.xxhash64(*names, c.GROUP_ID)).alias(_GROUP_KEY),
         option.alias(_OPTION),
     )
 
 
-def _of_outcomes(lake: TableSource) -> DataFrame:
-    """Outcomes with what their plan says, and a number for the route they took."""
+def _outcomes_with_routes(lake: TableSource) -> DataFrame:
+    """Return the outcomes with their plan's copies and DEFBIND, and a hash of their route."""
     default = (
         F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, _OPEN)
         .when(F.col(c.BIND_DEFAULT) == DefBind.GROUP.value, _GROUP)
@@ -256,29 +261,31 @@ def _of_outcomes(lake: TableSource) -> DataFrame:
     )
 
 
-def _is_nameless() -> Column:
-    """Which rows have no (qmgr, put_seq) that names a message."""
+def _has_no_message_key() -> Column:
+    """True for a row whose qmgr or put_seq is missing."""
     return (F.coalesce(c.QMGR, F.lit("")) == "") | F.col(c.PUT_SEQ).isNull()
 
 
-def _side(frame: DataFrame, name: str) -> DataFrame:
-    """A table's rows as one kind of row; the queue manager as a number, which groups faster."""
+def _as_counted_rows(frame: DataFrame, name: str) -> DataFrame:
+    """Give a table's rows the common columns, with 1 in the counter `name`.
+
+    The queue manager becomes a hash, which groups faster.
+    """
     counts = {x: F.lit(int(x == name)) for x in _COUNTED}
     types = {_OPEN_KEY: "bigint", _GROUP_KEY: "bigint", _ROUTE: "bigint"}
-    others = (_COPIES, _OPEN_KEY, _GROUP_KEY, _OPTION, _DEFAULT, _ROUTE, _BOUND, _LATE)
-    return frame.where(~_is_nameless()).select(
+    return frame.where(~_has_no_message_key()).select(
         F.xxhash64(c.QMGR).alias(_OWNER),
         c.PUT_SEQ,
         *(value.alias(x) for x, value in counts.items()),
         *(
             (F.col(x) if x in frame.columns else F.lit(None)).cast(types.get(x, "int")).alias(x)
-            for x in others
+            for x in _DETAILS
         ),
     )
 
 
 def _offence() -> Column:
-    """What is wrong with a message, or null: one word; duplicates that were set aside are not."""
+    """Return one word for what is wrong with a message, or null. A rejected duplicate is fine."""
     messages, outcomes, rejects = (F.col(x) for x in (_MESSAGES, _OUTCOMES, _REJECTS))
     both = (outcomes > 0) & (rejects > 0)
     wrong = both | (rejects > 1) | ((rejects == 0) & (outcomes != F.col(_COPIES)))
@@ -291,28 +298,28 @@ def _offence() -> Column:
     )
 
 
-def _puts() -> Column:
-    """Messages of a key as runs counted them: deleted ones too, later copies of a row not."""
+def _puts_counted_by_runs() -> Column:
+    """Return how many puts runs counted for a key: deleted ones too, but no waiting duplicates."""
     taken = F.col(_OUTCOMES) + F.col(_REJECTS) + F.col(_DUPLICATES)
     routed = F.least(F.col(_MESSAGES), taken)
     return F.greatest(F.lit(1), routed)
 
 
 def _binding_key() -> Column:
-    """The open or group that binds a message; null = none does."""
+    """Return the hash of the open or group that binds a message; null if it is not bound."""
     option = F.coalesce(F.col(_OPTION), F.col(_DEFAULT))
     return F.when(option == _OPEN, F.col(_OPEN_KEY)).when(option == _GROUP, F.col(_GROUP_KEY))
 
 
-def _summed(each: DataFrame) -> DataFrame:
-    """Figures of all messages; how many keys' messages took several routes, some bound.
+def _offence_totals(each: DataFrame) -> DataFrame:
+    """Count messages and offences, and the bindings whose messages took several routes.
 
-    Grain: one row; between, one per open or group that binds, which most lakes do not have.
+    Grain: one row. The intermediate result has one per binding, and most lakes have none.
     """
     offence, route = F.col(OFFENCE), F.col(_ROUTE)
     by_key = each.groupBy(_KEY).agg(
         F.sum(_MESSAGES).alias(_MESSAGES),
-        F.sum(_puts()).alias(_PUTS),
+        F.sum(_puts_counted_by_runs()).alias(_PUTS),
         *(F.sum((offence == x).cast("int")).alias(x) for x in _OFFENCES),
         F.sum(F.when(route.isNotNull(), F.col(_BOUND))).alias(_BOUND),
         F.min(route).alias("least"),
@@ -325,13 +332,13 @@ def _summed(each: DataFrame) -> DataFrame:
     )
 
 
-def _strayed(each: DataFrame, *, has_horizon: bool) -> DataFrame:
-    """Bound messages whose route is not that of the last one before them that chose.
+def _messages_off_binding(each: DataFrame, *, has_horizon: bool) -> DataFrame:
+    """Return the bound messages whose route is not that of the message that made the choice.
 
-    A key that was forgotten (binding_ttl) chooses again, so several routes alone are no offence.
-    Keys with messages that came late are left out: their order is not that of put_seq. So are queue
-    managers with several messages of one put_seq: nobody can say which outcome is whose.
-    With a horizon, the message that chose may have expired.
+    An expired binding (binding_ttl) chooses again, so several routes alone are no offence. Bindings
+    with late messages are left out, because their order is not that of put_seq. So are queue
+    managers with a repeated put_seq, whose outcomes cannot be matched. With a horizon, the message
+    that chose may have expired.
     """
     of_key = Window.partitionBy(_KEY)
     within = of_key.orderBy(c.PUT_SEQ)
@@ -350,13 +357,13 @@ def _strayed(each: DataFrame, *, has_horizon: bool) -> DataFrame:
     )
 
 
-def _first(bad: DataFrame) -> DataFrame:
-    """The first offences of one kind: many of another kind must not hide them."""
+def _first_offences(bad: DataFrame) -> DataFrame:
+    """Limit the offences of one kind, so that they cannot crowd out those of another kind."""
     return bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES)
 
 
 def _with_qmgr_names(lake: TableSource, bad: DataFrame) -> DataFrame:
-    """Offences with the queue manager's name in place of its number."""
+    """Replace the hash of the queue manager in some offences with its name."""
     names = (
         lake.read(MESSAGES.name)
         .select(c.QMGR)
@@ -369,43 +376,26 @@ def _with_qmgr_names(lake: TableSource, bad: DataFrame) -> DataFrame:
     )
 
 
-def _waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
+def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
     """Count the keys that have no outcome only because no run has taken them yet."""
     if not figures["lost"] or (backlog := count_backlog(lake)) == 0:
         return 0
-    rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(_is_nameless()).count()
+    rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(_has_no_message_key()).count()
     if backlog is None:
         runs = lake.in_memory(RUNS.name, c.STATUS, ["DONE"], names=[_MESSAGES, RESTATES])
         taken: int = sum(x[_MESSAGES] for x in runs.to_pylist() if not x[RESTATES])
         return max(0, puts + rejected - taken)
     # Waiting rows that repeat a key, or have none, must not hide a lost message.
     copies = figures[_MESSAGES] + figures["orphan"] - puts
-    nameless = max(0, lake.read(MESSAGES.name).where(_is_nameless()).count() - rejected)
+    nameless = max(0, lake.read(MESSAGES.name).where(_has_no_message_key()).count() - rejected)
     return min(figures["lost"], max(0, backlog - copies - nameless))
-
-
-# MERGED outcomes:
-# Gates on outcomes: the tables that their rules name, each made by one pass over the data.
-#
-# - `outcome_counts`: outcomes by plan, route, reason and day: for eliminated candidates, shares,
-#   reasons and volumes.
-# - `message_offences`, `binding_offences`, `accounts`: what became of each message (`accounts`).
-# - `routes`, `plans`: the plans' surviving candidates, with CLWLMRUC of who puts.
-# - `message_words`: messages by day, object and words.
-# - `ordered_words`: those put in logical order, by object and binding.
-
-
-_UNKNOWN: Final = ""
 
 
 def outcome_tables(
     lake: TableSource, accounts: Accounts, period: PutPeriod
 ) -> dict[str, DataFrame]:
-    """The tables that rules on outcomes name.
-
-    Grain: see the module; every table but the offences is as long as there are groups.
-    """
-    figures = [(name, count) for name, count in sorted(accounts.figures.items())]
+    """Return the tables that rules on outcomes can query, by name."""
+    figures = sorted(accounts.figures.items())
     causes = all_stale_causes(lake) if isinstance(lake, Lake) else []
     stale = [
         (moment_text(x.since), x.reason)
@@ -419,27 +409,22 @@ def outcome_tables(
         "rejected_counts": _rejected_counts(puts),
         "message_words": message_words(puts),
         ORDERED_WORDS: ordered_words(puts),
-        "plans": _plans(lake),
-        "candidates": _candidates(lake),
+        "plans": _plans_table(lake),
+        "candidates": _candidates_table(lake),
         "message_offences": accounts.offences,
         "binding_offences": accounts.bindings,
         "accounts": frame_from_rows(lake.spark, figures, "figure string, counted bigint"),
     }
 
 
-def outcome_views() -> list[SqlView]:
-    """Views of those tables, for the rule on shares."""
-    return _VIEWS
-
-
 def message_words(lake: TableSource) -> DataFrame:
-    """Messages by day, queue manager, object and words; a blank name is null, as it is none."""
+    """Count messages by day, queue manager, object, bind and via. A blank name becomes null."""
     names = {x: F.nullif(F.col(x), F.lit("")) for x in (c.QMGR, c.OBJECT_NAME)}
     return (
         lake.read(MESSAGES.name)
         .withColumns(names)
         .groupBy(
-            _day(F.col(c.PUT_TIME)).alias("day"),
+            _utc_day(F.col(c.PUT_TIME)).alias("day"),
             c.QMGR,
             c.OBJECT_TYPE,
             c.OBJECT_NAME,
@@ -451,17 +436,17 @@ def message_words(lake: TableSource) -> DataFrame:
 
 
 def _outcome_counts(outcomes: DataFrame) -> DataFrame:
-    """Grain: one row per plan, route, reason, day, and whether bound."""
+    """Count outcomes, and late ones, by plan, route, reason, day and whether they were bound."""
     return outcomes.groupBy(
         c.PLAN_ID,
         c.SNAPSHOT_ID,
         c.QMGR,
         c.OBJECT_NAME,
         c.REASON,
-        *(_text(x) for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)),
+        *(blank_if_null(x) for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)),
         c.IS_LOCAL,
         c.BOUND,
-        _day(F.col(c.PUT_TIME)).alias("day"),
+        _utc_day(F.col(c.PUT_TIME)).alias("day"),
     ).agg(
         F.count("*").alias("outcomes"),
         F.sum(F.col(c.OUT_OF_ORDER).cast("int")).alias("late"),
@@ -469,13 +454,13 @@ def _outcome_counts(outcomes: DataFrame) -> DataFrame:
 
 
 def _rejected_counts(lake: TableSource) -> DataFrame:
-    """Grain: one row per queue manager and error."""
+    """Count rejected messages by queue manager and error."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
-    return rejected.groupBy(_text(c.QMGR), c.ERROR).agg(F.count("*").alias("rejected"))
+    return rejected.groupBy(blank_if_null(c.QMGR), c.ERROR).agg(F.count("*").alias("rejected"))
 
 
-def _plans(lake: TableSource) -> DataFrame:
-    """Grain: one row per plan, with the putting queue manager's CLWLMRUC and its epochs."""
+def _plans_table(lake: TableSource) -> DataFrame:
+    """Return each plan with its sender's CLWLMRUC and number of balancing histories (`epochs`)."""
     planned = lake.read_or_empty(ROUTE_PLANS.name)
     plans = with_limit(planned, lake.read_or_empty(QUEUE_MANAGERS.name))
     resets = (
@@ -489,19 +474,19 @@ def _plans(lake: TableSource) -> DataFrame:
         c.SNAPSHOT_ID,
         c.QMGR,
         c.OBJECT_NAME,
-        _text(c.OBJECT_QMGR),
+        blank_if_null(c.OBJECT_QMGR),
         c.KIND,
         c.BIND_DEFAULT,
         c.REASON,
-        *(_text(x) for x in (c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.XMITQ)),
+        *(blank_if_null(x) for x in (c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.XMITQ)),
         F.greatest(F.coalesce("choices", F.lit(1)), F.lit(1)).alias("choices"),
         c.CLWLMRUC,
         (F.coalesce("resets", F.lit(0)) + 1).cast("int").alias("epochs"),
     )
 
 
-def _candidates(lake: TableSource) -> DataFrame:
-    """Grain: one row per candidate of a plan."""
+def _candidates_table(lake: TableSource) -> DataFrame:
+    """Return the columns of `route_candidates` that rules read."""
     return lake.read_or_empty(ROUTE_CANDIDATES.name).select(
         c.PLAN_ID,
         c.CHOICE,
@@ -516,13 +501,9 @@ def _candidates(lake: TableSource) -> DataFrame:
     )
 
 
-def _day(moment: Column) -> Column:
+def _utc_day(timestamp: Column) -> Column:
     """Return the UTC day as text, in any session time zone."""
-    return F.date_from_unix_date(F.floor(F.unix_micros(moment) / DAY).cast("int")).cast("string")
-
-
-def _text(name: str) -> Column:
-    return F.coalesce(F.col(name), F.lit(_UNKNOWN)).alias(name)
+    return F.date_from_unix_date(F.floor(F.unix_micros(timestamp) / DAY).cast("int")).cast("string")
 
 
 OUTCOME_INDEXES: Final[Mapping[str, tuple[str, ...]]] = {
@@ -534,16 +515,16 @@ OUTCOME_INDEXES: Final[Mapping[str, tuple[str, ...]]] = {
     "picked": ("qmgr, way",),
     "plan_ways": ("plan_id, choice",),
 }
-_VIEWS: Final = [
+OUTCOME_VIEWS: Final = [
     SqlView(
-        # Surviving candidates; all local ones are one way, as a local outcome names no channel.
+        # Surviving candidates. All local ones share one `way`: a local outcome names no channel.
         "routes",
         "SELECT DISTINCT plan_id, choice, dest_qmgr, channel, clwlwght, "
         "CASE WHEN is_local THEN '' ELSE dest_qmgr || ' ' || channel END AS way "
         "FROM candidates WHERE eliminated_by IS NULL AND put_reason IS NULL",
     ),
     SqlView(
-        # A way's pace: how often it is taken against others, by CLWLWGHT.
+        # `pace` is how often a route is chosen relative to the others, by CLWLWGHT.
         "ways",
         "SELECT plan_id, choice, way, COUNT(*) AS channels, MIN(clwlwght) AS lightest, "
         "MAX(clwlwght) AS heaviest, SUM(1.0 / CAST(1000 / clwlwght AS INTEGER)) AS pace "
@@ -557,7 +538,7 @@ _VIEWS: Final = [
         "FROM ways GROUP BY plan_id, choice HAVING COUNT(*) > 1",
     ),
     SqlView(
-        # Choices that moved the history: of plans with more than local routes, not bound.
+        # Choices that advanced the round robin: unbound ones, in plans with a remote route.
         "picks",
         "SELECT o.plan_id, o.qmgr, "
         "CASE WHEN o.is_local THEN '' ELSE o.dest_qmgr || ' ' || o.channel END AS way, "
@@ -569,7 +550,7 @@ _VIEWS: Final = [
     ),
     SqlView("picked", "SELECT qmgr, way, SUM(picks) AS picks FROM picks GROUP BY qmgr, way"),
     SqlView(
-        # Ways whose weight was another one in another plan: their factors do not compare.
+        # Routes whose weight differs between plans, so that their counters are not comparable.
         "reweighted",
         "SELECT p.qmgr, r.way FROM routes r JOIN plans p ON p.plan_id = r.plan_id "
         "GROUP BY p.qmgr, r.way HAVING MIN(r.clwlwght) <> MAX(r.clwlwght)",

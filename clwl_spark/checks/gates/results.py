@@ -1,4 +1,4 @@
-"""The results of gates, and the user's command for a failure."""
+"""The results of gates, the report of a validation, and the user's command for a failure."""
 
 import json
 import os
@@ -16,23 +16,19 @@ from clwl_spark.errors import UsageError
 from clwl_spark.rows import Row
 from clwl_spark.tables.timestamps import moment_text
 
-# MERGED results:
-# What gates say: a verdict per gate with the failing rows, and the report of a validation.
-
-
 KEPT_ROWS: Final = 1_000
-"""Failing rows that are kept of a gate; `failing` counts all of them."""
+"""The most failing rows that a gate keeps. `failing` counts all of them."""
 
 
 class Severity(StrEnum):
-    """What a failing gate means."""
+    """Whether a failing gate fails the validation, or only warns."""
 
     ERROR = "error"
     WARN = "warn"
 
 
 class Verdict(StrEnum):
-    """What a gate found."""
+    """Whether a gate passed, failed, or could not be evaluated."""
 
     PASSED = "PASSED"
     FAILED = "FAILED"
@@ -40,7 +36,7 @@ class Verdict(StrEnum):
 
 
 class Scope(StrEnum):
-    """What a validation is about."""
+    """The data that a validation checks."""
 
     TOPOLOGY = "topology"
     OUTCOMES = "outcomes"
@@ -49,12 +45,12 @@ class Scope(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class GateFinding:
-    """What one look at the rows found.
+    """The rows that fail one gate.
 
     Attributes:
-        failing: how many rows, or groups of rows, break the gate.
-        rows: the first `KEPT_ROWS` of them; `detail` says in words what is wrong.
-        checked: rows that were looked at; None = not counted.
+        failing: the number of rows, or groups of rows, that fail.
+        rows: the first `KEPT_ROWS` of them; `detail` says what is wrong.
+        checked: the number of rows that were checked; None = not counted.
         error: why the gate could not be evaluated; blank = it was.
     """
 
@@ -66,19 +62,12 @@ class GateFinding:
 
 @dataclass(frozen=True, slots=True)
 class GateResult:
-    """One gate's verdict.
+    """The result of one gate, with its title, reason (`why`) and remedy from the suite.
 
     Attributes:
-        gate: its name.
-        suite: the suite that has it.
-        table: the table that it is about; blank = several.
-        severity: what it means if it failed.
-        found: what it found.
+        table: blank for a rule, which can read several.
         engine: pandas, sqlite or spark.
-        seconds: how long it took; a share of the table's time for expectations.
-        title: what has to hold, in one sentence.
-        why: what goes wrong where it does not.
-        remedy: what to do.
+        seconds: for an expectation, an equal share of its table's time.
     """
 
     gate: str
@@ -94,13 +83,13 @@ class GateResult:
 
     @property
     def verdict(self) -> Verdict:
-        """PASSED, FAILED, or ERROR where it could not be evaluated."""
+        """PASSED, FAILED, or ERROR if the gate could not be evaluated."""
         if self.found.error:
             return Verdict.ERROR
         return Verdict.FAILED if self.found.failing else Verdict.PASSED
 
     def to_json(self) -> dict[str, Any]:
-        """Its part of the documents of `clwl validate --json` and `clwl lint --json`."""
+        """Return one item of `results` in `clwl validate --json` and `clwl lint --json`."""
         fields = asdict(self)
         finding = fields.pop("found")
         return fields | {
@@ -115,19 +104,16 @@ class GateResult:
 
 @dataclass(frozen=True, slots=True)
 class ValidationReport:
-    """A validation.
+    """The results of all gates in one validation.
 
     Attributes:
-        validation_id: names it in `gate_results` and `gate_failures`.
-        scope: what it was about.
-        subject: the snapshot, or what else was judged.
-        judged_at: when, UTC.
-        results: one per gate.
-        status: status of the snapshot afterwards; None where there is none.
-        used: the snapshot that routing uses instead of a quarantined one; None = none.
-        seconds: how long it took.
+        validation_id: its key in `gate_results` and `gate_failures`.
+        subject: the snapshot, or whatever else was validated.
+        judged_at: in UTC.
+        status: of the snapshot afterwards; None if the subject is not a snapshot.
+        used: the snapshot that routing uses instead of a quarantined one, if any.
         causes: what keeps messages from arriving, ranked as in `clwl diagnose`.
-        reused_from: the validation of the same content whose results these are; None = none.
+        reused_from: the earlier validation of the same content whose results these are, if any.
         others: the reports of further snapshots that were checked at the same time.
     """
 
@@ -145,7 +131,7 @@ class ValidationReport:
     others: tuple["ValidationReport", ...] = ()
 
     def having(self, verdict: Verdict, *severities: Severity) -> list[GateResult]:
-        """The gates with that verdict, and one of these severities if any are given."""
+        """Return the gates with a verdict, and with one of these severities if any are given."""
         return [
             x
             for x in self.results
@@ -154,7 +140,7 @@ class ValidationReport:
 
     @property
     def failed(self) -> bool:
-        """Whether a gate of severity error said no."""
+        """Whether a gate of severity error failed."""
         return bool(self.having(Verdict.FAILED, Severity.ERROR))
 
     @property
@@ -163,7 +149,7 @@ class ValidationReport:
         return self.having(Verdict.ERROR)
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl validate --json` and `clwl lint --json`."""
+        """Return the document of `clwl validate --json` and `clwl lint --json`."""
         return {
             "validation_id": self.validation_id,
             "scope": self.scope.value,
@@ -185,7 +171,7 @@ class ValidationReport:
 
 
 def ordered(results: Sequence[GateResult]) -> list[GateResult]:
-    """What needs attention first: not evaluated, errors, warnings, passed; else as they are."""
+    """Sort gate results stably: not evaluated, failed errors, failed warnings, and then passed."""
     weight = {Verdict.ERROR: 0, Verdict.FAILED: 1, Verdict.PASSED: 3}
     return sorted(
         results,
@@ -195,22 +181,13 @@ def ordered(results: Sequence[GateResult]) -> list[GateResult]:
     )
 
 
-# MERGED hook:
-# A command of the user's that is run when gates say no.
-
-
 def run_hook(command: str, report: ValidationReport, lake: str) -> str:
-    """Run a command with the report's JSON as its input; its output goes to standard error.
+    """Run the --on-failure command on a report's JSON, and return its own failure; blank if none.
 
-    The variables CLWL_LAKE, CLWL_SCOPE, CLWL_SUBJECT and CLWL_VALIDATION say what it is about.
-
-    Returns:
-        What went wrong with the command itself; blank = nothing.
-
-    Raises:
-        UsageError: the command cannot be read as words.
+    Its output goes to standard error. It gets the variables CLWL_LAKE, CLWL_SCOPE, CLWL_SUBJECT and
+    CLWL_VALIDATION.
     """
-    words = words_of(command)
+    arguments = words_of(command)
     variables = {
         "CLWL_LAKE": lake,
         "CLWL_SCOPE": report.scope.value,
@@ -220,7 +197,7 @@ def run_hook(command: str, report: ValidationReport, lake: str) -> str:
     document = json.dumps(report.to_json(), ensure_ascii=False, default=str)
     try:
         done = subprocess.run(  # noqa: S603  (the user's own command)
-            words,
+            arguments,
             input=document,
             text=True,
             env=os.environ | variables,
@@ -229,24 +206,20 @@ def run_hook(command: str, report: ValidationReport, lake: str) -> str:
             check=False,
         )
     except OSError as error:
-        return f"{words[0]} could not be run: {error.strerror}"
+        return f"{arguments[0]} could not be run: {error.strerror}"
     sys.stderr.write(done.stdout)
-    return f"{words[0]} exited with code {done.returncode}" if done.returncode else ""
+    return f"{arguments[0]} exited with code {done.returncode}" if done.returncode else ""
 
 
 def words_of(command: str) -> list[str]:
-    """The command and its arguments.
-
-    Raises:
-        UsageError: quotes do not match, or there is nothing.
-    """
+    """Split the --on-failure command as a shell would; raise UsageError if invalid or empty."""
     try:
-        words = shlex.split(command)
+        arguments = shlex.split(command)
     except ValueError as error:
         raise UsageError(
             f"the --on-failure command {command!r} cannot be parsed ({error}). Quote it as you "
             "would in a shell"
         ) from error
-    if not words:
+    if not arguments:
         raise UsageError("--on-failure is empty. Specify a command, such as 'notify --team mq'")
-    return words
+    return arguments

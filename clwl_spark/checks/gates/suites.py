@@ -1,4 +1,8 @@
-"""Read and validate suite files, in clwl's format and Great Expectations' own."""
+"""Read and validate suite files, in clwl's format and that of Great Expectations 0.x and 1.x.
+
+A suite has expectations about one table, and SQL rules that return the failing rows. The built-in
+suites are in `conf/gates`, and users' files can be anywhere.
+"""
 
 import re
 from collections import Counter
@@ -17,45 +21,33 @@ from clwl_spark.small_files import read_small_text
 from clwl_spark.tables import SNAPSHOT_CONTENT, TABLES
 from clwl_spark.text.parsers import YamlError, load_json, load_yaml
 
-# MERGED positions:
-# YAML whose values remember their lines, so that an error can name one.
-
-
 YamlPath = tuple[str | int, ...]
 """The way to a value: keys and positions, from the top."""
 
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """A YAML document.
-
-    Attributes:
-        name: of the file, for messages.
-        content: the values.
-        lines: line, from 1, of each value by its way from the top.
-    """
+    """The content of the file `name`, with the line (from 1) of each value by its path."""
 
     name: str
     content: Any
     lines: dict[YamlPath, int]
 
-    def where(self, place: YamlPath) -> str:
-        """`file:line` of a value, or of the nearest one around it."""
-        while place and place not in self.lines:
-            place = place[:-1]
-        return f"{self.name}:{self.lines.get(place, 1)}"
+    def where(self, path: YamlPath) -> str:
+        """Return `file:line` of a value, or of the nearest value that contains it."""
+        while path and path not in self.lines:
+            path = path[:-1]
+        return f"{self.name}:{self.lines.get(path, 1)}"
 
 
 def read_yaml(text: str, name: str, *, is_own: bool = False) -> Document:
-    """Read one YAML document.
+    """Read one YAML document with its line numbers.
 
-    Args:
-        text: the document.
-        name: of its file.
-        is_own: it is the package's. libyaml reads it, which is quicker, but says less of a fault.
+    `is_own` marks a built-in file. libyaml reads those, which is faster but reports errors less
+    well.
 
     Raises:
-        SettingsError: it is no YAML or has a key twice; with file and line.
+        SettingsError: it is not valid YAML or has a duplicate key; with file and line.
     """
     try:
         node, content = load_yaml(text, trusted=is_own)
@@ -81,10 +73,6 @@ def _lines(node: yaml.Node, place: YamlPath, name: str) -> Iterator[tuple[YamlPa
             yield (*place, key.value), line
 
 
-# MERGED native_suites:
-# Great Expectations' own suite files, of versions 0.x and 1.x, converted to clwl's format.
-
-
 def is_native(content: object) -> bool:
     """Return whether a file's content is a suite that Great Expectations saved."""
     keys = content.keys() if isinstance(content, dict) else set()
@@ -93,19 +81,18 @@ def is_native(content: object) -> bool:
 
 
 def converted(document: Document, tables: Collection[str], table: str | None) -> Document:
-    """Convert a native suite.
+    """Convert a Great Expectations suite to clwl's format.
 
-    Args:
-        document: the file.
-        tables: the names of the tables that it can check.
-        table: the one that it checks; None = the one in the suite's or the file's name.
+    It checks `table`, or else the one of `tables` that is in the suite's or the file's name.
 
     Raises:
         SettingsError: its table is unknown, or it has no valid expectations.
     """
     content = document.content
     name = str(content.get("name") or content.get("expectation_suite_name"))
-    table = table or _table_in(name, tables) or _table_in(Path(document.name).stem, tables)
+    table = (
+        table or _table_in_name(name, tables) or _table_in_name(Path(document.name).stem, tables)
+    )
     if table not in tables:
         hint = f"; {did_you_mean(table, tables)}" if table else ""
         raise SettingsError(
@@ -119,14 +106,14 @@ def converted(document: Document, tables: Collection[str], table: str | None) ->
             "each with a type and kwargs"
         )
     prefix = re.sub(r"[^\w.-]+", "-", name)
-    gates = [_gate(x, f"{prefix}.{at}") for at, x in enumerate(entries, 1)]
+    gates = [_convert_gx_expectation(x, f"{prefix}.{at}") for at, x in enumerate(entries, 1)]
     return replace(document, content={"suite": name, "table": table, "expectations": gates})
 
 
-def _table_in(name: str, tables: Collection[str]) -> str:
+def _table_in_name(name: str, tables: Collection[str]) -> str:
     """Find the one table in a name such as `outcomes`, `mq.outcomes.warning` or `queues_suite`."""
-    words = "_" + re.sub(r"\W", "_", name.lower()) + "_"
-    found = [x for x in tables if f"_{x}_" in words]
+    padded = "_" + re.sub(r"\W", "_", name.lower()) + "_"
+    found = [x for x in tables if f"_{x}_" in padded]
     found = [x for x in found if x != "puts"] or found  # `outcomes_of_puts` is about outcomes
     longest = max(found, key=len, default="")
     return longest if all(x in longest for x in found) else ""
@@ -136,7 +123,8 @@ def _is_expectation(entry: object) -> bool:
     return isinstance(entry, dict) and isinstance(entry.get("kwargs"), dict)
 
 
-def _gate(entry: dict[str, Any], gate_id: str) -> dict[str, Any]:
+def _convert_gx_expectation(entry: dict[str, Any], gate_id: str) -> dict[str, Any]:
+    """Convert one entry of a Great Expectations suite to a gate in clwl's format."""
     kind = entry.get("type") or entry.get("expectation_type")
     # These only say how a past run was reported.
     ignored = ("batch_id", "result_format", "include_config", "catch_exceptions")
@@ -151,30 +139,15 @@ def _gate(entry: dict[str, Any], gate_id: str) -> dict[str, Any]:
     }
 
 
-# MERGED suites:
-# Suites: files that say what must hold. Read and checked here, evaluated elsewhere; no Spark.
-#
-# A file has expectations of Great Expectations about one table, and rules in SQL that return the
-# failing rows. `conf/gates` has the suites that the package brings; users' files may be anywhere.
-
-
 OWN_VIEWS: Final[dict[str, tuple[str, ...]]] = {
-    "message_words": (
-        "day",
-        "qmgr",
-        "object_type",
-        "object_name",
-        "bind",
-        "via",
-        "messages",
-    ),
+    "message_words": ("day", "qmgr", "object_type", "object_name", "bind", "via", "messages"),
 }
-"""Views of a validation that a suite's `table` may name besides the lake's tables: columns."""
+"""The views that a validation builds and a suite's `table` may name, with their columns."""
 LAKE_VIEWS: Final[dict[str, tuple[str, ...]]] = {"puts": ("qmgr", "put_seq")}
 """The lake's views that a gate may name, with the columns that identify a failing row."""
 
-_COLUMN_WORDS: Final = ("column", "column_A", "column_B")
-_COLUMN_LIST_WORDS: Final = ("column_list", "column_set")
+_COLUMN_ARGUMENTS: Final = ("column", "column_A", "column_B")
+_COLUMN_LIST_ARGUMENTS: Final = ("column_list", "column_set")
 _SUFFIXES: Final = (".yml", ".yaml", ".json")
 _SCOPES: Final = {
     **dict.fromkeys((*TABLES, *OWN_VIEWS, *LAKE_VIEWS), Scope.OUTCOMES),
@@ -194,12 +167,12 @@ _DEFINED: Final = re.compile(r"(\w+)\s+AS\s*\(", re.IGNORECASE)
 _AnyGate = TypeVar("_AnyGate", "Expectation", "Rule")
 
 
-def _off(word: object) -> object:
-    """YAML takes a bare `off` for a boolean."""
+def _restore_off(word: object) -> object:
+    """Turn False back into "off", because YAML reads a bare `off` as a boolean."""
     return "off" if word is False else word
 
 
-_SeverityWord = Annotated[Literal["error", "warn", "off"], BeforeValidator(_off)]
+_SeverityWord = Annotated[Literal["error", "warn", "off"], BeforeValidator(_restore_off)]
 
 
 class _StrictModel(BaseModel):
@@ -249,7 +222,7 @@ class SuiteWords(_StrictModel):
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """An expectation and where it is written."""
+    """An expectation's definition (`words`), its effective severity, and its `file:line`."""
 
     words: ExpectationWords
     suite: str
@@ -260,7 +233,7 @@ class Expectation:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A rule and where it is written."""
+    """An SQL rule's definition (`words`), its effective severity, and its `file:line`."""
 
     words: RuleWords
     suite: str
@@ -270,13 +243,7 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Gates:
-    """The gates of one validation.
-
-    Attributes:
-        expectations: those that Great Expectations evaluates.
-        rules: those in SQL.
-        notes: the user's gates and files that are left out, and why.
-    """
+    """The gates of one validation. `notes` name the user's gates and files that are left out."""
 
     expectations: tuple[Expectation, ...]
     rules: tuple[Rule, ...]
@@ -284,20 +251,20 @@ class Gates:
 
     @property
     def ids(self) -> list[str]:
-        """Names of all gates, in order."""
+        """The IDs of all gates, expectations first."""
         return [x.words.id for x in self.expectations] + [x.words.id for x in self.rules]
 
     def only_lint(self) -> "Gates":
-        """The rules of design alone."""
+        """Return only the lint rules, with a note on the user's gates that this leaves out."""
         rules = tuple(x for x in self.rules if x.words.kind == "lint")
         others = [x for x in self.of_users if x not in rules]
-        return Gates((), rules, (*self.notes, *_not_evaluated(others, Scope.TOPOLOGY)))
+        return Gates((), rules, (*self.notes, *_not_evaluated_notes(others, Scope.TOPOLOGY)))
 
     @property
     def of_users(self) -> list[Expectation | Rule]:
         """The gates that are not built in."""
         gates: list[Expectation | Rule] = [*self.expectations, *self.rules]
-        return [x for x in gates if _is_users(x)]
+        return [x for x in gates if _is_user_gate(x)]
 
 
 def tables_of(gate: Expectation | Rule) -> list[str]:
@@ -309,54 +276,53 @@ def tables_of(gate: Expectation | Rule) -> list[str]:
 
 
 def gates_folder() -> Path:
-    """The suites that the package brings: within it, or beside it in a checkout."""
+    """Return the folder of the built-in suites: in the package, or `conf/gates` in a checkout."""
     package = Path(__file__).parents[2]
     packaged = package / "gates"
     return packaged if packaged.is_dir() else package.parent / "conf" / "gates"
 
 
 def load_gates(scope: Scope, added: Sequence[Path] = (), suite_table: str | None = None) -> Gates:
-    """The package's suites and the users', those of one scope.
+    """Load the gates of one scope from the built-in suites and the user's files or folders.
 
-    Args:
-        scope: what is validated.
-        added: users' files, or folders of such.
-        suite_table: the table that Great Expectations' own suite files check.
+    `suite_table` is the table that suites in Great Expectations' own format check.
 
     Raises:
-        SettingsError: a file is missing or no suite, a key, table or column is unknown, or two
+        SettingsError: a file is missing or not a suite, a key, table or column is unknown, or two
             gates have one name; with file and line.
     """
     notes: list[str] = []
-    documents = [*_documents([gates_folder(), *added], suite_table, notes)]
-    suites = [(document, _suite(document)) for document in documents]
+    documents = [*_read_suite_files([gates_folder(), *added], suite_table, notes)]
+    suites = [(document, _validate_suite(document)) for document in documents]
     severities: dict[str, str] = {}
-    for document, words in suites:
-        _check_severities(document, words, suites)
-        severities |= words.severities
+    for document, suite in suites:
+        _check_severities(document, suite, suites)
+        severities |= suite.severities
     by_scope: dict[Scope, list[Expectation | Rule]] = {x: [] for x in Scope}
-    for document, words in suites:
+    for document, suite in suites:
         gates: list[Expectation | Rule] = [
-            *_expectations(document, words),
-            *_rules(document, words),
+            *_expectations_in(document, suite),
+            *_rules_in(document, suite),
         ]
         for gate in gates:
-            by_scope[_scope_of(gate, words, scope)].append(gate)
-    _refuse_doubles(by_scope[scope])
-    here = [x for x in by_scope.pop(scope) if _is_on(x, severities)]
+            by_scope[_gate_scope(gate, suite, scope)].append(gate)
+    _require_unique_ids(by_scope[scope])
+    enabled = [x for x in by_scope.pop(scope) if _is_enabled(x, severities)]
     for other, gates in by_scope.items():
-        notes += _not_evaluated([x for x in gates if _is_on(x, severities) and _is_users(x)], other)
+        notes += _not_evaluated_notes(
+            [x for x in gates if _is_enabled(x, severities) and _is_user_gate(x)], other
+        )
     return Gates(
-        tuple(_with_severity(x, severities) for x in here if isinstance(x, Expectation)),
-        tuple(_with_severity(x, severities) for x in here if isinstance(x, Rule)),
+        tuple(_with_severity(x, severities) for x in enabled if isinstance(x, Expectation)),
+        tuple(_with_severity(x, severities) for x in enabled if isinstance(x, Rule)),
         tuple(notes),
     )
 
 
-def _scope_of(gate: Expectation | Rule, words: SuiteWords, running: Scope) -> Scope:
+def _gate_scope(gate: Expectation | Rule, suite: SuiteWords, running: Scope) -> Scope:
     """Return the validation that evaluates a gate: its file's scope, or that of its tables."""
-    if words.scope:
-        return Scope(words.scope)
+    if suite.scope:
+        return Scope(suite.scope)
     # Released versions evaluate an expectation without a scope along with the snapshot.
     if running == Scope.TOPOLOGY and isinstance(gate, Expectation) and gate.table in TABLES:
         return running
@@ -364,20 +330,23 @@ def _scope_of(gate: Expectation | Rule, words: SuiteWords, running: Scope) -> Sc
     return max(scopes, key=[*Scope].index, default=Scope.TOPOLOGY)
 
 
-def _is_users(gate: Expectation | Rule) -> bool:
+def _is_user_gate(gate: Expectation | Rule) -> bool:
     return Path(gate.where).parent != gates_folder()
 
 
-def _not_evaluated(gates: Sequence[Expectation | Rule], scope: Scope) -> list[str]:
+def _not_evaluated_notes(gates: Sequence[Expectation | Rule], scope: Scope) -> list[str]:
+    """Return a note that names the command which evaluates these gates; none if there are none."""
     names = ", ".join(x.words.id for x in gates)
     return [f"Not evaluated here, but by `{_COMMANDS[scope]}`: {names}"] if gates else []
 
 
-def _documents(paths: Sequence[Path], table: str | None, notes: list[str]) -> Iterator[Document]:
+def _read_suite_files(
+    paths: Sequence[Path], table: str | None, notes: list[str]
+) -> Iterator[Document]:
     """Read the suites in files and folders, and add what is skipped to `notes`."""
     for path in paths:
-        for file in _files(path, paths, notes):
-            document = _read(file)
+        for file in _list_suite_files(path, paths, notes):
+            document = _read_suite_file(file)
             if is_native(document.content):
                 document = converted(document, _SCOPES, table)
                 document.content["scope"] = _SCOPES[document.content["table"]].value
@@ -388,7 +357,8 @@ def _documents(paths: Sequence[Path], table: str | None, notes: list[str]) -> It
                 notes.append(f"Not evaluated: {file} is not a suite")
 
 
-def _files(path: Path, given: Sequence[Path], notes: list[str]) -> list[Path]:
+def _list_suite_files(path: Path, given: Sequence[Path], notes: list[str]) -> list[Path]:
+    """Return a file, or the suite files in a folder, and add its skipped subfolders to `notes`."""
     if path.is_file():
         return [path]
     if not path.is_dir():
@@ -404,7 +374,7 @@ def _files(path: Path, given: Sequence[Path], notes: list[str]) -> list[Path]:
     return files
 
 
-def _read(path: Path) -> Document:
+def _read_suite_file(path: Path) -> Document:
     try:
         if path.suffix.lower() == ".json":
             with suppress(ValueError):  # The YAML reader then reports the line.
@@ -417,99 +387,101 @@ def _read(path: Path) -> Document:
         ) from error
 
 
-def _suite(document: Document) -> SuiteWords:
+def _validate_suite(document: Document) -> SuiteWords:
+    """Check a document's keys and table, and return it as a suite."""
     try:
-        words = SuiteWords.model_validate(document.content)
+        suite = SuiteWords.model_validate(document.content)
     except ValidationError as error:
-        raise _unusable(document, error) from error
-    if words.table and words.table not in _tables():
+        raise _suite_error(document, error) from error
+    if suite.table and suite.table not in _columns_by_table():
         raise SettingsError(
-            f"{document.where(('table',))}: unknown table {words.table!r}: "
-            f"{did_you_mean(words.table, _tables())}"
+            f"{document.where(('table',))}: unknown table {suite.table!r}: "
+            f"{did_you_mean(suite.table, _columns_by_table())}"
         )
-    if words.expectations and not words.table:
+    if suite.expectations and not suite.table:
         raise SettingsError(
             f"{document.where(('expectations',))}: the file lists expectations, but not the table "
             "that they check. Add `table: NAME` at its top level"
         )
-    return words
+    return suite
 
 
-def _unusable(document: Document, error: ValidationError) -> SettingsError:
-    """The first thing that is wrong with a file, in words."""
+def _suite_error(document: Document, error: ValidationError) -> SettingsError:
+    """Convert pydantic's first complaint about a suite to an error with file and line."""
     first = min(error.errors(), key=lambda x: x["type"] != "extra_forbidden")
-    place: YamlPath = first["loc"]
-    where = document.where(place)
+    path: YamlPath = first["loc"]
+    where = document.where(path)
     if first["type"] == "extra_forbidden":
-        names = _known_keys(place)
+        names = _allowed_keys(path)
         return SettingsError(
-            f"{where}: unknown key {place[-1]!r}: {did_you_mean(str(place[-1]), names)}"
+            f"{where}: unknown key {path[-1]!r}: {did_you_mean(str(path[-1]), names)}"
         )
-    named = ".".join(str(x) for x in place) or "the file"
-    return SettingsError(f"{where}: {named}: {first['msg']}")
+    dotted = ".".join(str(x) for x in path) or "the file"
+    return SettingsError(f"{where}: {dotted}: {first['msg']}")
 
 
-def _known_keys(place: YamlPath) -> list[str]:
-    """The keys that are allowed where an unknown one is."""
+def _allowed_keys(path: YamlPath) -> list[str]:
+    """Return the keys that a suite may have next to the unknown one at this path."""
     kinds: Mapping[str, type[BaseModel]] = {"expectations": ExpectationWords, "rules": RuleWords}
-    kind = kinds.get(str(place[0]), SuiteWords) if len(place) > 1 else SuiteWords
+    kind = kinds.get(str(path[0]), SuiteWords) if len(path) > 1 else SuiteWords
     return [field.alias or name for name, field in kind.model_fields.items()]
 
 
-def _expectations(document: Document, words: SuiteWords) -> list[Expectation]:
-    columns = _tables().get(words.table, ())
+def _expectations_in(document: Document, suite: SuiteWords) -> list[Expectation]:
+    """Return a suite's expectations with their locations, after checking their columns."""
+    columns = _columns_by_table().get(suite.table, ())
     expectations = []
-    for at, gate in enumerate(words.expectations):
-        place: YamlPath = ("expectations", at)
-        if words.table not in LAKE_VIEWS:  # their columns are known only when the gate runs
-            _check_columns(document, (*place, "with"), gate, words.table, columns)
-        where = document.where(place)
+    for at, gate in enumerate(suite.expectations):
+        path: YamlPath = ("expectations", at)
+        if suite.table not in LAKE_VIEWS:  # their columns are known only when the gate runs
+            _check_columns(document, (*path, "with"), gate, suite.table, columns)
+        where = document.where(path)
         expectations.append(
-            Expectation(gate, words.suite, words.table, Severity(gate.severity), where)
+            Expectation(gate, suite.suite, suite.table, Severity(gate.severity), where)
         )
     return expectations
 
 
-def _rules(document: Document, words: SuiteWords) -> list[Rule]:
+def _rules_in(document: Document, suite: SuiteWords) -> list[Rule]:
+    """Return a suite's SQL rules with their locations."""
     return [
-        Rule(gate, words.suite, Severity(gate.severity), document.where(("rules", at)))
-        for at, gate in enumerate(words.rules)
+        Rule(gate, suite.suite, Severity(gate.severity), document.where(("rules", at)))
+        for at, gate in enumerate(suite.rules)
     ]
 
 
 def _check_columns(
     document: Document,
-    place: YamlPath,
+    path: YamlPath,
     gate: ExpectationWords,
     table: str,
     columns: Sequence[str],
 ) -> None:
-    """Refuse a column that the table does not have."""
-    for word in (*_COLUMN_WORDS, *_COLUMN_LIST_WORDS):
-        value = gate.arguments.get(word, ())
+    """Raise SettingsError if an expectation names a column that its table does not have."""
+    for argument in (*_COLUMN_ARGUMENTS, *_COLUMN_LIST_ARGUMENTS):
+        value = gate.arguments.get(argument, ())
         for name in value if isinstance(value, list | tuple) else [value]:
             if name not in columns:
                 raise SettingsError(
-                    f"{document.where((*place, word))}: {gate.id}: table '{table}' has no "
+                    f"{document.where((*path, argument))}: {gate.id}: table '{table}' has no "
                     f"column {name!r}: {did_you_mean(str(name), columns)}"
                 )
 
 
 def _check_severities(
-    document: Document, words: SuiteWords, suites: Sequence[tuple[Document, SuiteWords]]
+    document: Document, overriding: SuiteWords, suites: Sequence[tuple[Document, SuiteWords]]
 ) -> None:
-    """Refuse a severity for a gate that nobody has."""
-    known = [x.id for _, suite in suites for x in (*suite.expectations, *suite.rules)]
-    for name in words.severities:
-        if name not in known:
+    """Raise SettingsError if `severities:` names a gate that no suite defines."""
+    ids = [x.id for _, suite in suites for x in (*suite.expectations, *suite.rules)]
+    for name in overriding.severities:
+        if name not in ids:
             where = document.where(("severities", name))
             raise SettingsError(
-                f"{where}: `severities:` names the unknown gate {name!r}: "
-                f"{did_you_mean(name, known)}"
+                f"{where}: `severities:` names the unknown gate {name!r}: {did_you_mean(name, ids)}"
             )
 
 
-def _refuse_doubles(gates: Sequence[Expectation | Rule]) -> None:
+def _require_unique_ids(gates: Sequence[Expectation | Rule]) -> None:
     counts = Counter(x.words.id for x in gates)
     for gate in reversed(gates):
         if counts[gate.words.id] > 1:
@@ -521,15 +493,15 @@ def _refuse_doubles(gates: Sequence[Expectation | Rule]) -> None:
             )
 
 
-def _is_on(gate: Expectation | Rule, severities: Mapping[str, str]) -> bool:
+def _is_enabled(gate: Expectation | Rule, severities: Mapping[str, str]) -> bool:
+    """Return whether no suite's `severities:` switches a gate off."""
     return severities.get(gate.words.id) != "off"
 
 
 def _with_severity(gate: _AnyGate, severities: Mapping[str, str]) -> _AnyGate:
-    """The gate with the severity that users give it."""
+    """Return a gate with the severity that a suite's `severities:` gives it, if any."""
     return replace(gate, severity=Severity(severities.get(gate.words.id, gate.severity)))
 
 
-def _tables() -> dict[str, tuple[str, ...]]:
-    """Columns by table."""
+def _columns_by_table() -> dict[str, tuple[str, ...]]:
     return {name: tuple(table.names) for name, table in TABLES.items()} | OWN_VIEWS | LAKE_VIEWS

@@ -1,4 +1,9 @@
-"""Validate a snapshot or the outcomes, and publish or quarantine the snapshot."""
+"""Validate a snapshot or the outcomes, record the results, and publish or quarantine the snapshot.
+
+The report of an earlier snapshot with the same content, gates and release is reused.
+
+Source: CONTRACT, `clwl validate`; the gates are in `conf/gates`.
+"""
 
 import hashlib
 import json
@@ -35,12 +40,12 @@ from clwl_spark.checks.gates.library import gx
 from clwl_spark.checks.gates.outcomes import (
     ALL_PUTS,
     OUTCOME_INDEXES,
+    OUTCOME_VIEWS,
     Accounts,
     PutPeriod,
     account,
     account_for,
     outcome_tables,
-    outcome_views,
 )
 from clwl_spark.checks.gates.results import GateResult, Scope, ValidationReport
 from clwl_spark.checks.gates.suites import LAKE_VIEWS, OWN_VIEWS, Gates, load_gates, tables_of
@@ -65,10 +70,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.gates import DIGEST, REPORT
 from clwl_spark.tables.require import require
 from clwl_spark.version import __version__
-
-# MERGED reuse:
-# Reuse the report of an earlier snapshot that had the same content, gates and release.
-
 
 _REPORTS: Final = TypeAdapter(ValidationReport)
 
@@ -98,7 +99,7 @@ def stored_report(lake: TableSource, digest: str | None) -> ValidationReport | N
     if digest is None:
         return None
     for text in lake.in_memory(GATE_RESULTS.name, DIGEST, [digest], names=[REPORT])[0].to_pylist():
-        if (report := _parsed(text or "")) is not None:
+        if (report := _parse_report(text or "")) is not None:
             return report
     return None
 
@@ -108,20 +109,15 @@ def report_text(report: ValidationReport) -> str | None:
     anonymous = replace(report, subject="", status=None, used=None)
     text = _REPORTS.dump_json(anonymous).decode()
     is_named = json.dumps(report.subject, ensure_ascii=False)[1:-1] in text
-    return None if report.broken or is_named or _parsed(text) != anonymous else text
+    return None if report.broken or is_named or _parse_report(text) != anonymous else text
 
 
-def _parsed(text: str) -> ValidationReport | None:
+def _parse_report(text: str) -> ValidationReport | None:
+    """Parse a stored report; None if it is not valid."""
     try:
         return _REPORTS.validate_json(text)
     except ValidationError:
         return None
-
-
-# MERGED validate:
-# The flow: a snapshot is judged by its gates, then published or quarantined, and it is told.
-#
-# Source: CONTRACT, `clwl validate`; the gates are in `conf/gates`.
 
 
 class _Subject(NamedTuple):
@@ -135,14 +131,14 @@ class _Subject(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ValidateOptions:
-    """How a validation is done.
+    """The settings of a validation.
 
     Attributes:
-        gates: files and folders with gates of the users' own.
-        in_memory_rows: rows of a table up to which a snapshot is judged in memory.
-        data_docs: folder that gets the expectations' Data Docs; None = none are made.
-        least_agreement: share of a queue manager's compared records, 0 to 1, that has to agree with
-            outcomes.
+        gates: files and folders with the user's own gates.
+        in_memory_rows: a snapshot is validated in memory if no table has more rows than this.
+        data_docs: the folder for the expectations' Data Docs; None = write none.
+        least_agreement: the share of a queue manager's compared records, 0 to 1, that must agree
+            with the outcomes.
         suite_table: the table that Great Expectations' own suite files check.
         period: the puts whose outcomes are checked.
         view: returns one of the lake's `LAKE_VIEWS`; None = there are none.
@@ -188,14 +184,10 @@ def validate_unchecked(
 def validate_snapshot(
     lake: Lake, snapshot_id: str | None = None, options: ValidateOptions = ValidateOptions()
 ) -> ValidationReport:
-    """Judge a snapshot; publish it if no gate of severity error fails, else quarantine it.
+    """Validate a snapshot, and quarantine it if a gate of severity error fails, or else publish it.
 
-    Where a gate could not be evaluated and none failed, the snapshot keeps its status.
-
-    Args:
-        lake: where it is; `gate_results` and `gate_failures` get what was found.
-        snapshot_id: which one; None = the newest that is written to its end.
-        options: how.
+    The default is the newest complete snapshot. If a gate could not be evaluated and none failed,
+    the snapshot keeps its status. The results are appended to `gate_results` and `gate_failures`.
 
     Raises:
         SettingsError: a suite is wrong, with file and line.
@@ -205,9 +197,9 @@ def validate_snapshot(
     name = snapshot_catalog(lake).whole(snapshot_id).snapshot_id
     # This is read before the rows, so that a concurrent ingest leaves the snapshot unchecked.
     loaded_at = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])[0][c.LOADED_AT]
-    report, digest = _judge_snapshot(lake, name, options)
+    report, digest = _run_or_reuse_gates(lake, name, options)
     text = report_text(report) if digest and not report.reused_from else None
-    report = _published(lake, snapshot_catalog(lake).whole(name), report)
+    report = _publish_or_quarantine(lake, snapshot_catalog(lake).whole(name), report)
     return recorded(lake, report, _Subject(name, loaded_at, text and digest, text))
 
 
@@ -215,13 +207,13 @@ def judge_snapshot(
     source: TableSource, snapshot_id: str | None, options: ValidateOptions
 ) -> ValidationReport:
     """Run the gates on a snapshot, as `validate_snapshot` does, but write nothing."""
-    return _judge_snapshot(source, snapshot_id, options)[0]
+    return _run_or_reuse_gates(source, snapshot_id, options)[0]
 
 
-def _judge_snapshot(
+def _run_or_reuse_gates(
     source: TableSource, snapshot_id: str | None, options: ValidateOptions
 ) -> tuple[ValidationReport, str | None]:
-    """Return the report, and the digest under which it can be reused."""
+    """Return a snapshot's report, an earlier one if it applies, and the digest for reusing it."""
     gates = load_gates(Scope.TOPOLOGY, options.gates, options.suite_table)
     check_words(gates.expectations)
     name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
@@ -239,11 +231,9 @@ def _judge_snapshot(
 
 
 def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) -> ValidationReport:
-    """Judge messages and outcomes; two passes over each, none where rows go to the driver.
+    """Run the gates on a lake's messages and outcomes, and record the results in the lake.
 
-    Args:
-        lake: where they are; `gate_results` and `gate_failures` get what was found.
-        options: how.
+    It scans each table twice, and collects only aggregates on the driver.
 
     Raises:
         SettingsError: a suite is wrong, with file and line.
@@ -254,7 +244,7 @@ def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) 
     started = time.monotonic()
     if period := options.period:
         gates = replace(gates, notes=(*gates.notes, f"Only the puts {period} were checked."))
-    return recorded(lake, _judge_outcomes(lake, account(lake, period), gates, options, started))
+    return recorded(lake, _run_outcome_gates(lake, account(lake, period), gates, options, started))
 
 
 def judge_frames(
@@ -272,14 +262,10 @@ def judge_frames(
         plans: has the snapshots and the outcomes' plans.
         results: outcomes, and rejected messages with their `error`.
         messages: that were routed; None = reconstruct them from the results.
-        semantics: that they were routed with.
-        options: how.
         is_first_batch: routing started without a state.
     """
-    gates, started = (
-        load_gates(Scope.OUTCOMES, options.gates, options.suite_table),
-        time.monotonic(),
-    )
+    gates = load_gates(Scope.OUTCOMES, options.gates, options.suite_table)
+    started = time.monotonic()
     check_words(gates.expectations)
     if c.ERROR not in results.columns:
         results = results.withColumn(c.ERROR, F.lit(None).cast("string"))
@@ -307,12 +293,13 @@ def judge_frames(
     accounts = account_for(source, semantics, F.lit(True), has_horizon=not is_first_batch)
     rules = tuple(x for x in gates.rules if x.words.id not in skipped)
     gates = replace(gates, rules=rules, notes=(*gates.notes, *notes))
-    return _judge_outcomes(source, accounts, gates, options, started)
+    return _run_outcome_gates(source, accounts, gates, options, started)
 
 
-def _judge_outcomes(
+def _run_outcome_gates(
     source: TableSource, accounts: Accounts, gates: Gates, options: ValidateOptions, started: float
 ) -> ValidationReport:
+    """Build the tables about outcomes, run the gates on them, and return the report."""
     frames = outcome_tables(source, accounts, options.period)
     arrow = in_memory(frames, options.in_memory_rows)
 
@@ -325,9 +312,9 @@ def _judge_outcomes(
 
     large = {x: read(x) for x in {y.table for y in gates.expectations} if x not in frames}
     rows = SnapshotRows(arrow, frames | large)
-    judged = GateInput(source, arrow, frames, outcome_views(), OUTCOME_INDEXES, read_table=read)
+    gate_input = GateInput(source, arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES, read_table=read)
     with data_docs(options.data_docs) as keep:
-        results = results_of(gates, expected_tables(source, rows, gates), judged, keep)
+        results = results_of(gates, expected_tables(source, rows, gates), gate_input, keep)
     notes = notes_of(source, gates)
     if options.period and not accounts.figures["messages"]:
         notes.append("There are no messages in that period.")
@@ -337,21 +324,21 @@ def _judge_outcomes(
 def judge_rows(
     lake: TableSource, rows: SnapshotRows, gates: Gates, keep: OnValidated = keep_nothing
 ) -> list[GateResult]:
-    """What the gates say of a snapshot's rows, expectations first; nothing is written."""
+    """Run the expectations and then the rules on a snapshot's rows, without writing anything."""
     return results_of(gates, expected_tables(lake, rows, gates), snapshot_judged(lake, rows), keep)
 
 
 def results_of(
-    gates: Gates, tables: Mapping[str, TableRows], judged: GateInput, keep: OnValidated
+    gates: Gates, tables: Mapping[str, TableRows], gate_input: GateInput, keep: OnValidated
 ) -> list[GateResult]:
-    """What the expectations say of `tables`, then the rules of what is judged, which is closed."""
+    """Run the expectations on `tables` and the rules on `gate_input`, and close its engines."""
     try:
         return [
             *run_expectations(gates.expectations, tables, keep),
-            *run_rules(gates.rules, judged),
+            *run_rules(gates.rules, gate_input),
         ]
     finally:
-        judged.close()
+        gate_input.close()
 
 
 def report_of(
@@ -361,7 +348,7 @@ def report_of(
     started: float,
     notes: Sequence[str] = (),
 ) -> ValidationReport:
-    """A report with a name of its own, of a judging that began at this monotonic second."""
+    """Build a report with a new ID. `started` is `time.monotonic()` at the start."""
     seconds = round(time.monotonic() - started, 3)
     return ValidationReport(
         uuid.uuid4().hex,
@@ -375,7 +362,7 @@ def report_of(
 
 
 def notes_of(lake: TableSource, gates: Gates) -> list[str]:
-    """List the user's gates that were not evaluated, or that had no rows to check."""
+    """Return notes on the user's gates that were not evaluated, or had no rows to check."""
     readers: dict[str, list[str]] = {}
     for gate in gates.of_users:
         for table in tables_of(gate):
@@ -390,16 +377,16 @@ def notes_of(lake: TableSource, gates: Gates) -> list[str]:
 def recorded(
     lake: Lake, report: ValidationReport, subject: _Subject | None = None
 ) -> ValidationReport:
-    """The report, after it was appended to `gate_results` and `gate_failures`."""
+    """Append a report to `gate_results` and `gate_failures`, and return it."""
     subject = subject or _Subject()
     lake.create([GATE_RESULTS, GATE_FAILURES])
-    lake.append(GATE_RESULTS.name, _results(lake, report, subject))
-    lake.append(GATE_FAILURES.name, _failures(lake, report, subject.snapshot_id))
+    lake.append(GATE_RESULTS.name, _gate_result_rows(lake, report, subject))
+    lake.append(GATE_FAILURES.name, _gate_failure_rows(lake, report, subject.snapshot_id))
     return report
 
 
 def expected_tables(lake: TableSource, rows: SnapshotRows, gates: Gates) -> dict[str, TableRows]:
-    """The tables that expectations are about: a snapshot's in memory if it fits."""
+    """Return the tables that the expectations check, in pandas where they fit in memory."""
     parsers = {(x.table, x.words.arguments.get("condition_parser")) for x in gates.expectations}
 
     def table_rows(name: str) -> TableRows:
@@ -415,8 +402,10 @@ def expected_tables(lake: TableSource, rows: SnapshotRows, gates: Gates) -> dict
     return {name: table_rows(name) for name in dict.fromkeys(x.table for x in gates.expectations)}
 
 
-def _published(lake: Lake, head: SnapshotHead, report: ValidationReport) -> ValidationReport:
-    """Give the snapshot the status that the report says."""
+def _publish_or_quarantine(
+    lake: Lake, head: SnapshotHead, report: ValidationReport
+) -> ValidationReport:
+    """Set a snapshot's status from its report, and return the report with that status."""
     if report.broken and not report.failed:
         return replace(report, status=head.status)
     failed = report.failed
@@ -427,17 +416,17 @@ def _published(lake: Lake, head: SnapshotHead, report: ValidationReport) -> Vali
 
 
 def _set_status(lake: Lake, head: SnapshotHead, status: SnapshotStatus) -> None:
-    """Give a snapshot a status; one that it has already is not written again."""
+    """Store a snapshot's status, unless it already has that one."""
     if head.status == status.value:
         return
-    lake.create([SNAPSHOTS])  # one of an earlier version gets what it lacks
+    lake.create([SNAPSHOTS])  # adds the columns that a table of an earlier release lacks
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [head.snapshot_id])
-    given = [[*(row | {c.STATUS: status.value}).values()] for row in rows]
-    lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, given))
+    updated = [[*(row | {c.STATUS: status.value}).values()] for row in rows]
+    lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, updated))
 
 
-def _results(lake: Lake, report: ValidationReport, subject: _Subject) -> pa.Table:
-    """Grain: one row per gate."""
+def _gate_result_rows(lake: Lake, report: ValidationReport, subject: _Subject) -> pa.Table:
+    """Return a report's rows of `gate_results`, one per gate."""
     rows = [
         (
             report.validation_id,
@@ -464,8 +453,8 @@ def _results(lake: Lake, report: ValidationReport, subject: _Subject) -> pa.Tabl
     return lake.arrow_rows(GATE_RESULTS.name, rows)
 
 
-def _failures(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> pa.Table:
-    """Grain: one row per failing row."""
+def _gate_failure_rows(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> pa.Table:
+    """Return a report's rows of `gate_failures`, one per failing row that was kept."""
     rows = [
         (
             report.validation_id,

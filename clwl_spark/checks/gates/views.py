@@ -1,4 +1,11 @@
-"""The tables and views that gates on a snapshot can query."""
+"""The tables and views that gates on a snapshot can query, the same for SQLite and Spark.
+
+`X_as_seen` has a table's rows for every observer, with MQ's defaults in place of nulls. `X` without
+a suffix has one row per object: as it is defined, or else as its owner or the first other observer
+sees it. The tables from the path engine are computed when a rule first names one.
+
+Source: SEMANTICS S2, P1; CONTRACT, "Topology".
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -9,7 +16,7 @@ from typing import Any, Final
 import pandas as pd
 import pyarrow as pa
 from pyspark.errors import PySparkException
-from pyspark.sql import DataFrame
+from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.dead_ends import all_endings
@@ -48,17 +55,10 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-# MERGED logical_order:
-# Messages that were put in logical order, counted: what rules on order look at.
-#
-# Source: IBM's page on transmission queues and Hughson's deck: only bound messages, or groups of
-# them, are sure to arrive in order.
-
-
-TABLE: Final = "ordered_words"
+ORDERED_WORDS: Final = "ordered_words"
 _IN_GROUP: Final = "in_group"
 _MESSAGES: Final = "messages"
-SCHEMA: Final = pa.schema(
+ORDERED_SCHEMA: Final = pa.schema(
     [
         (c.QMGR, pa.string()),
         (c.OBJECT_NAME, pa.string()),
@@ -68,14 +68,10 @@ SCHEMA: Final = pa.schema(
         (_MESSAGES, pa.int64()),
     ]
 )
-DDL: Final = (
-    "qmgr string, object_name string, object_qmgr string, bind string, in_group boolean, "
-    "messages bigint"
-)
 
 
 def has_none(lake: TableSource) -> bool:
-    """Whether it is certain without a query that no message was put in logical order."""
+    """Return whether it is certain, without a query, that no message is in logical order."""
     if not lake.is_local:
         return not lake.exists(MESSAGES.name)
     flag = c.LOGICAL_ORDER
@@ -84,14 +80,14 @@ def has_none(lake: TableSource) -> bool:
 
 
 def ordered_words(lake: TableSource) -> DataFrame:
-    """Messages that were put to queues in logical order.
+    """Count the messages put to queues in logical order, by sender, object, bind and grouping.
 
-    Grain: one row per queue manager, object and its queue manager, bind, and whether they are in
-    groups.
+    Only bound messages, or groups of them, are sure to arrive in order.
+    Source: IBM's page on transmission queues, and Hughson's deck.
     """
     messages = lake.read_or_empty(MESSAGES.name)
     is_topic = F.coalesce(c.OBJECT_TYPE, F.lit("")) == ObjectType.TOPIC.value
-    # The bare column: by Parquet's statistics, row groups without such a message are not read.
+    # A filter on the bare column lets Parquet's statistics skip row groups without such messages.
     ordered = messages.where(F.col(c.LOGICAL_ORDER) & ~is_topic)
     object_qmgr = F.coalesce(c.OBJECT_QMGR, F.lit("")).alias(c.OBJECT_QMGR)
     bind = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)).alias(c.BIND)
@@ -100,10 +96,7 @@ def ordered_words(lake: TableSource) -> DataFrame:
     return ordered.groupBy(*key).agg(F.count("*").alias(_MESSAGES))
 
 
-# MERGED path_tables:
-# The tables that gates get from the path engine. They are computed when a rule first names one.
-
-
+_INVALID_VALUE_ERRORS: Final = (ArithmeticError, LookupError, TypeError, ValueError)
 _TYPES: Final = {
     "share": pa.float64(),
     **dict.fromkeys(("hop", "reason", "eliminated_by"), pa.int64()),
@@ -126,23 +119,16 @@ class PathTables:
 
     @cached_property
     def _usage(self) -> Usage | str:
-        """The flows, or why there are none."""
+        """The sampled flows of the snapshot, or a text that says why there are none."""
         try:
             return usage_of(self.open_paths(), {}) if self.open_paths else ""
-        except (
-            LakeStateError,
-            PySparkException,
-            ArithmeticError,
-            LookupError,
-            TypeError,
-            ValueError,
-        ) as error:
+        except (LakeStateError, PySparkException, *_INVALID_VALUE_ERRORS) as error:
             # Gates must also run on invalid rows, such as CLWLWGHT(0), which the engine cannot use.
             return f"no gate could check paths: {error!r}"
 
     @cached_property
     def findings(self) -> list[Finding]:
-        """What `clwl diagnose` finds in the snapshot without traffic."""
+        """The findings that `clwl diagnose` reports for the snapshot without traffic."""
         return [] if isinstance(self._usage, str) else snapshot_findings(self._usage)
 
     @property
@@ -151,13 +137,13 @@ class PathTables:
         return "_usage" in vars(self)
 
     def table(self, name: str) -> pa.Table:
-        """Return one of the tables in `COLUMNS`."""
+        """Return `flows`, `flow_routes` or `findings` as an Arrow table."""
         usage, names = self._usage, COLUMNS[name].split()
         schema = pa.schema([(x, _TYPES.get(x, pa.string())) for x in names])
         if isinstance(usage, str):
             failure = {"is_harm": True, "disposition": "unknown", "detail": usage}
             return pa.Table.from_pylist([failure] if usage and name == "flows" else [], schema)
-        rows = _flows(usage) if name == "flows" else _routes(usage)
+        rows = _flow_rows(usage) if name == "flows" else _flow_route_rows(usage)
         if name == "findings":
             rows = (
                 (x.kind, x.impact.name.lower(), x.qmgr, x.object, x.summary, x.fix)
@@ -166,7 +152,8 @@ class PathTables:
         return pa.Table.from_pylist([dict(zip(names, x, strict=True)) for x in rows], schema)
 
 
-def _flows(usage: Usage) -> Iterator[tuple[Any, ...]]:
+def _flow_rows(usage: Usage) -> Iterator[tuple[Any, ...]]:
+    """Yield the rows of `flows`, one per put and ending."""
     described = {}
     for put, flow in usage.flows.items():
         for x, share in all_endings(flow).items():
@@ -177,7 +164,8 @@ def _flows(usage: Usage) -> Iterator[tuple[Any, ...]]:
             yield put.qmgr, put.object_type, put.object_name, put.object_qmgr, share, *described[x]
 
 
-def _routes(usage: Usage) -> Iterator[tuple[Any, ...]]:
+def _flow_route_rows(usage: Usage) -> Iterator[tuple[Any, ...]]:
+    """Yield the rows of `flow_routes`, one per candidate of each choice of a cluster queue."""
     columns = (c.CHANNEL_CLUSTER, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL, c.STATUS, c.ELIMINATED_BY)
     for number, (step, _) in enumerate(usage.steps):
         hop = step.hop
@@ -187,17 +175,9 @@ def _routes(usage: Usage) -> Iterator[tuple[Any, ...]]:
             yield *choice, *(row[x] for x in columns), row[c.CHANNEL] in waiting
 
 
-# MERGED views:
-# A snapshot as the rules see it: its tables and views of them, the same for SQLite and Spark.
-#
-# `X_as_seen` are the table's rows with MQ's defaults in place of nulls, an observer's view each;
-# `X` without a suffix has one row per object: as it is defined, else as its owner sees it, else as
-# the first other observer does. Source: SEMANTICS S2, P1; CONTRACT, "Topology".
-
-
 SNAPSHOT_TABLES: Final = (*TOPOLOGY, CLUSTER_SENDERS, *ADMINISTRATION, INGEST_REJECTS)
 BEFORE: Final = "queue_status_before"
-"""What the valid snapshot before shows of queues: a depth says more if it is known to fall."""
+"""The queue status of the previous valid snapshot, which shows whether a depth is falling."""
 
 _SAME_CAPTURE: Final = (c.QMGR, c.QUEUE, c.CURDEPTH, c.SOURCE)
 RAW: Final = "{}_raw"
@@ -205,63 +185,50 @@ _READERS: Final = 4
 
 
 class Frames(Mapping[str, DataFrame]):
-    """Frames by name, each made when it is first asked for: Spark is slow to open a table."""
+    """DataFrames by name, each created on first use, because Spark is slow to open a table."""
 
     def __init__(self, makers: Mapping[str, Callable[[], DataFrame]]) -> None:
-        """Take what makes each frame."""
         self.makers = makers
         self._frames: dict[str, DataFrame] = {}
 
     def __getitem__(self, name: str) -> DataFrame:
-        """The frame of that name."""
         if name not in self._frames:
             self._frames[name] = self.makers[name]()
         return self._frames[name]
 
     def __iter__(self) -> Iterator[str]:
-        """The names."""
         return iter(self.makers)
 
     def __len__(self) -> int:
-        """How many there are."""
         return len(self.makers)
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotRows:
-    """A snapshot's rows.
-
-    Attributes:
-        arrow: by table, where they fit into memory; empty where they do not.
-        spark: by table, always.
-        paths: the tables that the path engine computes on demand.
-    """
+    """A snapshot's tables as DataFrames, and in `arrow` too if they all fit in memory."""
 
     arrow: dict[str, pa.Table]
     spark: Mapping[str, DataFrame]
     paths: PathTables = field(default_factory=PathTables)
 
 
-def read_rows(lake: TableSource, snapshot_id: str, most_in_memory: int) -> SnapshotRows:
-    """Read a snapshot's rows, into memory where no table has more than that many.
-
-    Grain: as the tables.
-    """
+def read_rows(lake: TableSource, snapshot_id: str, max_rows: int) -> SnapshotRows:
+    """Read the tables that a snapshot's gates query, into memory if none exceeds the row limit."""
 
     def frame(name: str) -> DataFrame:
         return lake.read_or_empty(name).where(F.col(c.SNAPSHOT_ID) == snapshot_id)
 
     frames = Frames({x.name: partial(frame, x.name) for x in SNAPSHOT_TABLES})
-    arrow = _in_memory(lake, snapshot_id, frames, most_in_memory)
-    before = partial(_before, lake, snapshot_id, frames)
+    arrow = _read_snapshot_if_small(lake, snapshot_id, frames, max_rows)
+    before = partial(_previous_queue_status, lake, snapshot_id, frames)
     if arrow:
         arrow = with_derived(arrow)
         if arrow[QUEUE_STATUS.name].num_rows:
             arrow[BEFORE] = to_arrow(before())
-        arrow[TABLE] = _ordered(lake)
+        arrow[ORDERED_WORDS] = _ordered_messages_table(lake)
     puts = partial(_put_authority_frame, lake, frames)
     in_order = partial(ordered_words, lake)
-    more = {BEFORE: before, put_authority.TABLE: puts, TABLE: in_order}
+    more = {BEFORE: before, put_authority.TABLE: puts, ORDERED_WORDS: in_order}
     more[applications.TABLE] = partial(_application_findings_frame, lake, frames)
 
     def open_paths() -> Paths:
@@ -277,32 +244,32 @@ def with_derived(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
     """Add the tables that rules read besides a snapshot's own. Those that need a lake are empty."""
     return {
         BEFORE: tables[QUEUE_STATUS.name].slice(0, 0),
-        TABLE: SCHEMA.empty_table(),
-        put_authority.TABLE: _put_authority(tables[AUTHORITIES.name]),
+        ORDERED_WORDS: ORDERED_SCHEMA.empty_table(),
+        put_authority.TABLE: _put_authority_table(tables[AUTHORITIES.name]),
         applications.TABLE: application_findings(tables.__getitem__),
         **tables,
     }
 
 
-def _ordered(lake: TableSource) -> pa.Table:
-    """Messages put in logical order; grain as `logical_order.ordered_words`."""
+def _ordered_messages_table(lake: TableSource) -> pa.Table:
+    """Return the counts of messages in logical order as a sorted Arrow table."""
     if has_none(lake):
-        return SCHEMA.empty_table()
+        return ORDERED_SCHEMA.empty_table()
     with interpreting(lake.spark):  # one job, because the result is small
         table = to_arrow(ordered_words(lake))
     keys = [(x, "ascending") for x in table.column_names]
-    return table.cast(SCHEMA).sort_by(keys)
+    return table.cast(ORDERED_SCHEMA).sort_by(keys)
 
 
-def _put_authority(authorities: pa.Table) -> pa.Table:
-    """Who may put to cluster queues; grain as `put_authority`."""
+def _put_authority_table(authorities: pa.Table) -> pa.Table:
+    """Return who may put to cluster queues, from the authority records."""
     grants = put_authority.put_authority(authorities.to_pylist())
     return pa.Table.from_pylist([x._asdict() for x in grants], put_authority.SCHEMA)
 
 
 def _put_authority_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
-    """The same for Spark: authority records are few, whatever else is many."""
-    grants = _put_authority(to_arrow(frames[AUTHORITIES.name])).to_pylist()
+    """Return `_put_authority_table` as a DataFrame. Authority records always fit in memory."""
+    grants = _put_authority_table(to_arrow(frames[AUTHORITIES.name])).to_pylist()
     return frame_from_rows(lake.spark, [tuple(x.values()) for x in grants], put_authority.DDL)
 
 
@@ -316,12 +283,15 @@ def application_findings(table: Callable[[str], pa.Table]) -> pa.Table:
 
 
 def _application_findings_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
+    """Return the findings about applications as a DataFrame."""
     rows = application_findings(lambda name: to_arrow(frames[name])).to_pylist()
     return frame_from_rows(lake.spark, [tuple(x.values()) for x in rows], applications.DDL)
 
 
-def _before(lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame]) -> DataFrame:
-    """The status of queues in the valid snapshot before, less what was carried over from there.
+def _previous_queue_status(
+    lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame]
+) -> DataFrame:
+    """Return the previous valid snapshot's queue status, without rows that were carried over.
 
     Grain: one row per (qmgr, queue).
     """
@@ -335,65 +305,67 @@ def _before(lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame]
     return rows.join(same, list(_SAME_CAPTURE), "left_anti").select(*QUEUE_STATUS.names)
 
 
-def _in_memory(
-    lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame], most: int
+def _read_snapshot_if_small(
+    lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame], max_rows: int
 ) -> dict[str, pa.Table]:
-    """A snapshot's rows; nothing where a table has more than so many."""
-    tables = {x: lake.few_in_memory(x, c.SNAPSHOT_ID, [snapshot_id], most) for x in frames}
+    """Return a snapshot's tables in Arrow; empty if one has more than `max_rows` rows."""
+    tables = {x: lake.few_in_memory(x, c.SNAPSHOT_ID, [snapshot_id], max_rows) for x in frames}
     unread = {x: frames[x] for x in frames if tables[x] is None}
-    read = in_memory(unread, most)
+    read = in_memory(unread, max_rows)
     if unread and not read:
         return {}
-    return {**read, **{x: _in_order(few) for x, few in tables.items() if few is not None}}
+    return {**read, **{x: _sort_rows(table) for x, table in tables.items() if table is not None}}
 
 
-def _in_order(table: pa.Table) -> pa.Table:
-    """Rows in order of their columns.
-
-    Engines and files give rows in any order, and rules keep the first that fail.
-    """
+def _sort_rows(table: pa.Table) -> pa.Table:
+    """Sort rows, because engines return them in any order and rules keep the first that fail."""
     return table.sort_by([(x, "ascending") for x in table.column_names])
 
 
-def in_memory(frames: Mapping[str, DataFrame], most: int) -> dict[str, pa.Table]:
-    """The frames' rows in order of their columns; nothing where one has more than so many."""
+def in_memory(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str, pa.Table]:
+    """Collect DataFrames as sorted Arrow tables; empty if one has more than `max_rows` rows."""
 
     def fetched(name: str) -> pa.Table:
-        return _in_order(to_arrow(frames[name].limit(most + 1)))
+        return _sort_rows(to_arrow(frames[name].limit(max_rows + 1)))
 
     with ThreadPoolExecutor(_READERS) as pool:
         arrow = dict(zip(frames, pool.map(fetched, frames), strict=True))
-    return arrow if all(x.num_rows <= most for x in arrow.values()) else {}
+    return arrow if all(x.num_rows <= max_rows for x in arrow.values()) else {}
+
+
+def blank_if_null(name: str) -> Column:
+    """Return a text column under its own name, with an empty string in place of null."""
+    return F.coalesce(F.col(name), F.lit("")).alias(name)
 
 
 def pandas_of(table: pa.Table) -> pd.DataFrame:
-    """Rows for pandas; numbers that may be null as its own whole numbers."""
+    """Convert an Arrow table to pandas, keeping integers with nulls as integers."""
     numbers = {pa.int32(): pd.Int32Dtype(), pa.int64(): pd.Int64Dtype()}
     frame: pd.DataFrame = table.to_pandas(types_mapper=numbers.get)
     return frame
 
 
 def snapshot_views() -> list[SqlView]:
-    """The views of a snapshot, each one made from those before it."""
+    """Return the SQL views of a snapshot, each after those that it reads."""
     views = []
     for table in SNAPSHOT_TABLES:
         if {c.OBSERVER, c.QMGR} <= set(table.names):
-            views.append(SqlView(f"{table.name}_as_seen", _filled(table)))
-            views.append(SqlView(table.name, _settled(table)))
+            views.append(SqlView(f"{table.name}_as_seen", _select_with_defaults(table)))
+            views.append(SqlView(table.name, _select_one_row_per_object(table)))
         else:
-            views.append(SqlView(table.name, _filled(table)))
+            views.append(SqlView(table.name, _select_with_defaults(table)))
     views += [
         SqlView(x, f"SELECT * FROM {RAW.format(x)}")  # noqa: S608  (our names)
-        for x in (BEFORE, put_authority.TABLE, TABLE, applications.TABLE)
+        for x in (BEFORE, put_authority.TABLE, ORDERED_WORDS, applications.TABLE)
     ]
     return [*views, *_DERIVED]
 
 
-def _filled(table: Table) -> str:
-    """Rows with MQ's defaults in place of nulls."""
+def _select_with_defaults(table: Table) -> str:
+    """Return the SQL for a table's rows with MQ's defaults in place of nulls."""
     defaults = DEFAULTS.get(table.name, {})
     columns = [
-        f"COALESCE({x.name}, {_literal(defaults[x.name])}) AS {x.name}"
+        f"COALESCE({x.name}, {_sql_literal(defaults[x.name])}) AS {x.name}"
         if x.name in defaults
         else f"COALESCE(`{x.name}`, '') AS `{x.name}`"
         if x.type == "string" and x.name not in (c.SOURCE, c.QMTYPE)
@@ -403,8 +375,8 @@ def _filled(table: Table) -> str:
     return f"SELECT {', '.join(columns)} FROM {RAW.format(table.name)}"  # noqa: S608  (our names)
 
 
-def _settled(table: Table) -> str:
-    """One row per object."""
+def _select_one_row_per_object(table: Table) -> str:
+    """Return the SQL for each object's definition, or else its owner's or another's view of it."""
     names = [x.name for x in table.columns if x.name not in (c.OBSERVER, c.SNAPSHOT_ID)]
     keys = [x for x in table.keys if x in names]
     columns = ", ".join(names)
@@ -416,7 +388,7 @@ def _settled(table: Table) -> str:
     )
 
 
-def _literal(value: bool | float | str) -> str:  # noqa: FBT001  (a default's value)
+def _sql_literal(value: bool | float | str) -> str:  # noqa: FBT001  (a default's value)
     if isinstance(value, bool):
         return str(value).upper()
     return f"'{value}'" if isinstance(value, str) else str(value)
@@ -442,8 +414,8 @@ _DERIVED: Final = (
         "queue_managers_as_seen UNION SELECT uniform_cluster FROM application_status)",
     ),
     SqlView(
-        # Members of a cluster, by their own definitions, that a full repository does not show in
-        # a view that is whole.
+        # Queue managers that define themselves as members of a cluster, but are missing from a
+        # full repository's complete view.
         "unseen_members",
         "SELECT r.qmgr AS observer, m.qmgr, m.cluster FROM repositories r "
         "JOIN views w ON w.observer = r.qmgr AND w.`table` = 'cluster_channels' AND w.whole "
@@ -456,8 +428,8 @@ _DERIVED: Final = (
         "WHERE k.qmgr IS NULL",
     ),
     SqlView(
-        # Queue managers whose own channels' definitions were read, in a snapshot where manual
-        # CLUSSDRs were: only of these something that is absent is known to be absent.
+        # Queue managers whose channel definitions were ingested, if the snapshot has any manual
+        # CLUSSDR. Only for these does a missing channel mean that it does not exist.
         "defined",
         "SELECT DISTINCT qmgr FROM queue_managers_as_seen WHERE observer = '*' "  # noqa: S608
         "AND EXISTS (SELECT 1 FROM cluster_senders) AND qmgr IN (SELECT qmgr FROM cluster_senders "
@@ -475,7 +447,7 @@ _DERIVED: Final = (
     ),
     SqlView(
         # The first ten addresses of each CONNAME; without a port it is 1414, and case does not
-        # count. SQLite cannot split: commas become so many blanks that each has a place of its own.
+        # count. SQLite cannot split, so each comma is padded to put addresses at fixed offsets.
         "addresses",
         "SELECT DISTINCT conname, address FROM (SELECT conname, TRIM(SUBSTR(REPLACE("  # noqa: S608
         f"REPLACE(REPLACE(LOWER(conname), ' ', ''), '(1414)', ''), ',', '{' ' * _WIDTH}'), "
@@ -498,13 +470,13 @@ INDEXES: Final = {
     "message_channels": ("qmgr, xmitq",),
     "actions": ("action",),
     put_authority.TABLE: ("qmgr, entity",),
-    TABLE: ("object_name",),
+    ORDERED_WORDS: ("object_name",),
     "members": ("cluster, qmgr", "qmgr, cluster"),
     "instances": ("queue, cluster",),
     "addresses": ("conname, address",),
 }
-"""What rules join on; without them SQLite would make an index for each row it looks at."""
+"""The columns that rules join on. Without them, SQLite would build an index for each row."""
 TABLE_KEYS: Final = {
     x.name: tuple(k for k in (x.keys or x.names) if k != c.SNAPSHOT_ID) for x in TABLES.values()
 }
-"""What tells a row of a table from the others of a snapshot."""
+"""The columns that identify a row of each table within a snapshot."""

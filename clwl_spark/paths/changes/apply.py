@@ -1,4 +1,10 @@
-"""Apply a change to a snapshot in memory."""
+"""Apply a change to a snapshot in memory. The result is what ingesting the change would give.
+
+Full repositories forward an owner's change at once to every member that has asked for the object's
+name. So the rows of other queue managers' cluster caches (their views) follow the definitions.
+
+Source: SEMANTICS P1, S2; Hughson's deck.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -65,100 +71,82 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import CHANNEL_STATUS, DEFINITIONS, QUEUE_STATUS, TABLES
 from clwl_spark.tables import columns as c
 
-# MERGED null_defaults:
-# Nulls of rows that other programs wrote, which a change is not about: MQ's defaults stay so.
-#
-# Ingest gives what a display of own objects leaves open the definition's value; a row that is null
-# where its definition tells a value was not made so. And what a definition leaves open, views may
-# tell; a definition that nobody read from a text leaves nothing open.
-#
-# Source: SEMANTICS P1, S2.
-
-
 Tables = Mapping[str, DataFrame]
 
 
 def with_defaults_filled(tables: Tables) -> Tables:
-    """The tables with such nulls, with the defaults in their place; most snapshots have none.
+    """Replace the nulls that ingest would have filled with MQ's defaults, and return those tables.
 
-    Args:
-        tables: of one snapshot.
+    Only other programs write such rows, so the result is usually empty. Ingest completes a queue
+    manager's DISPLAY of its own objects from their definitions, and definitions from views.
+    Applying a change would do the same to these nulls, which must keep meaning the default.
 
     Grain: one row per row of the table.
     """
-    beside = {x: _beside_definitions(x, tables[x]) for x in TABLES_DISPLAYED}
+    beside = {x: _displays_with_definitions(x, tables[x]) for x in TABLES_DISPLAYED}
     probes = [
         rows.select(F.lit(x).alias(c.TABLE)).limit(1)
         for x in TABLES_DISPLAYED
         for rows in (
-            beside[x].where(reduce(or_, map(_is_told, DEFAULTS[x]))),
-            _seen_definitions(x, tables[x]),
+            beside[x].where(reduce(or_, map(_is_missing_from_display, DEFAULTS[x]))),
+            _sourceless_definitions_with_views(x, tables[x]),
         )
     ]
     names = {row[c.TABLE] for row in reduce(DataFrame.unionAll, probes).collect()}
-    return {
-        x: checkpoint(_with_defaults__from_null_defaults(x, tables[x], beside[x]))
-        for x in sorted(names)
-    }
+    return {x: checkpoint(_fill_defaults(x, tables[x], beside[x])) for x in sorted(names)}
 
 
-def _beside_definitions(table: str, rows: DataFrame) -> DataFrame:
-    """What is displayed of own objects, beside the definitions' values; null where there is none.
+def _displays_with_definitions(table: str, rows: DataFrame) -> DataFrame:
+    """Join a queue manager's DISPLAY rows of its own objects to their definitions' values.
 
-    Grain: one row per such row.
+    Grain: one row per such DISPLAY row.
     """
     keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
-    attributes = (F.col(x).alias(_defined(x)) for x in DEFAULTS[table])
+    attributes = (F.col(x).alias(_definition_column(x)) for x in DEFAULTS[table])
     defined = rows.where(F.col(c.OBSERVER) == EVERYBODY).select(*keys, *attributes)
-    return rows.where(_is_own()).join(defined, keys, "left")
+    return rows.where(_is_own_display()).join(defined, keys, "left")
 
 
-def _seen_definitions(table: str, rows: DataFrame) -> DataFrame:
-    """Definitions that nobody read, with a null, of which there is a view.
-
-    Grain: one row per such definition.
-    """
+def _sourceless_definitions_with_views(table: str, rows: DataFrame) -> DataFrame:
+    """Return the definitions without a source file that have a null, and that a view shows too."""
     keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
-    views = rows.where((F.col(c.OBSERVER) != EVERYBODY) & ~_is_own()).select(*keys)
+    views = rows.where((F.col(c.OBSERVER) != EVERYBODY) & ~_is_own_display()).select(*keys)
     has_null = reduce(or_, (F.col(x).isNull() for x in DEFAULTS[table]))
-    return rows.where(_is_unread() & has_null).join(views, keys, "left_semi")
+    return rows.where(_is_sourceless_definition() & has_null).join(views, keys, "left_semi")
 
 
-def _with_defaults__from_null_defaults(table: str, rows: DataFrame, beside: DataFrame) -> DataFrame:
-    """A table in which such a null is the default."""
+def _fill_defaults(table: str, rows: DataFrame, displays: DataFrame) -> DataFrame:
+    """Return a table with MQ's defaults in the nulls that `with_defaults_filled` describes."""
     defaults = {x: F.lit(default) for x, default in DEFAULTS[table].items()}
-    of_own = {x: F.when(_is_told(x), y).otherwise(F.col(x)) for x, y in defaults.items()}
-    unread = {
-        x: F.when(_is_unread(), F.coalesce(x, y)).otherwise(F.col(x)) for x, y in defaults.items()
+    in_displays = {
+        x: F.when(_is_missing_from_display(x), y).otherwise(F.col(x)) for x, y in defaults.items()
     }
-    own = beside.withColumns(of_own).select(*rows.columns)
-    return rows.where(~_is_own()).withColumns(unread).unionAll(own)
+    sourceless = {
+        x: F.when(_is_sourceless_definition(), F.coalesce(x, y)).otherwise(F.col(x))
+        for x, y in defaults.items()
+    }
+    displayed = displays.withColumns(in_displays).select(*rows.columns)
+    return rows.where(~_is_own_display()).withColumns(sourceless).unionAll(displayed)
 
 
-def _is_told(column: str) -> Column:
-    """Whether a definition tells a value, and the display does not have it."""
-    return F.col(column).isNull() & F.col(_defined(column)).isNotNull()
+def _is_missing_from_display(column: str) -> Column:
+    """True where the definition sets the attribute but the DISPLAY row is null."""
+    return F.col(column).isNull() & F.col(_definition_column(column)).isNotNull()
 
 
-def _is_unread() -> Column:
-    """Whether a row is a definition that nobody read from a text."""
+def _is_sourceless_definition() -> Column:
+    """True for a definition that was not ingested from a file."""
     return (F.col(c.OBSERVER) == EVERYBODY) & F.col(c.SOURCE).isNull()
 
 
-def _is_own() -> Column:
+def _is_own_display() -> Column:
+    """True where a queue manager displays one of its own objects."""
     return F.col(c.OBSERVER) == F.col(c.QMGR)
 
 
-def _defined(column: str) -> str:
+def _definition_column(column: str) -> str:
+    """Return the name of the column with the definition's value of an attribute."""
     return f"_defined_{column}"
-
-
-# MERGED repository_updates:
-# Pass a change on to the queue managers that have their own view of the cluster.
-#
-# Full repositories forward an owner's change at once (Hughson's deck) to every member that has
-# asked
-# for the object's name. The rows of these views therefore follow the definitions.
 
 
 _CHANNELS: Final = "cluster_channels"
@@ -188,19 +176,20 @@ def with_current_views(
     and senders keep their entries for a deleted queue.
 
     Args:
-        before: the earlier snapshot.
-        after: the later one.
         stated: both sides' definitions by table, if a missing one is known to be deleted.
             Otherwise it is deleted only if its owner was captured completely.
     """
     network, hosts = Network(after), set[str]()
     for table in tables_with_views(after):
         comparison, rows = effective_values(table), []
-        old, new = [x[table] for x in stated] or [_stated(x, table) for x in (before, after)]
+        old, new = [x[table] for x in stated] or [
+            _owner_definitions(x, table) for x in (before, after)
+        ]
         pairs = {
-            _key(table, row): (was, now)
+            _object_key(table, row): (was, now)
             for was, now in comparison.pairs(old, new)
-            if (row := was or now) and (now or stated or _has_all(network, table, row[c.QMGR]))
+            if (row := was or now)
+            and (now or stated or _has_all_objects(network, table, row[c.QMGR]))
         }
         owners = {x[c.QMGR] for pair in pairs.values() for x in pair if x}
         hosts |= owners
@@ -209,20 +198,21 @@ def with_current_views(
             return among(col(c.QMGR), owners) & ~_is_view(col)
 
         for row in after.select(table, owned).to_pylist():
-            was, now = pairs.get(_key(table, row), (row, row))
+            was, now = pairs.get(_object_key(table, row), (row, row))
             if now:
                 rows.append(row | {x: now[x] for x in comparison.differing(was or now, now)})
         after = after.replacing(table, owned, rows) if owners else after
     return passed_on(before, after, hosts) if hosts else after
 
 
-def _stated(snapshot: Snapshot, table: str) -> pa.Table:
+def _owner_definitions(snapshot: Snapshot, table: str) -> pa.Table:
     """Return the definitions that come from their owners, and not from a full repository."""
     rows = snapshot.select(table, lambda col: col(c.OBSERVER) == EVERYBODY)
     return rows.filter(pc.invert(pc.ends_with(rows[c.SOURCE].fill_null(""), SHOWS_IT)))
 
 
-def _has_all(network: Network, table: str, qmgr: str) -> bool:
+def _has_all_objects(network: Network, table: str, qmgr: str) -> bool:
+    """Return whether the snapshot has all of a queue manager's objects of one table."""
     if table == "queues":
         return network.has_all_queues(qmgr)
     subject = "CHANNEL" if table == _CHANNELS else "TOPIC"
@@ -230,12 +220,12 @@ def _has_all(network: Network, table: str, qmgr: str) -> bool:
 
 
 def passed_on(before: Snapshot, after: Snapshot, hosts: set[str] | None = None) -> Snapshot:
-    """Return `after` with the views of other queue managers updated, or only those of `hosts`."""
-    tables = [x for x in _VIEWED if _viewers(before, x) or (hosts and _viewers(after, x))]
+    """Return `after` with changed objects, or those of `hosts`, updated in others' views."""
+    tables = [x for x in _VIEWED if _observers(before, x) or (hosts and _observers(after, x))]
     if not tables:
         return after
-    members = _members(after)
-    joined = members.keys() - _members(before).keys()
+    members = _cluster_members(after)
+    joined = members.keys() - _cluster_members(before).keys()
     clusters = {cluster for _, cluster in joined}
     updated = after
     for table in tables:
@@ -251,18 +241,18 @@ def passed_on(before: Snapshot, after: Snapshot, hosts: set[str] | None = None) 
             return among(col(c.QMGR), owners)
 
         rows = after.select(table, owned).to_pylist()
-        old = _definitions(table, before.select(table, owned).to_pylist())
-        new = _definitions(table, rows)
-        views = {(x[c.OBSERVER], _key(table, x)) for x in rows}
-        rows = [*_followed(table, rows, old, new)]
+        old = _definitions_by_key(table, before.select(table, owned).to_pylist())
+        new = _definitions_by_key(table, rows)
+        views = {(x[c.OBSERVER], _object_key(table, x)) for x in rows}
+        rows = [*_update_view_rows(table, rows, old, new)]
         if table in _ASKED_FOR:
-            news = _news(table, after if hosts else before, (old, new), members, joined)
-            rows += [x for x in news if (x[c.OBSERVER], _key(table, x)) not in views]
+            news = _new_view_rows(table, after if hosts else before, (old, new), members, joined)
+            rows += [x for x in news if (x[c.OBSERVER], _object_key(table, x)) not in views]
         updated = updated.replacing(table, owned, rows)
     return updated
 
 
-def _followed(
+def _update_view_rows(
     table: str, rows: list[Row], old: dict[_Key, Row], new: dict[_Key, Row]
 ) -> Iterator[Row]:
     """Yield the rows, with views of changed objects updated and views of deleted ones dropped."""
@@ -270,7 +260,7 @@ def _followed(
         x for x in TABLES[table].names if x not in (*TABLES[table].keys, c.SOURCE, c.ALTERED)
     ]
     for row in rows:
-        key = _key(table, row)
+        key = _object_key(table, row)
         if row[c.OBSERVER] in (EVERYBODY, row[c.QMGR]) or key not in old:
             yield row
         elif key in new:
@@ -280,22 +270,22 @@ def _followed(
             yield row | {x: new[key][x] for x in stated} | changed if changed else row
 
 
-def _news(
+def _new_view_rows(
     table: str,
     before: Snapshot,
     definitions: tuple[dict[_Key, Row], dict[_Key, Row]],
     members: _Members,
     joined: set[tuple[str, str]],
 ) -> Iterator[Row]:
-    """Yield view rows for full repositories, and for members that have asked for the name.
+    """Yield new cache entries for full repositories, and for members that have asked for the name.
 
-    An object is news if it did not exist, or if its owner or the viewer has just joined.
+    An object needs one if it did not exist, or if its owner or the observer has just joined.
     """
     (old, new), asked_for = definitions, _ASKED_FOR[table]
-    viewers = defaultdict(list)
+    observers = defaultdict(list)
     for (qmgr, cluster), is_full in members.items():
-        if qmgr in _viewers(before, table):
-            viewers[cluster].append((qmgr, is_full))
+        if qmgr in _observers(before, table):
+            observers[cluster].append((qmgr, is_full))
     asked = set()
     if asked_for is not None:
         names = {x[asked_for] for x in new.values()}
@@ -308,19 +298,20 @@ def _news(
     for key, row in new.items():
         cluster = row[c.CLUSTER]
         is_new = key not in old or (row[c.QMGR], cluster) in joined
-        for viewer, is_full in viewers[cluster]:
-            wants = is_full or asked_for is None or (viewer, row[asked_for]) in asked
-            if wants and viewer != row[c.QMGR] and (is_new or (viewer, cluster) in joined):
-                yield {**row, c.OBSERVER: viewer}
+        for observer, is_full in observers[cluster]:
+            wants = is_full or asked_for is None or (observer, row[asked_for]) in asked
+            if wants and observer != row[c.QMGR] and (is_new or (observer, cluster) in joined):
+                yield {**row, c.OBSERVER: observer}
 
 
-def _definitions(table: str, rows: list[Row]) -> dict[_Key, Row]:
+def _definitions_by_key(table: str, rows: list[Row]) -> dict[_Key, Row]:
     """Return objects as they are defined, or else as their owner displays them."""
-    displayed = {_key(table, x): x for x in rows if x[c.OBSERVER] == x[c.QMGR]}
-    return displayed | {_key(table, x): x for x in rows if x[c.OBSERVER] == EVERYBODY}
+    displayed = {_object_key(table, x): x for x in rows if x[c.OBSERVER] == x[c.QMGR]}
+    return displayed | {_object_key(table, x): x for x in rows if x[c.OBSERVER] == EVERYBODY}
 
 
-def _members(snapshot: Snapshot) -> _Members:
+def _cluster_members(snapshot: Snapshot) -> _Members:
+    """Map each (queue manager, cluster) to whether it is a full repository of that cluster."""
     members: _Members = {}
     columns = (c.QMGR, c.CLUSTER, c.QMTYPE)
     for qmgr, cluster, qmtype in snapshot.distinct(_CHANNELS, columns, lambda col: ~_is_view(col)):
@@ -329,26 +320,24 @@ def _members(snapshot: Snapshot) -> _Members:
     return members
 
 
-def _viewers(snapshot: Snapshot, table: str) -> set[str]:
+def _observers(snapshot: Snapshot, table: str) -> set[str]:
     """Return the queue managers that have their own view of other members' objects."""
     key = ("viewers", table)
     return snapshot.memo.get(key, lambda: snapshot.names(table, c.OBSERVER, _is_view))
 
 
 def _is_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+    """True for a row that one queue manager's cluster cache has about another's object."""
     return (col(c.OBSERVER) != EVERYBODY) & (col(c.OBSERVER) != col(c.QMGR))
 
 
-def _key(table: str, row: Row) -> _Key:
+def _object_key(table: str, row: Row) -> _Key:
+    """Return a row's key without its snapshot and observer."""
     return tuple(row[x] for x in TABLES[table].keys if x not in (c.SNAPSHOT_ID, c.OBSERVER))
 
 
-# MERGED changed_tables:
-# Apply a change to a snapshot in memory. The result is what ingesting the change would give.
-
-
-_SHOWN: Final = 3
-_NAMED: Final = {
+_MAX_REJECTS_LISTED: Final = 3
+_KIND_AND_NAME_COLUMN: Final = {
     "cluster_channels": ("channel", c.CHANNEL),
     "queues": ("queue", c.QUEUE),
     "topics": ("topic", c.TOPIC),
@@ -365,10 +354,7 @@ _OnRejects = Callable[[Sequence[Reject]], None]
 class Sides:
     """A snapshot before and after a change.
 
-    Attributes:
-        original: the snapshot as it is.
-        changed: the snapshot after the change.
-        commands: queue manager -> the MQSC that makes the change there, apart from scripts.
+    `commands` has, by queue manager, the MQSC that makes the change there, apart from scripts.
     """
 
     original: Snapshot
@@ -400,13 +386,9 @@ def changed_by_words(
     qmgrs: Mapping[str, str] | None = None,
     acts: bool = False,
 ) -> Sides:
-    """Apply scripts and then commands to a snapshot.
+    """Apply MQSC scripts and then parsed changes, in order, to a snapshot.
 
     Args:
-        lake: where the snapshot is.
-        snapshot_id: the snapshot.
-        changes: in order.
-        scripts: MQSC files.
         qmgrs: by file name, the queue manager of a script that does not name one.
         acts: there are commands, such as STOP LISTENER, that need not change any row.
 
@@ -423,12 +405,13 @@ def changed_by_words(
     readings = (
         read_here(replace(definitions_in(scripts), parse=parse), ignore_progress) if scripts else []
     )
-    changes = [_of_client_channel(original, x) or x for x in changes]
-    sides = _sides(original, readings, changes, _refuse)
-    return sides if acts or any(isinstance(x, OtherCommand) for x in changes) else _checked(sides)
+    changes = [_as_svrconn_command(original, x) or x for x in changes]
+    sides = _apply_scripts_and_changes(original, readings, changes, _fail_on_rejects)
+    may_change_no_row = acts or any(isinstance(x, OtherCommand) for x in changes)
+    return sides if may_change_no_row else _require_an_effect(sides)
 
 
-def _of_client_channel(snapshot: Snapshot, change: Change) -> OtherCommand | None:
+def _as_svrconn_command(snapshot: Snapshot, change: Change) -> OtherCommand | None:
     """Return the STOP or START of a SVRCONN, whose status no table holds, as a plain command."""
     if isinstance(change, ChannelState):
         rows = snapshot.lookup(DEFINITIONS, c.OBJECT, [change.channel])
@@ -442,30 +425,31 @@ def apply_readings(
 ) -> tuple[Snapshot, list[Reject]]:
     """Apply scripts as far as MQ would, and also return the commands that it would reject."""
     rejects: list[Reject] = []
-    return _sides(snapshot, readings, (), rejects.extend).changed, rejects
+    return _apply_scripts_and_changes(snapshot, readings, (), rejects.extend).changed, rejects
 
 
-def _sides(
+def _apply_scripts_and_changes(
     original: Snapshot,
     scripts: Sequence[FileReading],
     changes: Sequence[Change],
     on_rejects: _OnRejects,
 ) -> Sides:
-    start, states = _with_defaults(original), [*channel_states(scripts)]
+    """Apply scripts, their channel commands and then changes, and return both snapshots."""
+    start, states = _snapshot_with_defaults(original), [*channel_states(scripts)]
     # Commands come after the scripts. Ingested together with them, they would contradict them.
-    base = _ingested(start, scripts, on_rejects) if scripts else start
+    base = _ingest_readings(start, scripts, on_rejects) if scripts else start
     if not states and not changes:
         return Sides(original, passed_on(start, base))
-    outline = _outline_for(base, [*states, *changes])
+    outline = _outline_with_new_channels(base, [*states, *changes])
     texts = texts_of([*(x for x in states if is_known(x, outline)), *changes], outline)
-    changed = operated(passed_on(start, _applied(base, texts)), texts.operations)
+    changed = operated(passed_on(start, _apply_change_texts(base, texts)), texts.operations)
     return Sides(
         original, _with_consumers(changed, texts.consumers).ending(texts.down), texts.commands
     )
 
 
 def changed_to(lake: TableSource, snapshot_id: str, other_id: str) -> Sides:
-    """Take two snapshots as the sides of a change.
+    """Return two stored snapshots as the before and after of a change.
 
     Raises:
         NothingHitError: they are the same snapshot, or have the same content.
@@ -477,7 +461,7 @@ def changed_to(lake: TableSource, snapshot_id: str, other_id: str) -> Sides:
         )
     original = Snapshot.of(lake, snapshot_id)
     other = Snapshot.of(original.source, other_id)
-    return _checked(Sides(original, with_current_views(original, other)))
+    return _require_an_effect(Sides(original, with_current_views(original, other)))
 
 
 def tables_of(lake: TableSource, snapshot_id: str) -> Tables:
@@ -485,7 +469,7 @@ def tables_of(lake: TableSource, snapshot_id: str) -> Tables:
     return {name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id]) for name in STATE}
 
 
-def _with_defaults(snapshot: Snapshot) -> Snapshot:
+def _snapshot_with_defaults(snapshot: Snapshot) -> Snapshot:
     """Fill in the nulls that applying a change would otherwise give other values."""
 
     def tables() -> dict[str, pa.Table]:
@@ -499,10 +483,10 @@ def _with_defaults(snapshot: Snapshot) -> Snapshot:
     return snapshot
 
 
-def _ingested(
+def _ingest_readings(
     snapshot: Snapshot, readings: Sequence[FileReading], on_rejects: _OnRejects
 ) -> Snapshot:
-    """Apply any files, with all steps of `clwl ingest --base`."""
+    """Apply parsed files to a snapshot, with all the steps of `clwl ingest --base`."""
     qmgrs = {name for x in readings for name in x.qmgrs}
     # What a full repository displays can change the definitions of other queue managers.
     scope = {x: every_row if x in TABLES_DISPLAYED else _owned_by(x, qmgrs) for x in CONTENT}
@@ -515,12 +499,12 @@ def _ingested(
     return snapshot
 
 
-def _applied(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
-    """Apply commands with ingest's `settle`, which needs no query and takes milliseconds."""
+def _apply_change_texts(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
+    """Apply generated MQSC with ingest's merge step, which takes milliseconds and no query."""
     if not texts.of_qmgr:
         return snapshot
     sources = Sources((), "what-if", text="".join(texts.of_qmgr.values()).encode())
-    states = _states(sources)
+    states = _read_states_by_qmgr(sources)
     # Stopping a channel has a text for every sender; these need only that channel's status.
     scope = {x: _owned_by(x, texts.defining) for x in CONTENT if texts.defining}
     scope[_STATUS] = lambda col: (
@@ -538,14 +522,14 @@ def _applied(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
     neighbours = Neighbours.of(
         {"topics": snapshot.select("topics", every_row)} if texts.defining else {}, ()
     )
-    for qmgr, own in states.items():
-        settled = settle(qmgr, own, earlier[qmgr], neighbours, merging=False)
+    for qmgr, qmgr_states in states.items():
+        settled = settle(qmgr, qmgr_states, earlier[qmgr], neighbours, merging=False)
         rejects += settled.rejects
         for key, row in settled.rows.items():
             after[key[0]][key] = row
-    _refuse(rejects)
+    _fail_on_rejects(rejects)
     if _needs_repositories(snapshot, before["cluster_channels"], after["cluster_channels"]):
-        return _ingested(snapshot, read_here(sources, ignore_progress), _refuse)
+        return _ingest_readings(snapshot, read_here(sources, ignore_progress), _fail_on_rejects)
     for table, condition in scope.items():
         if after[table] != before[table]:
             rows = _with_displays_filled(table, after[table])
@@ -553,10 +537,11 @@ def _applied(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
     return snapshot
 
 
-def _states(sources: Sources) -> dict[str, list[TextState]]:
+def _read_states_by_qmgr(sources: Sources) -> dict[str, list[TextState]]:
+    """Parse MQSC text, fail on any rejected record, and group the result by queue manager."""
     states: dict[str, list[TextState]] = defaultdict(list)
     for reading in read_here(sources, ignore_progress):
-        _refuse(reading.rejects)
+        _fail_on_rejects(reading.rejects)
         for state in reading.states:
             states[state.qmgr].append(state)
     return states
@@ -565,7 +550,7 @@ def _states(sources: Sources) -> dict[str, list[TextState]]:
 def _needs_repositories(
     snapshot: Snapshot, before: Mapping[Any, Row], after: Mapping[Any, Row]
 ) -> bool:
-    """Whether a channel is redefined, so that ingest may take its SUSPEND state from a view."""
+    """Return whether a CLUSRCVR is redefined, so that ingest may take SUSPEND from a view."""
     is_redefined = any(
         row.get(c.SUSPENDED) is None and (key not in before or before[key][c.SUSPENDED] is not None)
         for key, row in after.items()
@@ -591,8 +576,8 @@ def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]
     def condition(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
         return among(col(c.QUEUE), queues)
 
-    known = snapshot.select(QUEUE_STATUS.name, condition).to_pylist()
-    rows = {(x[c.QMGR], x[c.QUEUE]): x for x in known}
+    existing = snapshot.select(QUEUE_STATUS.name, condition).to_pylist()
+    rows = {(x[c.QMGR], x[c.QUEUE]): x for x in existing}
     for (qmgr, queue), count in consumers.items():
         row = rows.get((qmgr, queue), {c.QMGR: qmgr, c.QUEUE: queue})
         rows[qmgr, queue] = {**row, c.IPPROCS: count}
@@ -600,7 +585,7 @@ def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]
 
 
 def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
-    """Select the rows that come from these queue managers' files, as `row_owners.owner` does."""
+    """Return the condition for the rows that come from these queue managers' files."""
     columns = [x for x in (c.OBSERVER, c.QMGR) if x in TABLES[table].names]
     if len(columns) == 1:
         return lambda col: among(col(columns[0]), qmgrs)
@@ -609,15 +594,17 @@ def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
     )
 
 
-def _refuse(rejects: Sequence[Reject]) -> None:
+def _fail_on_rejects(rejects: Sequence[Reject]) -> None:
     if rejects:
-        reasons = "; ".join(f"{x.text.strip() or x.file}: {x.reason}" for x in rejects[:_SHOWN])
+        reasons = "; ".join(
+            f"{x.text.strip() or x.file}: {x.reason}" for x in rejects[:_MAX_REJECTS_LISTED]
+        )
         raise InputError(
             f"part of the change cannot be applied: {reasons}. Correct the MQSC and run it again"
         )
 
 
-def _outline_for(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
+def _outline_with_new_channels(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
     """Outline the snapshot, including the channels that some of the changes define."""
     outline = _outline(snapshot, changes)
     defining = [x for x in changes if isinstance(x, DefinitionChange)]
@@ -625,13 +612,13 @@ def _outline_for(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutli
         x.command.kind in ("channel", "namelist") for x in defining
     ):
         return outline
-    later = _applied(snapshot, texts_of(defining, outline))
+    later = _apply_change_texts(snapshot, texts_of(defining, outline))
     return outline.with_channels_of(_outline(later, changes))
 
 
 def _outline(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
     """Outline a snapshot, with the status of only those channels and queues that changes name."""
-    outline = snapshot.memo.get("outline", lambda: _objects(snapshot))
+    outline = snapshot.memo.get("outline", lambda: _outline_objects(snapshot))
     channels = {x.channel for x in changes if isinstance(x, ChannelState)}
     if down := {x.qmgr for x in changes if isinstance(x, QmgrDown | QmgrUp)}:
         channels |= snapshot.names(
@@ -651,13 +638,14 @@ def _outline(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
         outline,
         senders=senders,
         receiving={key: frozenset(names) for key, names in receiving.items()},
-        instances=_instances(snapshot, queues) if queues else {},
+        instances=_local_instances(snapshot, queues) if queues else {},
     )
 
 
-def _objects(snapshot: Snapshot) -> SnapshotOutline:
+def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
+    """List a snapshot's queue managers, object owners, clusters and message channels."""
     owners: dict[tuple[str, str], set[str]] = defaultdict(set)
-    for table, (kind, column) in _NAMED.items():
+    for table, (kind, column) in _KIND_AND_NAME_COLUMN.items():
         for qmgr, name in snapshot.distinct(table, (c.QMGR, column)):
             owners[kind, name].add(qmgr)
     clusters: dict[str, set[str]] = defaultdict(set)
@@ -677,7 +665,7 @@ def _objects(snapshot: Snapshot) -> SnapshotOutline:
     )
 
 
-def _instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, str], Instance]:
+def _local_instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, str], Instance]:
     """Return the local queues of these names, by (queue manager, queue)."""
 
     def named(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
@@ -696,7 +684,7 @@ def _instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, str], In
     }
 
 
-def _checked(sides: Sides) -> Sides:
+def _require_an_effect(sides: Sides) -> Sides:
     """Reject a change that changes nothing."""
     rows = changed_rows(sides.original, sides.changed, (*COMPARED, DEFINITIONS.name))
     if sides.down or not all(_is_fluctuation(x, sides.changed) for x in rows):

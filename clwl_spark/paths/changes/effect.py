@@ -1,6 +1,13 @@
-"""The effect of a change on flows, and on senders that no flow shows."""
+"""The effect of a change on flows, and on senders that no flow shows, such as clients.
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+>>> effect = Effect(Paths(open_network(lake, old_id), rules), open_network(lake, new_id))
+>>> effect.comparison()  # of every put that the change can affect
+>>> effect.comparison({Put("QM1", "ORDERS"): 100})  # of known traffic
+
+Source: SEMANTICS 11.
+"""
+
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
@@ -22,14 +29,6 @@ from clwl_spark.snapshots.comparison import STATE
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS, TOPOLOGY_TABLES
 from clwl_spark.tables import columns as c
 
-# MERGED effect:
-# The effect of a change: the flows of two snapshots, compared.
-#
-# >>> effect = Effect(Paths(network_of(lake, old_id), ladder), network_of(lake, new_id))
-# >>> effect.comparison()  # of every put that the change can affect
-# >>> effect.comparison({Place("QM1", "ORDERS"): 100})  # of known traffic
-
-
 READ_BY_PATHS: Final = (
     *TOPOLOGY_TABLES,
     "cluster_senders",
@@ -40,7 +39,7 @@ READ_BY_PATHS: Final = (
     "listeners",
     "authorities",
 )
-_UNREAD: Final = frozenset({c.BACKLOG, c.OPPROCS})
+_UNUSED_COLUMNS: Final = frozenset({c.BACKLOG, c.OPPROCS})
 
 
 @dataclass(frozen=True)
@@ -57,14 +56,18 @@ class Effect:
 
     @cached_property
     def differences(self) -> list[ChangedRow]:
-        """The rows that differ."""
+        """The rows of configuration and status that the change adds, removes or alters."""
         tables = dict.fromkeys((*STATE, *READ_BY_PATHS))
         return [*changed_rows(self.before.network.snapshot, self.changed.snapshot, tables)]
 
     @cached_property
     def rows(self) -> list[ChangedRow]:
-        """The differences in something that the path engine reads."""
-        rows = (x for x in self.differences if x.table in READ_BY_PATHS and _differs(x, _UNREAD))
+        """The changed rows that the path engine reads."""
+        rows = (
+            x
+            for x in self.differences
+            if x.table in READ_BY_PATHS and _differs_except(x, _UNUSED_COLUMNS)
+        )
         others = changed_rows(self.before.network.snapshot, self.changed.snapshot, ["definitions"])
         return [*rows, *(x for x in others if is_read_differently(x.before, x.after))]
 
@@ -80,7 +83,7 @@ class Effect:
     @cached_property
     def after(self) -> Paths:
         """The paths after the change."""
-        shortcut = None if self._has_exit else self._kept_plans
+        shortcut = None if self._has_exit else self._reusable_plans
         is_other = any(
             x.table in ("topics", "subscriptions", "cluster_channels") for x in self.rows
         )
@@ -96,10 +99,10 @@ class Effect:
                 traffic that shows such puts, they make every stopped channel look harmful.
         """
         sides = (self.before.network, self.changed)
-        named = {""}.union(*(x.snapshot.names("queues", c.QUEUE) for x in sides))
+        queue_names = {""}.union(*(x.snapshot.names("queues", c.QUEUE) for x in sides))
 
         def select(kind: str, name: str, qmgr: str, senders: Iterable[str]) -> Iterable[str]:
-            if not members and qmgr not in named:
+            if not members and qmgr not in queue_names:
                 return ()
             return senders if self._has_exit else self.scope.senders_to(kind, name, qmgr, senders)
 
@@ -113,11 +116,11 @@ class Effect:
         all_matter: bool = False,
         known: Mapping[Put, Flow] | None = None,
     ) -> Comparison:
-        """Compare the flows of some puts.
+        """Compare the flows of some puts before and after the change.
 
         Args:
             messages: by put. The default is one for each of `possible_puts`.
-            all_matter: as in `Comparison`.
+            all_matter: as in `FlowComparison`.
             known: their flows before the change, if the caller has them.
         """
         counts = dict.fromkeys(self.possible_puts(), 1.0) if messages is None else messages
@@ -125,8 +128,8 @@ class Effect:
         affected = [x for x in counts if self.affects(x) and x.qmgr not in down]
         if not self._has_exit:
             # Most hops remain, so one planning pass usually covers the whole paths.
-            places = {x.hop.place for put in affected for x in old[put].steps}
-            self.after.plans_of([x.request(self.changed.snapshot_id) for x in places])
+            hop_puts = {x.hop.place for put in affected for x in old[put].steps}
+            self.after.plans_of([x.request(self.changed.snapshot_id) for x in hop_puts])
         new = self.after.flows(affected)
         new |= {x: not_put(x) for x in counts if x.qmgr in down}
         changes = [
@@ -148,34 +151,32 @@ class Effect:
         return any(x.is_unknown and x.queue in self._changed_queues for x in flow.endings)
 
     @cached_property
-    def _replanned(self) -> Scope:
+    def _replan_scope(self) -> Scope:
+        """The puts whose plans can differ, and not only their delivery."""
         rows = [x for x in self.rows if x.table in TOPOLOGY_TABLES]
-        rows = [x for x in rows if _differs(x, columns_of(x.table, Role.DELIVERY))]
+        rows = [x for x in rows if _differs_except(x, columns_of(x.table, Role.DELIVERY))]
         is_all = len(rows) == len(self.rows)
         return self.scope if is_all else scope_of(rows, self.before.network, self.changed)
 
-    def _kept_plans(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
+    def _reusable_plans(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
+        """Return the plans from before the change that it cannot have altered."""
         name, plans = self.before.network.snapshot_id, self.before.plans
         return {
-            x: plan if x.snapshot_id == name else _for_request(plan, x)
+            x: plan if x.snapshot_id == name else _relabel_plan(plan, x)
             for x in requests
-            if (plan := plans.get(x._replace(snapshot_id=name))) and x not in self._replanned
+            if (plan := plans.get(x._replace(snapshot_id=name))) and x not in self._replan_scope
         }
 
 
-def _differs(row: ChangedRow, ignored: Collection[str]) -> bool:
+def _differs_except(row: ChangedRow, ignored: Collection[str]) -> bool:
+    """Return whether a row is added, removed, or altered in a column that is not ignored."""
     return len(row.versions) == 1 or any(x not in ignored for x in row.columns)
 
 
-def _for_request(plan: PutPlan, request: Request) -> PutPlan:
+def _relabel_plan(plan: PutPlan, request: Request) -> PutPlan:
+    """Return a plan with the snapshot ID and plan ID of another request."""
     names = {c.SNAPSHOT_ID: request.snapshot_id, c.PLAN_ID: spark_hash(request)}
     return replace(plan, plan=plan.plan | names)
-
-
-# MERGED sources:
-# What a change takes from the senders that no flow shows, such as clients and partners.
-#
-# Source: SEMANTICS 11.
 
 
 def lost_sources(network: Network) -> list[Obstacle]:
@@ -187,7 +188,7 @@ def lost_sources(network: Network) -> list[Obstacle]:
     if (before := network.before) is None:
         return []
     found = []
-    for connection in _unseen(before):
+    for connection in _connections_outside_flows(before):
         qmgr, channel, dest, _ = connection
         if {qmgr, dest} & network.down or not network.is_ingested(qmgr or dest):
             continue
@@ -214,36 +215,33 @@ def _is_stopped(network: Network, connection: Connection) -> bool:
 
 
 @per_network
-def _unseen(network: Network) -> list[Connection]:
-    return [*_unseen_connections(network)]
-
-
-def _unseen_connections(network: Network) -> Iterator[Connection]:
+def _connections_outside_flows(network: Network) -> list[Connection]:
+    """Return the manual CLUSSDRs, and the channels whose senders are outside the snapshot."""
     snapshot = network.snapshot
     network.prefetch(network.defined)
-    paired = set()
-    for one in connections(network):
-        if one.is_automatic:
-            cluster = network.channel(one.dest, one.channel)[c.CLUSTER]
-            yield from [one] if _has_outside_members(network, cluster) else []
-        elif network.channel(one.qmgr, one.channel)[c.CHLTYPE] == "CLUSSDR":
-            yield one
+    found, paired = [], set()
+    for connection in connections(network):
+        if connection.is_automatic:
+            cluster = network.channel(connection.dest, connection.channel)[c.CLUSTER]
+            found += [connection] if _has_outside_members(network, cluster) else []
+        elif network.channel(connection.qmgr, connection.channel)[c.CHLTYPE] == "CLUSSDR":
+            found.append(connection)
         else:
-            paired.add((one.dest, one.channel))
+            paired.add((connection.dest, connection.channel))
     for qmgr in sorted(network.defined):
-        own = snapshot.grouped(MESSAGE_CHANNELS, qmgr, c.CHANNEL)
-        for name in sorted({*own, *network.definitions(qmgr, "channel")}):
-            is_inbound = network.channel(qmgr, name).get(c.CHLTYPE) in (
-                *RECEIVERS,
-                *CLIENT_CHANNELS,
-            )
+        channels = snapshot.grouped(MESSAGE_CHANNELS, qmgr, c.CHANNEL)
+        for name in sorted({*channels, *network.definitions(qmgr, "channel")}):
+            chltype = network.channel(qmgr, name).get(c.CHLTYPE)
+            is_inbound = chltype in (*RECEIVERS, *CLIENT_CHANNELS)
             is_template = name.startswith(("SYSTEM.DEF.", "SYSTEM.AUTO."))
             if is_inbound and not is_template and (qmgr, name) not in paired:
-                yield Connection("", name, qmgr)
+                found.append(Connection("", name, qmgr))
+    return found
 
 
 @per_network
 def _has_outside_members(network: Network, cluster: str) -> bool:
+    """Return whether a cluster has, or probably has, members that were not ingested."""
     rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
     members = {x[c.QMGR] for x in rows}
     return len(members) == 1 or not all(map(network.is_ingested, members))

@@ -1,4 +1,8 @@
-"""Turn changes into the MQSC and channel status that ingest reads."""
+"""Turn changes into the MQSC and DISPLAY CHSTATUS output that ingest reads.
+
+A change to one end of a channel, or to its queue manager, also sets the status that the other end
+would show.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -29,12 +33,6 @@ from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.tables import MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
 
-# MERGED message_channels:
-# Stop and start sender, server, receiver and requester channels in a snapshot.
-#
-# A change to one end, or to its queue manager, also sets the status that the other end would show.
-
-
 SENDING: Final = ("SDR", "SVR")
 _SENDER_STATUS: Final = {
     **{("STOPPED", tier): "RETRYING" for tier in range(1, TIER_OF_WAITING)},
@@ -59,7 +57,7 @@ class Operation(NamedTuple):
 
 
 def channel_ends(snapshot: Snapshot) -> ChannelEnds:
-    """Return the message channels that the snapshot has a definition or a status of."""
+    """Return the type and XMITQ of each non-cluster channel that has a definition or a status."""
     columns = (c.QMGR, c.CHANNEL, c.CHLTYPE, c.XMITQ)
     return {
         (qmgr, channel): (kind, xmitq or "")
@@ -69,7 +67,7 @@ def channel_ends(snapshot: Snapshot) -> ChannelEnds:
 
 
 def operated(snapshot: Snapshot, operations: Sequence[Operation]) -> Snapshot:
-    """Return the snapshot with the statuses that the operations leave."""
+    """Return the snapshot after non-cluster channels or queue managers are stopped or started."""
     if not operations or not (ends := channel_ends(snapshot)):
         return snapshot
     network, table = Network(snapshot), MESSAGE_CHANNEL_STATUS.name
@@ -94,20 +92,16 @@ def operated(snapshot: Snapshot, operations: Sequence[Operation]) -> Snapshot:
             tier = max((STATUS_TIERS.get(x[c.STATUS], 1) for x in statuses[key]), default=1)
             if other in ("", key[0]) and (new := _SENDER_STATUS.get((status, tier))):
                 set_status(key, new)
-    return snapshot.replacing(table, every_row, (x for own in statuses.values() for x in own))
-
-
-# MERGED change_mqsc:
-# Turn changes into text that ingest reads: MQSC, and DISPLAY CHSTATUS output for channels.
+    return snapshot.replacing(table, every_row, (x for group in statuses.values() for x in group))
 
 
 _Key = TypeVar("_Key")
 _RETRYING: Final = "RETRYING"
-_NAMED_KINDS: Final = {"queue": "queue", "channel": "channel", "topic": "topic", "sub": "sub"}
+_NAMED_KINDS: Final = ("queue", "channel", "topic", "sub")
 
 
 class NothingHitError(InputError):
-    """A change of something that the snapshot does not have, or that is so already."""
+    """A change names an object that the snapshot does not have, or has no effect."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,17 +115,13 @@ class Instance:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotOutline:
-    """What a snapshot has, as far as changes need to know it.
+    """The names and statuses in a snapshot that are needed to turn changes into MQSC.
 
     Attributes:
-        qmgrs: queue managers with rows of their own.
-        owners: ("queue", name), ("channel", name) or ("topic", name) -> queue managers that
-            define it; of channels, those whose CLUSRCVR it is.
-        clusters: queue manager -> clusters that it is in.
-        senders: (queue manager, channel, other end) -> status and transmission queue of the
-            CLUSSDR, where they are known.
-        receiving: (queue manager, channel) -> other ends of the CLUSRCVR's instances; '' = not
-            known.
+        owners: (kind, name) -> the queue managers that define it; for a channel, as a CLUSRCVR.
+        clusters: by queue manager.
+        senders: (queue manager, channel, other end) -> the CLUSSDR's status and XMITQ, if known.
+        receiving: (queue manager, channel) -> other ends of the CLUSRCVR's instances; '' = unknown.
         instances: (queue manager, queue) -> the local queues whose consumers are changed.
         ends: the channels that are not cluster channels.
         unreadable: (queue manager, queue) of the queues with GET(DISABLED).
@@ -147,23 +137,23 @@ class SnapshotOutline:
     unreadable: frozenset[tuple[str, str]] = frozenset()
 
     def see(self, qmgr: str) -> list[str]:
-        """The queue managers that share a cluster with one."""
-        own = self.clusters.get(qmgr, frozenset())
-        return sorted(x for x, clusters in self.clusters.items() if x != qmgr and clusters & own)
+        """Return the other queue managers that share a cluster with this one."""
+        joined = self.clusters.get(qmgr, frozenset())
+        return sorted(x for x, clusters in self.clusters.items() if x != qmgr and clusters & joined)
 
     def with_channels_of(self, later: "SnapshotOutline") -> "SnapshotOutline":
-        """The same, and the channels and the members of clusters of a later state as well."""
+        """Return this outline with the channels and cluster members of a later one added."""
         channels = {x: names for x, names in later.owners.items() if x[0] == "channel"}
         return replace(
             self,
-            owners=_joined(self.owners, channels),
-            clusters=_joined(self.clusters, later.clusters),
-            receiving=_joined(self.receiving, later.receiving),
+            owners=_union_by_key(self.owners, channels),
+            clusters=_union_by_key(self.clusters, later.clusters),
+            receiving=_union_by_key(self.receiving, later.receiving),
             ends=self.ends | later.ends,
         )
 
 
-def _joined(
+def _union_by_key(
     one: Mapping[_Key, frozenset[str]], other: Mapping[_Key, frozenset[str]]
 ) -> dict[_Key, frozenset[str]]:
     nobody: frozenset[str] = frozenset()
@@ -172,16 +162,16 @@ def _joined(
 
 @dataclass(frozen=True, slots=True)
 class ChangeTexts:
-    """What changes come to.
+    """The MQSC and status text that some changes produce, and their other effects.
 
     Attributes:
-        of_qmgr: queue manager -> its text.
+        of_qmgr: the text for ingest, by queue manager.
         down: queue managers that are down, on which nothing is put.
         defining: queue managers whose text has commands, and not only channel status.
         channels: the channels whose status the texts show.
         consumers: (queue manager, queue) -> its new IPPROCS.
         commands: queue manager -> what an administrator runs there to make the changes.
-        operations: what happens to the channels that are not cluster channels, in order.
+        operations: the stops and starts of non-cluster channels, in order.
     """
 
     of_qmgr: Mapping[str, str]
@@ -195,21 +185,13 @@ class ChangeTexts:
 
 @dataclass(frozen=True, slots=True)
 class _ChangeDraft:
-    """What the changes up to one come to; each adds to it.
+    """The result of the changes so far. Most fields are as in `SnapshotOutline` or `ChangeTexts`.
 
     Attributes:
-        owners: as `SnapshotOutline.owners`; of queues, topics and new CLUSRCVRs after the changes.
-        senders: as `SnapshotOutline.senders`, after the changes.
-        lines: queue manager -> its commands.
-        shown: queue manager -> (channel, type, other end) -> the last status: a text that has
-            two of one channel contradicts itself.
-        down: queue managers that have ended.
+        lines: the text for ingest, by queue manager.
+        shown: queue manager -> (channel, type, other end) -> the last status. Two statuses of one
+            channel in a text would contradict each other.
         receivers: (queue manager, channel) -> the status that a change gave its CLUSRCVR.
-        instances: as `SnapshotOutline.instances`, after the changes.
-        consumers: as in `ChangeTexts`.
-        commands: as in `ChangeTexts`.
-        operations: as in `ChangeTexts`.
-        ends: as in `SnapshotOutline`.
     """
 
     owners: dict[tuple[str, str], frozenset[str]]
@@ -226,25 +208,25 @@ class _ChangeDraft:
     down: set[str] = field(default_factory=set)
     receivers: dict[tuple[str, str], str] = field(default_factory=dict)
 
-    def define(self, change: DefinitionChange, places: Sequence[str]) -> None:
-        """A command on some queue managers; those after it find what it defines or deletes."""
-        for qmgr in places:
+    def define(self, change: DefinitionChange, qmgrs: Sequence[str]) -> None:
+        """Add a command on some queue managers, and track the object that it defines or deletes."""
+        for qmgr in qmgrs:
             self.lines[qmgr].append(change.text)
-            self.commands[qmgr].append(self._runnable(change, qmgr))
+            self.commands[qmgr].append(self._runnable_command(change, qmgr))
             self._track_instance(change.command, qmgr)
-        key = (_NAMED_KINDS.get(change.command.kind, ""), change.command.name)
-        # A CLUSRCVR is one by more than its name: `SnapshotOutline.with_channels_of`.
+        key = (change.command.kind, change.command.name)
+        # A name does not show that a channel is a CLUSRCVR; see `with_channels_of`.
         is_receiver = change.command.attributes.get("CHLTYPE", "").upper() == "CLUSRCVR"
         owners = self.owners.get(key, frozenset())
-        if not key[0] or (key[0] == "channel" and (owners or not is_receiver)):
+        if key[0] not in _NAMED_KINDS or (key[0] == "channel" and (owners or not is_receiver)):
             return
         if change.command.verb == "DEFINE":
-            self.owners[key] = owners.union(places)
+            self.owners[key] = owners.union(qmgrs)
         elif change.command.verb == "DELETE":
-            self.owners[key] = owners.difference(places)
+            self.owners[key] = owners.difference(qmgrs)
 
-    def _runnable(self, change: DefinitionChange, qmgr: str) -> str:
-        """Return the command to copy. A what-if may omit CHLTYPE, but runmqsc requires it."""
+    def _runnable_command(self, change: DefinitionChange, qmgr: str) -> str:
+        """Return a command as runmqsc needs it: with the CHLTYPE that a what-if may omit."""
         command, text = change.command, without_passwords(change.text)
         is_receiver = qmgr in self.owners.get((command.kind, command.name), ())
         is_altered = (command.verb, command.kind) == ("ALTER", "channel")
@@ -254,7 +236,7 @@ class _ChangeDraft:
         return text
 
     def _track_instance(self, command: Command, qmgr: str) -> None:
-        """Keep `instances` current, for later changes to the queue's consumers."""
+        """Record a QLOCAL's cluster and priority, for later changes to its consumers."""
         key, attributes = (qmgr, command.name), command.attributes
         if command.subtype != QueueType.QLOCAL:
             return
@@ -270,7 +252,7 @@ class _ChangeDraft:
         self.instances[key] = instance
 
     def show(self, sender: str, channel: str, owner: str, status: str) -> None:
-        """A CLUSSDR's status as DISPLAY CHSTATUS shows it; none runs to what is down or stopped."""
+        """Set a CLUSSDR's status. It is at best RETRYING if the other end is down or stopped."""
         _, xmitq = self.senders.get((sender, channel, owner), ("", ""))
         is_closed = owner in self.down or self.receivers.get((owner, channel)) == "STOPPED"
         if is_closed and STATUS_TIERS[status] < STATUS_TIERS[_RETRYING]:
@@ -278,86 +260,84 @@ class _ChangeDraft:
         self.senders[sender, channel, owner] = (status, xmitq)
         of_queue = f" XMITQ({xmitq})" if xmitq else ""
         body = f"CHANNEL({channel}) CHLTYPE(CLUSSDR)\nRQMNAME({owner}) STATUS({status}){of_queue}"
-        self.shown[sender][channel, "CLUSSDR", owner] = _status(body)
+        self.shown[sender][channel, "CLUSSDR", owner] = _chstatus_output(body)
 
 
-def texts_of(changes: Sequence[Change], known: SnapshotOutline) -> ChangeTexts:
-    """The texts of changes, in their order.
-
-    Args:
-        changes: what is said.
-        known: the snapshot.
+def texts_of(changes: Sequence[Change], outline: SnapshotOutline) -> ChangeTexts:
+    """Turn changes, in order, into the text that ingest reads for each queue manager.
 
     Raises:
         NothingHitError: the snapshot has no such queue manager, channel or object.
     """
-    written = _ChangeDraft(
-        dict(known.owners), dict(known.senders), dict(known.instances), ends=known.ends
+    draft = _ChangeDraft(
+        dict(outline.owners), dict(outline.senders), dict(outline.instances), ends=outline.ends
     )
-    # Each change finds what those before it left.
-    now = replace(known, owners=written.owners, senders=written.senders)
+    # Each change sees the result of the earlier ones.
+    now = replace(outline, owners=draft.owners, senders=draft.senders)
     for change in changes:
         if isinstance(change, DefinitionChange):
-            written.define(change, _places(change, now))
+            draft.define(change, _target_qmgrs(change, now))
         elif isinstance(change, ChannelState):
-            _set_channel(change, now, written)
+            _set_channel_status(change, now, draft)
         elif isinstance(change, ConsumerChange):
-            _set_consumers(change, now, written)
+            _set_consumers(change, now, draft)
         elif isinstance(change, OtherCommand):
             if change.on in ("", EVERYWHERE):
-                raise _needs_qmgr(change.words)
-            _check_qmgr(change.words, change.on, now)
-            written.lines[change.on].append(change.text)
-            written.commands[change.on].append(without_passwords(change.text))
+                raise _missing_qmgr_error(change.words)
+            _require_qmgr(change.words, change.on, now)
+            draft.lines[change.on].append(change.text)
+            draft.commands[change.on].append(without_passwords(change.text))
         elif isinstance(change, QmgrUp):
-            _start(change, now, written)
+            _start_qmgr(change, now, draft)
         else:
-            _end(change, now, written)
-    defining = frozenset(written.lines)
-    for qmgr, statuses in written.shown.items():
-        written.lines[qmgr] += statuses.values()
+            _end_qmgr(change, now, draft)
+    defining = frozenset(draft.lines)
+    for qmgr, statuses in draft.shown.items():
+        draft.lines[qmgr] += statuses.values()
     texts = {
-        qmgr: f"Starting MQSC for queue manager {qmgr}.\n" + "".join(f"{x}\n" for x in own)
-        for qmgr, own in written.lines.items()
+        qmgr: f"Starting MQSC for queue manager {qmgr}.\n" + "".join(f"{x}\n" for x in lines)
+        for qmgr, lines in draft.lines.items()
     }
-    channels = frozenset(key[0] for shown in written.shown.values() for key in shown)
-    down = frozenset(written.down)
+    channels = frozenset(key[0] for shown in draft.shown.values() for key in shown)
+    down = frozenset(draft.down)
     return ChangeTexts(
         texts,
         down,
         defining,
         channels,
-        written.consumers,
-        dict(written.commands),
-        written.operations,
+        draft.consumers,
+        dict(draft.commands),
+        draft.operations,
     )
 
 
-def _set_consumers(change: ConsumerChange, known: SnapshotOutline, written: _ChangeDraft) -> None:
+def _set_consumers(change: ConsumerChange, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
     """Stop or start a queue's consumers, and set CLWLPRTY on all its hosts as AMQSCLM would.
 
     AMQSCLM sets 0 where IPPROCS is 0, and 1 elsewhere. An instance with unknown IPPROCS is assumed
     to have a consumer, and one that has a consumer keeps a priority above 1.
     Source: IBM, "AMQSCLM: Design and Planning for using the sample".
     """
-    hosts = sorted(qmgr for qmgr, queue in written.instances if queue == change.queue)
-    for qmgr in _consumer_hosts(change, hosts, known):
+    hosts = sorted(qmgr for qmgr, queue in draft.instances if queue == change.queue)
+    for qmgr in _consumer_hosts(change, hosts, outline):
         key = (qmgr, change.queue)
-        readers = (written.instances[key].readers or 1) if change.is_read else 0
-        written.instances[key] = replace(written.instances[key], readers=readers)
-        written.consumers[key] = readers
+        readers = (draft.instances[key].readers or 1) if change.is_read else 0
+        draft.instances[key] = replace(draft.instances[key], readers=readers)
+        draft.consumers[key] = readers
     for qmgr in hosts if change.is_monitored else ():
-        instance = written.instances[qmgr, change.queue]
+        instance = draft.instances[qmgr, change.queue]
         is_active = instance.readers != 0
         if instance.is_clustered and is_active != (instance.priority > 0):
             alter = understood(commands.alter("QLOCAL", change.queue, CLWLPRTY=int(is_active)))
-            written.define(cast("DefinitionChange", alter), [qmgr])
+            draft.define(cast("DefinitionChange", alter), [qmgr])
 
 
-def _consumer_hosts(change: ConsumerChange, hosts: list[str], known: SnapshotOutline) -> list[str]:
-    """Select the hosts that a change of consumers is for."""
+def _consumer_hosts(
+    change: ConsumerChange, hosts: list[str], outline: SnapshotOutline
+) -> list[str]:
+    """Return the hosts of a queue on which STOP or START CONSUMERS applies."""
     if change.on not in ("", EVERYWHERE):
-        _check_qmgr(change.words, change.on, known)
+        _require_qmgr(change.words, change.on, outline)
     if not hosts:
         raise NothingHitError(
             f"'{change.words}': no queue manager has a local queue {change.queue}. Name the QLOCAL "
@@ -373,28 +353,27 @@ def _consumer_hosts(change: ConsumerChange, hosts: list[str], known: SnapshotOut
     )
 
 
-def _places(change: DefinitionChange, known: SnapshotOutline) -> list[str]:
-    """The queue managers that a definition is for: those named, or the object's one owner."""
+def _target_qmgrs(change: DefinitionChange, outline: SnapshotOutline) -> list[str]:
+    """Return where a command runs: on the queue manager after ON, or on the object's owners."""
     command = change.command
-    kind = _NAMED_KINDS.get(command.kind, "")
-    owners = known.owners.get((kind, command.name), frozenset())
+    kind = command.kind if command.kind in _NAMED_KINDS else ""
+    owners = outline.owners.get((kind, command.name), frozenset())
     if kind == "channel":
-        types = {qmgr: x[0] for (qmgr, name), x in known.ends.items() if name == command.name}
-        wanted = command.attributes.get("CHLTYPE", "").upper()
-        owners |= {qmgr for qmgr, x in types.items() if wanted in ("", x)}
+        types = {qmgr: x[0] for (qmgr, name), x in outline.ends.items() if name == command.name}
+        chltype = command.attributes.get("CHLTYPE", "").upper()
+        owners |= {qmgr for qmgr, x in types.items() if chltype in ("", x)}
     if change.on and change.on != EVERYWHERE:
-        _check_qmgr(change.words, change.on, known)
+        _require_qmgr(change.words, change.on, outline)
         return [change.on]
     what = f"{command.kind} {command.name}".strip()
     if not kind or command.verb == "DEFINE":
-        raise _needs_qmgr(change.words)
+        raise _missing_qmgr_error(change.words)
     if not owners:
         names = sorted(
-            x for (its_kind, x), qmgrs in known.owners.items() if its_kind == kind and qmgrs
+            x for (its_kind, x), qmgrs in outline.owners.items() if its_kind == kind and qmgrs
         )
-        raise NothingHitError(
-            f"'{change.words}': no queue manager defines {what}. {_listed(names, command.name)}"
-        )
+        hint = _suggest_names(names, command.name)
+        raise NothingHitError(f"'{change.words}': no queue manager defines {what}. {hint}")
     if len(owners) > 1 and change.on != EVERYWHERE:
         raise NothingHitError(
             f"'{change.words}': {what} is defined on {', '.join(sorted(owners))}. "
@@ -403,32 +382,34 @@ def _places(change: DefinitionChange, known: SnapshotOutline) -> list[str]:
     return sorted(owners)
 
 
-def _needs_qmgr(words: str) -> NothingHitError:
+def _missing_qmgr_error(change: str) -> NothingHitError:
     return NothingHitError(
-        f"'{words}' does not name a queue manager: add ON and its name, as in ON QM1"
+        f"'{change}' does not name a queue manager: add ON and its name, as in ON QM1"
     )
 
 
-def _set_channel(change: ChannelState, known: SnapshotOutline, written: _ChangeDraft) -> None:
-    """What an operator's STOP or START makes of channels, on one queue manager or on all."""
+def _set_channel_status(
+    change: ChannelState, outline: SnapshotOutline, draft: _ChangeDraft
+) -> None:
+    """Apply a STOP or START CHANNEL, on one queue manager or on all that have the channel."""
     if change.on:
-        _check_qmgr(change.words, change.on, known)
-    is_clustered = ("channel", change.channel) in known.owners
-    if _set_message_channel(change, known, written) and (change.on or not is_clustered):
+        _require_qmgr(change.words, change.on, outline)
+    is_clustered = ("channel", change.channel) in outline.owners
+    if _set_message_channel(change, outline, draft) and (change.on or not is_clustered):
         return
-    ends = _ends(change, known)
-    places = set()
+    ends = _receiver_hosts(change, outline)
+    qmgrs = set()
     for owner in ends:
         if change.on == owner:
-            _set_receiver(change, owner, known, written)
-            places.add(owner)
-        for sender in known.see(owner):
+            _set_receiver_status(change, owner, outline, draft)
+            qmgrs.add(owner)
+        for sender in outline.see(owner):
             if change.on in ("", sender):
-                written.show(sender, change.channel, owner, change.status)
-                places.add(sender)
-    for qmgr in places:
-        written.commands[qmgr].append(channel_command(change))
-    if not places:
+                draft.show(sender, change.channel, owner, change.status)
+                qmgrs.add(sender)
+    for qmgr in qmgrs:
+        draft.commands[qmgr].append(channel_command(change))
+    if not qmgrs:
         who = change.on or "no queue manager"
         verb = "shares no cluster" if change.on else "shares a cluster"
         raise NothingHitError(
@@ -438,20 +419,20 @@ def _set_channel(change: ChannelState, known: SnapshotOutline, written: _ChangeD
 
 
 def _set_message_channel(
-    change: ChannelState, known: SnapshotOutline, written: _ChangeDraft
+    change: ChannelState, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> bool:
     """Stop or start a channel outside the clusters, and return whether there is one.
 
     Without ON, the sending end is meant if the snapshot has it.
     """
-    ends = {x: y for (x, name), y in known.ends.items() if name == change.channel}
+    ends = {x: y for (x, name), y in outline.ends.items() if name == change.channel}
     ends = {x: y for x, y in ends.items() if change.on in ("", x)}
     for qmgr, (_, xmitq) in ({x: y for x, y in ends.items() if y[0] in SENDING} or ends).items():
-        written.operations.append(Operation(qmgr, change.channel, change.status, change.to))
-        written.commands[qmgr].append(channel_command(change))
+        draft.operations.append(Operation(qmgr, change.channel, change.status, change.to))
+        draft.commands[qmgr].append(channel_command(change))
         # A sender disables gets from its transmission queue when it stops, and enables them again.
-        if change.status == "RUNNING" and (qmgr, xmitq) in known.unreadable:
-            written.lines[qmgr].append(commands.alter("QLOCAL", xmitq, GET=True))
+        if change.status == "RUNNING" and (qmgr, xmitq) in outline.unreadable:
+            draft.lines[qmgr].append(commands.alter("QLOCAL", xmitq, GET=True))
     return bool(ends)
 
 
@@ -462,105 +443,103 @@ def channel_command(change: ChannelState) -> str:
     return commands.stop_channel(change.channel, to=change.to, status=change.status)
 
 
-def _ends(change: ChannelState, known: SnapshotOutline) -> list[str]:
-    """The queue managers that have the CLUSRCVR; with TO that one alone."""
-    owners = known.owners.get(("channel", change.channel), frozenset())
+def _receiver_hosts(change: ChannelState, outline: SnapshotOutline) -> list[str]:
+    """Return the queue managers that define the CLUSRCVR, or the one that QMNAME names."""
+    owners = outline.owners.get(("channel", change.channel), frozenset())
     ends = sorted(x for x in owners if change.to in ("", x))
     if ends:
         return ends
-    if hosts := sorted(qmgr for qmgr, name in known.ends if name == change.channel):
+    if hosts := sorted(qmgr for qmgr, name in outline.ends if name == change.channel):
         raise NothingHitError(
             f"'{change.words}': channel {change.channel} is defined on {', '.join(hosts)}. "
             "Specify one of these after ON"
         )
-    names = {name for kind, name in known.owners if kind == "channel"} | {x for _, x in known.ends}
+    names = {name for kind, name in outline.owners if kind == "channel"}
+    names |= {x for _, x in outline.ends}
     raise NothingHitError(
         f"'{change.words}': no queue manager{f' named {change.to}' if change.to else ''} has the "
-        f"channel {change.channel}. {_listed(sorted(names), change.channel)}"
+        f"channel {change.channel}. {_suggest_names(sorted(names), change.channel)}"
     )
 
 
-def _set_receiver(
-    change: ChannelState, owner: str, known: SnapshotOutline, written: _ChangeDraft
+def _set_receiver_status(
+    change: ChannelState, owner: str, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> None:
-    """A CLUSRCVR stopped where it is defined: whoever sends over it has to try again.
+    """Stop or start a CLUSRCVR, and make its senders retry or run.
 
-    A CLUSSDR that is stopped, or the like, stays so, also when the CLUSRCVR is started.
+    A CLUSSDR in a worse state, such as STOPPED, keeps it.
     """
-    written.receivers[owner, change.channel] = change.status
-    senders = known.see(owner)
-    own = f"CHANNEL({change.channel}) CHLTYPE(CLUSRCVR)"
-    for other in sorted(known.receiving.get((owner, change.channel), frozenset()).union(senders)):
-        body = f"{own}\nRQMNAME({other or ' '}) STATUS({change.status})"
-        written.shown[owner][change.channel, "CLUSRCVR", other] = _status(body)
+    draft.receivers[owner, change.channel] = change.status
+    senders = outline.see(owner)
+    header = f"CHANNEL({change.channel}) CHLTYPE(CLUSRCVR)"
+    for other in sorted(outline.receiving.get((owner, change.channel), frozenset()).union(senders)):
+        body = f"{header}\nRQMNAME({other or ' '}) STATUS({change.status})"
+        draft.shown[owner][change.channel, "CLUSRCVR", other] = _chstatus_output(body)
     status = _RETRYING if change.status == "STOPPED" else change.status
     for sender in senders:
-        if _tier(known, sender, change.channel, owner) <= STATUS_TIERS[_RETRYING]:
-            written.show(sender, change.channel, owner, status)
+        if _sender_status_tier(outline, sender, change.channel, owner) <= STATUS_TIERS[_RETRYING]:
+            draft.show(sender, change.channel, owner, status)
 
 
-def _end(change: QmgrDown, known: SnapshotOutline, written: _ChangeDraft) -> None:
-    """A queue manager that ends: nothing is put there, and channels to it are tried again."""
-    _check_qmgr(change.words, change.qmgr, known)
-    written.down.add(change.qmgr)
-    written.operations.append(Operation(change.qmgr, "", "STOPPED"))
-    written.commands[change.qmgr].append(f"* in a shell: endmqm {change.qmgr}")
+def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
+    """End a queue manager: nothing is put there, and the channels to it retry."""
+    _require_qmgr(change.words, change.qmgr, outline)
+    draft.down.add(change.qmgr)
+    draft.operations.append(Operation(change.qmgr, "", "STOPPED"))
+    draft.commands[change.qmgr].append(f"* in a shell: endmqm {change.qmgr}")
     channels = sorted(
-        name for (kind, name), owners in known.owners.items()
+        name for (kind, name), owners in outline.owners.items()
         if kind == "channel" and change.qmgr in owners
     )  # fmt: skip
-    for sender in known.see(change.qmgr):
+    for sender in outline.see(change.qmgr):
         for channel in channels:
-            if _tier(known, sender, channel, change.qmgr) < STATUS_TIERS[_RETRYING]:
-                written.show(sender, channel, change.qmgr, _RETRYING)
+            if _sender_status_tier(outline, sender, channel, change.qmgr) < STATUS_TIERS[_RETRYING]:
+                draft.show(sender, channel, change.qmgr, _RETRYING)
 
 
-def _start(change: QmgrUp, known: SnapshotOutline, written: _ChangeDraft) -> None:
+def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
     """Start a queue manager: the channels that retry connect to it, and stopped ones stay so."""
-    _check_qmgr(change.words, change.qmgr, known)
-    written.down.discard(change.qmgr)
-    written.operations.append(Operation(change.qmgr, "", "RUNNING"))
-    written.commands[change.qmgr].append(f"* in a shell: strmqm {change.qmgr}")
-    for (sender, channel, owner), (status, _) in [*written.senders.items()]:
+    _require_qmgr(change.words, change.qmgr, outline)
+    draft.down.discard(change.qmgr)
+    draft.operations.append(Operation(change.qmgr, "", "RUNNING"))
+    draft.commands[change.qmgr].append(f"* in a shell: strmqm {change.qmgr}")
+    for (sender, channel, owner), (status, _) in [*draft.senders.items()]:
         if (owner, status) == (change.qmgr, _RETRYING):
-            written.show(sender, channel, owner, "RUNNING")
+            draft.show(sender, channel, owner, "RUNNING")
 
 
-def _tier(known: SnapshotOutline, sender: str, channel: str, owner: str) -> int:
-    """The tier of a CLUSSDR's status; 0 = it has none."""
-    status, _ = known.senders.get((sender, channel, owner), ("", ""))
+def _sender_status_tier(outline: SnapshotOutline, sender: str, channel: str, owner: str) -> int:
+    """Return the workload rank of a CLUSSDR's status; 0 if it has none."""
+    status, _ = outline.senders.get((sender, channel, owner), ("", ""))
     return STATUS_TIERS.get(status, 0)
 
 
-def _status(body: str) -> str:
-    shown = "\n".join(f"   {line}" for line in body.splitlines())
-    return f"AMQ8417I: Display Channel Status details.\n{shown}"
+def _chstatus_output(body: str) -> str:
+    """Format attributes as one record of DISPLAY CHSTATUS output."""
+    indented = "\n".join(f"   {line}" for line in body.splitlines())
+    return f"AMQ8417I: Display Channel Status details.\n{indented}"
 
 
-def _check_qmgr(words: str, qmgr: str, known: SnapshotOutline) -> None:
-    if qmgr not in known.qmgrs:
-        raise NothingHitError(
-            f"'{words}': there is no queue manager {qmgr}. {_listed(sorted(known.qmgrs), qmgr)}"
-        )
+def _require_qmgr(change: str, qmgr: str, outline: SnapshotOutline) -> None:
+    """Fail, quoting the change, unless the snapshot has the queue manager."""
+    if qmgr not in outline.qmgrs:
+        hint = _suggest_names(sorted(outline.qmgrs), qmgr)
+        raise NothingHitError(f"'{change}': there is no queue manager {qmgr}. {hint}")
 
 
-def _listed(names: Iterable[str], wanted: str) -> str:
+def _suggest_names(names: Iterable[str], missing: str) -> str:
     """Suggest the same name in another letter case, or else the first few names."""
-    near = near_names(wanted, list(names))
+    near = near_names(missing, list(names))
     hint = "Names are case-sensitive, and lower-case names need quotes"
     return f"{hint}. Available: {near}" if near else "The snapshot has none"
 
 
-# MERGED script_channels:
-# Channels that scripts stop and start: no definition changes by it, so ingest passes it over.
-
-
 def channel_states(scripts: Iterable[FileReading]) -> Iterator[ChannelState]:
-    """STOP and START CHANNEL of scripts as changes, each on the queue manager of its script.
+    """Yield the STOP and START CHANNEL commands of scripts as changes. Ingest skips them.
 
     Raises:
-        IngestError: a script has them, and names no queue manager.
-        UnknownChangeError: one is not understood.
+        IngestError: a script has such commands, but names no queue manager.
+        UnknownChangeError: one cannot be parsed.
     """
     for reading in scripts:
         if not reading.states and not OPERATING.isdisjoint(reading.needless):
@@ -570,17 +549,17 @@ def channel_states(scripts: Iterable[FileReading]) -> Iterator[ChannelState]:
             )
         for state in reading.states:
             for script in state.operated:
-                # Only of MQTT channels is the type said.
+                # Only commands for MQTT channels state a CHLTYPE.
                 if "CHLTYPE" not in script.text.upper():
                     change = understood(script.text.replace("+QMNAME+", state.qmgr))
                     if isinstance(change, ChannelState):
                         yield replace(change, on=change.on or state.qmgr)
 
 
-def is_known(change: ChannelState, known: SnapshotOutline) -> bool:
+def is_known(change: ChannelState, outline: SnapshotOutline) -> bool:
     """Return whether the snapshot has the channel. Scripts also start others, such as SVRCONNs."""
     try:
-        texts_of([change], known)
+        texts_of([change], outline)
     except NothingHitError:
         return False
     return True

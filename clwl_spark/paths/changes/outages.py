@@ -1,4 +1,14 @@
-"""List the outages of a cluster, and follow puts during each."""
+"""List the outages of a cluster, and follow puts during each.
+
+- A stopped cluster channel: the CLUSSDR of that name is STOPPED on every queue manager, or on one.
+- A stopped sender or server channel: it no longer serves its transmission queue.
+- A queue manager that is down: every channel to it is RETRYING, and nothing is put on it.
+- A cluster that is down: all its channels are STOPPED.
+
+An outage only makes channel statuses worse. So a case shares every step that it does not affect
+with the normal paths, and one pass of the rules per hop patches the other steps for all cases. A
+case also affects the steps of every member that it leaves without a full repository.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -20,43 +30,25 @@ from clwl_spark.paths.put_plans import PutPlan, Statuses, with_statuses
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 
-# MERGED outages:
-# What can fail in a cluster, and which channels senders then see in which state.
-#
-# - A channel that is stopped: the CLUSSDR of that name is STOPPED on every queue manager, or on
-# one.
-# - A sender or server channel that is stopped: its transmission queue is no longer served by it.
-# - A queue manager that is down: every channel to it is RETRYING, and nothing is put on it.
-# - A cluster that is down: every channel of it is STOPPED.
-#
-# A failure never betters a channel: one that is STOPPED stays so.
-
-
 _STOPPED: Final = "STOPPED"
 _RETRYING: Final = "RETRYING"
 
 
 class OutageKind(StrEnum):
-    """What kind of thing fails."""
-
     CHANNEL = "channel"
     QMGR = "queue manager"
     CLUSTER = "cluster"
 
 
 class UnknownOutageError(InputError):
-    """A failure of something that the snapshot does not have."""
+    """An outage names something that the snapshot does not have."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Outage:
-    """One failure.
+    """The failure of one channel, queue manager or cluster.
 
-    Attributes:
-        part: what kind of thing it is.
-        name: its name.
-        to: of a channel, the queue manager that it leads to; '' = any.
-        on: of a channel, the queue manager whose CLUSSDR it is; '' = every one.
+    For a channel, `to` is the queue manager that it leads to and `on` its sender; '' = any.
     """
 
     part: OutageKind
@@ -65,23 +57,22 @@ class Outage:
     on: str = ""
 
     def __str__(self) -> str:
-        """As an administrator says it."""
         to, on = f" to {self.to}" if self.to else "", f" on {self.on}" if self.on else ""
         verb = "stopped" if self.part is OutageKind.CHANNEL else "down"
         return f"{self.part} {self.name}{to}{on} {verb}"
 
 
 Case = tuple[Outage, ...]
-"""Failures at the same time."""
+"""Outages that happen at the same time."""
 
 
 @dataclass(frozen=True)
 class Channels:
-    """The channels and queue managers of a snapshot.
+    """The channels, queue managers and clusters of a snapshot that can fail.
 
     Attributes:
-        rows: (queue manager, channel, cluster) of the CLUSRCVRs, by any view.
-        defined: queue managers whose own definitions are known; one of them may have none.
+        rows: (queue manager, channel, cluster) of the CLUSRCVRs, in any view.
+        defined: queue managers whose own definitions are known, even those without a CLUSRCVR.
         senders: the outage of each sender and server channel.
     """
 
@@ -90,7 +81,7 @@ class Channels:
     senders: frozenset[Outage] = frozenset()
 
     def outages(self, parts: Iterable[OutageKind] = tuple(OutageKind)) -> list[Outage]:
-        """Every single failure of these kinds, in order."""
+        """Return every single outage of these kinds, sorted."""
         outages = set[Outage]()
         others = {*self.senders, *(Outage(OutageKind.QMGR, x) for x in self.defined)}
         for part in parts:
@@ -105,14 +96,14 @@ class Channels:
         return sorted(outages)
 
     def hits(self, case: Sequence[Outage]) -> list[Hit]:
-        """The channels that a case hits, each once for a sender, in the worst of its states.
+        """Return the worst status that a case gives each cluster channel on each sender.
 
         Raises:
-            UnknownOutageError: the snapshot has no such thing.
+            UnknownOutageError: the case names something that the snapshot does not have.
         """
         worst: dict[tuple[str, str, str], Hit] = {}
         for outage in case:
-            for hit in self._hits_of(outage):
+            for hit in self._overrides_for(outage):
                 key = (hit.on, hit.dest_qmgr, hit.channel)
                 if key not in worst or worst[key].tier < hit.tier:
                     worst[key] = hit
@@ -139,7 +130,8 @@ class Channels:
             found[OutageKind.CLUSTER, cluster].append((qmgr, channel))
         return found
 
-    def _hits_of(self, outage: Outage) -> list[Hit]:
+    def _overrides_for(self, outage: Outage) -> list[Hit]:
+        """Return the statuses that one outage gives cluster channels; fail if it is unknown."""
         hits = [
             Hit(outage.on, qmgr, channel, _RETRYING if outage.part is OutageKind.QMGR else _STOPPED)
             for qmgr, channel in self._receivers.get((outage.part, outage.name), ())
@@ -149,12 +141,12 @@ class Channels:
         if not (hits or is_known or self.stopped_senders([outage])):
             raise UnknownOutageError(
                 f"cannot simulate the outage {outage}: the snapshot has no such "
-                f"{self._near(outage)}"
+                f"{self._suggest_names(outage)}"
             )
         return hits
 
-    def _near(self, outage: Outage) -> str:
-        """What there is of an outage's kind: of its name in other letters, or some."""
+    def _suggest_names(self, outage: Outage) -> str:
+        """Return the end of an error message: the name in another letter case, or the first few."""
         names = sorted({x.name for x in self.outages([outage.part])})
         near = [x for x in names if x.upper() == outage.name.upper()] or names[:8]
         more = ", ..." if len(names) > len(near) else ""
@@ -165,7 +157,7 @@ class Channels:
 
 
 def down_qmgrs(case: Sequence[Outage]) -> frozenset[str]:
-    """The queue managers that are down, on which nothing is put."""
+    """Return the queue managers that are down in a case, on which nothing is put."""
     return frozenset(x.name for x in case if x.part is OutageKind.QMGR)
 
 
@@ -182,21 +174,13 @@ def components_of(network: Network) -> Channels:
     return Channels(rows, network.defined, frozenset(senders))
 
 
-# MERGED outage_flows:
-# Follow puts during many cases of outages, with one pass of the rules per hop for all cases.
-#
-# An outage only makes channel statuses worse. So a case shares every step that it does not hit with
-# the paths as they are, and the other steps need only the candidate patch. A case also hits the
-# steps of every member that it leaves without a full repository.
-
-
 _NETPRTY: Final = 12
 _PAIRS_AT_ONCE: Final = 20_000
 """Pairs of case and put whose flows are in memory together."""
 
 
-class _During:
-    """The paths during one case."""
+class _CasePaths:
+    """The paths during one case of outages."""
 
     def __init__(self, base: Paths, case: Case) -> None:
         components = components_of(base.network)
@@ -207,7 +191,7 @@ class _During:
         network = replace(base.network, failed=self.down, stopped=self.stopped, hits=self.hits)
         self.isolated = isolated_by_outage(network)
         self._base = base
-        self.paths = Paths(network, base.ladder, self._plans, subscribers=base.subscribers)
+        self.paths = Paths(network, base.ladder, self._plan_requests, subscribers=base.subscribers)
 
     def statuses(self, qmgr: str, candidates: Iterable[Row]) -> Statuses:
         """Return the statuses that the case makes worse among a sender's candidates."""
@@ -220,7 +204,7 @@ class _During:
 
     def cuts(self, step: Step) -> bool:
         """Return whether a step uses a stopped sender, or a failed or isolated queue manager."""
-        links = (x.crossing.link for x in step.transfers if x.crossing)
+        links = (x.link for x in step.crossings)
         return step.hop.place.qmgr in self.isolated or any(
             {x.qmgr, x.dest} & self.down or (x.qmgr, x.channel) in self.stopped for x in links
         )
@@ -243,15 +227,16 @@ class _During:
             and any((x[c.DEST_QMGR], x[c.CHANNEL]) not in hit for x in hop.routes)
         )
 
-    def _plans(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
-        _plan(self._base, [(self, x) for x in requests])
+    def _plan_requests(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
+        """Return the plans of requests during this case."""
+        _plan_for_cases(self._base, [(self, x) for x in requests])
         return {x: self.paths.plans[x] for x in requests}
 
 
-def _plan(base: Paths, asked: Collection[tuple[_During, Request]]) -> None:
-    """Give the paths of each case the plans of its requests."""
-    plans, variants = base.plans_of({x for _, x in asked}), {}
-    for case, request in asked:
+def _plan_for_cases(base: Paths, requests: Collection[tuple[_CasePaths, Request]]) -> None:
+    """Plan each case's requests, applying the rules again where it changes a candidate's status."""
+    plans, variants = base.plans_of({x for _, x in requests}), {}
+    for case, request in requests:
         if request not in case.paths.plans:
             plan = case.paths.plans[request] = plans[request]
             if statuses := case.statuses(request.qmgr, plan.candidates):
@@ -267,21 +252,23 @@ def paths_during(base: Paths, puts: Mapping[Case, Iterable[Put]]) -> dict[Case, 
     Raises:
         UnknownOutageError: a case names something that the snapshot does not have.
     """
-    cases, name = {x: _During(base, x) for x in puts}, base.network.snapshot_id
-    level = {cases[x]: {*own} for x, own in puts.items()}
+    cases, name = {x: _CasePaths(base, x) for x in puts}, base.network.snapshot_id
+    level = {cases[x]: {*case_puts} for x, case_puts in puts.items()}
     for _ in range(MOST_HOPS):
         usual = base.steps_at(set().union(*level.values()))
-        _plan(base, [(case, x.request(name)) for case, own in level.items() for x in own])
+        _plan_for_cases(
+            base, [(case, x.request(name)) for case, case_puts in level.items() for x in case_puts]
+        )
         following = {}
-        for case, places in level.items():
+        for case, reached in level.items():
             steps = case.paths.steps
-            for place in places:
-                step = usual[place]
-                if not (case.statuses(place.qmgr, step.hop.candidates) or case.cuts(step)):
-                    steps[place] = step
-            onward = (x for y in case.paths.steps_at(places).values() for x in y.next_puts)
+            for put in reached:
+                step = usual[put]
+                if not (case.statuses(put.qmgr, step.hop.candidates) or case.cuts(step)):
+                    steps[put] = step
+            onward = (x for y in case.paths.steps_at(reached).values() for x in y.next_puts)
             following[case] = {x for x in onward if x not in steps}
-        if not (level := {x: own for x, own in following.items() if own}):
+        if not (level := {x: case_puts for x, case_puts in following.items() if case_puts}):
             break
     return {x: case.paths for x, case in cases.items()}
 
@@ -294,17 +281,17 @@ def changes_during(
     The puts of a queue manager that is down are left out.
     """
     streams = {put: [x for x, _ in base.streams(y)] for put, y in flows.items() if y.streamed}
-    copies = base.flows(x for own in streams.values() for x in own)
+    copies = base.flows(x for group in streams.values() for x in group)
     users: dict[str, set[Put]] = defaultdict(set)
     for put, flow in flows.items():
-        for name in _components([flow, *(copies[x] for x in streams.get(put, ()))]):
+        for name in _component_names([flow, *(copies[x] for x in streams.get(put, ()))]):
             users[name].add(put)
     # Losing one route can close a loop, and an exit can react to any status.
     plain = {x for x, y in flows.items() if not (y.problems or y.streamed) and _leads_forward(y)}
     plain = set() if base.ladder.exit_function else plain
     batch: dict[Case, list[Put]] = {}
     for number, case in enumerate(cases, 1):
-        during = _During(base, case)
+        during = _CasePaths(base, case)
         channels = (channel for _, channel in (*during.hits, *during.stopped))
         names = {*during.down, *during.isolated, *channels}
         if puts := sorted(
@@ -315,10 +302,11 @@ def changes_during(
         ):
             batch[case] = puts
         if number == len(cases) or sum(map(len, batch.values())) >= _PAIRS_AT_ONCE:
-            asked = {
-                x: [z for y in own for z in (y, *streams.get(y, ()))] for x, own in batch.items()
+            case_puts = {
+                x: [z for y in group for z in (y, *streams.get(y, ()))]
+                for x, group in batch.items()
             }
-            for done, paths in paths_during(base, asked).items():
+            for done, paths in paths_during(base, case_puts).items():
                 yield done, [FlowChange(flows[x], y) for x, y in paths.flows(batch[done]).items()]
             batch = {}
 
@@ -329,11 +317,11 @@ def _leads_forward(flow: Flow) -> bool:
     return all(order.get(to, 0) > at for at, x in enumerate(flow.steps) for to in x.next_puts)
 
 
-def _components(flows: Iterable[Flow]) -> Iterator[str]:
+def _component_names(flows: Iterable[Flow]) -> Iterator[str]:
     """Yield the names of the channels and queue managers that flows use or choose among."""
     for step in (x for flow in flows for x in flow.steps):
         yield from (x[c.CHANNEL] for x in step.hop.candidates)
-        for link in (x.crossing.link for x in step.transfers if x.crossing):
+        for link in (x.link for x in step.crossings):
             yield from (link.qmgr, link.channel, link.dest)
 
 

@@ -10,6 +10,7 @@ STOP CONSUMERS(ORDERS) AMQSCLM ON QM2   not MQSC: the applications stop reading 
 
 import difflib
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -33,7 +34,7 @@ _CHANNEL: Final = re.compile(
 _CONSUMERS: Final = re.compile(
     rf"(STOP|START)\s+CONSUMERS\s*\(\s*({_NAME})\s*\)\s*(.*?)\s*;?", re.IGNORECASE
 )
-_DOWN: Final = re.compile(
+_END_OR_START_QMGR: Final = re.compile(
     rf"(?:(?:END|STR)MQM(?:\s+-\w+)*|(?:STOP|START)\s+QMGR)\s*\(?\s*({_NAME})\s*\)?\s*;?\s*$",
     re.IGNORECASE,
 )
@@ -43,8 +44,8 @@ _MEMBERSHIP: Final = re.compile(
 _STOPPED_AS: Final = re.compile(r"STATUS\s*\(\s*(\w+)\s*\)", re.IGNORECASE)
 _ONE_PARTNER: Final = re.compile(r"\b(?:QMNAME|CONNAME)\s*\(", re.IGNORECASE)
 _TO: Final = re.compile(rf"QMNAME\s*\(\s*({_NAME})\s*\)", re.IGNORECASE)
-_CHANNEL_WORDS: Final = syntax.keywords("channel", "START STOP")
-_HEADS: Final = (
+_CHANNEL_KEYWORDS: Final = syntax.keywords("channel", "START STOP")
+_COMMAND_STARTS: Final = (
     *(f"{verb} {word}" for verb in ("ALTER", "DEFINE", "DELETE") for word in sorted(OBJECTS)),
     "SUSPEND QMGR",
     "RESUME QMGR",
@@ -62,12 +63,15 @@ _EXAMPLES: Final = (
 
 
 class UnknownChangeError(InputError):
-    """A change in words that are not understood."""
+    """The text of a change cannot be parsed."""
 
 
 @dataclass(frozen=True, slots=True)
 class DefinitionChange:
-    """A command that changes definitions; `on` is its queue manager, '' = its object's owner."""
+    """A command that changes definitions; `on` is its queue manager, '' = its object's owner.
+
+    In every kind of change, `words` is the user's text without passwords, for error messages.
+    """
 
     words: str
     text: str
@@ -77,7 +81,7 @@ class DefinitionChange:
 
 @dataclass(frozen=True, slots=True)
 class ChannelState:
-    """A channel that an operator stops or starts; `on` '' = everywhere, `to` '' = to anybody."""
+    """A STOP or START CHANNEL on queue manager `on`, towards `to`; '' = all of them."""
 
     words: str
     channel: str
@@ -129,17 +133,14 @@ Change = DefinitionChange | ChannelState | QmgrDown | QmgrUp | ConsumerChange | 
 
 
 def understood(words: str) -> Change:
-    """What a change says.
-
-    Args:
-        words: one change.
+    """Parse the text of one change.
 
     Raises:
-        UnknownChangeError: it is not understood; the message has the nearest words that are.
+        UnknownChangeError: it is not a supported change. The message suggests similar ones.
     """
-    text, on = _without_place(" ".join(clean(words, MQ_SYNTAX).splitlines()).strip())
-    words = without_passwords(words)  # from here on they are only quoted
-    if match := _DOWN.fullmatch(text):
+    text, on = _split_on_clause(" ".join(clean(words, MQ_SYNTAX).splitlines()).strip())
+    words = without_passwords(words)  # From here on, this text is only quoted in errors.
+    if match := _END_OR_START_QMGR.fullmatch(text):
         qmgr = cook(match[1])
         if on not in ("", qmgr):
             raise UnknownChangeError(
@@ -147,9 +148,9 @@ def understood(words: str) -> Change:
             )
         return (QmgrUp if text.upper().startswith(("STR", "STA")) else QmgrDown)(words, qmgr)
     if match := _CHANNEL.fullmatch(text):
-        return _channel_state(words, match, on)
+        return _parse_channel_command(words, match, on)
     if match := _CONSUMERS.fullmatch(text):
-        return _consumer_change(words, match, on)
+        return _parse_consumer_change(words, match, on)
     if match := _MEMBERSHIP.fullmatch(text):
         qmgr = cook(match[2])
         if on not in ("", qmgr):
@@ -157,21 +158,21 @@ def understood(words: str) -> Change:
                 f"'{words}' names two queue managers, {qmgr} and {on}: specify only one"
             )
         text, on = f"{match[1]} QMGR {match[3]}", qmgr
-    return _mqsc_command(words, text, on)
+    return _parse_mqsc_change(words, text, on)
 
 
-def _mqsc_command(words: str, text: str, on: str) -> DefinitionChange | OtherCommand:
+def _parse_mqsc_change(words: str, text: str, on: str) -> DefinitionChange | OtherCommand:
     try:
         if not changes_definitions(text):
             if command_words(text)[0] not in ("", "DIS", "DISPLAY", "PING", "PIN"):
                 return OtherCommand(words, text, on)
             raise UnknownChangeError(
-                f"'{words}' is not a supported change{_nearest(text) or '.'} {_EXAMPLES}"
+                f"'{words}' is not a supported change{_suggest_command(text) or '.'} {_EXAMPLES}"
             )
         command = parse(text)
     except PieceRefusedError as error:
         raise UnknownChangeError(
-            f"'{words}': {error}{_nearest_attribute(without_passwords(text))}"
+            f"'{words}': {error}{_suggest_attribute(without_passwords(text))}"
         ) from error
     has_cluster = command.attributes.get("CLUSTER") or command.attributes.get("CLUSNL")
     if command.verb in ("SUSPEND", "RESUME") and not has_cluster:
@@ -181,16 +182,17 @@ def _mqsc_command(words: str, text: str, on: str) -> DefinitionChange | OtherCom
     return DefinitionChange(words, text, command, on)
 
 
-def _without_place(text: str) -> tuple[str, str]:
-    """The command, and the queue manager that ON names."""
+def _split_on_clause(text: str) -> tuple[str, str]:
+    """Split a change into the command and the queue manager after ON, which can be blank."""
     match = _ON.search(text)
     if match is None:
         return text, ""
-    place = match[1]
-    return text[: match.start()], place if place == EVERYWHERE else cook(place)
+    qmgr = match[1]
+    return text[: match.start()], qmgr if qmgr == EVERYWHERE else cook(qmgr)
 
 
-def _consumer_change(words: str, match: re.Match[str], on: str) -> ConsumerChange:
+def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> ConsumerChange:
+    """Build the change for a STOP or START CONSUMERS."""
     verb, option = match[1].upper(), match[3].upper()
     if option not in ("", "AMQSCLM"):
         raise UnknownChangeError(
@@ -200,12 +202,13 @@ def _consumer_change(words: str, match: re.Match[str], on: str) -> ConsumerChang
     return ConsumerChange(words, cook(match[2]), verb == "START", bool(option), on)
 
 
-def _channel_state(words: str, match: re.Match[str], on: str) -> ChannelState:
+def _parse_channel_command(words: str, match: re.Match[str], on: str) -> ChannelState:
+    """Build the change for a STOP or START CHANNEL, with the status that it leaves."""
     verb, rest = match[1].upper(), match[3]
     outside = re.sub(r"\((?:[^()]|\([^()]*\))*\)", " ", rest)
-    unknown = {x.upper() for x in re.findall(r"\w+", outside)} - _CHANNEL_WORDS
+    unknown = {x.upper() for x in re.findall(r"\w+", outside)} - _CHANNEL_KEYWORDS
     if unknown:
-        near = _near(min(unknown), sorted(_CHANNEL_WORDS))
+        near = _suggest_similar(min(unknown), sorted(_CHANNEL_KEYWORDS))
         raise UnknownChangeError(f"'{words}': {verb} CHANNEL has no parameter {min(unknown)}{near}")
     if verb == "STOP" and (why := rejection(match[0])):
         raise UnknownChangeError(f"'{words}': {why}")
@@ -216,27 +219,28 @@ def _channel_state(words: str, match: re.Match[str], on: str) -> ChannelState:
             stated[1].upper() if stated else "INACTIVE" if _ONE_PARTNER.search(rest) else "STOPPED"
         )
     to = _TO.search(rest)
-    place = "" if on == EVERYWHERE else on
-    return ChannelState(words, cook(match[2]), status, place, cook(to[1]) if to else "")
+    qmgr = "" if on == EVERYWHERE else on
+    return ChannelState(words, cook(match[2]), status, qmgr, cook(to[1]) if to else "")
 
 
-def _nearest(text: str) -> str:
-    """The known beginning that is nearest to a command's."""
+def _suggest_command(text: str) -> str:
+    """Return a "did you mean" for a command's verb and object type, or an empty string."""
     head = " ".join(re.findall(r"\w+", text.upper())[:2])
-    return _near(head, _HEADS)
+    return _suggest_similar(head, _COMMAND_STARTS)
 
 
-def _nearest_attribute(text: str) -> str:
-    """The attribute that is nearest to one that the object does not have."""
-    words = re.findall(r"([A-Za-z]\w*)\s*\(", text)
+def _suggest_attribute(text: str) -> str:
+    """Return a "did you mean" for the first attribute that the object does not have, or ''."""
+    keywords = re.findall(r"([A-Za-z]\w*)\s*\(", text)
     head = re.match(r"\s*(\w+)\s+(\w+)", text)
     if head is None or head[1].upper() not in VERBS or head[2].upper() not in OBJECTS:
-        return _nearest(text)
-    known = sorted(DEFINED[OBJECTS[head[2].upper()]])
-    unknown = [x.upper() for x in words[1:] if x.upper() not in known]
-    return _near(unknown[0], known) if unknown else ""
+        return _suggest_command(text)
+    allowed = sorted(DEFINED[OBJECTS[head[2].upper()]])
+    unknown = [x.upper() for x in keywords[1:] if x.upper() not in allowed]
+    return _suggest_similar(unknown[0], allowed) if unknown else ""
 
 
-def _near(word: str, known: "list[str] | tuple[str, ...]") -> str:
-    near = difflib.get_close_matches(word, known, n=3, cutoff=0.5)
+def _suggest_similar(word: str, choices: Sequence[str]) -> str:
+    """Return a "did you mean" with up to three similar choices, or an empty string."""
+    near = difflib.get_close_matches(word, choices, n=3, cutoff=0.5)
     return f"; did you mean {' or '.join(near)}?" if near else ""

@@ -1,4 +1,9 @@
-"""The rows that a change alters, and the puts that it can affect."""
+"""Find the rows that a change alters, and the puts that it can affect, without planning any.
+
+A message reaches an object only through names: those in its put, and those that definitions
+substitute on the way. So the changed rows are followed backwards, through every definition that
+leads to them. This can find too many puts, but never too few.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -22,10 +27,6 @@ from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import QUEUE_STATUS, TABLES
 from clwl_spark.tables import columns as c
 
-# MERGED differences:
-# The rows in which two snapshots differ.
-
-
 _IGNORED: Final = (c.SNAPSHOT_ID, c.SOURCE, c.ALTERED)
 
 
@@ -39,7 +40,7 @@ class ChangedRow:
 
     @property
     def versions(self) -> list[Row]:
-        """The sides on which the row exists."""
+        """The row before and after the change, leaving out a side on which it does not exist."""
         return [x for x in (self.before, self.after) if x is not None]
 
     @property
@@ -47,7 +48,7 @@ class ChangedRow:
         """The columns that differ, apart from the key."""
         old, new, keys = self.before or {}, self.after or {}, TABLES[self.table].keys
         if old and new:
-            return _comparison(self.table).differing(old, new)
+            return _row_comparison(self.table).differing(old, new)
         return [x for x in self.versions[0] if x not in keys and old.get(x) != new.get(x)]
 
     def to_json(self) -> dict[str, Any]:
@@ -62,25 +63,27 @@ class ChangedRow:
 
 
 def _is_derived(snapshot: object, origin: Snapshot) -> bool:
+    """Return whether a snapshot is `origin`, or was made by editing it."""
     while isinstance(snapshot, Snapshot) and snapshot is not origin:
         snapshot = snapshot.source
     return snapshot is origin
 
 
 def changed_rows(before: Snapshot, after: Snapshot, tables: Iterable[str]) -> Iterator[ChangedRow]:
-    """Compare two snapshots table by table. Of an edited snapshot, compare only the edited rows."""
+    """Yield the rows that differ in these tables. For an edited snapshot, only edits are read."""
     is_edited = _is_derived(after, before)
     edits = after.edits()[len(before.edits()) :]
     for table in tables:
         conditions = [x.condition for x in edits if x.table == table] if is_edited else [every_row]
         if conditions:
-            yield from _compare(before, after, table, any_of(conditions))
+            yield from _compare_table(before, after, table, any_of(conditions))
 
 
-def _compare(
+def _compare_table(
     before: Snapshot, after: Snapshot, table: str, condition: Condition
 ) -> Iterator[ChangedRow]:
-    comparison = _comparison(table)
+    """Yield the differing rows of one table, using Spark if it is not in memory."""
+    comparison = _row_comparison(table)
     if before.held(table) is None or after.held(table) is None:
         old, new = (x.read_or_empty(table).where(condition(F.col)) for x in (before, after))
         rows = to_arrow(comparison.paired(old, new).orderBy(*comparison.keys)).to_pylist()
@@ -91,26 +94,20 @@ def _compare(
         yield ChangedRow(table, *(x and _with_defaults(table, x) for x in pair))
 
 
-def _comparison(table: str) -> Comparison:
+def _row_comparison(table: str) -> Comparison:
+    """Return the rules for comparing two versions of a table's row."""
     # Unlike `clwl diff`, what-if can change the number of readers.
     return effective_values(table, counts=table == QUEUE_STATUS.name)
 
 
 def _with_defaults(table: str, row: Row) -> Row:
+    """Return a row with MQ's defaults for nulls, and without the columns that are not compared."""
     defaults = DEFAULTS.get(table, {})
     return {
         x: effective(table, x, y) if x in defaults else y
         for x, y in row.items()
         if x not in _IGNORED
     }
-
-
-# MERGED scope:
-# Find the puts that a change can affect at any hop, without planning any of them.
-#
-# A message reaches an object only through names: those in its put, and those that definitions
-# substitute on the way. So the changed rows are followed backwards, through every definition that
-# leads to them. This can find too many puts, but never too few.
 
 
 Node = tuple[str, str]
@@ -145,7 +142,7 @@ class Scope:
         return bool(self.senders_to(put.object_type, put.object_name, put.object_qmgr, [put.qmgr]))
 
     def senders_to(self, kind: str, name: str, qmgr: str, senders: Iterable[str]) -> list[str]:
-        """Select the senders whose put to an object is in the set."""
+        """Return those of the senders whose put to an object is in the set."""
         met = [PUBLICATION] if kind == ObjectType.TOPIC else [(NAME, name), (NAME, qmgr)]
         is_local, is_placed = (not x.isdisjoint(met) for x in (self.local, self.places))
         if not self.anywhere.isdisjoint(met) or (is_local and is_placed):
@@ -164,11 +161,11 @@ def scope_of(rows: Sequence[ChangedRow], before: Network, after: Network) -> Sco
     found, sides = Scope(), (before, after)
     for change in rows:
         for row in change.versions:
-            _add(found, change, row, sides)
+            _add_row_to_scope(found, change, row, sides)
     qmgrs = {*(before.down ^ after.down), *(before.defined ^ after.defined)}
     for table in {x.table for x in rows}.intersection(_VIEWED):
-        qmgrs |= _with_own_view(before, table) ^ _with_own_view(after, table)
-    qmgrs |= _other_repository_access(rows, before, after)
+        qmgrs |= _qmgrs_with_own_view(before, table) ^ _qmgrs_with_own_view(after, table)
+    qmgrs |= _qmgrs_with_changed_repository_access(rows, before, after)
     found.anywhere |= {(AT, x) for x in qmgrs}
     found.anywhere |= {(NAME, x) for (_, x), _ in before.links.items() ^ after.links.items()}
     return Scope(*(_leading_to(x, sides) for x in (found.anywhere, found.places, found.local)))
@@ -186,8 +183,8 @@ def scope_through(network: Network, column: str, name: str) -> Scope:
     return Scope(_leading_to(nodes, [network]))
 
 
-def _add(scope: Scope, change: ChangedRow, row: Row, sides: Sequence[Network]) -> None:
-    """Add what a flow must meet in order to read a row."""
+def _add_row_to_scope(scope: Scope, change: ChangedRow, row: Row, sides: Sequence[Network]) -> None:
+    """Add the names and queue managers that a flow must meet in order to read a changed row."""
     table, qmgr = change.table, row.get(c.QMGR, "")
     is_own = qmgr == owner(row)
     if table in ("queues", "queue_status"):
@@ -198,7 +195,7 @@ def _add(scope: Scope, change: ChangedRow, row: Row, sides: Sequence[Network]) -
         scope.local.add((TO, row[c.REMOTE_QMGR]))
         scope.places.add((AT, qmgr))
     elif table in ("channel_status", "cluster_channels"):
-        scope.anywhere.add((AT if is_own and _is_membership(change) else TO, qmgr))
+        scope.anywhere.add((AT if is_own and _changes_membership(change) else TO, qmgr))
     elif table in _MESSAGE_CHANNELS:
         scope.anywhere.add((table, row[c.CHANNEL]))
     elif table in ("topics", "subscriptions"):
@@ -209,7 +206,8 @@ def _add(scope: Scope, change: ChangedRow, row: Row, sides: Sequence[Network]) -
         scope.anywhere.add((AT, qmgr))
 
 
-def _is_membership(change: ChangedRow) -> bool:
+def _changes_membership(change: ChangedRow) -> bool:
+    """Return whether a CLUSRCVR is added or removed, or its queue manager's QMTYPE changes."""
     is_other_role = len(change.versions) == 1 or c.QMTYPE in change.columns
     return change.table == "cluster_channels" and is_other_role
 
@@ -222,6 +220,7 @@ def is_implicit(network: Network, qmgr: str, queue: str) -> bool:
 
 @per_network
 def _implicit_queues(network: Network) -> set[tuple[str, str]]:
+    """Return (queue manager, queue) of the dead-letter queues and cluster transmission queues."""
     distinct = network.snapshot.distinct
     dead = distinct("queue_managers", (c.QMGR, c.DEADQ))
     return {
@@ -238,12 +237,12 @@ def _implicit_queues(network: Network) -> set[tuple[str, str]]:
     }
 
 
-def _with_own_view(network: Network, table: str) -> set[str]:
+def _qmgrs_with_own_view(network: Network, table: str) -> set[str]:
     """Return the observers of other queue managers' objects, which ignore the shared view."""
     return network.snapshot.names(table, c.OBSERVER, lambda col: col(c.OBSERVER) != col(c.QMGR))
 
 
-def _other_repository_access(
+def _qmgrs_with_changed_repository_access(
     rows: Sequence[ChangedRow], before: Network, after: Network
 ) -> set[str]:
     """Return the queue managers that gain or lose contact with their full repositories."""
@@ -252,7 +251,7 @@ def _other_repository_access(
     )
     statuses = (y for x in rows if x.table == "channel_status" for y in x.versions)
     suspects = {x[c.QMGR] for x in statuses if x[c.REMOTE_QMGR] not in partial}
-    if any(x.table == "cluster_senders" or _is_membership(x) for x in rows):
+    if any(x.table == "cluster_senders" or _changes_membership(x) for x in rows):
         suspects = {*before.defined}
     for side in (before, after):
         side.prefetch(suspects)
@@ -260,7 +259,7 @@ def _other_repository_access(
 
 
 def _leading_to(nodes: Collection[Node], sides: Sequence[Network]) -> set[Node]:
-    """Add everything from which a flow can go on to one of the nodes, on either side."""
+    """Return the nodes, and all from which a flow can reach one of them in either network."""
     found, queue = {*nodes}, [*nodes]
     for kind, name in queue:
         earlier = {x for side in sides for x in _predecessors(side).get((kind, name), ())}
@@ -275,6 +274,7 @@ def _leading_to(nodes: Collection[Node], sides: Sequence[Network]) -> set[Node]:
 
 @per_network
 def _predecessors(network: Network) -> dict[Node, set[Node]]:
+    """Map each node to the nodes from which a flow can reach it directly."""
     found = defaultdict(set)
     for source, target in edges(network):
         if all(x[1] or x == PUBLICATION for x in (source, target)):

@@ -6,6 +6,7 @@ from typing import Any
 
 import pyarrow as pa
 from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql.pandas.types import from_arrow_schema
 from pyspark.sql.types import StructField, StructType
 from small_worlds import (
     action,
@@ -57,7 +58,7 @@ def in_order(
 ) -> tuple[str, dict[str, Any]]:
     """Messages that were put in logical order, without groups."""
     row = {"qmgr": name, "object_name": object_name, "object_qmgr": object_qmgr, "bind": bind}
-    return views.TABLE, {**row, "in_group": False, "messages": 7}
+    return views.ORDERED_WORDS, {**row, "in_group": False, "messages": 7}
 
 
 def good_world() -> World:
@@ -123,7 +124,7 @@ def good_world() -> World:
     ]
     world: World = {table.name: [] for table in SNAPSHOT_TABLES}
     world[BEFORE] = []
-    world[views.TABLE] = []
+    world[views.ORDERED_WORDS] = []
     for table, row in definitions:
         world[table].append({"snapshot_id": "S1", "observer": "*", **row})
     return world
@@ -138,9 +139,9 @@ def rows_of(world: World, spark: SparkSession | None = None) -> SnapshotRows:
     """The world in memory. It has flows only with a session."""
     arrow = {}
     for name, rows in world.items():
-        if name == views.TABLE:
-            cells = [{column: row[column] for column in views.SCHEMA.names} for row in rows]
-            arrow[name] = pa.Table.from_pylist(cells, views.SCHEMA)
+        if name == views.ORDERED_WORDS:
+            cells = [{column: row[column] for column in views.ORDERED_SCHEMA.names} for row in rows]
+            arrow[name] = pa.Table.from_pylist(cells, views.ORDERED_SCHEMA)
             continue
         table = declared(name)
         cells = [{column: row.get(column) for column in table.names} for row in rows]
@@ -152,7 +153,7 @@ def rows_of(world: World, spark: SparkSession | None = None) -> SnapshotRows:
 
 DDLS = {
     put_authority.TABLE: put_authority.DDL,
-    views.TABLE: views.DDL,
+    views.ORDERED_WORDS: from_arrow_schema(views.ORDERED_SCHEMA),
     applications.TABLE: applications.DDL,
 }
 
