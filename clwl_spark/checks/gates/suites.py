@@ -22,7 +22,7 @@ from clwl_spark.tables import SNAPSHOT_CONTENT, TABLES
 from clwl_spark.text.parsers import YamlError, load_json, load_yaml
 
 YamlPath = tuple[str | int, ...]
-"""The way to a value: keys and positions, from the top."""
+"""The keys and list positions that lead from the root to a value."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,8 +43,7 @@ class Document:
 def read_yaml(text: str, name: str, *, is_own: bool = False) -> Document:
     """Read one YAML document with its line numbers.
 
-    `is_own` marks a built-in file. libyaml reads those, which is faster but reports errors less
-    well.
+    `is_own` marks a built-in file, for libyaml, which is faster but has poorer error messages.
 
     Raises:
         SettingsError: it is not valid YAML or has a duplicate key; with file and line.
@@ -53,15 +52,15 @@ def read_yaml(text: str, name: str, *, is_own: bool = False) -> Document:
         node, content = load_yaml(text, trusted=is_own)
     except YamlError as error:
         raise SettingsError(f"{name}:{error.line}: {error}") from error
-    return Document(name, content, dict(_lines(node, (), name)) if node else {})
+    return Document(name, content, dict(_value_lines(node, (), name)) if node else {})
 
 
-def _lines(node: yaml.Node, place: YamlPath, name: str) -> Iterator[tuple[YamlPath, int]]:
-    """The line of each value under a node; a value of a mapping counts from its key."""
-    yield place, node.start_mark.line + 1
+def _value_lines(node: yaml.Node, path: YamlPath, name: str) -> Iterator[tuple[YamlPath, int]]:
+    """Yield the path and line of each value under a node. A mapping's value has its key's line."""
+    yield path, node.start_mark.line + 1
     if isinstance(node, yaml.SequenceNode):
         for at, part in enumerate(node.value):
-            yield from _lines(part, (*place, at), name)
+            yield from _value_lines(part, (*path, at), name)
     elif isinstance(node, yaml.MappingNode):
         seen = set()
         for key, value in node.value:
@@ -69,8 +68,8 @@ def _lines(node: yaml.Node, place: YamlPath, name: str) -> Iterator[tuple[YamlPa
             if key.value in seen:
                 raise SettingsError(f"{name}:{line}: duplicate key {key.value!r}. Remove one")
             seen.add(key.value)
-            yield from _lines(value, (*place, key.value), name)
-            yield (*place, key.value), line
+            yield from _value_lines(value, (*path, key.value), name)
+            yield (*path, key.value), line
 
 
 def is_native(content: object) -> bool:
