@@ -126,8 +126,8 @@ class Cause(NamedTuple):
     @property
     def location(self) -> str:
         """The file and line, as far as they are known."""
-        place = f"{self.file}:{self.line}" if self.line else self.file
-        return f"{place} (removed)" if place and self.removed else place
+        location = f"{self.file}:{self.line}" if self.line else self.file
+        return f"{location} (removed)" if location and self.removed else location
 
 
 @dataclass(frozen=True, slots=True)

@@ -130,12 +130,12 @@ class Scope:
 
     Attributes:
         anywhere: a put that meets one of these is in the set.
-        places: so is one that meets one of these queue managers, and also one of `local`.
-        local: what has changed only as seen from `places`.
+        qmgrs: so is one that meets one of these queue managers, and also one of `local`.
+        local: what has changed only as seen from `qmgrs`.
     """
 
     anywhere: set[Node] = field(default_factory=set)
-    places: set[Node] = field(default_factory=set)
+    qmgrs: set[Node] = field(default_factory=set)
     local: set[Node] = field(default_factory=set)
 
     def __contains__(self, put: Put | Request) -> bool:
@@ -144,15 +144,15 @@ class Scope:
     def senders_to(self, kind: str, name: str, qmgr: str, senders: Iterable[str]) -> list[str]:
         """Return those of the senders whose put to an object is in the set."""
         met = [PUBLICATION] if kind == ObjectType.TOPIC else [(NAME, name), (NAME, qmgr)]
-        is_local, is_placed = (not x.isdisjoint(met) for x in (self.local, self.places))
-        if not self.anywhere.isdisjoint(met) or (is_local and is_placed):
+        is_local, is_at_qmgr = (not x.isdisjoint(met) for x in (self.local, self.qmgrs))
+        if not self.anywhere.isdisjoint(met) or (is_local and is_at_qmgr):
             return [*senders]
         # A sender also leads to names, such as its default transmission queue.
         return [
             x
             for x in senders
             if (at := (AT, x)) in self.anywhere
-            or ((is_local or at in self.local) and (is_placed or at in self.places))
+            or ((is_local or at in self.local) and (is_at_qmgr or at in self.qmgrs))
         ]
 
 
@@ -168,7 +168,7 @@ def scope_of(rows: Sequence[ChangedRow], before: Network, after: Network) -> Sco
     qmgrs |= _qmgrs_with_changed_repository_access(rows, before, after)
     found.anywhere |= {(AT, x) for x in qmgrs}
     found.anywhere |= {(NAME, x) for (_, x), _ in before.links.items() ^ after.links.items()}
-    return Scope(*(_leading_to(x, sides) for x in (found.anywhere, found.places, found.local)))
+    return Scope(*(_leading_to(x, sides) for x in (found.anywhere, found.qmgrs, found.local)))
 
 
 def scope_through(network: Network, column: str, name: str) -> Scope:
@@ -190,10 +190,10 @@ def _add_row_to_scope(scope: Scope, change: ChangedRow, row: Row, sides: Sequenc
     if table in ("queues", "queue_status"):
         is_shared = row.get(c.CLUSTER) or not is_own
         (scope.anywhere if is_shared else scope.local).add((NAME, row[c.QUEUE]))
-        scope.places.add((AT, qmgr))
+        scope.qmgrs.add((AT, qmgr))
     elif table == "channel_status" and row[c.CHLTYPE] == ChannelType.CLUSSDR:
         scope.local.add((TO, row[c.REMOTE_QMGR]))
-        scope.places.add((AT, qmgr))
+        scope.qmgrs.add((AT, qmgr))
     elif table in ("channel_status", "cluster_channels"):
         scope.anywhere.add((AT if is_own and _changes_membership(change) else TO, qmgr))
     elif table in _MESSAGE_CHANNELS:
