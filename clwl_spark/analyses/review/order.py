@@ -251,11 +251,11 @@ class _Graph:
         if TargetType.TOPIC in _stated_values(statements, "TARGTYPE"):
             self._link(sources, [PUBLICATION])
         self._link([(NAME, qmgr)], [here])
-        is_implicit_queue = kind == "queue" and (
+        is_used_implicitly = kind == "queue" and (
             _stated_values(statements, "CLCHNAME")
             or any(is_implicit(x, qmgr, name) for x in self._sides)
         )
-        if is_implicit_queue or name.startswith("SYSTEM.") or (qmgr, name) in self._templates:
+        if is_used_implicitly or name.startswith("SYSTEM.") or (qmgr, name) in self._templates:
             nodes = [*nodes, here]
         for node in nodes:
             self.about[node] |= bits
