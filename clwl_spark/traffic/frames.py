@@ -30,18 +30,13 @@ class Sender(NamedTuple):
     """A summary of one queue manager's puts. Times are in microseconds.
 
     Attributes:
-        qmgr: its name.
-        rows: its puts.
-        numbered: those that have a put_seq.
+        numbered: the number of puts that have a put_seq.
         lowest: the lowest put_seq.
-        duplicates: puts with the put_seq of another one.
+        duplicates: the number of puts with the put_seq of another one.
         duplicate: the lowest such put_seq.
         may_restart: two puts that share a put_seq are at least an hour apart.
-        first: the first put.
-        last: the last put.
-        first_with_id: the first put that has a message ID.
-        last_with_id: the last such put.
-        sums: the sums that the caller of `survey` asked for.
+        first_with_id: the time of the first put that has a message ID.
+        sums: the sums that the caller of `survey_senders` asked for.
     """
 
     qmgr: str | None
@@ -81,12 +76,12 @@ class NewPuts:
     late_times: Sequence[int] = ()
 
     def count(self, table: str) -> int:
-        """Return the number of rows for a table."""
+        """Return the number of rows that will be written to a table."""
         return self.tables[table].num_rows if table in self.tables else 0
 
 
 def survey(puts: DataFrame, summed: Sequence[Column] = ()) -> list[Sender]:
-    """Summarise each queue manager's puts in one query, and sum up the given whole numbers."""
+    """Summarise each queue manager's puts in one query, and total the `summed` integer columns."""
     time = F.unix_micros(c.PUT_TIME)
     with_id = F.when(has_message_id(), time)
     sums = [f"sum_{at}" for at in range(len(summed))]
@@ -127,14 +122,12 @@ def new_puts(
     keep_repeated: bool,
     earlier_loads: Sequence[str] = (),
 ) -> NewPuts:
-    """Separate the repeated puts, and give the others their put_seq.
+    """Separate the puts that the lake already has, and give the others their put_seq.
 
     Args:
-        lake: the lake, which is only read.
         puts: checkpointed rows with the columns of `messages`. If they also have the column `line`,
             those without a put_seq are numbered in the order of time and line.
-        senders: their `survey`.
-        load_id: the ID that the rows get.
+        senders: the result of `survey_senders` for them.
         keep_repeated: do not look for repeats.
         earlier_loads: the loads that supplied the earlier rows of the same table.
     """
@@ -160,17 +153,17 @@ def new_puts(
         puts, renumbered = prefix_frame(lake, puts, last)
         new = replace(new, renumbered=tuple(renumbered))
     if reusing:
-        reused = _with_last(puts, reusing).where(F.col(c.PUT_SEQ) <= F.col(_HIGHEST)).count()
+        reused = _join_last_puts(puts, reusing).where(F.col(c.PUT_SEQ) <= F.col(_HIGHEST)).count()
         new = replace(new, reused=reused)
     if needs_numbers:
-        puts = checkpoint(_numbered(puts, last), on_disk=True)
+        puts = checkpoint(_assign_put_seq(puts, last), on_disk=True)
         new = _with_order_counts(new, puts)
     tables[MESSAGES.name] = CountedFrame(puts.select(*MESSAGES.names), sum(x.rows for x in senders))
     return replace(new, tables=tables)
 
 
 def _with_order_counts(new: NewPuts, numbered: DataFrame) -> NewPuts:
-    """Count the guessed and the late messages of `_numbered`, which has at least one row."""
+    """Count the numbered puts that tie in time or arrived late. There must be at least one put."""
     days = numbered.groupBy(F.floor(F.col("late_time") / DAY)).agg(
         F.count_if("is_guessed"), F.count("late_time"), F.min("late_time")
     )
@@ -179,24 +172,24 @@ def _with_order_counts(new: NewPuts, numbered: DataFrame) -> NewPuts:
     return replace(new, guessed=sum(guessed), late=sum(late), late_times=late_times)
 
 
-def _with_last(puts: DataFrame, last: Last) -> DataFrame:
+def _join_last_puts(puts: DataFrame, last: Last) -> DataFrame:
     """Add the lake's highest put_seq and latest time for each put's queue manager."""
     rows = [(qmgr, *x) for qmgr, x in last.items()]
     types = f"{c.QMGR} string, {_HIGHEST} bigint, {_NEWEST} bigint"
     return puts.join(F.broadcast(frame_from_rows(puts.sparkSession, rows, types)), c.QMGR, "left")
 
 
-def _numbered(puts: DataFrame, last: Last) -> DataFrame:
-    """Number the puts that have no put_seq, as `numbering.numbered` does for files."""
+def _assign_put_seq(puts: DataFrame, last: Last) -> DataFrame:
+    """Number the puts that have no put_seq, as `numbering.assign_put_seq` does for files."""
     sender = Window.partitionBy(c.QMGR)
     in_order = sender.orderBy(c.PUT_TIME, LINE)
-    time, is_own = F.unix_micros(c.PUT_TIME), F.col(c.PUT_SEQ).isNull()
+    time, needs_number = F.unix_micros(c.PUT_TIME), F.col(c.PUT_SEQ).isNull()
     start = F.greatest(F.col(_HIGHEST), F.max(c.PUT_SEQ).over(sender), F.lit(0))
-    place = F.count_if(is_own).over(in_order.rowsBetween(Window.unboundedPreceding, 0))
-    return _with_last(puts, last).withColumns(
+    position = F.count_if(needs_number).over(in_order.rowsBetween(Window.unboundedPreceding, 0))
+    return _join_last_puts(puts, last).withColumns(
         {
-            c.PUT_SEQ: F.coalesce(F.col(c.PUT_SEQ), start + place),
-            "is_guessed": is_own & (F.lag(time).over(in_order) == time),
-            "late_time": F.when(is_own & (time < F.col(_NEWEST)), time),
+            c.PUT_SEQ: F.coalesce(F.col(c.PUT_SEQ), start + position),
+            "is_guessed": needs_number & (F.lag(time).over(in_order) == time),
+            "late_time": F.when(needs_number & (time < F.col(_NEWEST)), time),
         }
     )

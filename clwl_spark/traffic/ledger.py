@@ -1,4 +1,4 @@
-"""Track which file contents a lake has loaded."""
+"""Track which file contents a lake has loaded. Files are recognized by hash, not by name."""
 
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
@@ -26,11 +26,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.traffic.records.counters import FROM, TO
 
-# MERGED bounds:
-# Rows between two moments: what else files hold is left in them.
-
-
-_MOMENTS: Final = {
+_PERIOD_COLUMNS: Final = {
     MESSAGES.name: (c.PUT_TIME, c.PUT_TIME),
     REPEATED_PUTS.name: (c.PUT_TIME, c.PUT_TIME),
     OBSERVED_ROUTES.name: (c.PUT_TIME, c.PUT_TIME),
@@ -39,57 +35,50 @@ _MOMENTS: Final = {
     CONFIG_EVENTS.name: (t.AT, t.AT),
     COUNTER_READINGS.name: (t.AT, t.AT),
 }
-"""Table -> the columns that begin and end what its rows are about."""
+"""Table -> the columns with the start and the end of the time that a row covers."""
 
 
 @dataclass(frozen=True, slots=True)
 class TimeBounds:
-    """What is loaded.
-
-    Attributes:
-        since: rows of before are not; None = all of them are.
-        until: rows of this moment and later are not; None = all of them are.
-    """
+    """The period to load, from `since` up to but excluding `until`. None = no limit."""
 
     since: datetime | None = None
     until: datetime | None = None
 
     @property
     def name(self) -> str:
-        """What tells these bounds from others; "" = there are none."""
-        moments = [x.isoformat() if x else "" for x in (self.since, self.until)]
-        return "/".join(moments) if any(moments) else ""
+        """The bounds as text, which is part of a partial load's hash; "" = no bounds."""
+        times = [x.isoformat() if x else "" for x in (self.since, self.until)]
+        return "/".join(times) if any(times) else ""
 
     def within(self, table: str, rows: pa.Table) -> pa.Table:
-        """The rows between the bounds; a count whole in them; those without a moment are not."""
-        if not self.name or table not in _MOMENTS:
+        """Return the rows that lie entirely within the bounds. Rows without a time do not."""
+        if not self.name or table not in _PERIOD_COLUMNS:
             return rows
-        return rows.filter(self._hold(table, rows))
+        return rows.filter(self._contains(table, rows))
 
     def without(self, table: str, rows: pa.Table) -> pa.Table:
-        """The rows that `within` leaves out."""
-        if not self.name or table not in _MOMENTS:
+        """Return the rows that `within` leaves out."""
+        if not self.name or table not in _PERIOD_COLUMNS:
             return rows.slice(0, 0)
-        return rows.filter(pc.invert(self._hold(table, rows)))
+        return rows.filter(pc.invert(self._contains(table, rows)))
 
-    def _hold(self, table: str, rows: pa.Table) -> pa.ChunkedArray:
-        """(rows,) whether each is between the bounds."""
-        begin, end = _MOMENTS[table]
+    def _contains(self, table: str, rows: pa.Table) -> pa.ChunkedArray:
+        """Return a mask of the rows that lie within the bounds."""
+        begin, end = _PERIOD_COLUMNS[table]
         inside = pc.is_valid(rows[begin])
         if self.since is not None:
-            inside = pc.and_kleene(inside, pc.greater_equal(rows[begin], _scalar(self.since)))
+            inside = pc.and_kleene(
+                inside, pc.greater_equal(rows[begin], _timestamp_scalar(self.since))
+            )
         if self.until is not None:
             before = pc.less if begin == end else pc.less_equal
-            inside = pc.and_kleene(inside, before(rows[end], _scalar(self.until)))
+            inside = pc.and_kleene(inside, before(rows[end], _timestamp_scalar(self.until)))
         return inside
 
 
-def _scalar(moment: datetime) -> pa.Scalar:
-    return pa.scalar(moment, pa.timestamp("us", "UTC"))
-
-
-# MERGED ledger:
-# Which contents of files a lake has loaded already, by their bytes and not by their names.
+def _timestamp_scalar(time: datetime) -> pa.Scalar:
+    return pa.scalar(time, pa.timestamp("us", "UTC"))
 
 
 _APPLICATION: Final = "clwl-load-"
@@ -118,15 +107,15 @@ def prefix_hashes(data: bytes | mmap, sizes: Iterable[int]) -> dict[int, str]:
 
 @dataclass(frozen=True, slots=True)
 class NewPart:
-    """What of a file is new.
+    """The part of a file that the lake has not loaded yet.
 
     Attributes:
-        start: bytes of it that the lake has.
-        content: the SHA-256 of all of it.
-        written: tables that have its rows already: a run was killed before the others had.
-        within: what it is known by where only its rows between some moments are loaded.
-        whole: `content`, also where only such rows are loaded.
-        earlier: tables that have rows of all of it already, and the bounds of these rows.
+        start: the number of bytes that are already loaded.
+        content: the hash to record in `loads`: `whole`, or `within` if the bounds omit rows.
+        written: the tables that a killed run already wrote its rows to.
+        within: the hash that identifies a load of only the rows within the time bounds.
+        whole: the SHA-256 of the whole file.
+        earlier: the table and time bounds of each earlier partial load of this content.
         earlier_loads: the IDs of the loads that supplied its first `start` bytes, oldest first.
     """
 
@@ -141,13 +130,13 @@ class NewPart:
 
 @dataclass(frozen=True, slots=True)
 class LoadedContents:
-    """What a lake has loaded.
+    """The SHA-256 hashes of the contents that a lake has loaded.
 
     Attributes:
-        contents: size -> SHA-256 of contents of this size, whole in all their tables.
-        written: SHA-256 of a content that is not whole -> the tables that have its rows.
-        bounded: SHA-256 of a content -> tables that have rows of it, and the bounds of these rows.
-        ids: SHA-256 of a content -> the ID of its load.
+        contents: size -> hashes of the contents that are written to all their tables.
+        written: hash of a partly written content -> the tables that have its rows.
+        bounded: hash -> the table and time bounds of each partial load.
+        ids: hash -> the ID of its load.
     """
 
     contents: Mapping[int, frozenset[str]] = field(default_factory=dict)
@@ -158,38 +147,40 @@ class LoadedContents:
     def part(
         self, data: bytes | mmap, *, grows: bool, size: int | None = None, bounds: str = ""
     ) -> NewPart:
-        """What of a file's bytes is new; `start` is their number where nothing is.
+        """Return the part of a file that is not loaded yet. If none is, `start` equals the size.
 
         Args:
-            data: the whole file.
-            grows: it is of lines, so that more can come behind what was loaded.
-            size: how many of its bytes count; None = all.
-            bounds: the moments between which its rows are loaded; "" = all of them are.
+            grows: the format allows appending, so a loaded content may be a prefix of this one.
+            size: the number of bytes to consider; None = all.
+            bounds: `TimeBounds.name` of this load.
         """
         end = len(data) if size is None else size
         sizes = {end, *(x for x in self.contents if grows and x < end)}
         return self.new_part(prefix_hashes(data, sizes), bounds)
 
     def new_part(self, hashes: Mapping[int, str], bounds: str) -> NewPart:
-        """Return what is new in a content, given its hash at its full size and at earlier ones."""
-        known = {size: x for size, x in sorted(hashes.items()) if self.has(x, size, bounds)}
+        """Return the part of a content that is not loaded, given its hash at each size it had."""
+        loaded = {size: x for size, x in sorted(hashes.items()) if self.has(x, size, bounds)}
         content = hashes[max(hashes)]
-        within = _within(content, bounds)
+        within = _bounded_hash(content, bounds)
         written = self.written.get(content, frozenset()) | self.written.get(within, frozenset())
         ids = [
-            self.ids[y] for x in known.values() for y in (x, _within(x, bounds)) if y in self.ids
+            self.ids[y]
+            for x in loaded.values()
+            for y in (x, _bounded_hash(x, bounds))
+            if y in self.ids
         ]
         bounded = self.bounded.get(content, ())
-        return NewPart(max(known, default=0), content, written, within, content, bounded, ids)
+        return NewPart(max(loaded, default=0), content, written, within, content, bounded, ids)
 
     def has(self, content: str, size: int, bounds: str = "") -> bool:
-        """Whether a content of this size is loaded: all of it, or its rows between these bounds."""
+        """Return whether a content is loaded, either completely or for the same time bounds."""
         digests = self.contents.get(size, ())
-        return content in digests or _within(content, bounds) in digests
+        return content in digests or _bounded_hash(content, bounds) in digests
 
 
-def _within(content: str, bounds: str) -> str:
-    """What a content is known by of which only rows between some moments are loaded."""
+def _bounded_hash(content: str, bounds: str) -> str:
+    """Return the hash that identifies a load of only a period of a content; "" without bounds."""
     return hashlib.sha256(f"{content} {bounds}".encode()).hexdigest() if bounds else ""
 
 
@@ -201,9 +192,9 @@ def current_loads(lake: Lake) -> list[dict[str, Any]]:
 def known_contents(lake: Lake) -> LoadedContents:
     """Return what the lake has loaded. A killed load counts only for the tables that it wrote."""
     rows = current_loads(lake)
-    missing = _not_written(lake, rows)
-    loaded = [x for x in rows if _write_of(x) not in missing]
-    broken = {x[t.CONTENT] for x in rows if _write_of(x) in missing}
+    missing = _missing_writes(lake, rows)
+    loaded = [x for x in rows if _write_key(x) not in missing]
+    broken = {x[t.CONTENT] for x in rows if _write_key(x) in missing}
     by_size: dict[int, set[str]] = {}
     written: dict[str, set[str]] = {}
     bounded: dict[str, list[tuple[str, TimeBounds]]] = {}
@@ -223,11 +214,12 @@ def known_contents(lake: Lake) -> LoadedContents:
     )
 
 
-def _write_of(row: Mapping[str, Any]) -> tuple[str, str]:
+def _write_key(row: Mapping[str, Any]) -> tuple[str, str]:
+    """Return the table and the transaction ID that identify the write of a row of `loads`."""
     return row[c.TABLE], row[t.TRANSACTION_ID] or row[t.LOAD_ID]
 
 
-def _not_written(lake: Lake, rows: Sequence[Mapping[str, Any]]) -> set[tuple[str, str]]:
+def _missing_writes(lake: Lake, rows: Sequence[Mapping[str, Any]]) -> set[tuple[str, str]]:
     """Return (table, transaction) of the writes that a table does not have.
 
     Each lookup reads the table's log, or takes a write on Spark, so finished loads are trusted.
@@ -235,13 +227,16 @@ def _not_written(lake: Lake, rows: Sequence[Mapping[str, Any]]) -> set[tuple[str
     doubted = [x for x in rows if x[c.LOADED_AT] is None]
     if lake.backend.shows_transactions:
         finished = sorted((x for x in rows if x[c.LOADED_AT]), key=lambda x: x[c.LOADED_AT])
-        oldest = dict(map(_write_of, reversed(finished)))
+        oldest = dict(map(_write_key, reversed(finished)))
         recreated = {x for x in oldest if x and not _is_written(lake, x, oldest[x])}
         # Earlier releases set loaded_at before they wrote the rows.
         doubted += [x for x in finished if x[c.TABLE] in recreated or not x[t.TRANSACTION_ID]]
-    return {x for x in {*map(_write_of, doubted)} if x[0] and not _is_written(lake, *x)}
+    return {x for x in {*map(_write_key, doubted)} if x[0] and not _is_written(lake, *x)}
 
 
 def _is_written(lake: Lake, table: str, transaction_id: str) -> bool:
-    """Whether a table has a run's transaction; a MERGE of Spark's has none, and is done again."""
+    """Return whether a table has a load's transaction.
+
+    A MERGE on Spark records no transaction, so it is repeated.
+    """
     return lake.exists(table) and lake.backend.probe_transaction(table, once(transaction_id))

@@ -1,6 +1,8 @@
-"""Load files of puts into `messages`, each content once."""
+"""Load files of puts and MQ's records into the lake, each content once.
 
-import re
+Source: CONTRACT, `clwl load`.
+"""
+
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -26,7 +28,7 @@ from clwl_spark.text.encoding import decode, is_binary, unmarked
 from clwl_spark.text.limits import LimitError, check_line_length
 from clwl_spark.traffic.frames import new_puts, survey
 from clwl_spark.traffic.ledger import LoadedContents, NewPart, known_contents
-from clwl_spark.traffic.model import FileOptions, LoadFile, LoadReject, LoadWarning
+from clwl_spark.traffic.model import QUOTED_VALUE, FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.numbering import (
     NumberedPuts,
     last_of_lake,
@@ -51,6 +53,7 @@ from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.tabular.containers import PlainFile, Unpacking
 from clwl_spark.traffic.tabular.delta_tables import apart, catalog_table, table_of
 from clwl_spark.traffic.tabular.file_table import (
+    LoadReject,
     RefusedPiece,
     TableLimitError,
     UnreadableFileError,
@@ -75,45 +78,33 @@ from clwl_spark.traffic.writing import (
     write_contents,
 )
 
-# MERGED new_content:
-# One file: what is new in it, and the puts of it where it is a table.
-#
-# Source: CONTRACT, `clwl load`.
-
-
 _STILL_WRITTEN: Final = "if the file is still being written, load it again later"
 WHEN_WHOLE: Final = "it is taken when it is whole"
 """Ends the reason of a reject that may be completed later. Lakes store it, so keep it."""
 
 
 def file_with(
-    data: Bytes, place: int, source: PlainFile, known: LoadedContents, options: FileOptions
+    data: Bytes, index: int, source: PlainFile, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile | None:
-    """Return what is new in a file; None = nothing.
+    """Return the part of a file that the lake does not have; None if it has all of it.
 
-    A table is read. Records are divided into parts, which are read with those of other files.
-
-    Args:
-        data: its bytes.
-        place: its number in the load.
-        source: its name and path.
-        known: what the lake has.
-        options: how it is read.
+    A table of puts is read at once. MQ's records are only divided into parts, which are read later
+    with those of the other files; `index` is the file's position among these.
 
     Raises:
-        LimitError: it exceeds a limit.
+        LimitError: the file exceeds a limit.
     """
     head, original = data[:HEAD_BYTES], data
     data, has_records = identifying_bytes(data)
     if is_text(head):
         check_line_length(data, source.name)
     if has_records:
-        file = _records(place, source, data, known, options)
+        file = _split_record_file(index, source, data, loaded, options)
     else:
-        file = _puts(source.name, data, original, known, options)
-        file.rejects = [x if x.line else _with_hint(x, head) for x in file.rejects]
-    is_known = file.is_waiting and file.size == len(data)
-    return None if is_known else file
+        file = _read_put_table(source.name, data, original, loaded, options)
+        file.rejects = [x if x.line else _add_encoding_hint(x, head) for x in file.rejects]
+    is_loaded = file.has_nothing_new and file.size == len(data)
+    return None if is_loaded else file
 
 
 def identifying_bytes(data: Bytes) -> tuple[Bytes, bool]:
@@ -126,8 +117,8 @@ def identifying_bytes(data: Bytes) -> tuple[Bytes, bool]:
     return (as_text(data) if is_converted else data), has_records
 
 
-def _with_hint(reject: LoadReject, head: bytes) -> LoadReject:
-    """Add what the bytes suggest to the reason why a file is not a table."""
+def _add_encoding_hint(reject: LoadReject, head: bytes) -> LoadReject:
+    """Explain in a reject that the file is EBCDIC or binary, if its first bytes suggest so."""
     page = unmarked(head) or ""
     if page.startswith("cp"):
         why = (
@@ -144,13 +135,13 @@ def _with_hint(reject: LoadReject, head: bytes) -> LoadReject:
     return reject
 
 
-def _puts(
-    name: str, data: Bytes, original: Bytes, known: LoadedContents, options: FileOptions
+def _read_put_table(
+    name: str, data: Bytes, original: Bytes, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile:
-    """Read a table. `data` identifies it, and `original` is the file before any conversion."""
+    """Read a table of puts. `data` identifies it, and `original` is the file before conversion."""
     grows = can_grow(data)
-    file = LoadFile(name, known.part(data, grows=grows, bounds=options.bounds.name), len(data))
-    if file.is_waiting:
+    file = LoadFile(name, loaded.part(data, grows=grows, bounds=options.bounds.name), len(data))
+    if file.has_nothing_new:
         return file
     start, cut_line = file.part.start, 0
     try:
@@ -168,13 +159,13 @@ def _puts(
         if error.line:
             return file
     if grows and file.rejects and (cut_line or data[-1:] != b"\n"):
-        _leave_cut(file, data, cut_line, known, options.bounds.name)
-    file.leave_written()
+        _defer_incomplete_record(file, data, cut_line, loaded, options.bounds.name)
+    file.drop_written_tables()
     return file
 
 
-def _leave_cut(
-    file: LoadFile, data: Bytes, cut_line: int, known: LoadedContents, bounds: str
+def _defer_incomplete_record(
+    file: LoadFile, data: Bytes, cut_line: int, loaded: LoadedContents, bounds: str
 ) -> None:
     """Do not count a rejected last record as loaded, because the rest of it may still come."""
     end = 1 + lines_of(data, 0, start_of_line(data, 0))
@@ -186,7 +177,7 @@ def _leave_cut(
     if whole < file.part.start or file.last_line >= last or not (last in lines or is_alone):
         return
     file.size = whole
-    part = known.part(data, grows=True, size=whole, bounds=bounds)
+    part = loaded.part(data, grows=True, size=whole, bounds=bounds)
     file.part = replace(part, start=file.part.start)
     file.rejects = [
         replace(x, reason=f"{x.reason}; {_STILL_WRITTEN}; {WHEN_WHOLE}")
@@ -196,18 +187,18 @@ def _leave_cut(
     ]
 
 
-def _records(
-    place: int, source: PlainFile, data: Bytes, known: LoadedContents, options: FileOptions
+def _split_record_file(
+    index: int, source: PlainFile, data: Bytes, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile:
-    """What MQ recorded, divided into parts."""
+    """Divide the new, complete records in a file of MQ's records into parts to read."""
     size = whole_size(data)
     file = LoadFile(
-        source.name, known.part(data, grows=True, size=size, bounds=options.bounds.name), size
+        source.name, loaded.part(data, grows=True, size=size, bounds=options.bounds.name), size
     )
-    if size < len(data) and not file.is_waiting:
+    if size < len(data) and not file.has_nothing_new:
         line = lines_of(data, 0, size) + 1
         text = data[size : size + SHOWN_TEXT].decode(errors="replace").split("\n", 1)[0]
-        file.refuse(
+        file.add_rejects(
             [
                 RefusedPiece(
                     line,
@@ -217,30 +208,24 @@ def _records(
             ]
         )
     start = file.part.start
-    if not file.is_waiting:
-        own = None if isinstance(data, mmap) else data[: len(data)]
+    if not file.has_nothing_new:
+        in_memory = None if isinstance(data, mmap) else data[: len(data)]
         how = options.reading
-        whole = FilePart(place, source.path.absolute(), file.name, start, size, 1, False, how, own)
+        whole = FilePart(
+            index, source.path.absolute(), file.name, start, size, 1, False, how, in_memory
+        )
         file.parts = [*parts_of(data, whole)]
     return file
 
 
-# MERGED run:
-# Files of puts into the table of messages, each content once.
-#
-# Source: CONTRACT, `clwl load`.
-
-
-_SHOWN_REJECTS: Final = 3
+_REJECTS_IN_ERROR: Final = 3
 _NO_SOURCES: Final = Sources((), "")
 _COUNTED: Final = tuple(x for x in WRITTEN if x != REPEATED_PUTS.name)
-_TOLD_EVERY: Final = 16
-_WORDS: Final = re.compile(r"'[^']*'|\"[^\"]*\"")
-"""What a reason cites of a file."""
+_FILES_PER_PROGRESS: Final = 16
 
 
 class NothingLoadedError(InputError):
-    """No message in any of the files, or some that cannot be read under `strict`."""
+    """No file has a usable record, or `strict` found a reject. The lake is unchanged."""
 
 
 @releasing_pages()
@@ -249,52 +234,49 @@ def load(
     paths: Sequence[Path],
     options: FileOptions,
     on_progress: OnProgress,
-    line: Timeline | None = None,
+    timeline: Timeline | None = None,
 ) -> LoadSummary:
-    """Load files and folders; what the lake has of them already is left out.
+    """Load files and folders into the lake, and skip the content that it already has.
 
     Args:
-        lake: where to.
-        paths: files, and folders that are read with their subfolders, less hidden files.
-        options: how.
-        on_progress: told (stage, done, total) as work goes on.
-        line: a timeline of the lake that statuses make longer; None = they make none.
+        paths: files and folders. Folders are read recursively, without hidden files.
+        timeline: a series of snapshots to extend with the events; None = create no snapshots.
 
     Raises:
-        IngestError: a path is not there, or there are no files.
-        NothingLoadedError: nothing can be used, or `strict` and a reject; the lake is as it was.
-        UsageError: a field that is named is not there.
-        LimitError: a file exceeds a limit; the lake is as it was.
+        IngestError: a path does not exist, or there are no files.
+        NothingLoadedError: nothing is usable, or `strict` found a reject; the lake is unchanged.
+        UsageError: a mapped field does not exist.
+        LimitError: a file exceeds a limit; the lake is unchanged.
     """
-    needs_files = options.seed is None and line is None and not options.tables
+    needs_files = options.seed is None and timeline is None and not options.tables
     sources = sources_of(paths) if paths or needs_files else _NO_SOURCES
-    known = known_contents(lake)
+    loaded = known_contents(lake)
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
-        inputs = _inputs(known, sources, Path(folder), options, on_progress)
+        inputs = _read_inputs(loaded, sources, Path(folder), options, on_progress)
         for name in options.tables:
-            inputs.add(PlainFile(name, Path()), catalog_table(lake.spark, name, known, options))
+            inputs.add(PlainFile(name, Path()), catalog_table(lake.spark, name, loaded, options))
         everything, skipped = inputs.files, [x.name for x in inputs.known]
         files, large = ([x for x in everything if bool(x.frames) == y] for y in (False, True))
-        warnings = [x for one in everything for x in one.warnings]
-        notes = _read(lake, files, inputs.known, options, on_progress)
-    if line is not None:
-        line.judge(files)
-    rejects = [_redacted(x, options) for one in everything for x in one.rejects]
+        warnings = [x for file in everything for x in file.warnings]
+        notes = _read_and_deduplicate(lake, files, inputs.known, options, on_progress)
+    if timeline is not None:
+        timeline.reject_unusable_events(files)
+    rejects = [_redact_reject(x, options) for file in everything for x in file.rejects]
     if options.redact:
-        warnings = [replace(x, message=_WORDS.sub("'...'", x.message)) for x in warnings]
-    _refuse(everything, rejects, warnings, strict=options.strict)
-    new = _worked_out(lake, files, known, options, line)
-    is_written = new.is_there and not options.dry_run
+        warnings = [replace(x, message=QUOTED_VALUE.sub("'...'", x.message)) for x in warnings]
+    _check_loadable(everything, rejects, warnings, strict=options.strict)
+    new = _prepare_rows(lake, files, loaded, options, timeline)
+    is_written = new.has_changes and not options.dry_run
     if is_written:
-        _save(lake, new, rejects, line, on_progress)
+        _write_rows_and_snapshots(lake, new, rejects, timeline, on_progress)
     times = pa.compute.min_max(new.messages.rows[c.PUT_TIME]).as_py()
     summary = LoadSummary(
         files=len(everything),
         known=len(skipped),
-        set_aside=_set_aside(lake, skipped),
+        set_aside=_count_earlier_rejects(lake, skipped),
         rows={x: new.tables[x].num_rows for x in _COUNTED if x in new.tables},
         rejects=tuple(rejects),
-        passed=(*_passed(sources, files), *inputs.passed),
+        passed=(*_skipped_files(sources, files), *inputs.passed),
         mappings={x.name: x.fields for x in everything if x.fields},
         first=times["min"],
         last=times["max"],
@@ -303,7 +285,7 @@ def load(
         trace=notes,
         synthetic=new.derived.puts.num_rows,
         outside=sum(x.outside for x in everything),
-        read_once=new.from_counters.alone,
+        read_once=new.from_counters.read_once,
         restarted=new.from_counters.restarted,
         written=is_written,
         timeline=new.grown,
@@ -335,9 +317,9 @@ def _load_large(
         lake, puts, survey(puts), file.load_id,
         keep_repeated=options.keep_repeated, earlier_loads=file.part.earlier_loads,
     )  # fmt: skip
-    file.frames, file.again = dict(new.tables), new.count(REPEATED_PUTS.name)
+    file.frames, file.repeated = dict(new.tables), new.count(REPEATED_PUTS.name)
     file.has_put_seq = any(x.numbered for x in new.senders)
-    file.leave_written()
+    file.drop_written_tables()
     if not options.dry_run:
         if new.late:
             mark_late(lake, new.late_times)
@@ -357,7 +339,9 @@ def _load_large(
         last=max(times, default=None),
         guessed=summary.guessed + new.guessed,
         late=summary.late + new.late,
-        trace=replace(summary.trace, repeated=summary.trace.repeated + file.again + file.before),
+        trace=replace(
+            summary.trace, repeated=summary.trace.repeated + file.repeated + file.loaded_before
+        ),
         written=not options.dry_run,
         warnings=(*summary.warnings, *duplicates),
         reused=summary.reused + new.reused,
@@ -368,30 +352,26 @@ def _load_large(
 
 def read_files(lake: Lake, files: Sequence[PlainFile], options: FileOptions) -> list[LoadFile]:
     """Read files and the folders of Delta tables as `load` does, without writing their rows."""
-    inputs, known = _Inputs(), LoadedContents()
+    inputs, loaded = _Inputs(), LoadedContents()
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
         unpacking = Unpacking(Path(folder), options.fields, inputs.passed)
         for outer in files:
             if outer.path.is_dir():
-                inputs.add(outer, table_of(outer.path, known, options))
+                inputs.add(outer, table_of(outer.path, loaded, options))
                 continue
             for x in unpacking.files_in(*outer):
-                inputs.add(x, file_with(contents(x.path), len(inputs.files), x, known, options))
-        _read(lake, inputs.files, (), options, ignore_progress)
+                inputs.add(x, file_with(contents(x.path), len(inputs.files), x, loaded, options))
+        _read_and_deduplicate(lake, inputs.files, (), options, ignore_progress)
     return [*inputs.files, *(LoadFile(x.file, NewPart(0, x.file), 0) for x in unpacking.rejects)]
 
 
 @dataclass(frozen=True, slots=True)
 class _NewRows:
-    """What is to be written.
+    """The rows and snapshots that a load will write.
 
     Attributes:
-        files: that gave something.
-        tables: their rows by table, and those that are made of counts.
-        derived: what counts come to.
-        from_counters: what two readings of counters come to.
-        messages: with the put_seq that they get.
-        grown: the line of snapshots; None = there is none to grow.
+        tables: the rows by table, including derived counts and synthetic puts.
+        grown: the snapshots to add; None = no timeline was requested.
     """
 
     files: Sequence[LoadFile]
@@ -403,100 +383,99 @@ class _NewRows:
 
     @property
     def has_rows(self) -> bool:
-        """Whether a content is loaded."""
+        """Whether there is a file or a count to record in `loads`."""
         return bool(self.files or self.derived.counts)
 
     @property
-    def is_there(self) -> bool:
-        """Whether there is anything."""
+    def has_changes(self) -> bool:
+        """Whether there are rows or snapshots to write."""
         return self.has_rows or (self.grown is not None and self.grown.snapshots > 0)
 
 
-def _worked_out(
+def _prepare_rows(
     lake: Lake,
     files: Sequence[LoadFile],
-    known: LoadedContents,
+    loaded: LoadedContents,
     options: FileOptions,
-    line: Timeline | None,
+    timeline: Timeline | None,
 ) -> _NewRows:
-    """What of the files is to be written, and what follows from it."""
-    tables, from_counters = with_counts(lake, _rows_by_table(files))
+    """Combine the files' rows, derive counts and synthetic puts, and assign put_seq."""
+    tables, from_counters = with_counts(lake, _concat_rows_by_table(files))
     if OBSERVED_COUNTS.name in tables:
-        longer = {x.name for x in files if x.part.start and not x.part.earlier}
-        tables[OBSERVED_COUNTS.name] = settled(lake, tables[OBSERVED_COUNTS.name], longer)
-    synthetic = made_of_counts(lake, tables, known, options, from_counters.split)
+        grown_files = {x.name for x in files if x.part.start and not x.part.earlier}
+        tables[OBSERVED_COUNTS.name] = settled(lake, tables[OBSERVED_COUNTS.name], grown_files)
+    synthetic = made_of_counts(lake, tables, loaded, options, from_counters.split)
     generated = with_load_id(synthetic.puts, synthetic.load_id)
-    ready = _numbered(lake, [tables.get(MESSAGES.name, _no_messages()), generated])
-    tables[MESSAGES.name] = ready.rows
-    _link(files, tables, ready)
-    grown = None if line is None else line.grow(tables)
-    return _NewRows(files, tables, synthetic, from_counters, ready, grown)
+    no_messages = MESSAGES.arrow(MESSAGES.names).empty_table()
+    messages = _number_messages(lake, [tables.get(MESSAGES.name, no_messages), generated])
+    tables[MESSAGES.name] = messages.rows
+    _link_observed_routes(files, tables, messages)
+    grown = None if timeline is None else timeline.plan_snapshots(tables)
+    return _NewRows(files, tables, synthetic, from_counters, messages, grown)
 
 
-def _save(
+def _write_rows_and_snapshots(
     lake: Lake,
     new: _NewRows,
     rejects: Sequence[LoadReject],
-    line: Timeline | None,
+    timeline: Timeline | None,
     on_progress: OnProgress,
 ) -> None:
-    """Write the rows, then the snapshots that are made of them."""
+    """Write the new rows, and then the snapshots that their events produce."""
     on_progress("writing", 0, 1)
     if new.messages.late:
         mark_late(lake, new.messages.late_times)
     if new.has_rows:
         write_contents(lake, new.files, new.tables, rejects, new.derived, new.from_counters.split)
-    if line is not None:
-        line.write()
+    if timeline is not None:
+        timeline.write_snapshots()
     on_progress("writing", 1, 1)
 
 
-def _read(
+def _read_and_deduplicate(
     lake: Lake,
     files: Sequence[LoadFile],
-    known: Sequence[PlainFile],
+    already_loaded: Sequence[PlainFile],
     options: FileOptions,
     on_progress: OnProgress,
 ) -> TraceNotes:
-    """Read what the files record, less what is out of bounds or written already."""
-    earlier = [x.path for x in known if x.path.is_file()]
+    """Read the files' records, then drop rows that are out of bounds, repeated or written."""
+    earlier = [x.path for x in already_loaded if x.path.is_file()]
     operations = with_known_opens(read_records(files, on_progress), earlier, options.reading)
     spans = leave_spans_again(lake, files, options.bounds)
     notes = take_traces(lake, files, operations)
-    for one in files:
-        if OBSERVED_COUNTS.name in one.rows:
-            one.rows[OBSERVED_COUNTS.name] = added_up(one.rows[OBSERVED_COUNTS.name])
-        one.bound(options.bounds)
+    for file in files:
+        if OBSERVED_COUNTS.name in file.rows:
+            file.rows[OBSERVED_COUNTS.name] = added_up(file.rows[OBSERVED_COUNTS.name])
+        file.apply_bounds(options.bounds)
     repeats = 0 if options.keep_repeated else skip_repeats(lake, files)
-    for one in files:
-        one.leave_written()
+    for file in files:
+        file.drop_written_tables()
     assign_load_ids(files)
-    return replace(notes, repeated=notes.repeated + spans + repeats + sum(x.before for x in files))
+    return replace(
+        notes, repeated=notes.repeated + spans + repeats + sum(x.loaded_before for x in files)
+    )
 
 
-def _passed(sources: Sources, files: Sequence[LoadFile]) -> Iterator[PassedOver]:
-    """The files that were not read, and those that give no row."""
+def _skipped_files(sources: Sources, files: Sequence[LoadFile]) -> Iterator[PassedOver]:
+    """Yield the files that were not read or produced no row, each with the reason."""
     yield from sources.passed
-    for one in files:
-        if one.needless and not any(one.rows):
-            yield PassedOver(one.name, _needless(one))
+    for file in files:
+        if file.needless and not any(file.rows):
+            yield PassedOver(file.name, _explain_no_rows(file))
 
 
-def _redacted(reject: LoadReject, options: FileOptions) -> LoadReject:
-    """What of a piece that cannot be used is stored: its words are not, where they are secret."""
+def _redact_reject(reject: LoadReject, options: FileOptions) -> LoadReject:
+    """Remove the record's text and the quoted values from a reject, if `options.redact` is set."""
     if not options.redact:
         return reject
-    return replace(reject, text="", reason=_WORDS.sub("'...'", reject.reason))
+    return replace(reject, text="", reason=QUOTED_VALUE.sub("'...'", reject.reason))
 
 
-def _no_messages() -> pa.Table:
-    return MESSAGES.arrow(MESSAGES.names).empty_table()
+def _count_earlier_rejects(lake: Lake, files: Sequence[str]) -> int:
+    """Count the records that were rejected when these files were loaded before.
 
-
-def _set_aside(lake: Lake, files: Sequence[str]) -> int:
-    """How many pieces of files that the lake has were not usable when they were loaded.
-
-    A piece that broke off then has come whole since, or comes with what the file grows by.
+    Incomplete last records do not count: they were loaded since, or will be when the file grows.
     """
     if not files or not lake.exists(LOAD_REJECTS.name):
         return 0
@@ -506,12 +485,12 @@ def _set_aside(lake: Lake, files: Sequence[str]) -> int:
 
 @dataclass(slots=True)
 class _Inputs:
-    """The files of a load.
+    """The files of a load, sorted by what is new in them.
 
     Attributes:
-        files: those with something new.
-        passed: those that are skipped, or wait for the rest of a record.
-        known: those that the lake has already, or that equal an earlier one.
+        files: files with new content.
+        passed: files that are skipped, or whose only new content is an incomplete record.
+        known: files that are already loaded, or equal an earlier file of this load.
     """
 
     files: list[LoadFile] = field(default_factory=list)
@@ -521,12 +500,12 @@ class _Inputs:
     _series_puts: int = 0
 
     def add(self, source: PlainFile, file: LoadFile | None) -> None:
-        """Add what is new in a file; None = nothing.
+        """Record a file as new, incomplete or already loaded. `file` is None if nothing is new.
 
         Raises:
             LimitError: the series of all files together have too many puts.
         """
-        if file is not None and file.is_waiting:
+        if file is not None and file.has_nothing_new:
             why = (
                 "the only new content is an incomplete record. Load the file again when it has "
                 "been written completely"
@@ -546,29 +525,31 @@ class _Inputs:
             )
 
 
-def _inputs(
-    known: LoadedContents,
+def _read_inputs(
+    loaded: LoadedContents,
     sources: Sources,
     folder: Path,
     options: FileOptions,
     on_progress: OnProgress,
 ) -> _Inputs:
-    """Read the tables among the sources; archives and workbooks are unpacked into `folder`."""
+    """Find what is new in each source. Archives and workbooks are unpacked into `folder`."""
     inputs = _Inputs()
     unpacking = Unpacking(folder, options.fields, inputs.passed)
     paths, tables = apart(sources.files)
-    named = [PlainFile(writable(str(x)), x) for x in paths]
+    plain = [PlainFile(writable(str(x)), x) for x in paths]
     if sources.text is not None:
-        named.append(PlainFile("standard input", folder / "input"))
-        named[-1].path.write_bytes(sources.text)
-    total = len(named) + len(tables)
-    for done, outer in enumerate(named):
-        if done % _TOLD_EVERY == 0:
+        plain.append(PlainFile("standard input", folder / "input"))
+        plain[-1].path.write_bytes(sources.text)
+    total = len(plain) + len(tables)
+    for done, outer in enumerate(plain):
+        if done % _FILES_PER_PROGRESS == 0:
             on_progress("reading", done, total)
-        for one in unpacking.files_in(*outer):
-            inputs.add(one, file_with(contents(one.path), len(inputs.files), one, known, options))
+        for file in unpacking.files_in(*outer):
+            inputs.add(
+                file, file_with(contents(file.path), len(inputs.files), file, loaded, options)
+            )
     for path in tables:
-        inputs.add(PlainFile(str(path), path), table_of(path, known, options))
+        inputs.add(PlainFile(str(path), path), table_of(path, loaded, options))
     inputs.files += [
         LoadFile(x.file, NewPart(0, x.file), 0, rejects=[x]) for x in unpacking.rejects
     ]
@@ -576,29 +557,29 @@ def _inputs(
     return inputs
 
 
-def _needless(file: LoadFile) -> str:
-    """What a file of records holds that gives no row."""
+def _explain_no_rows(file: LoadFile) -> str:
+    """Return a message that lists the kinds of records in a file that produced no row."""
     kinds = ", ".join(f"{count} x {kind}" for kind, count in file.needless.items())
     return f"nothing to load; the file contains only {kinds}"
 
 
-def _refuse(
+def _check_loadable(
     files: Sequence[LoadFile],
     rejects: Sequence[LoadReject],
     warnings: Sequence[LoadWarning],
     *,
     strict: bool,
 ) -> None:
-    """Refuse files of which nothing can be used."""
-    shown = "; ".join(f"{x.file}:{x.line}: {x.reason}" for x in rejects[:_SHOWN_REJECTS])
+    """Raise `NothingLoadedError` if no file is usable, or if `strict` forbids a reject or loss."""
+    first = "; ".join(f"{x.file}:{x.line}: {x.reason}" for x in rejects[:_REJECTS_IN_ERROR])
     if files and not any(x.is_of_use or x.part.written for x in files):
         raise NothingLoadedError(
-            f"no usable records in {len(files)} file(s) ({shown or 'no rows found'}). Load a table "
+            f"no usable records in {len(files)} file(s) ({first or 'no rows found'}). Load a table "
             "of puts (CSV, JSON, Parquet, Arrow or Excel), or MQ traces, events or statistics"
         )
     if strict and rejects:
         raise NothingLoadedError(
-            f"{len(rejects)} record(s) were rejected ({shown}). Nothing was written: correct them, "
+            f"{len(rejects)} record(s) were rejected ({first}). Nothing was written: correct them, "
             "or load without --strict to skip them"
         )
     if strict and (loss := next((x for x in warnings if x.is_loss), None)):
@@ -608,8 +589,8 @@ def _refuse(
         )
 
 
-def _numbered(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
-    """All messages, with the put_seq that they get."""
+def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
+    """Concatenate the messages and assign their put_seq, continuing from the lake's."""
     rows = pa.concat_tables(messages)
     qmgrs = sorted(set(rows[c.QMGR].unique().to_pylist()))
     lowest = None if rows[c.PUT_SEQ].null_count else pa.compute.min(rows[c.PUT_SEQ]).as_py()
@@ -618,22 +599,23 @@ def _numbered(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
     return replace(numbered(rows, last), restarted=restarted)
 
 
-def _link(files: Sequence[LoadFile], tables: dict[str, pa.Table], ready: NumberedPuts) -> None:
-    """Give the routes of traced messages their put_seq."""
+def _link_observed_routes(
+    files: Sequence[LoadFile], tables: dict[str, pa.Table], messages: NumberedPuts
+) -> None:
+    """Give the observed routes in `tables` the put_seq of their traced messages."""
     first = 0
-    for one in files:
-        if MESSAGES.name in one.rows:
-            link_routes(one, ready.put_seq, first)
-            first += one.rows[MESSAGES.name].num_rows
+    for file in files:
+        if MESSAGES.name in file.rows:
+            link_routes(file, messages.put_seq, first)
+            first += file.rows[MESSAGES.name].num_rows
     routes = [x.rows[OBSERVED_ROUTES.name] for x in files if OBSERVED_ROUTES.name in x.rows]
     if routes:
         tables[OBSERVED_ROUTES.name] = pa.concat_tables(routes)
 
 
-def _rows_by_table(files: Sequence[LoadFile]) -> dict[str, pa.Table]:
-    """The rows of all files, by table."""
+def _concat_rows_by_table(files: Sequence[LoadFile]) -> dict[str, pa.Table]:
     parts: dict[str, list[pa.Table]] = {}
-    for one in files:
-        for name, rows in one.rows.items():
+    for file in files:
+        for name, rows in file.rows.items():
             parts.setdefault(name, []).append(rows)
     return {name: pa.concat_tables(tables) for name, tables in parts.items()}

@@ -1,8 +1,9 @@
-"""What is loaded of a file, and how files are loaded.
+"""The options of a load, and the rows, rejects and warnings that each file produces.
 
 Source: CONTRACT, `clwl load`.
 """
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -21,26 +22,25 @@ from clwl_spark.traffic.ledger import NewPart, TimeBounds
 from clwl_spark.traffic.records.parts import FilePart
 from clwl_spark.traffic.spool import rows_where, slices, spooled
 from clwl_spark.traffic.tabular.cells import Reading
-from clwl_spark.traffic.tabular.file_table import RefusedPiece, writable
+from clwl_spark.traffic.tabular.file_table import LoadReject, RefusedPiece, writable
 from clwl_spark.traffic.tabular.mapping import Mapped
 
+QUOTED_VALUE: Final = re.compile(r"'[^']*'|\"[^\"]*\"")
+"""Matches a value that a reject's reason or a warning quotes from a file."""
 _ROW: Final = "\0row"
 _APPENDED: Final = ({MESSAGES.name, REPEATED_PUTS.name}, {OBSERVED_ROUTES.name})
-"""Tables in which a row that comes again would be there twice, grouped by the kind of row."""
+"""Append-only tables, in which a row loaded twice is stored twice, grouped by kind of row."""
 
 
 @dataclass(frozen=True, slots=True)
 class FileOptions:
-    """How files are loaded.
+    """The options for reading and loading files.
 
     Attributes:
         fields: column -> field, where the names do not show it; '' unmaps a column.
-        reading: what the files leave open.
-        strict: refuse all if any piece cannot be used.
-        dry_run: look, and write nothing.
-        bounds: the moments between which rows are loaded.
-        redact: store nothing of a piece that cannot be used but where it is and why.
-        seed: make puts of the counts, drawn with it; None = do not.
+        strict: load nothing if any record is rejected.
+        redact: store only the location and the reason of a rejected record.
+        seed: synthesize puts from counts with this random seed; None = do not.
         keep_repeated: also load the rows of tables that repeat an earlier load's puts.
         tables: catalog tables that are loaded along with the files.
     """
@@ -57,23 +57,11 @@ class FileOptions:
 
 
 @dataclass(frozen=True, slots=True)
-class LoadReject:
-    """A piece that could not be used."""
-
-    file: str
-    line: int
-    text: str
-    reason: str
-
-
-@dataclass(frozen=True, slots=True)
 class LoadWarning:
-    """Something to know about rows that are loaded.
+    """A warning about rows that are loaded.
 
     Attributes:
-        file: as the user named it.
-        line: of the first such row.
-        message: describes that row.
+        line: the line of the first such row, which `message` describes.
         rows: how many rows of the file it applies to.
         is_loss: a value was dropped, which `strict` does not accept.
     """
@@ -94,30 +82,25 @@ class CountedFrame(NamedTuple):
 
 @dataclass(slots=True)
 class LoadFile:
-    """A file with something new.
+    """A file with new content, and the rows that it produces.
 
     Attributes:
-        name: as the user named it.
-        part: what of it is new.
-        size: bytes that are loaded then: up to a last piece that is not whole yet.
-        rows: what it gives, by table.
-        rejects: pieces that cannot be used.
-        fields: of a table, column -> field.
-        unused: of a table, the fields with values that are not mapped.
-        warnings: about rows that are loaded.
+        size: the bytes that count as loaded afterwards, which excludes an incomplete last record.
+        rows: by table.
+        fields: for a table of puts, column -> field.
+        unused: for a table of puts, the fields with values that are not mapped.
         keys: qmgr, put_seq and line of each put, if the table gives put_seq.
-        last_line: of a table, the last line that gave a put.
+        last_line: for a table of puts, the last line that gave a put.
         series_puts: how many of its puts come from series.
-        needless: of records, those that give no row, and how many there are.
-        parts: of records, what is to be read yet.
-        message_of: (observed_routes,) row of `messages` that each is about; -1 = it has none.
-        again: puts that are left out because they came again.
-        outside: rows that the bounds leave out.
-        before: rows left out since a load with other bounds had them.
-        between: the bounds, where they leave rows out.
+        needless: the number of valid records that produce no row, by kind.
+        parts: the parts of a file of MQ's records that still have to be read.
+        message_of: for each observed route, its row in `messages`; -1 = none.
+        repeated: the number of puts skipped as duplicates.
+        outside: the number of rows outside the time bounds.
+        loaded_before: the number of rows that a load with other bounds already supplied.
+        between: the time bounds, if they leave rows out.
         is_joint: it is one of several overlapping traces, which form one load.
-        load_id: the ID that its rows are stored with.
-        frames: what a large table gives, in place of `rows`.
+        frames: a large table's rows, in place of `rows`.
         has_put_seq: some puts in `frames` have a given put_seq.
     """
 
@@ -135,9 +118,9 @@ class LoadFile:
     needless: Counter[str] = field(default_factory=Counter)
     parts: list[FilePart] = field(default_factory=list)
     message_of: NDArray[np.int64] = field(default_factory=lambda: np.zeros(0, dtype=np.int64))
-    again: int = 0
+    repeated: int = 0
     outside: int = 0
-    before: int = 0
+    loaded_before: int = 0
     between: TimeBounds = field(default_factory=TimeBounds)
     is_joint: bool = False
     load_id: str = ""
@@ -146,7 +129,7 @@ class LoadFile:
 
     @property
     def counts(self) -> dict[str, int]:
-        """The number of rows that it gives, by table."""
+        """The number of rows that the file produces, by table."""
         return {x: y.num_rows for rows in (self.rows, self.frames) for x, y in rows.items()}
 
     @property
@@ -158,30 +141,29 @@ class LoadFile:
 
     @property
     def is_of_use(self) -> bool:
-        """Whether it gives a row, or is of records that need none, or of another time.
+        """Whether the file had valid content, even if all its rows were skipped.
 
-        What grew by blank lines alone was of use before.
+        A file that grew only by blank lines counts, because its earlier content was valid.
         """
         has_rows = any(self.counts.values())
         is_needless = bool(self.needless) and not self.rejects
         has_grown = self.part.start > 0 and not self.rejects
-        return has_rows or is_needless or has_grown or self._is_left_out
+        return has_rows or is_needless or has_grown or self._has_skipped_rows
 
     @property
-    def _is_left_out(self) -> bool:
-        """Whether it has rows that are left out."""
-        return bool(self.again or self.outside or self.before)
+    def _has_skipped_rows(self) -> bool:
+        return bool(self.repeated or self.outside or self.loaded_before)
 
     @property
-    def is_waiting(self) -> bool:
-        """Whether nothing in it is new but a piece that is not whole yet."""
+    def has_nothing_new(self) -> bool:
+        """Whether all of the file is loaded, apart from an incomplete last record."""
         return self.part.start == self.size > 0
 
-    def refuse(self, pieces: Iterable[RefusedPiece]) -> None:
-        """Note pieces that cannot be used."""
+    def add_rejects(self, records: Iterable[RefusedPiece]) -> None:
+        """Add rejected records, with their text shortened and made valid UTF-8."""
         self.rejects += [
             LoadReject(self.name, x.line, writable(x.text)[:SHOWN_TEXT], writable(x.reason))
-            for x in pieces
+            for x in records
         ]
 
     def skip_puts(self, copies: NDArray[np.int64]) -> int:
@@ -192,20 +174,20 @@ class LoadFile:
             self.rows[MESSAGES.name] = rows_where(messages, copies == 0)
             if self.keys is not None:
                 self.keys = rows_where(self.keys, copies == 0)
-            self.again += count
+            self.repeated += count
         return count
 
     def note_repeats(self, messages: pa.Table, copies: NDArray[np.int64]) -> None:
         """Add the messages whose `copies` is not 0 to `repeated_puts`."""
         if copies.any():
             rows = rows_where(messages.append_column(COPIES, pa.array(copies)), copies > 0)
-            known = self.rows.get(REPEATED_PUTS.name, rows.slice(0, 0))
-            self.rows[REPEATED_PUTS.name] = pa.concat_tables([known, rows])
+            earlier = self.rows.get(REPEATED_PUTS.name, rows.slice(0, 0))
+            self.rows[REPEATED_PUTS.name] = pa.concat_tables([earlier, rows])
 
-    def bound(self, bounds: TimeBounds) -> None:
-        """Keep the rows between some moments; where others are left out, the file is not whole.
+    def apply_bounds(self, bounds: TimeBounds) -> None:
+        """Drop the rows outside the time bounds, and those that an earlier partial load supplied.
 
-        What a load with other bounds had of it is left out as well.
+        If any row is outside the bounds, the file is recorded as only partly loaded.
         """
         if not (bounds.name or self.part.earlier):
             return
@@ -214,10 +196,10 @@ class LoadFile:
             numbered = rows.schema.append(pa.field(_ROW, pa.int64()))
             within = spooled(
                 numbered,
-                (bounds.within(name, _numbered(at, part)) for at, part in slices(rows)),
+                (bounds.within(name, _with_row_numbers(at, part)) for at, part in slices(rows)),
             )
             self.outside += rows.num_rows - within.num_rows
-            new = self._not_before(name, within)
+            new = self._drop_loaded_before(name, within)
             kept_rows[name] = new[_ROW].to_numpy()
             self.rows[name] = new.drop_columns([_ROW])
         if self.keys is not None and MESSAGES.name in kept_rows:
@@ -227,29 +209,28 @@ class LoadFile:
             self.between = bounds
         if len(self.message_of):
             message_of = self.message_of[kept_rows[OBSERVED_ROUTES.name]]
-            place = np.full(int(message_of.max(initial=0)) + 1, -1, dtype=np.int64)
-            own = kept_rows.get(MESSAGES.name, np.zeros(0, dtype=np.int64))
-            in_range = own < len(place)
-            place[own[in_range]] = np.flatnonzero(in_range)
-            self.message_of = np.where(message_of >= 0, place[message_of], -1)
+            new_index = np.full(int(message_of.max(initial=0)) + 1, -1, dtype=np.int64)
+            kept = kept_rows.get(MESSAGES.name, np.zeros(0, dtype=np.int64))
+            in_range = kept < len(new_index)
+            new_index[kept[in_range]] = np.flatnonzero(in_range)
+            self.message_of = np.where(message_of >= 0, new_index[message_of], -1)
 
-    def _not_before(self, name: str, rows: pa.Table) -> pa.Table:
-        """The rows of a table less those that a load with other bounds had."""
+    def _drop_loaded_before(self, name: str, rows: pa.Table) -> pa.Table:
+        """Return a table's rows without those that a load with other bounds supplied."""
         remaining = rows
         for table, bounds in self.part.earlier:
             if any({table, name} <= x for x in _APPENDED):
                 remaining = bounds.without(name, remaining)
         if name != REPEATED_PUTS.name:  # Those are counted as repeated already.
-            self.before += rows.num_rows - remaining.num_rows
+            self.loaded_before += rows.num_rows - remaining.num_rows
         return remaining
 
-    def leave_written(self) -> None:
-        """Leave out tables without rows, and those that a killed run has written."""
+    def drop_written_tables(self) -> None:
+        """Drop the tables that have no rows, and those that a killed run has written."""
         written = self.part.written
         self.rows = {x: y for x, y in self.rows.items() if y.num_rows and x not in written}
         self.frames = {x: y for x, y in self.frames.items() if y.num_rows and x not in written}
 
 
-def _numbered(first: int, rows: pa.Table) -> pa.Table:
-    """Rows with their numbers."""
+def _with_row_numbers(first: int, rows: pa.Table) -> pa.Table:
     return rows.append_column(_ROW, pa.array(np.arange(first, first + rows.num_rows)))

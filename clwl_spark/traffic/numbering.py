@@ -1,4 +1,14 @@
-"""Assign put_seq, and keep it increasing after restarts and late files."""
+"""Assign put_seq, and keep it increasing after restarts and late files.
+
+Messages without a put_seq are numbered in put order, after the lake's last one.
+
+If a queue manager's own numbers restart, such as each day, they are prefixed with the put's
+minute. That needs no state, so a put gets the same put_seq in whichever file and order it arrives,
+and it works for a restart at midnight in any time zone.
+
+A late file is numbered after the lake's last put, so that no routed message changes its key.
+`restate` then exchanges the numbers, and the result is that of loading the files in time order.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -42,10 +52,8 @@ from clwl_spark.traffic.spool import (
     spooled,
 )
 
-# MERGED numbering:
-# put_seq of messages whose files do not give it: in put order, on from where the lake ends.
-
-
+Last = Mapping[str, tuple[int, int]]
+"""By queue manager, the lake's highest put_seq and latest time."""
 _NONE: Final = np.iinfo(np.int64).min
 
 
@@ -54,11 +62,11 @@ class NumberedPuts:
     """Messages with their put_seq.
 
     Attributes:
-        rows: by queue manager and put_seq.
-        guessed: messages put at the same moment as the one before: their files' order was taken.
-        late: messages put before one that the lake has; they come behind it.
+        rows: sorted by queue manager and put time.
+        guessed: messages with the same time as the one before, which keep their files' order.
+        late: messages that are earlier than one in the lake, but numbered after it.
         reused: messages with a given put_seq that is not above the lake's last one.
-        put_seq: (rows,) in the order that the rows were given in.
+        put_seq: for each row, in the order of the input.
         restarted: queue managers whose given numbers restart, and were prefixed.
         late_times: the time of each day's first late message, in microseconds.
     """
@@ -95,52 +103,39 @@ def last_of_lake(
     return last | routed if routed and horizon(lake) else last
 
 
-def numbered(rows: pa.Table, last: Mapping[str, tuple[int, int]]) -> NumberedPuts:
-    """Number messages; those that have a put_seq keep it.
+def numbered(rows: pa.Table, last: Last) -> NumberedPuts:
+    """Number the messages that have no put_seq in time order, continuing from `last`.
 
-    Args:
-        rows: columns of `messages`, in the order of the files.
-        last: as `last_of_lake`.
+    `rows` has the columns of `messages`, in the order of the files.
 
-    Grain: one row per row.
+    Grain: one row per input row.
     """
-    senders = _Senders(rows, last)
-    order = senders.order()
+    numberer = _Numberer(rows, last)
+    order = numberer.order()
     source = Gatherer(rows)
     put_seq = scratch(len(order))
     done = TableSpool(rows.schema)
     at = rows.schema.get_field_index(c.PUT_SEQ)
     for part in ranges(len(order)):
         messages = source.take(order[part])
-        own = senders.number(messages, order[part])
-        put_seq[order[part]] = own
-        done.write(messages.set_column(at, rows.schema.field(at), pa.array(own)))
+        numbers = numberer.number(messages, order[part])
+        put_seq[order[part]] = numbers
+        done.write(messages.set_column(at, rows.schema.field(at), pa.array(numbers)))
     return NumberedPuts(
         done.table(),
-        senders.guessed,
-        senders.late,
-        senders.reused,
+        numberer.guessed,
+        numberer.late,
+        numberer.reused,
         put_seq,
-        late_times=sorted(senders.late_times.values()),
+        late_times=sorted(numberer.late_times.values()),
     )
 
 
-class _Senders:
-    """Queue managers of messages, as they are met, and what each one's numbers have come to.
+class _Numberer:
+    """Numbers messages a slice at a time, and keeps the counts that `NumberedPuts` reports."""
 
-    Attributes:
-        guessed: as of `NumberedPuts`.
-        late: as of `NumberedPuts`.
-        reused: as of `NumberedPuts`.
-    """
-
-    def __init__(self, rows: pa.Table, last: Mapping[str, tuple[int, int]]) -> None:
-        """Look through all messages.
-
-        Args:
-            rows: columns of `messages`.
-            last: as `last_of_lake`.
-        """
+    def __init__(self, rows: pa.Table, last: Last) -> None:
+        """Scan all messages for their queue managers, times and highest given put_seq."""
         self.guessed = self.late = self.reused = 0
         self.late_times: dict[int, int] = {}
         self._code: NDArray[np.int32] = scratch(rows.num_rows, np.int32)
@@ -148,12 +143,12 @@ class _Senders:
         names: dict[str, int] = {}
         given: dict[int, int] = {}
         for start, part in slices(rows.select((c.QMGR, c.PUT_TIME, c.PUT_SEQ))):
-            words = part[c.QMGR].combine_chunks().dictionary_encode()
-            numbers = [names.setdefault(x, len(names)) for x in words.dictionary.to_pylist()]
-            own = np.array(numbers, dtype=np.int32)[words.indices.to_numpy()]
-            self._code[start : start + len(own)] = own
-            self._time[start : start + len(own)] = _micros(part)
-            _raise_to(given, own, part[c.PUT_SEQ].combine_chunks())
+            qmgrs = part[c.QMGR].combine_chunks().dictionary_encode()
+            numbers = [names.setdefault(x, len(names)) for x in qmgrs.dictionary.to_pylist()]
+            codes = np.array(numbers, dtype=np.int32)[qmgrs.indices.to_numpy()]
+            self._code[start : start + len(codes)] = codes
+            self._time[start : start + len(codes)] = _put_time_micros(part)
+            _update_highest_put_seq(given, codes, part[c.PUT_SEQ].combine_chunks())
         before = [last.get(x, (0, 0)) for x in names]
         self._counts = np.bincount(self._code, minlength=len(names))
         self._stored = np.array([last.get(x, (_NONE,))[0] for x in names], dtype=np.int64)
@@ -164,23 +159,23 @@ class _Senders:
         self._last = (-1, -1)
 
     def order(self) -> Longs:
-        """The rows by queue manager and moment; those of one moment in the order of the files."""
+        """Return the row indices sorted by queue manager and time; ties keep the files' order."""
         order: Longs = scratch(len(self._code))
         starts = np.cumsum(self._counts) - self._counts
         free = starts.copy()
         for at in ranges(len(order)):
-            own = self._code[at]
-            rows = np.argsort(own, kind="stable")
-            sizes = np.bincount(own, minlength=len(free))
+            codes = self._code[at]
+            rows = np.argsort(codes, kind="stable")
+            sizes = np.bincount(codes, minlength=len(free))
             shift = free - np.cumsum(sizes) + sizes
-            order[np.arange(len(rows)) + shift[own[rows]]] = at.start + rows
+            order[np.arange(len(rows)) + shift[codes[rows]]] = at.start + rows
             free += sizes
         for start, stop in zip(starts.tolist(), free.tolist(), strict=True):
-            self._sort(order[start:stop])
+            self._sort_by_time(order[start:stop])
         return order
 
-    def _sort(self, rows: Longs) -> None:
-        """Put one queue manager's rows in the order of their moments, where they are in another."""
+    def _sort_by_time(self, rows: Longs) -> None:
+        """Sort one queue manager's row indices by put time in place, unless they are in order."""
         if all(
             np.all(np.diff(self._time[rows[at.start : at.stop + 1]]) >= 0)
             for at in ranges(len(rows))
@@ -189,25 +184,22 @@ class _Senders:
         rows[:] = rows[np.argsort(self._time[rows], kind="stable")]
 
     def number(self, part: pa.Table, rows: Longs) -> Longs:
-        """The put_seq of the next messages in order; counts those that were guessed or are late.
-
-        Args:
-            part: the messages.
-            rows: their numbers.
-        """
+        """Return the put_seq of the next slice of sorted messages, whose indices are `rows`."""
         given = part[c.PUT_SEQ].combine_chunks()
         is_given = given.is_valid().to_numpy(zero_copy_only=False)
-        code, time, own = self._code[rows], self._time[rows], ~is_given
-        count = np.cumsum(own)
+        code, time, needs_number = self._code[rows], self._time[rows], ~is_given
+        count = np.cumsum(needs_number)
         starts = np.flatnonzero(np.diff(code, prepend=-1))
         sizes = np.diff([*starts, len(code)])
-        before = np.repeat(count[starts] - own[starts], sizes)
+        before = np.repeat(count[starts] - needs_number[starts], sizes)
         numbers = self._number[code] + count - before
-        self._number[code[own]] = numbers[own]
-        alike = (code == _after(self._last[0], code)) & (time == _after(self._last[1], time))
+        self._number[code[needs_number]] = numbers[needs_number]
+        is_tie = (code == _shift_right(self._last[0], code)) & (
+            time == _shift_right(self._last[1], time)
+        )
         self._last = (int(code[-1]), int(time[-1]))
-        self.guessed += int(np.count_nonzero(own & alike))
-        late = time[own & (time < self._newest[code])]
+        self.guessed += int(np.count_nonzero(needs_number & is_tie))
+        late = time[needs_number & (time < self._newest[code])]
         self.late += len(late)
         late.sort()
         for first in late[np.unique(late // DAY, return_index=True)[1]].tolist():
@@ -217,18 +209,20 @@ class _Senders:
         return put_seq
 
 
-def _after(last: int, numbers: NDArray[Any]) -> NDArray[Any]:
-    """Of each number the one before; of the first one the last before them."""
+def _shift_right(last: int, numbers: NDArray[Any]) -> NDArray[Any]:
+    """Return each number's predecessor; `last` precedes the first."""
     return np.concatenate([np.array([last], dtype=numbers.dtype), numbers[:-1]])
 
 
-def _micros(rows: pa.Table) -> Longs:
+def _put_time_micros(rows: pa.Table) -> Longs:
     micros: Longs = rows[c.PUT_TIME].combine_chunks().view(pa.int64()).to_numpy()
     return micros
 
 
-def _raise_to(greatest: dict[int, int], codes: NDArray[np.int32], given: pa.Array) -> None:
-    """Keep the greatest put_seq of each queue manager, of those that are given."""
+def _update_highest_put_seq(
+    greatest: dict[int, int], codes: NDArray[np.int32], given: pa.Array
+) -> None:
+    """Raise each queue manager's entry in `greatest` to its highest given put_seq."""
     if given.null_count == len(given):
         return
     is_given = given.is_valid().to_numpy(zero_copy_only=False)
@@ -237,25 +231,18 @@ def _raise_to(greatest: dict[int, int], codes: NDArray[np.int32], given: pa.Arra
         greatest[row["code"]] = max(greatest.get(row["code"], 0), row["seq_max"])
 
 
-# MERGED restarts:
-# Keep put_seq increasing when a queue manager's sequence numbers start again, such as each day.
-#
-# The number is prefixed with the put's minute. That needs no state, so a put gets the same put_seq
-# in whichever file and order it arrives, and it works for a restart at midnight in any time zone.
-
-
 PREFIXED: Final = 10**15
 """Prefixed numbers are above this. They stay below 2**53, so JSON readers keep them exact."""
 _PER_MINUTE: Final = 10**8
 _KEYS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME)
 _NEVER: Final = (0, -1)
 
-Last = Mapping[str, tuple[int, int]]
-"""By queue manager, the lake's highest put_seq and latest time."""
-
 
 def prefix_rows(lake: Lake, rows: pa.Table, last: Last) -> tuple[pa.Table, list[str]]:
-    """Return messages with restarted numbers prefixed, and the queue managers that this affects."""
+    """Prefix put_seq with the put's minute where a queue manager's numbers restart.
+
+    Return the messages, and the queue managers that this affects.
+    """
     keys = rows.select(_KEYS)
     if keys[c.PUT_SEQ].null_count == keys.num_rows:
         return rows, []
@@ -263,12 +250,13 @@ def prefix_rows(lake: Lake, rows: pa.Table, last: Last) -> tuple[pa.Table, list[
     is_reused = any(x[c.QMGR] in last and x["put_seq_min"] <= last[x[c.QMGR]][0] for x in lowest)
     if not is_reused and not len(repeated_keys(keys)):
         return rows, []
-    periods = _restarting(lake, frame_from_arrow(lake.spark, keys), last)
+    periods = _find_restarting_senders(lake, frame_from_arrow(lake.spark, keys), last)
     if not periods:
         return rows, []
     names, bounds = pa.array([*periods]), np.array([*periods.values()])
 
     def prefixed(part: pa.Table) -> pa.Table:
+        """Add the minute to the put_seq of a slice's puts, except those that stay plain."""
         at = pc.index_in(part[c.QMGR], names).fill_null(-1).to_numpy()
         micros = part[c.PUT_TIME].cast(pa.int64()).to_numpy()
         is_plain = (at < 0) | ((bounds[at, 0] <= micros) & (micros <= bounds[at, 1]))
@@ -280,8 +268,8 @@ def prefix_rows(lake: Lake, rows: pa.Table, last: Last) -> tuple[pa.Table, list[
 
 
 def prefix_frame(lake: Lake, messages: DataFrame, last: Last) -> tuple[DataFrame, list[str]]:
-    """Do the same as `prefix_rows` for a DataFrame."""
-    periods = _restarting(lake, messages.select(*_KEYS), last)
+    """Prefix restarting put_seq with the put's minute. Return the affected senders too."""
+    periods = _find_restarting_senders(lake, messages.select(*_KEYS), last)
     if not periods:
         return messages, []
     rows = [(qmgr, *period) for qmgr, period in periods.items()]
@@ -293,7 +281,7 @@ def prefix_frame(lake: Lake, messages: DataFrame, last: Last) -> tuple[DataFrame
     return joined.withColumn(c.PUT_SEQ, number + prefix).select(*messages.columns), sorted(periods)
 
 
-def _restarting(lake: Lake, keys: DataFrame, last: Last) -> dict[str, tuple[int, int]]:
+def _find_restarting_senders(lake: Lake, keys: DataFrame, last: Last) -> dict[str, tuple[int, int]]:
     """Find the queue managers whose numbers restart, each with the period of its plain numbers.
 
     Numbers restart if two puts at least an hour apart share one. Puts within the period that the
@@ -317,13 +305,6 @@ def _restarting(lake: Lake, keys: DataFrame, last: Last) -> dict[str, tuple[int,
     return {x: periods.get(x, _NEVER) for x in found}
 
 
-# MERGED late_puts:
-# Put the numbers that `load` generated into time order, after a file arrived late.
-#
-# A late file is numbered after the lake's last put, so that no routed message changes its key.
-# `restate` then exchanges the numbers, and the result is that of loading the files in time order.
-
-
 _REASON: Final = "puts were loaded after later ones"
 """It identifies the rows of `data_changes`, so keep it."""
 _OLD: Final = "old_put_seq"
@@ -337,7 +318,9 @@ def mark_late(lake: Lake, times: Collection[int]) -> None:
 
 @releasing()
 def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
-    """Prepare a restatement. Numbers that the user gave are never changed.
+    """Put the generated put_seq of late puts into time order, before a restatement.
+
+    Numbers that the user gave are never changed.
 
     Raises:
         LakeStateError: the restatement is not possible; nothing is changed.

@@ -1,4 +1,4 @@
-"""Options of a load from plain values: its bounds, its timeline, how cells are read."""
+"""Parse and check the options of a load: its period, its timeline and its time zone."""
 
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
@@ -12,11 +12,7 @@ from clwl_spark.traffic.tabular.timestamps import check_time_format
 
 
 def bounds_of(since: Moment | None, until: Moment | None) -> TimeBounds:
-    """The moments between which rows are loaded.
-
-    Raises:
-        UsageError: a moment that is none; nothing can be between the two.
-    """
+    """Parse --since and --until; raise `UsageError` if one is invalid or the period is empty."""
     bounds = TimeBounds(*span_of(since, until))
     if bounds.since is not None and bounds.until is not None and bounds.until <= bounds.since:
         raise UsageError("--until must be later than --since")
@@ -24,11 +20,7 @@ def bounds_of(since: Moment | None, until: Moment | None) -> TimeBounds:
 
 
 def timeline_of(base: str | None, step: str) -> TimelineOptions | None:
-    """How events become snapshots; None = they become none.
-
-    Raises:
-        UsageError: the step is no duration of whole seconds.
-    """
+    """Parse --timeline and --step; None without --timeline. The step must be whole seconds."""
     seconds = duration(step).total_seconds()
     if seconds < 1 or seconds != int(seconds):
         raise UsageError(
@@ -39,18 +31,14 @@ def timeline_of(base: str | None, step: str) -> TimelineOptions | None:
 
 
 def reading_of(observer: str | None, time_zone: str | None, time_format: str | None) -> Reading:
-    """Check the options that say what files leave open.
-
-    Raises:
-        UsageError: the zone or the format is not valid.
-    """
+    """Check --observer, --time-zone and --time-format; raise `UsageError` if one is invalid."""
     if time_format is not None:
         check_time_format(time_format)
     return Reading(observer, zone_named(time_zone), time_format)
 
 
 def zone_named(name: str | None) -> ZoneInfo | None:
-    """The time zone of a name."""
+    """Return the zone that --time-zone names; raise `UsageError` if it is unknown."""
     if name is None:
         return None
     try:

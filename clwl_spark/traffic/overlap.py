@@ -26,8 +26,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LINE, LOAD_ID
 from clwl_spark.tables.timestamps import micros
 from clwl_spark.traffic.model import LoadFile
-from clwl_spark.traffic.records.operations import rows_alike
-from clwl_spark.traffic.spool import Gatherer, Longs, pieces, scratch, slices, spooled
+from clwl_spark.traffic.spool import Gatherer, Longs, pieces, rows_alike, scratch, slices, spooled
 
 IDENTITY: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME)
 IS_REPEAT: Final = "is_repeat"
@@ -38,24 +37,24 @@ _TAIL: Final = 8
 
 
 def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
-    """Move the repeated puts of each table of puts to its `repeated_puts`, and count them.
+    """Move the puts that an earlier load or file supplied to `repeated_puts`, and count them.
 
     Traces and spans have been compared with the lake already, so here they only count as earlier.
     """
-    sources = sorted(filter(_has_ids, files), key=lambda x: bool(x.fields))
+    sources = sorted(filter(_has_message_ids, files), key=lambda x: bool(x.fields))
     if not any(x.fields for x in sources):
         return 0
     keys = [x.rows[MESSAGES.name].select(IDENTITY) for x in sources]
     period = pc.min_max(pa.concat_tables(keys)[c.PUT_TIME]).as_py()
     # The rows that a file had before it grew are its own, so they are not earlier copies.
-    own = pa.array([y for x in sources for y in x.part.earlier_loads], pa.string())
+    own_loads = pa.array([y for x in sources for y in x.part.earlier_loads], pa.string())
     stored = spooled(
         MESSAGES.arrow((*IDENTITY, LOAD_ID)),
         stored_rows(lake, MESSAGES.name, (*IDENTITY, LOAD_ID), period["min"], period["max"]),
     )
     if not stored.num_rows and len(sources) == 1:
         return 0
-    earlier = stored.filter(pc.is_in(stored[LOAD_ID], own))
+    earlier = stored.filter(pc.is_in(stored[LOAD_ID], own_loads))
     before = [
         earlier.filter(pc.is_in(earlier[LOAD_ID], pa.array(x.part.earlier_loads, pa.string())))
         for x in sources
@@ -80,11 +79,8 @@ def mark_repeats(
     """Add the columns `IS_REPEAT` and `copies` to a DataFrame; None if it can have no repeats.
 
     Args:
-        lake: the lake.
-        puts: with the columns of `messages`.
-        period: the first and last microsecond of those that have an ID.
-        load_id: their load.
-        earlier_loads: loads of the same table. Their rows are its own, and not earlier copies.
+        period: the first and last microsecond of the puts that have a message ID.
+        earlier_loads: loads of the same source table, whose rows do not count as earlier copies.
     """
     if not lake.exists(MESSAGES.name):
         return None
@@ -113,7 +109,7 @@ def mark_repeats(
 def stored_rows(
     lake: Lake, table: str, names: Sequence[str], first: datetime, last: datetime
 ) -> Iterator[pa.Table]:
-    """Yield some columns of the rows with a put_time in a period, in parts."""
+    """Yield some columns of a lake table's rows with a put_time in a period, in batches."""
     schema = pa.schema([(x, lake.arrow_schema(table).field(x).type) for x in names])
     if not lake.exists(table):
         return
@@ -123,18 +119,18 @@ def stored_rows(
     yield from collect_in_parts(rows, schema)
 
 
-def _has_ids(file: LoadFile) -> bool:
+def _has_message_ids(file: LoadFile) -> bool:
     rows = file.rows.get(MESSAGES.name)
     return rows is not None and rows[c.MESSAGE_ID].null_count < rows.num_rows
 
 
 def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
-    """For each row that an earlier source has, return its copies in its own source; otherwise 0."""
+    """For each put that an earlier source has too, count its copies in its own source; else 0."""
     keys = pa.concat_tables(sources)
     ends = np.cumsum([x.num_rows for x in sources])
     hashes, copies = scratch(keys.num_rows), scratch(keys.num_rows)
     for start, part in slices(keys):
-        hashes[start : start + part.num_rows] = _hashes(part)
+        hashes[start : start + part.num_rows] = _hash_puts(part)
     suspects, gatherer = rows_alike(hashes), Gatherer(keys)
     buckets = hashes[suspects] % max(pieces(len(suspects)), 1)
     for bucket in np.unique(buckets):
@@ -149,7 +145,7 @@ def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
     return np.split(copies, ends[:-1])
 
 
-def _hashes(keys: pa.Table) -> Longs:
+def _hash_puts(keys: pa.Table) -> Longs:
     """Hash the time and the end of the message ID, which is the part that MQ counts up."""
     ids = keys[c.MESSAGE_ID].combine_chunks().fill_null(b"")
     tails = pc.binary_slice(pc.binary_join_element_wise(bytes(_TAIL), ids, b""), -_TAIL)

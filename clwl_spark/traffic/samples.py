@@ -1,10 +1,11 @@
-"""The small cluster of `data/samples`: its texts, and its messages from a compact list."""
+"""The sample cluster in `data/samples`, and its messages."""
 
 import csv
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from itertools import chain
+from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
@@ -17,36 +18,34 @@ from clwl_spark.traffic.tabular.series import expanded, series_of
 
 
 def samples_folder() -> Path:
-    """The samples: within the package, or beside it in a checkout."""
+    """Return the folder of the samples: inside the package, or next to it in a checkout."""
     package = Path(__file__).parents[1]
     packaged = package / "samples"
     return packaged if packaged.is_dir() else package.parent / "data" / "samples"
 
 
 def sample_messages(path: Path, day: int = 0) -> list[tuple[Any, ...]]:
-    """The messages of the list, in the order of the contract's columns.
+    """Expand the sample list of puts into rows of `messages`, with put_seq in time order.
 
-    `put_seq` counts each queue manager's messages by put_time.
-
-    Args:
-        path: of the list.
-        day: so many days later the same is put again, with identifiers and opens of its own.
+    With `day`, the same puts are made that many days later, with new message IDs and opens.
     """
     with path.open(encoding="utf-8", newline="") as lines:
-        listed = [*csv.DictReader(lines)]
-    days = [sorted(_puts(listed, x), key=_by_time) for x in range(day + 1)]
-    puts = [*_numbered(chain(*days))][-len(days[day]) :]
+        series_rows = [*csv.DictReader(lines)]
+    days = [
+        sorted(_expand_puts(series_rows, x), key=itemgetter(c.PUT_TIME)) for x in range(day + 1)
+    ]
+    puts = [*_with_put_seq(chain(*days))][-len(days[day]) :]
     return [tuple(map(put.get, MESSAGES.names)) for put in puts]
 
 
-def _puts(listed: list[dict[str, str]], day: int) -> Iterator[dict[str, Any]]:
-    """Expand the list without checking it: the demo shows how routing rejects a wrong bind."""
-    starts = [datetime.fromisoformat(x["start"]) + timedelta(days=day) for x in listed]
-    rows = [{**words, c.PUT_TIME: start} for words, start in zip(listed, starts, strict=True)]
+def _expand_puts(series_rows: list[dict[str, str]], day: int) -> Iterator[dict[str, Any]]:
+    """Yield one day's puts unchecked, because the demo shows how routing rejects a bad bind."""
+    starts = [datetime.fromisoformat(x["start"]) + timedelta(days=day) for x in series_rows]
+    rows = [{**row, c.PUT_TIME: start} for row, start in zip(series_rows, starts, strict=True)]
     series = [
-        series_of(number, words, micros(start))
-        for number, (words, start) in enumerate(
-            zip(listed, starts, strict=True), day * len(listed) + 1
+        series_of(number, row, micros(start))
+        for number, (row, start) in enumerate(
+            zip(series_rows, starts, strict=True), day * len(series_rows) + 1
         )
     ]
     for puts, _ in expanded(pa.Table.from_pylist(rows, MESSAGES.arrow(MESSAGES.names)), series, ()):
@@ -54,14 +53,9 @@ def _puts(listed: list[dict[str, str]], day: int) -> Iterator[dict[str, Any]]:
             yield put | {c.PUT_TIME: put[c.PUT_TIME].astimezone(UTC)}
 
 
-def _numbered(puts: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
-    """The messages with the put_seq that each queue manager gives them."""
+def _with_put_seq(puts: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
+    """Number the puts from 1 for each queue manager."""
     last: defaultdict[str, int] = defaultdict(int)
     for put in puts:
         last[put[c.QMGR]] += 1
         yield {**put, c.PUT_SEQ: last[put[c.QMGR]]}
-
-
-def _by_time(put: Mapping[str, Any]) -> datetime:
-    put_time: datetime = put[c.PUT_TIME]
-    return put_time

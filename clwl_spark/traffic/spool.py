@@ -1,4 +1,8 @@
-"""Large tables in memory-mapped temporary files."""
+"""Keep large tables and arrays in memory-mapped temporary files, and process them in slices.
+
+The system can reclaim mapped pages when it needs the memory. The files have no names, so they
+disappear with the process, however it ends.
+"""
 
 import mmap
 import os
@@ -17,18 +21,11 @@ from numpy.typing import DTypeLike, NDArray
 
 from clwl_spark.tables import columns as c
 
-# MERGED spool:
-# Rows and numbers that are many, in temporary files that are mapped into memory.
-#
-# What is mapped is no memory of the process's own: the system takes it back when others need it.
-# The
-# files have no names, so that they are gone with the process, however it ends.
-
-
 Number = TypeVar("Number", bound=np.generic)
 Longs = NDArray[np.int64]
+Mask = NDArray[np.bool_]
 SLICE: Final = 1 << 16
-"""Rows that are worked on at a time."""
+"""The number of rows that are processed at a time."""
 _SMALL_BYTES: Final = 128 << 10
 _RELEASE_SECONDS: Final = 0.1
 _LINE_END: Final = re.compile(rb"\r\n?|\n")
@@ -36,7 +33,7 @@ _MAPS: Final[list[weakref.ref[mmap.mmap]]] = []
 
 
 def memory_map(file: IO[bytes], *, writable: bool = False) -> mmap.mmap:
-    """Map a whole file, which must not be empty."""
+    """Memory-map a whole file, which must not be empty."""
     mapped = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_WRITE if writable else mmap.ACCESS_READ)
     _MAPS.append(weakref.ref(mapped, _MAPS.remove))
     return mapped
@@ -68,7 +65,7 @@ def releasing_pages() -> Iterator[None]:
 
 
 def mapped_bytes(chunks: Iterable[bytes]) -> bytes | mmap.mmap:
-    """Join chunks in a temporary file and map it."""
+    """Join chunks in a temporary file, and return it memory-mapped."""
     with tempfile.TemporaryFile(prefix="clwl-load-") as file:
         file.writelines(chunks)
         file.flush()
@@ -82,14 +79,9 @@ def end_of_line(text: bytes | mmap.mmap, at: int) -> int:
 
 
 class TableSpool:
-    """Rows that are written one after the other, and then are a table.
-
-    Attributes:
-        rows: that were written.
-    """
+    """Collects rows in a temporary file, and returns them as a memory-mapped table."""
 
     def __init__(self, schema: pa.Schema) -> None:
-        """Write nothing yet."""
         self.rows = 0
         self._schema = schema
         self._file = tempfile.TemporaryFile(prefix="clwl-load-")  # noqa: SIM115  (until `table`)
@@ -97,13 +89,13 @@ class TableSpool:
         self._writer = pa.ipc.new_stream(pa.PythonFile(self._file, "w"), schema)
 
     def write(self, rows: pa.Table) -> None:
-        """Write rows of the schema."""
+        """Append rows that have the spool's schema."""
         if rows.num_rows:
             self._writer.write_table(rows, max_chunksize=SLICE)
             self.rows += rows.num_rows
 
     def table(self) -> pa.Table:
-        """All rows; nothing can be written any more."""
+        """Close the spool and return all its rows."""
         self._writer.close()
         self._file.flush()
         with self._file:
@@ -117,23 +109,23 @@ class TableSpool:
 
 
 def spooled(schema: pa.Schema, parts: Iterable[pa.Table]) -> pa.Table:
-    """The rows of parts as one table that is mapped."""
+    """Concatenate tables into one memory-mapped table."""
     spool = TableSpool(schema)
     for part in parts:
         spool.write(part)
     return spool.table()
 
 
-def rows_where(rows: pa.Table, wanted: NDArray[np.bool_]) -> pa.Table:
+def rows_where(rows: pa.Table, mask: Mask) -> pa.Table:
     """Filter a table without holding the result in memory."""
-    if wanted.all():
+    if mask.all():
         return rows
-    parts = (x.filter(pa.array(wanted[at : at + x.num_rows])) for at, x in slices(rows))
+    parts = (x.filter(pa.array(mask[at : at + x.num_rows])) for at, x in slices(rows))
     return spooled(rows.schema, parts)
 
 
 def scratch(size: int, kind: DTypeLike = np.int64) -> NDArray[Any]:
-    """(size,) zeros that are mapped, and can be written."""
+    """Return a writable array of zeros that is backed by a temporary file."""
     if not size:
         return np.zeros(0, kind)
     length = size * np.dtype(kind).itemsize
@@ -147,12 +139,12 @@ def scratch(size: int, kind: DTypeLike = np.int64) -> NDArray[Any]:
 
 
 def one_chunk(rows: pa.Table) -> pa.Table:
-    """Rows in one chunk, their words numbered alike."""
+    """Combine a table's chunks into one, with one dictionary per column."""
     return rows.unify_dictionaries().combine_chunks()
 
 
 def slices(rows: pa.Table) -> Iterator[tuple[int, pa.Table]]:
-    """The rows in order, so many at a time, each with the place of its first row."""
+    """Yield a table in slices of up to `SLICE` rows, each with the index of its first row."""
     batches: list[pa.RecordBatch] = []
     start = count = 0
     for batch in rows.to_batches(max_chunksize=SLICE):
@@ -166,29 +158,28 @@ def slices(rows: pa.Table) -> Iterator[tuple[int, pa.Table]]:
 
 
 def ranges(size: int) -> Iterator[slice]:
-    """The places from 0 to a size, so many at a time."""
+    """Yield slices of up to `SLICE` indices that cover 0 to `size`."""
     for at in range(0, size, SLICE):
         yield slice(at, min(at + SLICE, size))
 
 
 def pieces(size: int) -> int:
-    """How many ranges a size has."""
+    """Return how many slices of `SLICE` rows it takes to cover `size` rows."""
     return -(-size // SLICE)
 
 
 class Gatherer:
-    """Takes rows of a table from wherever they are, without a copy of the others."""
+    """Takes rows by index from a table of many chunks, without copying the other rows."""
 
     def __init__(self, rows: pa.Table) -> None:
-        """Of a table of any number of chunks."""
         self._schema = rows.schema
         self._batches = [x for x in rows.to_batches() if x.num_rows]
         self._starts = np.cumsum([0, *(x.num_rows for x in self._batches)])
 
-    def take(self, wanted: Longs) -> pa.Table:
-        """The rows of these numbers, in their order, as one chunk."""
-        order = None if np.all(np.diff(wanted) >= 0) else np.argsort(wanted, kind="stable")
-        ascending = wanted if order is None else wanted[order]
+    def take(self, indices: Longs) -> pa.Table:
+        """Return the rows at the indices, in that order, as one chunk."""
+        order = None if np.all(np.diff(indices) >= 0) else np.argsort(indices, kind="stable")
+        ascending = indices if order is None else indices[order]
         cuts = np.searchsorted(ascending, self._starts)
         batches = [
             self._batches[at].take(pa.array(ascending[cuts[at] : cuts[at + 1]] - self._starts[at]))
@@ -202,12 +193,30 @@ class Gatherer:
         return table.take(pa.array(back))
 
 
-# MERGED keys:
-# Puts that share their key, (qmgr, put_seq).
+def rows_alike(values: Longs) -> Longs:
+    """Return the indices of all values that occur more than once."""
+    ordered = scratch(len(values))
+    for at in ranges(len(values)):
+        ordered[at] = values[at]
+    ordered.sort()
+    twice = several(ordered)
+    if not len(twice):
+        return np.zeros(0, dtype=np.int64)
+    rows = [at.start + np.flatnonzero(np.isin(values[at], twice)) for at in ranges(len(values))]
+    return np.concatenate(rows)
+
+
+def several(ordered: Longs) -> Longs:
+    """Return the distinct values that occur more than once in a sorted array."""
+    repeats = [np.zeros(0, dtype=np.int64)]
+    for at in ranges(len(ordered)):
+        window = ordered[at.start : at.stop + 1]
+        repeats.append(window[1:][np.diff(window) == 0])
+    return np.unique(np.concatenate(repeats))
 
 
 def repeated_keys(keys: pa.Table) -> Longs:
-    """Return the indices of the rows whose key an earlier row has, in ascending order."""
+    """Return the ascending indices of the rows whose (qmgr, put_seq) an earlier row has."""
     if _is_ascending(keys):
         return np.zeros(0, dtype=np.int64)
     rows = np.flatnonzero(keys[c.PUT_SEQ].is_valid().to_numpy())
@@ -220,7 +229,7 @@ def repeated_keys(keys: pa.Table) -> Longs:
 
 
 def _is_ascending(keys: pa.Table) -> bool:
-    """Check the usual case, that each queue manager's numbers grow, without sorting all rows."""
+    """Return whether each queue manager's put_seq increases. This usual case needs no full sort."""
     last: dict[str, int] = {}
     for _, part in slices(keys.select((c.QMGR, c.PUT_SEQ))):
         given = part.drop_null()

@@ -1,4 +1,4 @@
-"""What a load did, as its command and Python tell it."""
+"""The result of a load, for the command and the Python API."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -7,9 +7,10 @@ from typing import Any
 
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.tables.timestamps import moment_text
-from clwl_spark.traffic.model import LoadReject, LoadWarning
+from clwl_spark.traffic.model import LoadWarning
 from clwl_spark.traffic.records.reader import TraceNotes
 from clwl_spark.traffic.records.timeline import TimelineSummary
+from clwl_spark.traffic.tabular.file_table import LoadReject
 from clwl_spark.traffic.tabular.mapping import Mapped
 
 
@@ -18,24 +19,23 @@ class LoadSummary:
     """What a load did.
 
     Attributes:
-        files: files that gave something new.
-        known: files that the lake has already.
-        set_aside: pieces of these that were not usable when they were loaded.
-        rows: rows that were written, or would be, by table.
-        rejects: pieces that could not be used.
-        passed: files that were not read, and why.
+        files: the number of files with new content.
+        known: the number of files that were already loaded.
+        set_aside: the number of records of those files that were rejected when they were loaded.
+        rows: the number of rows that were written, or would be, by table.
+        rejects: the records that could not be used.
+        passed: the files that were not read, and why.
         mappings: by file, column -> field.
-        first: put_time of the first message; None = there is none.
-        last: of the last one.
-        guessed: messages whose order among those of the same moment is the file's.
-        late: messages put before one that the lake had.
-        trace: what is to be told of activity trace.
-        synthetic: messages made from counts.
-        outside: rows that the bounds leave out.
-        read_once: counters that were read once, so that nothing is known to have been counted.
-        restarted: times that a counter began anew between two readings.
+        first: the earliest put_time; None = there are no messages.
+        last: the latest put_time.
+        guessed: messages with the same time as the one before, which keep their file's order.
+        late: messages that are earlier than one that the lake had.
+        synthetic: messages that were generated from counts.
+        outside: rows outside --since and --until.
+        read_once: counters with only one reading, which give no count.
+        restarted: how often a counter restarted between two readings.
         written: whether anything was written.
-        timeline: what became of the line of snapshots; None = there was none to grow.
+        timeline: the snapshots that were added; None = no timeline was requested.
         unused: by file, the fields with values that no column uses.
         warnings: about rows that were loaded, such as a dropped value or a duplicate put_seq.
         reused: messages with a given put_seq that is not above the lake's last one.
@@ -68,7 +68,7 @@ class LoadSummary:
     loads: Mapping[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl load --json`."""
+        """Return the document of `clwl load --json`."""
         return {
             "files": self.files,
             "known": self.known,

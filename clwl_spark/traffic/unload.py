@@ -1,4 +1,4 @@
-"""Take loads back: find them by file or ID, and remove their messages and observed routes.
+"""Undo loads: find them by file or ID, and remove their messages and observed routes.
 
 `loads` is updated last and every step can be repeated, so a killed unload is simply run again.
 """
@@ -36,7 +36,7 @@ from clwl_spark.traffic.tabular.delta_tables import apart, version_hashes
 from clwl_spark.traffic.tabular.file_table import writable
 from clwl_spark.traffic.writing import WITH_LOAD_ID
 
-_SHOWN: Final = 5
+_MAX_LISTED: Final = 5
 _OLD: Final = {c.PUT_SEQ: "old_put_seq", t.LOAD_ID: "old_load_id"}
 
 
@@ -74,17 +74,17 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
         LakeStateError: an earlier release made the load, so its rows cannot be identified.
     """
     current = current_loads(lake)
-    chosen = [x for target in targets for x in _matching(target, current)]
+    chosen = [x for target in targets for x in _find_loads(target, current)]
     rows = [*{(x[t.CONTENT], x[c.TABLE]): x for x in chosen}.values()]
     others = [x for x in current if x not in rows]
     _check_removable(lake, rows)
-    heirs = _heirs(rows, others)
+    heirs = _find_heirs(rows, others)
     ids = sorted({x[t.LOAD_ID] for x in rows})
     leaving = lake.read_or_empty(MESSAGES.name, t.LOAD_ID, ids)
     count, first = leaving.agg(F.count(F.lit(1)), F.min(F.unix_micros(c.PUT_TIME))).collect()[0]
-    gone = [x for x in ids if x not in heirs]
-    orphans = lake.read_or_empty(MESSAGES.name, t.LOAD_ID, gone) if heirs else leaving
-    staying = _supplied_by_others(lake, orphans, gone) if count and gone else None
+    without_heir = [x for x in ids if x not in heirs]
+    orphans = lake.read_or_empty(MESSAGES.name, t.LOAD_ID, without_heir) if heirs else leaving
+    staying = _supplied_by_others(lake, orphans, without_heir) if count and without_heir else None
     replaced = 0 if staying is None else staying.count()
     kept = replaced + (leaving.where(F.col(t.LOAD_ID).isin(*heirs)).count() if heirs else 0)
     needs_restate = first is not None and lake.count(RUNS.name) > 0
@@ -93,31 +93,35 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
         lake.check_writable([*WITH_LOAD_ID, LOADS.name, LOAD_REJECTS.name], deletes=True)
         reason = f"{first_names(sorted({y or x for x, y in loads.items()}))} was unloaded"
         with nullcontext() if first is None else changing_messages(lake, moment_at(first), reason):
-            _remove(lake, ids, staying if replaced else None, heirs)
-        _forget(lake, rows, others)
+            _remove_rows(lake, ids, staying if replaced else None, heirs)
+        _mark_unloaded(lake, rows, others)
     unchanged = sorted({x[c.TABLE] for x in rows if x[t.ROWS]} - {*WITH_LOAD_ID})
     return UnloadSummary(loads, count - kept, kept, unchanged, needs_restate, not dry_run)
 
 
-def _matching(target: str, loads: Sequence[Row]) -> list[Row]:
+def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
     """Return the rows of `loads` that a target names. A file that exists is matched by content."""
     if by_id := [x for x in loads if x[t.LOAD_ID] == target]:
         return by_id
     path = Path(target)
-    named = [x for x in loads if x[t.FILE] == writable(str(path))]
+    by_name = [x for x in loads if x[t.FILE] == writable(str(path))]
     if target and path.exists():
-        if rows := [*_by_content(path, loads)]:
+        if rows := [*_find_loads_by_content(path, loads)]:
             return rows
         problem = f"the current content of {target} is not loaded"
     else:
-        if len({x[t.LOAD_ID] for x in named} - {x[t.CONTINUES] for x in named}) == 1:
-            return named
+        if len({x[t.LOAD_ID] for x in by_name} - {x[t.CONTINUES] for x in by_name}) == 1:
+            return by_name
         problem = f"'{target}' does not identify one load"
-    choices = f"Loads of that name: {_listed(named)}" if named else "The table loads lists them"
+    choices = (
+        f"Loads of that name: {_describe_loads(by_name)}"
+        if by_name
+        else "The table loads lists them"
+    )
     raise UsageError(f"{problem}, so nothing was unloaded. Specify a load's ID. {choices}")
 
 
-def _by_content(path: Path, loads: Sequence[Row]) -> Iterator[Row]:
+def _find_loads_by_content(path: Path, loads: Sequence[Row]) -> Iterator[Row]:
     """Yield the loads of the files under a path, including those from before a file grew."""
     for name, size, hashes in _file_hashes(path, {x[t.BYTES] for x in loads}):
         starts = [x for x in loads if (x[t.WHOLE] or x[t.CONTENT]) in hashes]
@@ -139,10 +143,10 @@ def _file_hashes(path: Path, sizes: set[int]) -> Iterator[tuple[str, int, set[st
             yield file.name, len(data), {*prefix_hashes(data, sizes).values()}
 
 
-def _listed(rows: Sequence[Row]) -> str:
-    """Describe the newest few loads."""
+def _describe_loads(rows: Sequence[Row]) -> str:
+    """Describe the newest few loads by ID, file and time, for an error message."""
     times = {(x[t.LOAD_ID], x[t.FILE]): x[c.LOADED_AT] or datetime.now(UTC) for x in rows}
-    newest = sorted(times.items(), key=lambda x: x[1], reverse=True)[:_SHOWN]
+    newest = sorted(times.items(), key=lambda x: x[1], reverse=True)[:_MAX_LISTED]
     return ", ".join(
         f"{load_id} ({file}, {moment_text(at.replace(microsecond=0))})"
         for (load_id, file), at in newest
@@ -150,23 +154,25 @@ def _listed(rows: Sequence[Row]) -> str:
 
 
 def _check_removable(lake: Lake, rows: Sequence[Row]) -> None:
+    """Raise an error if the loads have no puts, or an earlier release stored no load ID."""
     if not any(x[c.TABLE] in (*WITH_LOAD_ID, "") for x in rows):
         raise UsageError(
-            f"load {_listed(rows)} supplied only counts or events, which unload does not remove. "
-            "Delete them from their tables by the column source"
+            f"load {_describe_loads(rows)} supplied only counts or events, which unload does not "
+            "remove. Delete them from their tables by the column source"
         )
     for table in WITH_LOAD_ID:
         old = [x for x in rows if x[t.TRANSACTION_ID] is None and x[c.TABLE] == table]
         if old and not lake.read_or_empty(table).where(F.col(t.LOAD_ID).isNull()).isEmpty():
             raise LakeStateError(
-                f"load {_listed(old)} was made by an earlier release, which did not record which "
-                f"rows of {table} it wrote, so nothing was unloaded. Delete those rows and the "
-                "file's rows in the table loads yourself, then run `clwl restate --from TIME`"
+                f"load {_describe_loads(old)} was made by an earlier release, which did not "
+                f"record which rows of {table} it wrote, so nothing was unloaded. Delete those "
+                "rows and the file's rows in the table loads yourself, then run "
+                "`clwl restate --from TIME`"
             )
 
 
-def _heirs(rows: Sequence[Row], others: Sequence[Row]) -> dict[str, str]:
-    """Map leaving loads to the one that gets their rows, because its file starts with theirs.
+def _find_heirs(rows: Sequence[Row], others: Sequence[Row]) -> dict[str, str]:
+    """Map each load being removed to the remaining load that continues it and gets its rows.
 
     Raises:
         UsageError: several loads need the rows, or one needs only some of them.
@@ -174,7 +180,7 @@ def _heirs(rows: Sequence[Row], others: Sequence[Row]) -> dict[str, str]:
     before = {x[t.LOAD_ID]: x[t.CONTINUES] for x in rows if x[t.TRANSACTION_ID]}
     needing: dict[str, list[Row]] = {}
     for other in others:
-        for load_id in _continued(other, before)[:-1]:
+        for load_id in _predecessor_chain(other, before)[:-1]:
             needing.setdefault(load_id, []).append(other)
     tied = [x for x in others if x[t.LOAD_ID] in before]
     for loads in needing.values():
@@ -182,14 +188,18 @@ def _heirs(rows: Sequence[Row], others: Sequence[Row]) -> dict[str, str]:
             tied += loads
     if tied:
         raise UsageError(
-            f"load {_listed(tied)} contains the same records and relies on this one for them, so "
-            "nothing was unloaded. Unload them together, then load the files that you want to keep"
+            f"load {_describe_loads(tied)} contains the same records and relies on this one for "
+            "them, so nothing was unloaded. Unload them together, then load the files that you "
+            "want to keep"
         )
     return {load_id: loads[0][t.LOAD_ID] for load_id, loads in needing.items()}
 
 
-def _continued(load: Row, leaving: Mapping[str, str | None]) -> list[Any]:
-    """Return the leaving loads that a load continues, and last the staying one before, or None."""
+def _predecessor_chain(load: Row, leaving: Mapping[str, str | None]) -> list[Any]:
+    """Return the leaving loads that a load continues, newest first.
+
+    The last item is the remaining load before them, or None.
+    """
     chain = [load[t.CONTINUES]]
     while chain[-1] in leaving and len(chain) <= len(leaving):
         chain.append(leaving[chain[-1]])
@@ -197,7 +207,7 @@ def _continued(load: Row, leaving: Mapping[str, str | None]) -> list[Any]:
 
 
 def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> DataFrame | None:
-    """Return the messages that replace leaving ones, with the values that their own load gave."""
+    """Return the leaving messages that another load also supplied, with that load's values."""
     if not lake.exists(REPEATED_PUTS.name):
         return None
     is_other, same = ~F.coalesce(F.col(t.LOAD_ID).isin(*ids), F.lit(False)), [*IDENTITY]
@@ -216,14 +226,14 @@ def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> D
     )
     # A put that had no usable number of its own takes the place of the one that it replaces.
     copy = F.row_number().over(put.orderBy(c.PUT_SEQ)).alias("copy")
-    places = leaving.select(*same, copy, *(F.col(x).alias(y) for x, y in _OLD.items()))
-    place = F.col(_OLD[c.PUT_SEQ])
-    put_seq = F.coalesce(F.when(place < PREFIXED, F.col(c.PUT_SEQ)), place)
-    placed = missing.join(places, [*same, "copy"]).withColumn(c.PUT_SEQ, put_seq)
-    return checkpoint(placed.select(*MESSAGES.names, *_OLD.values()))
+    slots = leaving.select(*same, copy, *(F.col(x).alias(y) for x, y in _OLD.items()))
+    old_put_seq = F.col(_OLD[c.PUT_SEQ])
+    put_seq = F.coalesce(F.when(old_put_seq < PREFIXED, F.col(c.PUT_SEQ)), old_put_seq)
+    replacements = missing.join(slots, [*same, "copy"]).withColumn(c.PUT_SEQ, put_seq)
+    return checkpoint(replacements.select(*MESSAGES.names, *_OLD.values()))
 
 
-def _remove(
+def _remove_rows(
     lake: Lake, ids: Sequence[str], staying: DataFrame | None, heirs: Mapping[str, str]
 ) -> None:
     """Hand the staying puts and their routes to their other load, then delete the rest."""
@@ -243,7 +253,7 @@ def _remove(
         lake.delete(table.name, t.LOAD_ID, *ids)
 
 
-def _forget(lake: Lake, rows: Sequence[Row], others: Sequence[Row]) -> None:
+def _mark_unloaded(lake: Lake, rows: Sequence[Row], others: Sequence[Row]) -> None:
     """Delete the files' rejects and mark the loads, so that the files can be loaded again."""
     files = {x[t.FILE] for x in rows} - {x[t.FILE] for x in others}
     if files and lake.exists(LOAD_REJECTS.name):
@@ -251,5 +261,5 @@ def _forget(lake: Lake, rows: Sequence[Row], others: Sequence[Row]) -> None:
     marked = [{**x, t.UNLOADED_AT: datetime.now(UTC)} for x in rows]
     before = {x[t.LOAD_ID]: x[t.CONTINUES] for x in rows if x[t.TRANSACTION_ID]}
     heirs = (x for x in others if x[t.CONTINUES] in before)
-    marked += [{**x, t.CONTINUES: _continued(x, before)[-1]} for x in heirs]
+    marked += [{**x, t.CONTINUES: _predecessor_chain(x, before)[-1]} for x in heirs]
     lake.merge(LOADS.name, pa.Table.from_pylist(marked, lake.arrow_schema(LOADS.name)))

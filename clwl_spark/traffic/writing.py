@@ -1,4 +1,4 @@
-"""Write loaded rows to the lake, exactly once."""
+"""Derive a load's counts and synthetic puts, and write its rows to the lake exactly once."""
 
 import hashlib
 import uuid
@@ -33,7 +33,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.traffic.ledger import LoadedContents, load_id_of, once
-from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, LoadReject
+from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.traffic.records.counters import (
     FROM,
     TO,
@@ -44,22 +44,18 @@ from clwl_spark.traffic.records.counters import (
     puts_of,
 )
 from clwl_spark.traffic.spool import SLICE, ranges
+from clwl_spark.traffic.tabular.file_table import LoadReject
 
-# MERGED derivation:
-# What a load makes of the rows that files gave: counts of readings, and puts of counts.
-
-
-_PUTS_OF_A_MEBIBYTE: Final = 4_000
-"""Messages that are made with a mebibyte of memory (4,900 were), written and sorted."""
+_PUTS_PER_MIB: Final = 4_000
+"""Synthetic puts that can be generated, sorted and written per MiB of memory; 4,900 measured."""
 
 
 @dataclass(frozen=True, slots=True)
 class DerivedPuts:
-    """Messages made of counts.
+    """Messages that were generated from counts.
 
     Attributes:
-        puts: columns of `messages`.
-        counts: what each count is known by, and how many messages it gave.
+        counts: the hash of each count, and how many messages it gave.
     """
 
     puts: pa.Table
@@ -67,14 +63,14 @@ class DerivedPuts:
 
     @property
     def load_id(self) -> str:
-        """The ID of the load that they form."""
+        """The load ID that these messages are stored with."""
         return load_id_of(hashlib.sha256(" ".join(sorted(self.counts)).encode()).hexdigest())
 
 
 def with_counts(
     lake: Lake, tables: Mapping[str, pa.Table]
 ) -> tuple[dict[str, pa.Table], ReadingCounts]:
-    """The rows of a load by table, with the counts that its readings of counters give."""
+    """Return a load's tables with the counts from its counter readings added, and those counts."""
     by_table = dict(tables)
     if COUNTER_READINGS.name not in by_table:
         return by_table, ReadingCounts(OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names).empty_table())
@@ -87,59 +83,58 @@ def with_counts(
 def made_of_counts(
     lake: Lake,
     tables: Mapping[str, pa.Table],
-    known: LoadedContents,
+    loaded: LoadedContents,
     options: FileOptions,
     split: Sequence[Row] = (),
 ) -> DerivedPuts:
-    """Puts of the counts of a load and of the lake, of each once.
+    """Generate puts for the new and stored counts that have none yet, if `options.seed` is set.
 
-    Args:
-        lake: whose counts are used, too.
-        tables: the rows of the load.
-        known: what the lake has made puts of.
-        options: whether any are made (`seed`), and of counts between which moments.
-        split: counts of the lake's that go; where one has its puts, so have those of its parts.
+    `split` has the stored counts that a new reading divides. If one already has its puts, its parts
+    get none.
 
     Raises:
-        UsageError: more than this machine has memory for.
+        UsageError: the puts would not fit in this machine's memory.
     """
     rows = tables[OBSERVED_COUNTS.name].to_pylist() if OBSERVED_COUNTS.name in tables else []
-    done = {identity(x): 0 for x in _within([x for x in split if known.has(identity(x), 0)], rows)}
+    done = {
+        identity(x): 0
+        for x in _counts_within([x for x in split if loaded.has(identity(x), 0)], rows)
+    }
     if options.seed is None:
         return DerivedPuts(MESSAGES.arrow(MESSAGES.names).empty_table(), done)
     existing = lake.in_memory(OBSERVED_COUNTS.name)
     rows = [*options.bounds.within(OBSERVED_COUNTS.name, existing).to_pylist(), *rows]
     left_out = {*done, *map(identity, split)}
     usable = {identity(x): x for x in rows if is_usable(x)}
-    fresh = {x: y for x, y in usable.items() if x not in left_out and not known.has(x, 0)}
+    fresh = {x: y for x, y in usable.items() if x not in left_out and not loaded.has(x, 0)}
     counts = {name: x["messages"] for name, x in fresh.items()}
-    _refuse_too_many(sum(counts.values()))
+    _check_puts_fit_in_memory(sum(counts.values()))
     return DerivedPuts(puts_of(fresh.values(), options.seed), done | counts)
 
 
-def _within(wholes: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
-    """The counts whose time is a part of that of one of these, of the same object."""
+def _counts_within(wholes: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
+    """Yield the counts whose interval lies within that of one of `wholes` for the same object."""
     spans = defaultdict(list)
     for whole in wholes:
         spans[whole[c.QMGR], whole[c.OBJECT_NAME]].append((whole[FROM], whole[TO]))
     for row in rows:
-        own = spans.get((row[c.QMGR], row[c.OBJECT_NAME]), ())
-        if any(begin <= row[FROM] and row[TO] <= end for begin, end in own):
+        intervals = spans.get((row[c.QMGR], row[c.OBJECT_NAME]), ())
+        if any(begin <= row[FROM] and row[TO] <= end for begin, end in intervals):
             yield row
 
 
-def _refuse_too_many(puts: int) -> None:
-    most = machine_memory_mib() // 2 * _PUTS_OF_A_MEBIBYTE
-    if puts > most:
+def _check_puts_fit_in_memory(puts: int) -> None:
+    limit = machine_memory_mib() // 2 * _PUTS_PER_MIB
+    if puts > limit:
         raise UsageError(
             f"--synthesize would generate {puts:,} messages from the statistics, but only "
-            f"{most:,} fit in this machine's memory. Nothing was loaded: use --since and --until "
+            f"{limit:,} fit in this machine's memory. Nothing was loaded: use --since and --until "
             "to load a shorter period at a time"
         )
 
 
 def last_of_keys(rows: pa.Table, name: str) -> pa.Table:
-    """One row per key, the last one: records that say the same again are one."""
+    """Keep only the last row for each primary key of the table `name`."""
     keys = TABLES[name].keys
     last_at: dict[tuple[Any, ...], int] = {
         tuple(row[x] for x in keys): at for at, row in enumerate(rows.to_pylist())
@@ -147,22 +142,18 @@ def last_of_keys(rows: pa.Table, name: str) -> pa.Table:
     return rows.take(pa.array(sorted(last_at.values()), pa.int64()))
 
 
-# MERGED writing:
-# What files gave, written to the lake: each content once, however often it is tried.
-
-
 WRITTEN: Final = (
     OBSERVED_ROUTES.name, OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name,
     CONFIG_EVENTS.name, REPEATED_PUTS.name, MESSAGES.name,
 )  # fmt: skip
-"""In the order that they are written in: counts before the readings that they are made of."""
+"""The tables that a load writes, in order: counts before the readings that they come from."""
 WITH_LOAD_ID: Final = (OBSERVED_ROUTES.name, REPEATED_PUTS.name, MESSAGES.name)
 _NOT_DERIVED: Final = DerivedPuts(pa.table({}), {})
 _GONE: Final = "_gone"
 _KEYED: Final = frozenset(
     {OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name, CONFIG_EVENTS.name}
 )
-"""Tables in which a record that comes again, in another file, is the same row."""
+"""Tables that are merged by key, so a record that another file repeats is stored once."""
 
 
 def assign_load_ids(files: Sequence[LoadFile]) -> None:
@@ -190,15 +181,15 @@ def write_contents(
     synthetic: DerivedPuts = _NOT_DERIVED,
     split: Sequence[Row] = (),
 ) -> None:
-    """Write which contents are loaded, then the rows: a content is whole when all tables are.
+    """Record the files in `loads`, and write their rejects and rows, each table once.
 
-    The counts that are `split` go first: while the readings are not written, they are found again.
-    A row of `loads` has no `loaded_at` until its table is written.
+    A row of `loads` has no `loaded_at` until its table is written. The `split` counts are deleted
+    before the readings are written, so that a retry finds them again.
     """
     names = [x for x in WRITTEN if x in tables and (tables[x].num_rows or x == MESSAGES.name)]
     lake.create([*(TABLES[x] for x in names), LOADS, LOAD_REJECTS])
     transaction_id = uuid.uuid4().hex
-    rows = [{**x, t.TRANSACTION_ID: transaction_id} for x in _loads(files, synthetic)]
+    rows = [{**x, t.TRANSACTION_ID: transaction_id} for x in _load_rows(files, synthetic)]
     transaction = once(transaction_id)
     _write_loads(lake, rows, names)
     _write_rejects(lake, rejects, transaction)
@@ -215,9 +206,9 @@ def write_rows(
     """Write a load's rows to one table, once."""
     if isinstance(rows, CountedFrame):
         # `Lake.append` collects a frame that it knows to be small, which is faster.
-        most = rows.num_rows if rows.num_rows <= FEW else None
+        max_rows = rows.num_rows if rows.num_rows <= FEW else None
         if rows.num_rows:
-            lake.append(table, rows.frame, transaction, most)
+            lake.append(table, rows.frame, transaction, max_rows)
     elif table in _KEYED:
         lake.merge(table, last_of_keys(rows, table), transaction)
     else:
@@ -225,17 +216,18 @@ def write_rows(
 
 
 def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -> None:
-    """Write rows of `loads`; those of tables that are still to be written without `loaded_at`."""
+    """Merge rows into `loads`. Those for `pending` tables get no `loaded_at` yet."""
     if loads := [{**x, c.LOADED_AT: None} if x[c.TABLE] in pending else x for x in rows]:
         lake.merge(LOADS.name, pa.Table.from_pylist(loads, lake.arrow_schema(LOADS.name)))
 
 
 def _write_rejects(lake: Lake, rejects: Sequence[LoadReject], transaction: Transaction) -> None:
+    """Append rejects to `load_rejects`, once for the transaction."""
     if rows := [(x.file, x.line, x.text, x.reason) for x in rejects]:
         lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, rows), transaction)
 
 
-def _loads(files: Sequence[LoadFile], synthetic: DerivedPuts) -> Iterator[Row]:
+def _load_rows(files: Sequence[LoadFile], synthetic: DerivedPuts) -> Iterator[Row]:
     """Yield the rows of `loads`: one for each content and table."""
     now = datetime.now(UTC)
     for at, file in enumerate(x for x in files if x.is_of_use):
@@ -267,6 +259,7 @@ def _loads(files: Sequence[LoadFile], synthetic: DerivedPuts) -> Iterator[Row]:
 
 
 def _delete_counts(lake: Lake, counts: Sequence[Row]) -> None:
+    """Delete the given rows from `observed_counts`."""
     rows = pa.Table.from_pylist([*counts], lake.arrow_schema(OBSERVED_COUNTS.name))
     frame = frame_from_arrow(lake.spark, rows).withColumn(_GONE, F.lit(True))
     lake.change(OBSERVED_COUNTS.name, frame, _GONE, c.QMGR, {x[c.QMGR] for x in counts})

@@ -29,8 +29,8 @@ def event(object_type, name, change="CHANGED", **attributes):
 def changes(rows, *events):
     definitions = Definitions({x: [y for of, y in rows if of == x] for x, _ in rows})
     for one in events:
-        definitions.take(one)
-    return definitions.changes()
+        definitions.apply(one)
+    return definitions.pop_changes()
 
 
 def brief(found, *names):

@@ -145,7 +145,7 @@ def test_a_far_time_as_spark_writes_it_is_not_taken_for_another(lake, puts, load
 def test_the_rows_of_a_table_are_not_held_in_memory(puts):
     write_deltalake(puts, pa.table({"put_seq": range(1_000_000)}))
     before = pa.total_allocated_bytes()
-    rows = delta_tables._rows(DeltaTable(puts), puts, range(1))
+    rows = delta_tables._read_versions(DeltaTable(puts), puts, range(1))
     assert rows.num_rows == 1_000_000
     # Arrow's reader threads free their buffers shortly after the last batch.
     deadline = time.monotonic() + 30

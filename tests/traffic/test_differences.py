@@ -56,7 +56,7 @@ def messages(rows):
 
 def test_no_readings_give_no_counts(lake):
     found = of_readings(lake)
-    assert (found.rows, found.alone, found.restarted) == (of_counts(), 0, 0)
+    assert (found.rows, found.read_once, found.restarted) == (of_counts(), 0, 0)
 
 
 def test_readings_are_neighbours_by_their_moments_and_a_count_names_both(lake):
@@ -94,7 +94,7 @@ def test_a_gauge_that_shows_less_has_not_begun_anew(lake):
 @pytest.mark.parametrize("differs", ["qmgr", "object_name", "remote_qmgr", "counter"])
 def test_readings_of_different_counters_are_no_neighbours(lake, differs):
     found = of_readings(lake, reading(8, 1), reading(9, 5, **{differs: "OTHER"}))
-    assert (spans(found), found.alone) == ([], 2)
+    assert (spans(found), found.read_once) == ([], 2)
 
 
 def test_counters_of_one_object_in_the_same_time_are_one_count(lake):
@@ -119,7 +119,7 @@ def test_what_the_lakes_readings_gave_among_themselves_is_not_told_again(lake):
     earlier = [reading(8, 50, began=7), reading(9, 3), reading(9, 1, object_name="LONE")]
     loaded_before(lake, "counter_readings", earlier)
     found = of_readings(lake, reading(10, 5))
-    assert (spans(found), found.alone, found.restarted) == ([(9, 10, 2)], 0, 0)
+    assert (spans(found), found.read_once, found.restarted) == ([(9, 10, 2)], 0, 0)
 
 
 def test_a_reading_of_before_those_of_the_lake_counts_up_to_the_first_of_them(lake):

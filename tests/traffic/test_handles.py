@@ -6,8 +6,9 @@ import pytest
 
 from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.traffic import spool
-from clwl_spark.traffic.records.operations import SCHEMA, Connections, looked_through, several
+from clwl_spark.traffic.records.operations import SCHEMA, Connections, looked_through
 from clwl_spark.traffic.records.trace_puts import handles_of, lone_ids, taken_of
+from clwl_spark.traffic.spool import several
 
 OPEN, CLOSE, PUT, PUT1 = (
     {"kind": x}
@@ -59,7 +60,12 @@ def test_numbers_that_are_there_several_times_are_told_once_each():
 
 def test_a_trace_without_operations_has_nothing():
     found = handles_of(trace())
-    assert (len(found.again), len(found.opened), len(found.ids), found.set_back) == (0, 0, 0, {})
+    assert (len(found.is_duplicate), len(found.opened), len(found.ids), found.set_back) == (
+        0,
+        0,
+        0,
+        {},
+    )
 
 
 def test_microsecond_and_identifier_tell_a_put_again_in_whichever_event_it_is():

@@ -23,15 +23,15 @@ def event(qmgr, channel, status, **more):
 def after(rows, *events):
     statuses = Statuses(rows, OWNERS)
     for one in events:
-        assert statuses.take(one)
+        assert statuses.apply(one)
     return {key: x["status"] for key, x in statuses.rows.items()}
 
 
 def changes(rows, *events):
     statuses = Statuses(rows, OWNERS)
     for one in events:
-        statuses.take(one)
-    return statuses.changes()
+        statuses.apply(one)
+    return statuses.pop_changes()
 
 
 def test_a_new_status_keeps_the_transmission_queue_and_forgets_backlog_and_alteration():
@@ -106,14 +106,14 @@ def test_the_stop_of_a_receiver_leaves_a_sender_of_the_same_name_as_it_is():
 )
 def test_a_channel_of_no_cluster_is_not_taken(told):
     statuses = Statuses([], OWNERS)
-    assert (statuses.take(told), statuses.rows) == (False, {})
+    assert (statuses.apply(told), statuses.rows) == (False, {})
 
 
 def test_a_receiver_that_is_defined_later_counts_from_then_on():
     statuses, told = Statuses([], OWNERS), event("QM1", "TO.QM9", "RUNNING")
-    assert not statuses.take(told)
-    statuses.know("QM9", "TO.QM9")
-    assert statuses.take(told)
+    assert not statuses.apply(told)
+    statuses.track_receiver("QM9", "TO.QM9")
+    assert statuses.apply(told)
     assert [*statuses.rows] == [("QM1", "TO.QM9", "CLUSSDR", "QM9")]
 
 

@@ -491,9 +491,9 @@ def test_an_image_after_a_change_is_what_the_object_is_then(lake, load, tmp_path
 def test_an_event_costs_no_more_where_there_are_more_objects():
     definitions, began = Definitions({}), time.process_time()
     for number in range(5_000):
-        definitions.take({"qmgr": "QM1", "object_type": "QUEUE", "object_name": f"Q{number}",
+        definitions.apply({"qmgr": "QM1", "object_type": "QUEUE", "object_name": f"Q{number}",
                           "change": "CHANGED", "attributes": "{}", "source": ""})  # fmt: skip
-        assert len(definitions.changes()) == 1
+        assert len(definitions.pop_changes()) == 1
     assert time.process_time() - began < 3
 
 

@@ -1,1 +1,1 @@
-"""Turning MQ's own records (activity trace, events, statistics) into rows of the lake."""
+"""Convert MQ's own records (activity trace, events, statistics) into rows of the lake's tables."""

@@ -1,8 +1,11 @@
-"""The operations of activity trace as a table."""
+"""Convert the MQI calls of activity trace to a typed table, and find duplicates among them.
+
+Grain: one row per operation. The table is not stored; `trace_puts` derives messages from it.
+"""
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import lru_cache
 from typing import Any, Final
 from zoneinfo import ZoneInfo
@@ -14,21 +17,16 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.mq.traffic.activity import FIELDS, ActivityEvent, OperationKind, Operations
-from clwl_spark.traffic.spool import Gatherer, Longs, pieces, ranges, scratch, slices
+from clwl_spark.tables.timestamps import micros
+from clwl_spark.traffic.spool import Gatherer, Longs, Mask, pieces, rows_alike, scratch, slices
 from clwl_spark.traffic.tabular.file_table import RefusedPiece
-
-# MERGED operations:
-# Operations of activity trace as a table of typed columns; what cannot be read is refused.
-#
-# Grain: one row per operation. Columns are of this module alone; `traces` makes messages of them.
-
 
 KIND, LINE, EVENT, PLACE = "kind", "line", "event", "place"
 QMGR, CONNECTION, IS_CONNECTION, SEQUENCE = "qmgr", "connection", "is_connection", "sequence"
 BY_CLUSTER, TIME, IS_EXACT, OPENED_AT = "by_cluster", "time", "is_exact", "opened_at"
 
 _NAME: Final = pa.dictionary(pa.int32(), pa.string())
-_MOMENT: Final = pa.timestamp("us", tz="UTC")
+_TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 SCHEMA: Final = pa.schema(
     {
         KIND: pa.int8(),
@@ -40,7 +38,7 @@ SCHEMA: Final = pa.schema(
         IS_CONNECTION: pa.bool_(),
         SEQUENCE: pa.int32(),
         BY_CLUSTER: pa.bool_(),
-        TIME: _MOMENT,
+        TIME: _TIMESTAMP,
         IS_EXACT: pa.bool_(),
         OPENED_AT: _NAME,
         **dict.fromkeys(
@@ -54,91 +52,92 @@ SCHEMA: Final = pa.schema(
         **dict.fromkeys(("msgid", "groupid"), pa.binary()),
     }
 )  # fmt: skip
-"""`is_exact`: its moment is to the microsecond. `opened_at`: of an MQOPEN, its moment in words."""
+"""`is_exact`: the time has microsecond precision. `opened_at`: an MQOPEN's time as written."""
 
-_OF_EVENT: Final = (LINE, QMGR, CONNECTION, IS_CONNECTION, SEQUENCE, BY_CLUSTER)
-_WRITTEN_DOWN: Final = ("highrestime", "operationdate", "operationtime")
-_BOUND: Final = 1 << 31
-_MOST_MICROS: Final = 253_402_300_800_000_000
+_EVENT_COLUMNS: Final = (LINE, QMGR, CONNECTION, IS_CONNECTION, SEQUENCE, BY_CLUSTER)
+_OPEN_TIME_FIELDS: Final = ("highrestime", "operationdate", "operationtime")
+_INT32_LIMIT: Final = 1 << 31
+_MAX_MICROS: Final = 253_402_300_800_000_000
 _SET_BY_PUTTER: Final = 0x200 | 0x800
 """MQPMO_PASS_ALL_CONTEXT and MQPMO_SET_ALL_CONTEXT: put date and time are another message's."""
 _WARNING: Final = re.compile(r"warning|^1$", re.IGNORECASE)
 """MQCC_WARNING, as any of the tools writes it."""
 Wrong = dict[int, str]
-"""Row -> why it cannot be used."""
+"""Row index -> why the row is rejected."""
 
 
 def operations_of(
     operations: Operations, zone: ZoneInfo | None
 ) -> tuple[pa.Table, list[RefusedPiece]]:
-    """Operations as a table, and those that cannot be used.
+    """Convert parsed MQI calls to a table with `SCHEMA`. Return it and the rejected calls.
 
-    Args:
-        operations: as they were read.
-        zone: of the moments that MQ writes down without one; None = puts that have no other
-            are refused.
+    `zone` applies to times that MQ writes without one. Without it, puts with only such a time are
+    rejected.
     """
     if not operations.rows:
         return SCHEMA.empty_table(), []
     raw = dict(zip((KIND, EVENT, PLACE, *FIELDS), zip(*operations.rows, strict=True), strict=True))
-    wrong: Wrong = {}
+    errors: Wrong = {}
     columns = {
-        name: _column(name, values, wrong) for name, values in raw.items() if name in SCHEMA.names
+        name: _convert_column(name, values, errors)
+        for name, values in raw.items()
+        if name in SCHEMA.names
     }
-    columns[TIME], columns[IS_EXACT] = _moments(raw, columns["putoptions"], zone, wrong)
+    columns[TIME], columns[IS_EXACT] = _operation_times(raw, columns["putoptions"], zone, errors)
     columns[OPENED_AT] = _opened_at(raw)
-    columns["reasoncode"] = _without_warnings(columns["reasoncode"], raw["compcode"])
-    columns |= _of_events(operations.events, columns[EVENT])
+    columns["reasoncode"] = _clear_warning_reasons(columns["reasoncode"], raw["compcode"])
+    columns |= _event_columns(operations.events, columns[EVENT])
     table = pa.table([columns[name] for name in SCHEMA.names], schema=SCHEMA)
-    if not wrong:
+    if not errors:
         return table, []
-    refused = [
+    rejects = [
         RefusedPiece(
             operations.events[raw[EVENT][at]].line,
             f"{raw['operationid'][at]} {raw['objectname'][at] or ''}"[:SHOWN_TEXT].rstrip(),
             why,
         )
-        for at, why in sorted(wrong.items())
+        for at, why in sorted(errors.items())
     ]
     usable = np.ones(table.num_rows, dtype=np.bool_)
-    usable[list(wrong)] = False
-    return table.filter(pa.array(usable)), refused
+    usable[list(errors)] = False
+    return table.filter(pa.array(usable)), rejects
 
 
-def _without_warnings(reasons: pa.Array, codes: Sequence[Any]) -> pa.Array:
-    """Reasons of the operations that failed: one that ends with a warning was done."""
+def _clear_warning_reasons(reasons: pa.Array, codes: Sequence[Any]) -> pa.Array:
+    """Set the reason code to 0 for calls that completed with a warning, because they succeeded."""
     is_done = np.zeros(len(reasons), dtype=np.bool_)
     for at in np.flatnonzero(reasons.fill_null(0).to_numpy()).tolist():
         is_done[at] = bool(_WARNING.search(str(codes[at])))
     return pc.if_else(pa.array(is_done), pa.scalar(0, reasons.type), reasons)
 
 
-def _of_events(events: Sequence[ActivityEvent], indices: pa.Array) -> dict[str, pa.Array]:
-    """What events say, for each of their operations."""
+def _event_columns(events: Sequence[ActivityEvent], indices: pa.Array) -> dict[str, pa.Array]:
+    """Return the fields of each operation's trace event, as columns."""
     cells = zip(*events, strict=True)
     return {
-        name: _array(values, SCHEMA.field(name).type).take(indices)
-        for name, values in zip(_OF_EVENT, cells, strict=True)
+        name: _to_arrow(values, SCHEMA.field(name).type).take(indices)
+        for name, values in zip(_EVENT_COLUMNS, cells, strict=True)
     }
 
 
 def _opened_at(raw: Mapping[str, Sequence[Any]]) -> pa.Array:
-    """The moment of each MQOPEN as it is written down; null for other operations."""
-    moments: list[str | None] = [None] * len(raw[KIND])
+    """Return each MQOPEN's timestamp as the trace spells it; null for other operations."""
+    times: list[str | None] = [None] * len(raw[KIND])
     for at, kind in enumerate(raw[KIND]):
         if kind == OperationKind.OPEN:
-            moments[at] = " ".join(ascii(raw[x][at]) for x in _WRITTEN_DOWN)
-    return _array(moments, _NAME)
+            times[at] = " ".join(ascii(raw[x][at]) for x in _OPEN_TIME_FIELDS)
+    return _to_arrow(times, _NAME)
 
 
-def _array(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
+def _to_arrow(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
+    """Build an Arrow array of the given type; names are dictionary-encoded."""
     if kind == _NAME:
         return pa.array(values, pa.string()).dictionary_encode()
     return pa.array(values, kind)
 
 
-def _column(name: str, values: Sequence[Any], wrong: Wrong) -> pa.Array:
-    """Values as the column's type has them; those that are none are noted, and null."""
+def _convert_column(name: str, values: Sequence[Any], errors: Wrong) -> pa.Array:
+    """Convert a field's values to its type in `SCHEMA`. Invalid ones go to `errors`, as null."""
     kind = SCHEMA.field(name).type
     types = set(map(type, values))
     if types == {type(None)}:
@@ -146,81 +145,90 @@ def _column(name: str, values: Sequence[Any], wrong: Wrong) -> pa.Array:
             pa.nulls(len(values), kind)
         )  # fmt: skip
     if kind == _NAME:
-        return _names(name, values, types, wrong)
+        return _name_column(name, values, types, errors)
     if kind == pa.binary():
-        return pa.array(_each(name, values, _identifier, wrong), kind)
+        return pa.array(_parse_each(name, values, _parse_identifier, errors), kind)
     if types == {dict} and all("value" in x for x in values):
         values = [x["value"] for x in values]
         types = set(map(type, values))
     if not types <= {int, type(None)}:
-        values = _each(name, values, _number, wrong)
-    return _in_range(name, values, kind, wrong)
+        values = _parse_each(name, values, _parse_number, errors)
+    return _int32_column(name, values, kind, errors)
 
 
-def _names(name: str, values: Sequence[Any], types: set[type], wrong: Wrong) -> pa.Array:
-    """Names without the blanks that they are padded with; blank = null."""
+def _name_column(name: str, values: Sequence[Any], types: set[type], errors: Wrong) -> pa.Array:
+    """Convert names to a dictionary array without trailing blanks; a blank name becomes null."""
     try:
-        plain = values if types <= {str, type(None)} else _each(name, values, _text, wrong)
+        plain = (
+            values if types <= {str, type(None)} else _parse_each(name, values, _parse_name, errors)
+        )
         names = pa.array(plain, pa.string())
     except UnicodeEncodeError:
-        names = pa.array(_each(name, values, _text, wrong), pa.string())
-    words = names.dictionary_encode()
-    short = [x.rstrip() for x in words.dictionary.to_pylist()]
-    if short == words.dictionary.to_pylist() and "" not in short:
-        return words
-    return pa.array([x or None for x in short], pa.string()).take(words.indices).dictionary_encode()
+        names = pa.array(_parse_each(name, values, _parse_name, errors), pa.string())
+    encoded = names.dictionary_encode()
+    short = [x.rstrip() for x in encoded.dictionary.to_pylist()]
+    if short == encoded.dictionary.to_pylist() and "" not in short:
+        return encoded
+    return (
+        pa.array([x or None for x in short], pa.string()).take(encoded.indices).dictionary_encode()
+    )
 
 
-def _each(name: str, values: Iterable[Any], read: Callable[[Any], Any], wrong: Wrong) -> list[Any]:
-    """Values read one by one; those that cannot be read are noted, and null."""
+def _parse_each(
+    name: str, values: Iterable[Any], read: Callable[[Any], Any], errors: Wrong
+) -> list[Any]:
+    """Apply `read` to each value. One that fails is added to `errors` and becomes null."""
     parsed: list[Any] = []
     for at, value in enumerate(values):
         try:
             parsed.append(value if value is None else read(value))
         except (ValueError, TypeError, OverflowError):
             parsed.append(None)
-            wrong.setdefault(at, f"{name} {ascii(value)[:80]} is invalid")
+            errors.setdefault(at, f"{name} {ascii(value)[:80]} is invalid")
     return parsed
 
 
-def _in_range(name: str, values: Sequence[Any], kind: pa.DataType, wrong: Wrong) -> pa.Array:
-    """Whole numbers of 32 bits, as all of MQ's here are."""
+def _int32_column(name: str, values: Sequence[Any], kind: pa.DataType, errors: Wrong) -> pa.Array:
+    """Build an integer column. A value beyond 32 bits is added to `errors` and becomes null."""
     try:
         numbers = pa.array(values, kind)
-        least, most = pc.min_max(numbers).as_py().values()
-        if least is None or -_BOUND <= least <= most < _BOUND:
+        lowest, highest = pc.min_max(numbers).as_py().values()
+        if lowest is None or -_INT32_LIMIT <= lowest <= highest < _INT32_LIMIT:
             return numbers
     except (pa.ArrowInvalid, OverflowError):
         pass
     for at, value in enumerate(values):
-        if value is not None and not -_BOUND <= value < _BOUND:
-            wrong.setdefault(at, f"the traced call's {name} {str(value)[:80]} is out of range")
-    return pa.array([x if x is not None and -_BOUND <= x < _BOUND else None for x in values], kind)
+        if value is not None and not -_INT32_LIMIT <= value < _INT32_LIMIT:
+            errors.setdefault(at, f"the traced call's {name} {str(value)[:80]} is out of range")
+    return pa.array(
+        [x if x is not None and -_INT32_LIMIT <= x < _INT32_LIMIT else None for x in values], kind
+    )
 
 
-def _number(value: object) -> int | None:
-    """A number, also as a text, in hexadecimal, or with its name beside it."""
+def _parse_number(value: object) -> int | None:
+    """Parse an integer from a number, from text, or from an object with a name and a value."""
     if isinstance(value, dict):
         value = value["value"] if "value" in value else value.get("options")
     if value is None or type(value) is int:
         return value
-    return _number_of(str(value))
+    return _parse_number_text(str(value))
 
 
 @lru_cache(4096)
-def _number_of(word: str) -> int:
-    word = word.strip()
-    return int(word, 16) if word[:2] in ("0x", "0X") else int(word)
+def _parse_number_text(text: str) -> int:
+    """Parse a decimal integer, or a hexadecimal one that starts with 0x."""
+    text = text.strip()
+    return int(text, 16) if text[:2] in ("0x", "0X") else int(text)
 
 
-def _identifier(value: object) -> bytes | None:
-    """An identifier in hexadecimal; None where all of it is zero, which is none."""
+def _parse_identifier(value: object) -> bytes | None:
+    """Parse a hexadecimal message or group ID; None if it is all zeros, which means no ID."""
     identifier = bytes.fromhex(value)  # type: ignore[arg-type]  # another type is noted as wrong
     return identifier if identifier.strip(b"\0") else None
 
 
-def _text(value: object) -> str | None:
-    """A name, which may be digits, or have a number beside it."""
+def _parse_name(value: object) -> str | None:
+    """Read a name from text, from a number, or from an object with a name and a value."""
     if isinstance(value, dict):
         value = value.get("name", value.get("value"))
     if type(value) is int:
@@ -230,39 +238,40 @@ def _text(value: object) -> str | None:
     return value and value.encode().decode()
 
 
-def _moments(
-    raw: Mapping[str, Sequence[Any]], options: pa.Array, zone: ZoneInfo | None, wrong: Wrong
+def _operation_times(
+    raw: Mapping[str, Sequence[Any]], options: pa.Array, zone: ZoneInfo | None, errors: Wrong
 ) -> tuple[pa.Array, pa.Array]:
-    """The moment of each operation, and whether the trace tells it to the microsecond.
+    """Return each operation's time, and whether it has microsecond precision.
 
-    The moments of an MQCLOSE, and of an MQOPEN that succeeded, are not needed.
+    An invalid time rejects only a put, because an MQCLOSE or a successful MQOPEN needs none.
     """
     exact = raw["highrestime"]
-    if set(map(type, exact)) == {int} and min(exact) > 0 and max(exact) < _MOST_MICROS:
-        return pa.array(exact, pa.int64()).cast(_MOMENT), pa.array([True]).take(
+    if set(map(type, exact)) == {int} and min(exact) > 0 and max(exact) < _MAX_MICROS:
+        return pa.array(exact, pa.int64()).cast(_TIMESTAMP), pa.array([True]).take(
             pa.array(np.zeros(len(exact), dtype=np.int64))
         )
-    moments: list[int | None] = [None] * len(exact)
+    times: list[int | None] = [None] * len(exact)
     is_exact = [False] * len(exact)
-    for at, (micros, flags) in enumerate(zip(exact, options.to_pylist(), strict=True)):
+    for at, (highres, flags) in enumerate(zip(exact, options.to_pylist(), strict=True)):
         try:
-            if micros is not None:
-                moments[at], is_exact[at] = _micros(micros), True
+            if highres is not None:
+                times[at], is_exact[at] = _parse_highres_time(highres), True
                 continue
-            words = [raw[x][at] for x in _MOMENT_FIELDS]
-            moments[at] = _moment(words, zone, by_putter=bool((flags or 0) & _SET_BY_PUTTER))
+            fields = [raw[x][at] for x in _TIME_FIELDS]
+            times[at] = _parse_put_time(fields, zone, by_putter=bool((flags or 0) & _SET_BY_PUTTER))
         except (ValueError, TypeError, OverflowError) as error:
             if raw[KIND][at] >= OperationKind.PUT:
-                wrong.setdefault(at, str(error) or "the traced MQI call has an invalid timestamp")
-    return pa.array(moments, pa.int64()).cast(_MOMENT), pa.array(is_exact)
+                errors.setdefault(at, str(error) or "the traced MQI call has an invalid timestamp")
+    return pa.array(times, pa.int64()).cast(_TIMESTAMP), pa.array(is_exact)
 
 
-_MOMENT_FIELDS: Final = ("putdate", "puttime", "operationdate", "operationtime")
+_TIME_FIELDS: Final = ("putdate", "puttime", "operationdate", "operationtime")
 
 
-def _micros(value: object) -> int:
+def _parse_highres_time(value: object) -> int:
+    """Parse highresTime, which is microseconds since 1970; raise ValueError if it is invalid."""
     number = int(str(value))
-    if isinstance(value, float | bool) or not 0 < number < _MOST_MICROS:
+    if isinstance(value, float | bool) or not 0 < number < _MAX_MICROS:
         raise ValueError(
             f"the traced call's highresTime {str(value)[:80]} is not a valid timestamp: it must "
             "be microseconds since 1970"
@@ -270,12 +279,12 @@ def _micros(value: object) -> int:
     return number
 
 
-def _moment(words: Sequence[Any], zone: ZoneInfo | None, *, by_putter: bool) -> int:
-    """The moment of the message descriptor, which is in UTC, else the operation's own."""
-    put_date, put_time, date, time = words
+def _parse_put_time(fields: Sequence[Any], zone: ZoneInfo | None, *, by_putter: bool) -> int:
+    """Return the MQMD's put time, which is UTC, or else the call's own time, in microseconds."""
+    put_date, put_time, date, time = fields
     if put_date and put_time and not by_putter:
         digits = f"{put_date}{put_time}0000"[:20]
-        return _since_1970(datetime.strptime(f"{digits}+0000", "%Y%m%d%H%M%S%f%z"))
+        return micros(datetime.strptime(f"{digits}+0000", "%Y%m%d%H%M%S%f%z"))
     if not date or not time:
         raise ValueError(
             "the traced MQI call has no timestamp: it needs highresTime, or operationDate and "
@@ -284,76 +293,55 @@ def _moment(words: Sequence[Any], zone: ZoneInfo | None, *, by_putter: bool) -> 
     if zone is None:
         raise ValueError("the timestamps have no time zone: use --time-zone")
     when = datetime.fromisoformat(f"{date}T{str(time).replace('.', ':')}")
-    return _since_1970(when.replace(tzinfo=zone))
-
-
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-
-
-def _since_1970(when: datetime) -> int:
-    passed = when - _EPOCH
-    return (passed.days * 86_400 + passed.seconds) * 1_000_000 + passed.microseconds
-
-
-# MERGED connections:
-# Connections of activity trace as numbers, the same in all slices of operations.
+    return micros(when.replace(tzinfo=zone))
 
 
 class Connections:
-    """Queue manager and connection of operations, numbered as they are met.
+    """Numbers the connections of a trace, consistently across slices of its operations.
 
     Attributes:
-        names: (queue manager, connection) of each number.
+        names: the (queue manager, connection) of each number.
     """
 
     def __init__(self) -> None:
-        """None yet."""
         self.names: list[tuple[str | None, str | None]] = []
-        self._number: dict[tuple[str | None, str | None], int] = {}
+        self._codes: dict[tuple[str | None, str | None], int] = {}
 
     def codes(self, operations: pa.Table) -> Longs:
-        """(operations,) the number of each one's connection.
-
-        Args:
-            operations: one chunk.
-        """
+        """Return the number of each operation's connection. The table must have one chunk."""
         qmgrs, names = (operations[x].combine_chunks() for x in (QMGR, CONNECTION))
-        both = (_indices(qmgrs) << 32) | (_indices(names) + 1)
+        both = (_dictionary_codes(qmgrs) << 32) | (_dictionary_codes(names) + 1)
         distinct, first, code = np.unique(both, return_index=True, return_inverse=True)
         number = np.zeros(len(distinct), dtype=np.int64)
         for at in np.argsort(first, kind="stable").tolist():
             row = int(first[at])
             name = (qmgrs[row].as_py(), names[row].as_py())
-            if name not in self._number:
-                self._number[name] = len(self.names)
+            if name not in self._codes:
+                self._codes[name] = len(self.names)
                 self.names.append(name)
-            number[at] = self._number[name]
+            number[at] = self._codes[name]
         return number[code]
 
 
-def _indices(words: pa.DictionaryArray) -> Longs:
-    indices: Longs = pc.fill_null(words.indices, -1).to_numpy().astype(np.int64)
+def _dictionary_codes(names: pa.DictionaryArray) -> Longs:
+    """Return the indices of a dictionary array, with -1 for null."""
+    indices: Longs = pc.fill_null(names.indices, -1).to_numpy().astype(np.int64)
     return indices
 
 
 def filled(table: pa.Table, name: str, absent: int = 0) -> Longs:
-    """A column of whole numbers, with another one for null."""
+    """Return an integer column as a NumPy array, with `absent` in place of null."""
     numbers: Longs = pc.fill_null(table[name], absent).to_numpy().astype(np.int64)
     return numbers
 
 
-def begins(ordered: Longs) -> NDArray[np.bool_]:
-    """Where rows in an order have another number than the one before."""
+def begins(ordered: Longs) -> Mask:
+    """Return a mask of the positions where a sorted array's value changes, including the first."""
     is_first = np.ones(len(ordered), dtype=np.bool_)
     is_first[1:] = np.diff(ordered) != 0
     return is_first
 
 
-# MERGED duplicate_operations:
-# Operations of activity trace that are there a second time, and whether they are in order.
-
-
-Flags = NDArray[np.bool_]
 _NONE: Final = -1
 _STRIDE: Final = np.int64(1_000_003)
 _COLUMNS: Final = (
@@ -362,20 +350,12 @@ _COLUMNS: Final = (
 )  # fmt: skip
 
 
-def looked_through(operations: pa.Table, connections: Connections) -> tuple[Flags, bool]:
-    """Operations that are certainly there a second time; and whether their files are in order.
+def looked_through(operations: pa.Table, connections: Connections) -> tuple[Mask, bool]:
+    """Return a mask of the repeated operations, and whether each connection's events are in order.
 
-    They have the connection, the microsecond and the message's identifier of an earlier one; where
-    there is no such moment or no identifier, the connection, the number of its event and the place
-    in it.
-
-    Args:
-        operations: of all files.
-        connections: gets theirs.
-
-    Returns:
-        (operations,) whether it is there before; and whether the events of each connection have
-        the order of their numbers.
+    An operation is a duplicate if an earlier one has the same connection, microsecond and message
+    ID. Without an exact time or an ID, the event's sequence number and the position in the event
+    are compared instead. New connections are added to `connections`.
     """
     operations = operations.select(_COLUMNS)
     sums = scratch(operations.num_rows)
@@ -385,20 +365,17 @@ def looked_through(operations: pa.Table, connections: Connections) -> tuple[Flag
         codes = connections.codes(part)
         sequence = filled(part, SEQUENCE)
         is_ordered = is_ordered and _are_in_order(codes, sequence, last)
-        keys = [codes, *_keys(part).values()]
+        keys = [codes, *_duplicate_keys(part).values()]
         with np.errstate(over="ignore"):
             parts = [x.astype(np.int64) * _STRIDE**at for at, x in enumerate(keys)]
             sums[start : start + len(codes)] = np.sum(parts, axis=0)
-    return _repeated(operations, sums, connections), is_ordered
+    return _mark_duplicates(operations, sums, connections), is_ordered
 
 
 def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
-    """Whether numbers do not become less in a connection.
+    """Return whether no connection's sequence numbers decrease.
 
-    Args:
-        codes: the connections.
-        sequence: the numbers.
-        last: the last number of each connection; these become it.
+    `last` has each connection's last number in the earlier slices, and is updated.
     """
     order = np.argsort(codes, kind="stable")
     sorted_codes, number = codes[order], sequence[order]
@@ -415,21 +392,21 @@ def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
     return in_order
 
 
-def _keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
-    """What tells operations of a connection apart, but for identifiers."""
+def _duplicate_keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
+    """Return the columns, except for the message ID, that identify a connection's operations."""
     is_exact = operations[IS_EXACT].to_numpy() & operations["msgid"].is_valid().to_numpy()
-    place = (filled(operations, SEQUENCE) << 32) | filled(operations, PLACE)
-    moment = pc.fill_null(operations[TIME].cast(pa.int64()), 0).to_numpy()
+    position = (filled(operations, SEQUENCE) << 32) | filled(operations, PLACE)
+    time = pc.fill_null(operations[TIME].cast(pa.int64()), 0).to_numpy()
     return {
         "hobj": filled(operations, "hobj", _NONE),
         KIND: filled(operations, KIND),
         "is_exact": is_exact,
-        "at": np.where(is_exact, moment, place),
+        "at": np.where(is_exact, time, position),
     }
 
 
-def _repeated(operations: pa.Table, sums: Longs, connections: Connections) -> Flags:
-    """Operations that are there before, among those whose keys have the same sum."""
+def _mark_duplicates(operations: pa.Table, sums: Longs, connections: Connections) -> Mask:
+    """Return a mask of the operations that equal an earlier one. `sums` hashes their keys."""
     repeated = np.zeros(len(sums), dtype=np.bool_)
     alike = rows_alike(sums)
     if not len(alike):
@@ -441,7 +418,7 @@ def _repeated(operations: pa.Table, sums: Longs, connections: Connections) -> Fl
         if not len(rows):
             continue
         part = source.take(rows)
-        keys = {"connection": connections.codes(part), **_keys(part)}
+        keys = {"connection": connections.codes(part), **_duplicate_keys(part)}
         key_rows = pa.table({name: pa.array(key) for name, key in keys.items()})
         msgid = pc.if_else(pa.array(keys["is_exact"]), part["msgid"], b"")
         key_rows = key_rows.append_column("msgid", msgid).append_column("row", pa.array(rows))
@@ -450,25 +427,3 @@ def _repeated(operations: pa.Table, sums: Longs, connections: Connections) -> Fl
         repeated[key_rows["row"].to_numpy()] = True
         repeated[first["row_min"].to_numpy()] = False
     return repeated
-
-
-def rows_alike(sums: Longs) -> Longs:
-    """The rows whose number others have as well."""
-    ordered = scratch(len(sums))
-    for at in ranges(len(sums)):
-        ordered[at] = sums[at]
-    ordered.sort()
-    twice = several(ordered)
-    if not len(twice):
-        return np.zeros(0, dtype=np.int64)
-    rows = [at.start + np.flatnonzero(np.isin(sums[at], twice)) for at in ranges(len(sums))]
-    return np.concatenate(rows)
-
-
-def several(ordered: Longs) -> Longs:
-    """The numbers that are there more than once among numbers in order; each once."""
-    repeats = [np.zeros(0, dtype=np.int64)]
-    for at in ranges(len(ordered)):
-        own = ordered[at.start : at.stop + 1]
-        repeats.append(own[1:][np.diff(own) == 0])
-    return np.unique(np.concatenate(repeats))

@@ -1,4 +1,7 @@
-"""Read files of MQ's records in parts, in worker processes."""
+"""Read files of MQ's records into rows, in parts that worker processes can share.
+
+A part begins at the start of a record, so it can be read without the other parts.
+"""
 
 import codecs
 import gc
@@ -28,24 +31,19 @@ from clwl_spark.traffic.tabular.cells import Reading
 from clwl_spark.traffic.tabular.file_table import RefusedPiece
 from clwl_spark.traffic.tabular.formats import is_text, lines_of
 
-# MERGED rows:
-# What MQ recorded, as rows of the lake's tables.
-
-
 _FROM: Final = "from_time"
 _TO: Final = "to_time"
-_NO_ROOM: Final = (pa.ArrowException, UnicodeError, OverflowError, TypeError)
+_CONVERSION_ERRORS: Final = (pa.ArrowException, UnicodeError, OverflowError, TypeError)
 
 
 @dataclass(frozen=True, slots=True)
 class RecordedRows:
-    """The rows of a text.
+    """The rows that a text of MQ's records produces.
 
     Attributes:
-        rows: by table, with the contract's columns.
-        refused: pieces that cannot be used.
-        needless: what of the text gives no row, and how many there are.
-        operations: of activity trace, as `operations.SCHEMA` says.
+        rows: by table.
+        needless: the number of valid records that produce no row, by kind.
+        operations: the MQI calls of activity trace, with `operations.SCHEMA`.
     """
 
     rows: Mapping[str, pa.Table]
@@ -55,49 +53,43 @@ class RecordedRows:
 
 
 def recorded(
-    text: str, file: str, how: Reading, first_line: int = 1, head: str = ""
+    text: str, file: str, options: Reading, first_line: int = 1, head: str = ""
 ) -> RecordedRows:
-    """The rows that the records of a text give.
+    """Parse JSON documents or a tool's output into rows of the lake's tables.
+
+    Records without a queue manager or a time zone are rejected, unless `options` supplies it.
 
     Args:
-        text: JSON documents, or output of a tool.
-        file: its name, for `source`.
-        how: the queue manager of records that name none, and the zone of moments that MQ writes
-            down without one; where there is none, these records are refused.
-        first_line: the line that the text begins with.
-        head: the beginning of the file, where the text is a later part of it.
+        file: the file's name, for the column `source`.
+        head: the beginning of the file, if the text is a later part of it.
 
     Grain: by table, one row per record.
     """
     parsed = records_of_text(text, first_line, head)
-    refused = [RefusedPiece(*x) for x in parsed.refused]
+    rejects = [RefusedPiece(*x) for x in parsed.refused]
     rows: dict[str, list[tuple[int, dict[str, Any]]]] = {}
     for line, record in parsed.records:
-        values = _in_zone(record, how.zone)
+        values = _values_in_utc(record, options.zone)
         if values is None:
             why = "the timestamps have no time zone: use --time-zone"
-            refused.append(RefusedPiece(line, record.table, why))
+            rejects.append(RefusedPiece(line, record.table, why))
             continue
-        values[c.QMGR] = values.get(c.QMGR) or how.observer
+        values[c.QMGR] = values.get(c.QMGR) or options.observer
         if values[c.QMGR] is None:
             why = "the record does not name a queue manager: specify one with --observer"
-            refused.append(RefusedPiece(line, record.table, why))
+            rejects.append(RefusedPiece(line, record.table, why))
             continue
         if c.SOURCE in TABLES[record.table].names:
             values[c.SOURCE] = f"{file}:{line}" + (f" ({record.kind})" if record.kind else "")
         rows.setdefault(record.table, []).append((line, values))
-    tables = {name: _table(name, x, refused) for name, x in rows.items()}
-    operations, unusable = operations_of(parsed.operations, how.zone)
-    refused = sorted([*refused, *unusable], key=_line)
-    return RecordedRows(tables, refused, parsed.needless + parsed.operations.others, operations)
+    tables = {name: _build_valid_rows(name, x, rejects) for name, x in rows.items()}
+    operations, unusable = operations_of(parsed.operations, options.zone)
+    rejects = sorted([*rejects, *unusable], key=lambda x: x.line)
+    return RecordedRows(tables, rejects, parsed.needless + parsed.operations.others, operations)
 
 
-def _line(refused: RefusedPiece) -> int:
-    return refused.line
-
-
-def _in_zone(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | None:
-    """A record's values with moments in UTC; None = their zone is not known."""
+def _values_in_utc(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | None:
+    """Return a record's values with local times in UTC; None if that needs a missing zone."""
     values: dict[str, Any] = {}
     for name, value in record.values.items():
         if not isinstance(value, LocalMoment):
@@ -105,21 +97,22 @@ def _in_zone(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | None:
         elif zone is None:
             return None
         else:
-            values[name] = _utc(value.when, zone)
-    _turn_forward(record, values, zone)
+            values[name] = _to_utc(value.when, zone)
+    _resolve_repeated_hour(record, values, zone)
     return values
 
 
-def _turn_forward(record: Record, values: dict[str, Any], zone: ZoneInfo | None) -> None:
-    """Move a count's moments to the second time that their hour came, where they are of that.
+def _resolve_repeated_hour(record: Record, values: dict[str, Any], zone: ZoneInfo | None) -> None:
+    """Correct a count's interval in the hour that repeats when daylight saving ends.
 
-    An end is, where it is nearer then to when the record was written, or else would be before its
-    beginning; a beginning, where it is before the end still. Only accounting may take no time.
+    The end moves to the second occurrence if that is nearer to when the record was written, or if
+    it would otherwise precede the start. The start moves if it stays before the end. Only
+    accounting may have an empty interval.
     """
     begin, end = (record.values.get(x) for x in (_FROM, _TO))
     if zone is None or not isinstance(begin, LocalMoment) or not isinstance(end, LocalMoment):
         return
-    later_begin, later_end = (_utc(x.when.replace(fold=1), zone) for x in (begin, end))
+    later_begin, later_end = (_to_utc(x.when.replace(fold=1), zone) for x in (begin, end))
     is_nearer = end.near is not None and abs(later_end - end.near) < abs(values[_TO] - end.near)
     if is_nearer or values[_TO] < values[_FROM] < later_end:
         values[_TO] = later_end
@@ -127,27 +120,27 @@ def _turn_forward(record: Record, values: dict[str, Any], zone: ZoneInfo | None)
         values[_FROM] = max(values[_FROM], later_begin)
 
 
-def _utc(when: datetime, zone: ZoneInfo) -> datetime:
-    """A moment of a zone in UTC; the first and the last days of the calendar stay what they are."""
+def _to_utc(when: datetime, zone: ZoneInfo) -> datetime:
+    """Convert a local time to UTC. One that would leave the years 1 to 9999 is not shifted."""
     try:
         return when.replace(tzinfo=zone).astimezone(UTC)
     except OverflowError:
         return when.replace(tzinfo=UTC)
 
 
-def _table(
-    name: str, rows: list[tuple[int, dict[str, Any]]], refused: list[RefusedPiece]
+def _build_valid_rows(
+    name: str, rows: list[tuple[int, dict[str, Any]]], rejects: list[RefusedPiece]
 ) -> pa.Table:
-    """The rows of a table; those that its types have no room for are refused."""
+    """Build a table from (line, row) pairs. Rows that do not fit its types go to `rejects`."""
     try:
-        return _typed(name, [x for _, x in rows])
-    except _NO_ROOM:
+        return _rows_to_arrow(name, [x for _, x in rows])
+    except _CONVERSION_ERRORS:
         usable = []
         for line, row in rows:
             try:
-                _typed(name, [row])
-            except _NO_ROOM:
-                refused.append(
+                _rows_to_arrow(name, [row])
+            except _CONVERSION_ERRORS:
+                rejects.append(
                     RefusedPiece(
                         line,
                         name,
@@ -157,47 +150,37 @@ def _table(
                 )
             else:
                 usable.append(row)
-        return _typed(name, usable)
+        return _rows_to_arrow(name, usable)
 
 
-def _typed(name: str, rows: list[dict[str, Any]]) -> pa.Table:
+def _rows_to_arrow(name: str, rows: list[dict[str, Any]]) -> pa.Table:
+    """Convert rows to Arrow with the schema of the lake table `name`."""
     table = TABLES[name]
     cells = [{x: row.get(x) for x in table.names} for row in rows]
     return pa.Table.from_pylist(cells, table.arrow(table.names))
 
 
-# MERGED parts:
-# Files of records, read in parts by worker processes, whatever their size.
-#
-# A part begins where a record does, so that its reader needs none of the others.
-
-
 HEAD_BYTES: Final = 64 << 10
-"""Of a file, what tells what it holds, and in which characters."""
+"""This much of a file's start determines its format and encoding."""
 PART_BYTES: Final = 8 << 20
 MAPPED_BYTES: Final = 256 << 10
 """Files from this size on are mapped into memory, not read."""
 HERE_BYTES: Final = 12 << 20
-"""Files that together are smaller are read by this process: workers take a second to start."""
-_LOOKED_AT: Final = 1 << 20
+"""Smaller loads are read in this process, because workers take a second to start."""
+_HANDLE_SEARCH_BYTES: Final = 1 << 20
 _HANDLES: Final = re.compile(rb'"activityTrace"|^MonitoringType: MQI', re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
 class FilePart:
-    """A part of a file.
+    """A byte range of a file of MQ's records.
 
     Attributes:
-        file: its place among the files.
-        path: absolute.
-        name: as the user named it.
-        start: first byte.
-        stop: byte behind the last one.
-        line: that it begins with.
-        is_known: it was loaded before; its MQOPENs alone are of use.
-        how: what the file leaves open.
-        data: its bytes, where they are not those of the file.
-        head: the beginning of the file, where this is what it grew by.
+        file: the file's index in the load.
+        line: the number of its first line.
+        is_known: it was loaded before, so only its MQOPENs and MQCLOSEs are used.
+        data: its bytes, if they are not read from `path`.
+        head: the beginning of the file, if this part was appended to it.
     """
 
     file: int
@@ -213,7 +196,7 @@ class FilePart:
 
 
 def contents(path: Path) -> Bytes:
-    """The bytes of a file."""
+    """Return a file's bytes, memory-mapped if it is large."""
     if path.stat().st_size < MAPPED_BYTES:
         return path.read_bytes()
     with path.open("rb") as file:
@@ -238,11 +221,9 @@ def as_text(data: Bytes) -> Bytes:
 
 
 def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
-    """The parts of a file; of what was loaded before, those that may hold MQOPENs of later puts.
+    """Split a file at record boundaries. `file.start` is where its new content begins.
 
-    Args:
-        data: its bytes.
-        file: all of it; `start` is where what is new begins.
+    The content before that is included if it may hold the MQOPENs of later puts.
     """
     pattern = beginnings(data)
     head = decode(data[:HEAD_BYTES]) if file.start else ""
@@ -252,7 +233,7 @@ def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
         first = max(1, 1 + lines_of(data, 0, file.stop) - text.count("\n"))
         yield replace(file, line=first, data=text.encode(errors="replace"), head=head)
         return
-    has_handles = bool(_HANDLES.search(data[:_LOOKED_AT]))
+    has_handles = bool(_HANDLES.search(data[:_HANDLE_SEARCH_BYTES]))
     begin = 0 if has_handles else file.start
     line = 1 + lines_of(data, 0, begin)
     for end in (file.start, file.stop):
@@ -260,29 +241,31 @@ def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
         while at < end:
             match = pattern.search(data, at + PART_BYTES, end) if at + PART_BYTES < end else None
             stop = match.start() if match else end
-            own = data[at:stop] if file.data is not None else None
+            in_memory = data[at:stop] if file.data is not None else None
             is_known = end <= file.start
             yield replace(
-                file, start=at, stop=stop, line=line, is_known=is_known, data=own, head=head
+                file, start=at, stop=stop, line=line, is_known=is_known, data=in_memory, head=head
             )
             line += lines_of(data, at, stop)
             at = stop
 
 
-def known_parts(path: Path, how: Reading) -> Iterator[FilePart]:
-    """The parts that may hold MQOPENs of later puts, of a file that was loaded before."""
+def known_parts(path: Path, options: Reading) -> Iterator[FilePart]:
+    """Yield the parts of an already loaded file that may hold the MQOPENs of later puts."""
     data = contents(path)
     if not is_text(data[:HEAD_BYTES]):
         return
     data = as_text(data)
-    if beginnings(data) and _HANDLES.search(data[:_LOOKED_AT]):
-        own = None if isinstance(data, mmap.mmap) else data
+    if beginnings(data) and _HANDLES.search(data[:_HANDLE_SEARCH_BYTES]):
+        in_memory = None if isinstance(data, mmap.mmap) else data
         size = len(data)
-        yield from parts_of(data, FilePart(0, path.absolute(), "", size, size, 1, True, how, own))
+        yield from parts_of(
+            data, FilePart(0, path.absolute(), "", size, size, 1, True, options, in_memory)
+        )
 
 
 def read_parts(parts: Sequence[FilePart]) -> Iterator[tuple[FilePart, RecordedRows]]:
-    """The rows of parts, in their order; by worker processes where that pays."""
+    """Yield each part with its rows, in order. Large loads are read by worker processes."""
     size = sum(x.stop - x.start for x in parts)
     if size < HERE_BYTES or len(parts) < 2:  # noqa: PLR2004  (no two to share out)
         yield from zip(parts, map(read_part, parts), strict=True)
@@ -292,19 +275,19 @@ def read_parts(parts: Sequence[FilePart]) -> Iterator[tuple[FilePart, RecordedRo
 
 
 def read_part(part: FilePart) -> RecordedRows:
-    """The rows of a part."""
+    """Parse the records in one part of a file into rows."""
     data = part.data
     if data is None:
         with part.path.open("rb") as file:
             file.seek(part.start)
             data = file.read(part.stop - part.start)
-    with _uncollected():
+    with _gc_paused():
         return recorded(data.decode(errors="replace"), part.name, part.how, part.line, part.head)
 
 
 @contextmanager
-def _uncollected() -> Iterator[None]:
-    """For the block, no search for circles among objects: documents have none, and are many."""
+def _gc_paused() -> Iterator[None]:
+    """Pause the garbage collector, because parsed documents are many and have no cycles."""
     was_on = gc.isenabled()
     gc.disable()
     try:

@@ -1,4 +1,8 @@
-"""Turn status and configuration events into a series of snapshots."""
+"""Turn status and configuration events into a series of snapshots.
+
+Source: CONTRACT, `clwl load` and `channel_status`; SEMANTICS S1 (which snapshot is in force), S2
+(whose rows apply), 3 (whose status counts for whom) and P1 (defaults).
+"""
 
 import json
 from bisect import bisect_left, bisect_right
@@ -46,25 +50,21 @@ from clwl_spark.tables.topology import ADDED, CHANGED, REMOVED
 from clwl_spark.traffic.model import LoadFile
 from clwl_spark.traffic.tabular.file_table import RefusedPiece
 
-# MERGED clocks:
-# Whether the clocks of queue managers can be believed: order within one, distance between two.
-
-
-_PAIRS: Final = 3
-"""Starts that both ends report: so many tell of a difference, fewer may be chance."""
-_TOLD_FROM: Final = 5.0
-"""Seconds; ends of a channel start within less of each other."""
-_AS_ONE: Final = 2.0
-"""Seconds by which the pairs of two clocks that only differ may differ among themselves."""
+_MIN_STARTS: Final = 3
+"""Both ends must report this many channel starts; a difference in fewer may be chance."""
+_MIN_SKEW_SECONDS: Final = 5.0
+"""The two ends of a channel start closer together than this."""
+_SKEW_TOLERANCE_SECONDS: Final = 2.0
+"""How far each start's difference may be from the median, if the clocks are merely offset."""
 
 
 class OutOfOrder(NamedTuple):
-    """An event that is not in the order in which its queue manager put the events.
+    """An event whose timestamp contradicts the order in which its queue manager put the events.
 
     Attributes:
-        at: its place among them.
-        is_ahead: its moment is after that of events behind it, else before that of one before it.
-        other: the moment of that event.
+        at: its index.
+        is_ahead: it is later than a following event; otherwise it is earlier than a preceding one.
+        other: the time of that other event.
     """
 
     at: int
@@ -76,10 +76,8 @@ class ClockDifference(NamedTuple):
     """Two queue managers whose clocks differ.
 
     Attributes:
-        qmgr: the one.
-        other: the other.
-        seconds: by which the other's is ahead; below 0 = behind.
-        pairs: starts of channels that both ends report, from which that is known.
+        seconds: how far the clock of `other` is ahead; negative = behind.
+        pairs: the number of channel starts, reported by both ends, that show this.
     """
 
     qmgr: str
@@ -88,77 +86,69 @@ class ClockDifference(NamedTuple):
     pairs: int
 
 
-def out_of_order(moments: Sequence[datetime]) -> list[OutOfOrder]:
-    """The fewest events without which all others are in order.
+def out_of_order(times: Sequence[datetime]) -> list[OutOfOrder]:
+    """Return the fewest events to remove so that one queue manager's timestamps are in order.
 
-    So that a clock that jumps forward and back costs the events of that time, and not all that
-    come after them.
-
-    Args:
-        moments: of one queue manager's events, in the order in which it put them.
+    A clock that jumps forward and back thus costs only the events in between, not all later ones.
     """
-    in_order = _longest_in_order(moments)
+    in_order = _longest_in_order(times)
     faults = []
-    for at, moment in enumerate(moments):
-        place = bisect_left(in_order, at)
-        if place < len(in_order) and in_order[place] == at:
+    for at, time in enumerate(times):
+        position = bisect_left(in_order, at)
+        if position < len(in_order) and in_order[position] == at:
             continue
-        later = moments[in_order[place]] if place < len(in_order) else None
-        if later is not None and moment > later:
+        later = times[in_order[position]] if position < len(in_order) else None
+        if later is not None and time > later:
             faults.append(OutOfOrder(at, is_ahead=True, other=later))
         else:
-            faults.append(OutOfOrder(at, is_ahead=False, other=moments[in_order[place - 1]]))
+            faults.append(OutOfOrder(at, is_ahead=False, other=times[in_order[position - 1]]))
     return faults
 
 
-def _longest_in_order(moments: Sequence[datetime]) -> list[int]:
-    """Places of a longest part of the moments that never goes back, ascending."""
+def _longest_in_order(times: Sequence[datetime]) -> list[int]:
+    """Return the indices of a longest subsequence of the times that never decreases."""
     tails: list[datetime] = []
     ends: list[int] = []
     before: list[int] = []
-    for at, moment in enumerate(moments):
-        length = bisect_right(tails, moment)
+    for at, time in enumerate(times):
+        length = bisect_right(tails, time)
         before.append(ends[length - 1] if length else -1)
         if length == len(tails):
-            tails.append(moment)
+            tails.append(time)
             ends.append(at)
         else:
-            tails[length], ends[length] = moment, at
-    places = []
+            tails[length], ends[length] = time, at
+    indices = []
     at = ends[-1] if ends else -1
     while at >= 0:
-        places.append(at)
+        indices.append(at)
         at = before[at]
-    return places[::-1]
+    return indices[::-1]
 
 
 def clock_differences(
     starts: Mapping[tuple[str, str], Sequence[datetime]], senders: Iterable[tuple[str, str, str]]
 ) -> list[ClockDifference]:
-    """The pairs of queue managers whose clocks differ, by the starts of channels between them.
+    """Find the queue managers whose clocks differ, from the channel starts that both report.
+
+    Two ends' starts are matched if both have the same number, and all are equally far apart.
 
     Args:
-        starts: by (queue manager, channel), when it says that the channel started, ascending.
-        senders: (queue manager, the one that it sends to, channel).
-
-    A start is the same as the other end's if both have as many, and all are as far apart.
+        starts: the ascending start times, by (queue manager, channel).
+        senders: (queue manager, remote queue manager, channel).
     """
     differences = []
     for qmgr, other, channel in sorted(senders):
         mine, theirs = starts.get((qmgr, channel), ()), starts.get((other, channel), ())
-        if len(mine) != len(theirs) or len(mine) < _PAIRS:
+        if len(mine) != len(theirs) or len(mine) < _MIN_STARTS:
             continue
         apart = [(y - x).total_seconds() for x, y in zip(mine, theirs, strict=True)]
         middle = median(apart)
-        if abs(middle) >= _TOLD_FROM and all(abs(x - middle) <= _AS_ONE for x in apart):
+        if abs(middle) >= _MIN_SKEW_SECONDS and all(
+            abs(x - middle) <= _SKEW_TOLERANCE_SECONDS for x in apart
+        ):
             differences.append(ClockDifference(qmgr, other, middle, len(apart)))
     return differences
-
-
-# MERGED definitions:
-# The definitions of a cluster's objects, as configuration events change them one after another.
-#
-# Source: SEMANTICS S2 (own rows, and those of everybody), P1 (defaults).
 
 
 TABLE_OF: Final = {
@@ -166,44 +156,44 @@ TABLE_OF: Final = {
     CHANNEL: (CLUSTER_CHANNELS.name, c.CHANNEL),
     QMGR: (QUEUE_MANAGERS.name, ""),
 }
-"""Type of the object -> its table, and the column that names it; '' = its queue manager does."""
-_NEWCOMER: Final = {c.QMTYPE: QmType.NORMAL.value, c.SUSPENDED: None}
+"""Object type -> its table and name column; '' = the queue manager's name identifies it."""
+_NEW_MEMBER: Final = {c.QMTYPE: QmType.NORMAL.value, c.SUSPENDED: None}
 Key = tuple[Any, ...]
 Object = tuple[str, str, str]
 """(table, queue manager, name)."""
-_NAMED_BY: Final = dict(TABLE_OF.values())
+_NAME_COLUMN: Final = dict(TABLE_OF.values())
 
 
 class Definitions:
-    """Rows of queues, CLUSRCVRs and queue managers of one moment.
+    """The queues, CLUSRCVRs and queue managers of a snapshot, as events change them.
 
-    Rows of other queue managers' views stay: what they see of a change, and when, no event tells.
+    Other queue managers' views are not changed, because no event says when they learn of a change.
 
     Attributes:
         rows: by object, and then by key; without snapshot_id.
     """
 
     def __init__(self, rows: Mapping[str, Iterable[Row]], receivers: Iterable[Row] = ()) -> None:
-        """Begin with a snapshot.
+        """Start from a snapshot's rows, by table.
 
-        Args:
-            rows: its rows, by table.
-            receivers: the CLUSRCVRs that the line began with. They tell what no event does: where
-                a queue manager is suspended, and of which clusters it is a full repository.
+        `receivers` are the CLUSRCVRs of the timeline's first snapshot. They supply what no event
+        does: where a queue manager is suspended, and where it is a full repository.
         """
-        own = (x for x in receivers if x[c.OBSERVER] in (EVERYBODY, x[c.QMGR]))
+        own_view = (x for x in receivers if x[c.OBSERVER] in (EVERYBODY, x[c.QMGR]))
         self._standing = {
-            (x[c.QMGR], x[c.CLUSTER]): {y: x[y] for y in _NEWCOMER}
-            for x in sorted(own, key=lambda x: x[c.OBSERVER] != EVERYBODY)
+            (x[c.QMGR], x[c.CLUSTER]): {y: x[y] for y in _NEW_MEMBER}
+            for x in sorted(own_view, key=lambda x: x[c.OBSERVER] != EVERYBODY)
         }
         self.rows: dict[Object, dict[Key, Row]] = defaultdict(dict)
         self._earlier: dict[Object, dict[Key, Row]] = {}
         for table, table_rows in rows.items():
             for row in table_rows:
-                self._put(table, {x: row[x] for x in TABLES[table].names if x != c.SNAPSHOT_ID})
+                self._store_row(
+                    table, {x: row[x] for x in TABLES[table].names if x != c.SNAPSHOT_ID}
+                )
 
-    def take(self, event: Row) -> None:
-        """Take an event, a row of `config_events`."""
+    def apply(self, event: Row) -> None:
+        """Create, change or delete an object according to a row of `config_events`."""
         table, name = TABLE_OF[event["object_type"]]
         object_key = (table, event[c.QMGR], event["object_name"])
         rows = self.rows[object_key]
@@ -213,54 +203,58 @@ class Definitions:
         if event["change"] == DELETED:
             return
         attributes = json.loads(event["attributes"])
-        mine = before or [self._new(table, name, event)]
+        own_rows = before or [self._blank_row(table, name, event)]
         if c.CLUSTER in attributes:
             # One row for each that sees it so: its clusters are now this one.
-            mine = [*{row[c.OBSERVER]: row for row in mine}.values()]
-        for row in mine:
-            known = {x: y for x, y in attributes.items() if x in row}
-            self._change(table, row, {**known, c.SOURCE: event[c.SOURCE], c.ALTERED: None})
+            own_rows = [*{row[c.OBSERVER]: row for row in own_rows}.values()]
+        for row in own_rows:
+            changed = {x: y for x, y in attributes.items() if x in row}
+            self._update_row(table, row, {**changed, c.SOURCE: event[c.SOURCE], c.ALTERED: None})
 
-    def _change(self, table: str, row: Row, attributes: Row) -> None:
-        """Put a row with other values; a CLUSRCVR of no cluster has none."""
+    def _update_row(self, table: str, row: Row, attributes: Row) -> None:
+        """Store a row with new attributes. A CLUSRCVR that is in no cluster is dropped."""
         now = {**row, **attributes}
         if table == CLUSTER_CHANNELS.name:
             if not now[c.CLUSTER]:
                 return
             if now[c.CLUSTER] != row[c.CLUSTER]:
-                now |= self._standing.get((now[c.QMGR], now[c.CLUSTER]), _NEWCOMER)
-        self._put(table, now)
+                now |= self._standing.get((now[c.QMGR], now[c.CLUSTER]), _NEW_MEMBER)
+        self._store_row(table, now)
 
     def is_receiver(self, qmgr: str, channel: str) -> bool:
-        """Whether a queue manager has this CLUSRCVR in a cluster, as it sees that itself."""
+        """Return whether a queue manager has this CLUSRCVR in a cluster, in its own view."""
         rows = self.rows[CLUSTER_CHANNELS.name, qmgr, channel].values()
         return any(x[c.OBSERVER] in (EVERYBODY, qmgr) for x in rows)
 
-    def changes(self) -> list[RowChange]:
-        """The rows that differ from those of the call before, in the order of objects and keys."""
+    def pop_changes(self) -> list[RowChange]:
+        """Return the rows that changed since the last call, sorted by object and key."""
         earlier, self._earlier = self._earlier, {}
         return [
-            x for key in sorted(earlier) for x in _changes(key[0], earlier[key], self.rows[key])
+            x
+            for key in sorted(earlier)
+            for x in _diff_object_rows(key[0], earlier[key], self.rows[key])
         ]
 
     @staticmethod
-    def _new(table: str, name: str, event: Row) -> Row:
+    def _blank_row(table: str, name: str, event: Row) -> Row:
+        """Return a row without attributes for the object that an event creates."""
         row = dict.fromkeys(x for x in TABLES[table].names if x != c.SNAPSHOT_ID)
         row |= {c.OBSERVER: EVERYBODY, c.QMGR: event[c.QMGR]}
         if name:
             row |= {name: event["object_name"], c.CLUSTER: ""}
         return row
 
-    def _put(self, table: str, row: Row) -> None:
+    def _store_row(self, table: str, row: Row) -> None:
+        """Add or replace a row under its key."""
         keys = (x for x in TABLES[table].keys if x != c.SNAPSHOT_ID)
-        object_key = (table, row[c.QMGR], row.get(_NAMED_BY[table], ""))
+        object_key = (table, row[c.QMGR], row.get(_NAME_COLUMN[table], ""))
         self.rows[object_key][tuple(row[x] for x in keys)] = row
 
 
-def _changes(
+def _diff_object_rows(
     table: str, earlier: Mapping[Key, Row], rows: Mapping[Key, Row]
 ) -> Iterator[RowChange]:
-    """What became of the rows of an object."""
+    """Yield the rows of one object that were added, changed or removed."""
     for key in sorted({*rows, *earlier}, key=repr):
         now, before = rows.get(key), earlier.get(key)
         if now is None:
@@ -270,21 +264,17 @@ def _changes(
             yield RowChange(table, now, change, str(now[c.SOURCE] or ""))
 
 
-# MERGED statuses:
-# The statuses of a cluster's channels, as events change them one after another.
-#
-# Source: SEMANTICS 3 (whose status counts for whom), CONTRACT `channel_status`.
-
-
 _KEY: Final = (c.QMGR, c.CHANNEL, c.CHLTYPE, c.REMOTE_QMGR)
-_OF_CLUSTERS: Final = (ChannelType.CLUSSDR.value, ChannelType.CLUSRCVR.value)
+_CLUSTER_CHANNEL_TYPES: Final = (ChannelType.CLUSSDR.value, ChannelType.CLUSRCVR.value)
 _STOPPED: Final = "STOPPED"
-Key__from_statuses = tuple[str, str, str, str]
+_StatusKey = tuple[str, str, str, str]
+"""(qmgr, channel, chltype, remote_qmgr)."""
 Receiver = tuple[str, str]
+"""(queue manager, channel) of a CLUSRCVR."""
 
 
 class Statuses:
-    """Rows of `channel_status` of one moment; events turn them into those of the next.
+    """The rows of `channel_status` of a snapshot, as events change them.
 
     Attributes:
         rows: by key, without snapshot_id.
@@ -293,52 +283,49 @@ class Statuses:
     def __init__(
         self, rows: Iterable[Row], channels: Iterable[Receiver], first: Iterable[Receiver] = ()
     ) -> None:
-        """Begin with a snapshot.
+        """Start from a snapshot's status rows and CLUSRCVRs.
 
-        Args:
-            rows: its rows of `channel_status`.
-            channels: (owner, name) of its CLUSRCVRs.
-            first: those that the line began with.
+        `first` has the CLUSRCVRs of the timeline's first snapshot.
         """
-        self.rows: dict[Key__from_statuses, Row] = {}
-        self._earlier: dict[Key__from_statuses, Row | None] = {}
-        self._by_channel: dict[tuple[str, str], list[Key__from_statuses]] = defaultdict(list)
+        self.rows: dict[_StatusKey, Row] = {}
+        self._earlier: dict[_StatusKey, Row | None] = {}
+        self._by_channel: dict[tuple[str, str], list[_StatusKey]] = defaultdict(list)
         self._owners: dict[str, set[str]] = defaultdict(set)
         self._former: dict[str, set[str]] = defaultdict(set)
         for owners, receivers in ((self._owners, channels), (self._former, first)):
             for qmgr, channel in receivers:
                 owners[channel].add(qmgr)
         for row in rows:
-            self._put({x: row[x] for x in CHANNEL_STATUS.names if x != c.SNAPSHOT_ID})
+            self._store_row({x: row[x] for x in CHANNEL_STATUS.names if x != c.SNAPSHOT_ID})
 
     @property
     def senders(self) -> set[tuple[str, str, str]]:
-        """(queue manager, the one at the other end, channel) of the CLUSSDRs."""
+        """The (queue manager, remote queue manager, channel) of each CLUSSDR."""
         is_sender = ChannelType.CLUSSDR.value
         return {(x[0], x[3], x[1]) for x in self.rows if x[2] == is_sender and x[0] != x[3]}
 
-    def know(self, qmgr: str, channel: str, *, is_there: bool = True) -> None:
-        """Learn of a CLUSRCVR, or that it is gone."""
-        if is_there:
+    def track_receiver(self, qmgr: str, channel: str, *, exists: bool = True) -> None:
+        """Record that a queue manager has a CLUSRCVR, or no longer has it."""
+        if exists:
             self._owners[channel].add(qmgr)
             self._former[channel].add(qmgr)
         else:
             self._owners[channel].discard(qmgr)
 
-    def take(self, event: Row) -> bool:
-        """Take an event, a row of `status_events`; False = its channel is of no cluster here."""
-        keys = self._keys(event)
+    def apply(self, event: Row) -> bool:
+        """Apply a row of `status_events`. Return False if it affects no known cluster channel."""
+        keys = self._affected_keys(event)
         for key in keys:
             before = self.rows.get(key, dict.fromkeys(CHANNEL_STATUS.names[1:]))
-            named = dict(zip(_KEY, key, strict=True))
+            key_columns = dict(zip(_KEY, key, strict=True))
             now = {c.STATUS: event[c.STATUS], c.BACKLOG: None, c.ALTERED: None}
             if before.get(c.STATUS) != event[c.STATUS]:
                 self._earlier.setdefault(key, self.rows.get(key))
-                self._put({**before, **named, **now, c.SOURCE: event[c.SOURCE]})
+                self._store_row({**before, **key_columns, **now, c.SOURCE: event[c.SOURCE]})
         return bool(keys)
 
-    def changes(self) -> list[RowChange]:
-        """The rows with another status or backlog than at the call before, by their keys."""
+    def pop_changes(self) -> list[RowChange]:
+        """Return the rows whose status or backlog changed since the last call, sorted by key."""
         earlier, self._earlier = self._earlier, {}
         return [
             RowChange(
@@ -348,53 +335,48 @@ class Statuses:
                 str(row[c.SOURCE] or ""),
             )
             for before, row in ((earlier[x], self.rows[x]) for x in sorted(earlier))
-            if before is None or _content(before) != _content(row)
+            if before is None or _status_and_backlog(before) != _status_and_backlog(row)
         ]
 
-    def _put(self, row: Row) -> None:
-        key: Key__from_statuses = tuple(row[x] for x in _KEY)
+    def _store_row(self, row: Row) -> None:
+        """Add or replace a row under its key."""
+        key: _StatusKey = tuple(row[x] for x in _KEY)
         if key not in self.rows:
             self._by_channel[key[0], key[1]].append(key)
         self.rows[key] = row
 
-    def _keys(self, event: Row) -> list[Key__from_statuses]:
-        """The rows that an event is about.
+    def _affected_keys(self, event: Row) -> list[_StatusKey]:
+        """Return the keys of the status rows that an event applies to.
 
-        What it does not tell is what the snapshot has of the channel: its type is CLUSRCVR on its
-        owner. Of a CLUSRCVR that stopped, all instances are; otherwise one without a queue manager
-        at the other end is one of its own. A deleted channel is of those who had it.
+        Without a channel type, the channel is a CLUSRCVR on its owner and a CLUSSDR elsewhere.
+        Without a remote queue manager, a CLUSRCVR that stopped affects all its instances, and any
+        other status gets a separate row. A deleted channel belongs to its former owners.
         """
         qmgr, channel = event[c.QMGR], event[c.CHANNEL]
         owners = self._owners[channel] or self._former[channel]
-        kind = event[c.CHLTYPE] or _OF_CLUSTERS[qmgr in owners]
-        if kind not in _OF_CLUSTERS or not owners:
+        kind = event[c.CHLTYPE] or _CLUSTER_CHANNEL_TYPES[qmgr in owners]
+        if kind not in _CLUSTER_CHANNEL_TYPES or not owners:
             return []
         other = event[c.REMOTE_QMGR]
         if other:
             return [(qmgr, channel, kind, other)]
-        known = [x for x in self._by_channel[qmgr, channel] if x[2] == kind]
+        existing = [x for x in self._by_channel[qmgr, channel] if x[2] == kind]
         if kind == ChannelType.CLUSSDR.value:
-            return _senders(qmgr, channel, owners, known)
-        return (known if event[c.STATUS] == _STOPPED else []) or [(qmgr, channel, kind, "")]
+            return _sender_keys(qmgr, channel, owners, existing)
+        return (existing if event[c.STATUS] == _STOPPED else []) or [(qmgr, channel, kind, "")]
 
 
-def _senders(
-    qmgr: str, channel: str, owners: set[str], known: Iterable[Key__from_statuses]
-) -> list[Key__from_statuses]:
-    """The CLUSSDRs to the owners of a channel: those that are known, or else one to each."""
+def _sender_keys(
+    qmgr: str, channel: str, owners: set[str], existing: Iterable[_StatusKey]
+) -> list[_StatusKey]:
+    """Return the keys of the existing CLUSSDRs to a channel's owners, or else one per owner."""
     kind = ChannelType.CLUSSDR.value
-    to_owners = [x for x in known if x[3] in owners]
+    to_owners = [x for x in existing if x[3] in owners]
     return to_owners or [(qmgr, channel, kind, x) for x in sorted(owners - {qmgr})]
 
 
-def _content(row: Row) -> tuple[str | None, int | None]:
+def _status_and_backlog(row: Row) -> tuple[str | None, int | None]:
     return row[c.STATUS], row[c.BACKLOG]
-
-
-# MERGED timeline:
-# What MQ recorded of statuses and definitions, as snapshots that follow one another in time.
-#
-# Source: CONTRACT, `clwl load`; SEMANTICS S1 (which snapshot is in force).
 
 
 _RUNNING: Final = "RUNNING"
@@ -402,11 +384,11 @@ _RUNNING: Final = "RUNNING"
 
 @dataclass(frozen=True, slots=True)
 class TimelineOptions:
-    """How events become snapshots.
+    """How events are turned into snapshots.
 
     Attributes:
-        base: the snapshot that they begin with.
-        step: seconds; of the events of one step one snapshot is made, from the last of them on.
+        base: the snapshot to start from.
+        step: seconds. The events of one step form one snapshot, valid from the last of them.
     """
 
     base: str
@@ -415,17 +397,17 @@ class TimelineOptions:
 
 @dataclass(frozen=True, slots=True)
 class TimelineSummary:
-    """What a timeline came to.
+    """The snapshots that a load adds to a timeline.
 
     Attributes:
-        base: the snapshot that it begins with.
-        snapshots: made, or to be made.
-        changes: rows in which these differ each from the one before.
-        events: taken.
-        elsewhere: events of channels of no cluster of the base.
-        last: the last snapshot of the line, and since when it is in force.
+        base: the snapshot that the timeline starts from.
+        snapshots: the number that were created, or would be.
+        changes: the total rows by which each differs from the one before.
+        events: the number of events that were applied.
+        elsewhere: the number of events for channels that are in no cluster of the base.
+        last: the timeline's last snapshot, and the time from which it is valid.
         clocks: queue managers whose clocks differ.
-        left: events of the time of a newer snapshot, which are not taken.
+        left: the number of events that were skipped because a newer snapshot covers their time.
         left_to: that snapshot.
     """
 
@@ -440,7 +422,7 @@ class TimelineSummary:
     left_to: str | None
 
     def to_json(self) -> dict[str, Any]:
-        """Its part of the document of `clwl load --json`."""
+        """Return the `timeline` object of `clwl load --json`."""
         return {
             "base": self.base,
             "snapshots": self.snapshots,
@@ -455,13 +437,11 @@ class TimelineSummary:
 
 @dataclass(slots=True)
 class Timeline:
-    """A line of snapshots that events make longer.
+    """A series of snapshots that events extend.
 
     Attributes:
-        lake: where it is.
-        line: as far as it goes by now.
-        options: how it grows.
-        known: what the events that the lake had before say, by table and key.
+        line: the snapshots that exist already.
+        known: the payloads of the lake's events before this load, by table and key.
     """
 
     lake: Lake
@@ -470,46 +450,43 @@ class Timeline:
     known: Mapping[tuple[Any, ...], tuple[Any, ...]]
     _moments: list[Moment] = field(default_factory=list)
 
-    def judge(self, files: Iterable[LoadFile]) -> None:
-        """Take the events that the line cannot use out of files; they say so.
-
-        These are events before its base or its end, and such that are out of order.
-        """
-        for one in files:
+    def reject_unusable_events(self, files: Iterable[LoadFile]) -> None:
+        """Move the events that are out of order, or too old for the timeline, to the rejects."""
+        for file in files:
             for table in (STATUS_EVENTS, CONFIG_EVENTS):
-                rows = one.rows.get(table.name)
+                rows = file.rows.get(table.name)
                 if rows is None:
                     continue
-                refused = self._refused(table, rows.to_pylist())
-                one.refuse(refused[at] for at in sorted(refused))
-                usable = [at for at in range(rows.num_rows) if at not in refused]
-                one.rows[table.name] = rows.take(pa.array(usable, pa.int64()))
+                rejects = self._find_unusable_events(table, rows.to_pylist())
+                file.add_rejects(rejects[at] for at in sorted(rejects))
+                usable = [at for at in range(rows.num_rows) if at not in rejects]
+                file.rows[table.name] = rows.take(pa.array(usable, pa.int64()))
 
-    def _refused(
+    def _find_unusable_events(
         self, table: Table, events: Sequence[Mapping[str, Any]]
     ) -> dict[int, RefusedPiece]:
-        """The events of a file, in its order, that cannot be used."""
-        whys: dict[int, str] = {}
+        """Return a reject for each of a file's events that is out of order or too old, by index."""
+        reasons: dict[int, str] = {}
         by_qmgr: dict[str, list[int]] = defaultdict(list)
         for at, event in enumerate(events):
             by_qmgr[event[c.QMGR]].append(at)
-        for qmgr, places in by_qmgr.items():
-            for fault in out_of_order([events[x][AT] for x in places]):
-                whys[places[fault.at]] = _order_words(
+        for qmgr, indices in by_qmgr.items():
+            for fault in out_of_order([events[x][AT] for x in indices]):
+                reasons[indices[fault.at]] = _explain_out_of_order(
                     qmgr, moment_text(fault.other), is_ahead=fault.is_ahead
                 )
-        last = {_key(table, x): _payload(x) for x in events}
+        last = {_event_key(table, x): _payload(x) for x in events}
         for at, event in enumerate(events):
-            key = _key(table, event)
-            why = self._too_early(
+            key = _event_key(table, event)
+            why = self._why_too_old(
                 event, is_new=self.known.get(key) not in (_payload(event), last[key])
             )
             if why:
-                whys.setdefault(at, why)
-        return {at: _refusal(events[at], why) for at, why in whys.items()}
+                reasons.setdefault(at, why)
+        return {at: _event_reject(events[at], why) for at, why in reasons.items()}
 
-    def _too_early(self, event: Mapping[str, Any], *, is_new: bool) -> str:
-        """Why an event comes too late to be used; '' = it does not."""
+    def _why_too_old(self, event: Mapping[str, Any], *, is_new: bool) -> str:
+        """Return why an event is too old to extend the timeline; '' if it is not."""
         root, begins = self.line.root, self.line.root.valid_from or 0
         if micros(event[AT]) < begins:
             return (
@@ -525,26 +502,28 @@ class Timeline:
             )
         return ""
 
-    def grow(self, new: Mapping[str, pa.Table]) -> TimelineSummary:
-        """Work out the snapshots that follow the line.
-
-        Args:
-            new: rows by table that are loaded now; events that the lake has come before.
+    def plan_snapshots(self, new: Mapping[str, pa.Table]) -> TimelineSummary:
+        """Compute the next snapshots from the lake's events and the `new` rows, without writing.
 
         Raises:
-            LakeStateError: a snapshot has the name of one of them already.
+            LakeStateError: a snapshot with the name of one of them already exists.
         """
         first = (c.SNAPSHOT_ID, [self.line.root.snapshot_id])
         receivers = self.lake.in_memory(CLUSTER_CHANNELS.name, *first).to_pylist()
-        statuses = self._statuses(receivers)
-        reported, changed = self._events(STATUS_EVENTS, new), self._events(CONFIG_EVENTS, new)
-        definitions = self._definitions(changed, receivers)
+        statuses = self._read_statuses(receivers)
+        reported, changed = (
+            self._pending_events(STATUS_EVENTS, new),
+            self._pending_events(CONFIG_EVENTS, new),
+        )
+        definitions = self._read_definitions(changed, receivers)
         successor = self.line.successor
-        events = sorted(filter(self._is_in_time, [*changed, *reported]), key=_in_order)
+        events = sorted(
+            filter(self._precedes_successor, [*changed, *reported]), key=_event_sort_key
+        )
         elsewhere = 0
-        for step in _steps(events, self.options.step):
-            elsewhere += sum(not _take(x, statuses, definitions) for x in step)
-            changes = [*statuses.changes(), *definitions.changes()]
+        for step in _group_by_step(events, self.options.step):
+            elsewhere += sum(not _apply_event(x, statuses, definitions) for x in step)
+            changes = [*statuses.pop_changes(), *definitions.pop_changes()]
             if changes:
                 at = step[-1][AT]
                 name = f"{self.options.base}@{moment_text(at)}"
@@ -560,63 +539,64 @@ class Timeline:
             events=len(events) - elsewhere,
             elsewhere=elsewhere,
             last=last,
-            clocks=clock_differences(_starts(reported), statuses.senders),
+            clocks=clock_differences(_channel_start_times(reported), statuses.senders),
             left=len(reported) + len(changed) - len(events),
             left_to=None if successor is None else successor.snapshot_id,
         )
 
-    def write(self) -> None:
-        """Write these snapshots."""
+    def write_snapshots(self) -> None:
+        """Write the snapshots that `plan_snapshots` computed."""
         write_moments(self.lake, self.line, self._moments)
 
-    def _statuses(self, receivers: Iterable[Row]) -> Statuses:
-        """Those at the end of the line."""
+    def _read_statuses(self, receivers: Iterable[Row]) -> Statuses:
+        """Read the channel statuses of the timeline's last snapshot."""
         at_end = (c.SNAPSHOT_ID, [self.line.last])
         rows = self.lake.in_memory(CHANNEL_STATUS.name, *at_end).to_pylist()
         names = (c.QMGR, c.CHANNEL)
         channels = self.lake.in_memory(CLUSTER_CHANNELS.name, *at_end, names=names)
-        named = itemgetter(*names)
-        return Statuses(rows, map(named, channels.to_pylist()), map(named, receivers))
+        receiver = itemgetter(*names)
+        return Statuses(rows, map(receiver, channels.to_pylist()), map(receiver, receivers))
 
-    def _definitions(self, events: Iterable[Row], receivers: Iterable[Row]) -> Definitions:
-        """Those of the queue managers that events change, at the end of the line."""
+    def _read_definitions(self, events: Iterable[Row], receivers: Iterable[Row]) -> Definitions:
+        """Read the last snapshot's definitions for the queue managers that the events change."""
         qmgrs = {x[c.QMGR] for x in events}
         tables = {table for table, _ in TABLE_OF.values()} if qmgrs else set()
         by_table = {x: self.lake.in_memory(x, c.SNAPSHOT_ID, [self.line.last]) for x in tables}
-        wanted = pa.array(sorted(qmgrs), pa.string())
+        names = pa.array(sorted(qmgrs), pa.string())
         return Definitions(
-            {x: y.filter(pc.is_in(y[c.QMGR], wanted)).to_pylist() for x, y in by_table.items()},
+            {x: y.filter(pc.is_in(y[c.QMGR], names)).to_pylist() for x, y in by_table.items()},
             receivers,
         )
 
-    def _events(self, table: Table, new: Mapping[str, pa.Table]) -> list[dict[str, Any]]:
-        """The events behind the line's end: of one key the last."""
+    def _pending_events(self, table: Table, new: Mapping[str, pa.Table]) -> list[dict[str, Any]]:
+        """Return the stored and new events after the timeline's end; the last one for each key."""
         rows = self.lake.in_memory(table.name).to_pylist()
         if table.name in new:
             rows += new[table.name].to_pylist()
-        by_key = {tuple(x[y] for y in table.keys): x for x in rows if self._is_behind(x[AT])}
+        by_key = {tuple(x[y] for y in table.keys): x for x in rows if self._is_after_end(x[AT])}
         return [*by_key.values()]
 
-    def _is_in_time(self, event: Mapping[str, Any]) -> bool:
-        """Whether no newer snapshot has taken the line's place by then."""
+    def _precedes_successor(self, event: Mapping[str, Any]) -> bool:
+        """Return whether an event is before the newer snapshot that ends the timeline, if any."""
         successor = self.line.successor
         return successor is None or micros(event[AT]) < successor.valid_from
 
-    def _is_behind(self, at: datetime) -> bool:
+    def _is_after_end(self, at: datetime) -> bool:
+        """Return whether a time is after the last snapshot starts, or equal if it is the base."""
         if self.line.last == self.line.root.snapshot_id:
             return at >= self.line.last_from
         return at > self.line.last_from
 
 
 def begin_timeline(lake: Lake, options: TimelineOptions) -> Timeline:
-    """The line that begins with a snapshot, to be made longer.
+    """Open the timeline that starts at the snapshot `options.base`, in order to extend it.
 
     Raises:
         MissingLakeError: the lake has no snapshots.
-        MissingSnapshotError: no such snapshot.
-        InputError: it is half written.
+        MissingSnapshotError: the snapshot does not exist.
+        InputError: it is only partly written.
         LakeStateError: routing does not use it.
-        UsageError: it is not the first of its line.
+        UsageError: it is not the first of its timeline.
     """
     line = line_of(lake, options.base)
     if not line.root.is_valid:
@@ -625,46 +605,52 @@ def begin_timeline(lake: Lake, options: TimelineOptions) -> Timeline:
             f"{line.root.status}. Run `clwl validate` to see which checks it fails"
         )
     known = {
-        _key(table, row): _payload(row)
+        _event_key(table, row): _payload(row)
         for table in (STATUS_EVENTS, CONFIG_EVENTS)
         for row in lake.in_memory(table.name).to_pylist()
     }
     return Timeline(lake, line, options, known)
 
 
-def _key(table: Table, event: Mapping[str, Any]) -> tuple[Any, ...]:
+def _event_key(table: Table, event: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Return the table's name and the event's primary key in it."""
     return table.name, *(event[x] for x in table.keys)
 
 
 def _payload(event: Mapping[str, Any]) -> tuple[Any, ...]:
-    """What an event says of its channel or object; of those of one key the last one counts."""
+    """Return the status or the attribute change that an event reports."""
     return tuple(event.get(x) for x in (c.STATUS, CHANGE, ATTRIBUTES))
 
 
-def _take(event: Row, statuses: Statuses, definitions: Definitions) -> bool:
-    """Take an event; False = it is of a channel of no cluster."""
+def _apply_event(event: Row, statuses: Statuses, definitions: Definitions) -> bool:
+    """Apply a status or configuration event. Return False if it affects no cluster channel."""
     if c.STATUS in event:
-        return statuses.take(event)
-    definitions.take(event)
+        return statuses.apply(event)
+    definitions.apply(event)
     if event[c.OBJECT_TYPE] == CHANNEL:
         channel = (event[c.QMGR], event[c.OBJECT_NAME])
-        statuses.know(*channel, is_there=definitions.is_receiver(*channel))
+        statuses.track_receiver(*channel, exists=definitions.is_receiver(*channel))
     return True
 
 
-def _in_order(event: Mapping[str, Any]) -> tuple[datetime, bool, str, str]:
-    """By time; of one moment all definitions come before statuses, whoever reports them."""
+def _event_sort_key(event: Mapping[str, Any]) -> tuple[datetime, bool, str, str]:
+    """Sort by time. At equal times, all configuration events come before status events."""
     return event[AT], c.STATUS in event, event[c.QMGR], event.get(c.CHANNEL) or ""
 
 
-def _steps(events: Sequence[dict[str, Any]], seconds: int) -> Iterator[list[dict[str, Any]]]:
-    """The events of each step of time in which there is one."""
+def _group_by_step(
+    events: Sequence[dict[str, Any]], seconds: int
+) -> Iterator[list[dict[str, Any]]]:
+    """Group sorted events into intervals of `seconds`, and skip the empty intervals."""
     length = seconds * SECOND
     for _, step in groupby(events, key=lambda x: micros(x[AT]) // length):
         yield [*step]
 
 
-def _starts(events: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], list[datetime]]:
+def _channel_start_times(
+    events: Iterable[Mapping[str, Any]],
+) -> dict[tuple[str, str], list[datetime]]:
+    """Return the times of the RUNNING events, by (queue manager, channel)."""
     starts: dict[tuple[str, str], list[datetime]] = defaultdict(list)
     for x in events:
         if x[c.STATUS] == _RUNNING:
@@ -672,7 +658,8 @@ def _starts(events: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], list[d
     return starts
 
 
-def _order_words(qmgr: str, timestamp: str, *, is_ahead: bool) -> str:
+def _explain_out_of_order(qmgr: str, timestamp: str, *, is_ahead: bool) -> str:
+    """Return the reason for rejecting an event whose timestamp is out of order."""
     if is_ahead:
         return (
             f"the clock of {qmgr} jumped forward: a later event in the file has the timestamp "
@@ -684,8 +671,9 @@ def _order_words(qmgr: str, timestamp: str, *, is_ahead: bool) -> str:
     )
 
 
-def _refusal(event: Mapping[str, Any], why: str) -> RefusedPiece:
+def _event_reject(event: Mapping[str, Any], why: str) -> RefusedPiece:
+    """Build the reject for an event, with its line and a short description."""
     line = str(event[c.SOURCE] or "").rpartition(":")[2]
     what = [event.get(x) for x in (c.CHANNEL, c.STATUS, c.OBJECT_TYPE, c.OBJECT_NAME, "change")]
-    words = " ".join([event[c.QMGR], moment_text(event[AT]), *(str(x) for x in what if x)])
-    return RefusedPiece(int(line) if line.isdigit() else 0, words, why)
+    text = " ".join([event[c.QMGR], moment_text(event[AT]), *(str(x) for x in what if x)])
+    return RefusedPiece(int(line) if line.isdigit() else 0, text, why)

@@ -1,4 +1,8 @@
-"""Generate the topology tables and the messages of a spec."""
+"""Generate the topology tables and the messages of a spec.
+
+Every value is arithmetic on a row's number and the seed, so it does not depend on partitions or
+order, and the same spec gives the same rows.
+"""
 
 from collections.abc import Mapping
 from math import prod
@@ -13,12 +17,6 @@ from clwl_spark.tables import Table
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
-# MERGED draw:
-# Columns that both topology and traffic are made of: numbers, names, membership, draws.
-#
-# Everything is arithmetic on a row's number, so it does not depend on partitions or order.
-
-
 ID: Final = "id"
 SNAPSHOT_NO: Final = "snapshot_no"
 QMGR_NO: Final = "qmgr_no"
@@ -30,106 +28,102 @@ OBJECT_NO: Final = "object_no"
 INSTANCE_NO: Final = "instance_no"
 
 SLOTS: Final = 2
-"""Clusters a queue manager may be in: slot 0 is its home, slot 1 the next cluster."""
+"""The clusters that a queue manager may be in: slot 0 is its home, slot 1 the next cluster."""
 
 _ROWS_PER_PARTITION: Final = 1_250_000
-_FEWEST: Final = 4
-_SMALL: Final = 100_000
+_MIN_PARTITIONS: Final = 4
+_ONE_PARTITION_ROWS: Final = 100_000
 _STEPS: Final = 1_000_000
 
 
-def number(name: str) -> Column:
-    """The column of that name, one of this module's numbers."""
-    return F.col(name)
-
-
 def rows(spark: SparkSession, count: int) -> DataFrame:
-    """Numbers 0..count-1 in `id`, in partitions that make files of a good size.
-
-    Grain: one row per number.
-    """
-    partitions = 1 if count <= _SMALL else max(_FEWEST, -(-count // _ROWS_PER_PARTITION))
+    """Return the numbers 0..count-1 in `id`, in partitions that make files of a good size."""
+    partitions = (
+        1
+        if count <= _ONE_PARTITION_ROWS
+        else max(_MIN_PARTITIONS, -(-count // _ROWS_PER_PARTITION))
+    )
     return spark.range(0, count, 1, partitions)
 
 
 def grid(spark: SparkSession, sizes: Mapping[str, int]) -> DataFrame:
-    """Every combination of the numbers 0..size-1, the last column running fastest.
+    """Return a row for every combination of the numbers 0..size-1, with a column per size.
 
-    Grain: one row per combination; one long column per entry of `sizes`.
+    The last column changes fastest.
     """
     columns = []
     below = prod(sizes.values())
     frame = rows(spark, below)
     for name, size in sizes.items():
         below //= max(size, 1)
-        digit = whole(number(ID), max(below, 1)) % F.lit(max(size, 1))
+        digit = whole(F.col(ID), max(below, 1)) % F.lit(max(size, 1))
         columns.append(digit.alias(name))
     return frame.select(*columns)
 
 
 def whole(value: Column, by: Column | int) -> Column:
-    """How many times `by` goes into a number that is not negative."""
+    """Divide a non-negative column by `by`, and drop the remainder."""
     return F.call_function("div", value, F.lit(by))
 
 
-def random_number(spec: GenerateSpec, what: str, *key: Column) -> Column:
-    """A pseudo-random long of the seed for this purpose and key."""
-    return F.xxhash64(F.lit(spec.seed), F.lit(what), *(part.cast("long") for part in key))
+def random_number(spec: GenerateSpec, purpose: str, *key: Column) -> Column:
+    """Return a pseudo-random long that depends only on the seed, the purpose and the key."""
+    return F.xxhash64(F.lit(spec.seed), F.lit(purpose), *(part.cast("long") for part in key))
 
 
 def draw_below(drawn: Column, limit: Column | int) -> Column:
-    """The draw as a number 0..limit-1."""
+    """Reduce a random number to the range 0..limit-1."""
     return F.pmod(drawn, F.lit(limit))
 
 
 def hits(drawn: Column, share: float) -> Column:
-    """True for that share of the draws."""
+    """Return a condition that is true for the given share of random numbers."""
     return F.pmod(drawn, F.lit(_STEPS)) < F.lit(round(share * _STEPS))
 
 
 def name(prefix: str, value: Column, count: int) -> Column:
-    """Prefix and the number from 1, with as many digits as `count` has."""
+    """Return the prefix followed by value + 1, zero-padded to as many digits as `count` has."""
     digits = F.lpad((value + 1).cast("string"), len(str(count)), "0")
     return F.concat(F.lit(prefix), digits)
 
 
 def qmgr_name(spec: GenerateSpec, qmgr: Column) -> Column:
-    """Name of a queue manager."""
+    """Return the name for a queue manager's number, such as QM01."""
     return name("QM", qmgr, spec.qmgrs)
 
 
 def cluster_name(spec: GenerateSpec, cluster: Column) -> Column:
-    """Name of a cluster."""
+    """Return the name for a cluster's number, such as CLUS1."""
     return name("CLUS", cluster, spec.clusters)
 
 
 def queue_name(spec: GenerateSpec, queue: Column) -> Column:
-    """Name of a cluster queue."""
+    """Return the name for a cluster queue's number, such as Q01."""
     return name("Q", queue, spec.queues)
 
 
 def alias_name(spec: GenerateSpec, queue: Column) -> Column:
-    """Name of the QALIAS of a cluster queue."""
+    """Return the name of a cluster queue's QALIAS, such as A.Q01."""
     return name("A.Q", queue, spec.queues)
 
 
 def has_alias(spec: GenerateSpec, queue: Column) -> Column:
-    """True where members have a QALIAS of the cluster queue."""
+    """True where the cluster's members have a QALIAS for the queue."""
     return hits(random_number(spec, "alias", queue), spec.aliases)
 
 
 def topic_name(spec: GenerateSpec, topic: Column) -> Column:
-    """Name of a topic object."""
+    """Return the name for a topic object's number, such as T1."""
     return name("T", topic, spec.topics)
 
 
 def topic_string(spec: GenerateSpec, topic: Column) -> Column:
-    """TOPICSTR of a topic object."""
+    """Return the TOPICSTR for a topic object's number, such as clwl/T1."""
     return F.concat(F.lit("clwl/"), topic_name(spec, topic))
 
 
 def channel_name(spec: GenerateSpec, cluster: Column, qmgr: Column, channel: Column) -> Column:
-    """Name of a CLUSRCVR: CLUSTER.QMGR.NUMBER."""
+    """Return the name of a CLUSRCVR: CLUSTER.QMGR.NUMBER."""
     parts = (
         cluster_name(spec, cluster),
         qmgr_name(spec, qmgr),
@@ -139,57 +133,50 @@ def channel_name(spec: GenerateSpec, cluster: Column, qmgr: Column, channel: Col
 
 
 def cluster_of(spec: GenerateSpec, qmgr: Column, slot: Column | int) -> Column:
-    """Number of the cluster that a queue manager is in by this slot."""
+    """Return the number of a queue manager's home cluster (slot 0) or second cluster (slot 1)."""
     return (qmgr + F.lit(slot)) % F.lit(spec.clusters)
 
 
 def in_slot(spec: GenerateSpec, qmgr: Column, slot: Column) -> Column:
-    """True where the queue manager is in a cluster by this slot."""
+    """True where a queue manager is in a cluster through this slot; always for its home, slot 0."""
     if spec.clusters == 1:
         return slot == F.lit(0)
     return (slot == F.lit(0)) | hits(random_number(spec, "overlap", qmgr), spec.overlap)
 
 
 def home_members(spec: GenerateSpec, cluster: Column) -> Column:
-    """Number of queue managers that are at home in a cluster."""
+    """Return how many queue managers have this cluster as their home."""
     return whole(F.lit(spec.qmgrs + spec.clusters - 1) - cluster, spec.clusters)
 
 
 def member(spec: GenerateSpec, cluster: Column, index: Column, slot: Column | int = 0) -> Column:
-    """Number of the queue manager that is the cluster's index-th by this slot; may not exist."""
+    """Return the number of a cluster's index-th queue manager in a slot, which may not exist."""
     home = F.pmod(cluster - F.lit(slot), F.lit(spec.clusters))
     return home + index * F.lit(spec.clusters)
 
 
-def host_number(spec: GenerateSpec, thing: Column, instance: Column) -> Column:
-    """Number of the queue manager with that instance of a queue or topic; spread evenly.
+def host_number(spec: GenerateSpec, object_no: Column, instance: Column) -> Column:
+    """Return the number of the queue manager that hosts an instance of a queue or topic.
 
-    The thing (a queue's or topic's number) is shared in cluster `thing` modulo clusters.
+    Object n is shared in cluster n modulo `clusters`, and its instances are spread evenly.
     """
-    cluster = thing % F.lit(spec.clusters)
-    turn = whole(thing, spec.clusters) * F.lit(spec.instances) + instance
+    cluster = object_no % F.lit(spec.clusters)
+    turn = whole(object_no, spec.clusters) * F.lit(spec.instances) + instance
     return member(spec, cluster, turn % home_members(spec, cluster))
 
 
-# MERGED shaping:
-# The last step of every generated table: the contract's columns, in order and typed.
-
-
 def snapshot_name(spec: GenerateSpec) -> Column:
-    """Id of the row's snapshot."""
-    return name("S", number(SNAPSHOT_NO), spec.snapshots)
+    """Return the ID for the row's snapshot number, such as S1."""
+    return name("S", F.col(SNAPSHOT_NO), spec.snapshots)
 
 
 def observed(spec: GenerateSpec) -> dict[str, Column]:
-    """The columns that say which snapshot it is and that the full repositories see it."""
+    """Return snapshot_id and the observer '*', which is the full repositories' view."""
     return {c.SNAPSHOT_ID: snapshot_name(spec), c.OBSERVER: F.lit("*")}
 
 
 def shaped(frame: DataFrame, table: Table, columns: Mapping[str, Column]) -> DataFrame:
-    """The table's columns from these expressions; those not given are null.
-
-    Grain: that of `frame`, before and after.
-    """
+    """Select a table's columns in order and typed from these expressions; the others are null."""
     expressions = []
     for column in table.columns:
         value = columns.get(column.name, F.lit(None)).cast(column.type)
@@ -199,35 +186,31 @@ def shaped(frame: DataFrame, table: Table, columns: Mapping[str, Column]) -> Dat
 
 
 def _never_null(value: Column, type_: str) -> Column:
-    """The value as a column that Spark knows to have no nulls, which keys have to be."""
+    """Mark a column as not nullable for Spark, as key columns must be."""
     return F.coalesce(value, F.lit("" if type_ == "string" else 0).cast(type_))
 
 
 def _maybe_null(value: Column) -> Column:
-    """The value as a column that Spark takes to be nullable, which all others are."""
+    """Mark a column as nullable for Spark, as columns other than keys must be."""
     return F.when(F.lit(False), None).otherwise(value)
-
-
-# MERGED publishing:
-# Topics and subscriptions of a spec: even turns TOPICHOST, odd turns DIRECT.
 
 
 _SUBSCRIBERS: Final = 3
 
 
 def topics(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Topic objects: a TOPICHOST one on `instances` hosts, a DIRECT one on the first of them.
+    """Generate topic objects: TOPICHOST ones on `instances` hosts, DIRECT ones on the first.
 
     Grain: one row per snapshot, topic and queue manager that defines it.
     """
-    topic, instance = number(OBJECT_NO), number(INSTANCE_NO)
+    topic, instance = F.col(OBJECT_NO), F.col(INSTANCE_NO)
     hosted = v.ClusterRoute.TOPICHOST.value
     columns = observed(spec) | {
         c.QMGR: qmgr_name(spec, host_number(spec, topic, instance)),
         c.TOPIC: topic_name(spec, topic),
         c.CLUSTER: cluster_name(spec, topic % F.lit(spec.clusters)),
         c.TOPICSTR: topic_string(spec, topic),
-        c.CLROUTE: F.when(_direct(spec, topic), v.ClusterRoute.DIRECT.value).otherwise(hosted),
+        c.CLROUTE: F.when(_is_direct(spec, topic), v.ClusterRoute.DIRECT.value).otherwise(hosted),
         c.PUB_ENABLED: F.lit(True),
         c.SUB_ENABLED: F.lit(True),
         c.PROXYSUB: F.lit(v.ProxySub.FIRSTUSE.value),
@@ -237,29 +220,31 @@ def topics(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         OBJECT_NO: spec.topics,
         INSTANCE_NO: spec.instances,
     }
-    frame = grid(spark, sizes).where(~_direct(spec, topic) | (instance == F.lit(0)))
+    frame = grid(spark, sizes).where(~_is_direct(spec, topic) | (instance == F.lit(0)))
     return shaped(frame, schemas.TOPICS, columns)
 
 
 def subscriptions(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Subscriptions to the DIRECT topics: the subscribers' own, and proxies on other members.
+    """Generate subscriptions to the DIRECT topics, with proxies on the cluster's other members.
 
     Grain: one row per snapshot, topic, subscriber and queue manager that holds it.
     """
-    topic, holder = number(OBJECT_NO), number(QMGR_NO)
-    subscriber = host_number(spec, topic, number(INSTANCE_NO))
-    own = subscriber == holder
-    proxy = F.concat_ws(".", F.lit("PROXY"), topic_name(spec, topic), _dest(spec, subscriber))
+    topic, holder = F.col(OBJECT_NO), F.col(QMGR_NO)
+    subscriber = host_number(spec, topic, F.col(INSTANCE_NO))
+    is_local = subscriber == holder
+    proxy = F.concat_ws(".", F.lit("PROXY"), topic_name(spec, topic), qmgr_name(spec, subscriber))
     columns = {
         c.SNAPSHOT_ID: snapshot_name(spec),
         c.QMGR: qmgr_name(spec, holder),
-        c.SUB_NAME: F.when(own, F.concat(F.lit("SUB."), topic_name(spec, topic))).otherwise(proxy),
+        c.SUB_NAME: F.when(is_local, F.concat(F.lit("SUB."), topic_name(spec, topic))).otherwise(
+            proxy
+        ),
         c.TOPICSTR: F.concat(topic_string(spec, topic), F.lit("/#")),
-        c.SUBTYPE: F.when(own, v.SubType.USER.value).otherwise(v.SubType.PROXY.value),
-        c.DEST: F.when(own, F.concat(F.lit("IN."), topic_name(spec, topic))).otherwise(
+        c.SUBTYPE: F.when(is_local, v.SubType.USER.value).otherwise(v.SubType.PROXY.value),
+        c.DEST: F.when(is_local, F.concat(F.lit("IN."), topic_name(spec, topic))).otherwise(
             "SYSTEM.INTER.QMGR.PUBS"
         ),
-        c.DEST_QMGR: _dest(spec, subscriber),
+        c.DEST_QMGR: qmgr_name(spec, subscriber),
     }
     sizes = {
         SNAPSHOT_NO: spec.snapshots,
@@ -267,30 +252,22 @@ def subscriptions(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         INSTANCE_NO: min(spec.instances, _SUBSCRIBERS),
         QMGR_NO: spec.qmgrs,
     }
-    frame = grid(spark, sizes).where(_direct(spec, topic) & _member(spec, topic, holder))
+    frame = grid(spark, sizes).where(
+        _is_direct(spec, topic) & _is_in_topic_cluster(spec, topic, holder)
+    )
     return shaped(frame, schemas.SUBSCRIPTIONS, columns)
 
 
-def _direct(spec: GenerateSpec, topic: Column) -> Column:
-    """True for every second topic of a cluster."""
+def _is_direct(spec: GenerateSpec, topic: Column) -> Column:
+    """True where a topic has CLROUTE(DIRECT), which every second topic of a cluster has."""
     return whole(topic, spec.clusters) % F.lit(2) == F.lit(1)
 
 
-def _dest(spec: GenerateSpec, subscriber: Column) -> Column:
-    """Name of the queue manager that subscribes."""
-    return qmgr_name(spec, subscriber)
-
-
-def _member(spec: GenerateSpec, topic: Column, qmgr: Column) -> Column:
-    """True where the queue manager is in the topic's cluster."""
+def _is_in_topic_cluster(spec: GenerateSpec, topic: Column, qmgr: Column) -> Column:
     cluster = topic % F.lit(spec.clusters)
     at_home = cluster_of(spec, qmgr, 0) == cluster
     second = (cluster_of(spec, qmgr, 1) == cluster) & in_slot(spec, qmgr, F.lit(1))
     return at_home | second
-
-
-# MERGED topology:
-# Topology tables of a spec, in the contract's columns, as the full repositories see them.
 
 
 GENERATED: Final = "generate"
@@ -302,10 +279,7 @@ _MANY_CHANNELS: Final = 8
 
 
 def topology(spark: SparkSession, spec: GenerateSpec) -> dict[str, DataFrame]:
-    """All topology tables by name, with exactly the schemas' columns and types.
-
-    Grain: that of each table in `schemas`; observer is '*' everywhere.
-    """
+    """Generate all topology tables of a spec, by table name. The observer is always '*'."""
     return {
         schemas.SNAPSHOTS.name: snapshots(spark, spec),
         schemas.QUEUE_MANAGERS.name: queue_managers(spark, spec),
@@ -318,12 +292,9 @@ def topology(spark: SparkSession, spec: GenerateSpec) -> dict[str, DataFrame]:
 
 
 def snapshots(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Snapshots, all valid, one every `snapshot_interval` from `start`.
-
-    Grain: one row per snapshot.
-    """
+    """Generate one valid snapshot every `snapshot_interval` from `start`."""
     start = F.lit(spec.start_micros)
-    offset = number(SNAPSHOT_NO) * F.lit(spec.interval_micros)
+    offset = F.col(SNAPSHOT_NO) * F.lit(spec.interval_micros)
     columns = {
         c.SNAPSHOT_ID: snapshot_name(spec),
         c.VALID_FROM: F.timestamp_micros(start + offset),
@@ -336,19 +307,16 @@ def snapshots(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def queue_managers(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Queue managers; a non-default CLWLMRUC is 1..8.
-
-    Grain: one row per snapshot and queue manager.
-    """
-    qmgr = number(QMGR_NO)
+    """Generate a row per snapshot and queue manager. A non-default CLWLMRUC is 1..8."""
+    qmgr = F.col(QMGR_NO)
     owner = qmgr_name(spec, qmgr)
-    few = (draw_below(random_number(spec, "mruc", qmgr), _MANY_CHANNELS) + 1).cast("int")
-    few_here = hits(random_number(spec, "mruc?", qmgr), spec.non_default)
+    mruc = (draw_below(random_number(spec, "mruc", qmgr), _MANY_CHANNELS) + 1).cast("int")
+    is_non_default = hits(random_number(spec, "mruc?", qmgr), spec.non_default)
     columns = observed(spec) | {
         c.QMGR: owner,
         c.QMID: F.concat(owner, F.lit(spec.start.strftime("_%Y-%m-%d_%H.%M.%S"))),
         c.CLWLUSEQ: F.lit(str(spec.clwluseq)),
-        c.CLWLMRUC: F.when(few_here, few).otherwise(v.DEFAULT_MRUC),
+        c.CLWLMRUC: F.when(is_non_default, mruc).otherwise(v.DEFAULT_MRUC),
         c.DEFCLXQ: F.lit(v.DefaultTransmissionQueue.SCTQ.value),
         c.DEFXMITQ: F.lit(""),
         c.QSGNAME: F.lit(""),
@@ -358,43 +326,43 @@ def queue_managers(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def cluster_channels(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """CLUSRCVRs; two repositories a cluster; weights change from snapshot to snapshot.
+    """Generate the CLUSRCVRs, with two full repositories a cluster and changing weights.
 
     Grain: one row per snapshot, queue manager, cluster it is in, and channel.
     """
-    qmgr, slot = number(QMGR_NO), number(SLOT)
+    qmgr, slot = F.col(QMGR_NO), F.col(SLOT)
     cluster = cluster_of(spec, qmgr, slot)
-    key = (qmgr, slot, number(CHANNEL_NO))
+    key = (qmgr, slot, F.col(CHANNEL_NO))
     repository = (slot == F.lit(0)) & (qmgr < F.lit(_REPOSITORIES * spec.clusters))
     columns = observed(spec) | {
         c.QMGR: qmgr_name(spec, qmgr),
-        c.CHANNEL: channel_name(spec, cluster, qmgr, number(CHANNEL_NO)),
+        c.CHANNEL: channel_name(spec, cluster, qmgr, F.col(CHANNEL_NO)),
         c.CLUSTER: cluster_name(spec, cluster),
-        c.CLWLRANK: _digit(spec, c.CLWLRANK, *key),
-        c.CLWLPRTY: _digit(spec, c.CLWLPRTY, *key),
-        c.CLWLWGHT: _weight(spec),
-        c.NETPRTY: _digit(spec, c.NETPRTY, *key),
+        c.CLWLRANK: _draw_rank(spec, c.CLWLRANK, *key),
+        c.CLWLPRTY: _draw_rank(spec, c.CLWLPRTY, *key),
+        c.CLWLWGHT: _draw_weight(spec),
+        c.NETPRTY: _draw_rank(spec, c.NETPRTY, *key),
         c.SUSPENDED: hits(random_number(spec, c.SUSPENDED, qmgr, slot), spec.suspended),
         c.CONNAME: F.concat(F.lower(qmgr_name(spec, qmgr)), F.lit(".example.com(1414)")),
         c.QMTYPE: F.when(repository, v.QmType.REPOS.value).otherwise(v.QmType.NORMAL.value),
     }
-    return shaped(_channels(spark, spec), schemas.CLUSTER_CHANNELS, columns)
+    return shaped(_receiver_grid(spark, spec), schemas.CLUSTER_CHANNELS, columns)
 
 
 def channel_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Status of cluster channels on both ends; a channel that is INACTIVE has no row.
+    """Generate the status of both ends of each cluster channel, unless it is INACTIVE.
 
-    Grain: one row per snapshot and channel instance that is not INACTIVE.
+    Grain: one row per snapshot and channel instance.
     """
     return _sender_status(spark, spec).unionByName(_receiver_status(spark, spec))
 
 
 def queues(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """The cluster queues' instances, and the aliases' local definitions.
+    """Generate the instances of the cluster queues, and the local aliases for them.
 
     Grain: one row per snapshot, queue and instance; and per snapshot, alias and member.
     """
-    queue, instance = number(OBJECT_NO), number(INSTANCE_NO)
+    queue, instance = F.col(OBJECT_NO), F.col(INSTANCE_NO)
     key = (queue, instance)
     useq = hits(random_number(spec, "useq?", *key), spec.non_default)
     word = F.when(draw_below(random_number(spec, "useq", *key), 2) == 0, v.UseQueue.ANY.value)
@@ -404,8 +372,8 @@ def queues(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         c.CLUSTER: cluster_name(spec, queue % F.lit(spec.clusters)),
         c.QTYPE: F.lit(v.QueueType.QLOCAL.value),
         c.PUT_ENABLED: ~hits(random_number(spec, c.PUT_ENABLED, *key), spec.put_disabled),
-        c.CLWLRANK: _digit(spec, "queue rank", *key),
-        c.CLWLPRTY: _digit(spec, "queue prty", *key),
+        c.CLWLRANK: _draw_rank(spec, "queue rank", *key),
+        c.CLWLPRTY: _draw_rank(spec, "queue prty", *key),
         c.CLWLUSEQ: F.when(useq, F.coalesce(word, F.lit(v.UseQueue.LOCAL.value))).otherwise(
             v.UseQueue.QMGR.value
         ),
@@ -418,12 +386,12 @@ def queues(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         INSTANCE_NO: spec.instances,
     }
     shared = shaped(grid(spark, sizes), schemas.QUEUES, columns)
-    return shared.unionByName(_aliases(spark, spec)) if spec.aliases else shared
+    return shared.unionByName(_generate_aliases(spark, spec)) if spec.aliases else shared
 
 
-def _aliases(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """QALIASes, not shared: one row per snapshot, aliased queue and queue manager."""
-    queue, qmgr = number(OBJECT_NO), number(QMGR_NO)
+def _generate_aliases(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+    """Generate local QALIASes: one row per snapshot, aliased queue and queue manager."""
+    queue, qmgr = F.col(OBJECT_NO), F.col(QMGR_NO)
     columns = observed(spec) | {
         c.QMGR: qmgr_name(spec, qmgr),
         c.QUEUE: alias_name(spec, queue),
@@ -442,30 +410,30 @@ def _aliases(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     return shaped(frame, schemas.QUEUES, columns)
 
 
-def _channels(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Numbers of every CLUSRCVR: one row per snapshot, queue manager, slot and channel."""
+def _receiver_grid(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+    """Enumerate the CLUSRCVRs: one row of numbers per snapshot, queue manager, slot and channel."""
     sizes = {
         SNAPSHOT_NO: spec.snapshots,
         QMGR_NO: spec.qmgrs,
         SLOT: SLOTS,
         CHANNEL_NO: spec.channels,
     }
-    return grid(spark, sizes).where(in_slot(spec, number(QMGR_NO), number(SLOT)))
+    return grid(spark, sizes).where(in_slot(spec, F.col(QMGR_NO), F.col(SLOT)))
 
 
 def _sender_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """CLUSSDRs seen on each queue manager: one row per snapshot, channel and viewer."""
-    viewer, slot = number(QMGR_NO), number(SLOT)
-    cluster = cluster_of(spec, viewer, slot)
-    other = member(spec, cluster, number(MEMBER_NO), number(MEMBER_SLOT))
-    key = (viewer, slot, other, number(CHANNEL_NO))
+    """Generate the status rows of the CLUSSDRs from each queue manager to the other members."""
+    sender, slot = F.col(QMGR_NO), F.col(SLOT)
+    cluster = cluster_of(spec, sender, slot)
+    other = member(spec, cluster, F.col(MEMBER_NO), F.col(MEMBER_SLOT))
+    key = (sender, slot, other, F.col(CHANNEL_NO))
     columns = {
         c.SNAPSHOT_ID: snapshot_name(spec),
-        c.QMGR: qmgr_name(spec, viewer),
-        c.CHANNEL: channel_name(spec, cluster, other, number(CHANNEL_NO)),
+        c.QMGR: qmgr_name(spec, sender),
+        c.CHANNEL: channel_name(spec, cluster, other, F.col(CHANNEL_NO)),
         c.CHLTYPE: F.lit(v.ChannelType.CLUSSDR.value),
         c.REMOTE_QMGR: qmgr_name(spec, other),
-        c.STATUS: _status(spec, *key),
+        c.STATUS: _draw_status(spec, *key),
         c.XMITQ: F.lit(v.SCTQ),
     }
     sizes = {
@@ -478,76 +446,78 @@ def _sender_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     }
     pairs = (
         grid(spark, sizes)
-        .where(in_slot(spec, viewer, slot) & (other < F.lit(spec.qmgrs)))
-        .where(in_slot(spec, other, number(MEMBER_SLOT)) & (other != viewer))
-        .where(_status(spec, *key) != F.lit(v.DEFAULT_STATUS))
+        .where(in_slot(spec, sender, slot) & (other < F.lit(spec.qmgrs)))
+        .where(in_slot(spec, other, F.col(MEMBER_SLOT)) & (other != sender))
+        .where(_draw_status(spec, *key) != F.lit(v.DEFAULT_STATUS))
     )
     return shaped(pairs, schemas.CHANNEL_STATUS, columns)
 
 
 def _receiver_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Own CLUSRCVRs: one row per snapshot and channel, from the next queue manager."""
-    qmgr, slot = number(QMGR_NO), number(SLOT)
+    """Generate a status row per snapshot and CLUSRCVR, with the next member as its partner."""
+    qmgr, slot = F.col(QMGR_NO), F.col(SLOT)
     cluster = cluster_of(spec, qmgr, slot)
-    key = (qmgr, slot, number(CHANNEL_NO))
+    key = (qmgr, slot, F.col(CHANNEL_NO))
     partner = (qmgr + F.lit(spec.clusters)) % F.lit(spec.qmgrs)
     columns = {
         c.SNAPSHOT_ID: snapshot_name(spec),
         c.QMGR: qmgr_name(spec, qmgr),
-        c.CHANNEL: channel_name(spec, cluster, qmgr, number(CHANNEL_NO)),
+        c.CHANNEL: channel_name(spec, cluster, qmgr, F.col(CHANNEL_NO)),
         c.CHLTYPE: F.lit(v.ChannelType.CLUSRCVR.value),
         c.REMOTE_QMGR: qmgr_name(spec, partner),
-        c.STATUS: _status(spec, *key),
+        c.STATUS: _draw_status(spec, *key),
         c.XMITQ: F.lit(""),
     }
-    frame = _channels(spark, spec).where(_status(spec, *key) != F.lit(v.DEFAULT_STATUS))
+    frame = _receiver_grid(spark, spec).where(_draw_status(spec, *key) != F.lit(v.DEFAULT_STATUS))
     return shaped(frame, schemas.CHANNEL_STATUS, columns)
 
 
-def _status(spec: GenerateSpec, *key: Column) -> Column:
-    """Status of a channel instance: the bad share of tiers 2 to 4, the rest half RUNNING.
+def _draw_status(spec: GenerateSpec, *key: Column) -> Column:
+    """Draw a channel's status: a worse one for `bad_status`, otherwise RUNNING or INACTIVE.
 
-    In later snapshots the changed share is drawn again.
+    In later snapshots, the `changed` share is drawn again.
     """
-    snapshot = number(SNAPSHOT_NO)
-    anew = hits(random_number(spec, "status?", snapshot, *key), spec.changed)
-    key = (F.when(anew, snapshot).otherwise(F.lit(0)), *key)
-    words = F.array(*(F.lit(word) for word in _BAD_STATUSES))
+    snapshot = F.col(SNAPSHOT_NO)
+    is_redrawn = hits(random_number(spec, "status?", snapshot, *key), spec.changed)
+    key = (F.when(is_redrawn, snapshot).otherwise(F.lit(0)), *key)
+    statuses = F.array(*(F.lit(word) for word in _BAD_STATUSES))
     which = draw_below(random_number(spec, "bad", *key), len(_BAD_STATUSES)).cast("int")
     running = F.when(hits(random_number(spec, "running", *key), _RUNNING), F.lit("RUNNING"))
     bad = hits(random_number(spec, "bad?", *key), spec.bad_status)
-    return F.when(bad, F.get(words, which)).otherwise(F.coalesce(running, F.lit(v.DEFAULT_STATUS)))
+    return F.when(bad, F.get(statuses, which)).otherwise(
+        F.coalesce(running, F.lit(v.DEFAULT_STATUS))
+    )
 
 
-def _digit(spec: GenerateSpec, what: str, *key: Column) -> Column:
-    """A rank or priority: 0, or 1..9 for the non-default share."""
-    value = (draw_below(random_number(spec, what, *key), v.MAX_RANK) + 1).cast("int")
-    return F.when(hits(random_number(spec, f"{what}?", *key), spec.non_default), value).otherwise(0)
+def _draw_rank(spec: GenerateSpec, purpose: str, *key: Column) -> Column:
+    """Draw a rank or priority: 0, or 1..9 for the non-default share."""
+    value = (draw_below(random_number(spec, purpose, *key), v.MAX_RANK) + 1).cast("int")
+    return F.when(
+        hits(random_number(spec, f"{purpose}?", *key), spec.non_default), value
+    ).otherwise(0)
 
 
-def _weight(spec: GenerateSpec) -> Column:
-    """CLWLWGHT: 50, another for the non-default share, and another again where it changed."""
-    qmgr, slot, snapshot = number(QMGR_NO), number(SLOT), number(SNAPSHOT_NO)
-    key = (qmgr, slot, number(CHANNEL_NO))
+def _draw_weight(spec: GenerateSpec) -> Column:
+    """Draw CLWLWGHT: 50 except for the non-default share, and changed in some later snapshots."""
+    qmgr, slot, snapshot = F.col(QMGR_NO), F.col(SLOT), F.col(SNAPSHOT_NO)
+    key = (qmgr, slot, F.col(CHANNEL_NO))
     others = v.MAX_WEIGHT - 1
     drawn = draw_below(random_number(spec, "weight", *key), others)
     special = hits(random_number(spec, "weight?", *key), spec.non_default)
-    base = F.when(special, _shifted(F.lit(v.DEFAULT_WEIGHT), drawn)).otherwise(v.DEFAULT_WEIGHT)
+    base = F.when(special, _shift_weight(F.lit(v.DEFAULT_WEIGHT), drawn)).otherwise(
+        v.DEFAULT_WEIGHT
+    )
     again = draw_below(random_number(spec, "change", snapshot, *key), others)
     home = cluster_of(spec, qmgr, 0)
     turn = whole(qmgr, spec.clusters) == snapshot % home_members(spec, home)
     changed = hits(random_number(spec, "change?", snapshot, *key), spec.changed) | turn
     later = (snapshot > F.lit(0)) & changed & F.lit(spec.changed > 0)
-    return F.when(later, _shifted(base, again)).otherwise(base).cast("int")
+    return F.when(later, _shift_weight(base, again)).otherwise(base).cast("int")
 
 
-def _shifted(weight: Column, by: Column) -> Column:
-    """Another weight 1..99: `by` (0..97) plus one further on, going round."""
+def _shift_weight(weight: Column, by: Column) -> Column:
+    """Return a different weight in 1..99, by adding `by` + 1 and wrapping. `by` is 0..97."""
     return F.pmod(weight + by, F.lit(v.MAX_WEIGHT)) + F.lit(1)
-
-
-# MERGED traffic:
-# Messages of a spec: sender, put_seq and time follow from a message's number alone.
 
 
 _LANES: Final = 8
@@ -558,28 +528,28 @@ _LONGEST: Final = 10_000
 
 _SENDER: Final = "sender"
 _IS_TOPIC: Final = "is_topic"
-_THING: Final = "thing"
+_OBJECT: Final = "thing"
 _OPEN_DRAW: Final = "open_draw"
 
 
 def messages(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Messages in put order; put_seq runs 1, 2, 3 … on each queue manager.
+    """Generate the messages of a spec in put order; put_seq counts from 1 on each sender.
 
     Grain: one row per message; partitions, and so files, follow one another in time.
     """
     numbered = rows(spark, spec.messages)
-    opened = _opened(_sent(numbered, spec), spec)
-    return shaped(_addressed(opened, spec), schemas.MESSAGES, _columns(spec))
+    opened = _assign_opens(_assign_senders(numbered, spec), spec)
+    return shaped(_assign_objects(opened, spec), schemas.MESSAGES, _message_columns(spec))
 
 
-def _sent(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
-    """Add the sender's number and put_seq: round robin, the hot sender's part spread evenly."""
+def _assign_senders(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
+    """Add each message's sender and put_seq: round robin, with the hot sender spread evenly."""
     message = F.col(ID)
     hot_steps = round(spec.hot_sender * _HOT_STEPS)
     if hot_steps == 0 or spec.sending == 1:
-        return _in_turn(numbered, spec.sending)
+        return _assign_round_robin(numbered, spec.sending)
     if hot_steps == _HOT_STEPS:
-        return _in_turn(numbered, 1)
+        return _assign_round_robin(numbered, 1)
     hot_before = whole(message * F.lit(hot_steps), _HOT_STEPS)
     hot_after = whole((message + F.lit(1)) * F.lit(hot_steps), _HOT_STEPS)
     is_hot = hot_after > hot_before
@@ -590,15 +560,15 @@ def _sent(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
     return numbered.withColumns({_SENDER: sender, c.PUT_SEQ: sequence})
 
 
-def _in_turn(numbered: DataFrame, senders: int) -> DataFrame:
-    """Add sender and put_seq where all senders take equal turns."""
+def _assign_round_robin(numbered: DataFrame, senders: int) -> DataFrame:
+    """Add each message's sender and put_seq, with all senders taking equal turns."""
     message = F.col(ID)
     sequence = whole(message, senders) + F.lit(1)
     return numbered.withColumns({_SENDER: message % F.lit(senders), c.PUT_SEQ: sequence})
 
 
-def _opened(sent: DataFrame, spec: GenerateSpec) -> DataFrame:
-    """Add the open a message belongs to: eight opens at a time take turns."""
+def _assign_opens(sent: DataFrame, spec: GenerateSpec) -> DataFrame:
+    """Add each message's open_id. A sender alternates between eight opens at a time."""
     before = F.col(c.PUT_SEQ) - F.lit(1)
     block = whole(before, min(_LANES * spec.messages_per_open, spec.messages))
     opens = block * F.lit(_LANES) + before % F.lit(_LANES) + F.lit(1)
@@ -606,35 +576,35 @@ def _opened(sent: DataFrame, spec: GenerateSpec) -> DataFrame:
     return sent.withColumn(c.OPEN_ID, opens).withColumn(_OPEN_DRAW, draw)
 
 
-def _addressed(opened: DataFrame, spec: GenerateSpec) -> DataFrame:
-    """Add whether it publishes and the number of the queue or topic, in a cluster of the sender."""
+def _assign_objects(opened: DataFrame, spec: GenerateSpec) -> DataFrame:
+    """Add whether each message is a publication, and its queue or topic in a sender's cluster."""
     sender = F.col(_SENDER)
-    elsewhere = in_slot(spec, sender, F.lit(1)) & (_choice(spec, "slot", 2) == F.lit(1))
+    elsewhere = in_slot(spec, sender, F.lit(1)) & (_draw_per_open(spec, "slot", 2) == F.lit(1))
     slot = F.when(elsewhere, F.lit(1)).otherwise(F.lit(0))
     cluster = cluster_of(spec, sender, slot)
-    is_topic = _open_hits(spec, "publish", spec.publications)
+    is_topic = _in_share_of_opens(spec, "publish", spec.publications)
     count = F.when(is_topic, F.lit(spec.topics)).otherwise(F.lit(spec.queues))
     in_cluster = whole(count - cluster + F.lit(spec.clusters - 1), spec.clusters)
-    thing = cluster + F.lit(spec.clusters) * _choice(spec, "thing", in_cluster)
-    return opened.withColumns({_IS_TOPIC: is_topic, _THING: thing})
+    object_no = cluster + F.lit(spec.clusters) * _draw_per_open(spec, "thing", in_cluster)
+    return opened.withColumns({_IS_TOPIC: is_topic, _OBJECT: object_no})
 
 
-def _columns(spec: GenerateSpec) -> dict[str, Column]:
-    """The messages table's columns, of sender, put_seq, open and thing."""
+def _message_columns(spec: GenerateSpec) -> dict[str, Column]:
+    """Return the expressions for the columns of `messages`, from sender, open and object."""
     body = random_number(spec, "body", F.col(ID))
     micros = F.floor(F.col(ID) * F.lit(spec.put_interval_micros)).cast("long")
     object_type = F.when(F.col(_IS_TOPIC), v.ObjectType.TOPIC.value)
     return {
         c.QMGR: qmgr_name(spec, F.col(_SENDER)),
         c.PUT_SEQ: F.col(c.PUT_SEQ),
-        c.MESSAGE_ID: _identifier(spec, "AMQ ", F.col(ID)),
+        c.MESSAGE_ID: _build_identifier(spec, "AMQ ", F.col(ID)),
         c.PUT_TIME: F.timestamp_micros(F.lit(spec.start_micros) + micros),
         c.OBJECT_TYPE: F.coalesce(object_type, F.lit(v.ObjectType.QUEUE.value)),
         c.OBJECT_NAME: _object_name(spec),
         c.OBJECT_QMGR: _object_qmgr(spec),
-        c.BIND: _bind(spec),
+        c.BIND: _draw_bind(spec),
         c.OPEN_ID: F.col(c.OPEN_ID),
-        c.GROUP_ID: F.when(_is_group(spec), _identifier(spec, "GRP ", F.col(c.OPEN_ID))),
+        c.GROUP_ID: F.when(_is_group(spec), _build_identifier(spec, "GRP ", F.col(c.OPEN_ID))),
         c.LOGICAL_ORDER: _is_group(spec),
         c.VIA: F.lit(v.Via.LOCAL.value),
         c.PERSISTENT: hits(body, _PERSISTENT),
@@ -643,62 +613,58 @@ def _columns(spec: GenerateSpec) -> dict[str, Column]:
 
 
 def _object_name(spec: GenerateSpec) -> Column:
-    """Queue, alias or unknown queue; or a topic string one level below the topic object's."""
-    queue = queue_name(spec, F.col(_THING))
-    by_alias = has_alias(spec, F.col(_THING)) & (_choice(spec, "alias", 2) == F.lit(1))
+    """Return the name that a put opens: a queue, an alias, an unknown queue or a topic string."""
+    queue = queue_name(spec, F.col(_OBJECT))
+    by_alias = has_alias(spec, F.col(_OBJECT)) & (_draw_per_open(spec, "alias", 2) == F.lit(1))
     if spec.aliases:
-        queue = F.when(by_alias, alias_name(spec, F.col(_THING))).otherwise(queue)
+        queue = F.when(by_alias, alias_name(spec, F.col(_OBJECT))).otherwise(queue)
     if spec.unknown:
-        missing = _open_hits(spec, "unknown", spec.unknown)
+        missing = _in_share_of_opens(spec, "unknown", spec.unknown)
         queue = F.when(missing, F.lit("NO.SUCH.QUEUE")).otherwise(queue)
     if not spec.publications:
         return queue
-    level = F.concat(topic_string(spec, F.col(_THING)), F.lit("/price"))
+    level = F.concat(topic_string(spec, F.col(_OBJECT)), F.lit("/price"))
     return F.when(F.col(_IS_TOPIC), level).otherwise(queue)
 
 
 def _object_qmgr(spec: GenerateSpec) -> Column:
-    """Blank; or, for the share that names one, a queue manager that hosts the queue."""
+    """Return a host of the queue for the `named_qmgr` share of the opens, and otherwise blank."""
     if not spec.named_qmgr:
         return F.lit("")
-    host = host_number(spec, F.col(_THING), _choice(spec, "instance", spec.instances))
-    named = _open_hits(spec, "named", spec.named_qmgr) & ~F.col(_IS_TOPIC)
-    return F.when(named, qmgr_name(spec, host)).otherwise("")
+    host = host_number(spec, F.col(_OBJECT), _draw_per_open(spec, "instance", spec.instances))
+    is_addressed = _in_share_of_opens(spec, "named", spec.named_qmgr) & ~F.col(_IS_TOPIC)
+    return F.when(is_addressed, qmgr_name(spec, host)).otherwise("")
 
 
-def _bind(spec: GenerateSpec) -> Column:
-    """Bind option of the open."""
+def _draw_bind(spec: GenerateSpec) -> Column:
+    """Draw an open's bind option: ON_GROUP, ON_OPEN or the spec's `bind`."""
     rest = F.lit(str(spec.bind))
     opened = F.when(_is_group(spec), F.lit(v.Bind.ON_GROUP.value)).when(
-        _open_hits(spec, "bind", spec.on_group + spec.on_open), F.lit(v.Bind.ON_OPEN.value)
+        _in_share_of_opens(spec, "bind", spec.on_group + spec.on_open), F.lit(v.Bind.ON_OPEN.value)
     )
     return F.coalesce(opened, rest)
 
 
 def _is_group(spec: GenerateSpec) -> Column:
-    """True where the open puts a group: the first part of the bind draw."""
-    return _open_hits(spec, "bind", spec.on_group)
+    """True where the open puts a message group, and so binds ON_GROUP."""
+    return _in_share_of_opens(spec, "bind", spec.on_group)
 
 
-def _open_hits(spec: GenerateSpec, what: str, share: float) -> Column:
-    """True for that share of the opens; a literal where nothing has to be drawn."""
+def _in_share_of_opens(spec: GenerateSpec, purpose: str, share: float) -> Column:
+    """True for a random share of the opens. A share of 0 or 1 gives a literal."""
     if share in (0, 1):
         return F.lit(share == 1)
-    return hits(random_number(spec, what, F.col(_OPEN_DRAW)), share)
+    return hits(random_number(spec, purpose, F.col(_OPEN_DRAW)), share)
 
 
-def _choice(spec: GenerateSpec, what: str, limit: Column | int) -> Column:
-    """A number 0..limit-1 drawn for the open."""
-    return draw_below(random_number(spec, what, F.col(_OPEN_DRAW)), limit)
+def _draw_per_open(spec: GenerateSpec, purpose: str, limit: Column | int) -> Column:
+    """Draw a number in 0..limit-1 that is the same for all puts of an open."""
+    return draw_below(random_number(spec, purpose, F.col(_OPEN_DRAW)), limit)
 
 
-def _identifier(spec: GenerateSpec, prefix: str, number: Column) -> Column:
-    """24 bytes like MQ's: prefix, the queue manager's first 12 characters, a counter."""
+def _build_identifier(spec: GenerateSpec, prefix: str, number: Column) -> Column:
+    """Build a 24-byte ID like MQ's: a prefix, 12 characters of the sender's name and a counter."""
     qmgr = F.rpad(qmgr_name(spec, F.col(_SENDER)), _QMGR_PART, " ")
     text = F.concat(F.lit(prefix), qmgr)
     counter = F.unhex(F.lpad(F.hex(number), 16, "0"))
     return F.concat(F.encode(text, "UTF-8"), counter)
-
-
-# MERGED synthetic:
-# Synthetic topologies and traffic of any size, the same for the same spec and seed.

@@ -1,4 +1,4 @@
-"""What to generate: sizes, shares, the clock and the seed, checked once."""
+"""The sizes, shares, clock and seed of a generated topology and its traffic."""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -33,7 +33,7 @@ _COUNTS: Final = (
     "snapshots",
     "messages_per_open",
 )
-_WORDS: Final[dict[str, tuple[str, ...]]] = {
+_ALLOWED_VALUES: Final[dict[str, tuple[str, ...]]] = {
     "bind": tuple(v.Bind),
     "defbind": tuple(v.DefBind),
     "clwluseq": (v.UseQueue.LOCAL, v.UseQueue.ANY),
@@ -112,112 +112,108 @@ class GenerateSpec:
     rate: float | None = None
 
     def __post_init__(self) -> None:
-        """Refuse what cannot be generated.
-
-        Raises:
-            SettingsError: A value is out of range, or two do not fit together.
-        """
+        """Raise `SettingsError` if a value is out of range, or two contradict each other."""
         for name in _COUNTS:
             value = getattr(self, name)
-            _refuse(f"{name} must be 1 or more, not {value}", when=value < 1)
+            _reject(f"{name} must be 1 or more, not {value}", when=value < 1)
         for name in (*_COUNTS, "seed"):
             value = getattr(self, name)
             message = f"{name} must fit in a signed 64-bit integer, and {value} does not"
-            _refuse(message, when=not -(2**63) <= value < 2**63)
+            _reject(message, when=not -(2**63) <= value < 2**63)
         for name in _SHARES:
             value = getattr(self, name)
-            _refuse(f"{name} must be a fraction from 0 to 1, not {value}", when=not 0 <= value <= 1)
-        for name, words in _WORDS.items():
+            _reject(f"{name} must be a fraction from 0 to 1, not {value}", when=not 0 <= value <= 1)
+        for name, allowed in _ALLOWED_VALUES.items():
             value = getattr(self, name)
-            choice = ", ".join(words)
-            _refuse(f"{name} must be one of {choice}, not {value!r}", when=value not in words)
+            choice = ", ".join(allowed)
+            _reject(f"{name} must be one of {choice}, not {value!r}", when=value not in allowed)
         _check_sizes(self)
         _check_traffic(self)
 
     @property
     def sending(self) -> int:
-        """Number of queue managers that put."""
+        """The number of queue managers that put messages."""
         return self.qmgrs if self.senders is None else self.senders
 
     @property
     def start_micros(self) -> int:
-        """Start, in microseconds of the epoch."""
+        """`start` in microseconds since 1970."""
         return (self.start - EPOCH) // _MICROSECOND
 
     @property
     def interval_micros(self) -> int:
-        """Time between two snapshots, in microseconds."""
+        """The time between two snapshots, in microseconds."""
         return self.snapshot_interval // _MICROSECOND
 
     @property
     def put_interval_micros(self) -> float:
-        """Time between two messages, in microseconds."""
+        """The time between two messages, in microseconds."""
         if self.rate is not None:
             return 1_000_000 / self.rate
         return self.snapshots * self.interval_micros / self.messages
 
 
-def _refuse(message: str, *, when: bool) -> None:
-    """Raise the message where the value is wrong."""
+def _reject(message: str, *, when: bool) -> None:
+    """Raise `SettingsError` with the message if `when` is true."""
     if when:
         raise SettingsError(f"invalid options for generate: {message}")
 
 
 def _check_sizes(spec: GenerateSpec) -> None:
-    """Refuse sizes of a topology that do not fit together or exceed MQ's name lengths."""
+    """Reject topology sizes that contradict each other or exceed MQ's name lengths."""
     smallest = spec.qmgrs // spec.clusters
-    _refuse(
+    _reject(
         f"instances is {spec.instances}, but the smallest cluster has {smallest} queue managers: "
         f"reduce instances or clusters, or increase qmgrs to {spec.instances * spec.clusters}",
         when=spec.instances > smallest,
     )
-    _refuse(
+    _reject(
         f"queues is {spec.queues}, but each cluster needs one: specify at least {spec.clusters}",
         when=spec.queues < spec.clusters,
     )
-    _refuse(
+    _reject(
         f"topics is {spec.topics}, but each cluster needs one: specify at least "
         f"{spec.clusters}, or 0 for no topics",
         when=spec.topics != 0 and spec.topics < spec.clusters,
     )
     longest = f"CLUS{spec.clusters}.QM{spec.qmgrs}.{spec.channels}"
-    _refuse(
+    _reject(
         f"the generated channel name {longest} exceeds {v.CHANNEL_NAME_LENGTH} characters: reduce "
         "clusters, qmgrs or channels",
         when=len(longest) > v.CHANNEL_NAME_LENGTH,
     )
-    _refuse(
+    _reject(
         f"snapshot_interval must be greater than 0, not {spec.snapshot_interval}",
         when=spec.snapshot_interval < _MICROSECOND,
     )
 
 
 def _check_traffic(spec: GenerateSpec) -> None:
-    """Refuse traffic that the topology cannot have."""
-    _refuse(
+    """Reject traffic options that are out of range or do not fit the topology."""
+    _reject(
         f"senders must be from 1 to {spec.qmgrs} (the value of qmgrs), not {spec.senders}",
         when=not 1 <= spec.sending <= spec.qmgrs,
     )
-    _refuse(
+    _reject(
         f"on_open and on_group add up to {spec.on_open + spec.on_group}: their sum must be at most "
         "1",
         when=spec.on_open + spec.on_group > 1,
     )
-    _refuse(
+    _reject(
         f"publications is {spec.publications}, but there are no topics: set topics as well, or set "
         "publications to 0",
         when=spec.publications > 0 and spec.topics == 0,
     )
-    _refuse(
+    _reject(
         f"rate must be more than 0 messages per second, not {spec.rate}",
         when=spec.rate is not None and not spec.rate > 0,  # nan as well
     )
-    _refuse(
+    _reject(
         f"start {spec.start.isoformat()} has no time zone: add one, as in 2026-01-01T00:00:00Z",
         when=spec.start.tzinfo is None,
     )
     lasts = max(spec.messages * spec.put_interval_micros, spec.snapshots * spec.interval_micros)
-    _refuse(
+    _reject(
         f"with start {spec.start.isoformat()}, the generated timestamps fall outside the years 1 "
         "to 9999: change start, increase rate, or reduce snapshots",
         when=spec.start_micros < FIRST or lasts > LAST - spec.start_micros,

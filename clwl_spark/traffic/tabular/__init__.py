@@ -1,1 +1,1 @@
-"""Readers for tables of puts: CSV, JSON, Parquet, Excel and Delta, and their cells."""
+"""Parse tables of puts in CSV, JSON, Parquet, Arrow and Excel, and convert their cells."""

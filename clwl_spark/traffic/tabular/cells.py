@@ -1,4 +1,4 @@
-"""The cells of a user's table as columns of `messages`, with the reason where a row is invalid.
+"""Convert the cells of a user's table to columns of `messages`, and explain each invalid row.
 
 Checks run on whole arrays or once per distinct value, so a clean file costs no Python per row.
 """
@@ -12,12 +12,12 @@ from zoneinfo import ZoneInfo
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
-from numpy.typing import NDArray
 
 from clwl_spark.mq import jms
 from clwl_spark.mq.vocabulary import NAME_LENGTH, Bind, ObjectType, Reach, Via
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
+from clwl_spark.traffic.spool import Mask
 from clwl_spark.traffic.tabular import values
 from clwl_spark.traffic.tabular.mapping import (
     OPERATION,
@@ -29,28 +29,27 @@ from clwl_spark.traffic.tabular.mapping import (
 from clwl_spark.traffic.tabular.timestamps import TimestampReader
 from clwl_spark.traffic.tabular.values import as_text, cleaned, converted, matches, unwrapped
 
-Mask = NDArray[np.bool_]
 _SCHEMA: Final = MESSAGES.arrow(MESSAGES.names)
 _NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
 _NOT_FOR_ROUTING: Final = (c.MESSAGE_ID, c.LOGICAL_ORDER, c.PERSISTENT, c.MSG_LENGTH, c.SYNTHETIC)
 """These do not affect where a put goes, so an invalid value does not cost the put."""
-_WORDS: Final = {c.OBJECT_TYPE: ObjectType, c.BIND: Bind, c.VIA: Via, c.SCOPE: Reach}
+_ENUMS: Final = {c.OBJECT_TYPE: ObjectType, c.BIND: Bind, c.VIA: Via, c.SCOPE: Reach}
 _NAME: Final = rf"^[A-Za-z0-9._/%]{{1,{NAME_LENGTH}}}$"
 _NAME_RULE: Final = f"is not a valid MQ name (up to {NAME_LENGTH} letters, digits and ./_%)"
 _TOPIC_LENGTH: Final = 10_240
 _NO_HANDLE: Final = pa.array([0, -1])
 """MQHO_NONE and MQHO_UNUSABLE_HOBJ."""
-_SHOWN_VALUE: Final = 80
+_MAX_QUOTED: Final = 80
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What a file leaves open.
+    """The user's defaults for what a file does not specify.
 
     Attributes:
         observer: the queue manager of rows that name none.
-        zone: of timestamps without one; None = they are rejected.
-        time_format: a strptime format or `epoch`; None = detect the spelling.
+        zone: the zone of timestamps without one; None = they are rejected.
+        time_format: a strptime format or `epoch`; None = detect the format.
     """
 
     observer: str | None = None
@@ -59,11 +58,10 @@ class Reading:
 
 
 class Remark(NamedTuple):
-    """Something to report about rows that are loaded.
+    """A warning about some rows that are loaded.
 
     Attributes:
-        rows: which ones.
-        describe: the message for the row with a given index.
+        describe: returns the message for the row with a given index.
         is_loss: a value was dropped.
     """
 
@@ -91,39 +89,44 @@ class Cells:
     other_calls: Mask | None = None
 
     def reject(self, where: pa.Array, why: str | Callable[[int], str]) -> None:
-        """Reject rows. A row keeps its first reason."""
+        """Reject the rows where the mask is true. A row keeps its first reason."""
         if where.true_count:
-            rows = np.flatnonzero(_mask(where) & self.usable)
+            rows = np.flatnonzero(_to_numpy_mask(where) & self.usable)
             self.usable[rows] = False
             self.reasons |= {at: why if isinstance(why, str) else why(at) for at in rows.tolist()}
 
     def remark(self, key: str, where: pa.Array, why: Callable[[int], str]) -> None:
-        """Add a remark on rows, if there are any."""
+        """Record a warning for the rows where the mask is true, if there are any."""
         if where.true_count:
-            self.remarks[key] = Remark(_mask(where), why, key in _NOT_FOR_ROUTING)
+            self.remarks[key] = Remark(_to_numpy_mask(where), why, key in _NOT_FOR_ROUTING)
 
 
 def timestamp_reader(
-    fields: Mapping[str, str], how: Reading, whole: Callable[[str], Iterable[pa.Array]]
+    fields: Mapping[str, str], options: Reading, all_cells: Callable[[str], Iterable[pa.Array]]
 ) -> TimestampReader:
-    """Create the timestamp reader of a file; `whole` returns all cells of one of its fields."""
+    """Create a file's timestamp reader; `all_cells` returns every cell of one of its fields."""
     time, date = fields.get(c.PUT_TIME, ""), fields.get(PUT_DATE, "")
     is_mqmd = normalized(date).endswith("putdate") and normalized(time).endswith("puttime")
-    zone = ZoneInfo("UTC") if time.upper().endswith(("(UTC)", "(GMT)")) else how.zone
+    zone = ZoneInfo("UTC") if time.upper().endswith(("(UTC)", "(GMT)")) else options.zone
     return TimestampReader(
-        zone, how.time_format, partial(whole, date or time), partial(whole, time), is_mqmd
+        zone,
+        options.time_format,
+        partial(all_cells, date or time),
+        partial(all_cells, time),
+        is_mqmd,
     )
 
 
 def messages_of(
-    rows: pa.Table, fields: Mapping[str, str], how: Reading, clock: TimestampReader | None = None
+    rows: pa.Table,
+    fields: Mapping[str, str],
+    options: Reading,
+    clock: TimestampReader | None = None,
 ) -> Cells:
-    """Convert rows to messages, one for each row.
+    """Convert each row of a user's table to a message, and mark the invalid ones.
 
     Args:
-        rows: a table, or a slice of one.
         fields: column -> field.
-        how: what the file leaves open.
         clock: the reader of the whole file's timestamps, if `rows` is a slice.
 
     Raises:
@@ -135,20 +138,20 @@ def messages_of(
     is_put1 = _keep_puts(given[OPERATION], cells) if OPERATION in given else False
     for name in MESSAGES.names:
         if name in given and name not in (*_NAMES, c.PUT_TIME):
-            columns[name] = _checked(name, given[name], cells)
+            columns[name] = _convert_and_check(name, given[name], cells)
     if c.OPEN_ID in given:
         is_handle = any(x in fields[c.OPEN_ID].lower() for x in ("hobj", "handle"))
         has_none = pc.or_(is_put1, pc.and_(is_handle, pc.is_in(columns[c.OPEN_ID], _NO_HANDLE)))
         columns[c.OPEN_ID] = pc.if_else(has_none, None, columns[c.OPEN_ID])
     if c.PUT_TIME in given:
-        clock = clock or timestamp_reader(fields, how, lambda x: rows[x].chunks)
-        columns[c.PUT_TIME] = _put_times(given[c.PUT_TIME], given.get(PUT_DATE), clock, cells)
+        clock = clock or timestamp_reader(fields, options, lambda x: rows[x].chunks)
+        columns[c.PUT_TIME] = _parse_put_times(given[c.PUT_TIME], given.get(PUT_DATE), clock, cells)
     texts = {x: as_text(given.get(x, columns[c.QMGR])) for x in (*_NAMES, TOPIC_STRING)}
     if is_topic_field(fields.get(c.OBJECT_NAME, "")):
         texts[c.OBJECT_NAME], texts[TOPIC_STRING] = texts[TOPIC_STRING], texts[c.OBJECT_NAME]
-    columns |= _destinations(texts, columns[c.OBJECT_TYPE], cells)
-    qmgrs = _cleaned_names(texts[c.QMGR])
-    columns[c.QMGR] = qmgrs.fill_null(how.observer) if how.observer else qmgrs
+    columns |= _parse_destinations(texts, columns[c.OBJECT_TYPE], cells)
+    qmgrs = _clean_names(texts[c.QMGR])
+    columns[c.QMGR] = qmgrs.fill_null(options.observer) if options.observer else qmgrs
     _check_names(c.QMGR, columns[c.QMGR], cells)
     for name in (c.QMGR, c.PUT_TIME, c.OBJECT_NAME):
         cells.reject(columns[name].is_null(), f"{name} is empty")
@@ -157,17 +160,17 @@ def messages_of(
 
 
 def _keep_puts(operations: pa.Array, cells: Cells) -> pa.Array:
-    """Leave out the rows of other calls. Return which rows are MQPUT1, which has no handle."""
+    """Mark the rows of other MQI calls as unusable, and return a mask of the MQPUT1 rows."""
     texts = as_text(operations).fill_null("")
     names = converted(texts, values.call_of, pa.string())[0]
     cells.reject(
         names.is_null(),
         lambda at: (
-            f"operation {_shown(texts, at)} is not an MQI call. If every row is a put, use "
+            f"operation {_quote(texts, at)} is not an MQI call. If every row is a put, use "
             "--map operation="
         ),
     )
-    cells.other_calls = cells.usable & ~_mask(pc.is_in(names, pa.array(values.PUTS)))
+    cells.other_calls = cells.usable & ~_to_numpy_mask(pc.is_in(names, pa.array(values.PUTS)))
     cells.usable &= ~cells.other_calls
     return pc.equal(names, values.PUT1).fill_null(False)
 
@@ -188,14 +191,15 @@ def column_of(name: str, given: pa.Array) -> tuple[pa.Array, pa.Array]:
         return converted(as_text(given), partial(values.whole_number, kind.bit_width), kind)
 
 
-def _checked(name: str, given: pa.Array, cells: Cells) -> pa.Array:
+def _convert_and_check(name: str, given: pa.Array, cells: Cells) -> pa.Array:
+    """Convert a column. An invalid cell rejects its row if routing needs it, or else warns."""
     column, is_invalid = column_of(name, given)
     if not is_invalid.true_count:
         return column
     texts = as_text(given)
 
     def why(at: int) -> str:
-        return f"{name} {_shown(texts, at)} {_rule(name, texts[at].as_py())}"
+        return f"{name} {_quote(texts, at)} {_explain_invalid_value(name, texts[at].as_py())}"
 
     if name in _NOT_FOR_ROUTING:
         cells.remark(
@@ -211,10 +215,11 @@ def _checked(name: str, given: pa.Array, cells: Cells) -> pa.Array:
     return column
 
 
-def _rule(name: str, text: str) -> str:
+def _explain_invalid_value(name: str, text: str) -> str:
+    """Return what is wrong with a column's value, such as "is neither true nor false"."""
     kind = _SCHEMA.field(name).type
-    if name in _WORDS:
-        return f"is not one of {', '.join(sorted(_WORDS[name]))}"
+    if name in _ENUMS:
+        return f"is not one of {', '.join(sorted(_ENUMS[name]))}"
     if pa.types.is_binary(kind):
         return "is not a hexadecimal identifier"
     if pa.types.is_boolean(kind):
@@ -224,9 +229,10 @@ def _rule(name: str, text: str) -> str:
     return "is not a whole number in range"
 
 
-def _put_times(
+def _parse_put_times(
     times: pa.Array, dates: pa.Array | None, clock: TimestampReader, cells: Cells
 ) -> pa.Array:
+    """Return put_time in UTC, and reject the rows whose time is invalid or has no zone."""
     column = clock.read(times, dates)
     if clock.zone and clock.zone.key != "UTC" and clock.is_gmt:
         why = "MQMD's PutDate and PutTime are GMT, so --time-zone does not apply to them"
@@ -242,31 +248,31 @@ def _put_times(
         texts = pc.binary_join_element_wise(as_text(dates).fill_null(""), texts, " ")
     cells.reject(
         pc.and_(column.is_null(), in_utc.is_valid()),
-        lambda at: f"put_time {_shown(texts, at)} has no time zone: use --time-zone",
+        lambda at: f"put_time {_quote(texts, at)} has no time zone: use --time-zone",
     )
     cells.reject(
         pc.and_(column.is_null(), texts.is_valid()),
         lambda at: (
-            f"put_time {_shown(texts, at)} is not a recognized timestamp: write it like "
+            f"put_time {_quote(texts, at)} is not a recognized timestamp: write it like "
             "2026-09-14T08:00:00Z, or use --time-format"
         ),
     )
     return column
 
 
-def _destinations(
+def _parse_destinations(
     texts: Mapping[str, pa.Array], types: pa.Array, cells: Cells
 ) -> dict[str, pa.Array]:
     """Return object_type, object_name and object_qmgr from names, topic strings and JMS URIs."""
-    written, qmgrs = texts[c.OBJECT_NAME], _object_qmgrs(texts[c.OBJECT_QMGR], cells)
-    names = _cleaned_names(written)
-    topics = _cleaned_names(texts[TOPIC_STRING], is_topic=True)
+    written, qmgrs = texts[c.OBJECT_NAME], _clean_object_qmgrs(texts[c.OBJECT_QMGR], cells)
+    names = _clean_names(written)
+    topics = _clean_names(texts[TOPIC_STRING], is_topic=True)
     if topics.null_count < len(topics):
         cells.remark(
             TOPIC_STRING,
             pc.and_(names.is_valid(), topics.is_valid()),
             lambda at: (
-                f"topic {_shown(topics, at)} is ignored because the row also has an object name. "
+                f"topic {_quote(topics, at)} is ignored because the row also has an object name. "
                 "If the row is a publication, leave its object name empty"
             ),
         )
@@ -275,9 +281,9 @@ def _destinations(
         written, names = pc.if_else(is_implied, topics, written), pc.coalesce(names, topics)
     is_topic = pc.equal(types, ObjectType.TOPIC.value).fill_null(False)
     if is_topic.true_count:
-        names = pc.if_else(is_topic, _cleaned_names(written, is_topic=True), names)
+        names = pc.if_else(is_topic, _clean_names(written, is_topic=True), names)
     if pc.match_substring(names.unique(), "://").true_count:
-        types, names, qmgrs = _without_uris(types, names, qmgrs, cells)
+        types, names, qmgrs = _split_jms_uris(types, names, qmgrs, cells)
         is_topic = pc.equal(types, ObjectType.TOPIC.value).fill_null(False)
     if is_topic.true_count:
         is_too_long = pc.greater(pc.utf8_length(names), _TOPIC_LENGTH).fill_null(False)
@@ -289,18 +295,19 @@ def _destinations(
     return {c.OBJECT_TYPE: types, c.OBJECT_NAME: names, c.OBJECT_QMGR: qmgrs}
 
 
-def _object_qmgrs(texts: pa.Array, cells: Cells) -> pa.Array:
-    names = _cleaned_names(texts)
-    words = [x for x in names.unique().to_pylist() if x and x.lower() in values.NULL_WORDS]
-    if not words:
+def _clean_object_qmgrs(texts: pa.Array, cells: Cells) -> pa.Array:
+    """Clean the object queue manager names. Placeholders such as NULL become null, and warn."""
+    names = _clean_names(texts)
+    placeholders = [x for x in names.unique().to_pylist() if x and x.lower() in values.NULL_WORDS]
+    if not placeholders:
         return names
     # These are valid MQ names too, so the user is told.
-    is_null = pc.is_in(names, pa.array(words))
+    is_null = pc.is_in(names, pa.array(placeholders))
     cells.remark(
         c.OBJECT_QMGR,
         is_null,
         lambda at: (
-            f"the object queue manager name (object_qmgr) {_shown(names, at)} is read as empty, "
+            f"the object queue manager name (object_qmgr) {_quote(names, at)} is read as empty, "
             "because it looks like a placeholder for a missing value. The put is loaded "
             "without a target queue manager"
         ),
@@ -308,7 +315,7 @@ def _object_qmgrs(texts: pa.Array, cells: Cells) -> pa.Array:
     return pc.if_else(is_null, None, names)
 
 
-def _without_uris(
+def _split_jms_uris(
     types: pa.Array, names: pa.Array, qmgrs: pa.Array, cells: Cells
 ) -> tuple[pa.Array, pa.Array, pa.Array]:
     """Split queue://QMGR/QUEUE and topic://STRING into type, name and queue manager."""
@@ -318,31 +325,35 @@ def _without_uris(
     kind = pc.if_else(topic.is_valid(), ObjectType.TOPIC.value, kind)
     differs = pc.or_kleene(pc.not_equal(kind, types), pc.not_equal(qmgr, qmgrs)).fill_null(False)
     cells.reject(
-        differs, lambda at: f"{_shown(names, at)} contradicts the row's object_type or object_qmgr"
+        differs,
+        lambda at: f"{_quote(names, at)} contradicts the row's object_type or object_qmgr",
     )
     types = pc.if_else(topic.is_valid(), kind, types)
     return types, pc.coalesce(queue, topic, names), pc.coalesce(qmgrs, qmgr)
 
 
-def _cleaned_names(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
+def _clean_names(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
+    """Strip padding and quotes from names, once per distinct value."""
     distinct = texts.unique()
     clean = cleaned(distinct, is_topic=is_topic)
     return texts if clean is distinct else clean.take(pc.index_in(texts, distinct))
 
 
 def _check_names(column: str, names: pa.Array, cells: Cells) -> None:
+    """Reject the rows whose name in this column is not a valid MQ name."""
     distinct = names.unique().drop_null()
     invalid = distinct.filter(pc.invert(matches(distinct, _NAME)))
     if len(invalid):
         cells.reject(
-            pc.is_in(names, invalid), lambda at: f"{column} {_shown(names, at)} {_NAME_RULE}"
+            pc.is_in(names, invalid), lambda at: f"{column} {_quote(names, at)} {_NAME_RULE}"
         )
 
 
-def _shown(texts: pa.Array, at: int) -> str:
-    return repr(texts[at].as_py()[:_SHOWN_VALUE])
+def _quote(texts: pa.Array, at: int) -> str:
+    """Return the start of one cell in quotes, for a message."""
+    return repr(texts[at].as_py()[:_MAX_QUOTED])
 
 
-def _mask(flags: pa.Array) -> Mask:
+def _to_numpy_mask(flags: pa.Array) -> Mask:
     mask: Mask = flags.to_numpy(zero_copy_only=False)
     return mask

@@ -1,4 +1,4 @@
-"""The plain files in what the user names: members of archives and sheets of workbooks.
+"""Unpack the members of archives and the sheets of workbooks.
 
 They are written to a temporary folder and then loaded like any other file. So a file is recognized
 as already loaded whether or not it was compressed.
@@ -18,8 +18,8 @@ from typing import IO, Final, NamedTuple
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.text import limits
 from clwl_spark.text.archives import HEAD_BYTES, ArchiveError, container_of, members
-from clwl_spark.traffic.model import LoadReject
 from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, header_of
+from clwl_spark.traffic.tabular.file_table import LoadReject
 from clwl_spark.traffic.tabular.mapping import NEEDED, needed_among
 
 _OLE: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
@@ -62,7 +62,7 @@ class Unpacking:
                 return [PlainFile(name, path)]
             file.seek(0)
             try:
-                files = [*self._members(file, name)]
+                files = [*self._extract_members(file, name)]
             except ArchiveError as error:
                 self.rejects.append(LoadReject(name, 0, "", str(error)))
                 return []
@@ -72,7 +72,8 @@ class Unpacking:
             )
         return files
 
-    def _members(self, file: IO[bytes], name: str) -> Iterator[PlainFile]:
+    def _extract_members(self, file: IO[bytes], name: str) -> Iterator[PlainFile]:
+        """Copy each member of an archive to a temporary file, and each sheet of a workbook."""
         for member in members(file, name):
             if "/_delta_log/" in member.name.removeprefix(name):
                 raise ArchiveError(
@@ -87,12 +88,12 @@ class Unpacking:
                 shutil.copyfileobj(member.stream, copy)
             # `members` opens every zip file except an Office document.
             if head.startswith(_OLE) or container_of(head):
-                yield from self._sheets(member.name, Path(copy.name))
+                yield from self._extract_sheets(member.name, Path(copy.name))
             else:
                 yield PlainFile(member.name, Path(copy.name))
 
-    def _sheets(self, name: str, workbook: Path) -> list[PlainFile]:
-        """Return the sheets with a table of puts, or else all that are not empty."""
+    def _extract_sheets(self, name: str, workbook: Path) -> list[PlainFile]:
+        """Convert a workbook to CSV files. Return those with puts, or else all non-empty ones."""
         folder = Path(tempfile.mkdtemp(dir=self.folder))
         reader = subprocess.run(  # noqa: S603  (our own program and temporary files)
             [sys.executable, "-P", "-m", _READER, workbook, folder],
@@ -121,6 +122,7 @@ class Unpacking:
         return tables
 
     def _has_puts(self, sheet: Path) -> bool:
+        """Return whether a sheet's header has a time column and a queue or topic column."""
         with sheet.open("rb") as file:
             names = header_of(file.read(HEADER_BYTES), self.given).cells
         return needed_among(map(str.strip, names), self.given) == len(NEEDED)

@@ -1,4 +1,8 @@
-"""Read CSV as a table of text cells."""
+"""Read CSV with any of the usual separators as a table of text cells.
+
+Arrow reads each block in which every line is one row. Other blocks are read record by record,
+because Arrow does not report line numbers and lets an unclosed quote swallow the rows after it.
+"""
 
 import re
 from collections import Counter
@@ -17,10 +21,6 @@ from clwl_spark.traffic.spool import TableSpool, end_of_line
 from clwl_spark.traffic.tabular.file_table import LINES, FileTable, UnreadableFileError
 from clwl_spark.traffic.tabular.mapping import NEEDED, needed_among
 
-# MERGED header:
-# The header of a CSV file, which may be below a title, and the cells of a single record.
-
-
 HEADER_BYTES: Final = 1 << 20
 """The header is within this many bytes of the start."""
 MOST_CELLS: Final = 16_384
@@ -31,7 +31,7 @@ NO_CELLS: Final = re.compile(r'[\s,;|]*+|"?sep=."?\s*|```\w*\s*', re.IGNORECASE)
 # An atomic group, because Python before 3.11.5 mismatches a possessive quantifier on a group.
 QUOTED: Final = r' *+"((?>(?:[^"]++|"")*))" *+'
 _SEPARATORS: Final = ",;\t|"
-_LOOKED_AT: Final = 30
+_HEADER_LINES: Final = 30
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,7 @@ class Header:
 
     @property
     def separator(self) -> str:
-        """The one that the line has most of."""
+        """The separator that occurs most often in the line."""
         return max(_SEPARATORS, key=self.text.count)
 
     @property
@@ -77,42 +77,33 @@ def cells_of(record: str, separator: str) -> tuple[list[str], bool]:
 
 @cache
 def _cell_pattern(separator: str) -> re.Pattern[str]:
+    """Compile a pattern that matches one quoted or plain cell and its separator."""
     mark = re.escape(separator)
     return re.compile(f"{QUOTED}{mark}|([^{mark}]*+){mark}")
 
 
 def lines_with_cells(text: bytes, start: int = 0) -> Iterator[Header]:
-    """Yield the first lines from an offset on that have values."""
+    """Yield the first few lines after an offset that have values, as candidates for the header."""
     matches = enumerate(LINE.finditer(text, start), 1)
     every = (Header(x[1].decode(errors="replace"), at, x.end()) for at, x in matches)
-    return islice((x for x in every if not NO_CELLS.fullmatch(x.text)), _LOOKED_AT)
+    return islice((x for x in every if not NO_CELLS.fullmatch(x.text)), _HEADER_LINES)
 
 
 def header_of(text: bytes, given: Mapping[str, str] | None = None) -> Header:
-    """Find the header of CSV in UTF-8: its first line with values, unless that is a title.
+    """Find the header in the start of a CSV file: its first line with values, unless a title.
 
     It is a title if a later line names the fields that a put needs and has more values than each
-    line above. So a row is not mistaken for the header of fields with unknown names.
-
-    Args:
-        text: the start of the file.
-        given: the user's mapping, column -> field.
+    line above. So a row is not mistaken for the header of fields with unknown names. `given` is
+    the user's mapping, column -> field.
     """
     lines = [*lines_with_cells(text)]
-    most = 0
+    widest = 0
     for line in lines:
         filled = [x.strip() for x in line.cells if x.strip()]
-        if len(filled) > most and needed_among(filled, given or {}) == len(NEEDED):
+        if len(filled) > widest and needed_among(filled, given or {}) == len(NEEDED):
             return line
-        most = max(most, len(filled))
+        widest = max(widest, len(filled))
     return lines[0] if lines else Header("")
-
-
-# MERGED csv_tables:
-# CSV with any of the usual separators, as a table of text cells.
-#
-# Arrow reads each block in which every line is one row. Other blocks are read record by record,
-# because Arrow does not report line numbers and lets an unclosed quote swallow the rows after it.
 
 
 BLOCK_BYTES: Final = 4 << 20
@@ -125,16 +116,10 @@ _UNCLOSED: Final = "a quote is opened but not closed"
 def csv_table(
     text: Bytes, given: Mapping[str, str], header: Header | None = None, first_line: int = 1
 ) -> FileTable:
-    """Read CSV in UTF-8.
+    """Read UTF-8 CSV as a table of text cells; raise `UnreadableFileError` if it is not one.
 
-    Args:
-        text: the file, or the part that it grew by.
-        given: the user's mapping, which helps to find the header.
-        header: of a file that grew.
-        first_line: the number of the first line of such a part.
-
-    Raises:
-        UnreadableFileError: it is not a table.
+    `given` is the user's mapping, which helps to find the header. For the part that a file grew
+    by, pass the file's `header` and the part's `first_line`.
     """
     head = text[:HEADER_BYTES]
     table, start = FileTable(pa.table({})), 0
@@ -146,14 +131,14 @@ def csv_table(
         if (title := next(lines_with_cells(head))).line < header.line:
             why = f"this line was skipped as a title; the header is in line {header.line}"
             table.warnings.append((title.line, why))
-    names = _names(header, [x.text for x in lines_with_cells(head, start)])
+    names = _field_names(header, [x.text for x in lines_with_cells(head, start)])
     table.first_line = first_line
     table.rows = _CsvReader(text, header.separator, names, table).rows(start)
     return table
 
 
-def _names(header: Header, sample: list[str]) -> list[str]:
-    """Return a distinct name for each cell of a row."""
+def _field_names(header: Header, sample: list[str]) -> list[str]:
+    """Return a distinct name for each cell of a row, from the header and some sample rows."""
     names = [x.strip().replace("\0", "") for x in header.cells]
     if not 1 < len(names) <= MOST_CELLS or header.end == HEADER_BYTES:
         raise UnreadableFileError(
@@ -177,6 +162,8 @@ def _names(header: Header, sample: list[str]) -> list[str]:
 
 
 class _CsvReader:
+    """Reads the rows below a CSV header, and adds rejects and warnings to `table`."""
+
     def __init__(self, text: Bytes, separator: str, names: list[str], table: FileTable) -> None:
         self._text, self._separator, self._names, self._table = text, separator, names, table
         self._line = table.first_line
@@ -188,12 +175,13 @@ class _CsvReader:
         self._record = re.compile(whole.encode())
 
     def rows(self, start: int) -> pa.Table:
+        """Read all rows from the byte offset `start`, a block at a time."""
         spool = TableSpool(self._schema)
         while start < len(self._text):
             stop = end_of_line(self._text, start + BLOCK_BYTES)
-            rows = self._by_arrow(self._text[start:stop])
+            rows = self._read_with_arrow(self._text[start:stop])
             if rows is None:
-                rows, stop = self._by_record(start, stop)
+                rows, stop = self._read_by_record(start, stop)
             spool.write(rows)
             start = stop
         if self._unclosed:
@@ -204,7 +192,7 @@ class _CsvReader:
             self._table.warnings.append((self._unclosed[0], why))
         return spool.table()
 
-    def _by_arrow(self, block: bytes) -> pa.Table | None:
+    def _read_with_arrow(self, block: bytes) -> pa.Table | None:
         """Read a block in which each line is a valid row; None = it is not such a block."""
         if block.isspace():
             self._line += _line_count(block)
@@ -233,14 +221,14 @@ class _CsvReader:
         self._line += rows.num_rows
         return rows.append_column(LINES, pa.array(np.arange(-rows.num_rows, 0) + self._line))
 
-    def _by_record(self, at: int, stop: int) -> tuple[pa.Table, int]:
+    def _read_by_record(self, at: int, stop: int) -> tuple[pa.Table, int]:
         """Read the records that begin in a block. Return them, and where the last one ends."""
         rows: list[list[str]] = []
         lines: list[int] = []
         while at < stop and (match := LINE.match(self._text, at)):
             record = match[1].decode(errors="replace")
             cells, is_open = cells_of(record, self._separator)
-            if is_open and (longer := self._several_lines(at)):
+            if is_open and (longer := self._match_multiline_record(at)):
                 match, record = longer, longer[1].decode(errors="replace")
                 cells, is_open = cells_of(record, self._separator)
             # A quote that is open at the very end may belong to a value that is still written.
@@ -250,25 +238,27 @@ class _CsvReader:
                 self._unclosed += [self._line] * is_open
             elif not NO_CELLS.fullmatch(record):
                 why = f"the row has {len(cells)} fields, but the header has {len(self._names)}"
-                self._table.refuse(self._line, record, _UNCLOSED if is_open else why)
+                self._table.reject(self._line, record, _UNCLOSED if is_open else why)
             self._line += _line_count(match[0])
             at = match.end()
         columns = [[x[column] or None for x in rows] for column in range(len(self._names))]
         return pa.table([*columns, lines], schema=self._schema), at
 
-    def _several_lines(self, at: int) -> re.Match[bytes] | None:
+    def _match_multiline_record(self, at: int) -> re.Match[bytes] | None:
         """Match a record with line breaks in quoted cells, unless its lines are rows themselves."""
         match = self._record.match(self._text, at, at + _LONGEST_RECORD)
         first, *others = match[1].splitlines() if match else [b""]
         return None if self._is_row(first) and any(map(self._is_row, others)) else match
 
     def _is_row(self, line: bytes) -> bool:
+        """Return whether a line has the header's number of cells and something like a time."""
         text = line.decode(errors="replace")
         is_full = len(cells_of(text, self._separator)[0]) == len(self._names)
         return is_full and bool(_TIME_LIKE.search(text))
 
 
 def _line_count(text: bytes) -> int:
+    """Count the lines, with any line ending, including an unterminated last one."""
     ends = text.count(b"\n")
     if b"\r" in text:
         ends += text.count(b"\r") - text.count(b"\r\n")

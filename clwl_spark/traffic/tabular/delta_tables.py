@@ -1,4 +1,12 @@
-"""Load puts from a Delta table, in a folder or a catalog."""
+"""Load puts from a Delta table, in a folder or a catalog.
+
+A table grows by versions as a text file grows by bytes: the rows appended since the loaded version
+are new. Files that were only rewritten, as by OPTIMIZE, hold no new rows.
+
+A large catalog table is converted on Spark's executors, with the code that converts files. The
+driver maps the fields from a sample. The sample also has each spelling of a date or time that the
+table uses, so that all executors read timestamps in the same way.
+"""
 
 import hashlib
 import json
@@ -30,31 +38,24 @@ from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.loading import LINE
 from clwl_spark.text import limits
 from clwl_spark.traffic.ledger import LoadedContents, NewPart
-from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile, LoadReject, LoadWarning
+from clwl_spark.traffic.model import QUOTED_VALUE, CountedFrame, FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.spool import spooled
-from clwl_spark.traffic.tabular.file_table import LINES, FileTable, UnreadableFileError
+from clwl_spark.traffic.tabular.file_table import LINES, FileTable, LoadReject, UnreadableFileError
 from clwl_spark.traffic.tabular.json_tables import is_of_spans
 from clwl_spark.traffic.tabular.mapping import COUNT, PUT_DATE
 from clwl_spark.traffic.tabular.put_tables import mapping_of, take_table
 from clwl_spark.traffic.tabular.timestamps import NUMERIC_DATE
 
-# MERGED delta_tables:
-# A Delta table of puts, which grows by versions as a file of lines grows by bytes.
-#
-# Rows that were appended since the version that was loaded are new. Files that were only written
-# anew, as by OPTIMIZE, hold no new rows.
-
-
 _LOG: Final = "_delta_log"
 
 
 def apart(files: Iterable[Path]) -> tuple[list[Path], list[Path]]:
-    """The files that belong to no Delta table, and the folders of tables that the others are of."""
+    """Return the files that are in no Delta table, and the folders of the tables with the rest."""
     plain: list[Path] = []
     tables: dict[Path, None] = {}
-    seen: dict[Path, Path | None] = {}
+    cache: dict[Path, Path | None] = {}
     for file in files:
-        root = _table_above(file.parent, seen)
+        root = _enclosing_table(file.parent, cache)
         if root is None:
             plain.append(file)
         else:
@@ -62,79 +63,74 @@ def apart(files: Iterable[Path]) -> tuple[list[Path], list[Path]]:
     return plain, [*tables]
 
 
-def _table_above(folder: Path, seen: dict[Path, Path | None]) -> Path | None:
-    """The outermost folder of a table that a folder is in, or is; None = there is none."""
-    if folder not in seen:
-        above = None if folder == folder.parent else _table_above(folder.parent, seen)
-        seen[folder] = above or (folder if (folder / _LOG).is_dir() else None)
-    return seen[folder]
+def _enclosing_table(folder: Path, cache: dict[Path, Path | None]) -> Path | None:
+    """Return the outermost Delta table that a folder is or is inside; None if there is none."""
+    if folder not in cache:
+        above = None if folder == folder.parent else _enclosing_table(folder.parent, cache)
+        cache[folder] = above or (folder if (folder / _LOG).is_dir() else None)
+    return cache[folder]
 
 
-def table_of(folder: Path, known: LoadedContents, options: FileOptions) -> LoadFile | None:
-    """What is new in a Delta table; None = nothing.
-
-    Args:
-        folder: where it is.
-        known: what the lake has.
-        options: how it is read.
-    """
+def table_of(folder: Path, loaded: LoadedContents, options: FileOptions) -> LoadFile | None:
+    """Read the puts appended to a Delta table since its last load; None if it is unchanged."""
     name = str(folder)
     try:
         table = DeltaTable(folder.absolute())  # a colon would make it a URI
         size = table.version() + 1
-        file = LoadFile(name, known.new_part(_hashes(table), options.bounds.name), size)
+        file = LoadFile(name, loaded.new_part(_table_hashes(table), options.bounds.name), size)
         if (start := file.part.start) == size:
             return None
-        take_table(file, FileTable(_rows(table, folder, range(start, file.size))), options)
+        take_table(file, FileTable(_read_versions(table, folder, range(start, file.size))), options)
     except (DeltaError, UnreadableFileError, OSError, ValueError) as error:
         file = LoadFile(name, NewPart(0, name), 0)
         file.rejects.append(LoadReject(name, 0, "", f"cannot read the Delta table: {error}"))
-    file.leave_written()
+    file.drop_written_tables()
     return file
 
 
 def version_hashes(folder: Path) -> dict[int, str]:
-    """Return what a table is known by in `loads`, by its number of versions; none if unreadable."""
+    """Return a Delta table's hash in `loads` for each number of versions; empty if unreadable."""
     try:
-        return _hashes(DeltaTable(folder.absolute()))
+        return _table_hashes(DeltaTable(folder.absolute()))
     except (DeltaError, OSError):
         return {}
 
 
-def _hashes(table: DeltaTable) -> dict[int, str]:
+def _table_hashes(table: DeltaTable) -> dict[int, str]:
+    """Return an open Delta table's hash in `loads` for each number of versions."""
     return hashes_of(str(table.metadata().id), table.version() + 1)
 
 
 def hashes_of(table_id: str, versions: int) -> dict[int, str]:
-    """Return what a table is known by in `loads`, for each number of versions up to this one."""
+    """Return the hash that identifies a table in `loads`, for each size from 1 to `versions`."""
     sizes = range(1, versions + 1)
     return {x: hashlib.sha256(f"delta {table_id} {x}".encode()).hexdigest() for x in sizes}
 
 
-def _rows(table: DeltaTable, folder: Path, versions: range) -> pa.Table:
-    """The rows of a table; where versions before these are loaded, those appended since."""
+def _read_versions(table: DeltaTable, folder: Path, versions: range) -> pa.Table:
+    """Read the rows that a range of versions appended, or all rows if it starts at 0."""
     schema = pa.schema(table.schema().to_arrow())
-    files = _files(table, folder, versions)
+    files = _data_files(table, folder, versions)
     batches = (y for x in files for y in x.to_batches(schema, batch_readahead=1))
     return spooled(schema, map(pa.table, batches))
 
 
-def _files(table: DeltaTable, folder: Path, versions: range) -> Iterator[Fragment]:
-    """The files that have these rows; they know the values of their partitions."""
+def _data_files(table: DeltaTable, folder: Path, versions: range) -> Iterator[Fragment]:
+    """Yield the data files that the versions added, as fragments with their partition values."""
     if versions.start == 0:
         yield from rows_of(table).get_fragments()
         return
     for version in versions:
-        if added := set(_appended(folder, version)):
+        if added := set(_appended_files(folder, version)):
             table.load_as_version(version)
-            yield from (x for x in rows_of(table).get_fragments() if _is_one(x.path, added))
+            yield from (x for x in rows_of(table).get_fragments() if _ends_with_any(x.path, added))
 
 
-def _appended(folder: Path, version: int) -> Iterator[str]:
-    """The files that a version adds rows by.
+def _appended_files(folder: Path, version: int) -> Iterator[str]:
+    """Yield the paths of the data files that one version appends.
 
     Raises:
-        UnreadableFileError: it takes rows away, or is not known any more.
+        UnreadableFileError: the version changes or deletes rows, or is no longer in the log.
     """
     log = folder / _LOG / f"{version:020}.json"
     if not log.exists():
@@ -152,19 +148,13 @@ def _appended(folder: Path, version: int) -> Iterator[str]:
             yield unquote(action["add"]["path"])
 
 
-def _is_one(path: str, names: set[str]) -> bool:
+def _ends_with_any(path: str, names: set[str]) -> bool:
+    """Return whether a path is, or ends with, one of the relative paths in `names`."""
     return path in names or any(path.endswith(f"/{x}") for x in names)
 
 
-# MERGED large_tables:
-# Convert a large table of puts on Spark's executors, with the code that converts files.
-#
-# The driver maps the fields from a sample. The sample also has each spelling of a date or time that
-# the table uses, so that all executors read timestamps in the same way.
-
-
 SAMPLE_ROWS: Final = 1_000
-_MOST_SPELLINGS: Final = 100_000
+_MAX_SPELLINGS: Final = 100_000
 _PARTITION_SHIFT: Final = 33
 """`monotonically_increasing_id` has the partition above these bits, and the row within them."""
 _REJECT: Final = "reject"
@@ -178,11 +168,10 @@ _SCHEMA: Final = pa.schema(
     ]
 )
 """A row is a put, a rejected row as JSON, or a partition's totals as JSON."""
-_VALUES: Final = re.compile(r"'[^']*'|\"[^\"]*\"")
 
 
 def take_frame(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
-    """Add a table's puts, rejects and warnings to its file. A large table's go to `file.frames`.
+    """Convert a DataFrame to puts, and add them to `file`: to its `frames`, if they are many.
 
     Raises:
         UnreadableFileError: none of it can be used.
@@ -192,11 +181,11 @@ def take_frame(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
     if sample.num_rows <= SAMPLE_ROWS:
         take_table(file, FileTable(sample), options)
         return
-    (counts,) = rows.agg(*(F.count(_field(x)) for x in rows.columns)).collect()
+    (counts,) = rows.agg(*(F.count(_quoted_column(x)) for x in rows.columns)).collect()
     used = [x for x, count in zip(rows.columns, counts, strict=True) if count]
     for name in used:  # A field is mapped by its values too, so the sample needs some.
         if sample[name].null_count == sample.num_rows:
-            more = rows.where(_field(name).isNotNull()).limit(SAMPLE_ROWS)
+            more = rows.where(_quoted_column(name).isNotNull()).limit(SAMPLE_ROWS)
             sample = pa.concat_tables([sample, more.toArrow()])
     fields = {} if is_of_spans(rows.columns) else mapping_of(FileTable(sample), options)
     if not fields or COUNT in fields:
@@ -205,29 +194,30 @@ def take_frame(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
         return
     file.fields, file.unused = fields, [x for x in used if x not in fields.values()]
     names = [x for x in rows.columns if x in fields.values()]
-    rows = rows.select(*map(_field, names))
-    sample = pa.concat_tables([sample.select(names), *_spellings(rows, fields)])
+    rows = rows.select(*map(_quoted_column, names))
+    sample = pa.concat_tables([sample.select(names), *_timestamp_examples(rows, fields)])
     converter = _Converter(file.name, file.part, sample, replace(options, fields=fields))
     numbered = rows.select("*", F.monotonically_increasing_id())
     converted = checkpoint(numbered.mapInArrow(converter, from_arrow_schema(_SCHEMA)), on_disk=True)
-    _take_converted(file, converted)
-    file.bound(options.bounds)
+    _collect_converted(file, converted)
+    file.apply_bounds(options.bounds)
 
 
-def _field(name: str) -> Column:
+def _quoted_column(name: str) -> Column:
+    """Refer to a column whose name may contain dots or backticks."""
     return F.col(f"`{name.replace('`', '``')}`")
 
 
-def _spellings(rows: DataFrame, fields: Mapping[str, str]) -> Iterator[pa.Table]:
+def _timestamp_examples(rows: DataFrame, fields: Mapping[str, str]) -> Iterator[pa.Table]:
     """Yield a row for each numeric date, and for each pattern of digits in a date or time."""
     types = dict(rows.dtypes)
     for name in (fields[x] for x in (c.PUT_TIME, PUT_DATE) if x in fields):
         if not types[name].startswith(("timestamp", "date")):
-            text = _field(name).cast("string")
+            text = _quoted_column(name).cast("string")
             date = F.regexp_extract(text, NUMERIC_DATE.replace("?P<date>", ""), 1)
             groups = rows.groupBy(date, F.regexp_replace(text, r"\d", "0"))
             examples = groups.agg(F.first(F.struct("*")).alias("row")).select("row.*")
-            yield examples.limit(_MOST_SPELLINGS).toArrow()
+            yield examples.limit(_MAX_SPELLINGS).toArrow()
 
 
 @dataclass(frozen=True)
@@ -240,6 +230,7 @@ class _Converter:
     options: FileOptions
 
     def __call__(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        """Convert a partition's batches, and yield its puts, its rejects and last its totals."""
         totals: Counter[str] = Counter()
         needless: Counter[str] = Counter()
         warnings: list[LoadWarning] = []
@@ -252,15 +243,17 @@ class _Converter:
             except UnreadableFileError as problem:
                 error = str(problem)
                 break
-            file.bound(self.options.bounds)
+            file.apply_bounds(self.options.bounds)
             puts = file.rows[MESSAGES.name]
             totals.update(rows=rows.num_rows, puts=puts.num_rows, rejects=len(file.rejects))
-            totals.update(outside=file.outside, before=file.before)
+            totals.update(outside=file.outside, before=file.loaded_before)
             needless += file.needless
-            warnings = _merged([*warnings, *file.warnings])
+            warnings = _merge_warnings([*warnings, *file.warnings])
             # Only the order of the puts matters, so they need not keep their own numbers.
-            yield from _batches(puts.append_column(LINE, rows[LINES][: puts.num_rows]))
-            yield from _batches(pa.table({_REJECT: [json.dumps(asdict(x)) for x in file.rejects]}))
+            yield from _as_output_batches(puts.append_column(LINE, rows[LINES][: puts.num_rows]))
+            yield from _as_output_batches(
+                pa.table({_REJECT: [json.dumps(asdict(x)) for x in file.rejects]})
+            )
         if line is not None:
             report = {
                 "partition": line >> _PARTITION_SHIFT,
@@ -269,11 +262,11 @@ class _Converter:
                 "warnings": [asdict(x) for x in warnings],
                 "error": error,
             }
-            yield from _batches(pa.table({_REPORT: [json.dumps(report)]}))
+            yield from _as_output_batches(pa.table({_REPORT: [json.dumps(report)]}))
 
 
-def _batches(rows: pa.Table) -> list[pa.RecordBatch]:
-    """Fill the other columns of `_SCHEMA` with nulls."""
+def _as_output_batches(rows: pa.Table) -> list[pa.RecordBatch]:
+    """Return rows as batches with `_SCHEMA`, with null in the columns that they lack."""
     columns = [
         rows[x.name] if x.name in rows.column_names else pa.nulls(rows.num_rows, x.type)
         for x in _SCHEMA
@@ -281,19 +274,20 @@ def _batches(rows: pa.Table) -> list[pa.RecordBatch]:
     return pa.table(columns, schema=_SCHEMA).to_batches() if rows.num_rows else []
 
 
-def _merged(warnings: Sequence[LoadWarning]) -> list[LoadWarning]:
+def _merge_warnings(warnings: Sequence[LoadWarning]) -> list[LoadWarning]:
     """Add up the warnings that differ only in the value that they quote."""
     merged: dict[str, LoadWarning] = {}
     for x in sorted(warnings, key=lambda x: x.line):
-        key = _VALUES.sub("", x.message)
+        key = QUOTED_VALUE.sub("", x.message)
         merged[key] = replace(merged[key], rows=merged[key].rows + x.rows) if key in merged else x
     return [*merged.values()]
 
 
-def _take_converted(file: LoadFile, converted: DataFrame) -> None:
-    """Collect the partitions' reports and the rejects, with their row numbers in the table."""
+def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
+    """Add the executors' puts, rejects and warnings to `file`, with their table row numbers."""
 
     def documents(column: str) -> list[dict[str, Any]]:
+        """Collect and parse the JSON values of one column."""
         return [json.loads(x) for (x,) in converted.select(column).dropna().collect()]
 
     reports = sorted(documents(_REPORT), key=lambda x: x["partition"])
@@ -310,25 +304,24 @@ def _take_converted(file: LoadFile, converted: DataFrame) -> None:
     start_of = {x["partition"]: start for x, start in zip(reports, starts, strict=False)}
 
     def located(document: dict[str, Any]) -> dict[str, Any]:
+        """Replace the line of a reject or warning by its row number in the whole table."""
         partition, row = divmod(document[LINE], 1 << _PARTITION_SHIFT)
         return {**document, LINE: start_of[partition] + row}
 
     if totals["rejects"]:
         rejects = (LoadReject(**located(x)) for x in documents(_REJECT))
         file.rejects += sorted(rejects, key=lambda x: x.line)
-    file.warnings += _merged([LoadWarning(**located(y)) for x in reports for y in x["warnings"]])
+    file.warnings += _merge_warnings(
+        [LoadWarning(**located(y)) for x in reports for y in x["warnings"]]
+    )
     file.needless += sum((Counter(x["needless"]) for x in reports), Counter[str]())
-    file.outside, file.before = totals["outside"], totals["before"]
+    file.outside, file.loaded_before = totals["outside"], totals["before"]
     puts = converted.where(F.col(LINE).isNotNull()).select(*MESSAGES.names, LINE)
     file.frames[MESSAGES.name] = CountedFrame(puts, totals["puts"])
 
 
-# MERGED catalog_tables:
-# A catalog's Delta table of puts. It is tracked by version, like the same table in a folder.
-
-
 def catalog_table(
-    spark: SparkSession, name: str, known: LoadedContents, options: FileOptions
+    spark: SparkSession, name: str, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile | None:
     """Return the rows that were appended since the last load; None if there is no new version.
 
@@ -344,12 +337,12 @@ def catalog_table(
     try:
         size = spark.sql(f"DESCRIBE HISTORY {table} LIMIT 1").collect()[0]["version"] + 1
         hashes = hashes_of(spark.sql(f"DESCRIBE DETAIL {table}").collect()[0]["id"], size)
-        file = LoadFile(name, known.new_part(hashes, options.bounds.name), size)
-        if file.is_waiting:
+        file = LoadFile(name, loaded.new_part(hashes, options.bounds.name), size)
+        if file.has_nothing_new:
             return None
         rows = spark.read.option("versionAsOf", size - 1).table(table)
         if start := file.part.start:
-            rows = _appended__from_catalog_tables(
+            rows = _appended_rows(
                 name, spark.read.option("versionAsOf", start - 1).table(table), rows
             )
         take_frame(file, rows, options)
@@ -365,7 +358,7 @@ def catalog_table(
     return file
 
 
-def _appended__from_catalog_tables(name: str, before: DataFrame, now: DataFrame) -> DataFrame:
+def _appended_rows(name: str, before: DataFrame, now: DataFrame) -> DataFrame:
     """Return the new rows: those of the new files, or the difference after a compaction."""
     old, files = ({x.rpartition("/")[2] for x in y.inputFiles()} for y in (before, now))
     if old <= files:

@@ -1,4 +1,4 @@
-"""What the readers of CSV, JSON and typed files return."""
+"""The table that the readers of CSV, JSON and typed files return, and their rejects and errors."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -34,8 +34,18 @@ class TableLimitError(UnreadableFileError):
 
 @dataclass(frozen=True, slots=True)
 class RefusedPiece:
-    """A record that could not be read: its line, its text, why."""
+    """A record that could not be read. It becomes a `LoadReject` when the file's name is added."""
 
+    line: int
+    text: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class LoadReject:
+    """A rejected record, as `load_rejects` stores it."""
+
+    file: str
     line: int
     text: str
     reason: str
@@ -48,15 +58,14 @@ def writable(text: str) -> str:
 
 @dataclass(slots=True)
 class FileTable:
-    """The contents of a file.
+    """The cells of a file, with a column per field.
 
     Attributes:
-        rows: its cells, a column per field.
         first_line: the line of its first row; 1 where rows have no lines.
-        refused: the records that are not in `rows`.
+        refused: the rejected records, which are not in `rows`.
         warnings: (line, message) about how it was read.
-        cut_line: where a record of several lines begins that the file ends in; 0 = there is none.
-        earlier: of a file that grew, reads the rows that were loaded before.
+        cut_line: the first line of a multi-line record that the file ends within; 0 = none.
+        earlier: for a file that grew, reads the rows that were loaded before.
     """
 
     rows: pa.Table
@@ -78,8 +87,8 @@ class FileTable:
         lines: Longs = self.rows[LINES][at].to_numpy()
         return lines
 
-    def refuse(self, line: int, text: str, reason: str) -> None:
-        """Reject a record.
+    def reject(self, line: int, text: str, reason: str) -> None:
+        """Add a rejected record.
 
         Raises:
             TableLimitError: too many are rejected, which suggests a fault of the whole file.

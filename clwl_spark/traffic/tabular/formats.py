@@ -1,4 +1,4 @@
-"""A file as a table, identified by its content: CSV, JSON, Parquet or Arrow.
+"""Read a file as a table, and detect from its content whether it is CSV, JSON, Parquet or Arrow.
 
 Text stays text here; `cells` converts it column by column.
 """
@@ -30,18 +30,18 @@ _LINE_END: Final = re.compile(rb"\r\n?|\n|\Z")
 
 
 def read_table(data: Bytes, given: Mapping[str, str]) -> FileTable:
-    """Read a whole file; `given` is the user's mapping, which helps to find the puts in it.
+    """Read a whole file as a table; raise `UnreadableFileError` if it is not one.
 
-    Raises:
-        UnreadableFileError: it is not a table.
+    `given` is the user's mapping, which helps to find the puts in it.
     """
     if not is_text(data):
-        return FileTable(_typed_rows(data))
+        return FileTable(_read_parquet_or_arrow(data))
     text = plain_text(data)
     return json_table(text, given) if _JSON.match(text) else csv_table(text, given)
 
 
-def _typed_rows(data: Bytes) -> pa.Table:
+def _read_parquet_or_arrow(data: Bytes) -> pa.Table:
+    """Read a Parquet or Arrow file; raise `UnreadableFileError` if it is damaged."""
     try:
         source = pa.BufferReader(pa.py_buffer(data))
         if data[:4] == PARQUET:
@@ -73,7 +73,7 @@ def is_text(data: Bytes) -> bool:
 
 
 def lines_of(data: Bytes, start: int, stop: int) -> int:
-    """Count the line feeds between two offsets."""
+    """Count the line feeds between two offsets, a block at a time."""
     steps = range(start, stop, _BLOCK)
     return sum(data[at : min(at + _BLOCK, stop)].count(b"\n") for at in steps)
 
@@ -92,14 +92,9 @@ def start_of_line(data: Bytes, from_end: int) -> int:
 
 
 def read_rest(data: Bytes, start: int, given: Mapping[str, str]) -> FileTable:
-    """Read the part that a text file grew by.
+    """Read the rows that were appended to a text file after its first `start` bytes were loaded.
 
     If the last line had no end when it was loaded, and it now continues, the rest is rejected.
-
-    Args:
-        data: the whole file.
-        start: the number of bytes that were loaded.
-        given: the user's mapping.
 
     Raises:
         UnreadableFileError: it is not a table.
@@ -137,12 +132,13 @@ def plain_text(data: Bytes) -> Bytes:
     """Convert a file to UTF-8. Only UTF-16 and UTF-32 need the whole file in memory for that."""
     if isinstance(data, bytes) or marked(data[:4]) or data.find(b"\0") >= 0:
         return to_utf8(data[:])
-    if all(to_utf8(block) is block for block in _blocks(data)):
+    if all(to_utf8(block) is block for block in _blocks_of_lines(data)):
         return data
-    return mapped_bytes(map(to_utf8, _blocks(data)))
+    return mapped_bytes(map(to_utf8, _blocks_of_lines(data)))
 
 
-def _blocks(data: Bytes) -> Iterator[bytes]:
+def _blocks_of_lines(data: Bytes) -> Iterator[bytes]:
+    """Yield a file in large blocks that end at a line end."""
     start = 0
     while start < len(data):
         stop = end_of_line(data, start + _BLOCK)

@@ -1,4 +1,14 @@
-"""Read JSON records and spans as a table of text cells."""
+"""Read JSON records as a table of text cells, and convert tables of spans to OTLP.
+
+Records may follow one another, on one line each or indented, or be the items of a list, or of lists
+inside other objects. `JsonRecords` reads them through a window, so that memory is bounded. It reads
+the start of the file. Arrow then reads each block of JSON lines that has only fields and types that
+were already seen; any other block goes back to `JsonRecords`.
+
+A table of spans has the collector's documents in a column, or a row per span. Its columns are
+recognized by the names that exporters and trace stores use. Attributes may be a map, an object,
+OTLP's pairs, or one of these as JSON.
+"""
 
 import codecs
 import json
@@ -31,100 +41,99 @@ from clwl_spark.traffic.tabular.file_table import (
 )
 from clwl_spark.traffic.tabular.mapping import NEEDED, OUTER, meaning_of, needed_among
 
-# MERGED span_tables:
-# Spans as rows of a table: the collector's documents in a column, or a row per span.
-#
-# Columns are known by their names, as exporters and lakes of traces call them; attributes are a
-# map,
-# an object, OTLP's pairs, or one of these as JSON.
-
-
 _DOCUMENT: Final = "resourcespans"
 _ATTRIBUTES: Final = ("spanattributes", "attributes")
 _RESOURCE: Final = ("resourceattributes", "resource")
 _SERVICE: Final = "servicename"
 _START: Final = ("starttimeunixnano", "starttime", "timestamp")
-_NUMBERS: Final = ("body.size", "reason_code")
-"""What keys end in whose values are numbers, where a map of texts has them."""
+_NUMERIC_SUFFIXES: Final = ("body.size", "reason_code")
+"""Attributes with these suffixes are numbers, even in a map of strings."""
 _FLAGS: Final = {"true": True, "false": False}
 
 
 def is_of_spans(names: Sequence[str]) -> bool:
-    """Whether fields are those of spans."""
-    plain = {_normalized(x) for x in names}
+    """Return whether these field names are those of a table of OpenTelemetry spans."""
+    plain = {_letters_and_digits(x) for x in names}
     is_row_per_span = plain & {*_ATTRIBUTES} and plain & {*_START}
     return _DOCUMENT in plain or bool(is_row_per_span and plain & {_SERVICE, *_RESOURCE})
 
 
 def text_of_spans(rows: pa.Table) -> str:
-    """The spans as the collector's file exporter writes them, a line per row."""
-    plain = [_normalized(x) for x in rows.column_names]
+    """Convert a table of spans to OTLP JSON lines, as the collector's file exporter writes them."""
+    plain = [_letters_and_digits(x) for x in rows.column_names]
     spans = (dict(zip(plain, row.values(), strict=True)) for row in rows.to_pylist())
-    return "\n".join(json.dumps(_document(x), default=str) for x in spans)
+    return "\n".join(json.dumps(_otlp_document(x), default=str) for x in spans)
 
 
-def _document(row: Row) -> Row:
-    """The document that a row is."""
+def _otlp_document(row: Row) -> Row:
+    """Convert one row of a table of spans to an OTLP document."""
     if _DOCUMENT in row:
-        return {"resourceSpans": _pruned(_parsed(row[_DOCUMENT]))}
-    resource = dict(_pairs(_first(row, _RESOURCE)))
+        return {"resourceSpans": _drop_nulls(_parse_if_json(row[_DOCUMENT]))}
+    resource = dict(_attribute_pairs(_first_non_null(row, _RESOURCE)))
     resource.setdefault("service.name", row.get(_SERVICE))
     span = {
-        "startTimeUnixNano": _nanos(_first(row, _START)),
-        "attributes": [_attribute(*x) for x in _pairs(_first(row, _ATTRIBUTES))],
+        "startTimeUnixNano": _to_nanos(_first_non_null(row, _START)),
+        "attributes": [
+            _otlp_attribute(*x) for x in _attribute_pairs(_first_non_null(row, _ATTRIBUTES))
+        ],
     }
-    own = {"attributes": [_attribute(*x) for x in resource.items()]}
-    return {"resourceSpans": [{"resource": own, "scopeSpans": [{"spans": [span]}]}]}
+    otlp_resource = {"attributes": [_otlp_attribute(*x) for x in resource.items()]}
+    return {"resourceSpans": [{"resource": otlp_resource, "scopeSpans": [{"spans": [span]}]}]}
 
 
-def _pairs(attributes: object) -> Iterator[tuple[str, object]]:
-    """Attributes by key, however they are written."""
-    attributes = _parsed(attributes)
+def _attribute_pairs(attributes: object) -> Iterator[tuple[str, object]]:
+    """Yield (key, value) from attributes given as a map, a list of pairs or JSON text."""
+    attributes = _parse_if_json(attributes)
     if isinstance(attributes, Mapping):
         inner = attributes.get("attributes")
-        yield from _pairs(inner) if isinstance(inner, list) else map(_pair, attributes.items())
-    for one in attributes if isinstance(attributes, list) else ():
-        if isinstance(one, tuple):
-            yield _pair(one)
-        elif isinstance(one, Mapping):
-            value: Any = _pruned(one.get("value"))
-            is_told = isinstance(value, Mapping) and len(value) == 1
-            yield str(one.get("key")), next(iter(value.values())) if is_told else value
+        yield from (
+            _attribute_pairs(inner)
+            if isinstance(inner, list)
+            else map(_with_string_key, attributes.items())
+        )
+    for entry in attributes if isinstance(attributes, list) else ():
+        if isinstance(entry, tuple):
+            yield _with_string_key(entry)
+        elif isinstance(entry, Mapping):
+            value: Any = _drop_nulls(entry.get("value"))
+            is_typed = isinstance(value, Mapping) and len(value) == 1
+            yield str(entry.get("key")), next(iter(value.values())) if is_typed else value
 
 
-def _pair(entry: Sequence[Any]) -> tuple[str, object]:
+def _with_string_key(entry: Sequence[Any]) -> tuple[str, object]:
+    """Return a (key, value) pair with its key as a string."""
     return str(entry[0]), entry[1]
 
 
-def _attribute(key: str, value: object) -> Row:
-    """OTLP's pair of a key and a value."""
+def _otlp_attribute(key: str, value: object) -> Row:
+    """Build an OTLP attribute with a boolean, integer or string value."""
     word = value.lower() if isinstance(value, str) else ""
     value = _FLAGS.get(word, value)
     if isinstance(value, bool):
         return {"key": key, "value": {"boolValue": value}}
-    if isinstance(value, int) or (word.isdecimal() and key.endswith(_NUMBERS)):
+    if isinstance(value, int) or (word.isdecimal() and key.endswith(_NUMERIC_SUFFIXES)):
         return {"key": key, "value": {"intValue": str(value)}}
     return {"key": key, "value": {"stringValue": value}}
 
 
-def _nanos(moment: object) -> object:
-    """Nanoseconds since 1970 of a moment, or what is no moment as it is."""
-    if not isinstance(moment, datetime) or moment.tzinfo is None:
-        return moment
-    return round(moment.timestamp() * 1_000_000) * 1_000
+def _to_nanos(value: object) -> object:
+    """Convert a datetime with a zone to nanoseconds since 1970; return other values unchanged."""
+    if not isinstance(value, datetime) or value.tzinfo is None:
+        return value
+    return round(value.timestamp() * 1_000_000) * 1_000
 
 
-def _pruned(value: object) -> object:
-    """A value without what is null in it: a column has each kind of value for each attribute."""
+def _drop_nulls(value: object) -> object:
+    """Remove null members recursively. A typed column has a member for every kind of value."""
     if isinstance(value, list):
-        return [_pruned(x) for x in value]
+        return [_drop_nulls(x) for x in value]
     if isinstance(value, dict):
-        return {x: _pruned(y) for x, y in value.items() if y is not None}
+        return {x: _drop_nulls(y) for x, y in value.items() if y is not None}
     return value
 
 
-def _parsed(value: object) -> object:
-    """What a text of JSON says; anything else as it is."""
+def _parse_if_json(value: object) -> object:
+    """Parse a string that is valid JSON; return any other value unchanged."""
     if not isinstance(value, str):
         return value
     try:
@@ -133,19 +142,14 @@ def _parsed(value: object) -> object:
         return value
 
 
-def _first(row: Row, names: Sequence[str]) -> object:
+def _first_non_null(row: Row, names: Sequence[str]) -> object:
+    """Return the row's first non-null value among the named fields, or None."""
     return next((row[x] for x in names if row.get(x) is not None), None)
 
 
-def _normalized(name: str) -> str:
+def _letters_and_digits(name: str) -> str:
+    """Return a field name in lower case, with only its letters and digits."""
     return re.sub(r"[^a-z0-9]", "", name.lower())
-
-
-# MERGED json_records:
-# The objects of a JSON file that stand for puts, read through a window so that memory is bounded.
-#
-# They may follow one another, on one line each or indented, or be the items of a list, or of lists
-# inside other objects.
 
 
 JsonRow = dict[str, Any]
@@ -196,8 +200,8 @@ class JsonRecords:
             UnreadableFileError: a list that is too large to check first turns out to be broken.
             TableLimitError: a record is too large.
         """
-        self._extend()
-        while start := self._next(at_top=True):
+        self._extend_window()
+        while start := self._next_token(at_top=True):
             is_first, self._is_first = self._is_first, False
             try:
                 parsed = (_LARGE, 0) if is_first and start == "[" else self._peek(start)
@@ -205,58 +209,65 @@ class JsonRecords:
                 self._skip_broken(f"invalid JSON: {error.msg}")
                 continue
             try:
-                yield from self._value(*parsed, {}, 0)
+                yield from self._records_in_value(*parsed, {}, 0)
             except json.JSONDecodeError as error:
                 # A corrected list would be new content, so its good items must not be loaded now.
                 line = self.line + self._text.count("\n", self._at, error.pos)
                 raise UnreadableFileError(f"invalid JSON: {error.msg}", line) from error
 
-    def _value(
+    def _records_in_value(
         self, value: object, end: int, outer: JsonRow, depth: int
     ) -> Iterator[tuple[int, JsonRow]]:
         """Yield the records in the value at the position, as `_peek` returned it."""
         if depth > limits.NESTING:
             raise json.JSONDecodeError(TOO_DEEP, self._text, self._at)
         if self._text[self._at] == "[" and (value is _LARGE or self._holds_puts(value)):
-            self._move(self._at + 1)
-            while (start := self._next()) != "]":
-                yield from self._value(*self._peek(start), outer, depth + 1)
-            self._move(self._at + 1)
+            self._move_to(self._at + 1)
+            while (start := self._next_token()) != "]":
+                yield from self._records_in_value(*self._peek(start), outer, depth + 1)
+            self._move_to(self._at + 1)
         elif value is _LARGE or self._holds_puts(value):
-            yield from self._members(value if isinstance(value, dict) else {}, outer, depth)
+            yield from self._records_in_members(
+                value if isinstance(value, dict) else {}, outer, depth
+            )
         else:
             if value and isinstance(value, dict):
-                yield self.line, outer | self._row(value)
+                yield self.line, outer | self._to_record(value)
             else:
-                self._table.refuse(self.line, self._text[self._at : end], _NO_ROW)
-            self._move(end)
+                self._table.reject(self.line, self._text[self._at : end], _NO_ROW)
+            self._move_to(end)
 
-    def _members(self, known: JsonRow, outer: JsonRow, depth: int) -> Iterator[tuple[int, JsonRow]]:
+    def _records_in_members(
+        self, parsed: JsonRow, outer: JsonRow, depth: int
+    ) -> Iterator[tuple[int, JsonRow]]:
         """Yield the records in an object's members. They inherit its other members."""
-        own = {name: x for name, x in known.items() if not self._holds_puts(x)}
+        plain = {name: x for name, x in parsed.items() if not self._holds_puts(x)}
         line, is_wrapper = self.line, False
-        self._move(self._at + 1)
-        while (start := self._next()) != "}":
+        self._move_to(self._at + 1)
+        while (start := self._next_token()) != "}":
             name, end = self._peek(start)
-            self._move(end or self._at)
-            if not isinstance(name, str) or self._next() != ":":
+            self._move_to(end or self._at)
+            if not isinstance(name, str) or self._next_token() != ":":
                 raise json.JSONDecodeError(
                     "Expecting a quoted field name and ':'", self._text, self._at
                 )
-            self._move(self._at + 1)
-            value, end = self._peek(self._next())
+            self._move_to(self._at + 1)
+            value, end = self._peek(self._next_token())
             if value is _LARGE or self._holds_puts(value):
                 is_wrapper = True
-                inherited = {x: y for x, y in flattened(own, OUTER).items() if type(y) is not list}
-                yield from self._value(value, end, outer | inherited, depth + 1)
+                inherited = {
+                    x: y for x, y in flattened(plain, OUTER).items() if type(y) is not list
+                }
+                yield from self._records_in_value(value, end, outer | inherited, depth + 1)
             else:
-                own[name] = value
-                self._move(end)
-        self._move(self._at + 1)
-        if not is_wrapper or self._needed((*flattened(own),)) == len(NEEDED):
-            yield line, outer | self._row(own)
+                plain[name] = value
+                self._move_to(end)
+        self._move_to(self._at + 1)
+        if not is_wrapper or self._needed((*flattened(plain),)) == len(NEEDED):
+            yield line, outer | self._to_record(plain)
 
-    def _row(self, value: JsonRow) -> JsonRow:
+    def _to_record(self, value: JsonRow) -> JsonRow:
+        """Flatten a JSON object into a record, unless it is a span."""
         return value if self._is_span((*value,)) else flattened(value)
 
     def _holds_puts(self, value: object) -> bool:
@@ -271,6 +282,7 @@ class JsonRecords:
         return is_candidate and any(map(self._holds_puts, lists))
 
     def _is_like_put(self, value: object) -> bool:
+        """Return whether a value is an object with a field for a put's time or object name."""
         return isinstance(value, dict) and self._needed((*flattened(value),)) > 0
 
     def _peek(self, start: str) -> tuple[object, int]:
@@ -297,16 +309,16 @@ class JsonRecords:
                     "right file, and write one record per line",
                     self.line,
                 )
-            self._extend(size)
+            self._extend_window(size)
 
-    def _next(self, *, at_top: bool = False) -> str:
+    def _next_token(self, *, at_top: bool = False) -> str:
         """Move to the next token and return its first character; '' = the end."""
         while True:
             between = _BETWEEN.match(self._text, self._at)
-            self._move(between.end() if between else self._at)
+            self._move_to(between.end() if between else self._at)
             if self._at < len(self._text) or at_top or self.offset == len(self._data):
                 return self._text[self._at : self._at + 1]
-            self._extend()
+            self._extend_window()
 
     def _skip_broken(self, reason: str) -> None:
         """Reject the text up to the next line that can begin a record."""
@@ -314,35 +326,28 @@ class JsonRecords:
             size = len(self._text) - self._at
             if self.offset == len(self._data) or size >= WHOLE_BYTES:
                 break
-            self._extend(size)
+            self._extend_window(size)
         end = match.end() if match else len(self._text)
         text = self._text[self._at : end].rstrip()
         if lines := text.count("\n"):
             reason += f" (lines {self.line} to {self.line + lines})"
             if match is None and is_truncated_document(text):
                 self._table.cut_line = self.line
-        self._table.refuse(self.line, text[:SHOWN_TEXT].partition("\n")[0], reason)
-        self._move(end)
+        self._table.reject(self.line, text[:SHOWN_TEXT].partition("\n")[0], reason)
+        self._move_to(end)
 
-    def _move(self, to: int) -> None:
+    def _move_to(self, to: int) -> None:
+        """Move to an index in the window, and count the lines that this passes."""
         self.line += self._text.count("\n", self._at, to)
         self._at = to
 
-    def _extend(self, size: int = 0) -> None:
+    def _extend_window(self, size: int = 0) -> None:
         """Drop what has been read from the window and add more, up to a line end if one is near."""
         stop = self.offset + max(size, WINDOW_BYTES)
         stop = self._data.find(b"\n", stop, stop + WINDOW_BYTES) + 1 or stop
         more = self._decoder.decode(self._data[self.offset : stop])
         self._text, self._at = self._text[self._at :] + more, 0
         self.offset = min(stop, len(self._data))
-
-
-# MERGED json_tables:
-# JSON records as a table of text cells.
-#
-# `json_records` reads the start of the file. Arrow then reads each block of JSON lines that has
-# only
-# fields and types that were already seen; any other block goes back to `json_records`.
 
 
 BLOCK_BYTES: Final = 2 << 20
@@ -353,7 +358,7 @@ _EXACT: Final = 2.0**53
 
 
 def json_table(text: Bytes, given: Mapping[str, str], first_line: int = 1) -> FileTable:
-    """Read JSON in UTF-8. Nested objects become fields with dotted names.
+    """Read UTF-8 JSON as a table of text cells. Nested objects become fields with dotted names.
 
     Raises:
         UnreadableFileError: a list is broken, or a limit is exceeded.
@@ -376,6 +381,8 @@ def json_table(text: Bytes, given: Mapping[str, str], first_line: int = 1) -> Fi
 
 
 class _JsonReader:
+    """Reads a JSON text in blocks: with Arrow where it can, and otherwise record by record."""
+
     def __init__(self, text: Bytes, given: Mapping[str, str], table: FileTable) -> None:
         self._text, self._given, self._table = text, given, table
         self._records = JsonRecords(text, given, table)
@@ -383,35 +390,45 @@ class _JsonReader:
         self._is_full = False
 
     def parts(self) -> Iterator[pa.Table]:
+        """Yield the file's rows as tables of text cells, whose columns may differ."""
         records, stop = self._records, 1
         while records.offset < len(self._text):
-            rows = self._slow_rows(stop)
+            rows = self._records_until(stop)
             while batch := [*islice(rows, _BATCH)]:
-                yield self._table_of(batch)
+                yield self._records_to_table(batch)
             while records.offset < len(self._text):
                 stop = end_of_line(self._text, records.offset + BLOCK_BYTES)
                 is_short = stop - records.offset < 2 * BLOCK_BYTES
-                part = self._by_arrow(self._text[records.offset : stop]) if is_short else None
+                part = (
+                    self._read_with_arrow(self._text[records.offset : stop]) if is_short else None
+                )
                 if part is None:
                     break
                 yield part
                 records.offset, records.line = stop, records.line + part.num_rows
 
-    def _slow_rows(self, stop: int) -> Iterator[tuple[int, JsonRow]]:
+    def _records_until(self, stop: int) -> Iterator[tuple[int, JsonRow]]:
+        """Yield (line, record) one by one, until the byte offset `stop` is passed."""
         while self._records.offset < stop:
             yield from self._records.rows()
 
-    def _table_of(self, batch: Sequence[tuple[int, JsonRow]]) -> pa.Table:
+    def _records_to_table(self, batch: Sequence[tuple[int, JsonRow]]) -> pa.Table:
+        """Convert (line, record) pairs to a table of text cells with line numbers."""
         names = dict.fromkeys(name for _, row in batch for name in row)
         columns = {
-            writable(name): pa.array([_cell(row.get(name)) for _, row in batch], pa.string())
+            writable(name): pa.array(
+                [_value_as_text(row.get(name)) for _, row in batch], pa.string()
+            )
             for name in names
-            if self._keeps(name, batch[0][0])
+            if self._admit_field(name, batch[0][0])
         }
         return pa.table({**columns, LINES: pa.array([line for line, _ in batch], pa.int64())})
 
-    def _keeps(self, name: str, line: int) -> bool:
-        """Limit the columns: an object keyed by identifiers would add one for each record."""
+    def _admit_field(self, name: str, line: int) -> bool:
+        """Return whether a field gets a column, and warn at the first that exceeds the limit.
+
+        Without a limit, an object keyed by identifiers would add a column for each record.
+        """
         room = limits.JSON_FIELDS * (2 if meaning_of(name) else 1) - len(self._names)
         if name in self._names or name in self._given.values() or room > 0:
             self._names.add(name)
@@ -426,10 +443,10 @@ class _JsonReader:
         self._is_full = True
         return False
 
-    def _by_arrow(self, block: bytes) -> pa.Table | None:
+    def _read_with_arrow(self, block: bytes) -> pa.Table | None:
         """Read a block with one put per line, like those at its start; None = it is not one."""
         try:
-            if (schema := self._schema_of(block)) is None or is_too_deep(block):
+            if (schema := self._infer_schema(block)) is None or is_too_deep(block):
                 return None
             rows = pa.json.read_json(
                 pa.BufferReader(block),
@@ -438,7 +455,7 @@ class _JsonReader:
             )
             while any(map(pa.types.is_struct, rows.schema.types)):
                 rows = rows.flatten()
-            columns = dict(zip(rows.column_names, map(_cells, rows.columns), strict=True))
+            columns = dict(zip(rows.column_names, map(_column_as_text, rows.columns), strict=True))
         except (ValueError, OverflowError, pa.ArrowException):
             return None
         lines = block.count(b"\n") + (not block.endswith(b"\n"))
@@ -448,8 +465,11 @@ class _JsonReader:
             return None
         return pa.table({**columns, LINES: np.arange(lines) + self._records.line})
 
-    def _schema_of(self, block: bytes) -> pa.Schema | None:
-        """Infer the types from the first lines. Arrow's own inference would drop time zones."""
+    def _infer_schema(self, block: bytes) -> pa.Schema | None:
+        """Infer a block's types from its first lines; None if Arrow should not read the block.
+
+        Arrow's own inference would drop time zones.
+        """
         if not block.startswith(b"{"):
             return None
         sample = block[: end_of_line(block, _SAMPLE_BYTES)]
@@ -462,22 +482,18 @@ class _JsonReader:
         return pa.schema([*kind])
 
 
-def _cells(column: pa.ChunkedArray) -> pa.ChunkedArray | pa.Array:
-    """Convert a column to the text that `_cell` gives.
-
-    Raises:
-        ValueError: a number may have lost digits.
-    """
+def _column_as_text(column: pa.ChunkedArray) -> pa.ChunkedArray | pa.Array:
+    """Convert a column to text like `_value_as_text`; raise ValueError if it may lose digits."""
     if pa.types.is_floating(column.type):
         if pc.any(pc.greater_equal(pc.abs(column), _EXACT)).as_py():
             raise ValueError(column.type)
     elif not pa.types.is_nested(column.type):
         return column.cast(pa.string())
-    return pa.array(map(_cell, column.to_pylist()), pa.string())
+    return pa.array(map(_value_as_text, column.to_pylist()), pa.string())
 
 
-def _cell(value: object) -> str | None:
-    """Return a value as text. Some writers use NaN for a missing value."""
+def _value_as_text(value: object) -> str | None:
+    """Return a JSON value as text. NaN gives None, because some writers use it for no value."""
     if isinstance(value, str):
         return value if value.isascii() else writable(value)
     if value is None or (isinstance(value, float) and isnan(value)):

@@ -1,4 +1,4 @@
-"""Which field of a user's table is which column of `messages`.
+"""Decide which field of a user's table supplies each column of `messages`.
 
 Names propose the candidates, whatever their case and separators. The caller can check each
 candidate's content, which decides between candidates and rules out vague names.
@@ -112,7 +112,7 @@ def normalized(name: str) -> str:
     return re.sub(r"\((?:utc|gmt|bytes|hex)\)|[^a-z0-9]", "", name.lower())
 
 
-_KNOWN: Final = {
+_COLUMN_BY_NAME: Final = {
     normalized(name): (column, match)
     for match, table in (
         (_Match.VAGUE, _VAGUE),
@@ -128,19 +128,19 @@ _KNOWN: Final = {
 def meaning_of(field: str) -> tuple[str, _Match] | None:
     """Return the column that a field's name suggests, and how strongly."""
     field = _KEYWORD.sub("", field)
-    if not field.startswith(OUTER) and (known := _KNOWN.get(normalized(field))):
-        return known
+    if not field.startswith(OUTER) and (found := _COLUMN_BY_NAME.get(normalized(field))):
+        return found
     path, _, leaf = field.rpartition(".")
-    if not path or not (known := _KNOWN.get(normalized(leaf))) or known[0] in SERIES:
+    if not path or not (found := _COLUMN_BY_NAME.get(normalized(leaf))) or found[0] in SERIES:
         return None
-    if known[0] == OPERATION and "http" not in path.lower():
+    if found[0] == OPERATION and "http" not in path.lower():
         return OPERATION, _Match.ENVELOPED
     if _ENVELOPES.issuperset(path.lower().split(".")):
-        return known[0], _Match.ENVELOPED
-    is_required = known[0] in (c.QMGR, c.OBJECT_NAME) or known == (c.PUT_TIME, _Match.OWN)
-    if not is_required or _OTHER_ROLES[known[0]].search(path.lower()):
+        return found[0], _Match.ENVELOPED
+    is_required = found[0] in (c.QMGR, c.OBJECT_NAME) or found == (c.PUT_TIME, _Match.OWN)
+    if not is_required or _OTHER_ROLES[found[0]].search(path.lower()):
         return None
-    return known[0], _Match.NESTED
+    return found[0], _Match.NESTED
 
 
 def rivals_of(field: str, fields: Iterable[str]) -> list[str]:
@@ -171,7 +171,7 @@ def mapped(
     given: Mapping[str, str],
     fits: Callable[[str, str], bool] = lambda _column, _field: True,
 ) -> Mapped:
-    """Map columns to fields.
+    """Choose the field for each column of `messages`, and return column -> field.
 
     Args:
         fields: the file's fields. Among equally good ones, the first is used.
@@ -193,7 +193,7 @@ def mapped(
     for field in free:
         if (meaning := meaning_of(field)) and meaning[0] not in given:
             candidates.setdefault(meaning[0], []).append((meaning[1], field))
-    chosen = {column: _best(column, x, fits) for column, x in candidates.items()} | {**given}
+    chosen = {column: _best_field(column, x, fits) for column, x in candidates.items()} | {**given}
     start = given.get(c.PUT_TIME) or next((x for x in free if normalized(x) == _START), "")
     if start and chosen.get(COUNT) and chosen.get(INTERVAL):
         chosen[c.PUT_TIME] = start
@@ -210,7 +210,7 @@ def mapped(
     return {column: chosen[column] for column in COLUMNS if chosen.get(column)}
 
 
-def _best(
+def _best_field(
     column: str, candidates: Sequence[tuple[_Match, str]], fits: Callable[[str, str], bool]
 ) -> str:
     """Choose a column's field; '' = none of the candidates will do."""
@@ -225,13 +225,13 @@ def _best(
 
 
 def read_maps(texts: Sequence[str]) -> Mapped:
-    """The `COLUMN=FIELD` texts of --map; `@FILE` stands for the lines of a file.
+    """Parse the `COLUMN=FIELD` values of --map; `@FILE` stands for the lines of a file.
 
     Raises:
-        UsageError: one cannot be read, or names no column of `messages`.
+        UsageError: a value is invalid, or names no column of `messages`.
     """
     given: Mapped = {}
-    for text in (x for one in texts for x in _lines(one)):
+    for text in (x for option in texts for x in _expand_map_file(option)):
         column, equals, field = text.partition("=")
         if not equals:
             raise UsageError(
@@ -247,8 +247,8 @@ def read_maps(texts: Sequence[str]) -> Mapped:
     return given
 
 
-def _lines(text: str) -> Sequence[str]:
-    """A text of --map, or the lines of the file that it names, less blank ones and comments."""
+def _expand_map_file(text: str) -> Sequence[str]:
+    """Return a --map value itself, or for `@FILE` the file's lines without blanks and comments."""
     if not text.startswith("@"):
         return [text]
     try:
@@ -261,15 +261,9 @@ def _lines(text: str) -> Sequence[str]:
 
 
 def save_map(file: Path, mappings: Mapping[str, Mapped], unmapped: Iterable[str] = ()) -> str:
-    """Write what was taken for what, for `--map @FILE`.
+    """Write the files' common mapping for `--map @FILE`. Return why not, or "" if it was saved.
 
-    Args:
-        file: where to.
-        mappings: file of puts -> its mapping.
-        unmapped: the columns that the user has unmapped.
-
-    Returns:
-        Why it was not written; "" = it was.
+    `mappings` has each loaded file's mapping, and `unmapped` the columns that the user unmapped.
     """
     distinct = {tuple(x.items()) for x in mappings.values()}
     if len(distinct) != 1:

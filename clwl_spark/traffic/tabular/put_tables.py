@@ -1,4 +1,4 @@
-"""Convert the rows of a table to puts, or reject them."""
+"""Convert a table to puts: each row is loaded or rejected, and each field is used or reported."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -63,20 +63,17 @@ from clwl_spark.traffic.tabular.values import (
     unwrapped,
 )
 
-# MERGED field_checks:
-# Whether the content of a field suits the column that its name suggests.
-
-
 _SAMPLE: Final = 1_000
 _NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, TOPIC_STRING)
 
 
 @dataclass(frozen=True, slots=True)
 class FieldContents:
-    """The fields of a whole file. The part that it grew by must be read like the rest.
+    """Checks whether the content of a field suits the column that its name suggests.
+
+    It looks at the whole file, so that an appended part is read like the rest.
 
     Attributes:
-        table: the rows that are new.
         has_observer: the user names the queue manager of rows that have none.
     """
 
@@ -100,7 +97,9 @@ class FieldContents:
         unused = [x for x in self.table.fields if x not in chosen.values()]
         for column, field in chosen.items():
             for rival in () if column in given else rivals_of(field, unused):
-                if len(values := self._sample(rival)) and values != self._sample(field):
+                if len(values := self._sample_values(rival)) and values != self._sample_values(
+                    field
+                ):
                     raise UnreadableFileError(
                         f"both '{field}' and '{rival}' could be the column {column}. Choose one "
                         f"with --map '{column}={field}' or --map '{column}={rival}'"
@@ -112,12 +111,16 @@ class FieldContents:
         return chosen
 
     def _starts_with_call(self, field: str) -> bool:
+        """Return whether a field's first value is the name of an MQI call, such as MQPUT."""
         first = unwrapped(self.table.rows[field][:1].combine_chunks())
         return any(is_mqi_name(x or "") for x in as_text(first).to_pylist())
 
     def fits(self, column: str, field: str) -> bool:
-        """Check a candidate of `mapped`. For put_date, `field` is the time that may need a date."""
-        texts = self._sample(field)
+        """Return whether a field's values suit a column.
+
+        For put_date, `field` is the time, and the result is whether it needs a date.
+        """
+        texts = self._sample_values(field)
         if column == c.PUT_SEQ:
             return self._is_sequence(field)
         if column == PUT_DATE:
@@ -130,7 +133,7 @@ class FieldContents:
         if column == c.QMGR and self.has_observer:
             return False
         if column == c.PUT_TIME:
-            has_date = self._has(PUT_DATE, besides=field)
+            has_date = self._has_field_for(PUT_DATE, besides=field)
             valid = matches(texts, f"{DATE_AND_TIME}|{TIME_OF_DAY}" if has_date else DATE_AND_TIME)
         elif column in _NAMES or column not in MESSAGES.names:
             valid = texts.is_valid()
@@ -138,20 +141,22 @@ class FieldContents:
             # MQMD's message types are numbers too: 1 and 8 are request and datagram there.
             valid = pc.and_not(matches(texts, r"\D"), column_of(column, texts)[1])
         else:
-            valid = pc.invert(column_of(column, self._sample(field, as_written=True))[1])
+            valid = pc.invert(column_of(column, self._sample_values(field, as_written=True))[1])
         return bool(len(valid) and 2 * valid.true_count >= len(valid))
 
-    def _sample(self, field: str, *, as_written: bool = False) -> pa.Array:
+    def _sample_values(self, field: str, *, as_written: bool = False) -> pa.Array:
+        """Return a field's first non-null values, as cleaned text unless `as_written`."""
         first = next((x for x in self.cells(field) if x.null_count < len(x)), pa.nulls(0))
         sample = first.drop_null()[:_SAMPLE] if len(first) else first
         return sample if as_written else cleaned(as_text(sample)).drop_null()
 
-    def _has(self, column: str, besides: str = "") -> bool:
+    def _has_field_for(self, column: str, besides: str = "") -> bool:
+        """Return whether the name of any field other than `besides` suggests this column."""
         meanings = (meaning_of(x) for x in self.table.fields if x != besides)
         return any(x is not None and x[0] == column for x in meanings)
 
     def _is_sequence(self, field: str) -> bool:
-        """Tell put_seq from MQMD's sequence number, which is 1 and counts only within a group."""
+        """Return whether a field is a put_seq, not MQMD's sequence number within a group."""
         qmgr = mapped(self.table.fields, {}).get(c.QMGR)
         rows = self.table.earlier() if self.table.earlier else self.table.rows
         if not rows.num_rows or not {field, qmgr or field} <= {*rows.column_names}:
@@ -160,24 +165,20 @@ class FieldContents:
         bounds = pc.min_max(numbers).as_py()
         if bounds["max"] in (None, 1) or 2 * is_invalid.true_count > len(numbers):
             return False
-        if bounds["min"] == 1 and self._has(c.GROUP_ID) and "number" in field.lower():
+        if bounds["min"] == 1 and self._has_field_for(c.GROUP_ID) and "number" in field.lower():
             return False
         qmgrs = as_text(rows[qmgr][:SLICE].combine_chunks()) if qmgr else pa.nulls(len(numbers))
         keys = pa.table({c.QMGR: qmgrs.cast(pa.string()).fill_null(""), c.PUT_SEQ: numbers})
         return not len(repeated_keys(keys))
 
 
-# MERGED put_tables:
-# The rows of a table as puts: each row is loaded or rejected, and each field used or listed.
-
-
-_OF_SMF: Final = frozenset({"date", "time", "lpar", "qmgr"})
+_SMF_FIELDS: Final = frozenset({"date", "time", "lpar", "qmgr"})
 _RULE: Final = re.compile(r"[-=:+\s]*")
 """The cells of an empty row, or of the line under the header of a Markdown or SQL table."""
 
 
 def take_table(file: LoadFile, table: FileTable, options: FileOptions) -> None:
-    """Add a table's puts, rejects and warnings to its file.
+    """Convert a table to puts, and add them to `file` with their rejects and warnings.
 
     Raises:
         UnreadableFileError: none of it can be used; the file has no rows then.
@@ -186,23 +187,23 @@ def take_table(file: LoadFile, table: FileTable, options: FileOptions) -> None:
     """
     try:
         if is_of_spans(table.fields):
-            _take_spans(file, table, options)
+            _add_span_puts(file, table, options)
         elif table.fields:
-            _PutTable(file, table, options).take()
+            _PutTable(file, table, options).convert()
     except pa.ArrowInvalid as error:
         raise UnreadableFileError(
             f"a column of the file has a type that clwl cannot convert ({error}). Export that "
             "column as text, or leave it out"
         ) from error
-    file.refuse(sorted(table.refused, key=lambda x: x.line))
+    file.add_rejects(sorted(table.refused, key=lambda x: x.line))
     file.warnings += [LoadWarning(file.name, line, why) for line, why in table.warnings]
     file.warnings.sort(key=lambda x: x.line)
 
 
 def mapping_of(table: FileTable, options: FileOptions) -> Mapped:
-    """Map the columns of `messages` to a table's fields. It raises what `take_table` raises."""
+    """Map the columns of `messages` to a table's fields, and check that the required ones exist."""
     fields = FieldContents(table, options.reading.observer is not None).mapping(options.fields)
-    _require(fields, table.fields, options.reading)
+    _check_required_columns(fields, table.fields, options.reading)
     return fields
 
 
@@ -216,7 +217,7 @@ def duplicate_warning(file: str, line: int, qmgr: str, put_seq: int, rows: int) 
 
 
 def key_warnings(files: Sequence[LoadFile], restarted: Sequence[str] = ()) -> Iterator[LoadWarning]:
-    """Report given put_seq values that repeat, within a file or across the files of a load."""
+    """Yield a warning for each file with a put_seq that it or an earlier file already used."""
     keyed = [(x.name, x.keys) for x in files if x.keys is not None]
     if not keyed:
         return
@@ -224,15 +225,15 @@ def key_warnings(files: Sequence[LoadFile], restarted: Sequence[str] = ()) -> It
         keyed = [(x, keys.filter(~pc.field(c.QMGR).isin(restarted))) for x, keys in keyed]
     repeats, first = repeated_keys(pa.concat_tables([keys for _, keys in keyed])), 0
     for name, keys in keyed:
-        own = repeats[(first <= repeats) & (repeats < first + keys.num_rows)] - first
+        in_file = repeats[(first <= repeats) & (repeats < first + keys.num_rows)] - first
         first += keys.num_rows
-        if len(own):
-            (row,) = keys.slice(own[0], 1).to_pylist()
-            yield duplicate_warning(name, row[LINES], row[c.QMGR], row[c.PUT_SEQ], len(own))
+        if len(in_file):
+            (row,) = keys.slice(in_file[0], 1).to_pylist()
+            yield duplicate_warning(name, row[LINES], row[c.QMGR], row[c.PUT_SEQ], len(in_file))
 
 
-def _take_spans(file: LoadFile, table: FileTable, options: FileOptions) -> None:
-    """Take the puts among the spans of a table; their lines are its rows."""
+def _add_span_puts(file: LoadFile, table: FileTable, options: FileOptions) -> None:
+    """Add the puts in a table of OpenTelemetry spans to `file`. Each row counts as a line."""
     try:
         text = text_of_spans(table.rows)
     except (UnicodeError, OverflowError) as error:
@@ -240,13 +241,15 @@ def _take_spans(file: LoadFile, table: FileTable, options: FileOptions) -> None:
             "the file looks like OpenTelemetry spans, but has a value that cannot be read "
             f"({error}). Export the spans again"
         ) from error
-    own = recorded(text, file.name, options.reading, table.first_line)
-    file.rows.update(own.rows)
-    file.needless += own.needless
-    table.refused += own.refused
+    parsed = recorded(text, file.name, options.reading, table.first_line)
+    file.rows.update(parsed.rows)
+    file.needless += parsed.needless
+    table.refused += parsed.refused
 
 
 class _PutTable:
+    """Converts one table of puts, and adds the result to its file."""
+
     def __init__(self, file: LoadFile, table: FileTable, options: FileOptions) -> None:
         self._file, self._table, self._how = file, table, options.reading
         contents = FieldContents(table, options.reading.observer is not None)
@@ -255,11 +258,16 @@ class _PutTable:
         self._warnings: dict[str, LoadWarning] = {}
         self._series_number = 0
 
-    def take(self) -> None:
+    def convert(self) -> None:
+        """Convert all rows, and store the messages, their keys and the warnings in the file."""
         file, table = self._file, self._table
         puts = TableSpool(MESSAGES.arrow(MESSAGES.names))
         lines_of_keys = TableSpool(pa.schema([(LINES, pa.int64())]))
-        parts = self._series_puts() if COUNT in self._fields else map(_usable, self._slices())
+        parts = (
+            self._expand_series()
+            if COUNT in self._fields
+            else map(_usable_rows, self._convert_slices())
+        )
         for rows, lines in parts:
             puts.write(rows)
             file.last_line = int(lines.max(initial=file.last_line))
@@ -280,7 +288,7 @@ class _PutTable:
         unused = (x for x in table.fields if x not in self._fields.values())
         file.unused = [x for x in unused if table.rows[x].null_count < table.rows.num_rows]
 
-    def _slices(self) -> Iterator[tuple[Cells, Longs, list[Series]]]:
+    def _convert_slices(self) -> Iterator[tuple[Cells, Longs, list[Series]]]:
         """Convert the table a slice at a time, and record its rejects and warnings."""
         for at in ranges(self._table.rows.num_rows):
             rows = self._table.rows[at].select(self._table.fields)
@@ -288,9 +296,11 @@ class _PutTable:
             try:
                 cells = messages_of(rows, self._fields, self._how, self._clock)
             except DateOrderError as error:
-                raise UnreadableFileError(str(error), self._line_of(error.example)) from error
-            series = self._series(rows, cells) if COUNT in self._fields else []
-            self._reject(rows, cells, lines)
+                raise UnreadableFileError(
+                    str(error), self._find_line_with_date(error.example)
+                ) from error
+            series = self._parse_series(rows, cells) if COUNT in self._fields else []
+            self._reject_invalid_rows(rows, cells, lines)
             for key, remark in cells.remarks.items():
                 if len(where := np.flatnonzero(remark.rows & cells.usable)):
                     self._warn(
@@ -301,18 +311,20 @@ class _PutTable:
             yield cells, lines, series
 
     def _warn(self, key: str, lines: Longs, message: str, *, is_loss: bool = False) -> None:
+        """Count these lines under the warning for `key`, which keeps its first line and message."""
         new = LoadWarning(self._file.name, int(lines[0]), message, 0, is_loss)
-        known = self._warnings.get(key, new)
-        self._warnings[key] = replace(known, rows=known.rows + len(lines))
+        warning = self._warnings.get(key, new)
+        self._warnings[key] = replace(warning, rows=warning.rows + len(lines))
 
     def _note_other_calls(self, lines: Longs) -> None:
+        """Count and report the rows that are skipped because they are not MQPUT or MQPUT1."""
         self._file.needless["a call that is not a put"] += len(lines)
         why = f"the row is skipped, because its {self._fields[OPERATION]} is not MQPUT or MQPUT1"
         if c.OPEN_ID in self._fields:
             why += ". Puts with the same handle count as one open, even across an MQCLOSE"
         self._warn(OPERATION, lines, why)
 
-    def _reject(self, rows: pa.Table, cells: Cells, lines: Longs) -> None:
+    def _reject_invalid_rows(self, rows: pa.Table, cells: Cells, lines: Longs) -> None:
         """Record the invalid rows, except for empty ones and repetitions of the header."""
         if not cells.reasons:
             return
@@ -326,9 +338,10 @@ class _PutTable:
             if has_time[index] or (
                 text.strip(",") and self._is_data([x[index].as_py().strip() for x in texts], line)
             ):
-                self._table.refuse(line, text, cells.reasons[at])
+                self._table.reject(line, text, cells.reasons[at])
 
     def _is_data(self, row: Sequence[str], line: int) -> bool:
+        """Return False for a line of dashes or a repeated header; raise for a different header."""
         if all(map(_RULE.fullmatch, row)):
             return False
         if needed_among(row, self._fields) < len(NEEDED):
@@ -341,8 +354,8 @@ class _PutTable:
             raise UnreadableFileError(why, line)
         return False
 
-    def _line_of(self, date: str) -> int:
-        """Find the first new row with a date; 0 = it is in the part that was loaded before."""
+    def _find_line_with_date(self, date: str) -> int:
+        """Return the line of the first new row with this date; 0 if only loaded rows have it."""
         column = self._table.rows[self._fields.get(PUT_DATE, self._fields[c.PUT_TIME])]
         for at in ranges(len(column)):
             has_date = pc.match_substring(as_text(column[at].combine_chunks()), date)
@@ -350,20 +363,22 @@ class _PutTable:
                 return int(self._table.lines(at)[index])
         return 0
 
-    def _series(self, rows: pa.Table, cells: Cells) -> list[Series]:
+    def _parse_series(self, rows: pa.Table, cells: Cells) -> list[Series]:
         """Parse the series of the usable rows, and reject the rows where that fails."""
-        words = {
+        columns = {
             x: cleaned(as_text(rows[self._fields[x]].combine_chunks()))
             for x in SERIES
             if x in self._fields
         }
         for per, name in ((PER_OPEN, c.OPEN_ID), (PER_GROUP, c.GROUP_ID)):
-            if per in words:
-                both = pc.and_(words[per].is_valid(), cells.rows[name].combine_chunks().is_valid())
+            if per in columns:
+                both = pc.and_(
+                    columns[per].is_valid(), cells.rows[name].combine_chunks().is_valid()
+                )
                 cells.reject(both, f"the row has both {per} and {name}: specify only one of them")
         starts = cells.rows[c.PUT_TIME].cast(pa.int64()).to_pylist()
         series = []
-        for at, row in enumerate(pa.table(words).to_pylist()):
+        for at, row in enumerate(pa.table(columns).to_pylist()):
             try:
                 if cells.usable[at]:
                     self._series_number += 1
@@ -372,12 +387,13 @@ class _PutTable:
                 cells.usable[at], cells.reasons[at] = False, str(error)
         return series
 
-    def _series_puts(self) -> Iterator[tuple[pa.Table, Longs]]:
+    def _expand_series(self) -> Iterator[tuple[pa.Table, Longs]]:
+        """Yield the puts that rows with a count and an interval stand for, with their lines."""
         if self._table.earlier:
             # Identifiers must differ from those of the part that is loaded. Released versions
             # numbered series by their line.
             self._series_number = max(self._table.earlier().num_rows, self._table.first_line - 2)
-        parts = [(*_usable(part), part[2]) for part in self._slices()]
+        parts = [(*_usable_rows(part), part[2]) for part in self._convert_slices()]
         for _, lines, series in parts:
             totals = self._file.series_puts + np.cumsum([0, *(x.puts for x in series)])
             self._file.series_puts = int(totals[-1])
@@ -389,37 +405,36 @@ class _PutTable:
                     int(lines[np.argmax(totals[1:] > limits.SERIES_TOTAL_PUTS)]),
                 )
         for firsts, lines, series in parts:
-            yield from ((x, lines[own]) for x, own in expanded(firsts, series, self._fields))
+            yield from (
+                (x, lines[indices]) for x, indices in expanded(firsts, series, self._fields)
+            )
 
 
-def _usable(part: tuple[Cells, Longs, object]) -> tuple[pa.Table, Longs]:
+def _usable_rows(part: tuple[Cells, Longs, object]) -> tuple[pa.Table, Longs]:
+    """Return the valid messages of a converted slice, and their lines."""
     cells, lines, _ = part
     if cells.usable.all():
         return cells.rows, lines
     return cells.rows.filter(pa.array(cells.usable)), lines[cells.usable]
 
 
-def _require(mapping: Mapped, fields: Sequence[str], how: Reading) -> None:
-    """Check that a table has what a put needs.
-
-    Raises:
-        UnreadableFileError: it does not; the message says which options help.
-    """
+def _check_required_columns(mapping: Mapped, fields: Sequence[str], options: Reading) -> None:
+    """Raise `UnreadableFileError`, with advice, if no field gives a column that a put needs."""
     columns = [x for x in NEEDED if x not in mapping]
-    if c.QMGR not in mapping and how.observer is None:
+    if c.QMGR not in mapping and options.observer is None:
         columns.insert(0, c.QMGR)
     if not columns:
         return
     # SMF records are counts, which no --map turns into puts.
-    if _OF_SMF.issubset(x.lower() for x in fields):
+    if _SMF_FIELDS.issubset(x.lower() for x in fields):
         raise UnreadableFileError(
             "the file looks like z/OS SMF records, but is not in the format that the mqsmfcsv "
             "tool writes. Load the original mqsmfcsv output, not a copy saved from a spreadsheet"
         )
-    named = ", ".join(x[:40] for x in fields[:12])
-    ways = [f"--map {x}=FIELD" for x in columns if x != c.QMGR]
-    ways += ["--observer QM (or --map qmgr=FIELD)"] if c.QMGR in columns else []
+    field_list = ", ".join(x[:40] for x in fields[:12])
+    remedies = [f"--map {x}=FIELD" for x in columns if x != c.QMGR]
+    remedies += ["--observer QM (or --map qmgr=FIELD)"] if c.QMGR in columns else []
     raise UnreadableFileError(
         f"cannot find a field for the required column {' or '.join(columns)} (the file's fields "
-        f"are {named}). Specify it with {' and '.join(ways)}"
+        f"are {field_list}). Specify it with {' and '.join(remedies)}"
     )

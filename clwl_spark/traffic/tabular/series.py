@@ -28,12 +28,11 @@ _DEFAULTS: Final = {c.PERSISTENT: True, c.MSG_LENGTH: 1_000}
 
 
 class Series(NamedTuple):
-    """One line.
+    """One line that stands for many puts at a fixed interval.
 
     Attributes:
         number: it goes into the identifiers of the line's messages, opens and groups.
-        puts: how many.
-        step: microseconds between them.
+        step: microseconds between the puts.
         per_open: puts of one open; 0 = the line does not divide them into opens.
         per_group: the same for groups.
     """
@@ -45,59 +44,61 @@ class Series(NamedTuple):
     per_group: int
 
 
-def series_of(number: int, words: Mapping[str, str | None], start: int) -> Series:
+def series_of(number: int, cells: Mapping[str, str | None], start: int) -> Series:
     """Parse a line's count, interval, per_open and per_group; `start` is in microseconds.
 
     Raises:
         UsageError: one of them is invalid.
     """
-    interval = words.get(INTERVAL) or ""
+    interval = cells.get(INTERVAL) or ""
     step = duration(interval.lower().replace(" ", "")) // timedelta(microseconds=1)
-    count = _number(COUNT, words)
+    count = _parse_count(COUNT, cells)
     if start + (count - 1) * step > LAST:
         raise UsageError(
             f"this row describes repeated puts, and with interval {interval!r} the last of them "
             "would be after the year 9999. Reduce its interval or count"
         )
-    per_open, per_group = (_number(x, words) if words.get(x) else 0 for x in (PER_OPEN, PER_GROUP))
+    per_open, per_group = (
+        _parse_count(x, cells) if cells.get(x) else 0 for x in (PER_OPEN, PER_GROUP)
+    )
     return Series(number, count, step if count > 1 else 0, per_open, per_group)
 
 
-def _number(name: str, words: Mapping[str, str | None]) -> int:
-    word = words.get(name) or ""
+def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
+    """Parse a line's count, per_open or per_group; raise `UsageError` if it is out of range."""
+    text = cells.get(name) or ""
     try:
-        number = whole_number(64, word)
+        number = whole_number(64, text)
     except ValueError:
         number = 0
     if not 0 < number <= limits.SERIES_LINE_PUTS:
-        most = f"{limits.SERIES_LINE_PUTS:,}"
-        raise UsageError(f"{name} {word[:40]!r} is not a number from 1 to {most}")
+        limit = f"{limits.SERIES_LINE_PUTS:,}"
+        raise UsageError(f"{name} {text[:40]!r} is not a number from 1 to {limit}")
     return number
 
 
 def expanded(
     firsts: pa.Table, series: Sequence[Series], given: Collection[str]
 ) -> Iterator[tuple[pa.Table, Longs]]:
-    """Yield the puts a slice at a time, with the index of each put's series.
+    """Yield the puts of all series a slice at a time, with the index of each put's series.
 
     Args:
         firsts: the first put of each series, with the columns of `messages`.
-        series: one for each of them.
         given: the columns that the file has. Some others get a default.
     """
     numbers, counts, steps, per_open, per_group = np.array(series, dtype=np.int64).reshape(-1, 5).T
     ends = np.cumsum(counts)
     for at in ranges(int(counts.sum())):
-        places = np.arange(at.start, at.stop)
-        own = np.searchsorted(ends, places, side="right")
-        index, number = places - (ends - counts)[own], numbers[own]
-        rows = firsts.take(own)
-        groups = _parts(number, index, per_group[own]).dictionary_encode()
-        group_ids = _identifiers([b"group|%d" % x for x in groups.dictionary.to_pylist()])
+        positions = np.arange(at.start, at.stop)
+        series_index = np.searchsorted(ends, positions, side="right")
+        index, number = positions - (ends - counts)[series_index], numbers[series_index]
+        rows = firsts.take(series_index)
+        groups = _open_or_group_numbers(number, index, per_group[series_index]).dictionary_encode()
+        group_ids = _hash_to_identifiers([b"group|%d" % x for x in groups.dictionary.to_pylist()])
         pairs = zip(number.tolist(), index.tolist(), strict=True)
         computed = {
-            c.MESSAGE_ID: _identifiers([b"message|%d|%d" % x for x in pairs]),
-            c.OPEN_ID: _parts(number, index, per_open[own]),
+            c.MESSAGE_ID: _hash_to_identifiers([b"message|%d|%d" % x for x in pairs]),
+            c.OPEN_ID: _open_or_group_numbers(number, index, per_open[series_index]),
             c.GROUP_ID: group_ids.take(groups.indices),
             c.LOGICAL_ORDER: groups.is_valid(),
             **{name: value for name, value in _DEFAULTS.items() if name not in given},
@@ -105,15 +106,17 @@ def expanded(
         columns = {x: rows[x] for x in rows.column_names}
         columns |= {x: pc.fill_null(rows[x], value) for x, value in computed.items()}
         columns[c.PUT_SEQ] = pc.add(rows[c.PUT_SEQ], index)
-        columns[c.PUT_TIME] = pc.add(rows[c.PUT_TIME], (index * steps[own]).astype("m8[us]"))
-        yield pa.table(columns, schema=rows.schema), own
+        columns[c.PUT_TIME] = pc.add(
+            rows[c.PUT_TIME], (index * steps[series_index]).astype("m8[us]")
+        )
+        yield pa.table(columns, schema=rows.schema), series_index
 
 
-def _parts(number: Longs, index: Longs, per: Longs) -> pa.Array:
+def _open_or_group_numbers(number: Longs, index: Longs, per: Longs) -> pa.Array:
     """Number the opens or groups that puts belong to; null where their series has none."""
     return pa.array(number * _PER_LINE + index // np.maximum(per, 1), mask=per == 0)
 
 
-def _identifiers(keys: Sequence[bytes]) -> pa.Array:
+def _hash_to_identifiers(keys: Sequence[bytes]) -> pa.Array:
     """Derive a repeatable identifier of MQ's length from each key."""
     return pa.array([hashlib.sha256(x).digest()[:MESSAGE_ID_BYTES] for x in keys], pa.binary())

@@ -19,7 +19,8 @@ from clwl_spark.text import limits
 _EXACT = 2**53
 
 
-def _cell(value: object) -> str:
+def _cell_text(value: object) -> str:
+    """Return a spreadsheet cell as text on one line; whole numbers get no decimals."""
     if isinstance(value, float) and value.is_integer():
         # The exponent marks a number that has lost digits, so that it is rejected.
         return str(int(value)) if abs(value) < _EXACT else f"{value:e}"
@@ -35,7 +36,7 @@ def _write_sheets(workbook: Path, folder: Path) -> list[str]:
         sheet = book.get_sheet_by_index(number)
         with (folder / str(number)).open("w", encoding="utf-8", newline="") as out:
             rows = sheet.iter_rows() if sheet.start else ()
-            csv.writer(out, lineterminator="\n").writerows(map(_cell, row) for row in rows)
+            csv.writer(out, lineterminator="\n").writerows(map(_cell_text, row) for row in rows)
     return book.sheet_names
 
 

@@ -1,4 +1,8 @@
-"""Parse timestamps in the formats that tools and spreadsheets write."""
+"""Parse timestamps in the formats that tools and spreadsheets write, a column at a time.
+
+ISO 8601 is a single cast. Other text is split into date, time of day and zone. The time is
+computed on arrays. A file has few distinct dates and zones, so each is parsed once in Python.
+"""
 
 import re
 from collections.abc import Callable, Iterable, Sequence
@@ -18,10 +22,6 @@ from clwl_spark.errors import InputError, UsageError
 from clwl_spark.tables.cells import in_type
 from clwl_spark.tables.timestamps import DAY, HOUR, MINUTE, SECOND
 from clwl_spark.traffic.tabular.values import as_text, cleaned, matches
-
-# MERGED dates:
-# The date and the zone of a timestamp. A file has few distinct ones, so these run in Python.
-
 
 NUMERIC_DATE: Final = r"^\D*(?P<date>\d{1,2}[./-]\d{1,2}[./-](?:\d{4}|\d\d))(?:\D|$)"
 """Finds a date whose order of day, month and year has to be decided. Arrow runs it too."""
@@ -68,24 +68,25 @@ def order_of(dates: Sequence[str]) -> str:
     Raises:
         DateOrderError: several orders fit and disagree, or none fits all dates.
     """
-    valid = [x for x in dates if any(_numeric(x, order) for order in _ORDERS)]
-    orders = [order for order in _ORDERS if all(_numeric(x, order) for x in valid)]
+    valid = [x for x in dates if any(_parse_numeric_date(x, order) for order in _ORDERS)]
+    orders = [order for order in _ORDERS if all(_parse_numeric_date(x, order) for x in valid)]
     if all("." in x for x in valid) and (not orders or "dmy" in orders):
         return "dmy"
     if not orders:
-        example = next(x for x in valid if not _numeric(x, "dmy"))
-        other = next(x for x in valid if not _numeric(x, "mdy"))
+        example = next(x for x in valid if not _parse_numeric_date(x, "dmy"))
+        other = next(x for x in valid if not _parse_numeric_date(x, "mdy"))
         problem = f"dates {example!r} and {other!r} do not have the same order of day and month"
-        raise DateOrderError(f"{problem}: {_advice(example, _ORDERS[:2])}", example)
+        raise DateOrderError(f"{problem}: {_suggest_time_formats(example, _ORDERS[:2])}", example)
     for example in valid:
-        if len({_numeric(example, order) for order in orders}) > 1:
+        if len({_parse_numeric_date(example, order) for order in orders}) > 1:
             raise DateOrderError(
-                f"date {example!r} is ambiguous: {_advice(example, orders)}", example
+                f"date {example!r} is ambiguous: {_suggest_time_formats(example, orders)}", example
             )
     return orders[0]
 
 
-def _advice(example: str, orders: Iterable[str]) -> str:
+def _suggest_time_formats(example: str, orders: Iterable[str]) -> str:
+    """Return advice with a --time-format for each possible order of the example date."""
     separator = example.lstrip("0123456789")[0]
     year = "%Y" if example[-4:].isdigit() else "%y"
     codes = {"d": "%d", "m": "%m", "y": year}
@@ -93,7 +94,8 @@ def _advice(example: str, orders: Iterable[str]) -> str:
     return "use " + " or ".join(f"--time-format {x}" for x in formats)
 
 
-def _numeric(text: str, order: str) -> date | None:
+def _parse_numeric_date(text: str, order: str) -> date | None:
+    """Parse a date such as 14/09/26 in the order 'dmy', 'mdy' or 'ymd'; None if it is invalid."""
     match = _NUMERIC.fullmatch(text)
     if match is None:
         return None
@@ -101,10 +103,10 @@ def _numeric(text: str, order: str) -> date | None:
     year = int(parts["y"])
     if len(parts["y"]) == len("26"):
         year += 1900 if year >= _PIVOT else 2000
-    return _date(year, int(parts["m"]), int(parts["d"])) if len(parts["y"]) > 1 else None
+    return _date_or_none(year, int(parts["m"]), int(parts["d"])) if len(parts["y"]) > 1 else None
 
 
-def _date(year: int, month: int, day: int) -> date | None:
+def _date_or_none(year: int, month: int, day: int) -> date | None:
     try:
         return date(year, month, day)
     except ValueError:
@@ -116,9 +118,9 @@ def date_of(text: str, order: str) -> date | None:
     """Parse a date, reading a numeric one in the given order. None = invalid or incomplete."""
     text = _WEEKDAY.sub("", text.strip(" ,"))
     if match := _YEAR_FIRST.fullmatch(text):
-        return _date(*(int(x) for x in match.groups() if x))
+        return _date_or_none(*(int(x) for x in match.groups() if x))
     if len(text) > _LONGEST or not _MONTH_NAME.search(text):
-        return _numeric(text, order)
+        return _parse_numeric_date(text, order)
     # dateutil fills in what is missing from the default, so two defaults expose a partial date.
     # It also accepts a time or a zone, which must not be dropped here.
     defaults = (datetime.combine(date(2000 + x, x, x), time()) for x in (1, 3))
@@ -130,6 +132,7 @@ def date_of(text: str, order: str) -> date | None:
 
 
 def _any_zone(name: str | None, offset: int | None) -> tzinfo | None:
+    """Make dateutil return a zone for any name or offset, so that its presence can be detected."""
     return None if name is None and offset is None else UTC
 
 
@@ -150,13 +153,6 @@ def zone_of(suffix: str, default: ZoneInfo | None) -> tzinfo | None:
     with suppress(ZoneInfoNotFoundError, ValueError, OSError):
         return ZoneInfo(name) if re.fullmatch(r"[A-Z][a-z]+(?:/\w+){1,2}", name, re.ASCII) else None
     return None
-
-
-# MERGED timestamps:
-# Timestamps in the spellings that tools and spreadsheets write, parsed a column at a time.
-#
-# ISO 8601 is a single cast. Other text is split into date, time of day and zone. The time is
-# computed on arrays, and each distinct date and zone is parsed once (`dates`).
 
 
 EPOCH_FORMAT: Final = "epoch"
@@ -194,11 +190,7 @@ _DIRECTIVES: Final = {"d": "%d", "m": "%[mbB]", "y": "%[Yy]"}
 
 
 def check_time_format(time_format: str) -> None:
-    """Check the value of --time-format.
-
-    Raises:
-        UsageError: it is neither `epoch` nor a strptime format with a complete date.
-    """
+    """Raise `UsageError` unless --time-format is `epoch` or a strptime format with a full date."""
     is_valid = all(re.search(x, time_format) for x in _DIRECTIVES.values())
     try:
         pd.to_datetime(["0"], format=time_format, errors="coerce")
@@ -230,11 +222,7 @@ class TimestampReader:
     is_mqmd: bool = False
 
     def read(self, times: pa.Array, dates: pa.Array | None = None) -> pa.Array:
-        """Return UTC timestamps, null where a cell is invalid.
-
-        Args:
-            times: timestamps, or times of day.
-            dates: the dates for the times of day.
+        """Parse cells to UTC timestamps, null where invalid. `dates` completes times of day.
 
         Raises:
             DateOrderError: the order of day and month is ambiguous.
@@ -242,13 +230,17 @@ class TimestampReader:
         if pa.types.is_timestamp(times.type) and times.type.tz is not None:
             return in_type(times, _UTC)[0]
         if pa.types.is_timestamp(times.type) or pa.types.is_date(times.type):
-            return _in_zone(in_type(times, _UTC)[0].view(pa.int64()), self.zone)
+            return _local_to_utc(in_type(times, _UTC)[0].view(pa.int64()), self.zone)
         texts = as_text(times)
-        if dates is None and self.time_format is None and (iso := self._iso(texts)) is not None:
+        if (
+            dates is None
+            and self.time_format is None
+            and (iso := self._cast_iso(texts)) is not None
+        ):
             return iso
         texts = _single_spaced(texts)
         if dates is None:
-            return self._parsed(texts, texts)
+            return self._parse_any_format(texts, texts)
         days = pc.replace_substring_regex(_single_spaced(dates), r"[T ]00:00(:00(\.0+)?)?Z?$", "")
         needs_date = matches(texts, TIME_OF_DAY)
         if self.is_serial:
@@ -264,12 +256,12 @@ class TimestampReader:
             pc.if_else(needs_date, pc.binary_join_element_wise(days, x, " "), texts)
             for x in (texts, self._with_colons(texts))
         )
-        return self._parsed(written, spelled)
+        return self._parse_any_format(written, spelled)
 
     @property
     def is_gmt(self) -> bool:
         """Whether the times are MQMD's HHMMSSTH, which IBM defines as GMT."""
-        return self.is_mqmd and self.time_format is None and self._digits == len("HHMMSSTH")
+        return self.is_mqmd and self.time_format is None and self._time_width == len("HHMMSSTH")
 
     @cached_property
     def is_serial(self) -> bool:
@@ -280,7 +272,7 @@ class TimestampReader:
         sample = cleaned(as_text(first[:_SAMPLE])).drop_null()
         return bool(2 * matches(sample, SERIAL).true_count > len(sample))
 
-    def _iso(self, texts: pa.Array) -> pa.Array | None:
+    def _cast_iso(self, texts: pa.Array) -> pa.Array | None:
         """Cast cells that are all ISO 8601, with or without a zone. None = some are not."""
         for kind in (_UTC, _LOCAL):
             try:
@@ -288,68 +280,82 @@ class TimestampReader:
                 micros = texts.cast(kind).view(pa.int64())
             except pa.ArrowInvalid:
                 continue
-            return _in_range(micros) if kind == _UTC else _in_zone(micros, self.zone)
+            return _valid_timestamps(micros) if kind == _UTC else _local_to_utc(micros, self.zone)
         return None
 
-    def _parsed(self, written: pa.Array, texts: pa.Array) -> pa.Array:
-        """Try the format on the cells as written, then each spelling on the cells that remain."""
+    def _parse_any_format(self, written: pa.Array, texts: pa.Array) -> pa.Array:
+        """Try --time-format on the cells as written, then each known format on the rest."""
         parsed = pa.nulls(len(texts), _UTC)
         if self.time_format == EPOCH_FORMAT:
-            parsed = _since_1970(texts, is_certain=True)
+            parsed = _parse_epoch(texts, is_certain=True)
         elif self.time_format:
-            parsed = self._formatted(written, self.time_format)
-        for attempt in (self._spelled, self._compact, _since_1970, self._serial):
+            parsed = self._parse_with_format(written, self.time_format)
+        for attempt in (
+            self._parse_date_time_zone,
+            self._parse_compact,
+            _parse_epoch,
+            self._parse_excel_serial,
+        ):
             pending = pc.and_(parsed.is_null(), texts.is_valid())
             if pending.true_count:
                 parsed = pc.replace_with_mask(parsed, pending, attempt(texts.filter(pending)))
         return parsed
 
-    def _formatted(self, texts: pa.Array, time_format: str) -> pa.Array:
+    def _parse_with_format(self, texts: pa.Array, time_format: str) -> pa.Array:
+        """Parse cells with a strptime format to UTC; null where they do not match."""
         cells = texts.to_numpy(zero_copy_only=False)
         # pandas reads 'now' and 'today' whatever the format is.
         cells[~matches(texts, r"\d").to_numpy(zero_copy_only=False)] = None
         parsed = pd.to_datetime(cells, format=time_format, errors="coerce", utc=True)
         micros = in_type(pa.array(parsed), _UTC)[0].view(pa.int64())
         has_zone = re.search("%[zZ]|Z|UTC|GMT", time_format)
-        return _in_zone(micros, _GMT if has_zone else self.zone)
+        return _local_to_utc(micros, _GMT if has_zone else self.zone)
 
-    def _serial(self, texts: pa.Array) -> pa.Array:
-        return _in_zone(_serial_micros(texts), self.zone if self.is_serial else None)
+    def _parse_excel_serial(self, texts: pa.Array) -> pa.Array:
+        """Parse Excel's serial dates; all null unless most of the file's dates are such numbers."""
+        return _local_to_utc(_serial_micros(texts), self.zone if self.is_serial else None)
 
-    def _compact(self, texts: pa.Array) -> pa.Array:
+    def _parse_compact(self, texts: pa.Array) -> pa.Array:
+        """Parse timestamps without separators, such as 20260914T080000."""
         original = texts
         for pattern, replacement in _COMPACT if matches(texts, r"^20|^\d{8}\D").true_count else ():
             texts = pc.replace_substring_regex(texts, pattern, replacement)
-        return self._spelled(pc.if_else(pc.equal(texts, original), None, texts))
+        return self._parse_date_time_zone(pc.if_else(pc.equal(texts, original), None, texts))
 
-    def _spelled(self, texts: pa.Array) -> pa.Array:
+    def _parse_date_time_zone(self, texts: pa.Array) -> pa.Array:
         """Parse a date followed by an optional time and zone."""
         texts = pc.if_else(matches(texts, r"^\d+([.,]\d+)?$"), None, texts)
         split = pc.extract_regex(texts, _PARTS)
         parts = dict(zip((x.name for x in split.type), split.flatten(), strict=True))
-        words = pc.binary_join_element_wise(parts["date"], parts["year"], "").dictionary_encode()
-        days = [date_of(x, self._order_for(x)) for x in words.dictionary.to_pylist()]
-        numbers = pa.array(days, pa.date32()).view(pa.int32()).cast(pa.int64()).take(words.indices)
+        date_texts = pc.binary_join_element_wise(
+            parts["date"], parts["year"], ""
+        ).dictionary_encode()
+        days = [date_of(x, self._date_order_for(x)) for x in date_texts.dictionary.to_pylist()]
+        numbers = (
+            pa.array(days, pa.date32()).view(pa.int32()).cast(pa.int64()).take(date_texts.indices)
+        )
         local = pc.add(pc.multiply(numbers, DAY), _time_of_day(parts))
         suffixes = parts["zone"].dictionary_encode()
         zones = [zone_of(x, self.zone) for x in suffixes.dictionary.to_pylist()]
         offsets = [x.utcoffset(None) if isinstance(x, timezone) else None for x in zones]
         shift = pa.array(offsets, pa.duration("us")).view(pa.int64()).take(suffixes.indices)
-        parsed = _in_range(pc.subtract(local, shift))
+        parsed = _valid_timestamps(pc.subtract(local, shift))
         for zone in {x for x in zones if isinstance(x, ZoneInfo)}:
             is_in_zone = pa.array([x is zone for x in zones]).take(suffixes.indices)
-            parsed = pc.if_else(is_in_zone, _in_zone(local, zone), parsed)
+            parsed = pc.if_else(is_in_zone, _local_to_utc(local, zone), parsed)
         return parsed
 
-    def _order_for(self, text: str) -> str:
+    def _date_order_for(self, text: str) -> str:
+        """Return the order of day, month and year in which to read a date, such as 'dmy'."""
         if not (match := re.match(NUMERIC_DATE, text, re.ASCII)):
             return "dmy"
         if self.time_format not in (None, EPOCH_FORMAT):
-            return _order_in(str(self.time_format))
+            return _date_order_in_format(str(self.time_format))
         return self._dotted_order if "." in match["date"] else self._other_order
 
     @cached_property
     def _numeric_dates(self) -> list[str]:
+        """The file's distinct dates whose order of day and month has to be decided."""
         dates: dict[str, None] = {}
         for cells in self.all_dates():
             extracted = pc.extract_regex(cleaned(as_text(cells)), NUMERIC_DATE).flatten()[0]
@@ -358,14 +364,16 @@ class TimestampReader:
 
     @cached_property
     def _dotted_order(self) -> str:
+        """The order of day, month and year in the file's dates with dots."""
         return order_of([x for x in self._numeric_dates if "." in x])
 
     @cached_property
     def _other_order(self) -> str:
+        """The order of day, month and year in the file's dates with slashes or hyphens."""
         return order_of([x for x in self._numeric_dates if "." not in x])
 
     @cached_property
-    def _digits(self) -> int:
+    def _time_width(self) -> int:
         """The width of times that are only digits; a spreadsheet drops their leading zeros."""
         longest = 0
         for cells in self.all_times():
@@ -375,49 +383,52 @@ class TimestampReader:
         return next(x for x in (0, 4, 6, 8, 9) if x >= longest)
 
     def _with_colons(self, texts: pa.Array) -> pa.Array:
-        """Spell out times of day that are only digits."""
+        """Rewrite times of day that are only digits as HH:MM:SS.fff."""
         is_digits = matches(texts, r"^\d{1,9}$")
         if not is_digits.true_count:
             return texts
-        padded = pc.utf8_rpad(pc.utf8_lpad(texts, self._digits, "0"), len("HHMMSSfff"), "0")
+        padded = pc.utf8_rpad(pc.utf8_lpad(texts, self._time_width, "0"), len("HHMMSSfff"), "0")
         replacement = r"\1:\2:\3.\4" + ("Z" if self.is_gmt else "")
         spelled = pc.replace_substring_regex(padded, r"^(..)(..)(..)(.*)", replacement)
         return pc.if_else(is_digits, spelled, texts)
 
 
-def _order_in(time_format: str) -> str:
-    """The order of day, month and year in a checked format."""
+def _date_order_in_format(time_format: str) -> str:
+    """Return the order of day, month and year in a valid strptime format, such as 'dmy'."""
     return "".join(sorted("dmy", key=lambda x: len(re.split(_DIRECTIVES[x], time_format)[0])))
 
 
 def _single_spaced(cells: pa.Array) -> pa.Array:
+    """Return cells as cleaned text, with each run of spaces or tabs reduced to one space."""
     texts = cleaned(as_text(cells))
     odd = "[ \t\u00a0\u202f]{2,}|[\t\u00a0\u202f]"
     return pc.replace_substring_regex(texts, odd, " ") if matches(texts, odd).true_count else texts
 
 
-def _integers(digits: pa.Array) -> pa.Array:
+def _digits_to_int(digits: pa.Array) -> pa.Array:
+    """Cast strings of digits to integers; an empty string gives 0."""
     return pc.utf8_lpad(digits, 1, "0").cast(pa.int64())
 
 
-def _millionths(fraction: pa.Array) -> pa.Array:
-    return _integers(pc.utf8_slice_codeunits(pc.utf8_rpad(fraction, 6, "0"), 0, 6))
+def _fraction_to_micros(fraction: pa.Array) -> pa.Array:
+    """Convert the digits after a second's decimal point to microseconds."""
+    return _digits_to_int(pc.utf8_slice_codeunits(pc.utf8_rpad(fraction, 6, "0"), 0, 6))
 
 
 def _time_of_day(parts: dict[str, pa.Array]) -> pa.Array:
-    """Microseconds since midnight; null for an hour that contradicts AM or PM."""
-    hour, half = _integers(parts["hour"]), pc.utf8_upper(parts["half"])
+    """Return microseconds since midnight; null for an hour that contradicts AM or PM."""
+    hour, half = _digits_to_int(parts["hour"]), pc.utf8_upper(parts["half"])
     is_morning, is_afternoon = pc.equal(half, "A"), pc.equal(half, "P")
     hour = pc.if_else(pc.and_(is_morning, pc.greater(hour, 12)), None, hour)
     hour = pc.if_else(pc.and_(is_morning, pc.equal(hour, 12)), 0, hour)
     hour = pc.if_else(pc.and_(is_afternoon, pc.less(hour, 12)), pc.add(hour, 12), hour)
-    micros = pc.add(pc.multiply(hour, HOUR), pc.multiply(_integers(parts["minute"]), MINUTE))
-    micros = pc.add(micros, pc.multiply(_integers(parts["second"]), SECOND))
-    return pc.add(micros, _millionths(parts["fraction"]))
+    micros = pc.add(pc.multiply(hour, HOUR), pc.multiply(_digits_to_int(parts["minute"]), MINUTE))
+    micros = pc.add(micros, pc.multiply(_digits_to_int(parts["second"]), SECOND))
+    return pc.add(micros, _fraction_to_micros(parts["fraction"]))
 
 
-def _since_1970(texts: pa.Array, *, is_certain: bool = False) -> pa.Array:
-    """Parse seconds, milliseconds, microseconds or nanoseconds, told apart by their length."""
+def _parse_epoch(texts: pa.Array, *, is_certain: bool = False) -> pa.Array:
+    """Parse epoch seconds, milliseconds, microseconds or nanoseconds, detected by their length."""
     whole, fraction = pc.extract_regex(texts, _NUMBER).flatten()
     # With 11 digits for the seconds, the first 17 digits are the microseconds.
     length = pc.utf8_length(whole)
@@ -426,7 +437,7 @@ def _since_1970(texts: pa.Array, *, is_certain: bool = False) -> pa.Array:
     digits = pc.utf8_rpad(pc.binary_join_element_wise(padding, whole, fraction, ""), 17, "0")
     micros = pc.utf8_slice_codeunits(digits, 0, 17).cast(pa.int64())
     if is_certain:
-        return _in_range(micros)
+        return _valid_timestamps(micros)
     first, last = (x * SECOND for x in _USUAL_SECONDS)
     is_usual = pc.and_(pc.greater_equal(micros, first), pc.less(micros, last))
     is_possible = pc.and_not(pc.less(micros, _LAST_SECOND * SECOND), matches(texts, _LIKE_A_DATE))
@@ -440,11 +451,12 @@ def _serial_micros(texts: pa.Array) -> pa.Array:
     return pc.multiply(pc.round(pc.multiply(days, DAY / 1_000)).cast(pa.int64()), 1_000)
 
 
-def _in_range(micros: pa.Array) -> pa.Array:
+def _valid_timestamps(micros: pa.Array) -> pa.Array:
+    """Return UTC microseconds as timestamps; null outside the years 1 to 9999."""
     return in_type(micros.view(_UTC), _UTC)[0]
 
 
-def _in_zone(micros: pa.Array, zone: ZoneInfo | None) -> pa.Array:
+def _local_to_utc(micros: pa.Array, zone: ZoneInfo | None) -> pa.Array:
     """Convert wall-clock microseconds to UTC; null without a zone or outside the calendar.
 
     A time in the hour that daylight saving skips keeps its distance from the times before it. A
@@ -453,7 +465,7 @@ def _in_zone(micros: pa.Array, zone: ZoneInfo | None) -> pa.Array:
     if zone is None:
         return pa.nulls(len(micros), _UTC)
     if zone.key == "UTC":
-        return _in_range(micros)
+        return _valid_timestamps(micros)
     local = micros.view(_LOCAL)
     zoned = pc.assume_timezone(local, zone.key, ambiguous="earliest", nonexistent="earliest")
     skipped = pc.subtract(local, pc.local_timestamp(zoned))

@@ -1,4 +1,4 @@
-"""Clean and parse single values in a table of puts."""
+"""Clean and parse single values in a table of puts: numbers, IDs, MQ's constants and calls."""
 
 import re
 from collections.abc import Callable, Iterable, Mapping
@@ -11,10 +11,6 @@ import pyarrow.compute as pc
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.cells import in_type
-
-# MERGED values:
-# Single values of a table of puts: cleaning, numbers, identifiers and MQ's constants.
-
 
 NULL_WORDS: Final = frozenset({"null", "(null)", "<null>", "none", "nan", "n/a", "#n/a", "na", "-"})
 """What exports write for a missing value, in lower case."""
@@ -112,19 +108,23 @@ def as_text(cells: pa.Array) -> pa.Array:
     if is_bytes(kind) or kind in (pa.large_string(), pa.string_view()):
         return in_type(cells, pa.string())[0]
     if pa.types.is_integer(kind) or pa.types.is_boolean(kind) or pa.types.is_temporal(kind):
-        return cells.cast(pa.string()) if not pa.types.is_interval(kind) else _printed(cells)
-    return _printed(cells)
+        return (
+            cells.cast(pa.string()) if not pa.types.is_interval(kind) else _stringify_cells(cells)
+        )
+    return _stringify_cells(cells)
 
 
-def _printed(cells: pa.Array) -> pa.Array:
+def _stringify_cells(cells: pa.Array) -> pa.Array:
+    """Convert cells to text in Python, for types that Arrow cannot cast."""
     try:
         values = cells.to_pylist()
     except (OverflowError, ValueError):  # A nested timestamp that Python cannot represent.
         return pc.if_else(cells.is_valid(), str(cells.type), None)
-    return pa.array([None if x is None else _text(x) for x in values], pa.string())
+    return pa.array([None if x is None else _value_text(x) for x in values], pa.string())
 
 
-def _text(value: object) -> str:
+def _value_text(value: object) -> str:
+    """Return a value as text, without decimals if it is a whole number."""
     if isinstance(value, float | Decimal) and abs(float(value)) < 2**63 and value == int(value):
         return str(int(value))
     return str(value)
@@ -143,25 +143,21 @@ def converted(
     texts: pa.Array, convert: Callable[[str], object], kind: pa.DataType
 ) -> tuple[pa.Array, pa.Array]:
     """Convert each distinct value once. Return the column, and which cells raised ValueError."""
-    words = texts.dictionary_encode()
+    encoded = texts.dictionary_encode()
     values: list[object] = []
-    invalid = [False] * len(words.dictionary)
-    for text in cleaned(words.dictionary).to_pylist():
+    invalid = [False] * len(encoded.dictionary)
+    for text in cleaned(encoded.dictionary).to_pylist():
         try:
             values.append(None if text is None else convert(text))
         except ValueError:
             invalid[len(values)] = text.lower() not in NULL_WORDS
             values.append(None)
-    is_invalid = pa.array(invalid, pa.bool_()).take(words.indices).fill_null(False)
-    return pa.array(values, kind).take(words.indices), is_invalid
+    is_invalid = pa.array(invalid, pa.bool_()).take(encoded.indices).fill_null(False)
+    return pa.array(values, kind).take(encoded.indices), is_invalid
 
 
 def constant(column: str, text: str) -> object:
-    """Parse one of a column's `CONSTANTS`.
-
-    Raises:
-        ValueError: it is not one of them.
-    """
+    """Parse a spelling of one of a column's `CONSTANTS`; raise ValueError if it is unknown."""
     whole = _WHOLE.fullmatch(text)
     word = whole[1] if whole else _PREFIXES.sub("", re.sub(r"[ _-]", "", text.upper()))
     if word not in CONSTANTS[column]:
@@ -170,11 +166,7 @@ def constant(column: str, text: str) -> object:
 
 
 def identifier(text: str) -> bytes:
-    """Parse hexadecimal digits, as MQ, JMS and MQSC show them.
-
-    Raises:
-        ValueError: they are something else.
-    """
+    """Parse a hexadecimal ID as MQ, JMS and MQSC show it; raise ValueError if it is not one."""
     try:
         return bytes.fromhex(text)
     except ValueError:
@@ -182,11 +174,7 @@ def identifier(text: str) -> bytes:
 
 
 def whole_number(bits: int, text: str) -> int:
-    """Parse a signed integer of the given width; a fraction of zeros is allowed.
-
-    Raises:
-        ValueError: it is not one.
-    """
+    """Parse a signed integer of `bits` bits, or raise ValueError. Zero decimals are allowed."""
     if (match := _WHOLE.fullmatch(text)) and not has_thousands(text):
         number = int(match[1])
     elif _EXPONENT.fullmatch(text) and Decimal(text) % 1 == 0:
@@ -201,10 +189,6 @@ def whole_number(bits: int, text: str) -> int:
 def has_thousands(text: str) -> bool:
     """Return whether a number seems to have thousands separators."""
     return bool(_THOUSANDS.fullmatch(text.strip(' ="')))
-
-
-# MERGED calls:
-# A table's operation column, which tells puts from other MQI calls.
 
 
 PUT1: Final = "MQPUT1"
@@ -225,29 +209,26 @@ _SYNONYMS: Final = {
 
 
 def call_of(text: str) -> str:
-    """Return the MQI call that a value such as MQXF_PUT, Get or receive stands for.
-
-    Raises:
-        ValueError: it is not a call.
-    """
-    if not (match := _match(text)):
+    """Return the MQI call for a value such as MQXF_PUT, Get or receive, or raise ValueError."""
+    if not (match := _match_call(text)):
         raise ValueError(text)
     return f"MQ{match['verb']}"
 
 
 def is_mqi_name(text: str) -> bool:
     """Return whether a value can only be an MQI call."""
-    return bool((match := _match(text)) and match["prefix"])
+    return bool((match := _match_call(text)) and match["prefix"])
 
 
 def are_calls(values: Iterable[str]) -> bool:
-    """Tell calls from HTTP methods and business operations, which share words such as GET."""
-    matches = [_match(x) for x in values]
+    """Return whether values are MQI calls, not HTTP methods or business verbs such as GET."""
+    matches = [_match_call(x) for x in values]
     if any(x and x["prefix"] for x in matches):
         return True
     return all(matches) and any(x and x["verb"] in ("PUT", "PUT1", "GET") for x in matches)
 
 
-def _match(text: str) -> re.Match[str] | None:
+def _match_call(text: str) -> re.Match[str] | None:
+    """Match a value, or the MQI verb that it is a synonym of, against the names of MQI calls."""
     word = text.strip().upper()
     return _CALL.fullmatch(_SYNONYMS.get(word, word))
