@@ -1,4 +1,4 @@
-"""Results for a terminal."""
+"""The results of `assert` for a terminal."""
 
 from typing import Final
 
@@ -9,7 +9,7 @@ from clwl_spark.analyses.assertions.model import statement_words
 from clwl_spark.analyses.assertions.results import AssertionReport, AssertionVerdict, Result
 from clwl_spark.render.terminal import Listing
 
-_SHOWN_CASES: Final = 10
+_MAX_CASES: Final = 10
 _STYLES: Final = {
     AssertionVerdict.PASSED: "green",
     AssertionVerdict.FAILED: "bold red",
@@ -18,7 +18,7 @@ _STYLES: Final = {
 
 
 def headline(report: AssertionReport) -> str:
-    """One sentence: how many hold."""
+    """Return a sentence on how many assertions passed, failed or were not evaluated."""
     clauses = [
         f"{len(report.having(AssertionVerdict.PASSED))} of {len(report.results)} assertions passed"
     ]
@@ -28,39 +28,41 @@ def headline(report: AssertionReport) -> str:
 
 
 def report_table(report: AssertionReport) -> Listing:
-    """A line per assertion: whether it holds, what it says, what was found."""
+    """Return a table with each assertion, its verdict and what was found."""
     rows = [
-        (Text(x.verdict.value, _STYLES[x.verdict]), _result_text(x), x.said) for x in report.results
+        (Text(x.verdict.value, _STYLES[x.verdict]), _assertion_text(x), x.said)
+        for x in report.results
     ]
     return Listing(("verdict", "assertion", "found"), rows, title=headline(report))
 
 
 def explained(report: AssertionReport) -> list[RenderableType]:
-    """Each assertion that does not hold: where it is written, why it must, and the cases."""
+    """Render each assertion that did not pass, with its location, its reason and failing cases."""
     bad = [x for x in report.results if x.verdict != AssertionVerdict.PASSED]
-    return [part for result in bad for part in _explained(result)]
+    return [part for result in bad for part in _explain_assertion(result)]
 
 
-def _result_text(result: Result) -> str:
-    """The assertion, with its name if it was given one."""
-    words = statement_words(result.assertion.statement)
+def _assertion_text(result: Result) -> str:
+    """Return the assertion's statement, preceded by its name if it has one."""
+    statement = statement_words(result.assertion.statement)
     name = result.assertion.name
-    return words if name == words else f"{name}\n{words}"
+    return statement if name == statement else f"{name}\n{statement}"
 
 
-def _explained(result: Result) -> list[RenderableType]:
+def _explain_assertion(result: Result) -> list[RenderableType]:
+    """Render one assertion that did not pass, with its first failing cases."""
     assertion = result.assertion
-    place = f" {assertion.file}:{assertion.line}: "
+    location = f" {assertion.file}:{assertion.line}: "
     style = _STYLES[result.verdict]
-    head = Text.assemble("\n", (result.verdict.value, style), place, (assertion.name, "bold"))
+    head = Text.assemble("\n", (result.verdict.value, style), location, (assertion.name, "bold"))
     parts: list[RenderableType] = [head]
     parts += [Text(f"  Why: {assertion.why}")] if assertion.why else []
-    shown = result.failing[:_SHOWN_CASES] if result.cases > 1 else ()
-    parts += [Text(f"  - {x.case}: {x.found}") for x in shown]
-    more = len(result.failing) - len(shown)
+    cases = result.failing[:_MAX_CASES] if result.cases > 1 else ()
+    parts += [Text(f"  - {x.case}: {x.found}") for x in cases]
+    more = len(result.failing) - len(cases)
     parts += (
         [Text(f"  and {more:,} more cases (use --json to list all)", "dim")]
-        if shown and more
+        if cases and more
         else []
     )
     return parts

@@ -9,17 +9,12 @@ from rich.text import Text
 
 from clwl_spark.analyses.conform.causes import end, narrowed, summary
 from clwl_spark.analyses.conform.model import Conformity, Disagreement
+from clwl_spark.render.output_files import html_page
 from clwl_spark.render.terminal import Listing, printable
 from clwl_spark.render.wording import percent
 from clwl_spark.tables import columns as c
 
-# MERGED conformity:
-# Predictions and what was seen as HTML: a page of its own, or a part of another one.
-#
-# Styles are within the page, there is no script, and nothing is fetched from anywhere.
-
-
-_SHOWN: Final = 200
+_MAX_HTML_ROWS: Final = 200
 _STYLE: Final = """
 :root { color-scheme: light dark; --ink: #1c2430; --dim: #5b6675; --page: #f5f6f8; --card: #fff;
   --line: #dde1e7; --bar: #1b6e3c; --no: #b3261e; }
@@ -48,62 +43,59 @@ Rows = Sequence[Mapping[str, Any]]
 
 
 def page(conformity: Conformity) -> str:
-    """All that was found: what it comes to, where, and why."""
-    lead = f'<p class="said">{_text(summary(conformity))}</p>'
+    """Return the comparison of predicted and observed routes as a standalone HTML page."""
+    lead = f'<p class="said">{_escaped(summary(conformity))}</p>'
     body = f"<h1>Predicted and observed routes</h1>{lead}{parts(conformity)}"
-    return (
-        '<!doctype html>\n<html lang="en"><head><meta charset="utf-8">'
-        '<meta name="viewport" content="width=device-width, initial-scale=1">'
-        f"<title>Predicted and observed routes</title><style>{_STYLE}</style></head>"
-        f"<body><main>{body}</main></body></html>\n"
-    )
+    return html_page("Predicted and observed routes", _STYLE, body)
 
 
 def parts(conformity: Conformity, level: int = 2) -> str:
-    """What was found, with headings from that level on; all that others wrote is text in it."""
+    """Return the comparison's sections as escaped HTML, with headings from `level` down."""
     tables = (
-        ("By queue manager", _agreeing(conformity.by_queue_manager)),
-        ("By object", _agreeing(conformity.by_object)),
-        ("By channel", _table(conformity.by_channel)),
-        ("Not compared", _table(conformity.not_compared)),
-        ("Channel counts", _table(conformity.counts)),
+        ("By queue manager", _agreement_html(conformity.by_queue_manager)),
+        ("By object", _agreement_html(conformity.by_object)),
+        ("By channel", _html_table(conformity.by_channel)),
+        ("Not compared", _html_table(conformity.not_compared)),
+        ("Channel counts", _html_table(conformity.counts)),
     )
     sections = (
-        ("First disagreements", _articles(conformity.first_disagreements, level + 1)),
+        ("First disagreements", _disagreement_articles(conformity.first_disagreements, level + 1)),
         *tables,
     )
     return "".join(
-        f"<h{level}>{_text(title)}</h{level}>{content}" for title, content in sections if content
+        f"<h{level}>{_escaped(title)}</h{level}>{content}" for title, content in sections if content
     )
 
 
-def _articles(disagreements: Sequence[Disagreement], level: int) -> str:
-    """First disagreements, each an article."""
-    return "".join(_article(x, level) for x in disagreements[:_SHOWN]) + _left_out(disagreements)
+def _disagreement_articles(disagreements: Sequence[Disagreement], level: int) -> str:
+    """Return an HTML article for each of the first disagreements."""
+    return "".join(
+        _disagreement_article(x, level) for x in disagreements[:_MAX_HTML_ROWS]
+    ) + _more_note(disagreements)
 
 
-def _article(one: Disagreement, level: int) -> str:
-    """A first disagreement, with all that bears on it."""
-    when = f", put {one.put_time}" if one.put_time else ""
-    settle = f'<p class="dim">To confirm: {_text(one.settle)}</p>' if one.settle else ""
-    fewer = f"<p>{_text(narrowing)}.</p>" if (narrowing := narrowed(one)) else ""
+def _disagreement_article(item: Disagreement, level: int) -> str:
+    """Return one disagreement as HTML, with its cause and collapsible tables of evidence."""
+    when = f", put {item.put_time}" if item.put_time else ""
+    settle = f'<p class="dim">To confirm: {_escaped(item.settle)}</p>' if item.settle else ""
+    fewer = f"<p>{_escaped(narrowing)}.</p>" if (narrowing := narrowed(item)) else ""
     more = [
-        ("Hypotheses tested", one.hypotheses),
-        ("Channels tested", one.suspects or ()),
-        ("Smallest starting counters that fit", one.start),
-        ("Candidates and rules", one.candidates),
-        ("Channel statuses at the time", one.statuses),
-        ("Status changes around that time", one.status_events),
-        ("Balancing history before this put", one.history),
+        ("Hypotheses tested", item.hypotheses),
+        ("Channels tested", item.suspects or ()),
+        ("Smallest starting counters that fit", item.start),
+        ("Candidates and rules", item.candidates),
+        ("Channel statuses at the time", item.statuses),
+        ("Status changes around that time", item.status_events),
+        ("Balancing history before this put", item.history),
     ]
     return (
         f"<article><h{level}>"
-        f"{_text(f'{one.qmgr}:{one.put_seq}{when} to {one.object_name}')}</h{level}>"
-        f'<p class="said">{_text(one.cause or "not investigated")}</p>'
-        f"<p>Predicted {_text(end(one.predicted))}, observed {_text(end(one.seen))}.</p>"
-        f"<p>{_text(one.why)}</p>{fewer}{settle}"
+        f"{_escaped(f'{item.qmgr}:{item.put_seq}{when} to {item.object_name}')}</h{level}>"
+        f'<p class="said">{_escaped(item.cause or "not investigated")}</p>'
+        f"<p>Predicted {_escaped(end(item.predicted))}, observed {_escaped(end(item.seen))}.</p>"
+        f"<p>{_escaped(item.why)}</p>{fewer}{settle}"
         + "".join(
-            f"<details><summary>{_text(title)}</summary>{_table(rows)}</details>"
+            f"<details><summary>{_escaped(title)}</summary>{_html_table(rows)}</details>"
             for title, rows in more
             if rows
         )
@@ -111,49 +103,54 @@ def _article(one: Disagreement, level: int) -> str:
     )
 
 
-def _agreeing(rows: Rows) -> str:
-    """Rows with the share that agrees."""
-    return _table(
+def _agreement_html(rows: Rows) -> str:
+    """Return rows as an HTML table, with the share of compared messages that agree."""
+    return _html_table(
         [{**x, "share": x["agree"] / x["compared"] if x["compared"] else 0.0} for x in rows]
     )
 
 
-def _table(rows: Rows) -> str:
+def _html_table(rows: Rows) -> str:
+    """Return the first rows as an HTML table with their keys as headings; "" if there are none."""
     if not rows:
         return ""
     names = list(rows[0])
-    head = "".join(f"<th>{_text(x)}</th>" for x in names)
+    head = "".join(f"<th>{_escaped(x)}</th>" for x in names)
     body = "".join(
-        f"<tr>{''.join(f'<td>{_cell(name, row[name])}</td>' for name in names)}</tr>"
-        for row in rows[:_SHOWN]
+        f"<tr>{''.join(f'<td>{_html_cell(name, row[name])}</td>' for name in names)}</tr>"
+        for row in rows[:_MAX_HTML_ROWS]
     )
     return (
         f'<div class="wide"><table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>'
-        f"</div>{_left_out(rows)}"
+        f"</div>{_more_note(rows)}"
     )
 
 
-def _cell(name: str, value: Any) -> str:  # noqa: ANN401
+def _html_cell(name: str, value: Any) -> str:  # noqa: ANN401
+    """Format a value as HTML: a share as a meter, and a count with thousands separators."""
     if value is None:
         return ""
     if name == "share":
-        return f'<meter min="0" max="1" value="{value:.4f}"></meter> {_text(percent(value))}'
+        meter = f'<meter min="0" max="1" value="{value:.4f}"></meter>'
+        return f"{meter} {_escaped(percent(value))}"
     if isinstance(value, (list, tuple)):
-        return _text("; ".join(map(str, value)))
+        return _escaped("; ".join(map(str, value)))
     is_count = isinstance(value, int) and not isinstance(value, bool) and c.PUT_SEQ not in name
-    return _text(f"{value:,}" if is_count else str(value))
+    return _escaped(f"{value:,}" if is_count else str(value))
 
 
-def _left_out(rows: Sequence[object]) -> str:
-    return f'<p class="dim">and {len(rows) - _SHOWN:,} more</p>' if len(rows) > _SHOWN else ""
+def _more_note(rows: Sequence[object]) -> str:
+    """Return a paragraph that counts the rows beyond the limit; "" if there are none."""
+    return (
+        f'<p class="dim">and {len(rows) - _MAX_HTML_ROWS:,} more</p>'
+        if len(rows) > _MAX_HTML_ROWS
+        else ""
+    )
 
 
-def _text(value: str) -> str:
+def _escaped(value: str) -> str:
+    """Escape text for HTML, and replace its control characters."""
     return escape(printable(value))
-
-
-# MERGED conform:
-# The result of `conform` as text.
 
 
 def render(conformity: Conformity, limit: int) -> list[RenderableType]:
@@ -165,16 +162,17 @@ def render(conformity: Conformity, limit: int) -> list[RenderableType]:
     ):
         if rows:
             parts += [Text(), _agreement_table(rows, f"By {name}", limit)]
-    parts += _by_channel(conformity, limit)
-    parts += _not_compared(conformity)
-    for one in conformity.first_disagreements[:limit]:
-        parts += [Text(), *_disagreement(one)]
-    return [*parts, *_counts(conformity, limit)]
+    parts += _channel_table(conformity, limit)
+    parts += _not_compared_table(conformity)
+    for item in conformity.first_disagreements[:limit]:
+        parts += [Text(), *_disagreement_lines(item)]
+    return [*parts, *_counts_table(conformity, limit)]
 
 
 def _agreement_table(rows: Sequence[Mapping[str, Any]], title: str, limit: int) -> RenderableType:
+    """Return a terminal table of how many predictions agree, by queue manager or object."""
     names = [x for x in (c.QMGR, c.OBJECT_NAME) if x in rows[0]]
-    words = {c.QMGR: "put on", c.OBJECT_NAME: "to"}
+    headings = {c.QMGR: "put on", c.OBJECT_NAME: "to"}
     numbers = ("compared", "agree", "share")
     cells = [
         (
@@ -185,10 +183,11 @@ def _agreement_table(rows: Sequence[Mapping[str, Any]], title: str, limit: int) 
         )
         for row in rows[:limit]
     ]
-    return Listing((*(words[x] for x in names), *numbers), cells, numbers, title)
+    return Listing((*(headings[x] for x in names), *numbers), cells, numbers, title)
 
 
-def _by_channel(conformity: Conformity, limit: int) -> list[RenderableType]:
+def _channel_table(conformity: Conformity, limit: int) -> list[RenderableType]:
+    """Render the predicted, observed and agreeing messages of each channel, if there are any."""
     if not conformity.by_channel:
         return []
     numbers = ("predicted", "seen", "agree")
@@ -199,32 +198,37 @@ def _by_channel(conformity: Conformity, limit: int) -> list[RenderableType]:
     return [Text(), Listing(("put on", "channel", *numbers), cells, numbers, "By channel")]
 
 
-def _not_compared(conformity: Conformity) -> list[RenderableType]:
+def _not_compared_table(conformity: Conformity) -> list[RenderableType]:
+    """Render the numbers of records that could not be compared, by reason."""
     if not conformity.not_compared:
         return []
     cells = [(row[c.REASON], f"{row['n']:,}") for row in conformity.not_compared]
     return [Text(), Listing(("why", "records"), cells, ("records",), "Not compared")]
 
 
-def _disagreement(one: Disagreement) -> list[RenderableType]:
-    when = f", put {one.put_time}" if one.put_time else ""
-    title = f"{one.qmgr}:{one.put_seq}{when} to {one.object_name}: {one.cause or 'not diagnosed'}"
+def _disagreement_lines(item: Disagreement) -> list[RenderableType]:
+    """Render one disagreement for a terminal: both destinations, the cause, and how to confirm."""
+    when = f", put {item.put_time}" if item.put_time else ""
+    title = (
+        f"{item.qmgr}:{item.put_seq}{when} to {item.object_name}: {item.cause or 'not diagnosed'}"
+    )
     lines = [
-        f"  predicted {end(one.predicted)}, seen {end(one.seen)}",
-        *(f"  {x}" for x in (one.why, narrowed(one)) if x),
+        f"  predicted {end(item.predicted)}, seen {end(item.seen)}",
+        *(f"  {x}" for x in (item.why, narrowed(item)) if x),
     ]
-    if one.start:
+    if item.start:
         start = ", ".join(
-            f"{x[c.CHANNEL]} {x[c.DEST_SEQ_NUMBER]}/{x[c.DEST_SEQ_FACTOR]}" for x in one.start
+            f"{x[c.CHANNEL]} {x[c.DEST_SEQ_NUMBER]}/{x[c.DEST_SEQ_FACTOR]}" for x in item.start
         )
         lines.append(f"  smallest initial state that fits (sequence number/factor): {start}")
-    lines += [f"  {x['at']} {x[c.CHANNEL]} {x[c.STATUS]}" for x in one.status_events[:3]]
-    if one.settle:
-        lines.append(f"  to confirm: {one.settle}")
+    lines += [f"  {x['at']} {x[c.CHANNEL]} {x[c.STATUS]}" for x in item.status_events[:3]]
+    if item.settle:
+        lines.append(f"  to confirm: {item.settle}")
     return [Text(title, style="bold"), *map(Text, lines)]
 
 
-def _counts(conformity: Conformity, limit: int) -> list[RenderableType]:
+def _counts_table(conformity: Conformity, limit: int) -> list[RenderableType]:
+    """Render MQ's message count next to the predicted one, for each channel and interval."""
     if not conformity.counts:
         return []
     numbers = ("counted", "predicted")

@@ -13,13 +13,13 @@ from clwl_spark.analyses.review.result import Review
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.hops.dispositions import amount
 from clwl_spark.render.explain import routes_table
-from clwl_spark.render.terminal import counted
 from clwl_spark.render.verdicts import verdict_lines
+from clwl_spark.render.wording import counted
 from clwl_spark.tables import columns as c
 
 
 def traffic_parts(traffic: Mapping[str, Any]) -> Iterator[RenderableType]:
-    """Yield the verdict and the counts of the document that the explorer shows."""
+    """Yield the verdict on the demo's traffic, and its message counts by disposition."""
     yield Text("Do the sample estate's messages arrive?", "bold")
     verdict = Verdict(traffic["verdict"])
     yield from verdict_lines(Assessment(verdict, traffic["verdict_text"], traffic["assumption"]))

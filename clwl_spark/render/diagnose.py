@@ -10,7 +10,7 @@ from clwl_spark.analyses.diagnose.sources import PutDiagnosis, Split
 from clwl_spark.checks.findings import Finding, Impact
 from clwl_spark.paths.verdicts import percent
 
-_SHOWN: Final = 3
+_MAX_EXAMPLES: Final = 3
 _STYLES: Final = {"harm": "bold red", "unknown": "bold yellow", "ok": "bold green"}
 _LABELS: Final = {
     Impact.HARM: "messages do not arrive",
@@ -36,36 +36,42 @@ def render(diagnosis: Diagnosis, limit: int = 20) -> list[Text]:
     for impact, found in diagnosis.folded.items():
         if impact == Impact.UNCLEAR:
             lines.append(Text(f"{_LABELS[impact]}: {len(found):,}"))
-            lines += [Text(f"   {x.summary} {x.fix}") for x in found[:_SHOWN]]
+            lines += [Text(f"   {x.summary} {x.fix}") for x in found[:_MAX_EXAMPLES]]
         else:
-            names = ", ".join([*(x.name for x in found[:_SHOWN]), *["..."] * (len(found) > _SHOWN)])
+            names = ", ".join(
+                [*(x.name for x in found[:_MAX_EXAMPLES]), *["..."] * (len(found) > _MAX_EXAMPLES)]
+            )
             lines.append(Text(f"{_LABELS[impact]}: {len(found):,} ({names})"))
     if damage.count:
         lines.append(Text(f"Problems in the input: {damage.count:,}", "yellow"))
         lines += [Text(f"   {x}") for x in damage.listed[: limit or None]]
     if (skipped := diagnosis.skipped).count:
         names = ", ".join(
-            [*(x.file for x in skipped.listed[:_SHOWN]), *["..."] * (skipped.count > _SHOWN)]
+            [
+                *(x.file for x in skipped.listed[:_MAX_EXAMPLES]),
+                *["..."] * (skipped.count > _MAX_EXAMPLES),
+            ]
         )
         lines.append(Text(f"Other files, which were skipped: {skipped.count:,} ({names})", "dim"))
     return [*lines, Text(diagnosis.examined.text, "dim")]
 
 
 def _split_lines(split: Split, causes: Sequence[Finding], limit: int) -> Iterator[Text]:
+    """Yield how a put's messages are divided among destinations, and which causes affect it."""
     yield Text(f"\n{split.text}", "bold")
-    shown = split.destinations[: limit or None]
-    for x in shown:
+    destinations = split.destinations[: limit or None]
+    for x in destinations:
         why = f" ({x.why})" if x.why else ""
         yield Text(f"   {percent(x.share):>6}  {x.queue} on {x.qmgr}{why}")
-    if more := len(split.destinations) - len(shown):
+    if more := len(split.destinations) - len(destinations):
         yield Text(f"   {more:,} more: use --json to list all destinations.")
-    own = sum(x.concerns(split.put) for x in causes)
-    if not own:
+    relevant = sum(x.concerns(split.put) for x in causes)
+    if not relevant:
         yield Text(
             "None of the causes below affects this put." if causes else "No cause was found."
         )
-    elif own < len(causes):
-        first = "cause below affects" if own == 1 else f"{own:,} causes below affect"
+    elif relevant < len(causes):
+        first = "cause below affects" if relevant == 1 else f"{relevant:,} causes below affect"
         yield Text(f"Only the first {first} this put.")
 
 
@@ -73,17 +79,17 @@ def cause_lines(
     causes: Sequence[Finding], limit: int, *, has_evidence: bool = True
 ) -> Iterator[Text]:
     """Yield the first causes, each with its fix and evidence. A limit of 0 shows all."""
-    shown = causes[: limit or None]
-    for number, x in enumerate(shown, 1):
+    listed = causes[: limit or None]
+    for number, x in enumerate(listed, 1):
         notes = ["established" if x.established else "likely", *x.sizes]
         title = (f"{number}. {x.name}: {_LABELS[x.impact]}", "bold")
         yield Text.assemble("\n", title, f" ({', '.join(notes)})")
         yield Text(f"   {x.summary}")
         parts: list[tuple[str, object]] = [("Fix", x.fix), ("Check", x.confirm)]
-        places: dict[object, object] = {}
+        evidence: dict[object, object] = {}
         for y in x.evidence if has_evidence else ():
-            places.setdefault((y.file, y.line) if y.line else y, y)
-        parts += (("Seen", y) for y in [*places.values()][:_SHOWN])
+            evidence.setdefault((y.file, y.line) if y.line else y, y)
+        parts += (("Seen", y) for y in [*evidence.values()][:_MAX_EXAMPLES])
         yield from (Text.assemble((f"   {a + ':':7}", "dim"), str(b)) for a, b in parts if b)
-    if len(causes) > len(shown):
-        yield Text(f"\n{len(causes) - len(shown):,} more: use --json to list all causes.")
+    if len(causes) > len(listed):
+        yield Text(f"\n{len(causes) - len(listed):,} more: use --json to list all causes.")

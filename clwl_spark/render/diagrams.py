@@ -1,4 +1,9 @@
-"""The explorer's diagrams: paths, the map of flows and the map of clusters."""
+"""The explorer's diagrams: paths, the map of flows and the map of clusters.
+
+A path diagram has a box for each hop and an arrow for each route. The map of flows has three
+columns: senders, queues and hosts. To stay readable at any size, each column names its worst and
+busiest nodes, and combines the others by cluster.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -20,12 +25,9 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import Disposition
 from clwl_spark.text.lists import listed
 
-# MERGED path_diagram:
-# Describe flows as a diagram: a box for each hop, and an arrow for each route.
-
 
 def state_of(ending: Ending) -> str:
-    """Return `harm`, `unknown`, `ok`, or `warn` for messages that nobody receives."""
+    """Return an ending's colour: `harm`, `unknown`, `ok`, or `warn` if nobody receives it."""
     if ending.is_harm or ending.is_unknown:
         return "harm" if ending.is_harm else "unknown"
     return "ok" if ending.disposition == Disposition.DELIVERED else "warn"
@@ -45,6 +47,8 @@ def diagram(paths: Paths, flows: Iterable[tuple[Flow, float]]) -> Row:
 
 
 class _Drawing:
+    """Collects the nodes, edges and endings of a path diagram."""
+
     def __init__(self, algorithm: Algorithm) -> None:
         self.nodes: dict[Put, Row] = {}
         self.edges: dict[Hashable, Row] = {}
@@ -52,9 +56,10 @@ class _Drawing:
         self._endings: dict[int, dict[Ending, float]] = defaultdict(lambda: defaultdict(float))
 
     def add(self, flow: Flow, weight: float) -> None:
+        """Add a flow's hops, routes and endings, with its shares multiplied by `weight`."""
         steps = {x.hop.place: x for x in flow.steps}
-        for place, step in steps.items():
-            self._node(place).update(_decision(step.hop, self._algorithm), is_reached=True)
+        for put, step in steps.items():
+            self._node(put).update(_describe_decision(step.hop, self._algorithm), is_reached=True)
         found: dict[Ending, dict[int, float]] = defaultdict(lambda: defaultdict(float))
         for step, visits in zip(flow.steps, flow.visits, strict=True):
             for ending, node, share in self._connect(step, weight * visits, steps):
@@ -73,11 +78,11 @@ class _Drawing:
         self, step: Step, visits: float, steps: Mapping[Put, Step]
     ) -> list[tuple[Ending, int, float]]:
         """Add the arrows out of a step, and return its endings with their nodes and shares."""
-        place, endings = step.hop.place, []
-        source = self._node(place)["id"]
+        put, endings = step.hop.place, []
+        source = self._node(put)["id"]
         for x in step.transfers:
             share, link, to = visits * x.share, x.crossing and x.crossing.link, x.to
-            if link and x.ending and x.ending.qmgr != place.qmgr:
+            if link and x.ending and x.ending.qmgr != put.qmgr:
                 to = Put(x.ending.qmgr, x.ending.queue)
                 self._node(to)["is_reached"] |= not x.wait
             target = self._node(to)["id"] if to else source
@@ -103,29 +108,31 @@ class _Drawing:
                 edge["share"] = (edge["share"] or 0) + share if isfinite(share) else None
         return endings
 
-    def _node(self, place: Put) -> Row:
-        names = {"id": len(self.nodes), "qmgr": place.qmgr, "target": place.target}
+    def _node(self, put: Put) -> Row:
+        """Return the node of a put, and create it if it is new."""
+        names = {"id": len(self.nodes), "qmgr": put.qmgr, "target": put.target}
         return self.nodes.setdefault(
-            place,
+            put,
             names | {"is_reached": False, "resolves_to": "", "decision": "", "eliminated": []},
         )
 
     def endings_at(self, node: int) -> list[Row]:
+        """Return the endings at a node as JSON, each with its share and state."""
         return [
             x.to_json() | {"share": round(share, 9), "state": state_of(x)}
             for x, share in self._endings[node].items()
         ]
 
 
-def _decision(hop: Hop, algorithm: Algorithm) -> Row:
+def _describe_decision(hop: Hop, algorithm: Algorithm) -> Row:
     """Describe how a queue manager resolves a put's name and chooses its routes."""
-    plan, place = hop.plan, hop.place
+    plan, put = hop.plan, hop.place
     name, qmgr = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR]
-    resolved = Put("", name or "", "" if qmgr == place.qmgr else qmgr or "")
-    is_same = name == place.object_name and resolved.object_qmgr in ("", place.object_qmgr)
-    is_redirected = name == place.object_name
+    resolved = Put("", name or "", "" if qmgr == put.qmgr else qmgr or "")
+    is_same = name == put.object_name and resolved.object_qmgr in ("", put.object_qmgr)
+    is_redirected = name == put.object_name
     target = f"on {resolved.object_qmgr}" if is_redirected else resolved.target
-    whys = reasons_why(hop.candidates, place.qmgr, place.via, algorithm)
+    whys = reasons_why(hop.candidates, put.qmgr, put.via, algorithm)
     chosen = {x[c.DEST_QMGR] for x in hop.routes}
     losers: dict[tuple[int, str], list[str]] = defaultdict(list)
     for row, why in zip(hop.candidates, whys, strict=True):
@@ -135,14 +142,15 @@ def _decision(hop: Hop, algorithm: Algorithm) -> Row:
             losers[row[c.ELIMINATED_BY], why].append(row[c.DEST_QMGR])
     return {
         "resolves_to": "" if is_same or not name else target,
-        "decision": _choice(hop),
+        "decision": _choice_label(hop),
         "eliminated": [
             {"rule": rule, "why": why, "qmgrs": listed(x)} for (rule, why), x in losers.items()
         ],
     }
 
 
-def _choice(hop: Hop) -> str:
+def _choice_label(hop: Hop) -> str:
+    """Return a short label for how a hop chooses its route; "" if the put fails."""
     plan, routes = hop.plan, [x.route for x in hop.branches if x.route]
     if plan[c.REASON]:
         return ""
@@ -158,20 +166,12 @@ def _choice(hop: Hop) -> str:
     return "The only route" if routes and not routes[0][c.IS_LOCAL] else "Local queue"
 
 
-# MERGED flow_map:
-# Describe many flows as one map with three columns: senders, queues and hosts.
-#
-# The map stays readable at any size. Each column names its worst and busiest nodes, and combines
-# the
-# others by cluster.
-
-
 Weighted = Sequence[tuple[Flow, float]]
 """Flows, each with its number of messages."""
 
 MOST_NODES: Final = 12
 """So many nodes of a column fit on a laptop's screen."""
-_MOST_CLUSTERS: Final = 4
+_MAX_CLUSTERS: Final = 4
 _STATES: Final = ("harm", "unknown", "warn", "ok")
 _DIGITS: Final = 6
 
@@ -187,34 +187,35 @@ class _Node(NamedTuple):
 
 
 class _Stream(NamedTuple):
+    """The messages from one sender through one queue to one host, now and before a change."""
+
     nodes: tuple[_Node, _Node, _Node]
     amount: float
     before: float = 0.0
 
 
 def flow_map(
-    network: Network, flows: Weighted, before: Weighted = (), most: int = MOST_NODES
+    network: Network, flows: Weighted, before: Weighted = (), max_nodes: int = MOST_NODES
 ) -> Row:
-    """Return the `columns`, the `links` between them, and the total of each disposition.
+    """Return the map's `columns`, the `links` between them, and each disposition's total.
 
     Args:
-        network: gives the clusters of the queue managers.
         flows: what to draw. Each copy of a publication counts as a message.
         before: the same flows before a change. Each host then has its earlier amount too.
-        most: the size above which a column is shortened.
+        max_nodes: the size above which a column is shortened.
     """
     streams = [*_streams(flows), *(_Stream(x.nodes, 0.0, x.amount) for x in _streams(before))]
-    cluster_of = _clusters(network, streams)
-    shown = [_shortened(streams, at, cluster_of, most) for at in range(3)]
+    cluster_of = _cluster_lookup(network, streams)
+    displayed = [_group_minor_nodes(streams, at, cluster_of, max_nodes) for at in range(3)]
     columns: list[dict[_Node, Row]] = [{}, {}, {}]
-    for at, (column, nodes) in enumerate(zip(columns, shown, strict=True)):
+    for at, (column, nodes) in enumerate(zip(columns, displayed, strict=True)):
         for node in nodes.values():
             empty = {"id": f"{at}.{len(column)}", "size": 0, "amount": 0.0, "before": 0.0}
             column.setdefault(node, node._asdict() | empty)["size"] += 1
     links: dict[tuple[str, ...], float] = defaultdict(float)
     totals: dict[tuple[str, str], float] = defaultdict(float)
     for x in streams:
-        sender, queue, host = (columns[at][shown[at][node]] for at, node in enumerate(x.nodes))
+        sender, queue, host = (columns[at][displayed[at][node]] for at, node in enumerate(x.nodes))
         for row in (sender, queue, host):
             row["amount"] = round(row["amount"] + x.amount, 2 * _DIGITS)
             row["before"] = round(row["before"] + x.before, 2 * _DIGITS)
@@ -225,6 +226,7 @@ def flow_map(
             links[queue["id"], host["id"], *result] += x.amount
 
     def rows(amounts: Iterable[tuple[Sequence[str], float]], *keys: str) -> list[Row]:
+        """Return amounts as rows with the given keys, the worst state and largest amount first."""
         ordered = sorted(amounts, key=lambda x: (_STATES.index(x[0][-1]), -x[1], x[0]))
         return [dict(zip(keys, x, strict=True), amount=round(y, _DIGITS)) for x, y in ordered]
 
@@ -238,6 +240,7 @@ def flow_map(
 
 
 def _streams(flows: Weighted) -> Iterator[_Stream]:
+    """Yield a stream from sender to queue to host for each ending of each flow."""
     for flow, messages in flows:
         put, problems = flow.put, flow.problems
         is_unsure = flow.assumed or any(x.is_unknown and x not in flow.endings for x in problems)
@@ -250,48 +253,52 @@ def _streams(flows: Weighted) -> Iterator[_Stream]:
             yield _Stream(nodes, share * messages)
 
 
-def _clusters(network: Network, streams: Sequence[_Stream]) -> Callable[[_Node], str]:
-    """Return a function that gives a node one cluster. That of a queue is its busiest host's."""
+def _cluster_lookup(network: Network, streams: Sequence[_Stream]) -> Callable[[_Node], str]:
+    """Return a function that gives a node one cluster. A queue gets that of its busiest host."""
     network.prefetch({x.nodes[at].name for x in streams for at in (0, 2)})
     hosts = {x.nodes[1]: x.nodes[2] for x in sorted(streams, key=lambda x: (x.amount, x.nodes))}
     return lambda node: min(network.snapshot.clusters(hosts.get(node, node).name), default="")
 
 
-def _shortened(
-    streams: Sequence[_Stream], column: int, cluster_of: Callable[[_Node], str], most: int
+def _group_minor_nodes(
+    streams: Sequence[_Stream], column: int, cluster_of: Callable[[_Node], str], max_nodes: int
 ) -> dict[_Node, _Node]:
-    """Return, from top to bottom, each node of a column and the node or group that shows it."""
+    """Map each node of a column, from top to bottom, to itself or to the group that shows it."""
     sizes: dict[_Node, list[float]] = defaultdict(lambda: [0.0] * len(_STATES))
     for x in streams:
         # A host that a change relieves is as interesting as one that it loads.
         sizes[x.nodes[column]][_STATES.index(x.nodes[2].state)] += x.amount + x.before
     ranked = sorted(sizes, key=lambda x: ([-round(y, _DIGITS) for y in sizes[x]], x))
-    if len(ranked) <= most:
+    if len(ranked) <= max_nodes:
         return {x: x for x in ranked}
     # Many senders can hold messages for one cause. They must leave room for the busiest hosts.
-    lesser = {*[x for x in ranked if x.state not in ("", "ok")][most // 3 :]}
+    lesser = {*[x for x in ranked if x.state not in ("", "ok")][max_nodes // 3 :]}
     ranked.sort(key=lambda x: x in lesser)
     clusters = {x: cluster_of(x) if x.state in ("", "ok") else "" for x in ranked}
     by_cluster: dict[str, float] = defaultdict(float)
     for node in (x for x in ranked if clusters[x]):
         by_cluster[clusters[node]] += sum(sizes[node])
-    kept = sorted(by_cluster, key=lambda x: -by_cluster[x])[:_MOST_CLUSTERS]
+    kept = sorted(by_cluster, key=lambda x: -by_cluster[x])[:_MAX_CLUSTERS]
     groups = {
         x: _Node("", "", x.disposition, x.state, clusters[x] if clusters[x] in kept else "")
         for x in ranked
     }
     # Every group needs a line, so name as many nodes as leave room for the groups of the rest.
-    named = next((n for n in range(most, 0, -1) if n + _count(groups, ranked[n:]) <= most), 0)
-    rest = sorted(ranked[named:], key=lambda x: (not groups[x].cluster, groups[x]))
+    individual = next(
+        (n for n in range(max_nodes, 0, -1) if n + _count_groups(groups, ranked[n:]) <= max_nodes),
+        0,
+    )
+    rest = sorted(ranked[individual:], key=lambda x: (not groups[x].cluster, groups[x]))
     members = defaultdict(list)
     for node in rest:
         members[groups[node]].append(node)
-    shown = {x: x for x in ranked[:named]}
-    shown |= {x: groups[x] if members[groups[x]][1:] else x for x in rest}
-    return dict(sorted(shown.items(), key=lambda x: _STATES.index(x[0].state or "ok")))
+    displayed = {x: x for x in ranked[:individual]}
+    displayed |= {x: groups[x] if members[groups[x]][1:] else x for x in rest}
+    return dict(sorted(displayed.items(), key=lambda x: _STATES.index(x[0].state or "ok")))
 
 
-def _count(groups: Mapping[_Node, _Node], nodes: Iterable[_Node]) -> int:
+def _count_groups(groups: Mapping[_Node, _Node], nodes: Iterable[_Node]) -> int:
+    """Count the distinct groups that the nodes belong to."""
     return len({groups[x] for x in nodes})
 
 
@@ -313,16 +320,16 @@ def queue_split(name: str, flows: Weighted, algorithm: Algorithm) -> list[Row]:
     received: dict[str, float] = defaultdict(float)
     weights: dict[str, set[tuple[str, int]]] = defaultdict(set)
     losses: dict[str, dict[tuple[int, str], set[str]]] = defaultdict(lambda: defaultdict(set))
-    for place, hop in hops.items():
+    for put, hop in hops.items():
         for x in hop.routes:
-            received[x[c.DEST_QMGR]] += amounts[place] * (x[EXPECTED_SHARE] or 0.0)
+            received[x[c.DEST_QMGR]] += amounts[put] * (x[EXPECTED_SHARE] or 0.0)
             if not x[c.IS_LOCAL]:
                 weights[x[c.DEST_QMGR]].add((x[c.CHANNEL], x[c.CLWLWGHT]))
         chosen = {x[c.DEST_QMGR] for x in hop.routes}
-        whys = reasons_why(hop.candidates, place.qmgr, place.via, algorithm)
+        whys = reasons_why(hop.candidates, put.qmgr, put.via, algorithm)
         for x, why in zip(hop.candidates, whys, strict=True):
             if why and x[c.DEST_QMGR] not in chosen:
-                losses[x[c.DEST_QMGR]][x[c.ELIMINATED_BY], why].add(place.qmgr)
+                losses[x[c.DEST_QMGR]][x[c.ELIMINATED_BY], why].add(put.qmgr)
     total, every = sum(amounts.values()) or 1.0, {x.qmgr for x in hops}
     return [
         {
@@ -337,14 +344,6 @@ def queue_split(name: str, flows: Weighted, algorithm: Algorithm) -> list[Row]:
         }
         for host in sorted({*received, *losses}, key=lambda x: (-round(received[x], _DIGITS), x))
     ]
-
-
-# MERGED map_layout:
-# Lay out the explorer's map like a Venn diagram, in pixels at normal zoom.
-#
-# Queue managers that are in the same clusters form a group. Groups stand side by side, so that a
-# gateway is between its clusters and inside the outlines of both. Within a group they stand on a
-# ring, where no channel hides another.
 
 
 _Group = tuple[str, ...]
@@ -363,9 +362,10 @@ def layout(
 ) -> tuple[dict[str, Row], list[Row]]:
     """Return the position of each queue manager, and the rectangles around the clusters.
 
-    Args:
-        clusters: the clusters of each queue manager.
-        centre: a queue manager to place in the middle of its ring, or at the left of a small one.
+    The map is laid out like a Venn diagram, in pixels at normal zoom. Queue managers that are in
+    the same clusters form a group. Groups stand side by side, so that a gateway is between its
+    clusters and inside the outlines of both. Within a group they stand on a ring, where no channel
+    hides another. `centre` goes in the middle of its ring, or at the left of a small one.
     """
     groups: dict[_Group, list[str]] = {}
     for qmgr in sorted(clusters, key=lambda x: (x != centre, x)):
@@ -402,6 +402,7 @@ def _cluster_order(groups: Sequence[_Group]) -> list[str]:
 
 
 def _ring(names: Sequence[str], centre: str | None) -> dict[str, tuple[float, float]]:
+    """Position one group's queue managers on an ellipse around the origin."""
     has_hub = centre in names and len(names) > _SMALL_GROUP + 1
     shells = [names[:1], names[1:]] if has_hub else [names]
     radius = max(_LEAST_RADIUS * (1.2 if has_hub else 1), len(names) * _SPACING / (2 * pi))

@@ -6,7 +6,8 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, amount
-from clwl_spark.render.terminal import Listing, counted
+from clwl_spark.render.terminal import Listing
+from clwl_spark.render.wording import counted
 
 
 def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[RenderableType]:

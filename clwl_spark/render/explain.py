@@ -1,4 +1,4 @@
-"""An explanation for a terminal: what the request resolves to, the candidates, the routes."""
+"""The result of `explain` for a terminal: name resolution, candidates and routes."""
 
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -33,37 +33,37 @@ _DEFBINDS: Final = {
 
 
 def headline(explanation: Explanation) -> str:
-    """One sentence: what the request resolves to, or the reason that it ends with."""
+    """Return a sentence with what the put resolves to, or the reason code that it fails with."""
     plan = explanation.plan
-    target = _name(plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR])
+    target = _name_on_qmgr(plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR])
     verb = "publishes to" if plan[c.OBJECT_TYPE] == ObjectType.TOPIC else "puts to"
     via = " (over a cluster channel)" if plan[c.VIA] == Via.CLUSTER else ""
-    start = f"{plan[c.QMGR]} {verb} {target}{via}: "
+    prefix = f"{plan[c.QMGR]} {verb} {target}{via}: "
     if plan[c.REASON] != 0:
         verdict = explanation.assessment.summary
         cause = "".join(f" - {x.text}" for x in explanation.causes if x.text not in verdict)
-        return f"{start}fails with {reason_text(plan[c.REASON])}{cause}"
+        return f"{prefix}fails with {reason_text(plan[c.REASON])}{cause}"
     if plan.get(c.TOPICSTR) is not None:
-        start += f"publishes to {plan[c.TOPICSTR]}: "
-    return start + _destination(explanation)
+        prefix += f"publishes to {plan[c.TOPICSTR]}: "
+    return prefix + _describe_destination(explanation)
 
 
 def render(explanation: Explanation) -> RenderableType:
-    """The whole explanation, for a terminal of 100 columns or more."""
+    """Render the verdict, the candidates and the routes of an explained put."""
     plan = explanation.plan
     parts: list[RenderableType] = [*verdict_lines(explanation.assessment), Text()]
     parts.append(Text(headline(explanation), style="bold"))
     parts += [Text(line) for line in cause_lines(explanation)]
-    parts.append(Text(_way(plan), style="dim"))
-    parts += [Text(words, style="dim") for words in explanation.notes]
+    parts.append(Text(_resolution_note(plan), style="dim"))
+    parts += [Text(text, style="dim") for text in explanation.notes]
     details = tuple(x.detail for x in explanation.flow.endings if x.is_harm)  # shown below
     warnings = (x for x in explanation.warnings if not x.endswith(details))
-    parts += [Text(f"warning: {words}", style="yellow") for words in warnings]
+    parts += [Text(f"warning: {text}", style="yellow") for text in warnings]
     if explanation.candidates:
         parts += [Text(), _candidates_table(explanation), Text(_LEGEND, "dim")]
     if explanation.routes:
-        parts += [Text(), routes_table(explanation), Text(_bound(explanation), style="dim")]
-        parts += [Text(line, style="dim") for line in _rounding(explanation.routes)]
+        parts += [Text(), routes_table(explanation), Text(_binding_note(explanation), style="dim")]
+        parts += [Text(line, style="dim") for line in _rounding_note(explanation.routes)]
     if _ends_elsewhere(explanation):
         parts += [Text(), dispositions_table(explanation.flow)]
         parts += map(Text, problem_lines(explanation.flow))
@@ -73,13 +73,13 @@ def render(explanation: Explanation) -> RenderableType:
 
 
 def _ends_elsewhere(explanation: Explanation) -> bool:
-    """Whether the first hop does not already show how the messages end."""
+    """Return whether the messages end somewhere that the first hop's routes do not show."""
     flow = explanation.flow
     if explanation.plan[c.REASON]:
         return any(x.is_unknown for x in flow.endings)
-    shown = {(x[c.DEST_QMGR], x[c.DEST_OBJECT]) for x in explanation.routes}
-    shown.add((flow.put.qmgr, explanation.plan[c.RESOLVED_OBJECT]))
-    return bool(flow.problems) or any((x.qmgr, x.queue) not in shown for x in flow.endings)
+    first_hop = {(x[c.DEST_QMGR], x[c.DEST_OBJECT]) for x in explanation.routes}
+    first_hop.add((flow.put.qmgr, explanation.plan[c.RESOLVED_OBJECT]))
+    return bool(flow.problems) or any((x.qmgr, x.queue) not in first_hop for x in flow.endings)
 
 
 def cause_lines(explanation: Explanation) -> Iterator[str]:
@@ -96,11 +96,13 @@ def share_text(route: Row) -> str:
     return f"{route['expected_share']:.1%}{fails}"
 
 
-def _name(name: str, qmgr: str) -> str:
+def _name_on_qmgr(name: str, qmgr: str) -> str:
+    """Return "NAME on QMGR", or only the name if the queue manager is blank."""
     return f"{name} on {qmgr}" if qmgr else name
 
 
-def _destination(explanation: Explanation) -> str:
+def _describe_destination(explanation: Explanation) -> str:
+    """Describe what a successful put resolves to, such as a cluster queue with three routes."""
     plan = explanation.plan
     name, qmgr = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR]
     is_topic = topic_string(plan) is not None
@@ -118,21 +120,22 @@ def _destination(explanation: Explanation) -> str:
     return f"{what}, {routes} from {len(explanation.candidates)} candidates"
 
 
-def _way(plan: Row) -> str:
-    """Snapshot, and the names passed where there is more than the one asked for."""
+def _resolution_note(plan: Row) -> str:
+    """Return the snapshot's name, and the chain of resolved names if there is one."""
     path = plan[c.RESOLUTION_PATH] or []
-    passed = f", name resolution: {' > '.join(path)}" if len(path) > 1 else ""
-    return f"snapshot {plan[c.SNAPSHOT_ID]}{passed}"
+    chain = f", name resolution: {' > '.join(path)}" if len(path) > 1 else ""
+    return f"snapshot {plan[c.SNAPSHOT_ID]}{chain}"
 
 
 def _candidates_table(explanation: Explanation) -> Listing:
+    """Return a table of the candidates with their ranks, priorities, status and verdict."""
     rows, numbers = [], ("rank", "prty", "net")
     for row in explanation.candidates:
         survives = row[c.ELIMINATED_BY] is None
         cells = (
-            _destination_of(row),
+            _destination_label(row),
             row[c.CHANNEL],
-            _clusters(row),
+            _cluster_label(row),
             f"{row[c.CHANNEL_RANK]}/{row[c.QUEUE_RANK]}",
             f"{row[c.CHANNEL_PRTY]}/{row[c.QUEUE_PRTY]}",
             str(row[c.NETPRTY]),
@@ -144,25 +147,26 @@ def _candidates_table(explanation: Explanation) -> Listing:
     return Listing(headings, rows, numbers)
 
 
-def _destination_of(row: Row) -> str:
+def _destination_label(row: Row) -> str:
+    """Return a candidate's queue manager, marked if it is local or an alias."""
     if row[c.IS_LOCAL]:
         return f"{row[c.DEST_QMGR]} (local)"
     return f"{row[c.DEST_QMGR]} (alias)" if row[c.IS_ALIAS] else str(row[c.DEST_QMGR])
 
 
-def _clusters(row: Row) -> str:
-    """The cluster, or both where instance and channel differ."""
+def _cluster_label(row: Row) -> str:
+    """Return a candidate's cluster, or the instance's and the channel's if they differ."""
     if row[c.INSTANCE_CLUSTER] == row[c.CHANNEL_CLUSTER]:
         return str(row[c.CHANNEL_CLUSTER])
     return f"{row[c.INSTANCE_CLUSTER]}/{row[c.CHANNEL_CLUSTER]}"
 
 
 def routes_table(explanation: Explanation) -> Listing:
-    """List the routes with their shares."""
+    """Return a table of the put's routes, with their shares and weights."""
     rows = [
         (
             share_text(route),
-            _destination_of({**route, c.IS_ALIAS: False}),
+            _destination_label({**route, c.IS_ALIAS: False}),
             route[c.CHANNEL],
             route[c.CLUSTER],
             route[c.XMITQ] or "-",
@@ -174,7 +178,7 @@ def routes_table(explanation: Explanation) -> Listing:
     return Listing(headings, rows, ("share", "weight"))
 
 
-def _rounding(routes: Iterable[Row]) -> Iterator[str]:
+def _rounding_note(routes: Iterable[Row]) -> Iterator[str]:
     """Yield a note if integer division keeps the shares from being in the ratio of the weights."""
     weights = {route[c.CLWLWGHT] for route in routes if 0 < route["expected_share"] < 1}
     if len({weight * (1000 // weight) for weight in weights if weight}) > 1:
@@ -184,13 +188,13 @@ def _rounding(routes: Iterable[Row]) -> Iterator[str]:
         )
 
 
-def _bound(explanation: Explanation) -> str:
-    """How often the choice is made."""
+def _binding_note(explanation: Explanation) -> str:
+    """Return a sentence on how often MQ chooses a route, given the put's bind option."""
     if all(route[c.IS_LOCAL] for route in explanation.routes):
         return "Only the local queue remains, so there is no workload balancing or binding."
     if topic_string(explanation.plan) is not None:
         return f"MQ chooses routes for each publication. {_LONG_RUN}"
     bind = explanation.request.bind
-    given = f"DEFBIND({explanation.plan[c.BIND_DEFAULT]})" if bind == Bind.AS_Q_DEF else bind
+    source = f"DEFBIND({explanation.plan[c.BIND_DEFAULT]})" if bind == Bind.AS_Q_DEF else bind
     option = _DEFBINDS[explanation.plan[c.BIND_DEFAULT]] if bind == Bind.AS_Q_DEF else bind
-    return f"{given}: {_BINDS[option]}. {_LONG_RUN}"
+    return f"{source}: {_BINDS[option]}. {_LONG_RUN}"

@@ -1,4 +1,4 @@
-"""The results of gates for a terminal and as HTML."""
+"""The results of quality gates for a terminal and as HTML."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from html import escape
@@ -9,14 +9,12 @@ from rich.text import Text
 
 from clwl_spark.checks.gates.results import GateResult, Severity, ValidationReport, Verdict, ordered
 from clwl_spark.checks.gates.suites import Rule
-from clwl_spark.render.terminal import Listing, counted
+from clwl_spark.render.output_files import html_page
+from clwl_spark.render.terminal import Listing
+from clwl_spark.render.wording import counted
 from clwl_spark.rows import Row
 
-# MERGED gates_page:
-# A report as one HTML page: styles within it, no script, nothing fetched from anywhere.
-
-
-SHOWN_ROWS: Final = 100
+_PAGE_ROWS: Final = 100
 _STYLE: Final = """
 :root { color-scheme: light dark; --ink: #1c2430; --dim: #5b6675; --page: #f5f6f8; --card: #fff;
   --line: #dde1e7; --no: #b3261e; --warn: #8a5a00; --yes: #1b6e3c; --odd: #5b3fa0; }
@@ -69,37 +67,32 @@ th { font-size: .85rem; font-weight: 600; color: var(--dim); }
 
 
 def page(report: ValidationReport) -> str:
-    """The whole report: what failed first, with why, remedy and failing rows; then what passed."""
-    bad = [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
+    """Return a validation report as an HTML page: failed gates with their rows, then the rest."""
+    bad = _not_passed(report)
     good = report.having(Verdict.PASSED)
     body = [
         f"<h1>{escape(_subject(report))}</h1>",
-        f'<p class="verdict {_tone(report)}">{escape(sentence(report))}</p>',
+        f'<p class="verdict {_report_css_class(report)}">{escape(sentence(report))}</p>',
         *(f"<p>{escape(x)}</p>" for x in report.notes),
-        _when(report),
-        _figures(report),
-        *(["<h2>Needs attention</h2>", *map(_article, bad)] if bad else []),
+        _checked_at_html(report),
+        _counts_html(report),
+        *(["<h2>Needs attention</h2>", *map(_gate_article, bad)] if bad else []),
         "<h2>Passed</h2>",
-        _passed(good),
+        _passed_gates_html(good),
     ]
-    return (
-        '<!doctype html>\n<html lang="en"><head><meta charset="utf-8">'
-        '<meta name="viewport" content="width=device-width, initial-scale=1">'
-        f"<title>{escape(_subject(report))}: gates</title><style>{_STYLE}</style></head>"
-        f"<body><main>{''.join(body)}</main></body></html>\n"
-    )
+    return html_page(f"{escape(_subject(report))}: gates", _STYLE, "".join(body))
 
 
 def sentence(report: ValidationReport) -> str:
-    """What a report comes to, in one sentence."""
+    """Return one line with the snapshot's status and the numbers of gates that did not pass."""
     errors = len(report.having(Verdict.FAILED, Severity.ERROR))
     warnings = len(report.having(Verdict.FAILED, Severity.WARN))
     parts = [f"{len(report.results)} gates", f"{errors} failed", f"{warnings} with warnings"]
     if report.broken:
         parts.append(f"{len(report.broken)} not evaluated")
-    counted = ", ".join(parts)
+    counts = ", ".join(parts)
     if report.status is None:
-        return counted
+        return counts
     used = ""
     if report.failed:
         used = (
@@ -107,27 +100,31 @@ def sentence(report: ValidationReport) -> str:
             if report.used
             else "; there is no earlier valid snapshot to use"
         )
-    return f"{report.status}: {counted}{used}"
+    return f"{report.status}: {counts}{used}"
 
 
 def _subject(report: ValidationReport) -> str:
+    """Return the name of what was validated, prefixed with "Snapshot" if it is one."""
     return f"Snapshot {report.subject}" if report.status else report.subject
 
 
-def _tone(report: ValidationReport) -> str:
+def _report_css_class(report: ValidationReport) -> str:
+    """Return the CSS class for a report's overall verdict."""
     if report.failed:
         return "no"
     return "odd" if report.broken else "yes"
 
 
-def _when(report: ValidationReport) -> str:
+def _checked_at_html(report: ValidationReport) -> str:
+    """Return a paragraph with the time, duration and ID of the validation."""
     return (
         f'<p class="dim">Checked {report.judged_at:%Y-%m-%d %H:%M:%S} UTC in '
         f"{report.seconds:.1f} s; validation <code>{report.validation_id}</code></p>"
     )
 
 
-def _figures(report: ValidationReport) -> str:
+def _counts_html(report: ValidationReport) -> str:
+    """Return tiles with the numbers of failed, warning, unevaluated and passed gates."""
     counts = (
         ("failed", len(report.having(Verdict.FAILED, Severity.ERROR)), "no"),
         ("warnings", len(report.having(Verdict.FAILED, Severity.WARN)), "warn"),
@@ -141,24 +138,24 @@ def _figures(report: ValidationReport) -> str:
     return f'<div class="figures">{"".join(cells)}</div>'
 
 
-def _article(result: GateResult) -> str:
-    """A gate that failed."""
-    words = {
+def _gate_article(result: GateResult) -> str:
+    """Return a gate that did not pass as HTML, with its reason, remedy and failing rows."""
+    details = {
         "Gate": f"<code>{escape(result.gate)}</code> in suite {escape(result.suite)}",
         "Why": escape(result.why),
         "Remedy": escape(result.remedy),
         "Error": escape(result.found.error),
     }
-    entries = "".join(f"<dt>{name}</dt><dd>{x}</dd>" for name, x in words.items() if x)
+    entries = "".join(f"<dt>{name}</dt><dd>{x}</dd>" for name, x in details.items() if x)
     tone, label = tone_of(result)
     return (
         f'<article class="{tone}"><span class="verdict {tone}">{label}</span> '
-        f"<h3>{escape(result.title)}</h3><dl>{entries}</dl>{_rows(result)}</article>"
+        f"<h3>{escape(result.title)}</h3><dl>{entries}</dl>{_failing_rows_html(result)}</article>"
     )
 
 
 def tone_of(result: GateResult) -> tuple[str, str]:
-    """How a verdict looks, and its word."""
+    """Return the CSS class and the label, such as FAILED, for a gate's result."""
     if result.verdict == Verdict.ERROR:
         return "odd", "NOT EVALUATED"
     if result.verdict == Verdict.PASSED:
@@ -166,9 +163,9 @@ def tone_of(result: GateResult) -> tuple[str, str]:
     return ("no", "FAILED") if result.severity == Severity.ERROR else ("warn", "WARNING")
 
 
-def _rows(result: GateResult) -> str:
-    """The failing rows, open where they are few."""
-    rows = result.found.rows[:SHOWN_ROWS]
+def _failing_rows_html(result: GateResult) -> str:
+    """Return a gate's failing rows as a collapsible table, which is open if they are few."""
+    rows = result.found.rows[:_PAGE_ROWS]
     if not rows:
         return ""
     names = list(dict.fromkeys(name for row in rows for name in row if name != "detail"))
@@ -178,23 +175,24 @@ def _rows(result: GateResult) -> str:
     opened = " open" if len(rows) <= 5 else ""  # noqa: PLR2004
     return (
         f"<details{opened}><summary>{result.found.failing:,} failing</summary>"
-        f'<div class="wide"><table><thead><tr>{_heads(names)}</tr></thead><tbody>'
-        f"{''.join(_line(names, row) for row in rows)}</tbody></table></div>{beyond}</details>"
+        f'<div class="wide"><table><thead><tr>{_header_cells(names)}</tr></thead><tbody>'
+        f"{''.join(_row_html(names, row) for row in rows)}</tbody></table></div>{beyond}</details>"
     )
 
 
-def _line(names: Sequence[str], row: Row) -> str:
-    """A failing row; its cells carry the columns' names, for screens too narrow for columns."""
+def _row_html(names: Sequence[str], row: Row) -> str:
+    """Return a table row whose cells carry their column names, for narrow screens."""
     values = ((x, "" if row.get(x) is None else str(row[x])) for x in names)
     cells = (f'<td data-name="{escape(x)}">{escape(value)}</td>' for x, value in values)
     return f"<tr>{''.join(cells)}</tr>"
 
 
-def _heads(names: Iterable[str]) -> str:
+def _header_cells(names: Iterable[str]) -> str:
     return "".join(f"<th>{escape(x)}</th>" for x in names)
 
 
-def _passed(results: Sequence[GateResult]) -> str:
+def _passed_gates_html(results: Sequence[GateResult]) -> str:
+    """Return the gates that passed as a collapsed table."""
     lines = "".join(
         f"<tr><td>{escape(x.gate)}</td><td>{escape(x.title)}</td></tr>" for x in results
     )
@@ -204,21 +202,19 @@ def _passed(results: Sequence[GateResult]) -> str:
     )
 
 
-# MERGED gates:
-# Reports for a terminal.
-
-
-SHOWN_ROWS__from_gates: Final = 10
+_TERMINAL_ROWS: Final = 10
 _BRIEF_ROWS: Final = 3
-_SHOWN_CAUSES: Final = 3
+_MAX_CAUSES: Final = 3
 _STYLES: Final = {"no": "bold red", "warn": "yellow", "odd": "magenta", "yes": "green"}
 
 
 def report_table(report: ValidationReport) -> RenderableType:
     """Render the verdict, a line for each gate that needs attention, and the largest causes."""
-    rows = [(_label(x), x.gate, f"{x.found.failing:,}", x.title) for x in _not_passed(report)]
+    rows = [
+        (_verdict_label(x), x.gate, f"{x.found.failing:,}", x.title) for x in _not_passed(report)
+    ]
     table = Listing(("verdict", "gate", "failing rows", "requirement"), rows, ("failing rows",))
-    causes = [Text(f"{n}. {x.summary}") for n, x in enumerate(report.causes[:_SHOWN_CAUSES], 1)]
+    causes = [Text(f"{n}. {x.summary}") for n, x in enumerate(report.causes[:_MAX_CAUSES], 1)]
     if causes:
         title = f"\nCauses, {len(causes)} of {len(report.causes):,} (clwl diagnose has the fixes)"
         causes.insert(0, Text(title, "bold"))
@@ -232,12 +228,12 @@ def explained(report: ValidationReport, *, brief: bool = False) -> list[Renderab
     """
     parts: list[RenderableType] = [_headline(report)]
     if report.causes:
-        names = ", ".join(x.name for x in report.causes[:_SHOWN_CAUSES])
+        names = ", ".join(x.name for x in report.causes[:_MAX_CAUSES])
         parts.append(
             f"clwl diagnose explains {counted(len(report.causes), 'cause')} that can stop or "
             f"divert messages, starting with {names}."
         )
-    if gates := [y for x in _not_passed(report) for y in _explained(x, brief=brief)]:
+    if gates := [y for x in _not_passed(report) for y in _explain_gate(x, brief=brief)]:
         parts += ["", *gates]
     if brief and gates:
         parts.append(Text("\nclwl lint --rules explains why each rule matters.", "dim"))
@@ -247,53 +243,62 @@ def explained(report: ValidationReport, *, brief: bool = False) -> list[Renderab
 
 
 def rule_list(rules: Iterable[Rule]) -> RenderableType:
-    """List the rules, each with its reason and its fix."""
+    """Render the lint rules, each with its reason and its fix."""
     lines: list[RenderableType] = []
     for x in (rule.words for rule in rules):
-        lines += [Text.assemble((x.id, "bold"), f": {x.title}"), *_facts(Why=x.why, Fix=x.remedy)]
+        lines += [
+            Text.assemble((x.id, "bold"), f": {x.title}"),
+            *_labelled_lines(Why=x.why, Fix=x.remedy),
+        ]
     return Group(*lines)
 
 
 def _headline(report: ValidationReport) -> Text:
+    """Return the report's subject and summary in bold."""
     return Text(f"{report.subject}: {sentence(report)}", "bold")
 
 
 def _notes(report: ValidationReport) -> Iterator[Text]:
+    """Yield the report's notes, and a summary of each other subject that was checked."""
     yield from (Text(x, _STYLES["warn"]) for x in report.notes)
     yield from (Text(f"Also checked {x.subject}: {sentence(x)}") for x in report.others)
 
 
 def _not_passed(report: ValidationReport) -> list[GateResult]:
+    """Return the gates that failed or could not be evaluated, in the report's order."""
     return [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
 
 
-def _label(result: GateResult) -> Text:
+def _verdict_label(result: GateResult) -> Text:
+    """Return a gate's verdict as coloured text."""
     tone, label = tone_of(result)
     return Text(label, _STYLES[tone])
 
 
-def _facts(**facts: str | None) -> Iterator[Text]:
+def _labelled_lines(**facts: str | None) -> Iterator[Text]:
+    """Yield an indented "Label: text" line for each keyword that has a value."""
     return (Text.assemble((f"  {x}: ", "dim"), y) for x, y in facts.items() if y)
 
 
-def _explained(result: GateResult, *, brief: bool) -> Iterator[Text]:
+def _explain_gate(result: GateResult, *, brief: bool) -> Iterator[Text]:
+    """Yield a gate's verdict, requirement, first failing rows, reason and fix."""
     brief = brief and result.severity != Severity.ERROR
-    rows = result.found.rows[: _BRIEF_ROWS if brief else SHOWN_ROWS__from_gates]
-    yield Text.assemble(_label(result), (f" {result.gate}", "bold"))
-    yield from _facts(Expected=result.title)
-    yield from (Text(f"  - {_line__from_gates(row)}") for row in rows)
+    rows = result.found.rows[: _BRIEF_ROWS if brief else _TERMINAL_ROWS]
+    yield Text.assemble(_verdict_label(result), (f" {result.gate}", "bold"))
+    yield from _labelled_lines(Expected=result.title)
+    yield from (Text(f"  - {_row_text(row)}") for row in rows)
     if (more := result.found.failing - len(rows)) > 0:
         where = "--json or --html" if brief else "the gate_failures table"
         yield Text(f"  and {more:,} more (see {where})", "dim")
-    yield from _facts(
+    yield from _labelled_lines(
         Why=None if brief else result.why, Fix=result.remedy, Error=result.found.error
     )
 
 
-def _line__from_gates(row: Row) -> str:
-    """A failing row: where, then what."""
-    place = ", ".join(
+def _row_text(row: Row) -> str:
+    """Return a failing row on one line: its identifying columns, then its detail."""
+    location = ", ".join(
         f"{name} {value}" for name, value in row.items() if name != "detail" and value is not None
     )
     detail = row.get("detail")
-    return f"{place}: {detail}" if place and detail else place or str(detail)
+    return f"{location}: {detail}" if location and detail else location or str(detail)

@@ -12,8 +12,9 @@ from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.diagnose import cause_lines
 from clwl_spark.render.dispositions import disposition_lines
 from clwl_spark.render.snapshots import by_object, object_line, place_of
-from clwl_spark.render.terminal import Listing, counted
+from clwl_spark.render.terminal import Listing
 from clwl_spark.render.verdicts import verdict_lines
+from clwl_spark.render.wording import counted
 from clwl_spark.text.lists import listed
 
 
@@ -23,19 +24,19 @@ def render(study: Incident, limit: int, diff_command: str) -> list[RenderableTyp
     return [
         *verdict_lines(study.assessment),
         Text(_headline(study, lost)),
-        Text(_snapshots(study), style="dim"),
+        Text(_snapshots_note(study), style="dim"),
         *(Text(f"warning: {x}", style="yellow") for x in study.warnings[:limit]),
         *cause_lines(study.causes, limit, has_evidence=False),
         *disposition_lines(study.dispositions, 0),
-        *_routes(study.puts, limit),
-        *_changes(study, limit, diff_command),
-        *_stuck(study, limit),
-        *_to_do(study, limit),
+        *_changed_routes(study.puts, limit),
+        *_topology_changes(study, limit, diff_command),
+        *_stuck_messages(study, limit),
+        *_advice_lines(study, limit),
     ]
 
 
-def _stuck(study: Incident, limit: int) -> list[RenderableType]:
-    """List the waiting and the bound messages."""
+def _stuck_messages(study: Incident, limit: int) -> list[RenderableType]:
+    """Render the messages that wait for a channel, and those bound to a lost route."""
     parts: list[RenderableType] = []
     if study.waiting:
         rows = [
@@ -54,8 +55,8 @@ def _stuck(study: Incident, limit: int) -> list[RenderableType]:
     return parts
 
 
-def _to_do(study: Incident, limit: int) -> list[RenderableType]:
-    """List the advice that is not already the fix of a cause."""
+def _advice_lines(study: Incident, limit: int) -> list[RenderableType]:
+    """Render the advice that is not already the fix of a cause."""
     fixes = {x.fix.rstrip(".").lower() for x in study.causes[:limit]}
     advice = [x for x in study.advice if x.rstrip(".").lower() not in fixes]
     lines = [Text("What to do", "bold")] if advice else []
@@ -65,6 +66,7 @@ def _to_do(study: Incident, limit: int) -> list[RenderableType]:
 
 
 def _headline(study: Incident, lost: int) -> str:
+    """Return a sentence on the failing puts, the lost routes and the waiting messages."""
     waits = sum(x.of_object for x in study.waiting if x.is_down)
     start = f"{study.object_name} since {study.since}: "
     if failing := {x.reason_after for x in study.puts} - {0}:
@@ -74,26 +76,27 @@ def _headline(study: Incident, lost: int) -> str:
         return f"{start}the first hop has lost no route"
     if not lost and not waits:
         return f"{start}no routes were lost, and no messages are waiting for a channel that is down"
-    ways = "1 route was lost" if lost == 1 else f"{lost:,} routes were lost"
-    return f"{start}{ways}, {waits:,} messages are waiting for a channel that is down (first hop)"
+    routes = "1 route was lost" if lost == 1 else f"{lost:,} routes were lost"
+    return f"{start}{routes}, {waits:,} messages are waiting for a channel that is down (first hop)"
 
 
-def _snapshots(study: Incident) -> str:
+def _snapshots_note(study: Incident) -> str:
+    """Return a line that names the snapshots in force during the period."""
     if not study.between:
         return f"snapshot {study.before} is in force throughout, up to {study.until}"
     more = f", {len(study.between):,} snapshots later" if len(study.between) > 1 else ""
     return f"snapshot {study.before}, then {study.after}{more}, up to {study.until}"
 
 
-def _routes(puts: Sequence[IncidentPut], limit: int) -> Iterator[RenderableType]:
-    """List the routes of the puts that changed. Puts that changed alike share one table."""
+def _changed_routes(puts: Sequence[IncidentPut], limit: int) -> Iterator[RenderableType]:
+    """Render the routes of the puts that changed. Puts that changed alike share one table."""
     alike: dict[object, list[IncidentPut]] = {}
     for put in filter(_has_changed, puts):
         routes = (replace(x, messages_before=0, messages_after=0, remedy="") for x in put.ways)
-        alike.setdefault((_what(put), *routes), []).append(put)
+        alike.setdefault((_describe_target(put), *routes), []).append(put)
     groups = [*alike.values()][:limit]
     for group in groups:
-        yield from ("", _ways(group))
+        yield from ("", _routes_table(group))
     if groups:
         yield Text("'messages before' covers an equally long period", "dim")
     changed = sum(map(len, alike.values()))
@@ -106,14 +109,15 @@ def _routes(puts: Sequence[IncidentPut], limit: int) -> Iterator[RenderableType]
 
 
 def _has_changed(put: IncidentPut) -> bool:
+    """Return whether a put's reason code, shares or set of routes changed in the incident."""
     return put.reason_before != put.reason_after or any(
         x.expected_before != x.expected_after or bool(x.verdict_before) != bool(x.verdict_after)
         for x in put.ways
     )
 
 
-def _what(put: IncidentPut) -> str:
-    """Name what is put to, and the change of the result."""
+def _describe_target(put: IncidentPut) -> str:
+    """Return the object that a put names, and how its result changed if it did."""
     text = f"{put.object_name} on {put.object_qmgr}" if put.object_qmgr else put.object_name
     if put.via == Via.CLUSTER:
         text += " (messages received over a cluster channel)"
@@ -123,32 +127,37 @@ def _what(put: IncidentPut) -> str:
     return text
 
 
-def _ways(puts: Sequence[IncidentPut]) -> Listing:
-    """List the routes that some puts have in common, with the sums of their messages."""
+def _routes_table(puts: Sequence[IncidentPut]) -> Listing:
+    """Return a table of the routes that some puts share, with the sums of their messages."""
     rows = [
         (
-            way.dest_qmgr or "(failed)",
-            way.channel or "-",
-            f"{way.expected_before:.1%}",
-            f"{way.expected_after:.1%}",
+            route.dest_qmgr or "(failed)",
+            route.channel or "-",
+            f"{route.expected_before:.1%}",
+            f"{route.expected_after:.1%}",
             f"{sum(x.ways[at].messages_before for x in puts):,}",
             f"{sum(x.ways[at].messages_after for x in puts):,}",
-            _verdict(way),
+            _route_change_text(route),
         )
-        for at, way in enumerate(puts[0].ways)
+        for at, route in enumerate(puts[0].ways)
     ]
     numbers = ("share before", "after", "messages before", "since")
-    title = f"{listed(x.qmgr for x in puts)} {'put' if puts[1:] else 'puts'} to {_what(puts[0])}"
+    verb = "put" if puts[1:] else "puts"
+    title = f"{listed(x.qmgr for x in puts)} {verb} to {_describe_target(puts[0])}"
     return Listing(("to", "channel", *numbers, "why"), rows, numbers, title)
 
 
-def _verdict(way: IncidentWay) -> str:
-    if way.verdict_after:
-        return way.verdict_after if not way.verdict_before else f"as before: {way.verdict_after}"
-    return f"new route; previously {way.verdict_before}" if way.verdict_before else ""
+def _route_change_text(route: IncidentWay) -> str:
+    """Return why a route is eliminated now, or that it is new; "" if it was and is a route."""
+    if route.verdict_after:
+        return (
+            route.verdict_after if not route.verdict_before else f"as before: {route.verdict_after}"
+        )
+    return f"new route; previously {route.verdict_before}" if route.verdict_before else ""
 
 
-def _changes(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
+def _topology_changes(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
+    """Render the topology changes on the routes, and the command that lists the others."""
     if not study.between:
         return []
     objects = by_object(study.changes)

@@ -1,4 +1,4 @@
-"""Maintenance and routing state for a terminal."""
+"""The results of creating and maintaining tables, and the routing state, for a terminal."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -13,17 +13,20 @@ from clwl_spark.store.lake import Creation
 from clwl_spark.store.maintenance import TableUpkeep
 from clwl_spark.tables import TABLES
 
-# MERGED maintain:
-# The results of creating and maintaining tables.
-
-
-_NUMBERS: Final = ("Files", "after", "Deleted", "Orphans", "Log files deleted", "Bytes freed")
+_MAINTENANCE_NUMBERS: Final = (
+    "Files",
+    "after",
+    "Deleted",
+    "Orphans",
+    "Log files deleted",
+    "Bytes freed",
+)
 _UNKNOWN: Final = "?"
 
 
 def upkeep_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
-    """A line per table in which there is something to do, and the totals."""
-    rows = [_row(x) for x in upkeep.tables if _is_done(x)]
+    """Return a table with a row for each table that maintenance changes, and the totals."""
+    rows = [_maintenance_row(x) for x in upkeep.tables if _has_changes(x)]
     if upkeep.checkpoints:
         size = f"{upkeep.checkpoint_bytes:,}"
         rows.append([f"{len(upkeep.checkpoints)} old checkpoints", "", "", "", "", "", size, ""])
@@ -31,16 +34,20 @@ def upkeep_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
     totals = [f"{upkeep.total(x):,}" for x in summed]
     rows.append([f"all {len(upkeep.tables)} tables", *totals, f"{upkeep.bytes_freed:,}", ""])
     title = "Planned changes (dry run)" if dry_run else "Done"
-    return Listing(("Table", *_NUMBERS, "Log checkpoint"), rows, _NUMBERS, title)
+    return Listing(
+        ("Table", *_MAINTENANCE_NUMBERS, "Log checkpoint"), rows, _MAINTENANCE_NUMBERS, title
+    )
 
 
-def _is_done(table: TableUpkeep) -> bool:
+def _has_changes(table: TableUpkeep) -> bool:
+    """Return whether maintenance compacts, checkpoints or deletes anything in a table."""
     changed = table.files_after != table.files_before or table.log_checkpoint is not None
     return changed or bool(table.files_deleted or table.log_files_deleted)
 
 
-def _row(table: TableUpkeep) -> list[str]:
-    figures = (
+def _maintenance_row(table: TableUpkeep) -> list[str]:
+    """Return the cells for one table's maintenance, with "?" for an unknown count."""
+    counts = (
         table.files_before,
         table.files_after,
         table.files_deleted,
@@ -48,13 +55,13 @@ def _row(table: TableUpkeep) -> list[str]:
         table.log_files_deleted,
         table.bytes_freed,
     )
-    shown = [_UNKNOWN if x is None else f"{x:,}" for x in figures]
+    cells = [_UNKNOWN if x is None else f"{x:,}" for x in counts]
     version = table.log_checkpoint
-    return [table.table, *shown, "" if version is None else f"version {version}"]
+    return [table.table, *cells, "" if version is None else f"version {version}"]
 
 
 def upkeep_notes(upkeep: Upkeep) -> Iterator[Text]:
-    """A line for each reason to leave something undone, with the tables that it is true of."""
+    """Yield a line for each reason why maintenance was skipped, with the tables it applies to."""
     tables = defaultdict(list)
     for table in upkeep.tables:
         if table.note:
@@ -64,7 +71,7 @@ def upkeep_notes(upkeep: Upkeep) -> Iterator[Text]:
 
 
 def creation_table(root: str, creations: Sequence[Creation]) -> Listing:
-    """A line per table: whether it was made, and what it is for."""
+    """Return a table that shows which of the lake's tables were created, and what each holds."""
     rows = [(x.table, _status_text(x), TABLES[x.table].comment) for x in creations]
     new = sum(x.is_new for x in creations)
     title = f"Created {new} tables in {root}; {len(creations) - new} already existed"
@@ -72,16 +79,13 @@ def creation_table(root: str, creations: Sequence[Creation]) -> Listing:
 
 
 def _status_text(creation: Creation) -> str:
+    """Return "created", or "exists" with any columns that were added."""
     if creation.is_new:
         return "created"
     return f"exists, added {', '.join(creation.added)}" if creation.added else "exists"
 
 
-# MERGED state:
-# The routing state of queue managers.
-
-
-_NUMBERS__from_state: Final = (
+_STATE_NUMBERS: Final = (
     "Choices",
     "Channels",
     "Bindings",
@@ -92,31 +96,31 @@ _NUMBERS__from_state: Final = (
 )
 
 
-def state_table(memories: Sequence[QmgrMemory]) -> Listing:
-    """A line per queue manager."""
+def state_table(states: Sequence[QmgrMemory]) -> Listing:
+    """Return a table with the routing state of each queue manager."""
     rows = []
-    for one in memories:
-        document = one.to_json()
+    for state in states:
+        document = state.to_json()
         rows.append(
             [
-                one.qmgr,
-                f"{one.choices:,}",
-                f"{one.channels:,}",
-                "unknown" if one.bindings is None else f"{one.bindings:,}",
+                state.qmgr,
+                f"{state.choices:,}",
+                f"{state.channels:,}",
+                "unknown" if state.bindings is None else f"{state.bindings:,}",
                 document["oldest"] or "",
                 document["newest"] or "",
-                "" if one.highest_put_seq is None else f"{one.highest_put_seq}",
-                f"{len(one.brought):,}",
-                f"{one.bytes:,}",
-                f"{one.batch_id}",
+                "" if state.highest_put_seq is None else f"{state.highest_put_seq}",
+                f"{len(state.brought):,}",
+                f"{state.bytes:,}",
+                f"{state.batch_id}",
             ]
         )
     headings = (
         "Queue manager",
-        *_NUMBERS__from_state[:3],
+        *_STATE_NUMBERS[:3],
         "Oldest binding",
         "Newest binding",
-        *_NUMBERS__from_state[3:],
+        *_STATE_NUMBERS[3:],
     )
-    title = f"Routing state of {len(memories)} queue manager(s)"
-    return Listing(headings, rows, _NUMBERS__from_state, title)
+    title = f"Routing state of {len(states)} queue manager(s)"
+    return Listing(headings, rows, _STATE_NUMBERS, title)

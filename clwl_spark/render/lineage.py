@@ -1,7 +1,7 @@
-"""What a command reads and writes, told to a lineage server by OpenLineage.
+"""Report the tables that a command reads and writes to an OpenLineage server.
 
-Where events go is the client's to know: `OPENLINEAGE_URL`, `OPENLINEAGE_CONFIG` or its other
-variables, or a file `openlineage.yml`.
+The client finds the server from `OPENLINEAGE_URL`, `OPENLINEAGE_CONFIG`, its other variables, or a
+file `openlineage.yml`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -33,14 +33,10 @@ _BUCKETS: Final = ("s3", "gs", "wasbs", "abfss")
 
 @contextmanager
 def lineage_of(command: str, lake: Lake, reads: Iterable[str]) -> Iterator[None]:
-    """Tell that a command has begun, and how it ended, with the tables that it read and wrote.
+    """Send OpenLineage events at the start and the end of a command, with the tables it used.
 
-    A server that cannot be told keeps nobody from working: it is a line in the log.
-
-    Args:
-        command: the job's name.
-        lake: whose tables they are.
-        reads: names of the tables whose rows it is going to read; the end tells of more.
+    `reads` are the tables that it is known to read; the last event adds any others. If the server
+    cannot be reached, a warning is logged and the command continues.
 
     Raises:
         ImportError: the client is not installed.
@@ -58,7 +54,7 @@ def lineage_of(command: str, lake: Lake, reads: Iterable[str]) -> Iterator[None]
 
 
 class _Emitter:
-    """The events of one run of a command."""
+    """Sends the OpenLineage events of one run of a command."""
 
     def __init__(self, command: str, lake: Lake, reads: tuple[str, ...]) -> None:
         from openlineage.client import OpenLineageClient  # noqa: PLC0415  (5 s that few want)
@@ -69,14 +65,16 @@ class _Emitter:
         self._job = command
         self._lake = lake
         self._reads = reads
-        self._before = _versions(lake)
+        self._before = _table_versions(lake)
         self._server = _catalog_server(lake) if lake.in_catalog else ""
 
     def start(self) -> None:
+        """Send the START event, with the tables that the command is known to read."""
         self._emit("START", self._reads, ())
 
     def end(self, state: str, used: TableAccess) -> None:
-        lake, after = self._lake, _versions(self._lake)
+        """Send the final event with the tables that were read and written, and close the client."""
+        lake, after = self._lake, _table_versions(self._lake)
         new = [x for x, version in after.items() if version != self._before.get(x)]
         written = [x for x in new if lake.backend.may_have_written(x, used)]
         read = [x for x in after if lake.backend.shows_files and lake.path(x) in used.read]
@@ -84,6 +82,7 @@ class _Emitter:
         self._client.close()
 
     def _emit(self, state: str, read: Iterable[str], written: Iterable[str]) -> None:
+        """Send one run event with its input and output tables; only log a failure to send it."""
         from openlineage.client import event_v2 as ol  # noqa: PLC0415
 
         kind: RunState = ol.RunState[state]
@@ -93,8 +92,8 @@ class _Emitter:
             run=ol.Run(runId=self._run_id),
             job=ol.Job(namespace=_NAMESPACE, name=self._job),
             producer=_PRODUCER + __version__,
-            inputs=[ol.InputDataset(*self._name(x)) for x in read if self._is(x)],
-            outputs=[ol.OutputDataset(*self._name(x)) for x in written],
+            inputs=[ol.InputDataset(*self._dataset(x)) for x in read if self._existed(x)],
+            outputs=[ol.OutputDataset(*self._dataset(x)) for x in written],
         )
         try:
             self._client.emit(event)
@@ -106,21 +105,22 @@ class _Emitter:
             )
             logger.warning("lineage", untold=state, why=why)
 
-    def _name(self, table: str) -> tuple[str, str]:
+    def _dataset(self, table: str) -> tuple[str, str]:
+        """Return a table's OpenLineage namespace and name."""
         return _dataset_name(self._lake, table, self._server)
 
-    def _is(self, table: str) -> bool:
-        """Whether a table is there; of a catalog's one that is read, it is taken for granted."""
+    def _existed(self, table: str) -> bool:
+        """Return whether a table existed at the start. This is assumed for a catalog's tables."""
         return not self._lake.backend.shows_files or self._before.get(table) is not None
 
 
-def _versions(lake: Lake) -> Mapping[str, int | None]:
-    """The newest version of each table, those of hops too; None = not there, or in a catalog."""
+def _table_versions(lake: Lake) -> Mapping[str, int | None]:
+    """Return each table's latest version, including hop tables; None if missing or in a catalog."""
     from clwl_spark.pipeline.hops.migration import later_hops  # noqa: PLC0415  (all of routing)
 
     if not lake.backend.shows_files:
         return dict.fromkeys(TABLES)
-    names = dict.fromkeys(here.name_of(x) for here in (lake, *later_hops(lake)) for x in TABLES)
+    names = dict.fromkeys(source.name_of(x) for source in (lake, *later_hops(lake)) for x in TABLES)
     return {x: newest_version(lake.path(x)) for x in names}
 
 
@@ -140,10 +140,10 @@ def _dataset_name(lake: Lake, table: str, server: str = "") -> tuple[str, str]:
         catalog, _, schema = lake.root.partition(".")
         kind, within = ("hive", schema) if catalog == BUILT_IN else ("unitycatalog", lake.root)
         return f"{kind}://{server}" if server else kind, f"{within}.{table}"
-    place = lake.path(table)
-    if not is_uri(place):
-        return "file", place
-    parts = urlsplit(place)
+    location = lake.path(table)
+    if not is_uri(location):
+        return "file", location
+    parts = urlsplit(location)
     scheme = _SCHEMES.get(parts.scheme, parts.scheme)
     namespace = f"{scheme}://{parts.netloc}" if parts.netloc else scheme
     return namespace, parts.path.strip("/") if scheme in _BUCKETS else parts.path

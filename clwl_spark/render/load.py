@@ -1,4 +1,4 @@
-"""The summary of a load."""
+"""The summary of a load for a terminal."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -10,7 +10,7 @@ MOST_SHOWN: Final = 20
 
 
 def load_table(summary: LoadSummary) -> Listing:
-    """What was loaded."""
+    """Return a table with the numbers of files, rows and rejects of a load, and its period."""
     rows = {
         "files": summary.files,
         "files already loaded": summary.known,
@@ -27,11 +27,11 @@ def load_table(summary: LoadSummary) -> Listing:
 
 
 def mapping_lines(mappings: Mapping[str, Mapping[str, str]]) -> list[str]:
-    """Which field was taken for which column, each mapping once."""
+    """Return a line for each distinct mapping, with the fields named unlike their column."""
     by_mapping: dict[tuple[tuple[str, str], ...], str] = {}
     for file, fields in mappings.items():
-        named = tuple((column, name) for column, name in fields.items() if column != name)
-        by_mapping.setdefault(named, file)
+        renamed = tuple((column, name) for column, name in fields.items() if column != name)
+        by_mapping.setdefault(renamed, file)
     return [
         f"{file}: " + ", ".join(f"{column} = {name}" for column, name in pairs)
         for pairs, file in list(by_mapping.items())[:MOST_SHOWN]

@@ -1,4 +1,9 @@
-"""A lake's metrics, for Prometheus and OpenTelemetry."""
+"""Read a lake's metrics, and format them for Prometheus and OpenTelemetry.
+
+Names and units follow Prometheus' conventions: seconds, bytes, and `_total` for counters.
+
+Source: Prometheus, "Exposition formats"; OpenTelemetry, "OTLP/JSON", ExportMetricsServiceRequest.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -27,12 +32,6 @@ from clwl_spark.tables.runs import RESTATES
 from clwl_spark.tables.timestamps import SECOND, micros, moment_at
 from clwl_spark.version import __version__
 
-# MERGED reading:
-# What a lake's runs, snapshots and gates come to, as figures for monitoring.
-#
-# Names and units follow Prometheus' conventions: seconds, bytes, `_total` for what only grows.
-
-
 _MIB: Final = 2**20
 _PASSED: Final = "PASSED"
 Labels = Mapping[str, str]
@@ -40,12 +39,7 @@ Labels = Mapping[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One value of a figure.
-
-    Attributes:
-        value: in the figure's unit.
-        labels: what it is of.
-    """
+    """One value of a metric, with its labels."""
 
     value: float
     labels: Labels
@@ -53,14 +47,13 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class LakeMetric:
-    """A figure of a lake.
+    """One metric of a lake. Its fields are keys of `clwl metrics --json`.
 
     Attributes:
-        name: without the ending `_total` of counters.
-        words: what it is.
+        name: without the suffix `_total` of counters.
+        words: its description.
         unit: seconds, bytes, or blank for counts.
-        grows: it is a counter, which begins with the lake's first run.
-        samples: its values.
+        grows: it is a counter, which starts with the lake's first run.
     """
 
     name: str
@@ -72,12 +65,11 @@ class LakeMetric:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """All figures of a lake.
+    """All metrics of a lake that have samples.
 
     Attributes:
-        at: when they were read, UTC.
-        since: start of the first run, when counters began; None = nothing was routed yet.
-        figures: those that the lake has something to say of.
+        at: when they were read, in UTC.
+        since: the start of the first run, when the counters began; None = nothing was routed yet.
     """
 
     at: datetime
@@ -85,39 +77,42 @@ class Figures:
     figures: tuple[LakeMetric, ...]
 
 
-def read_figures(lake: Lake, ladder: RuleSet | None = None) -> Figures:
-    """Read a lake's figures.
+def read_figures(lake: Lake, rule_set: RuleSet | None = None) -> Figures:
+    """Read a lake's metrics on runs, backlog, staleness, snapshots, gates and dispositions.
 
-    Args:
-        lake: its session is used as it is; nothing is written.
-        ladder: the rules for expected dispositions; None = the lake's, without an exit.
+    `rule_set` is used for expected dispositions; None = the lake's rules, without an exit.
     """
     groups = run_parallel(
-        lake.spark, lambda part: part(lake), [_runs, _backlog, _staleness, _snapshots, _gates]
+        lake.spark,
+        lambda part: part(lake),
+        [_run_metrics, _backlog_metrics, _staleness_metrics, _snapshot_metrics, _gate_metrics],
     )
-    groups.append(_dispositions(lake, ladder or RuleSet(semantics_of(lake))))
-    figures = tuple(x for part in groups for x in part if x.samples)
+    groups.append(_disposition_metrics(lake, rule_set or RuleSet(semantics_of(lake))))
+    metrics = tuple(x for part in groups for x in part if x.samples)
     ((since,),) = lake.read_or_empty(RUNS.name).agg(F.unix_micros(F.min("started_at"))).collect()
     first = None if since is None else moment_at(since)
-    return Figures(datetime.now(UTC), first, figures)
+    return Figures(datetime.now(UTC), first, metrics)
 
 
-def _runs(lake: Lake) -> list[LakeMetric]:
-    """What routing did, in all and at last."""
+def _run_metrics(lake: Lake) -> list[LakeMetric]:
+    """Return the totals of all completed routing runs, and the gauges of the latest run."""
     # A restatement would count its messages a second time.
     is_counted = (F.col(c.STATUS) == DONE) & F.col(RESTATES).isNull()
     done = lake.read_or_empty(RUNS.name).where(is_counted)
     counts = ("messages", "outcomes", "rejected", "out_of_order", "seconds")
     engine = F.coalesce("engine", F.lit("spark")).alias("engine")
     sums = (F.sum(x).alias(x) for x in counts)
-    by_engine = _rows(done.groupBy(engine).agg(F.count("*").alias("runs"), *sums).orderBy("engine"))
+    by_engine = _collect_dicts(
+        done.groupBy(engine).agg(F.count("*").alias("runs"), *sums).orderBy("engine")
+    )
     reasons = done.select(F.explode("by_reason").alias("reason", "n")).groupBy("reason")
-    by_reason = _rows(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
+    by_reason = _collect_dicts(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
     rejects = lake.read_or_empty(REJECTED_MESSAGES.name).groupBy(F.coalesce(c.ERROR, F.lit("")))
     by_error = rejects.count().collect()
     is_new = not lake.exists(RUNS.name) and lake.exists(MESSAGES.name)
 
     def of_engine(name: str) -> list[Sample]:
+        """Return one total of the runs as a sample per engine."""
         return [Sample(float(x[name] or 0), {"engine": x["engine"]}) for x in by_engine]
 
     return [
@@ -131,15 +126,15 @@ def _runs(lake: Lake) -> list[LakeMetric]:
         _counter("clwl_run_seconds", "Total duration of runs.", of_engine("seconds"), "seconds"),
         _gauge("clwl_rejected_messages", "Rejected messages, by error.",
                [Sample(float(n), {"error": error}) for error, n in sorted(by_error)]),
-        *_last_run(None if is_new else newest_run(lake)),
+        *_last_run_metrics(None if is_new else newest_run(lake)),
     ]  # fmt: skip
 
 
-def _last_run(row: Mapping[str, Any] | None) -> list[LakeMetric]:
-    """The newest run."""
+def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
+    """Return the gauges for the latest row of `runs`; none if there is no run."""
     if row is None:
         return []
-    named = {"engine": row.get("engine") or "spark"}
+    labels = {"engine": row.get("engine") or "spark"}
     gauges = {
         "clwl_last_run_started_timestamp_seconds": (_epoch(row["started_at"]), "start time."),
         "clwl_last_run_finished_timestamp_seconds": (
@@ -152,43 +147,51 @@ def _last_run(row: Mapping[str, Any] | None) -> list[LakeMetric]:
             "peak memory of the largest worker.",
         ),
     }  # fmt: skip
-    is_running = Sample(float(row[c.STATUS] != DONE), named)
+    is_running = Sample(float(row[c.STATUS] != DONE), labels)
     return [
         _gauge(
             "clwl_run_unfinished", "1 if the latest run is running or was killed.", [is_running]
         ),
         *(
-            _gauge(name, f"Latest run: {words}", [Sample(float(value), named)], _unit(name))
-            for name, (value, words) in gauges.items()
+            _gauge(
+                name,
+                f"Latest run: {description}",
+                [Sample(float(value), labels)],
+                _unit_from_name(name),
+            )
+            for name, (value, description) in gauges.items()
             if value is not None
         ),
     ]
 
 
-def _dispositions(lake: Lake, ladder: RuleSet) -> list[LakeMetric]:
-    """How the most recent messages end. One snapshot keeps a frequent scrape affordable."""
+def _disposition_metrics(lake: Lake, rule_set: RuleSet) -> list[LakeMetric]:
+    """Return the messages by final disposition, for the snapshot of the latest put.
+
+    Using only one snapshot keeps a frequent scrape affordable.
+    """
     outcomes = lake.read_or_empty(OUTCOMES.name)
     latest = outcomes.orderBy(F.desc(c.PUT_TIME)).select(c.SNAPSHOT_ID).limit(1).collect()
     if not latest:
         return []
-    ends = count_dispositions(lake, ladder, F.col(c.SNAPSHOT_ID) == latest[0][0])
+    ends = count_dispositions(lake, rule_set, F.col(c.SNAPSHOT_ID) == latest[0][0])
     basis, totals = "expected" if ends.is_expected else "routed", ends.totals
     samples = (
         Sample(totals.get(x, 0.0), {"disposition": x.value, "basis": basis}) for x in Disposition
     )
-    words = "Messages under the latest snapshot that has any, by final disposition."
-    return [_gauge("clwl_final_dispositions", words, samples)]
+    description = "Messages under the latest snapshot that has any, by final disposition."
+    return [_gauge("clwl_final_dispositions", description, samples)]
 
 
-def _backlog(lake: Lake) -> list[LakeMetric]:
-    """Messages that the next run would take; no sample where that cannot be told."""
+def _backlog_metrics(lake: Lake) -> list[LakeMetric]:
+    """Return the number of messages that wait to be routed; no sample if it is unknown."""
     count = count_backlog(lake)
     rows = [] if count is None else [Sample(float(count), {})]
     return [_gauge("clwl_backlog_messages", "Messages waiting to be routed.", rows)]
 
 
-def _staleness(lake: Lake) -> list[LakeMetric]:
-    """Whether `clwl restate` is needed, and from when."""
+def _staleness_metrics(lake: Lake) -> list[LakeMetric]:
+    """Return whether `clwl restate` is needed, and from which put time."""
     since = [Sample(x.since.timestamp(), {}) for x in all_stale_causes(lake)[:1]]
     return [
         _gauge("clwl_restate_needed", "1 if outcomes are stale.", [Sample(float(len(since)), {})]),
@@ -196,8 +199,8 @@ def _staleness(lake: Lake) -> list[LakeMetric]:
     ]
 
 
-def _snapshots(lake: Lake) -> list[LakeMetric]:
-    """How many snapshots there are, and since when the newest is in force."""
+def _snapshot_metrics(lake: Lake) -> list[LakeMetric]:
+    """Return the number of snapshots by status, and when the latest valid one took effect."""
     catalog = snapshot_catalog(lake)
     counts = Counter(x.status or "UNKNOWN" for x in catalog.ordered)
     valid = [
@@ -211,11 +214,11 @@ def _snapshots(lake: Lake) -> list[LakeMetric]:
     ]  # fmt: skip
 
 
-def _gates(lake: Lake) -> list[LakeMetric]:
-    """What the newest validation of each scope found."""
+def _gate_metrics(lake: Lake) -> list[LakeMetric]:
+    """Return the verdicts and the failing rows of each scope's latest validation."""
     results = lake.read_or_empty(GATE_RESULTS.name)
     newest = results.groupBy("scope").agg(F.max("judged_at").alias("judged_at"))
-    rows = _rows(
+    rows = _collect_dicts(
         results.join(newest, ["scope", "judged_at"]).select(
             "scope", "gate", "severity", "verdict", "failing"
         )
@@ -234,32 +237,28 @@ def _gates(lake: Lake) -> list[LakeMetric]:
     ]  # fmt: skip
 
 
-def _counter(name: str, words: str, samples: Iterable[Sample], unit: str = "") -> LakeMetric:
-    return LakeMetric(name, words, unit, grows=True, samples=tuple(samples))
+def _counter(name: str, description: str, samples: Iterable[Sample], unit: str = "") -> LakeMetric:
+    """Build a metric that only increases."""
+    return LakeMetric(name, description, unit, grows=True, samples=tuple(samples))
 
 
-def _gauge(name: str, words: str, samples: Iterable[Sample], unit: str = "") -> LakeMetric:
-    return LakeMetric(name, words, unit, grows=False, samples=tuple(samples))
+def _gauge(name: str, description: str, samples: Iterable[Sample], unit: str = "") -> LakeMetric:
+    """Build a metric that can rise and fall."""
+    return LakeMetric(name, description, unit, grows=False, samples=tuple(samples))
 
 
-def _unit(name: str) -> str:
-    """The unit that a name ends with."""
+def _unit_from_name(name: str) -> str:
+    """Return "seconds" or "bytes" if a metric's name ends with it, and otherwise ""."""
     return next((x for x in ("seconds", "bytes") if name.endswith(f"_{x}")), "")
 
 
-def _epoch(moment: datetime | None) -> float | None:
-    """Seconds since 1970."""
-    return None if moment is None else micros(moment) / SECOND
+def _epoch(time: datetime | None) -> float | None:
+    """Convert a datetime to seconds since 1970, and None to None."""
+    return None if time is None else micros(time) / SECOND
 
 
-def _rows(frame: DataFrame) -> list[dict[str, Any]]:
+def _collect_dicts(frame: DataFrame) -> list[dict[str, Any]]:
     return [row.asDict() for row in frame.collect()]
-
-
-# MERGED exposing:
-# Figures of a lake as Prometheus reads them, and as OpenTelemetry's protocol has them.
-#
-# Source: Prometheus, "Exposition formats"; OpenTelemetry, "OTLP/JSON", ExportMetricsServiceRequest.
 
 
 _CUMULATIVE: Final = 2
@@ -269,89 +268,86 @@ Document = dict[str, Any]
 
 
 class LakeCollector(Collector):
-    """Hands Prometheus' client a lake's figures, read anew whenever they are asked for."""
+    """A Prometheus collector that reads a lake's metrics again on every scrape."""
 
     def __init__(self, read: Callable[[], Figures]) -> None:
-        """Take what reads them."""
         self._read = read
 
     def describe(self) -> list[Metric]:
-        """Nothing is known before it is read."""
+        """Return no metrics, so that registering the collector does not read the lake."""
         return []
 
     def collect(self) -> Iterator[Metric]:
-        """The figures, as they are now."""
-        yield from map(_family, self._read().figures)
+        """Read the lake's metrics now, and yield them as Prometheus metric families."""
+        yield from map(_prometheus_family, self._read().figures)
 
 
 def registry_of(read: Callable[[], Figures]) -> CollectorRegistry:
-    """A registry that has a lake's figures, and none of this process."""
+    """Return a Prometheus registry with a lake's metrics, and none about this process."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(LakeCollector(read))
     return registry
 
 
-def prometheus_text(figures: Figures) -> str:
-    """Figures in Prometheus' text format."""
-    return generate_latest(registry_of(lambda: figures)).decode("utf-8")
+def prometheus_text(metrics: Figures) -> str:
+    """Format metrics in Prometheus' text exposition format."""
+    return generate_latest(registry_of(lambda: metrics)).decode("utf-8")
 
 
 def otlp(figures: Figures, lake: str) -> Document:
-    """Figures as an ExportMetricsServiceRequest in JSON.
-
-    Args:
-        figures: the figures.
-        lake: where they were read; the resource's attribute `clwl.lake`.
-    """
+    """Return metrics as an OTLP ExportMetricsServiceRequest, with `lake` as `clwl.lake`."""
     resource = {"service.name": "clwl", "clwl.lake": lake}
     scope = {"name": "clwl_spark", "version": __version__}
-    metrics = [_metric(x, figures) for x in figures.figures]
+    metrics = [_otlp_metric(x, figures) for x in figures.figures]
     return {
         "resourceMetrics": [
             {
-                "resource": {"attributes": _attributes(resource)},
+                "resource": {"attributes": _otlp_attributes(resource)},
                 "scopeMetrics": [{"scope": scope, "metrics": metrics}],
             }
         ]
     }
 
 
-def _family(figure: LakeMetric) -> Metric:
-    family_class = CounterMetricFamily if figure.grows else GaugeMetricFamily
-    names = list(figure.samples[0].labels)
-    family = family_class(figure.name, figure.words, labels=names)
-    for sample in figure.samples:
+def _prometheus_family(metric: LakeMetric) -> Metric:
+    """Convert a metric to a Prometheus counter or gauge family."""
+    family_class = CounterMetricFamily if metric.grows else GaugeMetricFamily
+    names = list(metric.samples[0].labels)
+    family = family_class(metric.name, metric.words, labels=names)
+    for sample in metric.samples:
         family.add_metric([sample.labels[x] for x in names], sample.value)
     return family
 
 
-def _metric(figure: LakeMetric, figures: Figures) -> Document:
-    """A figure as a Metric: a sum where it grows, else a gauge."""
-    points = [_point(x, figure, figures) for x in figure.samples]
+def _otlp_metric(metric: LakeMetric, metrics: Figures) -> Document:
+    """Convert a metric to OTLP: a cumulative sum for a counter, and otherwise a gauge."""
+    points = [_otlp_point(x, metric, metrics) for x in metric.samples]
     data: Document = {"gauge": {"dataPoints": points}}
-    if figure.grows:
+    if metric.grows:
         total = {"aggregationTemporality": _CUMULATIVE, "isMonotonic": True}
         data = {"sum": {**total, "dataPoints": points}}
     # The unit "1" means a ratio to Prometheus, which would append _ratio to the name of a count.
-    unit = _UNITS.get(figure.unit, "")
-    return {"name": figure.name, "description": figure.words, "unit": unit, **data}
+    unit = _UNITS.get(metric.unit, "")
+    return {"name": metric.name, "description": metric.words, "unit": unit, **data}
 
 
-def _point(sample: Sample, figure: LakeMetric, figures: Figures) -> Document:
+def _otlp_point(sample: Sample, metric: LakeMetric, metrics: Figures) -> Document:
+    """Convert a sample to an OTLP data point. A counter's point has a start time too."""
     point = {
-        "timeUnixNano": _nanos(figures.at),
+        "timeUnixNano": _nanos(metrics.at),
         "asDouble": sample.value,
-        "attributes": _attributes(sample.labels),
+        "attributes": _otlp_attributes(sample.labels),
     }
-    if figure.grows and figures.since is not None:
-        point["startTimeUnixNano"] = _nanos(figures.since)
+    if metric.grows and metrics.since is not None:
+        point["startTimeUnixNano"] = _nanos(metrics.since)
     return point
 
 
-def _attributes(labels: Labels) -> list[Document]:
+def _otlp_attributes(labels: Labels) -> list[Document]:
+    """Convert labels to OTLP's list of string attributes."""
     return [{"key": key, "value": {"stringValue": value}} for key, value in labels.items()]
 
 
-def _nanos(moment: datetime) -> str:
-    """Nanoseconds since 1970, as the protocol's JSON writes numbers of 64 bits."""
-    return str(micros(moment) * 1_000)
+def _nanos(time: datetime) -> str:
+    """Return nanoseconds since 1970 as text, which is how OTLP's JSON writes 64-bit numbers."""
+    return str(micros(time) * 1_000)

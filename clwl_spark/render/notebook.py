@@ -35,14 +35,11 @@ _STYLE: Final = """
 
 @dataclass(frozen=True, slots=True)
 class HtmlTable:
-    """A table that is shown.
+    """A table of formatted cells for a notebook.
 
     Attributes:
-        caption: what it is.
-        headings: one per column.
-        rows: cells as they are to be shown, one per heading.
-        numbers: headings of the columns that hold numbers.
-        strong: positions of the rows that stand out.
+        numbers: the headings of the columns that are aligned to the right.
+        strong: the indices of the rows that are shown in bold.
     """
 
     caption: str
@@ -53,9 +50,9 @@ class HtmlTable:
 
 
 def frame_of(rows: Iterable[Mapping[str, Any]], names: Sequence[str]) -> "pd.DataFrame":
-    """Rows as a DataFrame with these columns, in this order, also where there are no rows.
+    """Return rows as a pandas DataFrame with these columns, even if there are no rows.
 
-    Whole numbers with gaps stay whole: their column is Int64.
+    A column of integers with nulls gets the type Int64, so that they do not become floats.
     """
     import pandas as pd  # noqa: PLC0415  (showing a result as text does not need it)
 
@@ -81,30 +78,25 @@ def preformatted(text: str) -> str:
 
 
 def text_of(*parts: RenderableType) -> str:
-    """What a command would show of these, as plain text."""
+    """Return the plain text that a command would print for these parts."""
     console = Console(
         file=StringIO(), width=PIPED_WIDTH, color_system=None, markup=False, emoji=False
     )
-    with console.capture() as shown:
+    with console.capture() as captured:
         for part in parts:
             console.print(SafeRenderable(part), crop=False)
-    return "\n".join(line.rstrip() for line in shown.get().splitlines())
+    return "\n".join(line.rstrip() for line in captured.get().splitlines())
 
 
-def fragment(said: str, notes: Sequence[str], tables: Sequence[HtmlTable]) -> str:
-    """A sentence, notes and tables as an HTML fragment; tables without rows are left out.
-
-    Args:
-        said: the answer in one sentence.
-        notes: paragraphs below it.
-        tables: in their order.
-    """
-    body = [f'<p class="said">{escape(said)}</p>', *(f"<p>{escape(note)}</p>" for note in notes)]
-    body += [_table(table) for table in tables if table.rows]
+def fragment(answer: str, notes: Sequence[str], tables: Sequence[HtmlTable]) -> str:
+    """Return a one-sentence answer, notes and tables as HTML. Empty tables are left out."""
+    body = [f'<p class="said">{escape(answer)}</p>', *(f"<p>{escape(note)}</p>" for note in notes)]
+    body += [_table_html(table) for table in tables if table.rows]
     return f'<div class="clwl"><style>{_STYLE}</style>{"".join(body)}</div>'
 
 
-def _table(table: HtmlTable) -> str:
+def _table_html(table: HtmlTable) -> str:
+    """Return a table as escaped HTML, with its caption."""
     classes = [' class="number"' if x in table.numbers else "" for x in table.headings]
     heads = "".join(
         f"<th{css}>{escape(x)}</th>" for x, css in zip(table.headings, classes, strict=True)

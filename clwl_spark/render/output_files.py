@@ -1,4 +1,4 @@
-"""Files that commands write beside their answers: whole, or not at all."""
+"""The files that commands write: standalone HTML pages, and atomic writes."""
 
 import os
 from contextlib import suppress
@@ -7,13 +7,23 @@ from pathlib import Path
 from clwl_spark.errors import CannotWriteError, UsageError, is_full_disk
 
 
-def write_whole(file: Path, text: str, option: str) -> None:
-    """Put a whole file where it is wanted; until it is whole, an older one stays.
+def html_page(title: str, style: str, body: str) -> str:
+    """Return a page with inline styles, which runs no script and fetches nothing.
 
-    Args:
-        file: its folder is made; what is no file, such as a pipe, is written to as it is.
-        text: its content.
-        option: that named it, for errors.
+    The caller escapes `title` and `body`.
+    """
+    return (
+        '<!doctype html>\n<html lang="en"><head><meta charset="utf-8">'
+        '<meta name="viewport" content="width=device-width, initial-scale=1">'
+        f"<title>{title}</title><style>{style}</style></head>"
+        f"<body><main>{body}</main></body></html>\n"
+    )
+
+
+def write_whole(file: Path, text: str, option: str) -> None:
+    """Write a file atomically, and create its folder. A pipe or a device is written directly.
+
+    `option` is the command-line option that named the file, for errors.
 
     Raises:
         CannotWriteError: the disk is full.
@@ -24,17 +34,18 @@ def write_whole(file: Path, text: str, option: str) -> None:
         if file.exists() and not file.is_file():
             file.write_text(text, encoding="utf-8")
         else:
-            _replace(file.resolve(), text)
+            _replace_atomically(file.resolve(), text)
     except OSError as error:
-        named = f"{option} {file}: {error.strerror}"
+        problem = f"{option} {file}: {error.strerror}"
         if is_full_disk(error):
             raise CannotWriteError(
-                f"cannot write {named}. Free some disk space and try again"
+                f"cannot write {problem}. Free some disk space and try again"
             ) from error
-        raise UsageError(f"cannot write {named}. Choose a path that you can write to") from error
+        raise UsageError(f"cannot write {problem}. Choose a path that you can write to") from error
 
 
-def _replace(file: Path, text: str) -> None:
+def _replace_atomically(file: Path, text: str) -> None:
+    """Write text to a temporary file next to `file`, and rename it to `file`."""
     new = file.with_name(f".{file.name}.{os.getpid()}")
     try:
         new.write_text(text, encoding="utf-8")

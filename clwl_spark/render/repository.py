@@ -1,4 +1,4 @@
-"""Views, simulated knowledge and costs for a reader."""
+"""A queue manager's cluster repository, a simulation of it and refresh costs, for a terminal."""
 
 from collections.abc import Sequence
 from datetime import timedelta
@@ -20,7 +20,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import moment_text
 
 MOST: Final = 40
-"""Rows of a table; `--json` has all of them."""
+"""The rows that a table shows; `--json` has all of them."""
 
 
 _TABLES: Final = {kind.value: table for table, kind, *_ in OBJECT_TABLES}
@@ -28,11 +28,11 @@ _BOOLEANS: Final = {"true": True, "false": False}
 
 
 def render_view(view: RepositoryView) -> RenderableType:
-    """A view of a lake, for a terminal of 100 columns or more."""
+    """Render the cluster objects that a queue manager sees, misses or has out of date."""
     roles = ", ".join(f"{role.lower()} in {name}" for name, role in view.repositories.items())
     others = {row["observer"] for row in view.known if row["qmgr"] != view.qmgr}
-    eyes = {True: "its own view", False: "the full repositories' view"}
-    source = " and ".join(eyes[x] for x in sorted({y == view.qmgr for y in others}, reverse=True))
+    labels = {True: "its own view", False: "the full repositories' view"}
+    source = " and ".join(labels[x] for x in sorted({y == view.qmgr for y in others}, reverse=True))
     headline = (
         f"{view.qmgr} ({roles or 'in no cluster'}) sees {len(view.known)} objects at "
         f"{moment_text(view.at, 'seconds')}"
@@ -44,11 +44,11 @@ def render_view(view: RepositoryView) -> RenderableType:
         ),
     ]
     for headings, rows in (
-        ("kind, name, queue manager, cluster, seen as", map(_seen, view.known)),
-        ("not seen, name, queue manager, cluster, why", map(_not_seen, view.missing)),
-        ("out of date, name, queue manager, cluster, differs, since", map(_differs, view.stale)),
+        ("kind, name, queue manager, cluster, seen as", map(_visible_row, view.known)),
+        ("not seen, name, queue manager, cluster, why", map(_missing_row, view.missing)),
+        ("out of date, name, queue manager, cluster, differs, since", map(_stale_row, view.stale)),
     ):
-        parts += _titled(headings, list(rows))
+        parts += _table_with_overflow(headings, list(rows))
     parts += [
         Text(
             f"{commands.command('REFRESH', 'CLUSTER', row['cluster'] or ...)} would send at most "
@@ -62,7 +62,7 @@ def render_view(view: RepositoryView) -> RenderableType:
 
 
 def render_story(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType:
-    """What queue managers know at the end of a simulation."""
+    """Render what each queue manager's repository holds at the end of a simulation."""
     parts: list[RenderableType] = [
         Text(f"cluster {cluster.name} at {moment_text(cluster.now, 'seconds')}", style="bold")
     ]
@@ -72,15 +72,18 @@ def render_story(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType
         for headings, rows in (
             (
                 "kind, name, queue manager, source, published, expires",
-                map(_simulated, knowledge.known),
+                map(_simulated_row, knowledge.known),
             ),
             (
                 "not known, name, queue manager, why, where to check",
-                map(_unknown, knowledge.missing),
+                map(_simulated_missing_row, knowledge.missing),
             ),
-            ("out of date, name, queue manager, change, age", map(_outdated, knowledge.stale)),
+            (
+                "out of date, name, queue manager, change, age",
+                map(_simulated_stale_row, knowledge.stale),
+            ),
         ):
-            parts += _titled(headings, list(rows))
+            parts += _table_with_overflow(headings, list(rows))
         parts += [Text(row["text"], style="yellow") for row in knowledge.overdue[:MOST]]
     counts = ", ".join(f"{count:,} {kind}" for kind, count in sorted(cluster.sent.items()))
     parts.append(Text(f"repository messages sent: {counts}", style="dim"))
@@ -88,7 +91,7 @@ def render_story(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType
 
 
 def render_costs(rows: Sequence[Row], full: int, queues: int) -> RenderableType:
-    """Messages of REFRESH CLUSTER by size of the cluster."""
+    """Render how many messages REFRESH CLUSTER sends, for clusters of several sizes."""
     headings = {
         "qmgrs": "queue managers",
         "client": "unused, one",
@@ -115,26 +118,30 @@ def render_costs(rows: Sequence[Row], full: int, queues: int) -> RenderableType:
     )
 
 
-def _titled(headings: str, rows: Sequence[Sequence[str]]) -> list[RenderableType]:
-    """A table of these rows with a line above, and below it how many are not shown."""
+def _table_with_overflow(headings: str, rows: Sequence[Sequence[str]]) -> list[RenderableType]:
+    """Return a table with comma-separated `headings`, and a count of the rows that it omits."""
     if not rows:
         return []
     more = [f"and {len(rows) - MOST:,} more: see --json"] if rows[MOST:] else []
     return ["", Listing(headings.split(", "), rows[:MOST]), *more]
 
 
-def _seen(row: Row) -> tuple[str, ...]:
-    table, words = _TABLES[row["kind"]], []
+def _visible_row(row: Row) -> tuple[str, ...]:
+    """Return the cells for an object that the queue manager sees, with its attributes as MQSC."""
+    table, parameters = _TABLES[row["kind"]], []
     for name, text in row["attributes"].items():
         default = default_of(table, name)
         value = _BOOLEANS[text] if isinstance(default, bool) and text else text
         if text and (str(value) != str(default) or name in (c.QTYPE, c.DEFBIND, c.CLROUTE)):
-            words.append(attribute_text(table, name, int(text) if type(default) is int else value))
-    shown_as = " ".join(words)
-    return row["kind"], row["name"], row["qmgr"], row["cluster"], shown_as
+            parameters.append(
+                attribute_text(table, name, int(text) if type(default) is int else value)
+            )
+    attributes = " ".join(parameters)
+    return row["kind"], row["name"], row["qmgr"], row["cluster"], attributes
 
 
-def _not_seen(row: Row) -> tuple[str, ...]:
+def _missing_row(row: Row) -> tuple[str, ...]:
+    """Return the cells for an object that the queue manager does not see, with the reason."""
     last = f" (last seen {row['last_seen']})" if row["last_seen"] else ""
     where = row.get("stopped") or ""
     stopped = (
@@ -143,27 +150,32 @@ def _not_seen(row: Row) -> tuple[str, ...]:
     return row["kind"], row["name"], row["qmgr"], row["cluster"], row["text"] + last + stopped
 
 
-def _differs(row: Row) -> tuple[str, ...]:
+def _stale_row(row: Row) -> tuple[str, ...]:
+    """Return the cells for an out-of-date object: which attributes differ, and since when."""
     keywords = (KEYWORDS[_TABLES[row["kind"]]].get(x, "TYPE") for x in row["differs"])
     what = "no longer defined" if row["differs"] == [GONE] else ", ".join(sorted(keywords))
-    age = _age(row["age_seconds"])
+    age = _duration_text(row["age_seconds"])
     since = f"{row['since']}, {'at least ' if row['at_least'] else ''}{age}"
     return row["kind"], row["name"], row["qmgr"], row["cluster"], what, since
 
 
-def _simulated(row: Row) -> tuple[str, ...]:
+def _simulated_row(row: Row) -> tuple[str, ...]:
+    """Return the cells for an object in a simulated repository, with its source and expiry."""
     how = str(row["how"]).lower().replace("_", " ")
     return row["kind"], row["name"], row["qmgr"], how, row["published"], row["expires"] or "-"
 
 
-def _unknown(row: Row) -> tuple[str, ...]:
+def _simulated_missing_row(row: Row) -> tuple[str, ...]:
+    """Return the cells for an object that a simulated repository lacks, with the reason."""
     return row["kind"], row["name"], row["qmgr"], row["text"], row["stopped"]
 
 
-def _outdated(row: Row) -> tuple[str, ...]:
+def _simulated_stale_row(row: Row) -> tuple[str, ...]:
+    """Return the cells for a simulated object that its owner has since altered or deleted."""
     owner = "deleted by owner" if row["defined"] is None else "altered by owner"
-    return row["kind"], row["name"], row["qmgr"], owner, _age(row["age_seconds"])
+    return row["kind"], row["name"], row["qmgr"], owner, _duration_text(row["age_seconds"])
 
 
-def _age(seconds: int) -> str:
+def _duration_text(seconds: int) -> str:
+    """Format seconds as a duration, such as "0:05:00" or "2 days"."""
     return str(timedelta(seconds=seconds)).removesuffix(", 0:00:00")

@@ -1,4 +1,8 @@
-"""A review for a terminal, as JUnit XML and as Markdown."""
+"""A review for a terminal, as JUnit XML, and as Markdown for a pull request.
+
+In Markdown, every word that is not plain English is inside a code span, where no markup or mention
+works.
+"""
 
 import re
 import shlex
@@ -16,11 +20,8 @@ from clwl_spark.filesystem.git import SourceLinks
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.terminal import printable
 from clwl_spark.render.verdicts import verdict_lines
+from clwl_spark.render.wording import counted
 from clwl_spark.text.lists import listed
-
-# MERGED review:
-# A review for a terminal and as JUnit XML, and the texts that all formats share.
-
 
 LIMIT: Final = 3
 """Findings that each section describes in full by default."""
@@ -51,10 +52,10 @@ BRIEF_PER_FULL: Final = 4
 def review_lines(review: Review, limit: int = LIMIT) -> Iterator[Text]:
     """Yield the report for a terminal. The finding that the verdict states is not repeated."""
     yield from verdict_lines(review.assessment)
-    sections = [*_sections(review, limit)]
+    sections = [*_terminal_sections(review, limit)]
     is_crowded = limit <= LIMIT < len(review.concerns)
     if is_crowded := is_crowded and sum(len(x) + 2 for _, x in sections) > _SCREEN:
-        sections = [*_sections(review, limit, is_crowded=True)]
+        sections = [*_terminal_sections(review, limit, is_crowded=True)]
     for at, (heading, lines) in enumerate(sections):
         if heading:
             yield Text(heading if is_crowded and at > 1 else f"\n{heading}", style="bold")
@@ -67,7 +68,7 @@ def review_junit(review: Review) -> str:
     """Return one test case for the verdict, and one for each finding."""
     assessment = review.assessment
     suite = ET.Element("testsuite", name="clwl review")
-    _add_case(
+    _add_junit_case(
         suite,
         review,
         assessment.verdict,
@@ -75,12 +76,12 @@ def review_junit(review: Review) -> str:
         [assessment.summary, *review.notes],
     )
     for x in review.concerns:
-        case = _add_case(
+        case = _add_junit_case(
             suite,
             review,
             x.verdict,
             (str(x.kind), x.summary),
-            [x.summary, *_details(x, len(x.causes) + len(x.safe_order), set())],
+            [x.summary, *_detail_lines(x, len(x.causes) + len(x.safe_order), set())],
         )
         if x.causes and x.causes[0].line:
             case.attrib |= {"file": _for_xml(x.causes[0].file), "line": str(x.causes[0].line)}
@@ -93,8 +94,7 @@ def review_junit(review: Review) -> str:
     suite.attrib |= {name: str(len(suite.findall(path))) for name, path in counts.items()}
     root = ET.Element("testsuites", suite.attrib)
     root.append(suite)
-    ET.indent(root)
-    return f'<?xml version="1.0" encoding="UTF-8"?>\n{ET.tostring(root, encoding="unicode")}\n'
+    return _xml_document(root)
 
 
 def refusal_junit(problem: str, notes: Sequence[str]) -> str:
@@ -105,17 +105,26 @@ def refusal_junit(problem: str, notes: Sequence[str]) -> str:
     case = ET.SubElement(suite, "testcase", classname="review.verdict", name="the change is safe")
     error = ET.SubElement(case, "error", message=_for_xml(problem))
     error.text = "\n".join(map(_for_xml, "\n\n".join([problem, *notes]).split("\n")))
+    return _xml_document(root)
+
+
+def _xml_document(root: ET.Element) -> str:
+    """Serialize an element as an indented XML document."""
     ET.indent(root)
     return f'<?xml version="1.0" encoding="UTF-8"?>\n{ET.tostring(root, encoding="unicode")}\n'
 
 
-def _add_case(
+def _add_junit_case(
     suite: ET.Element,
     review: Review,
     verdict: Verdict,
     names: tuple[str, str],
     lines: Sequence[str],
 ) -> ET.Element:
+    """Add a JUnit test case that passes, fails or is skipped according to the verdict.
+
+    `names` are the suffix of its class name, and its name.
+    """
     case = ET.SubElement(suite, "testcase", classname=f"review.{names[0]}", name=_for_xml(names[1]))
     if verdict == Verdict.OK:
         body = ET.SubElement(case, "system-out")
@@ -127,16 +136,17 @@ def _add_case(
 
 
 def _for_xml(text: str) -> str:
+    """Replace the characters that XML does not allow."""
     return re.sub("[\ufffe\uffff]", "\ufffd", printable(text))
 
 
-def _sections(
+def _terminal_sections(
     review: Review, limit: int, *, is_crowded: bool = False
 ) -> Iterator[tuple[str, list[str]]]:
     """Yield headings and their lines. The first has no heading, and continues the verdict."""
-    worst, said = review.worst, set[object]()
-    named = {*worst.causes} if worst else set()
-    yield "", [*_details(worst, limit, said)] if worst else []
+    worst, printed = review.worst, set[object]()
+    mentioned = {*worst.causes} if worst else set()
+    yield "", [*_detail_lines(worst, limit, printed)] if worst else []
     groups: dict[str, list[Finding]] = {}
     for x in sorted(review.concerns, key=lambda x: x.verdict == Verdict.OK):
         if x is not worst:
@@ -147,9 +157,11 @@ def _sections(
         size = max(limit // LIMIT, 1) if is_aside else limit
         full = [] if is_crowded else concerns[:size]
         lines = [
-            y for x in full for y in (x.summary, *(f"  {z}" for z in _details(x, limit, said)))
+            y
+            for x in full
+            for y in (x.summary, *(f"  {z}" for z in _detail_lines(x, limit, printed)))
         ]
-        briefs = _one_line_each(concerns[len(full) :], named)
+        briefs = _one_line_each(concerns[len(full) :], mentioned)
         yield (
             heading,
             [*lines, *first_lines(briefs, (limit if is_crowded else size) * BRIEF_PER_FULL)],
@@ -182,18 +194,21 @@ def accept_advice(review: Review, limit: int) -> tuple[str, str] | None:
     return options, f"{more}, or list each name in {ACCEPT_FILE}."
 
 
-def _one_line_each(concerns: Sequence[Finding], named: set[Cause]) -> list[str]:
-    """Name each finding by a command that is not in `named` yet, and add its commands to that."""
+def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[str]:
+    """Return one line per finding, with a command that no earlier line mentions if possible.
+
+    The findings' commands are added to `mentioned`.
+    """
     lines, repeats = [], []
     for x in concerns:
-        new = [y for y in x.causes if y not in named]
-        named.update(new)
+        new = [y for y in x.causes if y not in mentioned]
+        mentioned.update(new)
         if x.causes and not new and x.verdict == Verdict.OK:
             repeats.append(x.summary)
         elif x.flows and x.causes:
             first, *others = _cause_lines(new or x.causes)
             more = f" and {len(others):,} more" if others else ""
-            count = f"{len(x.flows):,} flow{'s' if len(x.flows) > 1 else ''}"
+            count = counted(len(x.flows), "flow")
             lines.append(f"{first.partition(' instead of ')[0]}{more} ({count})")
         else:
             lines.append(": ".join([*(y.location for y in x.causes[:1] if y.file), x.summary]))
@@ -201,18 +216,21 @@ def _one_line_each(concerns: Sequence[Finding], named: set[Cause]) -> list[str]:
     return [*lines, *(x + more for x in repeats[:1])]
 
 
-def _details(concern: Finding, limit: int, said: set[object]) -> Iterator[str]:
-    """Yield the lines that follow a finding's summary."""
+def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterator[str]:
+    """Yield the causes, facts and safe order that follow a finding's summary."""
     yield from first_lines(_cause_lines(concern.causes), limit)
-    is_new = ("order", concern.safe_order) not in said
-    yield from (f"{label}: {text}" for label, text in facts(concern, said))
+    is_new = ("order", concern.safe_order) not in printed
+    yield from (f"{label}: {text}" for label, text in facts(concern, printed))
     if is_new and concern.verdict != Verdict.OK:
         steps = [f"{n}. {_cause_line(x)}" for n, x in enumerate(concern.safe_order, 1)]
         yield from (f"  {x}" for x in first_lines(steps, limit * BRIEF_PER_FULL))
 
 
-def facts(concern: Finding, said: set[object]) -> Iterator[tuple[str, str]]:
-    """Yield labelled facts about a finding. `said` remembers the safe order, which all share."""
+def facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str, str]]:
+    """Yield (label, text) for a finding's affected puts, path and fix.
+
+    `printed` remembers the safe order that findings share, so that its fix appears only once.
+    """
     if concern.verdict != Verdict.OK and concern.flows:
         names, sizes = listed(opened_name(x.put) for x in concern.flows), ", ".join(concern.sizes)
         if len(concern.flows) > 1 or concern.messages:
@@ -220,10 +238,10 @@ def facts(concern: Finding, said: set[object]) -> Iterator[tuple[str, str]]:
         if concern.path[1:]:
             yield "path", " > ".join(concern.path)
     order = ("order", concern.safe_order)
-    if concern.fix and not concern.accepted and order not in said:
+    if concern.fix and not concern.accepted and order not in printed:
         yield "fix", concern.fix
     if concern.safe_order:
-        said.add(order)
+        printed.add(order)
 
 
 def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
@@ -235,13 +253,15 @@ def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
 
 
 def _cause_lines(causes: Sequence[Cause]) -> list[str]:
+    """Return a line for each distinct command that causes a finding."""
     return [_cause_line(x) for x in distinct_causes(causes)]
 
 
 def _cause_line(cause: Cause) -> str:
+    """Return a cause's file, line and queue manager, followed by its change or command."""
     qmgr = "" if cause.qmgr in cause.file else f"on {cause.qmgr}"
-    place = " ".join(filter(None, (cause.location, qmgr)))
-    return ": ".join(filter(None, (place, cause.difference or cause.written)))
+    location = " ".join(filter(None, (cause.location, qmgr)))
+    return ": ".join(filter(None, (location, cause.difference or cause.written)))
 
 
 def first_lines(lines: Sequence[str], limit: int) -> list[str]:
@@ -251,7 +271,7 @@ def first_lines(lines: Sequence[str], limit: int) -> list[str]:
 
 
 def totals(review: Review) -> str:
-    """Return the counts that end a report."""
+    """Return the closing line, with the numbers of changed objects, flows and earlier problems."""
     changed = sum(x.is_changed for x in review.flows)
     among = "" if review.is_exhaustive else " in those flows"
     return (
@@ -261,12 +281,6 @@ def totals(review: Review) -> str:
     )
 
 
-# MERGED review_comment:
-# A review as Markdown for a pull request: a short table, with the details folded away.
-#
-# Every word that is not plain English is inside a code span, where no markup or mention works.
-
-
 _LONGEST_COMMENT: Final = 60_000
 """GitHub rejects a comment of more than 65,536 characters."""
 _LONGEST_TEXT: Final = 600
@@ -274,10 +288,10 @@ _PLAIN: Final = re.compile(r"\(?([A-Z]?[a-z]+([-'][a-z]+)*|A|MQ|MQ's|MQSC|NOT|\d
 
 
 def review_markdown(review: Review, limit: int, links: SourceLinks) -> str:
-    """Return the comment. It lists fewer findings if it would otherwise be too long."""
+    """Return a review as a pull request comment, with fewer findings if it would be too long."""
     rows = limit * BRIEF_PER_FULL
     while True:
-        text = "\n\n".join(_parts(review, limit, rows, links)) + "\n"
+        text = "\n\n".join(_markdown_blocks(review, limit, rows, links)) + "\n"
         if len(text) <= _LONGEST_COMMENT or rows == 1:
             return text
         limit, rows = max(limit // 2, 1), rows // 2
@@ -292,100 +306,122 @@ def refusal_markdown(problem: str, notes: Sequence[str]) -> str:
     return "\n\n".join(["### MQ change review: NOT REVIEWED", *blocks]) + "\n"
 
 
-def _parts(review: Review, limit: int, rows: int, links: SourceLinks) -> Iterator[str]:
+def _markdown_blocks(review: Review, limit: int, rows: int, links: SourceLinks) -> Iterator[str]:
+    """Yield the comment's blocks: the verdict, a table of findings, and collapsed details."""
     assessment = review.assessment
     problems = [x for x in review.concerns if x.verdict != Verdict.OK]
     others = [x for x in review.concerns if x.verdict == Verdict.OK]
     yield f"### MQ change review: {assessment.verdict.upper()}"
     if not problems:
-        yield _text(assessment.summary[0].upper() + assessment.summary[1:])
+        yield _markdown_text(assessment.summary[0].upper() + assessment.summary[1:])
     if main := problems or others:
-        yield from _table(main, 1, rows, links)
+        yield from _markdown_table(main, 1, rows, links)
     if advice := accept_advice(review, limit):
-        yield f"If this is intended, add {_code(advice[0])}{_text(advice[1])}"
+        yield f"If this is intended, add {_code_span(advice[0])}{_markdown_text(advice[1])}"
     if review.back_out:
-        yield f"**Back-out:** {_text(back_out_lines(review.back_out, rows)[0])}"
+        yield f"**Back-out:** {_markdown_text(back_out_lines(review.back_out, rows)[0])}"
     if main:
-        yield from _folded("Details", *_details__from_review_comment(main[:rows], 1, limit, links))
+        yield from _collapsed_section("Details", *_markdown_details(main[:rows], 1, limit, links))
     if problems and others:
         first = len(problems[:rows]) + 1
-        yield from _folded(
+        yield from _collapsed_section(
             f"For information ({len(others):,})",
-            *_table(others, first, rows, links),
-            *_details__from_review_comment(others[:rows], first, limit, links),
+            *_markdown_table(others, first, rows, links),
+            *_markdown_details(others[:rows], first, limit, links),
         )
     undone = back_out_lines(review.back_out, rows)[1:] if review.back_out else []
     notes = [*first_lines(review.notes, rows * 2), *undone, totals(review)]
-    yield from _folded("Notes", "\n".join(f"- {_text(x)}" for x in notes))
+    yield from _collapsed_section("Notes", "\n".join(f"- {_markdown_text(x)}" for x in notes))
 
 
-def _folded(title: str, *parts: str) -> list[str]:
+def _collapsed_section(title: str, *parts: str) -> list[str]:
+    """Wrap Markdown blocks in a `details` element with a title."""
     return [f"<details><summary>{title}</summary>", *parts, "</details>"]
 
 
-def _table(findings: Sequence[Finding], first: int, rows: int, links: SourceLinks) -> Iterator[str]:
+def _markdown_table(
+    findings: Sequence[Finding], first: int, rows: int, links: SourceLinks
+) -> Iterator[str]:
+    """Yield a Markdown table of up to `rows` findings, numbered from `first`."""
     lines = ["| | Result | Where | Finding |", "|--:|---|---|---|"]
     for number, x in enumerate(findings[:rows], first):
         result = "accepted" if x.accepted else "note" if x.verdict == Verdict.OK else x.verdict
-        places = [*dict.fromkeys(_place(y, links) for y in distinct_causes(x.causes))]
-        where = " ".join([*places[:1], *([f"and {len(places) - 1:,} more"] if places[1:] else [])])
-        cells = (str(number), f"**{result}**", where, _text(x.summary.partition(": ")[0]))
+        locations = [
+            *dict.fromkeys(_markdown_location(y, links) for y in distinct_causes(x.causes))
+        ]
+        where = " ".join(
+            [*locations[:1], *([f"and {len(locations) - 1:,} more"] if locations[1:] else [])]
+        )
+        cells = (str(number), f"**{result}**", where, _markdown_text(x.summary.partition(": ")[0]))
         lines.append("| " + " | ".join(y.replace("|", "\\|") for y in cells) + " |")
     yield "\n".join(lines)
     if rest := len(findings[rows:]):
         yield f"There are {rest:,} more. Use `--limit` or `--json` to see them."
 
 
-def _details__from_review_comment(
+def _markdown_details(
     findings: Sequence[Finding], first: int, limit: int, links: SourceLinks
 ) -> Iterator[str]:
-    """Yield what the table leaves out, under the same numbers."""
-    said: set[object] = set()
+    """Yield each finding's reason, causes and fix as Markdown, numbered as in the table."""
+    printed: set[object] = set()
     for number, x in enumerate(findings, first):
         why, causes = x.summary.partition(": ")[2], distinct_causes(x.causes)
-        lines = [f"Why: {_text(why)}"] if why else []
-        lines += (_cause(y, links) for y in causes[: limit + 1] if y.written or y.difference)
+        lines = [f"Why: {_markdown_text(why)}"] if why else []
+        lines += (
+            _markdown_cause(y, links) for y in causes[: limit + 1] if y.written or y.difference
+        )
         lines += [f"and {len(causes) - limit - 1:,} more"] if causes[limit + 1 :] else []
-        lines += (f"{label.capitalize()}: {_text(text)}" for label, text in facts(x, said))
+        lines += (
+            f"{label.capitalize()}: {_markdown_text(text)}" for label, text in facts(x, printed)
+        )
         if lines:
             yield f"**Finding {number}**"
             yield "\n".join(f"- {y}" for y in lines)
 
 
-def _cause(cause: Cause, links: SourceLinks) -> str:
-    texts = (cause.written and _code(cause.written), cause.difference and _text(cause.difference))
-    return f"{_place(cause, links)}: " + "<br>".join(filter(None, texts))
+def _markdown_cause(cause: Cause, links: SourceLinks) -> str:
+    """Return a cause as Markdown: its location, its command and what it changes."""
+    texts = (
+        cause.written and _code_span(cause.written),
+        cause.difference and _markdown_text(cause.difference),
+    )
+    return f"{_markdown_location(cause, links)}: " + "<br>".join(filter(None, texts))
 
 
-def _place(cause: Cause, links: SourceLinks) -> str:
+def _markdown_location(cause: Cause, links: SourceLinks) -> str:
     """Link to a cause's file and line, and name its queue manager if the file does not."""
-    place = cause.file and _code(cause._replace(removed=False).location)
-    if url := place and links.url(cause.file, cause.line, is_removed=cause.removed):
-        place = f"[{place}]({url})"
-    qmgr = "" if cause.qmgr in cause.file else f"on {_text(cause.qmgr)}"
-    return " ".join(filter(None, (place, "(removed)" if place and cause.removed else "", qmgr)))
+    location = cause.file and _code_span(cause._replace(removed=False).location)
+    if url := location and links.url(cause.file, cause.line, is_removed=cause.removed):
+        location = f"[{location}]({url})"
+    qmgr = "" if cause.qmgr in cause.file else f"on {_markdown_text(cause.qmgr)}"
+    return " ".join(
+        filter(None, (location, "(removed)" if location and cause.removed else "", qmgr))
+    )
 
 
-def _text(text: str) -> str:
+def _markdown_text(text: str) -> str:
     """Put each run of words that are not plain English into a code span."""
     parts = []
     words = [(x, x.rstrip(",.;:")) for x in _shortened(text).split(" ")]
     for is_plain, run in groupby(words, key=lambda x: not x[1] or bool(_PLAIN.fullmatch(x[1]))):
         joined = " ".join(x for x, _ in run)
         name = joined.rstrip(",.;:")
-        parts.append(joined if is_plain else _code(name) + joined[len(name) :])
+        parts.append(joined if is_plain else _code_span(name) + joined[len(name) :])
     return " ".join(parts)
 
 
-def _code(text: str) -> str:
+def _code_span(text: str) -> str:
+    """Return text as a Markdown code span that its own backticks cannot end."""
     text = _shortened(text)
     ticks, pad = _fence(text, 1), " " if "`" in text else ""
     return f"{ticks}{pad}{text}{pad}{ticks}"
 
 
 def _shortened(text: str) -> str:
+    """Cut text to `_LONGEST_TEXT` characters, and replace its control characters."""
     return printable(text[: _LONGEST_TEXT - 4] + " ..." if text[_LONGEST_TEXT:] else text)
 
 
 def _fence(text: str, shortest: int) -> str:
+    """Return a run of at least `shortest` backticks that is longer than any in the text."""
     return "`" * max([shortest, *(len(x) + 1 for x in re.findall("`+", text))])

@@ -1,4 +1,4 @@
-"""The summary of a routing run."""
+"""The summary of a routing run for a terminal."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -8,11 +8,12 @@ from rich.text import Text
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.pipeline.ledger.run_record import RunSummary
-from clwl_spark.render.terminal import Listing, count_table, counted
+from clwl_spark.render.terminal import Listing, count_table
+from clwl_spark.render.wording import counted
 
 
 def summary_table(summary: RunSummary) -> Group:
-    """A run's figures, the outcomes by reason."""
+    """Render a run's counts, its outcomes by reason code, and its speed."""
     reasons = sorted((int(x), count) for x, count in summary.by_reason.items())
     counts = {
         "messages": summary.messages,
@@ -29,14 +30,14 @@ def summary_table(summary: RunSummary) -> Group:
     return Group(count_table(f"Run {summary.run_id}", counts), Text(cost, "dim"))
 
 
-def hops_table(figures: Sequence[Mapping[str, Any]]) -> Listing:
-    """How many messages took each hop, and how their ways end there (`journeys.hop_figures`)."""
+def hops_table(hops: Sequence[Mapping[str, Any]]) -> Listing:
+    """Return a table of how many messages took each hop, and how many ended there in each way."""
     rows = [
         (
             str(row["hop"]),
             f"{row['messages']:,}",
             ", ".join(f"{end} {count:,}" for end, count in row["ends"].items()),
         )
-        for row in figures
+        for row in hops
     ]
     return Listing(("hop", "messages", "result at this hop"), rows, ("hop", "messages"))

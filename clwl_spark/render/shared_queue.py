@@ -1,4 +1,4 @@
-"""A simulated queue-sharing group for a reader."""
+"""The simulation of a shared queue in a queue-sharing group, for a terminal."""
 
 from typing import Final
 
@@ -17,11 +17,12 @@ _MEANINGS: Final = {
     "notified": "were retrieved by a queue manager in response to a notification",
     "pulled": "were retrieved by a getter that finished a message and found more on the queue",
 }
-_NOTHING: Final = 0.0005
+_MIN_SHARE: Final = 0.0005
+"""A smaller share would be printed as 0.0%."""
 
 
 def headline(result: SharingResult) -> str:
-    """Who gets most, and how most messages are got."""
+    """Return a sentence on which member gets the most messages, and how most are retrieved."""
     first = max(result.members, key=lambda member: member.share.mean)
     how, part = max(zip(HOW, result.how, strict=True), key=lambda pair: pair[1].mean)
     return (
@@ -31,7 +32,7 @@ def headline(result: SharingResult) -> str:
 
 
 def render(result: SharingResult) -> RenderableType:
-    """Shares per queue manager, how messages were got, notifications, for 100 columns or more."""
+    """Render each member's share, how messages were retrieved, and the notifications."""
     group = result.group
     subtitle = (
         f"{group.runs:,} runs of {group.messages:,} messages, seed {group.seed}; "
@@ -40,15 +41,15 @@ def render(result: SharingResult) -> RenderableType:
     parts: list[RenderableType] = [
         Text(headline(result), style="bold"),
         Text(subtitle, style="dim"),
-        Padding(_members(result), (1, 0, 1, 0)),
+        Padding(_members_table(result), (1, 0, 1, 0)),
     ]
     for name, part in zip(HOW, result.how, strict=True):
-        if part.mean >= _NOTHING:
+        if part.mean >= _MIN_SHARE:
             parts.append(Text(f"{part.mean:6.1%} {_MEANINGS[name]}"))
     parts.append(
         Text(
             f"{result.transitions.mean:,.1f} transitions from empty to non-empty; "
-            f"{_counted(result.notifications)} notifications sent; average wait "
+            f"{_estimate_text(result.notifications)} notifications sent; average wait "
             f"{result.waited_ms.mean:,.3f} ms; maximum queue depth {result.deepest.mean:,.1f}",
             style="dim",
         )
@@ -56,22 +57,25 @@ def render(result: SharingResult) -> RenderableType:
     return Group(*parts)
 
 
-def _members(result: SharingResult) -> Listing:
+def _members_table(result: SharingResult) -> Listing:
+    """Return a table with a row for each queue manager of the group."""
     numbers = ("getters", "share", "", *HOW, "notifications", "found empty")
-    return Listing(("queue manager", *numbers), [*map(_cells, result.members)], numbers)
+    return Listing(("queue manager", *numbers), [*map(_member_row, result.members)], numbers)
 
 
-def _cells(member: MemberResult) -> list[str]:
+def _member_row(member: MemberResult) -> list[str]:
+    """Return a member's getters, share, methods of retrieval and notifications as cells."""
     return [
         member.qmgr,
         str(member.getters),
         f"{member.share.mean:.1%}",
         f"± {(member.share.high - member.share.mean):.2%}",
         *(f"{part.mean:.1%}" for part in member.how),
-        _counted(member.notifications),
+        _estimate_text(member.notifications),
         f"{member.empty_answers.mean:,.1f}",
     ]
 
 
-def _counted(estimate: Estimate) -> str:
+def _estimate_text(estimate: Estimate) -> str:
+    """Format an estimate as its mean ± the half-width of its confidence interval."""
     return f"{estimate.mean:,.1f} ± {estimate.high - estimate.mean:,.1f}"

@@ -1,4 +1,4 @@
-"""Shares and insights for a terminal."""
+"""The results of `shares` and `insights` for a terminal."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
@@ -15,15 +15,11 @@ from clwl_spark.render.terminal import Listing
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 
-# MERGED shares:
-# The results of `shares` as text.
-
-
-_SHOWN: Final = 40
+_MAX_ROWS: Final = 40
 
 
 def render(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
-    """Render each object's routes, then the totals."""
+    """Render the long-run share of each object's routes, and the totals if there are several."""
     several = len(shares.requests) > 1
     rows, parts = [], []
     for request in shares.requests:
@@ -33,18 +29,18 @@ def render(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]
             parts.append(f"{name} fails with {request[c.REASON]} {text}".rstrip())
         elif not request["routes"]:
             parts.append(f"{name} is not workload balanced: it resolves to kind {request[c.KIND]}")
-        rows += [_route(name, route, several=several) for route in request["routes"]]
+        rows += [_route_row(name, route, several=several) for route in request["routes"]]
     headings = ["object", "route", "channel", "weight", "step", "share"]
     headings += ["if alone"] if several else []
     numbers = {"weight", "step", "share", "if alone"}
     title = f"{qmgr}, snapshot {snapshot_id}: long-run shares, starting with no previous puts"
-    shown: list[RenderableType] = [title, *parts]
+    lines: list[RenderableType] = [title, *parts]
     if rows:
-        shown += ["", Listing(headings, rows, numbers)]
+        lines += ["", Listing(headings, rows, numbers)]
     if several:
-        shown += ["", _sums(shares.queue_managers, "queue manager")]
-        shown += ["", _sums(shares.channels, "channel")]
-    return [*shown, *_notes(shares)]
+        lines += ["", _totals_table(shares.queue_managers, "queue manager")]
+        lines += ["", _totals_table(shares.channels, "channel")]
+    return [*lines, *_share_notes(shares)]
 
 
 def render_traffic(
@@ -55,14 +51,15 @@ def render_traffic(
     for loads, heading in ((queue_managers, "queue manager"), (channels, "channel")):
         rows = [
             (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row['expected']:,.0f}", f"{row[SHARE]:.2%}")
-            for row in loads[:_SHOWN]
+            for row in loads[:_MAX_ROWS]
         ]
         headings = (heading, "expected messages", "share")
         yield from (title, Listing(headings, rows, headings[1:]))
         title = ""
 
 
-def _route(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
+def _route_row(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
+    """Return the cells for one route; with `several` objects, also its share if it were alone."""
     cells = (
         name,
         route[c.DEST_QMGR],
@@ -74,7 +71,8 @@ def _route(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
     return (*cells, f"{route[EXPECTED_SHARE]:.2%}") if several else cells
 
 
-def _sums(rows: Sequence[Row], grouping: str) -> RenderableType:
+def _totals_table(rows: Sequence[Row], grouping: str) -> RenderableType:
+    """Return a table of total shares by queue manager or by channel, largest first."""
     cells = [
         (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row[SHARE]:.2%}")
         for row in sorted(rows, key=lambda row: -row[SHARE])
@@ -82,8 +80,8 @@ def _sums(rows: Sequence[Row], grouping: str) -> RenderableType:
     return Listing((f"all, by {grouping}", "share"), cells, {"share"})
 
 
-def _notes(shares: Balance) -> list[RenderableType]:
-    """Point out equal effective weights, and shares that are estimates."""
+def _share_notes(shares: Balance) -> list[RenderableType]:
+    """Return notes on weights that MQ treats as equal, and on shares that are estimates."""
     notes: list[RenderableType] = []
     weights = {
         f"{x[c.CHANNEL]} ({x[c.CLWLWGHT]})": x[c.CLWLWGHT]
@@ -102,16 +100,12 @@ def _notes(shares: Balance) -> list[RenderableType]:
     return notes
 
 
-# MERGED insights:
-# The result of `insights` as text.
-
-
 def parts(
     findings: Insights, snapshot_id: str, algorithm: Algorithm, limit: int
 ) -> list[RenderableType]:
-    """Render one section per kind of finding, including the empty ones."""
+    """Render the result of `insights`, with one section per kind, including empty ones."""
     put_columns = (c.QMGR, c.OBJECT_NAME)
-    rules = [{**row, "rule": _rule(row["rule"])} for row in findings.deciding]
+    rules = [{**row, "rule": _rule_label(row["rule"])} for row in findings.deciding]
     idle = [row for row in findings.idle if not row["messages_decided"]]
     other = "MQ 9" if algorithm is Algorithm.V7 else "MQ 7"
     sections = (
@@ -120,7 +114,7 @@ def parts(
             "Attributes that are set but have no effect",
             idle,
             ("attribute", "set_on"),
-            _no_idle(findings.idle),
+            _no_idle_attributes_text(findings.idle),
         ),
         (
             "Queues that have several hosts but depend on one",
@@ -147,36 +141,39 @@ def parts(
             f"none (checked the {SENDERS} queue managers with the most puts)",
         ),
     )
-    shown: list[RenderableType] = [f"Snapshot {snapshot_id}, with the lake's messages"]
+    lines: list[RenderableType] = [f"Snapshot {snapshot_id}, with the lake's messages"]
     for title, rows, names, nothing in sections:
-        shown += _part(title, rows, names, nothing, limit)
+        lines += _section(title, rows, names, nothing, limit)
     if not all(x["is_exact"] for x in findings.balancing[:limit]):
-        shown.append("These are estimates: the round-robin cycle is too long to calculate exactly")
-    return shown
+        lines.append("These are estimates: the round-robin cycle is too long to calculate exactly")
+    return lines
 
 
 def failing(findings: Insights, limit: int) -> list[RenderableType]:
-    """Render the requests that fail, if there are any."""
+    """Render the puts that `insights` found to fail, if there are any."""
     rows = [{**x, c.REASON: reason_text(x[c.REASON])} for x in findings.failing]
     names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, MESSAGES_OF)
-    return _part("Messages that fail", rows, names, "", limit) if rows else []
+    return _section("Messages that fail", rows, names, "", limit) if rows else []
 
 
-def _no_idle(attributes: Sequence[dict[str, Any]]) -> str:
+def _no_idle_attributes_text(attributes: Sequence[dict[str, Any]]) -> str:
+    """Return the text for the case that no attribute is set without effect."""
     if not attributes:
         return "none; all attributes have MQ's defaults"
     return "none; every attribute that is set affects routing"
 
 
-def _rule(number: int) -> str:
+def _rule_label(number: int) -> str:
+    """Return a rule's number and title. Number 0 means that no rule decided."""
     if not number:
         return "none: balancing, or one destination"
     return f"{number}: {BY_NUMBER[number].title}"
 
 
-def _part(
+def _section(
     title: str, rows: Sequence[dict[str, Any]], names: Sequence[str], nothing: str, limit: int
 ) -> list[RenderableType]:
+    """Render a titled table of up to `limit` rows, or the text `nothing` if there are none."""
     if not rows:
         return [f"\n{title}: {nothing}"]
     more = f" (the first {limit} of {len(rows)})" if len(rows) > limit else ""
@@ -187,4 +184,5 @@ def _part(
 
 
 def _cell(value: object) -> str:
+    """Format a number as a whole one with thousands separators, and anything else as text."""
     return f"{value:,.0f}" if isinstance(value, int | float) else str(value)

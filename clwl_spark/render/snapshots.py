@@ -1,4 +1,4 @@
-"""Snapshots and their differences for a terminal."""
+"""Snapshots for a terminal: what was ingested, exported or generated, and their differences."""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -11,17 +11,14 @@ from clwl_spark.mq.attributes import ATTRIBUTES, effective
 from clwl_spark.mq.attributes import Text as Syntax
 from clwl_spark.mq.commands import parameter, stored_parameter
 from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
-from clwl_spark.render.terminal import Listing, count_table, counted
+from clwl_spark.render.terminal import Listing, count_table
+from clwl_spark.render.wording import counted
 from clwl_spark.snapshots import diff as d
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.snapshots.definitions import value_text
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED
 from clwl_spark.snapshots.views import EVERYBODY
 from clwl_spark.tables import columns as c
-
-# MERGED snapshots:
-# Snapshots, and what was ingested, exported or generated.
-
 
 _CHANGES: Final = ("added", "removed", "changed")
 _LABELS: Final = {
@@ -32,30 +29,31 @@ _LABELS: Final = {
 
 
 def ingest_table(summary: Mapping[str, Any]) -> Listing:
-    """Rows by table; of a change, what was added, removed and changed."""
+    """Return a table of the rows that an ingest stored, or that an update changed, by table."""
     if changes := summary["changes"]:
         numbers: Sequence[str] = _CHANGES
-        rows = [(_label(x), *(f"{y[z]:,}" for z in _CHANGES)) for x, y in changes.items()]
+        rows = [(_table_label(x), *(f"{y[z]:,}" for z in _CHANGES)) for x, y in changes.items()]
     else:
         numbers = ("rows",)
-        rows = [(_label(x), f"{y:,}") for x, y in summary["rows"].items() if y]
+        rows = [(_table_label(x), f"{y:,}") for x, y in summary["rows"].items() if y]
     rejects = counted(len(summary["rejects"]), "rejected record")
     return Listing(
         ("table", *numbers), rows, numbers, f"Snapshot {summary['snapshot_id']}: {rejects}"
     )
 
 
-def _label(table: str) -> str:
+def _table_label(table: str) -> str:
+    """Return a table's name, with an explanation if the name is not obvious."""
     return _LABELS.get(table, table)
 
 
 def snapshots_table(entries: Sequence[SnapshotEntry]) -> Listing:
-    """One line per snapshot; of its tables those that have rows."""
+    """Return a table with each snapshot's start, status, base and row counts."""
     rows = [
         (
             entry.snapshot_id,
             entry.to_json()["valid_from"] or "",
-            _status(entry),
+            _status_text(entry),
             f"{entry.base or ''}{' (changed since)' if entry.base_changed else ''}",
             ", ".join(
                 f"{entry.rows[name]:,} {name.replace('_', ' ')}"
@@ -69,7 +67,8 @@ def snapshots_table(entries: Sequence[SnapshotEntry]) -> Listing:
     return Listing(headings, rows, title=counted(len(entries), "snapshot"))
 
 
-def _status(entry: SnapshotEntry) -> str:
+def _status_text(entry: SnapshotEntry) -> str:
+    """Return a snapshot's status, and which snapshot replaced it if any."""
     if entry.being_written:
         return "being written"
     replaced = f", replaced by {entry.replaced_by}" if entry.replaced_by else ""
@@ -77,7 +76,7 @@ def _status(entry: SnapshotEntry) -> str:
 
 
 def export_table(document: dict[str, Any]) -> Listing:
-    """Show what an export wrote."""
+    """Return a table with the numbers of files and rows that an export wrote or left out."""
     counts = {x.replace("_", " "): len(document[x]) for x in ("files", "left_out")}
     folders = ", ".join(sorted({str(Path(path).parent) for path in document["files"]}))
     title = f"Snapshot {document['snapshot_id']} as MQSC{folders and f', in {folders}'}"
@@ -85,13 +84,9 @@ def export_table(document: dict[str, Any]) -> Listing:
 
 
 def generated_table(summary: dict[str, Any]) -> Listing:
-    """The summary as a table."""
+    """Return a table with the numbers of snapshots, queue managers and messages generated."""
     counts = {x: summary[x] for x in ("snapshots", "qmgrs", "messages", "seconds")}
     return count_table(f"Generated into {summary['lake']}", counts)
-
-
-# MERGED diff:
-# The differences between two snapshots, with MQSC's keywords and values.
 
 
 Change = Mapping[str, Any]
@@ -118,7 +113,7 @@ _STYLES: Final = {d.ADDED: "green", d.REMOVED: "red", d.CHANGED: "yellow"}
 
 
 def render(difference: d.SnapshotDiff) -> Iterator[Text]:
-    """Yield the number of differences, and then each queue manager's."""
+    """Render how two snapshots differ: a count, then each queue manager's objects as MQSC."""
     names, objects = f"{difference.before} and {difference.after}", by_object(difference.changes)
     if not objects:
         yield Text(f"{names} have the same topology")
@@ -126,31 +121,31 @@ def render(difference: d.SnapshotDiff) -> Iterator[Text]:
     kinds = Counter(x[0][d.CHANGE] for x in objects)
     counts = ", ".join(f"{kinds[x]:,} {x.lower()}" for x in _STYLES if kinds[x])
     yield Text(f"{names} differ in {counted(len(objects), 'object')}: {counts}", "bold")
-    for at, (place, own) in enumerate(_by_place(objects[:OBJECTS_SHOWN]).items()):
-        yield Text(place if at else f"\n{place}", "bold")
-        yield from (Text("  ") + object_line(x) for x in own)
+    for at, (location, located) in enumerate(_group_by_location(objects[:OBJECTS_SHOWN]).items()):
+        yield Text(location if at else f"\n{location}", "bold")
+        yield from (Text("  ") + object_line(x) for x in located)
     if more := len(objects[OBJECTS_SHOWN:]):
         yield Text(f"and {more:,} more; --json lists them all")
 
 
 def by_object(changes: Iterable[Change]) -> list[list[Change]]:
-    """Group the changes of attributes by their object."""
+    """Group the changes of attributes by the object that they belong to."""
     objects: dict[object, dict[str, list[Change]]] = defaultdict(lambda: defaultdict(list))
     for x in changes:
         name = (x[d.TABLE], *(value for key, value in x[d.KEY].items() if key != c.CLUSTER))
         objects[name][x[d.KEY].get(c.CLUSTER)].append(x)
-    return [x for rows in objects.values() for x in _with_moves([*rows.values()])]
+    return [x for rows in objects.values() for x in _merge_cluster_move([*rows.values()])]
 
 
-def _with_moves(rows: list[list[Change]]) -> list[list[Change]]:
-    """An object has a row per cluster. Turn one removed and one added row into a change."""
+def _merge_cluster_move(rows: list[list[Change]]) -> list[list[Change]]:
+    """Show an object that left one cluster and joined another as one change, not two rows."""
     if sorted(x[0][d.CHANGE] for x in rows) != [d.ADDED, d.REMOVED]:
         return rows
     added, removed = sorted(rows, key=lambda x: x[0][d.CHANGE])
     table, key = added[0][d.TABLE], added[0][d.KEY]
     old, new = (
-        {c.CLUSTER: own[0][d.KEY][c.CLUSTER]} | {x[d.ATTRIBUTE]: x[side] for x in own}
-        for own, side in ((removed, d.OLD), (added, d.NEW))
+        {c.CLUSTER: changes[0][d.KEY][c.CLUSTER]} | {x[d.ATTRIBUTE]: x[side] for x in changes}
+        for changes, side in ((removed, d.OLD), (added, d.NEW))
     )
     moved = {d.TABLE: table, d.KEY: {**key, c.CLUSTER: ""}, d.CHANGE: d.CHANGED}
     return [
@@ -163,18 +158,19 @@ def _with_moves(rows: list[list[Change]]) -> list[list[Change]]:
 
 
 def place_of(change: Change) -> str:
-    """Name the object's queue manager, and the observer if the change is in one's own view."""
+    """Return the changed object's queue manager, and the observer if that is another one."""
     qmgr, observer = change[d.KEY].get(c.QMGR), change[d.KEY].get(c.OBSERVER, EVERYBODY)
     if qmgr and observer not in (EVERYBODY, qmgr):
         return f"{qmgr}, as {observer} sees it"
     return str(qmgr or observer)
 
 
-def _by_place(objects: Iterable[list[Change]]) -> dict[str, list[list[Change]]]:
-    places = defaultdict(list)
+def _group_by_location(objects: Iterable[list[Change]]) -> dict[str, list[list[Change]]]:
+    """Group changed objects by their queue manager and observer, in order of name."""
+    groups = defaultdict(list)
     for x in sorted(objects, key=lambda x: place_of(x[0])):
-        places[place_of(x[0])].append(x)
-    return places
+        groups[place_of(x[0])].append(x)
+    return groups
 
 
 def object_line(changes: Sequence[Change], where: str = "") -> Text:
@@ -183,11 +179,11 @@ def object_line(changes: Sequence[Change], where: str = "") -> Text:
     side = d.OLD if kind == d.REMOVED else d.NEW
     values = {} if kind == d.CHANGED else {x[d.ATTRIBUTE]: x[side] for x in changes}
     names = {**key, c.QTYPE: values.pop(c.QTYPE, "QUEUE")}
-    words = [_SUBJECTS[table].format_map({x: y or "' '" for x, y in names.items()})]
-    words += (parameter(y, key[x]) for x, y in _KEY_KEYWORDS.items() if key.get(x))
+    parts = [_SUBJECTS[table].format_map({x: y or "' '" for x, y in names.items()})]
+    parts += (parameter(y, key[x]) for x, y in _KEY_KEYWORDS.items() if key.get(x))
     stated = (x for x in values if x and values[x] not in ("", effective(table, x, None)))
-    words += (attribute_text(table, x, values[x]) for x in stated)
-    text = " ".join(words) + where
+    parts += (attribute_text(table, x, values[x]) for x in stated)
+    text = " ".join(parts) + where
     if kind == d.CHANGED:
         text += ": " + ", ".join(
             " -> ".join(attribute_text(table, x[d.ATTRIBUTE], x[y]) for y in (d.OLD, d.NEW))

@@ -1,4 +1,7 @@
-"""Tables and text for a terminal, which never break or execute a name."""
+"""Text and borderless tables for a terminal, in which names stay whole and cannot control it.
+
+Text is wrapped between words, so that names and commands can be copied.
+"""
 
 import re
 import sys
@@ -12,10 +15,6 @@ from rich.console import Console, ConsoleOptions, Group, RenderableType
 from rich.padding import Padding
 from rich.segment import Segment
 from rich.text import Text
-
-# MERGED wrapping:
-# Wrap terminal text between words, so that names and commands can be copied.
-
 
 _VALUE: Final = r"\((?:'[^']*+'|\([^()]*+\)|[^()'])*+\)"
 _VERBS: Final = (
@@ -37,17 +36,17 @@ _INDENT: Final = re.compile(r" +[A-Za-z]+: +| *(?:- |\d+\. |\d+  )?")
 
 
 def wrapped(text: str | Text, width: int) -> Iterator[Text]:
-    """Yield the lines of a text. A continuation keeps the indent of its line.
+    """Wrap text to a width between words, and yield its lines. Continuations keep the indent.
 
     A name or a command that is wider than `width` gets a line of its own, and is never cut.
     """
     is_continued = False
-    for line in _lines__from_wrapping(text):
+    for line in _split_lines(text):
         plain = line.plain
         if cell_len(plain) <= width or is_continued or _SCRIPT.search(plain):
             yield line
         else:
-            yield from _wrapped_line(line, width)
+            yield from _wrap_line(line, width)
         is_continued = plain.endswith(" +")
 
 
@@ -58,13 +57,15 @@ def widths(text: str | Text) -> tuple[int, int]:
     return max(map(cell_len, words), default=0), max(map(cell_len, lines))
 
 
-def _lines__from_wrapping(text: str | Text) -> list[Text]:
-    own = Text(text) if isinstance(text, str) else text.copy()
-    own.expand_tabs(8)
-    return [*own.split(allow_blank=True)] if "\n" in own.plain else [own]
+def _split_lines(text: str | Text) -> list[Text]:
+    """Split text into styled lines, with its tabs expanded."""
+    copy = Text(text) if isinstance(text, str) else text.copy()
+    copy.expand_tabs(8)
+    return [*copy.split(allow_blank=True)] if "\n" in copy.plain else [copy]
 
 
-def _wrapped_line(line: Text, width: int) -> Iterator[Text]:
+def _wrap_line(line: Text, width: int) -> Iterator[Text]:
+    """Break one line between words, and indent the continuations past its list marker or label."""
     plain, marker = line.plain, _INDENT.match(line.plain)
     indent = marker.end() if marker else 0
     breaks, used, end = [], indent, indent
@@ -80,10 +81,6 @@ def _wrapped_line(line: Text, width: int) -> Iterator[Text]:
         yield part
 
 
-# MERGED listing:
-# Borderless tables that fit a terminal without breaking a name.
-
-
 Cell = str | Text
 
 _GAP: Final = "  "
@@ -93,16 +90,14 @@ _READABLE: Final = 24
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """A table. Columns without a value are left out.
+    """A borderless table. Columns without a value are left out.
 
     Text wraps between words. If that is not enough, the last column moves below its row. If the
     others still do not fit, each row becomes a list of headings and values.
 
     Attributes:
         headings: one per column. If all are blank, there is no line of headings.
-        rows: the cells.
         numbers: the headings of the columns that are aligned to the right.
-        title: a line above the table.
     """
 
     headings: Sequence[str]
@@ -115,22 +110,25 @@ class Listing:
         return self.lines(options.max_width)
 
     def lines(self, width: int) -> Iterator[Text]:
-        """Yield the lines for a terminal of this width."""
+        """Yield the table's lines for a terminal of this width."""
         if self.title:
             yield from wrapped(Text(self.title, "bold"), width)
         used = [x for x in range(len(self.headings)) if any(row[x] for row in self.rows)]
-        if sizes := self._sizes(used, width):
-            yield from self._grid(sizes, width)
-        elif (sizes := self._sizes(used[:-1], width)) and not self._is_number(used[-1]):
-            yield from self._grid(sizes, width, below=used[-1])
+        if sizes := self._column_widths(used, width):
+            yield from self._grid_lines(sizes, width)
+        elif (sizes := self._column_widths(used[:-1], width)) and not self._is_number(used[-1]):
+            yield from self._grid_lines(sizes, width, below=used[-1])
         else:
             for row in self.rows:
-                yield from _record([self._field(row, x) for x in used if row[x]], width)
+                yield from _record_lines(
+                    [self._labelled_cell(row, x) for x in used if row[x]], width
+                )
 
     def _is_number(self, column: int) -> bool:
+        """Return whether a column is numeric, and so aligned to the right."""
         return self.headings[column] in self.numbers
 
-    def _sizes(self, columns: Sequence[int], width: int) -> dict[int, int]:
+    def _column_widths(self, columns: Sequence[int], width: int) -> dict[int, int]:
         """Return the width of each column, or nothing if they cannot fit."""
         least, sizes = {}, {}
         for x in columns:
@@ -147,19 +145,23 @@ class Listing:
             sizes[max(shrinkable, key=lambda x: (self._is_number(x), sizes[x]))] -= 1
         return sizes
 
-    def _grid(
+    def _grid_lines(
         self, sizes: Mapping[int, int], width: int, below: int | None = None
     ) -> Iterator[Text]:
+        """Yield the headings and rows in columns. The column `below` goes under each row."""
         if any(x.strip() for x in self.headings):
-            yield from self._row([Text(x, "dim") for x in self.headings], sizes, is_heading=True)
+            yield from self._row_lines(
+                [Text(x, "dim") for x in self.headings], sizes, is_heading=True
+            )
         for row in self.rows:
-            yield from self._row(row, sizes)
+            yield from self._row_lines(row, sizes)
             if below is not None and row[below]:
-                yield from wrapped(Text(_GAP) + self._field(row, below), width)
+                yield from wrapped(Text(_GAP) + self._labelled_cell(row, below), width)
 
-    def _row(
+    def _row_lines(
         self, row: Sequence[Cell], sizes: Mapping[int, int], *, is_heading: bool = False
     ) -> Iterator[Text]:
+        """Yield the lines of one row, with each cell wrapped and padded to its column's width."""
         cells = {x: [*wrapped(row[x], size)] for x, size in sizes.items()}
         height = max(map(len, cells.values()))
         for at in range(-height, 0) if is_heading else range(height):
@@ -167,18 +169,19 @@ class Listing:
             for x, parts in cells.items():
                 part = parts[at] if -len(parts) <= at < len(parts) else Text()
                 blanks = " " * (sizes[x] - part.cell_len)
-                for piece in (blanks, part) if self._is_number(x) else (part, blanks):
-                    line.append(piece)
+                for text in (blanks, part) if self._is_number(x) else (part, blanks):
+                    line.append(text)
                 line.append(_GAP)
             line.rstrip()
             yield line
 
-    def _field(self, row: Sequence[Cell], column: int) -> Text:
+    def _labelled_cell(self, row: Sequence[Cell], column: int) -> Text:
+        """Return a cell as "heading: value"."""
         heading = self.headings[column].strip()
         return Text.assemble((heading and f"{heading}: ", "dim"), row[column])
 
 
-def _record(fields: Sequence[Text], width: int) -> Iterator[Text]:
+def _record_lines(fields: Sequence[Text], width: int) -> Iterator[Text]:
     """Put as many whole fields on each line as fit, and indent all lines but the first."""
     lines = [*fields[:1]]
     for field in fields[1:]:
@@ -197,37 +200,23 @@ def count_table(title: str, counts: Mapping[str, object]) -> Listing:
     return Listing(("", " "), rows, (" ",), title)
 
 
-def counted(count: int, noun: str) -> str:
-    """Return a number with its unit, such as "1 queue" or "1,200 queues"."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
-
-
-# MERGED printable:
-# Names as text that a page or a terminal shows as it is, whatever characters they hold.
-
-
 PIPED_WIDTH: Final = 160
-"""Of text that goes to no terminal."""
-_UNSHOWN: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
-"""Controls, marks that turn the direction of writing, halves of characters, separators of lines."""
+"""The width of output that does not go to a terminal."""
+_UNPRINTABLE: Final = ("Cc", "Cf", "Cs", "Zl", "Zp")
+"""Unicode categories: controls, format marks such as bidi, surrogates and line separators."""
 
 
 def printable(text: str, keep: str = "") -> str:
-    """A text without characters that show as nothing, or turn what stands beside them.
-
-    Args:
-        text: it.
-        keep: such characters that stay.
-    """
+    """Replace invisible and control characters with U+FFFD, except for those in `keep`."""
     if text.isascii() and text.isprintable():
         return text
     return "".join(
-        "\ufffd" if unicodedata.category(x) in _UNSHOWN and x not in keep else x for x in text
+        "\ufffd" if unicodedata.category(x) in _UNPRINTABLE and x not in keep else x for x in text
     )
 
 
 class SafeRenderable:
-    """A part of an answer, wrapped to the console's width, in which no name can control a terminal.
+    """Output that is wrapped to the console's width, and in which no name can control it.
 
     Print it with `crop=False`, because a name or a command can be wider than the console.
     """
@@ -238,18 +227,19 @@ class SafeRenderable:
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Segment]:
         """Yield the printable lines."""
-        for line in _lines(self._part, options.max_width):
+        for line in _renderable_lines(self._part, options.max_width):
             for text, style, _ in Text.assemble(line).render(console):
                 yield Segment(printable(text), style)
             yield Segment.line()
 
 
-def _lines(part: RenderableType, width: int) -> Iterator[Text]:
+def _renderable_lines(part: RenderableType, width: int) -> Iterator[Text]:
+    """Yield the wrapped lines of a text or a `Listing`, or of a `Group` or `Padding` of these."""
     if isinstance(part, Group):
         for inner in part.renderables:
-            yield from _lines(inner, width)
+            yield from _renderable_lines(inner, width)
     elif isinstance(part, Padding):
-        lines = _lines(part.renderable, width - part.left)
+        lines = _renderable_lines(part.renderable, width - part.left)
         yield from [Text()] * part.top
         yield from (Text(" " * part.left) + x if x else x for x in lines)
         yield from [Text()] * part.bottom
@@ -267,10 +257,6 @@ def diagnostic(line: str) -> str:
     if not sys.stderr.isatty():
         return f"{line}\n"
     return "".join(f"{x}\n" for x in wrapped(line, Console(stderr=True).width))
-
-
-# MERGED document:
-# Any JSON document as text, for results without a renderer of their own.
 
 
 SHOWN_ROWS: Final = 15
@@ -291,21 +277,22 @@ def entries_of(document: object, path: str = "") -> Iterator[tuple[str, Any]]:
 
 
 def document_parts(document: object) -> Iterator[RenderableType]:
-    """Show the document's single values, then the first rows of each of its tables."""
+    """Render any JSON document: its single values, then the first rows of each of its tables."""
     entries = [(x, y) for x, y in entries_of(document) if y not in (None, "")]
     tables = {x: y for x, y in entries if y and isinstance(y, list) and isinstance(y[0], dict)}
-    yield from (f"{x}: {_cell(y) or 'none'}" for x, y in entries if x not in tables)
+    yield from (f"{x}: {_json_value_text(y) or 'none'}" for x, y in entries if x not in tables)
     for name, rows in tables.items():
-        shown = rows[:SHOWN_ROWS]
-        columns = list(dict.fromkeys(x for row in shown for x in row if _cell(row[x])))
-        more = f" (the first {len(shown)} of {len(rows):,})" if len(rows) > len(shown) else ""
+        first = rows[:SHOWN_ROWS]
+        columns = list(dict.fromkeys(x for row in first for x in row if _json_value_text(row[x])))
+        more = f" (the first {len(first)} of {len(rows):,})" if len(rows) > len(first) else ""
         yield f"{name}{more}:"
-        yield Listing(columns, [[_cell(row.get(x)) for x in columns] for row in shown])
+        yield Listing(columns, [[_json_value_text(row.get(x)) for x in columns] for row in first])
 
 
-def _cell(value: object) -> str:
+def _json_value_text(value: object) -> str:
+    """Format a JSON value on one line: an object as key=value pairs, and a list with commas."""
     if isinstance(value, dict):
-        return ", ".join(f"{x}={_cell(y)}" for x, y in value.items())
+        return ", ".join(f"{x}={_json_value_text(y)}" for x, y in value.items())
     if isinstance(value, list):
-        return ", ".join(map(_cell, value))
+        return ", ".join(map(_json_value_text, value))
     return "" if value is None else str(value)

@@ -1,4 +1,4 @@
-"""Cluster topics for a terminal: what each costs by either CLROUTE, and the conflicts."""
+"""Cluster topics for a terminal: their cost with each CLROUTE, and conflicting definitions."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -10,6 +10,7 @@ from rich.text import Text
 from clwl_spark.analyses.topics import STAYS, TopicCost, TopicDesign
 from clwl_spark.mq.vocabulary import ClusterRoute
 from clwl_spark.render.terminal import Listing
+from clwl_spark.render.wording import counted_or_no
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.topics import (
     ATTRIBUTE,
@@ -29,17 +30,16 @@ _COSTS: Final = tuple(f"{route} {what}" for route in _ROUTES for what in ("proxi
 
 
 def headline(design: TopicDesign) -> str:
-    """One sentence: how many topics, and how many of them are defined in different ways."""
-    at_odds = {(row[c.CLUSTER], row[c.TOPIC]) for row in design.conflicts}
-    count = len(design.topics)
-    words = f"snapshot {design.snapshot_id}: {count or 'no'} cluster topic{'s'[: count != 1]}"
-    if at_odds:
-        words += f", {len(at_odds)} with conflicting definitions"
-    return words
+    """Return a sentence with the number of cluster topics, and how many have conflicts."""
+    conflicting = {(row[c.CLUSTER], row[c.TOPIC]) for row in design.conflicts}
+    text = f"snapshot {design.snapshot_id}: {counted_or_no(len(design.topics), 'cluster topic')}"
+    if conflicting:
+        text += f", {len(conflicting)} with conflicting definitions"
+    return text
 
 
 def render(design: TopicDesign) -> RenderableType:
-    """The whole answer, for a terminal of 100 columns or more."""
+    """Render the cluster topics' conflicts, costs and scopes as tables."""
     parts: list[RenderableType] = [Text(headline(design), style="bold")]
     if design.conflicts:
         parts.append(Padding(_conflicts_table(design.conflicts), (1, 0, 0, 0)))
@@ -57,6 +57,7 @@ def render(design: TopicDesign) -> RenderableType:
 
 
 def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Listing:
+    """Return a table of the conflicting topic definitions, with MQ's message for each."""
     cells = [
         (
             _with_zos_code(x[CODE]),
@@ -71,11 +72,12 @@ def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Listing:
 
 
 def _with_zos_code(code: str) -> str:
-    """A message's number, with that on z/OS: AMQ9465 is CSQX465I there."""
+    """Return a message number followed by its z/OS equivalent, such as "AMQ9465 (CSQX465I)"."""
     return f"{code} (CSQX{code.removeprefix('AMQ9')}I)"
 
 
 def _topics_table(topics: Sequence[TopicCost]) -> Listing:
+    """Return a table of each topic's proxy subscriptions and channels with either CLROUTE."""
     numbers = ("members", "hosts", "strings", *_COSTS)
     cells = []
     for topic in topics:
@@ -87,7 +89,7 @@ def _topics_table(topics: Sequence[TopicCost]) -> Listing:
 
 
 def _scopes_table(rows: Sequence[dict[str, Any]]) -> Listing:
-    """How far publications and subscriptions go, and the proxies that staying at home saves."""
+    """Return a table of each topic's PUBSCOPE and SUBSCOPE, and the proxies that they save."""
     numbers = ("subscribed", "kept local", *(f"saved {x}" for x in _ROUTES), "current proxies")
     names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE)
     counts = ("asked", STAYS, "saved_direct", "saved_topichost", "held")
@@ -96,6 +98,7 @@ def _scopes_table(rows: Sequence[dict[str, Any]]) -> Listing:
 
 
 def _costs_table(rows: Sequence[dict[str, Any]]) -> Listing:
+    """Return a table of each queue manager's proxy subscriptions and channels, by topic."""
     counts = (SUBSCRIBED, DIRECT_PROXIES, DIRECT_CHANNELS, HOST_PROXIES, HOST_CHANNELS)
     numbers, cells = ("subscribed", *_COSTS), []
     for row in rows[:SHOWN]:

@@ -14,6 +14,7 @@ from clwl_spark.paths.model import Hop, Put, WayEnd
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.verdicts import dispositions_table, problem_lines, verdict_lines
+from clwl_spark.render.wording import counted_or_no
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import End
 
@@ -21,66 +22,68 @@ _HEADINGS: Final = ("hop", "at", "put to", "reached by", "share", "next", "via")
 
 
 def headline(trace: Trace) -> str:
-    """One sentence: how many final queues or subscribing queue managers, and whether it circles."""
+    """Return a sentence on where a put's messages end, what share is lost, and any loops."""
     what = _ends_text(trace)
     dead = sum(share for x, share in trace.dead_ends() if x.end == End.DEAD_END)
     dead += sum(loop.share for loop in trace.chances.loops if loop.is_closed)
     unknown = sum(share for x, share in trace.dead_ends() if x.end != End.DEAD_END)
-    words = f"{_put_text(trace.request.place, trace.request.place.qmgr)}: {what} in snapshot "
-    words += trace.snapshot_id
+    text = f"{_put_text(trace.request.place, trace.request.place.qmgr)}: {what} in snapshot "
+    text += trace.snapshot_id
     if dead > 0:
-        words += f"; {dead:.1%} never reach a queue"
+        text += f"; {dead:.1%} never reach a queue"
     if unknown > 0:
-        words += f"; {unknown:.1%} could not be traced to the end"
+        text += f"; {unknown:.1%} could not be traced to the end"
     if trace.chances.loops:
-        words += f"; {_counted(len(trace.chances.loops), 'loop')} found"
-    return words
+        text += f"; {counted_or_no(len(trace.chances.loops), 'loop')} found"
+    return text
 
 
 def _ends_text(trace: Trace) -> str:
-    """How many queues a put comes to; of a publication, on how many queue managers it is wanted."""
+    """Describe the number of final queues, and of queue managers that subscribe."""
     queues = {(x.qmgr, x.object_name) for x in trace.ends if x.end == End.QUEUE}
     # What is sent to a queue manager was asked for; what stays may be wanted by nobody.
     qmgrs = {x.qmgr for x in trace.subscriptions} | {
-        x.qmgr for hop in trace.hops for x, _ in hop.endings if _is_sent(x, hop)
+        x.qmgr for hop in trace.hops for x, _ in hop.endings if _is_remote_copy(x, hop)
     }
     parts = []
     if queues or not _is_published(trace):
-        parts.append(_counted(len(queues), "final queue"))
+        parts.append(counted_or_no(len(queues), "final queue"))
     if not parts or qmgrs:
-        parts.append(f"subscriptions on {_counted(len(qmgrs), 'queue manager')}")
+        parts.append(f"subscriptions on {counted_or_no(len(qmgrs), 'queue manager')}")
     return " and ".join(parts)
 
 
 def _is_published(trace: Trace) -> bool:
+    """Return whether the put is a publication, or becomes one on its path."""
     is_topic = trace.request.place.object_type == ObjectType.TOPIC
     return is_topic or any(x.end == End.TOPIC for x in trace.ends)
 
 
-def _is_sent(ending: WayEnd, hop: Hop) -> bool:
-    """Whether it is that of a publication which goes to another queue manager."""
+def _is_remote_copy(ending: WayEnd, hop: Hop) -> bool:
+    """Return whether an ending is a publication's copy that goes to another queue manager."""
     return ending.end is End.TOPIC and ending.qmgr != hop.place.qmgr
 
 
 def render(trace: Trace) -> RenderableType:
-    """The whole trace, for a terminal of 100 columns or more."""
-    parts: list[RenderableType] = [*verdict_lines(trace.assessment), Text(), _path(trace)]
+    """Render a trace's verdict and path, and the paths of its STREAMQ copies and replies."""
+    parts: list[RenderableType] = [*verdict_lines(trace.assessment), Text(), _render_path(trace)]
     others = [(copy_text(x), x.trace) for x in trace.copies]
     others += [(f"Reply from {x.request.place.qmgr}:", x) for x, _ in trace.replies]
     for title, other in others:
-        parts += [Text(), Text(title), Padding(_path(other), (0, 0, 0, 2))]
+        parts += [Text(), Text(title), Padding(_render_path(other), (0, 0, 0, 2))]
     if trace.fix_check:
         parts += [Text(), Text(trace.fix_check.text)]
     return Group(*parts)
 
 
-def _path(trace: Trace) -> RenderableType:
+def _render_path(trace: Trace) -> RenderableType:
+    """Render one path: its hops, loops, dispositions, subscriptions and notes."""
     parts: list[RenderableType] = [Text(headline(trace), style="bold")]
     parts.append(Padding(_hops_table(trace), (1, 0, 1, 0)))
-    parts += [Text(words, style="yellow") for words in _loops(trace)]
+    parts += [Text(words, style="yellow") for words in _loop_lines(trace)]
     parts.append(dispositions_table(trace.flow))
     if _is_published(trace):
-        parts.append(Padding(_subscriptions(trace), (1, 0, 0, 0)))
+        parts.append(Padding(_subscriptions_table(trace), (1, 0, 0, 0)))
     remarks = [Text(line) for line in cause_lines(trace)]
     remarks += [Text(note, style="dim") for note in trace.findings.notes]
     remarks += [Text(f"warning: {x}", style="yellow") for x in trace.findings.warnings]
@@ -95,34 +98,33 @@ def cause_lines(trace: Trace) -> Iterator[str]:
         for cause in trace.findings.causes.get(ending, ()):
             yield f"{cause.reason} on {ending.qmgr}: {cause.text}"
             yield from (f"  {line}" for line in cause.advice)
-    shown = {(x.qmgr, y.reason, y.object) for x, z in trace.findings.causes.items() for y in z}
-    yield from problem_lines(trace.flow, shown)
+    explained = {(x.qmgr, y.reason, y.object) for x, z in trace.findings.causes.items() for y in z}
+    yield from problem_lines(trace.flow, explained)
 
 
 def copy_text(copy: StreamCopy) -> str:
-    """Introduce the trace of a streaming queue's copies."""
+    """Return the heading for the trace of a streaming queue's copies."""
     qmgr = copy.trace.request.place.qmgr
     return f"STREAMQ copies of {copy.queue} on {qmgr} ({copy.share:.1%} of the messages):"
 
 
-def _counted(count: int, what: str) -> str:
-    return f"{count or 'no'} {what}{'' if count == 1 else 's'}"
-
-
-def _put_text(place: Put, qmgr: str) -> str:
-    on = f" on {place.object_qmgr}" if place.object_qmgr else ""
-    return f"{qmgr} puts to {place.object_name}{on}"
+def _put_text(put: Put, qmgr: str) -> str:
+    """Return "QMGR puts to NAME", with the object queue manager if the put names one."""
+    on = f" on {put.object_qmgr}" if put.object_qmgr else ""
+    return f"{qmgr} puts to {put.object_name}{on}"
 
 
 def _hops_table(trace: Trace) -> Listing:
+    """Return a table with a line for each next hop or ending of each hop."""
     rows = []
     for hop, level, visits in zip(trace.hops, trace.levels, trace.chances.visits, strict=True):
         first = (str(level), hop.place.qmgr, _request_text(hop), _visits_text(visits))
-        rows += [(*(("",) * 4 if at else first), *line) for at, line in enumerate(_lines(hop))]
+        rows += [(*(("",) * 4 if at else first), *line) for at, line in enumerate(_hop_rows(hop))]
     return Listing(_HEADINGS, rows, ("hop", "share", "reached by"))
 
 
 def _request_text(hop: Hop) -> str:
+    """Return the object that a hop puts to, and whether it came over a cluster channel."""
     word = "from" if hop.place.object_type == ObjectType.TOPIC else "on"
     on = f" {word} {hop.place.object_qmgr}" if hop.place.object_qmgr else ""
     came = " (via cluster)" if hop.place.via == Via.CLUSTER else ""
@@ -130,30 +132,33 @@ def _request_text(hop: Hop) -> str:
 
 
 def _visits_text(visits: float) -> str:
+    """Format a hop's expected visits as a percentage, or "endless" in a closed loop."""
     return f"{visits:.1%}" if isfinite(visits) else "endless"
 
 
-def _lines(hop: Hop) -> list[tuple[str, str, str]]:
-    """(share, where to, over what) of each way on and each ending."""
+def _hop_rows(hop: Hop) -> list[tuple[str, str, str]]:
+    """Return (share, destination, channel) for each next hop and each ending of a hop."""
     xmitq = f"transmission queue {hop.plan[c.XMITQ]}" if hop.plan[c.KIND] == PlanKind.XMITQ else ""
     lines = [
-        (f"{share:.1%}", place.qmgr, xmitq or _over(hop, place.qmgr)) for place, share in hop.onward
+        (f"{share:.1%}", put.qmgr, xmitq or _channels_to(hop, put.qmgr))
+        for put, share in hop.onward
     ]
     for ending, share in hop.endings:
-        channel = _over(hop, ending.qmgr) if _is_sent(ending, hop) else ""
+        channel = _channels_to(hop, ending.qmgr) if _is_remote_copy(ending, hop) else ""
         lines.append(
             ("copy" if ending.end == End.TOPIC else f"{share:.1%}", _ending_text(ending), channel)
         )
     return lines
 
 
-def _over(hop: Hop, qmgr: str) -> str:
-    """The channels by which messages of a hop go to a queue manager."""
+def _channels_to(hop: Hop, qmgr: str) -> str:
+    """Return the channels that carry a hop's messages to a queue manager, joined by commas."""
     routes = [x for x in hop.routes if x[c.DEST_QMGR] == qmgr and not x[c.IS_LOCAL]]
     return ", ".join(dict.fromkeys(x[c.CHANNEL] for x in routes if x[EXPECTED_SHARE]))
 
 
 def _ending_text(ending: WayEnd) -> str:
+    """Describe how a path ends: on a queue, at subscriptions, at an unknown place, or failing."""
     on = f" on {ending.object_qmgr}" if ending.object_qmgr else ""
     texts = {
         End.QUEUE: f"queue {ending.object_name} on {ending.qmgr}",
@@ -165,7 +170,8 @@ def _ending_text(ending: WayEnd) -> str:
     return texts.get(ending.end, f"fails with {reason}")
 
 
-def _loops(trace: Trace) -> list[str]:
+def _loop_lines(trace: Trace) -> list[str]:
+    """Return a line for each loop, with its queue managers and the share that enters it."""
     lines = []
     for loop in trace.chances.loops:
         names = [trace.hops[at].place.qmgr for at in loop.places]
@@ -174,12 +180,12 @@ def _loops(trace: Trace) -> list[str]:
     return lines
 
 
-def _subscriptions(trace: Trace) -> RenderableType:
-    """The subscriptions that get the publication; one sentence where none does."""
+def _subscriptions_table(trace: Trace) -> RenderableType:
+    """Render the subscriptions that get the publication, or a sentence that none does."""
     if not trace.subscriptions:
         return Text("No subscription in the snapshot receives this publication.", style="dim")
     rows = []
-    for one in trace.subscriptions:
-        on = f" on {one.dest_qmgr}" if one.dest_qmgr not in ("", None, one.qmgr) else ""
-        rows.append((one.sub_name, one.qmgr, one.topicstr, f"{one.dest or 'unknown'}{on}"))
+    for sub in trace.subscriptions:
+        on = f" on {sub.dest_qmgr}" if sub.dest_qmgr not in ("", None, sub.qmgr) else ""
+        rows.append((sub.sub_name, sub.qmgr, sub.topicstr, f"{sub.dest or 'unknown'}{on}"))
     return Listing(("subscription", "at", "topic string", "destination"), rows)

@@ -1,4 +1,7 @@
-"""Transmission queues and their waiting messages for a terminal."""
+"""Transmission queues and their waiting messages for a terminal.
+
+These are the results of `where`, `xmitq`, `reallocate`, `explain-reallocation` and `separation`.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -23,15 +26,13 @@ from clwl_spark.analyses.xmitq.associations import Association, beside_sentences
 from clwl_spark.analyses.xmitq.switch import SwitchSummary
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.render.terminal import Listing
+from clwl_spark.render.wording import counted
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import moment_at, moment_text
 
-# MERGED where:
-# The result of `where` as text.
-
 
 def render_message__from_where(message: Mapping[str, Any]) -> RenderableType:
-    """Render one message with its hops."""
+    """Render where one message is, with the state and the reason at each of its hops."""
     put = "{qmgr}:{put_seq}, put {put_time} to {object_name}".format_map(message)
     parts: list[RenderableType] = [Text(f"{put}: {message['summary']}", style="bold")]
     word = "from" if message["object_type"] == ObjectType.TOPIC else "on"
@@ -49,52 +50,46 @@ def render_message__from_where(message: Mapping[str, Any]) -> RenderableType:
     return Group(*parts)
 
 
-# MERGED xmitq:
-# The results of `xmitq` as text.
-
-
 def render_channels(
     qmgr: str, snapshot_id: str, channels: Sequence[Association]
 ) -> list[RenderableType]:
-    """Render one row per channel and remote queue manager, followed by notes."""
+    """Render each cluster sender's current and next transmission queue, followed by notes."""
     title = f"Transmission queues of {qmgr}'s cluster-sender channels, snapshot {snapshot_id}"
     headings = ("channel", "to", "now", "after the next start", "why")
     return [
-        Listing(headings, [_cells(x) for x in channels], title=title),
+        Listing(headings, [_association_row(x) for x in channels], title=title),
         *(x.text for x in channels if x.text is not None),
         *beside_sentences((x.channel, x.beside) for x in channels),
     ]
 
 
 def render_switch(summary: SwitchSummary, steps: Sequence[str]) -> list[RenderableType]:
-    """Render the steps of a switch and its message counts."""
-    return [*steps, _counts(summary), *([summary.note] if summary.note else [])]
+    """Render the steps of a transmission queue switch, and its message counts."""
+    return [*steps, _switch_counts_table(summary), *([summary.note] if summary.note else [])]
 
 
-def _cells(x: Association) -> tuple[str, ...]:
+def _association_row(x: Association) -> tuple[str, ...]:
+    """Return the cells for a channel's current and next transmission queue."""
     switch = f"{x.next} (switch pending)" if x.pending else x.next
     return x.channel, x.remote_qmgr, x.current or "(not known)", switch, x.why
 
 
-def _counts(summary: SwitchSummary) -> Listing:
+def _switch_counts_table(summary: SwitchSummary) -> Listing:
+    """Return a table of how many messages a switch moved, rebalanced or left behind."""
     names = ("waiting", "switched", "rebalanced", "put_on_new", "left_on_old")
     rows = [(name.replace("_", " "), f"{summary.figures[name]:,}") for name in names]
     return Listing(("messages", "count"), rows, ("count",), f"Switch {summary.switch_id}")
 
 
-# MERGED reallocate:
-# The results of `reallocate` and `explain-reallocation` as text.
-
-
-_SHOWN = 20
+_MAX_EVENTS: Final = 20
 
 
 def events_table(summary: ReallocationSummary) -> Listing:
-    """List the latest events, followed by the totals."""
+    """Return a table of the latest reallocation events with their message counts, and totals."""
     counts = ("waiting", "moved", "still_favoured", "failed", "not_eligible")
     numbers = [name.replace("_", " ") for name in counts]
     rows = []
-    for x in summary.events[-_SHOWN:]:
+    for x in summary.events[-_MAX_EVENTS:]:
         what = x.event.what
         at = moment_text(moment_at(what.at))
         cells = (f"{x.counts[name]:,}" for name in counts)
@@ -110,49 +105,46 @@ def events_table(summary: ReallocationSummary) -> Listing:
 def notes(summary: ReallocationSummary) -> list[str]:
     """Return the first events' notes, such as that no message was waiting."""
     lines = [x.note for x in summary.events if x.note]
-    if len(lines) > _SHOWN:
+    if len(lines) > _MAX_EVENTS:
         lines = [
-            *lines[:_SHOWN],
-            f"and notes on {len(lines) - _SHOWN:,} more events; --json lists them all",
+            *lines[:_MAX_EVENTS],
+            f"and notes on {len(lines) - _MAX_EVENTS:,} more events; --json lists them all",
         ]
     return ["", *lines] if lines else []
 
 
-def render_message(story: Mapping[str, Any]) -> RenderableType:
-    """Render one message with its candidates at each event."""
-    head = f"{story['qmgr']}, put {story['put_seq']} to {story['object_name']}: {story['summary']}"
+def render_message(message: Mapping[str, Any]) -> RenderableType:
+    """Render what each reallocation event did with one message, and its candidates."""
+    head = "{qmgr}, put {put_seq} to {object_name}: {summary}".format_map(message)
     parts: list[RenderableType] = [Text(head, style="bold")]
-    for event in story["events"]:
+    for event in message["events"]:
         where = f"{event['at']}  {event['from_channel']} {event['status']}: {event['outcome']}"
-        parts += [Text(""), Text(where), *(Text(f"  {words}") for words in event["words"])]
+        parts += [Text(""), Text(where), *(Text(f"  {line}") for line in event["words"])]
         if event["candidates"]:
-            parts.append(_candidates(event["candidates"]))
+            parts.append(_candidates_table(event["candidates"]))
     return Group(*parts)
 
 
-def _candidates(rows: Sequence[Mapping[str, Any]]) -> RenderableType:
-    cells = [(x["dest_qmgr"], x["channel"], x["status"], _verdict(x)) for x in rows]
+def _candidates_table(rows: Sequence[Mapping[str, Any]]) -> RenderableType:
+    """Return an indented table of a reallocated message's candidates and their verdicts."""
+    cells = [(x["dest_qmgr"], x["channel"], x["status"], _candidate_verdict(x)) for x in rows]
     return Padding(Listing(("to", "channel", "status", "verdict"), cells), (1, 0, 0, 2))
 
 
-def _verdict(row: Mapping[str, Any]) -> str:
+def _candidate_verdict(row: Mapping[str, Any]) -> str:
+    """Return "route", or the rule that eliminated a candidate and why."""
     if row["eliminated_by"] is None:
         return "route"
     return f"rule {row['eliminated_by']}: {row['why']}"
-
-
-# MERGED separation:
-# Who is behind whom, for a terminal.
 
 
 _NO_CHANNEL: Final = "(set by a definition)"
 
 
 def headline(separation: Separation) -> str:
-    """What was looked at, and how much of it there is."""
+    """Return a line with the snapshot and its number of channels on transmission queues."""
     whose = f"{separation.qmgr}, snapshot" if separation.qmgr else "snapshot"
-    channels = separation.lines_total
-    count = f"{channels:,} channel{'s'[: channels != 1]} on transmission queues"
+    count = f"{counted(separation.lines_total, 'channel')} on transmission queues"
     more = (
         f", showing the first {len(separation.lines):,}"
         if separation.lines_total > len(separation.lines)
@@ -162,10 +154,10 @@ def headline(separation: Separation) -> str:
 
 
 def render(separation: Separation) -> RenderableType:
-    """The whole answer."""
+    """Render which queues share a cluster channel or a transmission queue."""
     parts: list[RenderableType] = [Text(headline(separation), style="bold")]
     if separation.lines:
-        parts.append(_lines_table(separation.lines, with_qmgr=not separation.qmgr))
+        parts.append(_channels_table(separation.lines, with_qmgr=not separation.qmgr))
     if separation.queues:
         parts += [
             Text("\nQueues that share a channel or transmission queue", style="bold"),
@@ -180,13 +172,14 @@ def render(separation: Separation) -> RenderableType:
     return Group(*parts)
 
 
-def _lines_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> Listing:
+def _channels_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> Listing:
+    """Return a table of each channel's transmission queue, and the queues that use it."""
     numbers = ("queues", "other queues")
     rows = [
         (
             x[c.QMGR] if with_qmgr else "",
-            *(_xmitq(x), x[c.CHANNEL] or _NO_CHANNEL, x[c.DEST_QMGR]),
-            *(f"{x[QUEUES]:,}", f"{x[BESIDE]:,}", _names(x[NAMES], x[QUEUES])),
+            *(_xmitq_text(x), x[c.CHANNEL] or _NO_CHANNEL, x[c.DEST_QMGR]),
+            *(f"{x[QUEUES]:,}", f"{x[BESIDE]:,}", _names_with_rest(x[NAMES], x[QUEUES])),
         )
         for x in lines
     ]
@@ -194,14 +187,15 @@ def _lines_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> Listing
     return Listing(head, rows, numbers)
 
 
-def _xmitq(line: dict[str, Any]) -> str:
-    """The transmission queue, and the one that the channel goes to at its next start."""
+def _xmitq_text(line: dict[str, Any]) -> str:
+    """Return a channel's transmission queue, and the one after its next start if that differs."""
     if line[NEXT_XMITQ] == line[c.XMITQ]:
         return str(line[c.XMITQ])
     return f"{line[c.XMITQ]} ({line[NEXT_XMITQ]} after the next start)"
 
 
 def _queues_table(queues: Sequence[dict[str, Any]]) -> Listing:
+    """Return a table of the queues that each queue shares a channel or transmission queue with."""
     head = (
         "queue",
         "channel",
@@ -212,14 +206,17 @@ def _queues_table(queues: Sequence[dict[str, Any]]) -> Listing:
     rows = [
         (
             *(x[c.QUEUE], ", ".join(x[CHANNELS]) or _NO_CHANNEL, ", ".join(x[XMITQS])),
-            *(_names(x[f"{where}_{NAMES}"], x[where]) for where in (ON_CHANNEL, ON_XMITQ)),
+            *(
+                _names_with_rest(x[f"{where}_{NAMES}"], x[where])
+                for where in (ON_CHANNEL, ON_XMITQ)
+            ),
         )
         for x in queues
     ]
     return Listing(head, rows)
 
 
-def _names(names: Sequence[str], count: int) -> str:
-    """The names, and how many there are beyond them."""
+def _names_with_rest(names: Sequence[str], count: int) -> str:
+    """Join names with commas, and say how many of `count` are not listed."""
     more = f" and {count - len(names):,} more" if count > len(names) else ""
     return f"{', '.join(names)}{more}" if names else "none"

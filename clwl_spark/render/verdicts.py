@@ -14,14 +14,14 @@ _COLOURS: Final = {Verdict.HARM: "red", Verdict.UNKNOWN: "yellow", Verdict.OK: "
 
 
 def verdict_lines(assessment: Assessment) -> Iterator[Text]:
-    """Yield the lines that every answer with a verdict starts with."""
+    """Yield an assessment's verdict in its colour, and its assumption if it has one."""
     yield Text(assessment.sentence, style=f"bold {_COLOURS[assessment.verdict]}")
     if assessment.assumption:
         yield Text(assessment.assumption, style="dim")
 
 
 def dispositions_table(flow: Flow) -> Listing:
-    """Show how a flow's messages, or the copies of its publication, end."""
+    """Return a table of how a flow's messages, or the copies of its publication, end."""
     unit = "copies" if flow.is_publication else "share"
     rows = [
         (f"{round(share, 3):g}" if flow.is_publication else f"{share:.1%}", ending.phrase)
@@ -30,10 +30,10 @@ def dispositions_table(flow: Flow) -> Listing:
     return Listing((unit, "disposition"), rows, (unit,))
 
 
-def problem_lines(flow: Flow, shown: Container[tuple[str, int, str]] = ()) -> Iterator[str]:
-    """Yield the cause and the fix of each problem whose (qmgr, reason, object) is not `shown`."""
+def problem_lines(flow: Flow, skip: Container[tuple[str, int, str]] = ()) -> Iterator[str]:
+    """Yield the cause and the fix of each problem, unless (qmgr, reason, object) is in `skip`."""
     for ending, _ in ranked(flow.problems):
-        if (ending.qmgr, ending.reason, ending.object) in shown:
+        if (ending.qmgr, ending.reason, ending.object) in skip:
             continue
         yield f"{ending.phrase}: {ending.detail}"
         yield f"  {'to find out' if ending.is_unknown else 'fix'}: {ending.fix}"

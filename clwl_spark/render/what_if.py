@@ -1,4 +1,4 @@
-"""What-ifs, sweeps and advice for a terminal."""
+"""The results of `what-if`, of a sweep and of `advise` for a terminal."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import floor, isclose
@@ -14,28 +14,24 @@ from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
 from clwl_spark.analyses.what_if.on_plans import Basis
 from clwl_spark.analyses.what_if.result import MOST_HOSTS, WhatIf
 from clwl_spark.checks.findings import Finding
-from clwl_spark.mq import commands
 from clwl_spark.mq.commands import script
 from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.paths.compare import Comparison, Impact
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.verdicts import Verdict, assess
-from clwl_spark.render.terminal import Listing, counted
+from clwl_spark.render.terminal import Listing
 from clwl_spark.render.verdicts import verdict_lines
+from clwl_spark.render.wording import counted
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.text.lists import listed
 
-# MERGED advise:
-# The results of `advise` as text.
-
-
-_SHOWN = 12
+_MAX_OBJECTS: Final = 12
 
 
 def render(result: Advice | NewHost) -> Iterator[RenderableType]:
-    """Render either kind of advice."""
-    return new_host_lines(result) if isinstance(result, NewHost) else _advice_parts(result)
+    """Render the result of `advise`: either channel weights, or the definitions for a new host."""
+    return new_host_lines(result) if isinstance(result, NewHost) else _weight_advice_parts(result)
 
 
 def new_host_lines(host: NewHost) -> Iterator[RenderableType]:
@@ -46,7 +42,7 @@ def new_host_lines(host: NewHost) -> Iterator[RenderableType]:
     yield ""
     for step in (*host.on_new, *host.on_others):
         yield f"* on {step.qmgr}: {step.why}"
-        yield commands.script([step.command])
+        yield script([step.command])
     yield ""
     if host.share is not None:
         got = f"{host.share:.2%} of these messages" if host.share else "nothing"
@@ -56,8 +52,8 @@ def new_host_lines(host: NewHost) -> Iterator[RenderableType]:
         yield f"{host.unchanged:,} other queue managers in these clusters need no change"
 
 
-def _nearest(advice: Advice) -> str:
-    """Name the host whose share is furthest from the wanted one."""
+def _closest_weights_note(advice: Advice) -> str:
+    """Return a note that no weights are exact, which names the host with the largest error."""
     shares = advice.shares
     off = max(shares, key=lambda x: max(x["after"] / x["wanted"], x["wanted"] / x["after"]))
     alike = "" if len(advice.weights) == len(shares) else " (using one weight per host)"
@@ -67,13 +63,15 @@ def _nearest(advice: Advice) -> str:
     )
 
 
-def _object(row: Row) -> str:
+def _object_label(row: Row) -> str:
+    """Return an object's name, marked if it is a topic or a queue manager alias."""
     if row[c.OBJECT_TYPE] == ObjectType.TOPIC:
         return f"{row[c.OBJECT_NAME]} (topic)"
     return f"{row[c.OBJECT_NAME]}{' (queue manager alias)' if row[c.OBJECT_QMGR] else ''}"
 
 
-def _advice_parts(advice: Advice) -> Iterator[RenderableType]:
+def _weight_advice_parts(advice: Advice) -> Iterator[RenderableType]:
+    """Render the advised weights, the shares they give, their MQSC and their side effects."""
     put = advice.put
     if advice.flow and advice.flow.problems:
         yield from verdict_lines(assess(advice.flow))
@@ -90,7 +88,7 @@ def _advice_parts(advice: Advice) -> Iterator[RenderableType]:
     if advice.replayed:
         yield f"'replayed' includes all of {put.qmgr}'s loaded traffic; 'now' and 'after' do not"
     if advice.error:
-        yield _nearest(advice)
+        yield _closest_weights_note(advice)
     weights = [
         (x[c.DEST_QMGR], x[c.CHANNEL], str(x[c.CLWLWGHT]), str(x["advised"]), str(x["step"]))
         for x in advice.weights
@@ -104,7 +102,7 @@ def _advice_parts(advice: Advice) -> Iterator[RenderableType]:
         none = f"None of the {others:,} other objects on these hosts changes its shares"
         yield none if others > 0 else "No other object uses these hosts"
         return
-    moved = [(_object(x), f"{x['moved']:.2%}") for x in advice.others[:_SHOWN]]
+    moved = [(_object_label(x), f"{x['moved']:.2%}") for x in advice.others[:_MAX_OBJECTS]]
     yield ""
     title = f"{len(advice.others):,} of {advice.objects - 1:,} other objects change as well"
     yield Listing(("object", "messages rerouted"), moved, {"messages rerouted"}, title)
@@ -114,12 +112,9 @@ def _advice_parts(advice: Advice) -> Iterator[RenderableType]:
     )
 
 
-# MERGED what_if:
-# Render the results of a what-if and of a sweep as text.
-
-
 _WHOLE_FROM: Final = 10
-_NOTHING: Final = 0.001
+"""Counts from this size on are printed without decimals."""
+_TOLERANCE: Final = 0.001
 _NONE: Final = "-"
 _PUTS: Final = {
     Basis.MESSAGES: "the lake's messages",
@@ -130,6 +125,8 @@ _PUTS: Final = {
 
 
 class _TableLine(NamedTuple):
+    """A row of a comparison: its labels, and its messages before and after the change."""
+
     names: tuple[str, ...]
     before: float
     after: float
@@ -138,9 +135,9 @@ class _TableLine(NamedTuple):
 def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
     """Return the verdict, the problems, and tables of at most `limit` rows that changed."""
     parts = [*_flow_parts(answer, limit), *_first_hop_parts(answer, limit)]
-    parts += _earlier([(x.ending, x.messages) for x in answer.flows.old_problems])
+    parts += _earlier_problems_note([(x.ending, x.messages) for x in answer.flows.old_problems])
     if answer.plans is not None:
-        parts += _commands(answer, limit)
+        parts += _mqsc_lines(answer, limit)
     for x in answer.new_hosts:
         parts += ["", f"{x.new} as another host of {x.place.object_name}:", *new_host_lines(x)]
     if len(answer.new_hosts) == MOST_HOSTS:
@@ -151,11 +148,12 @@ def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
 
 
 def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
+    """Render a what-if's verdict, and the flows that it harms, repairs or makes unknown."""
     flows, verdict = answer.flows, answer.assessment.summary
     yield from verdict_lines(answer.assessment)
     harms = (*flows.new_harm, *flows.unknowns)
-    shown = {(x.ending.owner, x.ending.object) for x in harms}
-    findings = [x for x in answer.findings if not (x.flows and (x.qmgr, x.object) in shown)]
+    harmed = {(x.ending.owner, x.ending.object) for x in harms}
+    findings = [x for x in answer.findings if not (x.flows and (x.qmgr, x.object) in harmed)]
     stated = next((x for x in findings if x.summary.rstrip(".") in verdict), None)
     yield from _finding_details(answer, stated) if stated else ()
     if others := [x for x in answer.not_simulated if x not in {y.summary for y in answer.findings}]:
@@ -163,52 +161,54 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     yield f"What if: {'; '.join(answer.said)}"
     puts = _PUTS[answer.plans.basis if answer.plans else Basis.MESSAGES]
     yield Text(f"Compared on snapshot {answer.snapshot_id}, with {puts}", "dim")
-    yield from _dispositions(flows)
-    yield from _impacts("New harm", flows.new_harm, limit, verdict)
-    yield from _impacts("Unknown", flows.unknowns, limit, verdict)
+    yield from _disposition_changes(flows)
+    yield from _impact_lines("New harm", flows.new_harm, limit, verdict)
+    yield from _impact_lines("Unknown", flows.unknowns, limit, verdict)
     if findings := [x for x in findings if x is not stated]:
-        yield _title("Other findings", len(findings), limit)
+        yield _heading("Other findings", len(findings), limit)
     for x in findings[:limit]:
         yield from (f"  {x.summary}", *(f"  {y}" for y in _finding_details(answer, x)))
-    yield from _impacts("Repaired", flows.repaired, limit, verdict)
+    yield from _impact_lines("Repaired", flows.repaired, limit, verdict)
 
 
 def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
+    """Yield a finding's fix or check, and a note if no recorded message is affected."""
     if finding.flows and not finding.messages and answer.has_traffic:
         yield "  (no such messages are recorded)"
     if finding.confirm or finding.fix:
         yield f"  to find out: {finding.confirm}" if finding.confirm else f"  fix: {finding.fix}"
 
 
-def _dispositions(flows: Comparison) -> Iterator[RenderableType]:
+def _disposition_changes(flows: Comparison) -> Iterator[RenderableType]:
+    """Render the messages by final disposition before and after, if they differ."""
     rows = [_TableLine((x.replace("_", " ").lower(),), *y) for x, y in flows.totals().items()]
     if any(x.before != x.after for x in rows):
-        yield _title("Expected messages at the end of their paths")
-        yield _compared(("disposition",), rows, has_total=True)
+        yield _heading("Expected messages at the end of their paths")
+        yield _comparison_table(("disposition",), rows, has_total=True)
         puts = sum(x.messages for x in flows.changes)
-        if not all(isclose(x, puts, abs_tol=_NOTHING) for x in _sums(rows)):
+        if not all(isclose(x, puts, abs_tol=_TOLERANCE) for x in _column_totals(rows)):
             yield Text(
-                f"These come from {_count(puts)} puts: each copy of a message counts.", "dim"
+                f"These come from {_count_text(puts)} puts: each copy of a message counts.", "dim"
             )
 
 
-def _impacts(
+def _impact_lines(
     title: str, groups: Sequence[Impact], limit: int, verdict: str
 ) -> Iterator[RenderableType]:
     """List endings, each with its number of messages and the first of its puts."""
     if groups:
-        yield _title(title, len(groups), limit)
+        yield _heading(title, len(groups), limit)
     for x in groups[:limit]:
         first, *others = dict.fromkeys(f"{y.put.qmgr} to {y.put.target}" for y in x.changes)
         more = " and other puts" if others else ""
-        yield f"  - {_messages(x.messages)} from {first}{more}: {x.ending.phrase}"
+        yield f"  - {_messages_text(x.messages)} from {first}{more}: {x.ending.phrase}"
         if x.ending.detail not in verdict or groups[1:]:
             yield f"    {x.ending.detail}"
         if x.ending.is_unknown:
             yield f"    to find out: {x.ending.fix}"
 
 
-def _earlier(problems: Sequence[tuple[Ending, float]]) -> Iterator[str]:
+def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator[str]:
     """Count the problems that exist without the change, and name the largest."""
     if problems:
         ending, messages = max(problems, key=lambda x: (x[0].is_harm, x[1]))
@@ -216,25 +216,26 @@ def _earlier(problems: Sequence[tuple[Ending, float]]) -> Iterator[str]:
         doubts = f", and {len(problems) - harms:,} unconfirmed" if problems[harms:] else ""
         yield (
             f"\nProblems that existed before: {harms:,}{doubts} (--json lists them). The largest "
-            f"is {_messages(messages)} {ending.phrase}: {ending.detail}."
+            f"is {_messages_text(messages)} {ending.phrase}: {ending.detail}."
         )
 
 
 def _first_hop_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
+    """Render how a change moves messages at the first hop: by destination, put and failure."""
     moves = answer.moves
-    moved = f"{_count(moves.moved)} of {_messages(moves.before)}"
-    yield _title(
+    moved = f"{_count_text(moves.moved)} of {_messages_text(moves.before)}"
+    yield _heading(
         f"At the first hop, {moved} ({moves.moved / (moves.before or 1):.1%}) go elsewhere"
     )
     if answer.plans is not None:
         yield Text("Counts are expected values from long-run shares.", "dim")
-    if destinations := _destinations(answer, limit):
-        yield _compared(("to", "cluster channel"), destinations, has_total=True)
+    if destinations := _destination_rows(answer, limit):
+        yield _comparison_table(("to", "cluster channel"), destinations, has_total=True)
     if moves.waiting[0] != moves.waiting[1]:
-        yield f"Messages that wait for a channel that is down: {_pair(moves.waiting)}"
+        yield f"Messages that wait for a channel that is down: {_change_text(moves.waiting)}"
     if any(moves.without_reader):
-        yield f"Messages to an instance without a reader: {_pair(moves.without_reader)}"
-    yield from _busiest(moves.busiest)
+        yield f"Messages to an instance without a reader: {_change_text(moves.without_reader)}"
+    yield from _busiest_channel_note(moves.busiest)
     put = (c.QMGR, c.OBJECT_NAME)
     tables = {
         "Messages by put": (moves.by_object, (*put, c.DEST_QMGR, c.CHANNEL)),
@@ -242,75 +243,84 @@ def _first_hop_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
         "Messages to queues without a reader": (moves.unread, (c.DEST_QMGR, c.DEST_OBJECT)),
     }
     for title, (found, keys) in tables.items():
-        rows = [x for x in _rows(found, keys) if x.before != x.after]
+        rows = [x for x in _comparison_rows(found, keys) if x.before != x.after]
         if rows:
-            yield _title(title, len(rows), limit)
-            yield _compared([_HEADINGS[x] for x in keys], rows[:limit])
+            yield _heading(title, len(rows), limit)
+            yield _comparison_table([_HEADINGS[x] for x in keys], rows[:limit])
     if moves.stranded:
-        yield _title("Puts that lose their last route", len(moves.stranded), limit)
+        yield _heading("Puts that lose their last route", len(moves.stranded), limit)
     for x in moves.stranded[:limit]:
         via = " (received over a cluster channel)" if x[c.VIA] == Via.CLUSTER else ""
-        yield f"  - {x[c.QMGR]} to {x[c.OBJECT_NAME]}{via}: {_messages(x[AFTER])}"
+        yield f"  - {x[c.QMGR]} to {x[c.OBJECT_NAME]}{via}: {_messages_text(x[AFTER])}"
 
 
-def _destinations(answer: WhatIf, limit: int) -> list[_TableLine]:
-    """Divide all messages among the rows, so that both sides add up. Empty if nothing changes."""
+def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
+    """Return the messages by destination before and after; empty if nothing changes.
+
+    Every message is in one row, so that both sides add up.
+    """
     moves = answer.moves
-    channels = _rows(moves.by_channel, (c.DEST_QMGR, c.CHANNEL))
+    channels = _comparison_rows(moves.by_channel, (c.DEST_QMGR, c.CHANNEL))
     rows = [*channels]
-    for x in _rows(moves.by_qmgr, (c.DEST_QMGR,)):
-        own = (y for y in channels if y.names[0] == x.names[0])
-        rows.append(_rest((*x.names, _NONE), x.before, x.after, own))
-    rows = [x for x in rows if not isclose(x.before, x.after, abs_tol=_NOTHING)]
+    for x in _comparison_rows(moves.by_qmgr, (c.DEST_QMGR,)):
+        to_qmgr = (y for y in channels if y.names[0] == x.names[0])
+        rows.append(_remainder_row((*x.names, _NONE), x.before, x.after, to_qmgr))
+    rows = [x for x in rows if not isclose(x.before, x.after, abs_tol=_TOLERANCE)]
     rows = sorted(rows, key=lambda x: -abs(x.after - x.before))[:limit]
     if not rows and moves.failed[0] == moves.failed[1]:
         return []
     failed = _TableLine(("(the put fails)", ""), *moves.failed)
-    others = _rest(("(all others)", ""), moves.before, moves.after, [*rows, failed])
+    others = _remainder_row(("(all others)", ""), moves.before, moves.after, [*rows, failed])
     lost = max(moves.before - moves.after, 0) if answer.down else 0
     not_put = _TableLine((f"(not put: {listed(answer.down)} down)", ""), 0, lost)
-    return [*rows, *(x for x in (others, failed, not_put) if max(x.before, x.after) > _NOTHING)]
+    return [*rows, *(x for x in (others, failed, not_put) if max(x.before, x.after) > _TOLERANCE)]
 
 
-def _commands(answer: WhatIf, limit: int) -> list[str]:
-    """List the MQSC once for all queue managers that run the same commands."""
-    places: dict[tuple[str, ...], list[str]] = {}
+def _mqsc_lines(answer: WhatIf, limit: int) -> list[str]:
+    """List a change's MQSC, once for all queue managers that run the same commands."""
+    groups: dict[tuple[str, ...], list[str]] = {}
     for qmgr, mqsc in sorted(answer.commands.items()):
-        places.setdefault(tuple(mqsc), []).append(qmgr)
-    lines = ["", "MQSC for this change"] if places else []
-    for mqsc, qmgrs in places.items():
+        groups.setdefault(tuple(mqsc), []).append(qmgr)
+    lines = ["", "MQSC for this change"] if groups else []
+    for mqsc, qmgrs in groups.items():
         more = f" and {len(qmgrs) - limit:,} more" if len(qmgrs) > limit else ""
         lines += script([f"* on {', '.join(qmgrs[:limit])}{more}", *mqsc]).splitlines()
     return lines
 
 
-def _busiest(sides: tuple[dict[str, Any] | None, dict[str, Any] | None]) -> Iterator[str]:
+def _busiest_channel_note(
+    sides: tuple[dict[str, Any] | None, dict[str, Any] | None],
+) -> Iterator[str]:
     """Describe the busiest channel before and after, unless that is unchanged."""
     texts = [
-        f"{x[c.CHANNEL]} with {_messages(x[side])}" if x else "none"
+        f"{x[c.CHANNEL]} with {_messages_text(x[side])}" if x else "none"
         for x, side in zip(sides, (BEFORE, AFTER), strict=True)
     ]
     then, now = sides
     if then and then == now and now[BEFORE] != now[AFTER]:
-        yield f"Busiest channel: {now[c.CHANNEL]}, {_pair((now[BEFORE], now[AFTER]))} messages"
+        change = _change_text((now[BEFORE], now[AFTER]))
+        yield f"Busiest channel: {now[c.CHANNEL]}, {change} messages"
     elif texts[0] != texts[1]:
         yield f"Busiest channel: {' -> '.join(texts)}"
 
 
-def _title(text: str, count: int = 0, limit: int = 0) -> Text:
+def _heading(text: str, count: int = 0, limit: int = 0) -> Text:
+    """Return a bold heading, which says so if only `limit` of `count` rows follow."""
     more = f" (the first {limit:,} of {count:,})" if count > limit else ""
     return Text(f"\n{text}{more}", "bold")
 
 
-def _messages(count: float) -> str:
-    return f"{_count(count)} {'message' if count == 1 else 'messages'}"
+def _messages_text(count: float) -> str:
+    """Format a count, which may be fractional, as "1 message" or "2.5 messages"."""
+    return f"{_count_text(count)} {'message' if count == 1 else 'messages'}"
 
 
-def _pair(counts: tuple[float, float]) -> str:
-    return f"{_count(counts[0])} -> {_count(counts[1])}"
+def _change_text(counts: tuple[float, float]) -> str:
+    """Format two counts as "before -> after"."""
+    return f"{_count_text(counts[0])} -> {_count_text(counts[1])}"
 
 
-def _count(count: float) -> str:
+def _count_text(count: float) -> str:
     """Format a count. An expected count that is small has up to two decimals."""
     return f"{count:,.0f}" if count >= _WHOLE_FROM else f"{round(count, 2) + 0:g}"
 
@@ -325,38 +335,42 @@ _HEADINGS: Final = {
 }
 
 
-def _rows(found: Iterable[Mapping[str, Any]], keys: Sequence[str]) -> list[_TableLine]:
+def _comparison_rows(found: Iterable[Mapping[str, Any]], keys: Sequence[str]) -> list[_TableLine]:
+    """Convert rows with `before` and `after` to table lines, labelled by the given keys."""
     return [_TableLine(tuple(str(x[y] or _NONE) for y in keys), x[BEFORE], x[AFTER]) for x in found]
 
 
-def _sums(rows: Iterable[_TableLine]) -> tuple[float, float]:
+def _column_totals(rows: Iterable[_TableLine]) -> tuple[float, float]:
+    """Return the total messages before and after."""
     before, after = 0.0, 0.0
     for x in rows:
         before, after = before + x.before, after + x.after
     return before, after
 
 
-def _rest(
+def _remainder_row(
     names: tuple[str, ...], before: float, after: float, rows: Iterable[_TableLine]
 ) -> _TableLine:
-    """Return what some rows leave of the totals."""
-    taken = _sums(rows)
+    """Return a row with the part of the totals that the given rows do not cover."""
+    taken = _column_totals(rows)
     return _TableLine(
         names, max(round(before - taken[0], 4), 0), max(round(after - taken[1], 4), 0)
     )
 
 
-def _compared(
+def _comparison_table(
     headings: Sequence[str], rows: Sequence[_TableLine], *, has_total: bool = False
 ) -> Listing:
-    """Build a table in which each change, and the total, follows from the printed figures."""
+    """Return a before-and-after table, rounded so that its changes and its total add up."""
     counts = [y for x in rows for y in (x.before, x.after)]
     digits = 2 if any(x < _WHOLE_FROM and round(x, 2) % 1 for x in counts) else 0
 
     def units(count: float) -> int:
+        """Round a count to a whole number of the last printed digit."""
         return floor(count * 10.0**digits + 0.5)
 
     def figure(count: int, sign: str = "") -> str:
+        """Format a result of `units` with its decimals and thousands separators."""
         return f"{count / 10**digits:{sign},.{digits}f}"
 
     pairs = [(units(x.before), units(x.after)) for x in rows]
@@ -364,10 +378,10 @@ def _compared(
         # Rounding the running sums keeps the totals. Unchanged rows go first, and stay unchanged.
         done: list[_TableLine] = []
         for at, row in sorted(enumerate(rows), key=lambda x: x[1].before != x[1].after):
-            start, end = _sums(done), _sums([*done, row])
+            start, end = _column_totals(done), _column_totals([*done, row])
             pairs[at] = (units(end[0]) - units(start[0]), units(end[1]) - units(start[1]))
             done.append(row)
-        rows = [*rows, _TableLine(("total", *[""] * (len(headings) - 1)), *_sums(done))]
+        rows = [*rows, _TableLine(("total", *[""] * (len(headings) - 1)), *_column_totals(done))]
         pairs.append((units(rows[-1].before), units(rows[-1].after)))
     cells = [
         (*row.names, figure(x), figure(y), figure(y - x, "+" if y > x else ""))
@@ -382,15 +396,16 @@ def sweep_parts(result: SweepResult, limit: int) -> list[RenderableType]:
         *verdict_lines(result.assessment),
         Text(
             f"Tried {counted(len(result.cases), 'failure')} on snapshot {result.snapshot_id}, with "
-            f"{_messages(result.messages)} ({_PUTS[result.basis]})",
+            f"{_messages_text(result.messages)} ({_PUTS[result.basis]})",
             "dim",
         ),
-        *_cases(result, limit),
-        *_earlier([*result.old_problems.messages.items()]),
+        *_failure_cases(result, limit),
+        *_earlier_problems_note([*result.old_problems.messages.items()]),
     ]
 
 
-def _cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
+def _failure_cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
+    """Render a table of the simulated failures that affect messages."""
     cases = [x for x in result.cases if x.verdict != Verdict.OK or x.survival.messages_moved]
     numbers = ("do not arrive", "not put", "rerouted")
     rows = [
@@ -398,14 +413,15 @@ def _cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
             x.name,
             x.verdict.value,
             *map(
-                _count, (x.messages_harmed, x.survival.messages_not_put, x.survival.messages_moved)
+                _count_text,
+                (x.messages_harmed, x.survival.messages_not_put, x.survival.messages_moved),
             ),
-            _load(x.survival),
+            _peak_load_text(x.survival),
         )
         for x in cases[:limit]
     ]
     if rows:
-        yield _title("Messages in each failure", len(cases), limit)
+        yield _heading("Messages in each failure", len(cases), limit)
         yield Listing(("failure", "verdict", *numbers, "new peak load"), rows, numbers)
         yield Text("Rerouting and load are those of the first hop.", "dim")
     if any(x.survival.messages_not_put for x in cases[:limit]):
@@ -417,7 +433,11 @@ def _cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
         yield f"Failures that affect no messages: {others:,} (--json lists them)"
 
 
-def _load(survival: Survival) -> str:
+def _peak_load_text(survival: Survival) -> str:
     """Describe the busiest channel, if it gets more messages than before."""
     loads = (survival.busiest_before, survival.busiest_after)
-    return f"{survival.busiest_channel} {_pair(loads)}" if loads[1] > loads[0] + _NOTHING else ""
+    return (
+        f"{survival.busiest_channel} {_change_text(loads)}"
+        if loads[1] > loads[0] + _TOLERANCE
+        else ""
+    )

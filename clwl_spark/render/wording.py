@@ -1,53 +1,52 @@
-"""How the report writes names and numbers. Whatever a name holds is text here."""
+"""Format names, counts and shares for sentences and tables."""
 
 from typing import Final
 
-from clwl_spark.mq.vocabulary import reason_text
 from clwl_spark.render.terminal import printable
 
 LONG: Final = 80
 """Names in sentences are cut here; MQ's have at most 48 characters, topic strings 10,240."""
 
 
-def named(name: str | None, most: int = LONG) -> str:
-    """A name as text on one line, at most so many characters."""
+def named(name: str | None, limit: int = LONG) -> str:
+    """Return a name as printable text of at most `limit` characters, or "(blank)"."""
     if not name or not name.strip():
         return "(blank)"
-    shown = printable(name)
-    return shown if len(shown) <= most else f"{shown[: most - 1]}…"
+    text = printable(name)
+    return text if len(text) <= limit else f"{text[: limit - 1]}…"
 
 
 def request(object_name: str, object_qmgr: str) -> str:
-    """An object, with the queue manager that the open named."""
+    """Return "OBJECT at QMGR", or only the object if the open named no queue manager."""
     at = f" at {named(object_qmgr)}" if object_qmgr.strip() else ""
     return f"{named(object_name)}{at}"
 
 
-def way(dest_qmgr: str, channel: str | None, most: int = LONG) -> str:
-    """A destination and the channel to it."""
-    over = f" over {named(channel, most)}" if channel else ""
-    return f"{named(dest_qmgr, most)}{over}"
+def way(dest_qmgr: str, channel: str | None) -> str:
+    """Return "QMGR over CHANNEL", or only the queue manager if there is no channel."""
+    over = f" over {named(channel)}" if channel else ""
+    return f"{named(dest_qmgr)}{over}"
 
 
 def count(number: float) -> str:
-    """A number with its thousands told apart."""
+    """Format a number as a whole one with thousands separators."""
     return f"{number:,.0f}"
 
 
 def counted(number: int, noun: str) -> str:
-    """A number of things: '1 message', '2,000 messages'."""
-    return f"{count(number)} {noun if number == 1 else f'{noun}s'}"
+    """Return a number with its unit, such as "1 queue" or "1,200 queues"."""
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def counted_or_no(number: int, noun: str) -> str:
+    """Return a number with its unit, such as "2 loops", or "no loops" for 0."""
+    return f"{number or 'no'} {noun}{'' if number == 1 else 's'}"
 
 
 def percent(share: float) -> str:
-    """A share, 0 to 1, in percent; little is not nothing, and nearly all is not all."""
+    """Format a share from 0 to 1 in percent, without rounding it to 0% or to 100%."""
     if 0 < share < 0.001:  # noqa: PLR2004
         return "<0.1%"
     if 0.999 < share < 1:  # noqa: PLR2004
         return ">99.9%"
     return f"{share:.1%}"
-
-
-def reason(code: int) -> str:
-    """An MQRC with its name, where that is known."""
-    return reason_text(code)

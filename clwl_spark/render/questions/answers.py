@@ -1,4 +1,4 @@
-"""Answers for a terminal, as JSON and as HTML."""
+"""The answers to built-in questions for a terminal, as JSON and as HTML."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
@@ -9,24 +9,22 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.render.output_files import html_page
 from clwl_spark.render.questions.running import QueryResult
 from clwl_spark.render.questions.sql import Question, View, tables_of, views_of
-from clwl_spark.render.terminal import Listing, counted, printable
+from clwl_spark.render.terminal import Listing, printable
 from clwl_spark.render.verdicts import verdict_lines
+from clwl_spark.render.wording import counted
 from clwl_spark.tables.timestamps import moment_text
 
-# MERGED rendering:
-# How questions, views and answers are told: cells as text, and documents for --json.
-
-
-_NAMES: Final = ("reason", "put_seq", "first_put_seq")
-"""Columns whose numbers are names, and so are written without separators."""
+_IDENTIFIER_COLUMNS: Final = ("reason", "put_seq", "first_put_seq")
+"""Columns whose numbers are identifiers, and so are written without separators."""
 
 _SHARES: Final = ("share", "_share", "share_before", "share_after", "_deviation")
 
 
 def cell(column: str, value: object) -> str:
-    """A value for readers: shares in percent, moments in UTC, nothing for null."""
+    """Format a column's value for display: shares in percent, times in UTC, and null as ""."""
     if value is None:
         return ""
     if isinstance(value, bool):
@@ -35,13 +33,13 @@ def cell(column: str, value: object) -> str:
         return moment_text(value, "seconds")
     if isinstance(value, float):
         return f"{value:.1%}" if column.endswith(_SHARES) else f"{value:,.1f}"
-    if isinstance(value, int) and column not in _NAMES:
+    if isinstance(value, int) and column not in _IDENTIFIER_COLUMNS:
         return f"{value:,}"
     return printable(str(value))
 
 
 def answer_document(answer: QueryResult) -> dict[str, Any]:
-    """An answer for --json; shares are fractions, moments ISO 8601."""
+    """Return an answer as the document for --json. Shares are fractions; times are ISO 8601."""
     return {
         "name": answer.question.name,
         "question": answer.question.question,
@@ -57,7 +55,7 @@ def answer_document(answer: QueryResult) -> dict[str, Any]:
 
 
 def questions_document(questions: Iterable[Question]) -> dict[str, Any]:
-    """The questions for --json."""
+    """Return the list of questions for --json, with the views and tables that each reads."""
     return {
         "questions": [
             {
@@ -73,7 +71,7 @@ def questions_document(questions: Iterable[Question]) -> dict[str, Any]:
 
 
 def views_document(views: Mapping[str, View]) -> dict[str, Any]:
-    """The views for --json."""
+    """Return the list of views for --json, with their columns and sources."""
     return {
         "views": [
             {
@@ -90,11 +88,8 @@ def views_document(views: Mapping[str, View]) -> dict[str, Any]:
 
 
 def _jsonable(value: object) -> object:
+    """Return a datetime as ISO 8601 text, and any other value unchanged."""
     return moment_text(value) if isinstance(value, datetime) else value
-
-
-# MERGED page:
-# All answers as one HTML page: styles within it, no script, nothing fetched from anywhere.
 
 
 _STYLE: Final = """
@@ -130,41 +125,37 @@ td.text { white-space: normal; min-width: 18rem; }
 
 
 def page(lake: str, answers: Sequence[QueryResult], views: Iterable[View], at: datetime) -> str:
-    """The whole page: each question with its result and SQL, then the views.
+    """Return an HTML page with each question's result and SQL, and then the views.
 
-    Args:
-        lake: name of the lake.
-        answers: in the order in which they are shown.
-        views: that the questions are asked of.
-        at: when they were asked, in UTC.
+    `lake` is the lake's name, and `at` is when the questions were run, in UTC.
     """
     links = "".join(
         f'<li><a href="#{escape(x.question.name)}">{escape(x.question.question)}</a></li>'
         for x in answers
     )
     title = escape(f"Questions about {lake}")
-    return (
-        '<!doctype html>\n<html lang="en"><head><meta charset="utf-8">'
-        '<meta name="viewport" content="width=device-width, initial-scale=1">'
-        f"<title>{title}</title><style>{_STYLE}</style></head><body><main><h1>{title}</h1>"
-        f'<p class="dim">Asked {at:%Y-%m-%d %H:%M:%S} UTC</p><nav><ul>{links}</ul></nav>'
-        f"{''.join(map(_answered, answers))}{_described(views)}</main></body></html>\n"
+    body = (
+        f'<h1>{title}</h1><p class="dim">Asked {at:%Y-%m-%d %H:%M:%S} UTC</p>'
+        f"<nav><ul>{links}</ul></nav>"
+        f"{''.join(map(_answer_section, answers))}{_view_sections(views)}"
     )
+    return html_page(title, _STYLE, body)
 
 
-def _answered(answer: QueryResult) -> str:
-    """A question, its result, and its SQL."""
+def _answer_section(answer: QueryResult) -> str:
+    """Return an HTML section with a question, its result and its SQL."""
     question = answer.question
     note = answer.note and f"<p><strong>Note:</strong> {escape(answer.note)}</p>"
     return (
         f'<section id="{escape(question.name)}"><h2>{escape(question.question)}</h2>'
-        f'<p class="dim">{escape(question.answers)}</p>{note}{_result(answer)}'
+        f'<p class="dim">{escape(question.answers)}</p>{note}{_result_html(answer)}'
         f"<details><summary>SQL of <code>clwl ask {escape(question.name)}</code></summary>"
         f"<pre>{escape(question.sql)}</pre></details></section>"
     )
 
 
-def _result(answer: QueryResult) -> str:
+def _result_html(answer: QueryResult) -> str:
+    """Return an answer's rows as an HTML table, with a note if there are more."""
     if not answer.rows:
         return "<p>None.</p>"
     more = f'<p class="dim">The first {len(answer.rows):,} rows; there are more.</p>'
@@ -175,55 +166,55 @@ def _result(answer: QueryResult) -> str:
         for x, kind in zip(answer.columns, kinds, strict=True)
     )
     lines = "".join(
-        f"<tr>{''.join(_cell(*x) for x in zip(answer.columns, row, kinds, strict=True))}</tr>"
+        f"<tr>{''.join(_cell_html(*x) for x in zip(answer.columns, row, kinds, strict=True))}</tr>"
         for row in answer.rows
     )
-    return _table(heads, lines, answer.question.question) + (more if answer.more else "")
+    return _scrolling_table(heads, lines, answer.question.question) + (more if answer.more else "")
 
 
-def _cell(column: str, value: object, kind: str) -> str:
+def _cell_html(column: str, value: object, kind: str) -> str:
+    """Return a formatted value as a `td` element; `kind` is its class attribute."""
     return f"<td{kind}>{escape(cell(column, value))}</td>"
 
 
-def _table(heads: str, lines: str, label: str) -> str:
-    """A table that scrolls by itself where it is too wide, by keyboard too."""
+def _scrolling_table(heads: str, lines: str, label: str) -> str:
+    """Return an HTML table that scrolls sideways if it is too wide, also by keyboard."""
     return (
         f'<div class="wide" tabindex="0" role="region" aria-label="{escape(label)}"><table>'
         f"<thead><tr>{heads}</tr></thead><tbody>{lines}</tbody></table></div>"
     )
 
 
-def _described(views: Iterable[View]) -> str:
-    """The views, with their columns."""
+def _view_sections(views: Iterable[View]) -> str:
+    """Return an HTML section for each view, with its columns and its SQL."""
     return "".join(
         f'<section><h2><code>{escape(view.name)}</code></h2><p class="dim">{escape(view.title)}. '
         f"A row is {escape(view.row)}.</p><details><summary>{len(view.columns)} columns and "
-        f"SQL</summary>{_columns(view)}<pre>{escape(view.sql)}</pre></details></section>"
+        f"SQL</summary>{_columns_html(view)}<pre>{escape(view.sql)}</pre></details></section>"
         for view in views
     )
 
 
-def _columns(view: View) -> str:
+def _columns_html(view: View) -> str:
+    """Return an HTML table of a view's columns and their meanings."""
     lines = "".join(
         f'<tr><td>{escape(name)}</td><td class="text">{escape(meaning)}</td></tr>'
         for name, meaning in view.columns.items()
     )
-    return _table('<th scope="col">column</th><th scope="col">meaning</th>', lines, view.title)
-
-
-# MERGED ask:
-# Answers to built-in queries, and descriptions of views.
+    return _scrolling_table(
+        '<th scope="col">column</th><th scope="col">meaning</th>', lines, view.title
+    )
 
 
 def answer_table(answer: QueryResult) -> list[RenderableType]:
-    """The question, its rows, and what to read from them."""
+    """Render a question, its rows and its legend for a terminal."""
     answer = answer.for_readers()
     rows = [dict(zip(answer.columns, row, strict=True)) for row in answer.rows]
     title, legend = answer.question.question, answer.question.answers
     parts: list[RenderableType] = [Text(f"{title} None.")]
     if answer.question.name == "failures":
         legend = "Messages whose end is unknown are not listed: see `clwl report`."
-        parts = [*_failures(rows, has_more=answer.more)] if rows else parts
+        parts = [*_failures_report(rows, has_more=answer.more)] if rows else parts
     elif rows:
         headings = [x.replace("_", " ") for x in answer.columns]
         cells = [[cell(*x) for x in row.items()] for row in rows]
@@ -235,7 +226,8 @@ def answer_table(answer: QueryResult) -> list[RenderableType]:
     return [*parts, Text(legend, "dim")]
 
 
-def _failures(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[RenderableType]:
+def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[RenderableType]:
+    """Render the answer to `failures` as a verdict, followed by a paragraph per row."""
     total = sum(x["failed"] for x in rows)
     verbs = ("does not arrive", "do not arrive")
     if any(x["is_expected"] for x in rows):
@@ -244,11 +236,12 @@ def _failures(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[Rendera
     yield from verdict_lines(Assessment(Verdict.HARM, text))
     yield ""
     for row in rows:
-        yield from _failure(row)
+        yield from _failure_lines(row)
     yield ""
 
 
-def _failure(row: Mapping[str, Any]) -> Iterator[Text]:
+def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
+    """Yield how one put's messages fail, how many do, and when the last good put was."""
     x = {name: cell(name, value) for name, value in row.items()}
     target = " on ".join(filter(None, (x["object_name"], x["object_qmgr"])))
     count = counted(row["failed"], "expected message" if row["is_expected"] else "message")
@@ -264,7 +257,7 @@ def _failure(row: Mapping[str, Any]) -> Iterator[Text]:
 
 
 def view_parts(view: View) -> list[RenderableType]:
-    """A view and its columns."""
+    """Render a view's title, and a table of its columns."""
     rows = [[name, meaning] for name, meaning in view.columns.items()]
     head = Text.assemble((view.name, "bold"), f": {view.title}. A row is {view.row}.")
     return [head, Listing(["column", "meaning"], rows), Text()]

@@ -31,30 +31,29 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.timestamps import micros, moment_text
 
-# MERGED later_plans:
-# Plan the later hops that `hops` records, so that views can show their candidates and weights.
-
-
-_MOST_PLANS: Final = 50_000
+_MAX_PLANS: Final = 50_000
 """The newest plans are kept. `plan_traffic.whole_paths` marks the snapshots of the others."""
 
 
-def with_later_plans(lake: Lake, ladder: Callable[[], RuleSet]) -> dict[str, DataFrame]:
-    """Return `route_plans` and `route_candidates` with the later hops' rows, if any are missing."""
+def with_later_plans(lake: Lake, get_rule_set: Callable[[], RuleSet]) -> dict[str, DataFrame]:
+    """Return `route_plans` and `route_candidates` with the plans of later hops added.
+
+    Views need them to show those hops' candidates and weights. It is empty if none are missing.
+    """
     stored = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID)
-    is_wanted = (F.col(j.HOP) > 1) & ((F.col(c.REASON) != 0) | ~F.col(c.IS_LOCAL))
+    needs_plan = (F.col(j.HOP) > 1) & ((F.col(c.REASON) != 0) | ~F.col(c.IS_LOCAL))
     missing = (
         lake.read_or_empty(HOPS.name)
-        .where(is_wanted)
+        .where(needs_plan)
         .groupBy(c.PLAN_ID, *PUT)
         .agg(F.unix_micros(F.max(c.PUT_TIME)).alias(c.PUT_TIME))
         .join(stored, c.PLAN_ID, "left_anti")
         .orderBy(F.desc(c.PUT_TIME), c.PLAN_ID)
-        .limit(_MOST_PLANS)
+        .limit(_MAX_PLANS)
     )
     if not (puts := [x.asDict() for x in missing.collect()]):
         return {}
-    found = zip(puts, replanned(lake, puts, ladder()), strict=True)
+    found = zip(puts, replanned(lake, puts, get_rule_set()), strict=True)
     plans = [y for x, y in found if y and y.plan[c.PLAN_ID] == x[c.PLAN_ID]]
     new = {
         ROUTE_PLANS: [x.plan for x in plans],
@@ -68,12 +67,8 @@ def with_later_plans(lake: Lake, ladder: Callable[[], RuleSet]) -> dict[str, Dat
     }
 
 
-# MERGED running:
-# Questions asked of a lake, and its views made permanent in a catalog.
-
-
 _FINAL: Final = "final_dispositions"
-_OF_PLANS: Final = frozenset({"plan_traffic", "plan_routes"})
+_VIEWS_OF_PLANS: Final = frozenset({"plan_traffic", "plan_routes"})
 _NOT_FOLLOWED: Final = """SELECT
   CAST(sum(not_followed) AS BIGINT) AS not_followed,
   CAST(sum(messages) AS BIGINT) AS messages,
@@ -85,10 +80,9 @@ _IN_UTC: Final = {"spark.sql.session.timeZone": "UTC"}
 
 
 class FolderLakeError(UsageError):
-    """Views are to be made permanent in a lake that is a folder."""
+    """Permanent views were requested for a lake that is a folder, not a catalog schema."""
 
     def __init__(self, lake: str) -> None:
-        """Name the lake, and what can be done instead."""
         super().__init__(
             f"lake {lake or '(none)'} is a folder, so it cannot store views. Use --catalog "
             "CATALOG.SCHEMA, call lake.view(NAME) in Python, "
@@ -98,13 +92,11 @@ class FolderLakeError(UsageError):
 
 @dataclass(frozen=True, slots=True)
 class QueryResult:
-    """What a question came to.
+    """The rows that a question returned.
 
     Attributes:
-        question: the question.
-        columns: names of the result's columns.
-        numbers: those of them that hold numbers.
-        rows: values in the order of columns; moments are in UTC.
+        numbers: the columns that hold numbers.
+        rows: values in the order of `columns`; times are in UTC.
         more: there are rows beyond the limit.
         note: which messages lack their later hops; "" if none do, or it does not matter.
     """
@@ -125,18 +117,12 @@ class QueryResult:
 
 @contextmanager
 def prepared(
-    lake: Lake, questions: Iterable[Question], ladder: Callable[[], RuleSet] | None = None
+    lake: Lake, questions: Iterable[Question], get_rule_set: Callable[[], RuleSet] | None = None
 ) -> Iterator[NamedFrames]:
-    """What the questions can be asked of, for the block; the lake's session is left as it was.
+    """Register the tables and views that the questions read, for the duration of the block.
 
-    There are the tables of the lake that the questions read, where the lake lacks one without
-    rows, and the views, each made of those before it.
-
-    Args:
-        lake: the lake.
-        questions: what will be asked.
-        ladder: returns the lake's rules. With it, the plans of later hops are added, and
-            `final_dispositions` has expected rows where `hops` has none.
+    A table that the lake lacks is empty. With `get_rule_set`, the plans of later hops are added,
+    and `final_dispositions` has expected rows where `hops` has none.
 
     Raises:
         MissingColumnsError: a table lacks columns, or has them with other types.
@@ -144,24 +130,24 @@ def prepared(
     queries = [question.sql for question in questions]
     with (
         with_settings(lake.spark, _IN_UTC),
-        named_frames(lake.spark) as named,
+        named_frames(lake.spark) as sources,
         named_frames(lake.spark) as completed,
     ):
-        _name_sources(lake, named, queries, ladder)
+        _register_sources(lake, sources, queries, get_rule_set)
         # This comes last, so that the view `puts` keeps to what was really routed.
-        if ladder and any(_FINAL in x for x in queries):
-            hops, endings = completed_tables(lake, ladder())
+        if get_rule_set and any(_FINAL in x for x in queries):
+            hops, endings = completed_tables(lake, get_rule_set())
             completed.add(HOPS.name, hops)
             completed.add(HOP_ENDINGS.name, endings)
             completed.add(ROUTE_PLANS.name, lake.read_or_empty(ROUTE_PLANS.name))
-            named.add(_FINAL, completed.query(all_views()[_FINAL].sql))
-        yield named
+            sources.add(_FINAL, completed.query(all_views()[_FINAL].sql))
+        yield sources
 
 
 def view_frame(
-    lake: Lake, named: NamedFrames, name: str, ladder: Callable[[], RuleSet] | None = None
+    lake: Lake, sources: NamedFrames, name: str, get_rule_set: Callable[[], RuleSet] | None = None
 ) -> DataFrame:
-    """Return a view as a DataFrame, which can be read for as long as `named` is kept.
+    """Return a view as a DataFrame, which can be read for as long as `sources` is kept.
 
     Raises:
         UsageError: there is no such view.
@@ -169,37 +155,32 @@ def view_frame(
     if name not in all_views():
         raise UsageError(f"unknown view {name!r}: {did_you_mean(name, all_views())}")
     sql = f"SELECT * FROM {name}"  # noqa: S608  (one of our views)
-    _name_sources(lake, named, [sql], ladder)
-    return named.query(sql)
+    _register_sources(lake, sources, [sql], get_rule_set)
+    return sources.query(sql)
 
 
-def _name_sources(
+def _register_sources(
     lake: Lake,
-    named: NamedFrames,
+    sources: NamedFrames,
     queries: Sequence[str],
-    ladder: Callable[[], RuleSet] | None,
+    get_rule_set: Callable[[], RuleSet] | None,
 ) -> None:
+    """Add the lake's tables and the views that the queries need to `sources`."""
     tables = tables_of(*queries)
     frames = dict(zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True))
     needed = {view.name for sql in queries for view in views_of(sql)}
-    if ladder and needed & _OF_PLANS:
-        frames |= with_later_plans(lake, ladder)
+    if get_rule_set and needed & _VIEWS_OF_PLANS:
+        frames |= with_later_plans(lake, get_rule_set)
     for name, frame in frames.items():
-        named.add(name, frame)
+        sources.add(name, frame)
     for name, view in all_views().items():
         if name in needed:
-            named.add(name, named.query(for_spark(view.sql)))
+            sources.add(name, sources.query(for_spark(view.sql)))
 
 
-def ask(named: NamedFrames, question: Question, limit: int) -> QueryResult:
-    """Ask one question.
-
-    Args:
-        named: of `prepared`, for this question among others.
-        question: the question.
-        limit: most rows that are wanted, from 1.
-    """
-    table = to_arrow(named.query(question.sql).limit(min(limit + 1, MOST_ROWS)))
+def ask(sources: NamedFrames, question: Question, limit: int) -> QueryResult:
+    """Run a question on the result of `question_sources`, and return up to `limit` rows."""
+    table = to_arrow(sources.query(question.sql).limit(min(limit + 1, MOST_ROWS)))
     rows = [tuple(row.values()) for row in table.to_pylist()]
     types = zip(table.column_names, map(str, table.schema.types), strict=True)
     numbers = frozenset(name for name, kind in types if kind.startswith(("int", "double")))
@@ -214,15 +195,15 @@ def reads_hops(sql: str) -> bool:
 
 def hops_note(lake: Lake, since: datetime | None, until: datetime | None) -> str:
     """Describe the messages of a period whose later hops are missing; "" if there are none."""
-    with named_frames(lake.spark) as named:
+    with named_frames(lake.spark) as sources:
         for name in tables_of(_NOT_FOLLOWED):
             rows, time = lake.read_or_empty(name), F.col(c.PUT_TIME)
             rows = rows.where(time >= F.timestamp_micros(F.lit(micros(since)))) if since else rows
             rows = rows.where(time < F.timestamp_micros(F.lit(micros(until)))) if until else rows
-            named.add(name, rows)
+            sources.add(name, rows)
         for view in views_of(_NOT_FOLLOWED):
-            named.add(view.name, named.query(for_spark(view.sql)))
-        (row,) = to_arrow(named.query(_NOT_FOLLOWED)).to_pylist()
+            sources.add(view.name, sources.query(for_spark(view.sql)))
+        (row,) = to_arrow(sources.query(_NOT_FOLLOWED)).to_pylist()
     missing, messages, first, last = row.values()
     if not missing:
         return ""
@@ -235,15 +216,12 @@ def hops_note(lake: Lake, since: datetime | None, until: datetime | None) -> str
 
 
 def create_views(lake: Lake) -> list[str]:
-    """Make all views permanent in the lake's catalog, with comments; return their full names.
+    """Create or replace all views in the lake's catalog, and return their full names.
 
-    Views of these names are replaced. Tables that they read and the lake lacks are created, empty.
-
-    Args:
-        lake: a lake in a catalog.
+    Tables that they read and the lake lacks are created empty.
 
     Raises:
-        FolderLakeError: the lake is a folder, which cannot keep views.
+        FolderLakeError: the lake is a folder, which cannot store views.
     """
     if not lake.in_catalog:
         raise FolderLakeError(lake.root)
@@ -255,8 +233,11 @@ def create_views(lake: Lake) -> list[str]:
 
 
 def _replace_view(lake: Lake, view: View) -> None:
-    """In one step, which keeps its grants; in two where a catalog replaces none (Unity's own)."""
-    statement = _statement(view, lake.root)
+    """Create or replace a view in one step, which keeps its grants.
+
+    Unity Catalog cannot replace a view, so there it is dropped first.
+    """
+    statement = _create_view_statement(view, lake.root)
     try:
         lake.spark.sql(statement)
     except UnsupportedOperationException:
@@ -265,25 +246,21 @@ def _replace_view(lake: Lake, view: View) -> None:
 
 
 def view_statements(schema: str) -> dict[str, str]:
-    """Spark's SQL that makes each view permanent, by its name.
-
-    Args:
-        schema: `catalog.schema`.
-    """
-    return {name: _statement(view, schema) for name, view in all_views().items()}
+    """Return each view's CREATE VIEW statement for Spark, in the given `catalog.schema`."""
+    return {name: _create_view_statement(view, schema) for name, view in all_views().items()}
 
 
-def _statement(view: View, schema: str) -> str:
-    """The statement that makes a view permanent."""
-    columns = ",\n  ".join(f"`{name}` COMMENT {_text(x)}" for name, x in view.columns.items())
-    comment = _text(f"{view.title}. A row is {view.row}")
+def _create_view_statement(view: View, schema: str) -> str:
+    """Return Spark's CREATE OR REPLACE VIEW statement for a view, with its comments."""
+    columns = ",\n  ".join(f"`{name}` COMMENT {_sql_string(x)}" for name, x in view.columns.items())
+    comment = _sql_string(f"{view.title}. A row is {view.row}")
     return (
         f"CREATE OR REPLACE VIEW {name_in_catalog(schema, view.name)} (\n  {columns}\n) "
         f"COMMENT {comment} AS\n{for_spark(view.sql, schema)}"
     )
 
 
-def _text(text: str) -> str:
-    """A text within Spark's SQL."""
+def _sql_string(text: str) -> str:
+    """Quote text as a Spark SQL string literal."""
     escaped = text.replace("\\", "\\\\").replace("'", "\\'")
     return f"'{escaped}'"

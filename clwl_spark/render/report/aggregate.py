@@ -1,4 +1,13 @@
-"""Aggregate outcomes for the report, with their expected shares and subscribers."""
+"""Aggregate outcomes for the report, with their expected shares and subscribers.
+
+The outcomes are read twice: once for the sums that everything else uses, and once for counts over
+time.
+
+For publications, outcomes show only the first hop. A topic host makes no choice, because every
+queue manager that subscribes gets a copy, so the later counts follow from the first.
+
+Source: SEMANTICS 9, P18.
+"""
 
 import shlex
 from collections import Counter, defaultdict
@@ -26,17 +35,13 @@ from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, HOUR, MILLISECOND, MINUTE, SECOND, moment_at
 
-# MERGED aggregate:
-# Outcomes, read twice: once summed up into what all else is made of, once counted over time.
-
-
 COUNT: Final = "outcomes"
 OUT_OF_ORDER: Final = "late"
 FIRST: Final = "first_put"
 _LAST: Final = "last_put"
 _BUCKET: Final = "bucket"
-_FEW: Final = 20_000
-"""Up to so many sums are held by the driver."""
+_MAX_DRIVER_ROWS: Final = 20_000
+"""Up to this many rows of sums are kept on the driver."""
 
 _SUMS: Final = f"""
     SELECT plan_id, snapshot_id, qmgr,
@@ -52,7 +57,7 @@ _SUMS: Final = f"""
            max(put_time) AS {_LAST}
     FROM {{rows}}
     GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10"""  # noqa: S608
-"""Null is what it means in tables that others wrote."""
+"""Tables that other programs wrote may have nulls, which get their default meaning."""
 
 _COUNTS: Final = f"""
     SELECT micros - (micros % {{width}} + {{width}}) % {{width}} AS {_BUCKET},
@@ -69,33 +74,30 @@ _WIDTHS: Final = (
     *(n * HOUR for n in (1, 2, 3, 4, 6, 12)),
     *(n * DAY for n in (1, 2, 4, 7, 14, 28, 56, 112, 224, 448)),
 )
-"""Lengths of a bucket that people count in; each at most two and a half times the one before."""
+"""Round bucket lengths, each at most two and a half times the one before."""
 MOST_BUCKETS: Final = 60
 
 
 class NothingRoutedError(InputError):
-    """The lake has no outcomes that a report could be about."""
+    """The lake has no outcomes to report on."""
 
     def __init__(self, lake: Lake) -> None:
-        """Name the lake."""
         command = shlex.join(["clwl", "route", lake.option, lake.root])
         super().__init__(f"nothing was routed yet in lake {lake.root}. Run `{command}` first")
 
 
 @dataclass(frozen=True, slots=True)
 class Aggregate:
-    """The outcomes, summed up; all is worked out.
+    """The lake's outcomes, summed up and materialized.
 
     Attributes:
-        rows: one row per plan, request, way and reason: (plan_id, snapshot_id, qmgr, object_type,
-            object_name, object_qmgr, reason, dest_qmgr, channel, is_local, outcomes, late, and
-            put_time of the first in microseconds since 1970).
-        over_time: outcomes that have a destination by (start of the bucket of time in microseconds
-            since 1970, destination).
-        first: least put_time, UTC; None = no outcome has one.
-        last: greatest put_time.
-        width: length of a bucket, microseconds.
-        keep: what to do with frames made of `rows` that several steps read.
+        rows: one row per plan, request, route and reason: (plan_id, snapshot_id, qmgr, object_type,
+            object_name, object_qmgr, reason, dest_qmgr, channel, is_local, outcomes, late,
+            first_put in microseconds since 1970).
+        over_time: the successful outcomes, by (bucket's start in microseconds, destination).
+        first: the earliest put_time; None = no outcome has one.
+        width: the length of a bucket, in microseconds.
+        keep: materializes a frame derived from `rows` that several steps read.
     """
 
     rows: DataFrame
@@ -107,7 +109,7 @@ class Aggregate:
 
 
 def aggregated(lake: Lake) -> Aggregate:
-    """Sum the outcomes up.
+    """Sum up the lake's outcomes by plan and route, and count them over time.
 
     Raises:
         MissingLakeError: there are neither outcomes nor messages.
@@ -119,10 +121,13 @@ def aggregated(lake: Lake) -> Aggregate:
     ).collect()
     if not count:
         raise NothingRoutedError(lake)
-    width, keep = bucket_width(first or 0, last or 0), inline if count <= _FEW else checkpoint
+    width, keep = (
+        bucket_width(first or 0, last or 0),
+        inline if count <= _MAX_DRIVER_ROWS else checkpoint,
+    )
     return Aggregate(
         keep(summed.withColumn(FIRST, F.unix_micros(FIRST)).drop(_LAST)),
-        _over_time(lake, width),
+        _count_over_time(lake, width),
         moment_of(first),
         moment_of(last),
         width,
@@ -131,21 +136,22 @@ def aggregated(lake: Lake) -> Aggregate:
 
 
 def bucket_width(first: int, last: int) -> int:
-    """The shortest width that cuts a period into at most 60 buckets; all in microseconds.
+    """Return the shortest round width that cuts a period into at most 60 buckets.
 
-    Buckets begin at multiples of the width since 1970. A period that the shortest width does not
-    cut into less than 24 has 24 at least.
+    All values are microseconds, and buckets begin at multiples of the width since 1970. There are
+    at least 24 buckets, unless even the shortest width gives fewer.
     """
     fitting = (x for x in _WIDTHS if last // x - first // x < MOST_BUCKETS)
     return next(fitting, _WIDTHS[-1])
 
 
 def moment_of(microseconds: int | None) -> datetime | None:
-    """Microseconds since 1970 as a moment in UTC."""
+    """Convert microseconds since 1970 to a UTC datetime, and None to None."""
     return None if microseconds is None else moment_at(microseconds)
 
 
-def _outcomes(lake: Lake) -> DataFrame:
+def _read_outcomes(lake: Lake) -> DataFrame:
+    """Read the table `outcomes`, or raise an error that says why the lake has none."""
     if lake.exists(OUTCOMES.name):
         return lake.read(OUTCOMES.name)
     if lake.exists(MESSAGES.name):
@@ -153,41 +159,30 @@ def _outcomes(lake: Lake) -> DataFrame:
     raise MissingLakeError(OUTCOMES.name, f"lake {lake.root}")
 
 
-def _over_time(lake: Lake, width: int) -> dict[tuple[int, str], int]:
-    """Outcomes that have a destination and a put_time, by bucket and destination."""
+def _count_over_time(lake: Lake, width: int) -> dict[tuple[int, str], int]:
+    """Count the successful outcomes that have a put_time, by time bucket and destination."""
     counts = _query_outcomes(lake, _COUNTS, width=width).collect()
     return {(row[_BUCKET], row[c.DEST_QMGR]): row[COUNT] for row in counts}
 
 
-def _query_outcomes(lake: Lake, question: str, **words: int) -> DataFrame:
-    """The answer to a question about outcomes, worked out.
-
-    Raises:
-        MissingLakeError, NothingRoutedError: as `aggregated`.
-    """
-    sql = question.format(rows="{rows}", **words)
-    return checkpoint(lake.spark.sql(sql, rows=_outcomes(lake)))
-
-
-# MERGED expecting:
-# Where messages were expected to go: the long-run shares of the plans that they were routed by.
+def _query_outcomes(lake: Lake, template: str, **parameters: int) -> DataFrame:
+    """Run a SQL template on `outcomes`, which it calls `{rows}`, and checkpoint the result."""
+    sql = template.format(rows="{rows}", **parameters)
+    return checkpoint(lake.spark.sql(sql, rows=_read_outcomes(lake)))
 
 
 EXPECTED: Final = "expected"
-_PAIR: Final = (c.QMGR, c.OBJECT_NAME)
+PAIR: Final = (c.QMGR, c.OBJECT_NAME)
+"""The report computes shares for each sender and object."""
 
 
 def expected_ways(lake: TableSource, aggregate: Aggregate) -> DataFrame:
-    """The share of each way that its plans give it, each plan by itself.
+    """Return each route's long-run share according to the plans that routing used.
 
-    Where an object has several plans, they are weighed by their outcomes.
+    Each plan is taken by itself, and an object's plans are weighted by their outcomes.
 
-    Args:
-        lake: with the plans that routing made.
-        aggregate: the outcomes' sums.
-
-    Grain: one row per sender, object, destination and channel (null = it stays there): (qmgr,
-    object_name, dest_qmgr, channel, expected), which sums to 1 for sender and object.
+    Grain: one row per sender, object, destination and channel (null = local): (qmgr, object_name,
+    dest_qmgr, channel, expected). `expected` sums to 1 for each sender and object.
     """
     used = aggregate.rows.groupBy(c.PLAN_ID).agg(F.sum(COUNT).alias(COUNT))
     plans = aggregate.keep(lake.read_or_empty(ROUTE_PLANS.name).join(used, c.PLAN_ID))
@@ -200,36 +195,26 @@ def expected_ways(lake: TableSource, aggregate: Aggregate) -> DataFrame:
     )
     outcomes = F.col(COUNT) / F.col("choices") * F.col(SHARE)
     arrives = (F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull()
-    by_way = ends.where(arrives & (F.col(SHARE) > 0)).groupBy(*_PAIR, c.DEST_QMGR, taken_channel())
-    whole = F.sum(EXPECTED).over(Window.partitionBy(*_PAIR))
-    return by_way.agg(F.sum(outcomes).alias(EXPECTED)).withColumn(EXPECTED, F.col(EXPECTED) / whole)
-
-
-# MERGED publications:
-# Publications followed through their topic hosts to the subscriptions that get them.
-#
-# Outcomes say which way each publication went from where it was put. What a topic host sends on is
-# no choice: every queue manager that subscribes gets a copy, so its counts follow from them.
-#
-# Source: SEMANTICS 9, P18.
+    by_route = ends.where(arrives & (F.col(SHARE) > 0)).groupBy(*PAIR, c.DEST_QMGR, taken_channel())
+    total = F.sum(EXPECTED).over(Window.partitionBy(*PAIR))
+    return by_route.agg(F.sum(outcomes).alias(EXPECTED)).withColumn(
+        EXPECTED, F.col(EXPECTED) / total
+    )
 
 
 TOP_TOPICS: Final = 12
 TOP_SNAPSHOTS: Final = 5
-_LOCAL: Final = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Copies:
-    """Copies of publications that go one way.
+    """The copies of a topic's publications that take one route.
 
     Attributes:
-        at_qmgr: from here: where it was published, or a topic host.
-        dest_qmgr: to there; the same one = they stay.
-        channel: None = none.
-        messages: how many.
-        is_sent_on: dest_qmgr is a topic host, which hands them on to others.
-        subscriptions: user subscriptions there that get them.
+        at_qmgr: where they start: the publisher's queue manager, or a topic host.
+        dest_qmgr: where they go; equal to `at_qmgr` if they stay.
+        is_sent_on: `dest_qmgr` is a topic host, which forwards them.
+        subscriptions: the user subscriptions there that get them.
     """
 
     at_qmgr: str
@@ -245,12 +230,9 @@ class Publication:
     """What one queue manager published to one topic string under one snapshot.
 
     Attributes:
-        qmgr: the queue manager.
-        topic: the topic string.
-        snapshot_id: the snapshot in force.
-        outcomes: choices that were made.
+        outcomes: the number of routing choices.
         copies: where they go, hop by hop.
-        own: subscriptions of the publishing queue manager, which get each without a choice.
+        own: the publishing queue manager's subscriptions, which get every publication.
     """
 
     qmgr: str
@@ -270,31 +252,31 @@ class _TopicOutcomes:
 
     @property
     def place(self) -> Put:
-        """The first put."""
+        """The put that publishes to the topic string."""
         _, qmgr, topic = self.key
         return Put(qmgr, topic, object_type=ObjectType.TOPIC.value)
 
     @property
     def outcomes(self) -> int:
-        """All of them."""
+        """The total number of outcomes over all routes."""
         return sum(count for _, _, count in self.ways)
 
 
 def publications(aggregate: Aggregate, paths_of: PathsOf) -> tuple[Publication, ...]:
-    """The publications with most outcomes, at most `TOP_TOPICS` of at most `TOP_SNAPSHOTS`."""
+    """Follow the busiest publications to their subscribers, for up to `TOP_SNAPSHOTS` snapshots."""
     by_snapshot = defaultdict[str, list[_TopicOutcomes]](list)
-    for one in _busiest(aggregate):
-        by_snapshot[one.key[0]].append(one)
+    for topic in _busiest_topics(aggregate):
+        by_snapshot[topic.key[0]].append(topic)
     followed = [
         publication
         for snapshot_id, published in list(by_snapshot.items())[:TOP_SNAPSHOTS]
-        for publication in _followed(paths_of(snapshot_id), published)
+        for publication in _follow_in_snapshot(paths_of(snapshot_id), published)
     ]
     return tuple(sorted(followed, key=lambda x: (-x.outcomes, x.qmgr, x.topic, x.snapshot_id)))
 
 
-def _busiest(aggregate: Aggregate) -> list[_TopicOutcomes]:
-    """Those with most outcomes, the most first."""
+def _busiest_topics(aggregate: Aggregate) -> list[_TopicOutcomes]:
+    """Return the `TOP_TOPICS` publishers and topics with the most outcomes, busiest first."""
     key = (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME)
     arrived = aggregate.rows.where(
         (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
@@ -304,44 +286,47 @@ def _busiest(aggregate: Aggregate) -> list[_TopicOutcomes]:
     )
     total = F.sum(COUNT).alias(COUNT)
     top = arrived.groupBy(*key).agg(total).orderBy(F.desc(COUNT), *key).limit(TOP_TOPICS)
-    ways = arrived.join(F.broadcast(top.drop(COUNT)), list(key))
-    rows = ways.groupBy(*key, c.DEST_QMGR, c.CHANNEL).agg(total).collect()
+    routes = arrived.join(F.broadcast(top.drop(COUNT)), list(key))
+    rows = routes.groupBy(*key, c.DEST_QMGR, c.CHANNEL).agg(total).collect()
     by_key: dict[tuple[str, str, str], _TopicOutcomes] = {}
-    for row in sorted(rows, key=lambda x: (x[c.DEST_QMGR], x[c.CHANNEL] or _LOCAL)):
+    for row in sorted(rows, key=lambda x: (x[c.DEST_QMGR], x[c.CHANNEL] or "")):
         at = (row[c.SNAPSHOT_ID], row[c.QMGR], row[c.OBJECT_NAME])
-        way = (row[c.DEST_QMGR], row[c.CHANNEL], row[COUNT])
-        by_key.setdefault(at, _TopicOutcomes(at)).ways.append(way)
+        route = (row[c.DEST_QMGR], row[c.CHANNEL], row[COUNT])
+        by_key.setdefault(at, _TopicOutcomes(at)).ways.append(route)
     return sorted(by_key.values(), key=lambda x: (-x.outcomes, x.key))
 
 
-def _followed(paths: Paths, published: Sequence[_TopicOutcomes]) -> Iterator[Publication]:
+def _follow_in_snapshot(paths: Paths, published: Sequence[_TopicOutcomes]) -> Iterator[Publication]:
     """Combine the routed first hops of one snapshot with the steps of the path engine."""
     paths.explore(x.place for x in published)
-    for one in published:
-        snapshot_id, qmgr, topic = one.key
-        first = paths.steps[one.place]
-        copies = _copies(paths, first, one.ways)
-        yield Publication(qmgr, topic, snapshot_id, one.outcomes, copies, _served(first, qmgr))
+    for item in published:
+        snapshot_id, qmgr, topic = item.key
+        first = paths.steps[item.place]
+        copies = _copies(paths, first, item.ways)
+        yield Publication(
+            qmgr, topic, snapshot_id, item.outcomes, copies, _subscriptions_on(first, qmgr)
+        )
 
 
 def _copies(
-    paths: Paths, step: Step, ways: Iterable[tuple[str, str | None, int]]
+    paths: Paths, step: Step, routes: Iterable[tuple[str, str | None, int]]
 ) -> tuple[Copies, ...]:
     """Return the copies that leave a step, followed by those that topic hosts forward."""
     qmgr, copies, received = step.hop.place.qmgr, [], Counter[str]()
     hosts = {x.to.qmgr: paths.steps[x.to] for x in step.transfers if x.to and not x.subscription}
-    for dest, channel, count in ways:
-        served = _served(hosts.get(dest, step), dest) if dest != qmgr else ()
+    for dest, channel, count in routes:
+        served = _subscriptions_on(hosts.get(dest, step), dest) if dest != qmgr else ()
         copies.append(Copies(qmgr, dest, channel, count, dest in hosts, served))
         received[dest] += count
     for name in (x for x in received if x in hosts):
         links = (x.crossing.link for x in reversed(hosts[name].transfers) if x.crossing)
         for dest, channel in sorted({x.dest: x.channel for x in links}.items()):
-            served = _served(hosts[name], dest)
+            served = _subscriptions_on(hosts[name], dest)
             copies.append(Copies(name, dest, channel, received[name], subscriptions=served))
     return tuple(copies)
 
 
-def _served(step: Step, qmgr: str) -> tuple[Subscription, ...]:
+def _subscriptions_on(step: Step, qmgr: str) -> tuple[Subscription, ...]:
+    """Return the distinct subscriptions on a queue manager that a step delivers to."""
     subscriptions = (x.subscription for x in step.transfers if x.subscription)
     return tuple(dict.fromkeys(x for x in subscriptions if x.qmgr == qmgr))

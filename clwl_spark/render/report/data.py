@@ -1,4 +1,9 @@
-"""The report's content, as plain records."""
+"""The report's content, as plain records. `reading` builds them, and `page` shows them.
+
+Shares and counts are of outcomes. A channel of None means that the message stayed where it was put,
+or waits on a transmission queue that a definition names. A blank object_qmgr means that the open
+named none. A snapshot_id is that of most of the messages, or blank if it is unknown.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -11,27 +16,14 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
 from clwl_spark.render.report.aggregate import Publication
 
-# MERGED findings:
-# What a report found that a reader may not expect, as plain records.
-#
-# A channel of None is no channel: the message stayed where it was put, or waits on a transmission
-# queue that a definition names.
-
 
 @dataclass(frozen=True, slots=True)
 class Deviation:
-    """An object whose messages went otherwise than expected.
+    """A sender and object whose messages are not divided as expected.
 
     Attributes:
-        qmgr: queue manager where they were put.
-        object_name: queue name, or topic string.
-        messages: put there.
-        misplaced: how many of them would have to go elsewhere for the expected shares.
-        dest_qmgr: destination that is farthest from what was expected.
-        channel: channel to it.
-        share: its share, 0 to 1.
-        expected: the share that was expected.
-        object_type: QUEUE or TOPIC.
+        misplaced: how many messages would have to move to give the expected shares.
+        dest_qmgr: the destination whose `share` (0 to 1) is furthest from the `expected` one.
     """
 
     qmgr: str
@@ -47,19 +39,12 @@ class Deviation:
 
 @dataclass(frozen=True, slots=True)
 class TrafficShift:
-    """An object whose messages took other ways from one snapshot to the next.
+    """A sender and object whose messages changed routes from one snapshot to the next.
 
     Attributes:
-        snapshot_id: the later snapshot.
-        qmgr: queue manager where the messages were put.
-        object_name: queue name, or topic string.
-        messages: put under the later snapshot.
-        moved: how many of them went otherwise than before.
-        dest_qmgr: destination whose share changed most.
-        channel: channel to it.
-        before: its share under the earlier snapshot, 0 to 1.
-        after: its share under the later one.
-        object_type: QUEUE or TOPIC.
+        snapshot_id: the later snapshot, under which `messages` were put.
+        moved: how many of them took a different route than before.
+        dest_qmgr: the destination whose share (0 to 1) changed most, from `before` to `after`.
     """
 
     snapshot_id: str
@@ -76,19 +61,13 @@ class TrafficShift:
 
 @dataclass(frozen=True, slots=True)
 class ChannelStory:
-    """A channel that messages did not take.
+    """A channel that was idle, avoided or down, with the messages that this concerns.
 
     Attributes:
-        qmgr: queue manager that would send.
-        dest_qmgr: queue manager at the other end.
-        channel: its name.
-        status: as routing last saw it.
+        status: the status that routing last saw.
         object_name: the object with most of the messages.
         messages: for how many it was a route, or how many `rule` kept from it.
-        rule: the rule, if one eliminated it; None = it was a route.
-        object_type: QUEUE or TOPIC.
-        object_qmgr: object queue manager of these puts; blank = none named.
-        snapshot_id: under which most of them were put; blank = not known.
+        rule: the rule that eliminated it; None = it was a route.
     """
 
     qmgr: str
@@ -105,17 +84,11 @@ class ChannelStory:
 
 @dataclass(frozen=True, slots=True)
 class FailedPuts:
-    """Puts to one object that ended with a reason.
+    """The puts from one sender to one object that failed with one reason code.
 
     Attributes:
-        qmgr: queue manager where they were put.
-        object_name: queue name, or topic string.
-        object_qmgr: object queue manager; blank = none named.
-        reason: the MQRC.
-        messages: how many ended so.
-        asked: how many were put there, to that object, in all.
-        object_type: QUEUE or TOPIC.
-        snapshot_id: under which most of them were put; blank = not known.
+        messages: how many failed with this reason.
+        asked: how many were put to the object there in total.
     """
 
     qmgr: str
@@ -130,14 +103,13 @@ class FailedPuts:
 
 @dataclass(frozen=True, slots=True)
 class Failures:
-    """What did not arrive.
+    """The failed, rejected and out-of-order messages.
 
     Attributes:
-        rows: most messages first, at most `reading.TOP_FAILURES`.
-        others: failed messages that are in no row.
-        rejected: messages set aside, by error.
-        out_of_order: messages that came after one with a greater put_seq, by queue manager, the
-            most first.
+        rows: the largest groups of failed puts, at most `reading.TOP_FAILURES`.
+        others: the failed messages that are in no row.
+        rejected: the number of rejected messages, by error.
+        out_of_order: messages that came after a higher put_seq, by queue manager, largest first.
     """
 
     rows: tuple[FailedPuts, ...] = ()
@@ -146,23 +118,9 @@ class Failures:
     out_of_order: Mapping[str, int] = field(default_factory=dict)
 
 
-# MERGED data:
-# All that a report says, as plain records: `reading` makes them, the page is made of them.
-#
-# Shares and counts are of outcomes. A channel of None is no channel: the message stayed where it
-# was
-# put, or waits on a transmission queue that a definition names.
-
-
 @dataclass(frozen=True, slots=True)
 class SnapshotUse:
-    """A snapshot that routing used.
-
-    Attributes:
-        snapshot_id: its name.
-        valid_from: in force from this moment, UTC; None = not known.
-        outcomes: outcomes of messages put while it was in force.
-    """
+    """A snapshot that routing used, with its number of outcomes. `valid_from` None = unknown."""
 
     snapshot_id: str
     valid_from: datetime | None
@@ -171,22 +129,17 @@ class SnapshotUse:
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """What the report is about.
+    """The lake, period and totals that the report covers.
 
     Attributes:
-        lake: where the tables are.
-        first: put_time of the first message, UTC; None = no message has one.
-        last: of the last one.
-        messages: that were routed or rejected; a publication with several copies counts once.
-        outcomes: rows of the table.
+        first: the first put_time, in UTC; None = no message has one.
+        messages: routed or rejected; a publication with several copies counts once.
         failed: outcomes whose reason is not 0.
-        place: the option that names the lake to a command; blank = not known.
         waiting: outcomes whose channel was RETRYING or worse when they were put.
-        rejected: messages that could not be routed at all.
-        own_opens: messages put ON_OPEN that name no open, each taken as one of its own.
-        algorithm: the lake's, which says the order of the rules.
-        snapshots: those used, in order of validity.
-        newest: the lake's last valid snapshot, which commands look at; blank = not known.
+        place: the command-line option that names the lake; blank = unknown.
+        own_opens: messages put ON_OPEN without an open_id, each treated as a separate open.
+        snapshots: those that were used, in order of validity.
+        newest: the latest valid snapshot, which commands use by default; blank = unknown.
     """
 
     lake: str
@@ -206,14 +159,7 @@ class Head:
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """How much of what is put went one way.
-
-    Attributes:
-        dest_qmgr: where to.
-        channel: over which channel; None = none.
-        messages: that went so.
-        expected: the share that was expected, 0 to 1; None = nobody said.
-    """
+    """The messages that took one route, and its expected share from 0 to 1 (None = unknown)."""
 
     dest_qmgr: str
     channel: str | None
@@ -223,15 +169,13 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class ObjectShares:
-    """Where the messages went that one queue manager put to one object.
+    """How the messages from one sender to one object were divided among routes.
 
     Attributes:
-        qmgr: queue manager where they were put.
-        object_name: queue name, or topic string.
-        messages: those of `shares`; failed ones do not count.
-        shares: the most used ones, at most `reading.DESTINATIONS`.
-        others: messages that went other ways than those.
-        ways: how many ways there are in all.
+        messages: the total, without failed ones.
+        shares: the busiest routes, at most `routes.DESTINATIONS`.
+        others: the messages on all other routes.
+        ways: the total number of routes.
     """
 
     qmgr: str
@@ -244,12 +188,12 @@ class ObjectShares:
 
 @dataclass(frozen=True, slots=True)
 class Funnel:
-    """What the rules leave of the candidates, each counted once per message that has it.
+    """How many candidates each rule eliminates, each counted once per message that has it.
 
     Attributes:
-        candidates: before the first rule.
-        eliminated: by number of the rule, as in route_candidates.eliminated_by.
-        messages: that had candidates at all.
+        candidates: the number before the first rule.
+        eliminated: by rule number, as in route_candidates.eliminated_by.
+        messages: the number that had any candidates.
     """
 
     candidates: int = 0
@@ -259,13 +203,12 @@ class Funnel:
 
 @dataclass(frozen=True, slots=True)
 class FlowSeries:
-    """Messages per destination and time.
+    """The numbers of successful messages per destination and time bucket.
 
     Attributes:
-        width: length of a bucket, microseconds.
-        destinations: the queue managers told apart, busiest first.
-        counts: messages by (start of the bucket in microseconds since 1970, destination); a
-            destination of None is all others, failed messages are not in it.
+        width: the length of a bucket, in microseconds.
+        destinations: the queue managers that are shown separately, busiest first.
+        counts: by (bucket's start in microseconds since 1970, destination); None = all others.
     """
 
     width: int = 1
@@ -275,25 +218,17 @@ class FlowSeries:
 
 @dataclass(frozen=True, slots=True)
 class ReportData:
-    """All that a report says.
+    """Everything that a report shows. Findings are sorted with the most messages first.
 
     Attributes:
-        head: what it is about.
         puts: the busiest combinations of sender and object.
-        shares: the busiest pairs of sender and object, at most `reading.TOP_OBJECTS`.
-        pairs: how many such pairs there are.
-        paired: messages of all of them.
-        deviations: objects far from expected shares, most messages first.
-        moves: traffic that snapshots moved, most messages first.
-        idle: channels that were routes and carried nothing, most messages first.
-        avoided: channels that their state kept messages from, most messages first.
-        funnel: the rules.
-        timeline: the flows.
-        failures: what did not arrive.
-        held: channels that were down and had messages put to them, most messages first.
-        conformity: predictions beside records of where messages went; None = there are no records.
-        publications: those with most outcomes, followed to their subscriptions.
-        dispositions: how the messages end.
+        shares: the busiest pairs of sender and object, at most `routes.TOP_OBJECTS`.
+        pairs: the total number of such pairs.
+        paired: the messages of all of them.
+        idle: channels that were routes and carried nothing.
+        avoided: channels that messages did not take because of their state.
+        held: channels that were down and had messages put to them.
+        conformity: the comparison with MQ's own records; None = there are no records.
         paths: the path engine of the latest valid snapshot, if there is one.
     """
 

@@ -1,4 +1,7 @@
-"""Build the report's single HTML file."""
+"""Word the report's findings, and build its single HTML file.
+
+The file has the explorer's scripts and styles, and saved copies of the documents that they request.
+"""
 
 import json
 import re
@@ -15,7 +18,7 @@ from typing import Any, Final, TypeVar
 from clwl_spark.analyses.conform.causes import summary
 from clwl_spark.checks.findings import Finding, Impact, rank
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, EXIT, ORDER, PUT_ENABLED, RESUMED
-from clwl_spark.mq.vocabulary import ObjectType, RejectError
+from clwl_spark.mq.vocabulary import ObjectType, RejectError, reason_text
 from clwl_spark.pipeline.ledger.run_record import own_opens_notes
 from clwl_spark.render import conform
 from clwl_spark.render.report.data import (
@@ -26,15 +29,12 @@ from clwl_spark.render.report.data import (
     TrafficShift,
 )
 from clwl_spark.render.terminal import printable
-from clwl_spark.render.wording import count, counted, named, percent, reason, request, way
+from clwl_spark.render.wording import count, counted, named, percent, request, way
 from clwl_spark.rows import Row
-
-# MERGED surprises:
-# What a reader may not expect, each in a sentence with its figures, most messages first.
 
 
 class SurpriseKind(StrEnum):
-    """What sort of surprise it is."""
+    """The kinds of finding that the report makes about routed messages."""
 
     FAILS = "FAILS"
     REJECTED = "REJECTED"
@@ -55,38 +55,44 @@ def _surprise(kind: SurpriseKind, about: str, messages: int, text: str, ask: str
 
 
 def surprise_json(finding: Finding) -> dict[str, Any]:
-    """Return an element of `surprises` in the document of `clwl report --json`."""
+    """Return one of the "surprises" in the document of `clwl report --json`."""
     values = (finding.kind, finding.object, finding.messages, finding.summary, finding.confirm)
     return dict(zip(("kind", "about", "messages", "sentence", "ask"), values, strict=True))
 
 
 def surprises(data: ReportData) -> list[Finding]:
     """Return the findings at the first hop, those with the most messages first."""
-    ranked = sorted(_all(data), key=lambda x: (rank(x), x.summary))
-    place = data.head.place
+    ranked = sorted(_all_findings(data), key=lambda x: (rank(x), x.summary))
+    lake_option = data.head.place
     return [
-        replace(x, confirm=f"{x.confirm} {place}") if x.confirm and place else x for x in ranked
+        replace(x, confirm=f"{x.confirm} {lake_option}") if x.confirm and lake_option else x
+        for x in ranked
     ]
 
 
-def _all(data: ReportData) -> Iterator[Finding]:
+def _all_findings(data: ReportData) -> Iterator[Finding]:
+    """Yield a finding for each failure, reject, deviation, shift and unused channel."""
     newest = data.head.newest
-    yield from (_failing(_looked_up(x, newest)) for x in data.failures.rows)
-    yield from (_rejected(error, n) for error, n in data.failures.rejected.items())
-    yield from (_late(qmgr, n) for qmgr, n in data.failures.out_of_order.items())
-    yield from map(_deviating, data.deviations)
-    yield from map(_moved, data.moves)
-    yield from (_waiting(_looked_up(x, newest)) for x in data.held)
-    yield from (_kept_from(_looked_up(x, newest)) for x in data.avoided)
-    yield from (_idle(_looked_up(x, newest)) for x in data.idle)
+    yield from (
+        _failed_puts_finding(_without_default_snapshot(x, newest)) for x in data.failures.rows
+    )
+    yield from (_rejected_messages_finding(error, n) for error, n in data.failures.rejected.items())
+    yield from (_out_of_order_finding(qmgr, n) for qmgr, n in data.failures.out_of_order.items())
+    yield from map(_deviation_finding, data.deviations)
+    yield from map(_traffic_shift_finding, data.moves)
+    yield from (_channel_down_finding(_without_default_snapshot(x, newest)) for x in data.held)
+    yield from (
+        _avoided_channel_finding(_without_default_snapshot(x, newest)) for x in data.avoided
+    )
+    yield from (_idle_channel_finding(_without_default_snapshot(x, newest)) for x in data.idle)
 
 
-def _looked_up(finding: _Found, newest: str) -> _Found:
-    """Without the snapshot where a command looks at it anyhow."""
+def _without_default_snapshot(finding: _Found, newest: str) -> _Found:
+    """Blank a finding's snapshot if it is the newest, which commands use by default."""
     return replace(finding, snapshot_id="") if finding.snapshot_id == newest else finding
 
 
-def _failing(failure: FailedPuts) -> Finding:
+def _failed_puts_finding(failure: FailedPuts) -> Finding:
     name = request(failure.object_name, failure.object_qmgr)
     which = (
         f"All {counted(failure.messages, 'message')}"
@@ -99,8 +105,9 @@ def _failing(failure: FailedPuts) -> Finding:
         SurpriseKind.FAILS,
         name,
         failure.messages,
-        f"{which} put on {named(failure.qmgr)} to {name} failed with {reason(failure.reason)}.",
-        _explain(failure, failure.object_qmgr, failure.snapshot_id),
+        f"{which} put on {named(failure.qmgr)} to {name} failed with "
+        f"{reason_text(failure.reason)}.",
+        _explain_command(failure, failure.object_qmgr, failure.snapshot_id),
     )
 
 
@@ -121,11 +128,11 @@ _REJECTED: Final = {
 
 
 def why_rejected(error: str) -> str:
-    """An error of rejected_messages in words; blank = it is not one of this package's."""
+    """Explain an error code of `rejected_messages`; "" if it is not one of clwl's."""
     return _REJECTED[RejectError(error)] if error in list(RejectError) else ""
 
 
-def _rejected(error: str, messages: int) -> Finding:
+def _rejected_messages_finding(error: str, messages: int) -> Finding:
     why = why_rejected(error)
     verb = "was" if messages == 1 else "were"
     sentence = f"{counted(messages, 'message')} {verb} rejected with {named(error)}"
@@ -137,31 +144,35 @@ def _rejected(error: str, messages: int) -> Finding:
     )
 
 
-def _late(qmgr: str, messages: int) -> Finding:
+def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
     return _surprise(
         SurpriseKind.LATE,
         named(qmgr),
         messages,
-        f"{counted(messages, 'outcome')} on {named(qmgr)} arrived out of order. A higher put_seq "
-        "had already been routed, so the predicted destination may differ from the real one.",
+        f"{counted(messages, 'outcome')} on {named(qmgr)} arrived out of order. "
+        "A higher put_seq had already been routed, so the predicted destination may differ from "
+        "the real one.",
     )
 
 
-def _deviating(deviation: Deviation) -> Finding:
+def _deviation_finding(deviation: Deviation) -> Finding:
+    """Build the finding that a route's share differs from the expected one."""
     name = named(deviation.object_name)
     return _surprise(
         SurpriseKind.DEVIATES,
         name,
         deviation.misplaced,
-        f"{way(deviation.dest_qmgr, deviation.channel)} received {percent(deviation.share)} of the "
-        f"puts from {named(deviation.qmgr)} to {name}; {percent(deviation.expected)} was expected. "
+        f"{way(deviation.dest_qmgr, deviation.channel)} received "
+        f"{percent(deviation.share)} of the puts from {named(deviation.qmgr)} "
+        f"to {name}; {percent(deviation.expected)} was expected. "
         f"The difference is {count(deviation.misplaced)} of "
         f"{counted(deviation.messages, 'message')}.",
-        _explain(deviation),
+        _explain_command(deviation),
     )
 
 
-def _moved(move: TrafficShift) -> Finding:
+def _traffic_shift_finding(move: TrafficShift) -> Finding:
+    """Build the finding that messages changed routes with a new snapshot."""
     name = named(move.object_name)
     return _surprise(
         SurpriseKind.MOVED,
@@ -171,79 +182,79 @@ def _moved(move: TrafficShift) -> Finding:
         f"{counted(move.messages, 'message')} that {named(move.qmgr)} put to {name} changed "
         f"route. The share of {way(move.dest_qmgr, move.channel)} went from "
         f"{percent(move.before)} to {percent(move.after)}.",
-        _explain(move, snapshot_id=move.snapshot_id),
+        _explain_command(move, snapshot_id=move.snapshot_id),
     )
 
 
-def _waiting(story: ChannelStory) -> Finding:
-    channel = named(story.channel)
+def _channel_down_finding(item: ChannelStory) -> Finding:
+    """Build the finding that messages had to wait for a channel that was down."""
+    channel = named(item.channel)
     return _surprise(
         SurpriseKind.HELD,
         channel,
-        story.messages,
-        f"{counted(story.messages, 'message')} put on {named(story.qmgr)} had to wait for "
-        f"{channel} to {named(story.dest_qmgr)}, which was down. Most were put to "
-        f"{_request_text(story)}.",
-        _explain(story, story.object_qmgr, story.snapshot_id),
+        item.messages,
+        f"{counted(item.messages, 'message')} put on {named(item.qmgr)} had to wait for "
+        f"{channel} to {named(item.dest_qmgr)}, which was down. Most were put to "
+        f"{_request_text(item)}.",
+        _explain_command(item, item.object_qmgr, item.snapshot_id),
     )
 
 
-def _kept_from(story: ChannelStory) -> Finding:
-    channel, dest = named(story.channel), named(story.dest_qmgr)
+def _avoided_channel_finding(item: ChannelStory) -> Finding:
+    """Build the finding that a status, suspension or PUT(DISABLED) kept puts off a channel."""
+    channel, dest = named(item.channel), named(item.dest_qmgr)
     because = {
         PUT_ENABLED: f"the instance on {dest} is put-disabled (rule 5)",
         RESUMED: f"{dest} is suspended (rule 7)",
     }.get(
-        story.rule or 0,
-        f"it is {named(story.status)} and another channel has a better status (rule {story.rule})",
+        item.rule or 0,
+        f"it is {named(item.status)} and another channel has a better status (rule {item.rule})",
     )
     return _surprise(
         SurpriseKind.AVOIDED,
         channel,
-        story.messages,
-        f"{counted(story.messages, 'message')} put on {named(story.qmgr)} could not use "
-        f"{channel} to {dest} because {because}. Most were put to {_request_text(story)}.",
-        _explain(story, story.object_qmgr, story.snapshot_id),
+        item.messages,
+        f"{counted(item.messages, 'message')} put on {named(item.qmgr)} could not use "
+        f"{channel} to {dest} because {because}. Most were put to {_request_text(item)}.",
+        _explain_command(item, item.object_qmgr, item.snapshot_id),
     )
 
 
-def _idle(story: ChannelStory) -> Finding:
+def _idle_channel_finding(item: ChannelStory) -> Finding:
+    """Build the finding that a channel carried nothing, although it was a valid route."""
     return _surprise(
         SurpriseKind.IDLE,
-        named(story.channel),
-        story.messages,
-        f"{named(story.channel)} to {named(story.dest_qmgr)} carried nothing from "
-        f"{named(story.qmgr)}, although it was a valid route for "
-        f"{counted(story.messages, 'message')}. Most were put to {_request_text(story)}.",
-        _explain(story, story.object_qmgr, story.snapshot_id),
+        named(item.channel),
+        item.messages,
+        f"{named(item.channel)} to {named(item.dest_qmgr)} carried nothing from "
+        f"{named(item.qmgr)}, although it was a valid route for "
+        f"{counted(item.messages, 'message')}. Most were put to {_request_text(item)}.",
+        _explain_command(item, item.object_qmgr, item.snapshot_id),
     )
 
 
-def _request_text(story: ChannelStory) -> str:
-    return request(story.object_name, story.object_qmgr)
+def _request_text(item: ChannelStory) -> str:
+    """Return the object that most of a channel finding's messages were put to."""
+    return request(item.object_name, item.object_qmgr)
 
 
-def _explain(
+def _explain_command(
     finding: Deviation | TrafficShift | ChannelStory | FailedPuts,
     object_qmgr: str = "",
     snapshot_id: str = "",
 ) -> str:
-    """The command that explains such a put; blank where a name cannot be copied as it is shown."""
+    """Return the `clwl explain` command for a finding's put; "" if a name is not printable."""
     names = (finding.qmgr, finding.object_name, object_qmgr, snapshot_id)
     if any(name and named(name, len(name)) != name for name in names):
         return ""
-    words = ["clwl explain --from", quote(finding.qmgr), "--object", quote(finding.object_name)]
+    arguments = ["clwl explain --from", quote(finding.qmgr), "--object", quote(finding.object_name)]
     if object_qmgr.strip():
-        words += ["--object-qmgr", quote(object_qmgr)]
+        arguments += ["--object-qmgr", quote(object_qmgr)]
     if finding.object_type == ObjectType.TOPIC:
-        words += ["--object-type TOPIC"]
+        arguments += ["--object-type TOPIC"]
     if snapshot_id:
-        words += ["--snapshot", quote(snapshot_id)]
-    return " ".join(words)
-
-
-# MERGED page:
-# Build the report's one file from the explorer's scripts and styles, and saved documents.
+        arguments += ["--snapshot", quote(snapshot_id)]
+    return " ".join(arguments)
 
 
 _STATIC: Final = files("clwl_spark") / "web" / "static"
@@ -252,20 +263,19 @@ _ENTRY: Final = "report.js"
 
 
 def page(title: str, documents: Mapping[str, Row], lead: Sequence[str], html: str = "") -> str:
-    """Return the HTML file. Its security policy lets it run its own scripts and load nothing.
+    """Return the report's HTML file. Its security policy allows only its own scripts.
 
     Args:
-        title: the page's title.
         documents: what the explorer would request, by path and query.
         lead: the paragraphs that are shown where scripts do not run, as in a mail preview.
         html: a last section, which the caller has escaped.
     """
     style = (_STATIC / "explorer.css").read_text(encoding="utf-8")
-    modules = json.dumps({"imports": _modules()})
+    modules = json.dumps({"imports": _import_map()})
     start = f'import "clwl/{_ENTRY}";'
     policy = (
-        f"default-src 'none'; script-src data: {_hashed(modules)} {_hashed(start)}; "
-        f"style-src {_hashed(style)}; img-src data:; base-uri 'none'; form-action 'none'"
+        f"default-src 'none'; script-src data: {_csp_hash(modules)} {_csp_hash(start)}; "
+        f"style-src {_csp_hash(style)}; img-src data:; base-uri 'none'; form-action 'none'"
     )
     # Without a "<", no name can end the script element.
     saved = json.dumps(documents, default=str, separators=(",", ":")).replace("<", "\\u003c")
@@ -300,7 +310,7 @@ def page(title: str, documents: Mapping[str, Row], lead: Sequence[str], html: st
 """
 
 
-def _modules() -> dict[str, str]:
+def _import_map() -> dict[str, str]:
     """Return an import map with the report's script and those that it imports.
 
     A browser does not import files from a page on disk, and a data URL has no relative paths.
@@ -317,7 +327,8 @@ def _data_url(media_type: str, text: str) -> str:
     return f"data:{media_type};base64,{b64encode(text.encode()).decode()}"
 
 
-def _hashed(text: str) -> str:
+def _csp_hash(text: str) -> str:
+    """Return the Content-Security-Policy source that allows this inline script or style."""
     return f"'sha256-{b64encode(sha256(text.encode()).digest()).decode()}'"
 
 
@@ -331,12 +342,12 @@ def first_hop_document(data: ReportData, surprises: Sequence[Finding], warning: 
         "surprises": [*map(surprise_json, surprises)],
         "shares": [*map(asdict, data.shares)],
         "pairs": data.pairs,
-        "rules": _rules(data),
+        "rules": _rule_funnel_rows(data),
         "publications": [*map(asdict, data.publications)],
     }
 
 
-def _rules(data: ReportData) -> list[Row]:
+def _rule_funnel_rows(data: ReportData) -> list[Row]:
     """Return the candidates that each step of the algorithm eliminates, and those that remain."""
     left = data.funnel.candidates
     rows = [{"rule": "all candidates", "eliminated": None, "remaining": left}]
@@ -344,8 +355,10 @@ def _rules(data: ReportData) -> list[Row]:
         first = BY_NUMBER[numbers[0]]
         span = "-".join(map(str, dict.fromkeys((numbers[0], numbers[-1]))))
         name = first.name if first.number == EXIT else f"{span} {first.step or first.name}"
-        gone = sum(data.funnel.eliminated.get(x, 0) for x in numbers)
-        rows.append({"rule": name, "eliminated": gone, "remaining": (left := left - gone)})
+        eliminated = sum(data.funnel.eliminated.get(x, 0) for x in numbers)
+        rows.append(
+            {"rule": name, "eliminated": eliminated, "remaining": (left := left - eliminated)}
+        )
     return rows if data.funnel.candidates else []
 
 

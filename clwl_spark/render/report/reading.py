@@ -1,4 +1,4 @@
-"""Read a lake into the report's records."""
+"""Read a lake into the report's records. Only small results of the outcomes' sums are collected."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -14,7 +14,6 @@ from clwl_spark.analyses.conform.model import Conformity
 from clwl_spark.pipeline.hops.dispositions import count_dispositions
 from clwl_spark.pipeline.ledger.run_record import own_opens
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.render.report import routes as steps
 from clwl_spark.render.report.aggregate import (
     COUNT,
     FIRST,
@@ -33,7 +32,18 @@ from clwl_spark.render.report.data import (
     ReportData,
     SnapshotUse,
 )
-from clwl_spark.render.report.routes import busiest_objects, deviations, moves, shares
+from clwl_spark.render.report.routes import (
+    avoided_channels,
+    busiest_objects,
+    deviations,
+    funnel,
+    holding_channels,
+    idle_channels,
+    join_plan_traffic,
+    messages_routed,
+    moves,
+    shares,
+)
 from clwl_spark.routing.hops import paths_by_snapshot
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rows import Row
@@ -46,10 +56,6 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OBSERVED_ROUTES, REJECTED_MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 
-# MERGED traffic:
-# Sums of the aggregate: the head, the busiest puts, the flows over time, and the failures.
-
-
 TOP_DESTINATIONS: Final = 7
 TOP_FAILURES: Final = 20
 TOP_SENDERS: Final = 20
@@ -58,7 +64,7 @@ _VALID: Final = "valid"
 
 
 def snapshots_used(lake: TableSource, aggregate: Aggregate) -> tuple[SnapshotUse, ...]:
-    """The snapshots of the outcomes, in order of validity."""
+    """Return the snapshots that outcomes were routed with, in order of validity."""
     valid = lake.read_or_empty(SNAPSHOTS.name).select(
         c.SNAPSHOT_ID, F.unix_micros(c.VALID_FROM).alias(_VALID)
     )
@@ -74,7 +80,7 @@ def snapshots_used(lake: TableSource, aggregate: Aggregate) -> tuple[SnapshotUse
 
 
 def outcome_counts(aggregate: Aggregate) -> tuple[int, int]:
-    """How many outcomes there are, and how many of them have a reason."""
+    """Return the number of outcomes, and how many of them failed."""
     failing = F.when(F.col(c.REASON) != 0, F.col(COUNT)).otherwise(0)
     ((outcomes, failed),) = aggregate.rows.agg(
         F.sum(COUNT).alias(COUNT), F.sum(failing).alias("failed")
@@ -82,15 +88,15 @@ def outcome_counts(aggregate: Aggregate) -> tuple[int, int]:
     return outcomes, failed
 
 
-def busiest_puts(aggregate: Aggregate, most: int) -> tuple[dict[str, Any], ...]:
+def busiest_puts(aggregate: Aggregate, limit: int) -> tuple[dict[str, Any], ...]:
     """Return the combinations of sender and object that have the most outcomes."""
     put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
     puts = aggregate.rows.groupBy(*put).agg(F.sum(COUNT).alias("messages"))
-    return tuple(x.asDict() for x in puts.orderBy(F.desc("messages"), *put).limit(most).collect())
+    return tuple(x.asDict() for x in puts.orderBy(F.desc("messages"), *put).limit(limit).collect())
 
 
 def timeline(aggregate: Aggregate) -> FlowSeries:
-    """Messages per bucket and destination; the busiest destinations are told apart."""
+    """Count messages per time bucket for the busiest destinations, and for the others together."""
     in_all: Counter[str] = Counter()
     for (_, dest), count in aggregate.over_time.items():
         in_all[dest] += count
@@ -102,10 +108,12 @@ def timeline(aggregate: Aggregate) -> FlowSeries:
 
 
 def failures(lake: TableSource, aggregate: Aggregate, failed: int) -> Failures:
-    """Reasons by request, errors of rejected messages, and who put out of order."""
+    """Return the largest groups of failed puts, the rejects by error, and the late messages."""
     request = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
-    most = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
-    by_reason = aggregate.rows.groupBy(*request, c.REASON).agg(F.sum(COUNT).alias(COUNT), most)
+    main_snapshot = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
+    by_reason = aggregate.rows.groupBy(*request, c.REASON).agg(
+        F.sum(COUNT).alias(COUNT), main_snapshot
+    )
     all_puts = F.sum(COUNT).over(Window.partitionBy(*request))
     rows = (
         by_reason.withColumn(_ALL, all_puts)
@@ -122,11 +130,13 @@ def failures(lake: TableSource, aggregate: Aggregate, failed: int) -> Failures:
         for row in rows
     )  # fmt: skip
     others = failed - sum(x.messages for x in top_failures)
-    return Failures(top_failures, others, _rejected(lake), _out_of_order(aggregate))
+    return Failures(
+        top_failures, others, _count_rejects_by_error(lake), _count_out_of_order(aggregate)
+    )
 
 
-def _rejected(lake: TableSource) -> dict[str, int]:
-    """Rejected messages by error, the most first."""
+def _count_rejects_by_error(lake: TableSource) -> dict[str, int]:
+    """Count the rejected messages by error, largest first."""
     errors = F.coalesce(c.ERROR, F.lit("")).alias(c.ERROR)
     counts = (
         lake.read_or_empty(REJECTED_MESSAGES.name)
@@ -136,47 +146,39 @@ def _rejected(lake: TableSource) -> dict[str, int]:
     return {x[c.ERROR]: x[COUNT] for x in counts.orderBy(F.desc(COUNT), c.ERROR).collect()}
 
 
-def _out_of_order(aggregate: Aggregate) -> dict[str, int]:
-    """Messages out of order by the queue manager that they were put on, the most first."""
+def _count_out_of_order(aggregate: Aggregate) -> dict[str, int]:
+    """Count the messages that arrived out of order by sender, largest first."""
     late = aggregate.rows.where(F.col(OUT_OF_ORDER) > 0)
     counts = late.groupBy(c.QMGR).agg(F.sum(OUT_OF_ORDER).alias(OUT_OF_ORDER))
     top = counts.orderBy(F.desc(OUT_OF_ORDER), c.QMGR).limit(TOP_SENDERS)
     return {x[c.QMGR]: x[OUT_OF_ORDER] for x in top.collect()}
 
 
-# MERGED reading:
-# From a lake to what a report says of it.
-#
-# The outcomes are read twice; all else is made of their sums, and only small results are collected.
-
-
 _DEFAULTS: Final = RouteOptions()
 LISTED_PUTS: Final = 100
 LOOKED_INTO: Final = 10
-"""Queue managers whose first disagreement is explained; clwl conform does more of them."""
-_OF_HEAD: Final = ("outcomes", "failed", "waiting", "rejected", "snapshots", "algorithm")
+"""The number of queue managers whose first disagreement is explained; `clwl conform` does more."""
+_HEAD_FIELDS: Final = ("outcomes", "failed", "waiting", "rejected", "snapshots", "algorithm")
 
 
 def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
-    """Sum up what was routed.
+    """Read everything that the report shows about a lake's routed messages.
 
-    Args:
-        lake: with outcomes; its session is used as it is.
-        options: how it was routed, for its exit and `binding_ttl`; the semantics are the lake's.
+    `options` supplies the exit and `binding_ttl` that routing used; the semantics are the lake's.
 
     Raises:
         MissingLakeError: there are neither outcomes nor messages.
         NothingRoutedError: there are no outcomes yet.
     """
     aggregate = aggregated(lake)
-    ladder = RuleSet(semantics_of(lake), load_exit(options.exit_function))
+    rule_set = RuleSet(semantics_of(lake), load_exit(options.exit_function))
     # Each is a row of small questions about few rows: while one is planned, another one runs.
     parts: list[Callable[[], Row]] = [
-        lambda: _path_fields(lake, aggregate, ladder),  # the longest
+        lambda: _path_fields(lake, aggregate, rule_set),  # the longest
         lambda: _count_fields(lake, aggregate),
         lambda: _plan_fields(lake, aggregate),
         lambda: _share_fields(lake, aggregate),
-        lambda: {"conformity": _recorded(lake, options)},
+        lambda: {"conformity": _compare_with_observed(lake, options)},
     ]
     sections = run_parallel(lake.spark, lambda part: part(), parts)
     fields = {name: value for part in sections for name, value in part.items()}
@@ -188,18 +190,18 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
         first=aggregate.first,
         last=aggregate.last,
         messages=fields["routed"] + fields["rejected"],
-        **{name: fields[name] for name in _OF_HEAD},
+        **{name: fields[name] for name in _HEAD_FIELDS},
     )
-    shown = {name: fields[name] for name in fields if name not in (*_OF_HEAD, "routed")}
-    return ReportData(head, **shown)
+    content = {name: fields[name] for name in fields if name not in (*_HEAD_FIELDS, "routed")}
+    return ReportData(head, **content)
 
 
-def _path_fields(lake: Lake, aggregate: Aggregate, ladder: RuleSet) -> Row:
-    """Return the parts that share the path engine's plans."""
-    paths_of, newest = paths_by_snapshot(lake, ladder), latest_snapshot(lake)
+def _path_fields(lake: Lake, aggregate: Aggregate, rule_set: RuleSet) -> Row:
+    """Return the report's fields that need the path engine: dispositions and publications."""
+    paths_of, newest = paths_by_snapshot(lake, rule_set), latest_snapshot(lake)
     return {
         "paths": paths_of(newest) if newest else None,
-        "dispositions": count_dispositions(lake, ladder, paths_of=paths_of),
+        "dispositions": count_dispositions(lake, rule_set, paths_of=paths_of),
         "publications": publications(aggregate, paths_of),
     }
 
@@ -210,15 +212,15 @@ def latest_snapshot(lake: Lake) -> str:
     return snapshot_catalog(lake).chosen(None) if valid else ""
 
 
-def _recorded(lake: Lake, options: RouteOptions) -> Conformity | None:
-    """Predictions beside records of where messages went, where there are any."""
+def _compare_with_observed(lake: Lake, options: RouteOptions) -> Conformity | None:
+    """Compare predictions with the lake's observed routes; None if it has none."""
     if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
         return None
     return conform(lake, ALL, LOOKED_INTO, options.binding_ttl)
 
 
 def _count_fields(lake: Lake, aggregate: Aggregate) -> Row:
-    """What the sums say by themselves."""
+    """Return the report's totals, failures, shifts and time series, which need no plans."""
     outcomes, failed = outcome_counts(aggregate)
     used, missing = snapshots_used(lake, aggregate), failures(lake, aggregate, failed)
     return {
@@ -234,27 +236,27 @@ def _count_fields(lake: Lake, aggregate: Aggregate) -> Row:
 
 
 def _plan_fields(lake: Lake, aggregate: Aggregate) -> Row:
-    """What the plans say of the messages."""
-    plans = steps.ladder(lake, aggregate)
-    holding, waiting = steps.holding_channels(lake, aggregate, plans)
+    """Return the report's fields that need the plans: the rule funnel and channel findings."""
+    plans = join_plan_traffic(lake, aggregate)
+    holding, waiting = holding_channels(lake, aggregate, plans)
     return {
-        "routed": steps.messages_routed(plans),
+        "routed": messages_routed(plans),
         "algorithm": semantics_of(lake).algorithm,
-        "idle": steps.idle_channels(plans),
-        "avoided": steps.avoided_channels(plans),
+        "idle": idle_channels(plans),
+        "avoided": avoided_channels(plans),
         "held": holding,
         "waiting": waiting,
-        "funnel": steps.funnel(plans),
+        "funnel": funnel(plans),
     }
 
 
 def _share_fields(lake: Lake, aggregate: Aggregate) -> Row:
-    """Which way the messages went, against what is expected."""
-    way_shares = aggregate.keep(shares(aggregate, expected_ways(lake, aggregate)))
-    busiest, pairs, paired = busiest_objects(way_shares)
+    """Return the report's fields that compare each route's share with the expected one."""
+    route_shares = aggregate.keep(shares(aggregate, expected_ways(lake, aggregate)))
+    busiest, pairs, paired = busiest_objects(route_shares)
     return {
         "shares": busiest,
         "pairs": pairs,
         "paired": paired,
-        "deviations": deviations(way_shares),
+        "deviations": deviations(route_shares),
     }

@@ -1,4 +1,4 @@
-"""The report's routes: shares against expectations, and eliminated candidates."""
+"""The report's routes: actual and expected shares, eliminated candidates and unused channels."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.what_if.comparison import WAY, ways_that_wait
-from clwl_spark.render.report.aggregate import COUNT, Aggregate
+from clwl_spark.render.report.aggregate import COUNT, EXPECTED, PAIR, Aggregate
 from clwl_spark.render.report.data import (
     ChannelStory,
     Deviation,
@@ -32,18 +32,14 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-# MERGED ladder:
-# What plans say of the messages: candidates that the rules leave, and channels nobody took.
-
-
 TOP_FINDINGS: Final = 50
 ROUTE: Final = -1
-"""Stands for the rule where none eliminated a candidate: rule 0 is one."""
+"""Stands in for the rule of a candidate that survived. It cannot be 0, which is a rule."""
 STATE_RULES: Final = (5, 7, 8, 9, 10, 11)
-"""Rules that look at what an object is in now, and not at how the cluster is designed."""
+"""The rules that depend on an object's current state, not on the cluster's design."""
 
 _LINK: Final = (c.QMGR, c.DEST_QMGR, c.CHANNEL)
-_ASKED: Final = (c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
+_OBJECT: Final = (c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
 _CHOICES: Final = "choices"
 _MESSAGES: Final = "messages"
 _SINCE: Final = "since"
@@ -57,104 +53,104 @@ _HELD: Final = "held"
 _AVOIDED: Final = "avoided"
 _AVOIDED_OBJECT: Final = "avoided_object"
 _AVOIDED_RULE: Final = "avoided_rule"
-_ROUNDED: Final = 6
-"""Digits of messages in which two sums are told apart: of copies there are thirds."""
+_DIGITS: Final = 6
+"""Sums of messages are compared to this many decimals, because copies give fractions."""
 
 
 @dataclass(frozen=True, slots=True)
 class LadderTraffic:
-    """Candidates and channels with the messages that they concern; all is worked out.
+    """Plans, candidates and channels with their numbers of messages, materialized.
 
     Attributes:
         weights: one row per plan that outcomes name: (plan_id, qmgr, object_name, object_type,
             object_qmgr, snapshot_id, messages).
-        judged: one row per candidate of these plans: the candidate's columns and the weights.
-        shown: the same with rule 15, by the history after the last routed batch.
+        weighted: one row per candidate of these plans, with the plan's weights.
+        after_rule_15: the same with rule 15 applied, by the history after the last routed batch.
         channels: one row per sender, destination and channel (null = none): (`_LINK`, carried,
             status, route_for, route_object, avoided, avoided_object, avoided_rule).
     """
 
     weights: DataFrame
-    judged: DataFrame
-    shown: DataFrame
+    weighted: DataFrame
+    after_rule_15: DataFrame
     channels: DataFrame
 
 
-def ladder(lake: TableSource, aggregate: Aggregate) -> LadderTraffic:
-    """Join plans and candidates with the outcomes' counts."""
-    weights = aggregate.keep(_weights(lake, aggregate))
+def join_plan_traffic(lake: TableSource, aggregate: Aggregate) -> LadderTraffic:
+    """Join the plans and their candidates with the numbers of messages that used them."""
+    weights = aggregate.keep(_messages_per_plan(lake, aggregate))
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name)
-    judged = aggregate.keep(candidates.join(weights, c.PLAN_ID))
+    weighted = aggregate.keep(candidates.join(weights, c.PLAN_ID))
     remote = aggregate.rows.where(F.col(c.DEST_QMGR).isNotNull() & ~F.col(c.IS_LOCAL))
     carried = remote.groupBy(*_LINK).agg(F.sum(COUNT).alias(_CARRIED))
-    stories = _stories(judged, remote).withColumn(_CARRIED, F.lit(0).cast("bigint"))
+    usage = _channel_usage(weighted, remote).withColumn(_CARRIED, F.lit(0).cast("bigint"))
     # Not a join: both come from the same sums, and a channel may be null.
-    both = stories.unionByName(carried, allowMissingColumns=True)
+    both = usage.unionByName(carried, allowMissingColumns=True)
     channels = both.groupBy(*_LINK).agg(
-        *(F.max(x).alias(x) for x in stories.columns if x not in _LINK)
+        *(F.max(x).alias(x) for x in usage.columns if x not in _LINK)
     )
-    return LadderTraffic(weights, judged, _with_rule_15(lake, judged), checkpoint(channels))
+    return LadderTraffic(weights, weighted, _with_rule_15(lake, weighted), checkpoint(channels))
 
 
-def messages_routed(routing: LadderTraffic) -> int:
-    """Messages behind the outcomes: a publication with several copies counts once."""
+def messages_routed(traffic: LadderTraffic) -> int:
+    """Count the routed messages. A publication with several copies counts once."""
     messages: float
-    ((messages,),) = routing.weights.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
+    ((messages,),) = traffic.weights.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
     return round(messages)
 
 
-def funnel(routing: LadderTraffic) -> Funnel:
-    """Candidates, each counted once per message that has it, and the rules that eliminated them."""
+def funnel(traffic: LadderTraffic) -> Funnel:
+    """Count the candidates that each rule eliminated, once per message that had them."""
     rule = F.coalesce(c.ELIMINATED_BY, F.lit(ROUTE)).alias(_RULE)
-    counts = routing.shown.groupBy(rule).agg(F.sum(_MESSAGES).alias(_MESSAGES)).collect()
+    counts = traffic.after_rule_15.groupBy(rule).agg(F.sum(_MESSAGES).alias(_MESSAGES)).collect()
     by_rule = {row[_RULE]: round(row[_MESSAGES]) for row in counts}
     candidates = sum(by_rule.values())
     by_rule.pop(ROUTE, None)
-    plans = routing.judged.select(c.PLAN_ID, _MESSAGES).distinct()
+    plans = traffic.weighted.select(c.PLAN_ID, _MESSAGES).distinct()
     ((messages,),) = plans.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
     return Funnel(candidates, by_rule, round(messages))
 
 
-def idle_channels(routing: LadderTraffic) -> tuple[ChannelStory, ...]:
-    """Channels that were routes of messages and carried none."""
+def idle_channels(traffic: LadderTraffic) -> tuple[ChannelStory, ...]:
+    """Return the channels that were valid routes for messages but carried none."""
     idle = (F.col(_CARRIED) == 0) & (F.col(_ROUTE_FOR) > 0)
-    return _stories_of(
-        routing.channels.where(idle), _ROUTE_FOR, _ROUTE_OBJECT, F.lit(None).cast("int")
+    return _top_channel_findings(
+        traffic.channels.where(idle), _ROUTE_FOR, _ROUTE_OBJECT, F.lit(None).cast("int")
     )
 
 
-def avoided_channels(routing: LadderTraffic) -> tuple[ChannelStory, ...]:
-    """Channels that their state, or that of what they lead to, kept messages from."""
+def avoided_channels(traffic: LadderTraffic) -> tuple[ChannelStory, ...]:
+    """Return the channels that messages avoided because of a channel's or destination's state."""
     avoided = F.col(_AVOIDED) > 0
-    return _stories_of(
-        routing.channels.where(avoided), _AVOIDED, _AVOIDED_OBJECT, F.col(_AVOIDED_RULE)
+    return _top_channel_findings(
+        traffic.channels.where(avoided), _AVOIDED, _AVOIDED_OBJECT, F.col(_AVOIDED_RULE)
     )
 
 
 def holding_channels(
-    lake: TableSource, aggregate: Aggregate, routing: LadderTraffic
+    lake: TableSource, aggregate: Aggregate, traffic: LadderTraffic
 ) -> tuple[tuple[ChannelStory, ...], int]:
-    """Channels that were down when messages were put to them, and how many messages wait so."""
-    name = F.struct(*_ASKED, c.SNAPSHOT_ID)
+    """Return the channels that were down when messages were put to them, and their total."""
+    name = F.struct(*_OBJECT, c.SNAPSHOT_ID)
     waiting = aggregate.rows.join(ways_that_wait(lake, aggregate.rows), list(WAY))
-    most = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
-    of_object = waiting.groupBy(*_LINK, *_ASKED).agg(F.sum(COUNT).alias(_MESSAGES), most)
+    main_snapshot = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
+    by_object = waiting.groupBy(*_LINK, *_OBJECT).agg(F.sum(COUNT).alias(_MESSAGES), main_snapshot)
     rows = checkpoint(
-        of_object.groupBy(*_LINK)
+        by_object.groupBy(*_LINK)
         .agg(
             greatest_by(name, _MESSAGES).alias(_ROUTE_OBJECT),
             F.sum(_MESSAGES).alias(_HELD),
         )
-        .join(routing.channels.select(*_LINK, c.STATUS), list(_LINK), "left")
+        .join(traffic.channels.select(*_LINK, c.STATUS), list(_LINK), "left")
     )
     ((messages,),) = rows.agg(F.coalesce(F.sum(_HELD), F.lit(0))).collect()
-    return _stories_of(rows, _HELD, _ROUTE_OBJECT, F.lit(None).cast("int")), messages
+    return _top_channel_findings(rows, _HELD, _ROUTE_OBJECT, F.lit(None).cast("int")), messages
 
 
-def _stories_of(
+def _top_channel_findings(
     channels: DataFrame, weight: str, name: str, rule: Column
 ) -> tuple[ChannelStory, ...]:
-    """The channels with most messages."""
+    """Collect the channels with the most messages in the column `weight`, as findings."""
     rows: list[Any] = (
         channels.orderBy(F.desc(weight), *_LINK)
         .limit(TOP_FINDINGS)
@@ -171,10 +167,10 @@ def _stories_of(
     )  # fmt: skip
 
 
-def _weights(lake: TableSource, aggregate: Aggregate) -> DataFrame:
-    """Messages per plan: its outcomes, less the further copies of a publication."""
+def _messages_per_plan(lake: TableSource, aggregate: Aggregate) -> DataFrame:
+    """Count each plan's messages: its outcomes, divided by the copies of a publication."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, _CHOICES)
-    request = (c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, *_ASKED)
+    request = (c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, *_OBJECT)
     used = aggregate.rows.groupBy(*request).agg(F.sum(COUNT).alias(COUNT))
     copies = F.greatest(F.coalesce(_CHOICES, F.lit(1)), F.lit(1))
     since = lake.read_or_empty(SNAPSHOTS.name).select(
@@ -188,18 +184,17 @@ def _weights(lake: TableSource, aggregate: Aggregate) -> DataFrame:
     )
 
 
-def _with_rule_15(lake: TableSource, judged: DataFrame) -> DataFrame:
-    """The candidates with those cut that the last history leaves no room for."""
-    limited = with_limit(judged, lake.read_or_empty(QUEUE_MANAGERS.name))
+def _with_rule_15(lake: TableSource, weighted: DataFrame) -> DataFrame:
+    """Apply rule 15 (CLWLMRUC) to the candidates, using the latest balancing history."""
+    limited = with_limit(weighted, lake.read_or_empty(QUEUE_MANAGERS.name))
     return keep_most_recently_used(limited, lake.read_or_empty(BALANCE_HISTORY.name))
 
 
-def _stories(judged: DataFrame, remote: DataFrame) -> DataFrame:
-    """Per channel: its latest status, the messages it was a route of, and those it was kept from.
+def _channel_usage(weighted: DataFrame, remote: DataFrame) -> DataFrame:
+    """Return each channel's latest status, and the messages that could use it or avoided it.
 
-    Args:
-        judged: as `LadderTraffic` has them.
-        remote: sums of the outcomes that leave; what is bound takes a channel that is no route.
+    `remote` has the sums of the outcomes that leave their sender. It is needed because bound
+    messages take a channel even if it is no longer a route.
 
     Grain: from one row per candidate to one per sender, destination and channel.
     """
@@ -208,8 +203,8 @@ def _stories(judged: DataFrame, remote: DataFrame) -> DataFrame:
     took = remote.groupBy(c.PLAN_ID, *_LINK).agg(F.sum(COUNT).alias(_CARRIED))
     # A channel shared in several clusters has several rows: it counts once per choice.
     per_choice = (
-        judged.where(~F.col(c.IS_LOCAL) & F.col(c.CHANNEL).isNotNull())
-        .groupBy(*choice, *_ASKED, c.SNAPSHOT_ID, _MESSAGES, _SINCE)
+        weighted.where(~F.col(c.IS_LOCAL) & F.col(c.CHANNEL).isNotNull())
+        .groupBy(*choice, *_OBJECT, c.SNAPSHOT_ID, _MESSAGES, _SINCE)
         .agg(
             F.bool_or(number.isNull()).alias(_IS_ROUTE),
             F.min(F.when(number.isin(*STATE_RULES), number)).alias(_RULE),
@@ -223,64 +218,58 @@ def _stories(judged: DataFrame, remote: DataFrame) -> DataFrame:
     others = F.col(_MESSAGES) - F.coalesce(_CARRIED, F.lit(0))
     avoided = ~F.col(_IS_ROUTE) & F.col(_RULE).isNotNull() & (others > 0)
     since = F.coalesce(_SINCE, F.timestamp_seconds(F.lit(0)))
-    of_object = per_choice.groupBy(*_LINK, *_ASKED).agg(
+    by_object = per_choice.groupBy(*_LINK, *_OBJECT).agg(
         F.max_by(c.STATUS, since).alias(c.STATUS),
         F.max(since).alias(_SINCE),
         _sum_where(enough, F.col(_MESSAGES)).alias(_ROUTE_FOR),
-        _example(enough).alias(_ROUTE_OBJECT),
+        _busiest_plan(enough).alias(_ROUTE_OBJECT),
         _sum_where(avoided, others).alias(_AVOIDED),
-        _example(avoided).alias(_AVOIDED_OBJECT),
+        _busiest_plan(avoided).alias(_AVOIDED_OBJECT),
     )
-    return of_object.groupBy(*_LINK).agg(
+    return by_object.groupBy(*_LINK).agg(
         F.max_by(c.STATUS, _SINCE).alias(c.STATUS),
         F.sum(_ROUTE_FOR).alias(_ROUTE_FOR),
-        _of_most(_ROUTE_FOR, _example_object(_ROUTE_OBJECT)).alias(_ROUTE_OBJECT),
+        _from_busiest_object(_ROUTE_FOR, _example_object(_ROUTE_OBJECT)).alias(_ROUTE_OBJECT),
         F.sum(_AVOIDED).alias(_AVOIDED),
-        _of_most(_AVOIDED, _example_object(_AVOIDED_OBJECT)).alias(_AVOIDED_OBJECT),
-        _of_most(_AVOIDED, F.col(_AVOIDED_OBJECT)[_RULE]).alias(_AVOIDED_RULE),
+        _from_busiest_object(_AVOIDED, _example_object(_AVOIDED_OBJECT)).alias(_AVOIDED_OBJECT),
+        _from_busiest_object(_AVOIDED, F.col(_AVOIDED_OBJECT)[_RULE]).alias(_AVOIDED_RULE),
     )
 
 
-def _example(condition: Column) -> Column:
-    """Snapshot and rule of the plan of an object that has most messages; of equal ones the last."""
+def _busiest_plan(condition: Column) -> Column:
+    """Aggregate the snapshot and rule of the matching plan with the most messages."""
     example = F.struct(c.SNAPSHOT_ID, _RULE)
-    return greatest_by(example, F.round(_MESSAGES, _ROUNDED), where=condition)
+    return greatest_by(example, F.round(_MESSAGES, _DIGITS), where=condition)
 
 
 def _example_object(example: str) -> Column:
-    """An object, and the snapshot of its example."""
-    return F.struct(*_ASKED, F.col(example)[c.SNAPSHOT_ID].alias(c.SNAPSHOT_ID))
+    """Return a struct of the object's names and the snapshot in the column `example`."""
+    return F.struct(*_OBJECT, F.col(example)[c.SNAPSHOT_ID].alias(c.SNAPSHOT_ID))
 
 
-def _of_most(messages: str, what: Column) -> Column:
-    """What the object with most messages has; of equal ones the last."""
-    return greatest_by(what, F.round(messages, _ROUNDED), *_ASKED, where=F.col(messages) > 0)
+def _from_busiest_object(messages: str, value: Column) -> Column:
+    """Aggregate a value from the object with the most messages; the last one wins a tie."""
+    return greatest_by(value, F.round(messages, _DIGITS), *_OBJECT, where=F.col(messages) > 0)
 
 
 def _sum_where(condition: Column, messages: Column) -> Column:
+    """Sum the messages of the rows where the condition holds."""
     return F.sum(F.when(condition, messages).otherwise(0.0))
-
-
-# MERGED ways:
-# Which way messages go: shares per sender and object, against what is expected, and over time.
 
 
 TOP_OBJECTS: Final = 12
 DESTINATIONS: Final = 8
 FAR: Final = 0.05
-"""A share is far from the expected one from here on."""
+"""Shares are reported as deviating if at least this part of the messages is misplaced."""
 FEW: Final = 10
-"""Of fewer messages nothing is said: turns that are not over yet shift their shares."""
+"""Fewer messages give no finding, because an unfinished round skews their shares."""
 MOVED: Final = 0.1
-"""Traffic moved if at least this part of it went otherwise than before."""
+"""Traffic has moved if at least this part of it takes a different route than before."""
 
-_PAIR: Final = (c.QMGR, c.OBJECT_NAME)
-_WAY: Final = (*_PAIR, c.DEST_QMGR, c.CHANNEL)
-_EXPECTED: Final = "expected"
+_ROUTE: Final = (*PAIR, c.DEST_QMGR, c.CHANNEL)
 _TOTAL: Final = "total"
 _PLACE: Final = "place"
 _WAYS: Final = "ways"
-_TOLD: Final = "told"
 _OFF: Final = "off"
 _SHARE: Final = "share"
 _WORST: Final = "worst"
@@ -290,75 +279,68 @@ _AFTER: Final = "after"
 
 
 def shares(aggregate: Aggregate, expected: DataFrame) -> DataFrame:
-    """How many messages went each way, and which share was expected to.
-
-    Args:
-        aggregate: the outcomes' sums.
-        expected: as `expecting.expected_ways` gives it.
+    """Combine the number of messages on each route with its `expected_route_shares`.
 
     Grain: one row per sender, object, destination and channel: (qmgr, object_name, dest_qmgr,
-    channel, outcomes, expected, total); total is the outcomes of sender and object. A way that is
-    expected and was not taken has 0 outcomes; where nothing is expected of a pair all is null.
+    channel, outcomes, expected, total); total is the outcomes of the sender and object. An expected
+    route that was not taken has 0 outcomes. `expected` is null for a pair without expectations.
     """
     arrived = aggregate.rows.where((F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull())
-    taken = arrived.select(*_WAY, c.OBJECT_TYPE, COUNT, F.lit(None).cast("double").alias(_EXPECTED))
-    unsaid = F.lit(None).cast("string").alias(c.OBJECT_TYPE)
-    awaited = expected.select(*_WAY, unsaid, F.lit(0).cast("bigint").alias(COUNT), _EXPECTED)
+    taken = arrived.select(
+        *_ROUTE, c.OBJECT_TYPE, COUNT, F.lit(None).cast("double").alias(EXPECTED)
+    )
+    no_type = F.lit(None).cast("string").alias(c.OBJECT_TYPE)
+    awaited = expected.select(*_ROUTE, no_type, F.lit(0).cast("bigint").alias(COUNT), EXPECTED)
     both = taken.unionByName(awaited)
-    pair = Window.partitionBy(*_PAIR)
-    known = F.count(_EXPECTED).over(pair) > 0
+    pair = Window.partitionBy(*PAIR)
+    has_expectation = F.count(EXPECTED).over(pair) > 0
     return (
-        both.groupBy(*_WAY)
-        .agg(_type(), F.sum(COUNT).alias(COUNT), F.sum(_EXPECTED).alias(_EXPECTED))
-        .withColumn(_EXPECTED, F.when(known, F.coalesce(_EXPECTED, F.lit(0.0))))
+        both.groupBy(*_ROUTE)
+        .agg(_object_type(), F.sum(COUNT).alias(COUNT), F.sum(EXPECTED).alias(EXPECTED))
+        .withColumn(EXPECTED, F.when(has_expectation, F.coalesce(EXPECTED, F.lit(0.0))))
         .withColumn(_TOTAL, F.sum(COUNT).over(pair))
         .where(F.col(_TOTAL) > 0)
     )
 
 
-def busiest_objects(way_shares: DataFrame) -> tuple[tuple[ObjectShares, ...], int, int]:
-    """The busiest pairs of sender and object; how many there are, and their messages in all.
+def busiest_objects(route_shares: DataFrame) -> tuple[tuple[ObjectShares, ...], int, int]:
+    """Return the route shares of the busiest sender and object pairs.
 
-    Args:
-        way_shares: as `shares` gives them.
+    Also return the total numbers of pairs and of their messages.
     """
-    totals = way_shares.groupBy(*_PAIR).agg(
+    totals = route_shares.groupBy(*PAIR).agg(
         F.first(_TOTAL).alias(_TOTAL), F.count("*").alias(_WAYS)
     )
     ((pairs, paired),) = totals.agg(F.count("*"), F.coalesce(F.sum(_TOTAL), F.lit(0))).collect()
-    busiest = totals.orderBy(F.desc(_TOTAL), *_PAIR).limit(TOP_OBJECTS)
-    weight = F.greatest(F.col(COUNT) / F.col(_TOTAL), F.coalesce(_EXPECTED, F.lit(0.0)))
-    order = Window.partitionBy(*_PAIR).orderBy(weight.desc(), c.DEST_QMGR, c.CHANNEL)
+    busiest = totals.orderBy(F.desc(_TOTAL), *PAIR).limit(TOP_OBJECTS)
+    weight = F.greatest(F.col(COUNT) / F.col(_TOTAL), F.coalesce(EXPECTED, F.lit(0.0)))
+    order = Window.partitionBy(*PAIR).orderBy(weight.desc(), c.DEST_QMGR, c.CHANNEL)
     rows = (
-        way_shares.withColumn(_PLACE, F.row_number().over(order))
+        route_shares.withColumn(_PLACE, F.row_number().over(order))
         .where(F.col(_PLACE) <= DESTINATIONS)
-        .join(F.broadcast(busiest.drop(_TOTAL)), [*_PAIR])
-        .orderBy(F.desc(_TOTAL), *_PAIR, _PLACE)
+        .join(F.broadcast(busiest.drop(_TOTAL)), [*PAIR])
+        .orderBy(F.desc(_TOTAL), *PAIR, _PLACE)
         .collect()
     )
     by_pair = {(x[c.QMGR], x[c.OBJECT_NAME]): (x[_TOTAL], x[_WAYS]) for x in rows}
     return tuple(_object_shares(pair, *by_pair[pair], rows) for pair in by_pair), pairs, paired
 
 
-def deviations(way_shares: DataFrame) -> tuple[Deviation, ...]:
-    """Pairs of sender and object whose shares are far from the expected ones.
-
-    Args:
-        way_shares: as `shares` gives them.
-    """
-    off = F.col(_SHARE) - F.col(_EXPECTED)
+def deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
+    """Return the senders and objects whose routes' shares are far from the expected ones."""
+    off = F.col(_SHARE) - F.col(EXPECTED)
     rows = (
-        way_shares.where(F.col(_EXPECTED).isNotNull() & (F.col(_TOTAL) >= FEW))
+        route_shares.where(F.col(EXPECTED).isNotNull() & (F.col(_TOTAL) >= FEW))
         .withColumn(_SHARE, F.col(COUNT) / F.col(_TOTAL))
-        .groupBy(*_PAIR)
+        .groupBy(*PAIR)
         .agg(
-            _type(),
+            _object_type(),
             F.first(_TOTAL).alias(_TOTAL),
             F.sum(F.greatest(off, F.lit(0.0))).alias(_OFF),
-            _farthest(_SHARE, _EXPECTED, off).alias(_WORST),
+            _most_changed_route(_SHARE, EXPECTED, off).alias(_WORST),
         )
         .where(F.col(_OFF) >= FAR)
-        .orderBy(F.desc(F.col(_OFF) * F.col(_TOTAL)), *_PAIR)
+        .orderBy(F.desc(F.col(_OFF) * F.col(_TOTAL)), *PAIR)
         .limit(TOP_FINDINGS)
         .collect()
     )
@@ -372,28 +354,26 @@ def deviations(way_shares: DataFrame) -> tuple[Deviation, ...]:
 
 
 def moves(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> tuple[TrafficShift, ...]:
-    """Pairs of sender and object whose messages went otherwise than under the snapshot before.
+    """Return the senders and objects whose messages changed routes with a new snapshot.
 
-    Args:
-        aggregate: the outcomes.
-        used: the snapshots, in order of validity.
+    `used` has the snapshots in order of validity.
     """
     if not used[1:]:
         return ()
-    compared = _side_by_side(aggregate, used)
+    compared = _shares_before_and_after(aggregate, used)
     gain, none = F.col(_AFTER) - F.col(_BEFORE), F.lit(0.0)
     rows = (
-        compared.groupBy(_AT, *_PAIR)
+        compared.groupBy(_AT, *PAIR)
         .agg(
-            _type(),
+            _object_type(),
             F.max(_TOTAL).alias(_TOTAL),
             F.sum(F.greatest(gain, none)).alias(_OFF),
-            _farthest(_BEFORE, _AFTER, gain).alias(_WORST),
+            _most_changed_route(_BEFORE, _AFTER, gain).alias(_WORST),
             F.sum(_BEFORE).alias(_BEFORE),
         )
         # Both snapshots have to have traffic of the pair: what is new or gone did not move.
         .where(F.col(_TOTAL).isNotNull() & (F.col(_BEFORE) > 0) & (F.col(_OFF) >= MOVED))
-        .orderBy(F.desc(F.col(_OFF) * F.col(_TOTAL)), _AT, *_PAIR)
+        .orderBy(F.desc(F.col(_OFF) * F.col(_TOTAL)), _AT, *PAIR)
         .limit(TOP_FINDINGS)
         .collect()
     )
@@ -406,12 +386,12 @@ def moves(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> tuple[TrafficShi
     )  # fmt: skip
 
 
-def _side_by_side(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> DataFrame:
-    """Shares under a snapshot and under the one before.
+def _shares_before_and_after(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> DataFrame:
+    """Return each route's share under a snapshot and under the one before it.
 
-    Grain: one row per place of the later snapshot in `used`, sender, object, destination and
-    channel: (at, `_WAY`, object_type, before, after, total); total is null where the later one has
-    too few messages of sender and object.
+    Grain: one row per index of the later snapshot in `used`, sender, object, destination and
+    channel: (at, `_ROUTE`, object_type, before, after, total); total is null where the later one
+    has too few messages for the sender and object.
     """
     session = aggregate.rows.sparkSession
     order = frame_from_rows(
@@ -421,42 +401,42 @@ def _side_by_side(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> DataFram
     )
     arrived = aggregate.rows.where((F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull())
     under = (
-        arrived.groupBy(c.SNAPSHOT_ID, *_WAY)
-        .agg(_type(), F.sum(COUNT).alias(COUNT))
-        .withColumn(_TOTAL, F.sum(COUNT).over(Window.partitionBy(c.SNAPSHOT_ID, *_PAIR)))
+        arrived.groupBy(c.SNAPSHOT_ID, *_ROUTE)
+        .agg(_object_type(), F.sum(COUNT).alias(COUNT))
+        .withColumn(_TOTAL, F.sum(COUNT).over(Window.partitionBy(c.SNAPSHOT_ID, *PAIR)))
         .where(F.col(_TOTAL) >= FEW)
         .join(F.broadcast(order), c.SNAPSHOT_ID)
         .withColumn(_SHARE, F.col(COUNT) / F.col(_TOTAL))
     )
     none, nothing = F.lit(0.0), F.lit(None).cast("bigint")
     now = under.select(
-        _AT, *_WAY, c.OBJECT_TYPE, none.alias(_BEFORE), F.col(_SHARE).alias(_AFTER), _TOTAL
+        _AT, *_ROUTE, c.OBJECT_TYPE, none.alias(_BEFORE), F.col(_SHARE).alias(_AFTER), _TOTAL
     )
     then = under.select(
-        (F.col(_AT) + 1).alias(_AT), *_WAY, c.OBJECT_TYPE, F.col(_SHARE).alias(_BEFORE),
+        (F.col(_AT) + 1).alias(_AT), *_ROUTE, c.OBJECT_TYPE, F.col(_SHARE).alias(_BEFORE),
         none.alias(_AFTER), nothing.alias(_TOTAL),
     )  # fmt: skip
-    ways = now.unionByName(then).groupBy(_AT, *_WAY)
-    return ways.agg(
-        _type(), *(F.sum(x).alias(x) for x in (_BEFORE, _AFTER)), F.max(_TOTAL).alias(_TOTAL)
+    routes = now.unionByName(then).groupBy(_AT, *_ROUTE)
+    return routes.agg(
+        _object_type(), *(F.sum(x).alias(x) for x in (_BEFORE, _AFTER)), F.max(_TOTAL).alias(_TOTAL)
     )
 
 
 def _object_shares(
-    pair: tuple[str, str], total: int, ways: int, rows: Sequence[Any]
+    pair: tuple[str, str], total: int, route_count: int, rows: Sequence[Any]
 ) -> ObjectShares:
-    """The rows of one pair."""
-    own = [row for row in rows if (row[c.QMGR], row[c.OBJECT_NAME]) == pair]
-    listed = tuple(Share(x[c.DEST_QMGR], x[c.CHANNEL], x[COUNT], x[_EXPECTED]) for x in own)
-    return ObjectShares(*pair, total, listed, total - sum(x.messages for x in listed), ways)
+    """Build the shares of one sender and object from the collected rows of all pairs."""
+    pair_rows = [row for row in rows if (row[c.QMGR], row[c.OBJECT_NAME]) == pair]
+    listed = tuple(Share(x[c.DEST_QMGR], x[c.CHANNEL], x[COUNT], x[EXPECTED]) for x in pair_rows)
+    return ObjectShares(*pair, total, listed, total - sum(x.messages for x in listed), route_count)
 
 
-def _farthest(before: str, after: str, by: Column) -> Column:
-    """The way that differs most; of several the one that got more than the others, then by name."""
-    way = F.struct(c.DEST_QMGR, c.CHANNEL, before, after)
-    return greatest_by(way, F.round(F.abs(by), 9), F.round(by, 9))
+def _most_changed_route(before: str, after: str, by: Column) -> Column:
+    """Aggregate the route whose share differs most. In a tie a gain wins, and then the name."""
+    route = F.struct(c.DEST_QMGR, c.CHANNEL, before, after)
+    return greatest_by(route, F.round(F.abs(by), 9), F.round(by, 9))
 
 
-def _type() -> Column:
-    """Of the messages: QUEUE or TOPIC."""
+def _object_type() -> Column:
+    """Aggregate a group's object type, QUEUE or TOPIC."""
     return F.max(c.OBJECT_TYPE).alias(c.OBJECT_TYPE)

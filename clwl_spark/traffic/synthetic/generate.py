@@ -590,7 +590,7 @@ def _assign_objects(opened: DataFrame, spec: GenerateSpec) -> DataFrame:
 
 
 def _message_columns(spec: GenerateSpec) -> dict[str, Column]:
-    """Return the expressions for the columns of `messages`, from sender, open and object."""
+    """Return the expressions for the messages table, from sender, open and object."""
     body = random_number(spec, "body", F.col(ID))
     micros = F.floor(F.col(ID) * F.lit(spec.put_interval_micros)).cast("long")
     object_type = F.when(F.col(_IS_TOPIC), v.ObjectType.TOPIC.value)

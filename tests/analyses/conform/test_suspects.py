@@ -8,7 +8,7 @@ from worlds import put_rows
 
 from clwl_spark.analyses.conform import conform, evidence
 from clwl_spark.analyses.conform.match import RecordFilter
-from clwl_spark.render.conform import _disagreement, page
+from clwl_spark.render.conform import _disagreement_lines, page
 
 APPS = ("APP1", "APP2")
 HOSTS = [f"SRV{x}" for x in range(9)]
@@ -64,7 +64,7 @@ def test_the_answer_says_what_was_left_out(spark, tmp_path, monkeypatch, pairs, 
     (one,) = found.first_disagreements
     named = one.to_json()["suspects"]
     assert (named and len(named)) == tried
-    for text in (page(found), " ".join(x.plain for x in _disagreement(one))):
+    for text in (page(found), " ".join(x.plain for x in _disagreement_lines(one))):
         assert ("too many channels" in text) is bool(said)
         assert ("the cause may be among them" in text) is (tried == 2)
         assert said in text

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from screens import lines_of
 
 from clwl_spark.cli import main
-from clwl_spark.render.what_if import _compared, _TableLine
+from clwl_spark.render.what_if import _comparison_table, _TableLine
 
 FIGURES = re.compile(r"(.*?) +([\d,.]+) +([\d,.]+) +([-+]?[\d,.]+)")
 COUNTS = st.integers(0, 20_000).map(lambda x: x / 7)
@@ -35,7 +35,7 @@ def totals_of(lines):
 @given(st.lists(st.tuples(COUNTS, COUNTS | st.none()), min_size=1, max_size=8))
 def test_rounding_keeps_the_totals_and_invents_no_change(counts):
     rows = [_TableLine(("row",), x, x if y is None else y) for x, y in counts]
-    lines = lines_of(_compared(("to",), rows, has_total=True))
+    lines = lines_of(_comparison_table(("to",), rows, has_total=True))
     [(before, _)] = totals_of(lines)
     assert float(before) == pytest.approx(sum(x.before for x in rows), abs=0.5)
     for row, line in zip(rows, lines[1:], strict=False):
