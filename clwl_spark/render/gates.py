@@ -188,6 +188,7 @@ def _row_html(names: Sequence[str], row: Row) -> str:
 
 
 def _header_cells(names: Iterable[str]) -> str:
+    """Return an escaped `th` element for each name."""
     return "".join(f"<th>{escape(x)}</th>" for x in names)
 
 

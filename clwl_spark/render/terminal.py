@@ -222,7 +222,7 @@ class SafeRenderable:
     """
 
     def __init__(self, part: RenderableType) -> None:
-        """Take a text or a `Listing`, or a `Group` or `Padding` of these."""
+        """Accept a text or a `Listing`, or a `Group` or `Padding` of these."""
         self._part = part
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Segment]:

@@ -15,7 +15,7 @@ import pyarrow as pa
 from clwl_spark.errors import InputError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import SHOWN_TEXT, PassedOver
-from clwl_spark.mq.traffic.read import Bytes, is_recorded, whole_size
+from clwl_spark.mq.traffic.read import Bytes, Refusal, is_recorded, whole_size
 from clwl_spark.snapshots.input_files import Sources, sources_of
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, REPEATED_PUTS
@@ -54,7 +54,6 @@ from clwl_spark.traffic.tabular.containers import PlainFile, Unpacking
 from clwl_spark.traffic.tabular.delta_tables import apart, catalog_table, table_of
 from clwl_spark.traffic.tabular.file_table import (
     LoadReject,
-    RefusedPiece,
     TableLimitError,
     UnreadableFileError,
     writable,
@@ -200,7 +199,7 @@ def _split_record_file(
         text = data[size : size + SHOWN_TEXT].decode(errors="replace").split("\n", 1)[0]
         file.add_rejects(
             [
-                RefusedPiece(
+                Refusal(
                     line,
                     text,
                     f"the last record is incomplete, so load the file again later; {WHEN_WHOLE}",

@@ -15,6 +15,7 @@ from numpy.typing import NDArray
 from pyspark.sql import DataFrame
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
+from clwl_spark.mq.traffic.read import Refusal
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS
 from clwl_spark.tables.columns import PUT_SEQ
 from clwl_spark.tables.loading import COPIES
@@ -22,7 +23,7 @@ from clwl_spark.traffic.ledger import NewPart, TimeBounds
 from clwl_spark.traffic.records.parts import FilePart
 from clwl_spark.traffic.spool import rows_where, slices, spooled
 from clwl_spark.traffic.tabular.cells import Reading
-from clwl_spark.traffic.tabular.file_table import LoadReject, RefusedPiece, writable
+from clwl_spark.traffic.tabular.file_table import LoadReject, writable
 from clwl_spark.traffic.tabular.mapping import Mapped
 
 QUOTED_VALUE: Final = re.compile(r"'[^']*'|\"[^\"]*\"")
@@ -159,7 +160,7 @@ class LoadFile:
         """Whether all of the file is loaded, apart from an incomplete last record."""
         return self.part.start == self.size > 0
 
-    def add_rejects(self, records: Iterable[RefusedPiece]) -> None:
+    def add_rejects(self, records: Iterable[Refusal]) -> None:
         """Add rejected records, with their text shortened and made valid UTF-8."""
         self.rejects += [
             LoadReject(self.name, x.line, writable(x.text)[:SHOWN_TEXT], writable(x.reason))

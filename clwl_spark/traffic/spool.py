@@ -50,6 +50,7 @@ def releasing_pages() -> Iterator[None]:
     done = threading.Event()
 
     def release() -> None:
+        """Drop all mapped pages from the resident set periodically, until the block ends."""
         while hasattr(mmap, "MADV_DONTNEED") and not done.wait(_RELEASE_SECONDS):
             for reference in _MAPS.copy():
                 if (mapped := reference()) is not None:

@@ -93,6 +93,7 @@ def _without_default_snapshot(finding: _Found, newest: str) -> _Found:
 
 
 def _failed_puts_finding(failure: FailedPuts) -> Finding:
+    """Build the finding that some or all puts to an object failed with a reason code."""
     name = request(failure.object_name, failure.object_qmgr)
     which = (
         f"All {counted(failure.messages, 'message')}"
@@ -133,6 +134,7 @@ def why_rejected(error: str) -> str:
 
 
 def _rejected_messages_finding(error: str, messages: int) -> Finding:
+    """Build the finding that messages were rejected with an error code."""
     why = why_rejected(error)
     verb = "was" if messages == 1 else "were"
     sentence = f"{counted(messages, 'message')} {verb} rejected with {named(error)}"
@@ -145,6 +147,7 @@ def _rejected_messages_finding(error: str, messages: int) -> Finding:
 
 
 def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
+    """Build the finding that a sender's messages arrived after later ones were routed."""
     return _surprise(
         SurpriseKind.LATE,
         named(qmgr),

@@ -17,9 +17,9 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
 from clwl_spark.mq.traffic.activity import FIELDS, ActivityEvent, OperationKind, Operations
+from clwl_spark.mq.traffic.read import Refusal
 from clwl_spark.tables.timestamps import micros
 from clwl_spark.traffic.spool import Gatherer, Longs, Mask, pieces, rows_alike, scratch, slices
-from clwl_spark.traffic.tabular.file_table import RefusedPiece
 
 KIND, LINE, EVENT, PLACE = "kind", "line", "event", "place"
 QMGR, CONNECTION, IS_CONNECTION, SEQUENCE = "qmgr", "connection", "is_connection", "sequence"
@@ -66,9 +66,7 @@ Wrong = dict[int, str]
 """Row index -> why the row is rejected."""
 
 
-def operations_of(
-    operations: Operations, zone: ZoneInfo | None
-) -> tuple[pa.Table, list[RefusedPiece]]:
+def operations_of(operations: Operations, zone: ZoneInfo | None) -> tuple[pa.Table, list[Refusal]]:
     """Convert parsed MQI calls to a table with `SCHEMA`. Return it and the rejected calls.
 
     `zone` applies to times that MQ writes without one. Without it, puts with only such a time are
@@ -91,7 +89,7 @@ def operations_of(
     if not errors:
         return table, []
     rejects = [
-        RefusedPiece(
+        Refusal(
             operations.events[raw[EVENT][at]].line,
             f"{raw['operationid'][at]} {raw['objectname'][at] or ''}"[:SHOWN_TEXT].rstrip(),
             why,

@@ -18,7 +18,7 @@ from zoneinfo import ZoneInfo
 
 import pyarrow as pa
 
-from clwl_spark.mq.traffic.read import Bytes, beginnings, text_of
+from clwl_spark.mq.traffic.read import Bytes, Refusal, beginnings, text_of
 from clwl_spark.mq.traffic.read import records_of as records_of_text
 from clwl_spark.mq.traffic.records import ACCOUNTING, LocalMoment, Record
 from clwl_spark.pipeline.engines.workers import workers
@@ -28,7 +28,6 @@ from clwl_spark.text.encoding import decode, marked, unmarked
 from clwl_spark.traffic.records.operations import SCHEMA, operations_of
 from clwl_spark.traffic.spool import memory_map
 from clwl_spark.traffic.tabular.cells import Reading
-from clwl_spark.traffic.tabular.file_table import RefusedPiece
 from clwl_spark.traffic.tabular.formats import is_text, lines_of
 
 _FROM: Final = "from_time"
@@ -47,7 +46,7 @@ class RecordedRows:
     """
 
     rows: Mapping[str, pa.Table]
-    refused: list[RefusedPiece] = field(default_factory=list)
+    refused: list[Refusal] = field(default_factory=list)
     needless: Counter[str] = field(default_factory=Counter)
     operations: pa.Table = field(default_factory=SCHEMA.empty_table)
 
@@ -66,18 +65,18 @@ def recorded(
     Grain: by table, one row per record.
     """
     parsed = records_of_text(text, first_line, head)
-    rejects = [RefusedPiece(*x) for x in parsed.refused]
+    rejects = [*parsed.refused]
     rows: dict[str, list[tuple[int, dict[str, Any]]]] = {}
     for line, record in parsed.records:
         values = _values_in_utc(record, options.zone)
         if values is None:
             why = "the timestamps have no time zone: use --time-zone"
-            rejects.append(RefusedPiece(line, record.table, why))
+            rejects.append(Refusal(line, record.table, why))
             continue
         values[c.QMGR] = values.get(c.QMGR) or options.observer
         if values[c.QMGR] is None:
             why = "the record does not name a queue manager: specify one with --observer"
-            rejects.append(RefusedPiece(line, record.table, why))
+            rejects.append(Refusal(line, record.table, why))
             continue
         if c.SOURCE in TABLES[record.table].names:
             values[c.SOURCE] = f"{file}:{line}" + (f" ({record.kind})" if record.kind else "")
@@ -129,7 +128,7 @@ def _to_utc(when: datetime, zone: ZoneInfo) -> datetime:
 
 
 def _build_valid_rows(
-    name: str, rows: list[tuple[int, dict[str, Any]]], rejects: list[RefusedPiece]
+    name: str, rows: list[tuple[int, dict[str, Any]]], rejects: list[Refusal]
 ) -> pa.Table:
     """Build a table from (line, row) pairs. Rows that do not fit its types go to `rejects`."""
     try:
@@ -141,7 +140,7 @@ def _build_valid_rows(
                 _rows_to_arrow(name, [row])
             except _CONVERSION_ERRORS:
                 rejects.append(
-                    RefusedPiece(
+                    Refusal(
                         line,
                         name,
                         "a field of the record has the wrong type or is out of range, so the "

@@ -16,6 +16,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.traffic.activity import OperationKind
+from clwl_spark.mq.traffic.read import Refusal
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES
 from clwl_spark.tables import columns as c
@@ -27,7 +28,7 @@ from clwl_spark.traffic.records.parts import FilePart, RecordedRows, known_parts
 from clwl_spark.traffic.records.trace_puts import FILE, SCHEMA, ActivityRows, handles_of, traced
 from clwl_spark.traffic.spool import Longs, Mask, TableSpool, ranges, rows_where, scratch
 from clwl_spark.traffic.tabular.cells import Reading
-from clwl_spark.traffic.tabular.file_table import RefusedPiece, writable
+from clwl_spark.traffic.tabular.file_table import writable
 
 _LOOKUP_ROWS: Final = 1 << 19
 """The number of messages that are looked up in the lake at a time."""
@@ -194,7 +195,7 @@ def take_traces(lake: Lake, files: Sequence[LoadFile], operations: pa.Table) -> 
         file.is_joint = has_puts and bool(trace.repeated.any())
         _add_new_traced_rows(file, trace, in_lake, messages, routes)
     for number, line, text, reason in trace.refused:
-        files[number].add_rejects([RefusedPiece(line, text, reason)])
+        files[number].add_rejects([Refusal(line, text, reason)])
     repeated = int(trace.repeated.sum()) + sum(
         int(np.count_nonzero(x)) for x in (in_lake.messages, in_lake.failures)
     )

@@ -20,6 +20,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.traffic.events import CHANNEL, DELETED, QMGR, QUEUE
+from clwl_spark.mq.traffic.read import Refusal
 from clwl_spark.mq.vocabulary import ChannelType, QmType
 from clwl_spark.pipeline.snapshots.write import (
     Moment,
@@ -48,7 +49,6 @@ from clwl_spark.tables.loading import AT, ATTRIBUTES, CHANGE
 from clwl_spark.tables.timestamps import SECOND, micros, moment_text
 from clwl_spark.tables.topology import ADDED, CHANGED, REMOVED
 from clwl_spark.traffic.model import LoadFile
-from clwl_spark.traffic.tabular.file_table import RefusedPiece
 
 _MIN_STARTS: Final = 3
 """Both ends must report this many channel starts; a difference in fewer may be chance."""
@@ -464,7 +464,7 @@ class Timeline:
 
     def _find_unusable_events(
         self, table: Table, events: Sequence[Mapping[str, Any]]
-    ) -> dict[int, RefusedPiece]:
+    ) -> dict[int, Refusal]:
         """Return a reject for each of a file's events that is out of order or too old, by index."""
         reasons: dict[int, str] = {}
         by_qmgr: dict[str, list[int]] = defaultdict(list)
@@ -671,9 +671,9 @@ def _explain_out_of_order(qmgr: str, timestamp: str, *, is_ahead: bool) -> str:
     )
 
 
-def _event_reject(event: Mapping[str, Any], why: str) -> RefusedPiece:
+def _event_reject(event: Mapping[str, Any], why: str) -> Refusal:
     """Build the reject for an event, with its line and a short description."""
     line = str(event[c.SOURCE] or "").rpartition(":")[2]
     what = [event.get(x) for x in (c.CHANNEL, c.STATUS, c.OBJECT_TYPE, c.OBJECT_NAME, "change")]
     text = " ".join([event[c.QMGR], moment_text(event[AT]), *(str(x) for x in what if x)])
-    return RefusedPiece(int(line) if line.isdigit() else 0, text, why)
+    return Refusal(int(line) if line.isdigit() else 0, text, why)

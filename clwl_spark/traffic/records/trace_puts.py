@@ -336,6 +336,7 @@ class _TraceCollector:
         self._unopened += int(np.count_nonzero(unopened & has_name))
 
     def _count_by_file(self, files: Longs) -> Longs:
+        """Count how often each file's index occurs."""
         return np.bincount(files, minlength=len(self._names)).astype(np.int64)
 
     def _fetch_opens(self, opened: Longs) -> pa.Table:

@@ -199,6 +199,7 @@ def _convert_and_check(name: str, given: pa.Array, cells: Cells) -> pa.Array:
     texts = as_text(given)
 
     def why(at: int) -> str:
+        """Return the message for the invalid cell at an index."""
         return f"{name} {_quote(texts, at)} {_explain_invalid_value(name, texts[at].as_py())}"
 
     if name in _NOT_FOR_ROUTING:

@@ -9,6 +9,7 @@ import pyarrow as pa
 
 from clwl_spark.errors import InputError
 from clwl_spark.mq.read.records import SHOWN_TEXT
+from clwl_spark.mq.traffic.read import Refusal
 from clwl_spark.text import limits
 from clwl_spark.traffic.spool import Longs
 
@@ -30,15 +31,6 @@ class UnreadableFileError(InputError):
 
 class TableLimitError(UnreadableFileError):
     """A table exceeds a limit, which ends the whole load. The caller adds the file's name."""
-
-
-@dataclass(frozen=True, slots=True)
-class RefusedPiece:
-    """A record that could not be read. It becomes a `LoadReject` when the file's name is added."""
-
-    line: int
-    text: str
-    reason: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +62,7 @@ class FileTable:
 
     rows: pa.Table
     first_line: int = 1
-    refused: list[RefusedPiece] = field(default_factory=list)
+    refused: list[Refusal] = field(default_factory=list)
     warnings: list[tuple[int, str]] = field(default_factory=list)
     cut_line: int = 0
     earlier: Callable[[], pa.Table] | None = None
@@ -100,4 +92,4 @@ class FileTable:
                 f"not loaded. Correct the file. The first error is: {first.reason}",
                 first.line,
             )
-        self.refused.append(RefusedPiece(line, text[:SHOWN_TEXT], reason))
+        self.refused.append(Refusal(line, text[:SHOWN_TEXT], reason))

@@ -12,12 +12,12 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from clwl_spark.mq.read.records import SHOWN_TEXT
-from clwl_spark.mq.traffic.read import Bytes
+from clwl_spark.mq.traffic.read import Bytes, Refusal
 from clwl_spark.tables.cells import with_readable_texts
 from clwl_spark.text.encoding import marked, to_utf8
 from clwl_spark.traffic.spool import end_of_line, mapped_bytes
 from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, csv_table, header_of
-from clwl_spark.traffic.tabular.file_table import FileTable, RefusedPiece, UnreadableFileError
+from clwl_spark.traffic.tabular.file_table import FileTable, UnreadableFileError
 from clwl_spark.traffic.tabular.json_tables import BETWEEN, json_table
 
 PARQUET: Final = b"PAR1"
@@ -115,7 +115,7 @@ def read_rest(data: Bytes, start: int, given: Mapping[str, str]) -> FileTable:
                 "the start of this line was loaded earlier, while the line was still incomplete, "
                 "so the rest is rejected"
             )
-            refused.append(RefusedPiece(line, cut[:SHOWN_TEXT].decode(errors="replace"), why))
+            refused.append(Refusal(line, cut[:SHOWN_TEXT].decode(errors="replace"), why))
         rest, line = rest[end.end() :], line + 1
     if not rest.strip():
         return FileTable(pa.table({}), line, refused)

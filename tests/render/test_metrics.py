@@ -28,7 +28,7 @@ from clwl_spark.render.metrics import read_figures
 from clwl_spark.render.questions.running import prepared
 from clwl_spark.render.questions.sql import question_named
 
-CONF = Path(__file__).parents[3] / "conf" / "monitoring"
+CONF = Path(__file__).parents[2] / "conf" / "monitoring"
 WORLD = tables(
     qmgr("GATE"), qmgr("QM1"), qmgr("QM2"), rcvr("GATE"), rcvr("QM1"), rcvr("QM2"),
     queue("QM1", "Q", "K"), queue("QM2", "Q", "K"),
