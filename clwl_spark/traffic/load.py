@@ -26,6 +26,7 @@ from clwl_spark.tables.timestamps import moment_at
 from clwl_spark.text import limits
 from clwl_spark.text.encoding import decode, is_binary, unmarked
 from clwl_spark.text.limits import LimitError, check_line_length
+from clwl_spark.traffic.catalog_tables import catalog_table
 from clwl_spark.traffic.frames import new_puts, survey
 from clwl_spark.traffic.ledger import LoadedContents, NewPart, known_contents
 from clwl_spark.traffic.model import QUOTED_VALUE, FileOptions, LoadFile, LoadWarning
@@ -51,7 +52,7 @@ from clwl_spark.traffic.records.timeline import Timeline, TimelineSummary
 from clwl_spark.traffic.spool import releasing_pages
 from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.tabular.containers import PlainFile, Unpacking
-from clwl_spark.traffic.tabular.delta_tables import apart, catalog_table, table_of
+from clwl_spark.traffic.tabular.delta_tables import apart, table_of
 from clwl_spark.traffic.tabular.file_table import (
     LoadReject,
     TableLimitError,

@@ -195,6 +195,9 @@ def test_every_reader_is_met(tmp_path):
             check_loading(data.replace(b"1.0", b"one"))
         check_loading(CSV.encode().replace(b"STOCK", b"queue:///A").replace(b"true", b"maybe"))
         check_loading(mapped_bytes([CSV.encode("utf-8-sig")]))
+        # Arrow reads only the JSON lines that follow the first window.
+        line = b'{"qmgr": "QM1", "put_time": "2026-09-14T08:00:00Z", "queue": "STOCK"}\n'
+        check_loading(line * (json_tables.WINDOW_BYTES // len(line) + 10))
         assert delta_tables.version_hashes(folder)[1] == whole.part.content
         delta_tables.apart([folder / "part.parquet"])
         delta_tables.table_of(folder, LoadedContents({1: frozenset([whole.part.content])}), OPTIONS)

@@ -1,0 +1,258 @@
+"""Load puts from a catalog's Delta table, which is tracked by version like one in a folder.
+
+A large table is converted on Spark's executors, with the code that converts files. The driver maps
+the fields from a sample. The sample also has each spelling of a date or time that the table uses,
+so that all executors read timestamps in the same way.
+"""
+
+import json
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from itertools import accumulate
+from typing import Any, Final
+
+import pyarrow as pa
+from pyspark.errors import PySparkException, PythonException
+from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import EngineError, InputError, UsageError
+from clwl_spark.spark.conf import capabilities
+from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.declare import from_arrow_schema
+from clwl_spark.tables.loading import LINE
+from clwl_spark.text import limits
+from clwl_spark.traffic.ledger import LoadedContents, NewPart
+from clwl_spark.traffic.model import QUOTED_VALUE, CountedFrame, FileOptions, LoadFile, LoadWarning
+from clwl_spark.traffic.tabular.delta_tables import hashes_of
+from clwl_spark.traffic.tabular.file_table import LINES, FileTable, LoadReject, UnreadableFileError
+from clwl_spark.traffic.tabular.json_tables import is_of_spans
+from clwl_spark.traffic.tabular.mapping import COUNT, PUT_DATE
+from clwl_spark.traffic.tabular.put_tables import mapping_of, take_table
+from clwl_spark.traffic.tabular.timestamps import NUMERIC_DATE
+
+SAMPLE_ROWS: Final = 1_000
+_MAX_SPELLINGS: Final = 100_000
+_PARTITION_SHIFT: Final = 33
+"""`monotonically_increasing_id` has the partition above these bits, and the row within them."""
+_REJECT: Final = "reject"
+_REPORT: Final = "report"
+_SCHEMA: Final = pa.schema(
+    [
+        *MESSAGES.arrow(MESSAGES.names),
+        (LINE, pa.int64()),
+        (_REJECT, pa.string()),
+        (_REPORT, pa.string()),
+    ]
+)
+"""A row is a put, a rejected row as JSON, or a partition's totals as JSON."""
+
+
+def take_frame(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
+    """Convert a DataFrame to puts, and add them to `file`: to its `frames`, if they are many.
+
+    Raises:
+        UnreadableFileError: none of it can be used.
+        UsageError: the user names a field that the table does not have.
+    """
+    sample = rows.limit(SAMPLE_ROWS + 1).toArrow()
+    if sample.num_rows <= SAMPLE_ROWS:
+        take_table(file, FileTable(sample), options)
+        return
+    (counts,) = rows.agg(*(F.count(_quoted_column(x)) for x in rows.columns)).collect()
+    used = [x for x, count in zip(rows.columns, counts, strict=True) if count]
+    for name in used:  # A field is mapped by its values too, so the sample needs some.
+        if sample[name].null_count == sample.num_rows:
+            more = rows.where(_quoted_column(name).isNotNull()).limit(SAMPLE_ROWS)
+            sample = pa.concat_tables([sample, more.toArrow()])
+    fields = {} if is_of_spans(rows.columns) else mapping_of(FileTable(sample), options)
+    if not fields or COUNT in fields:
+        # Spans are matched with each other, and series are numbered through the whole table.
+        take_table(file, FileTable(rows.toArrow()), options)
+        return
+    file.fields, file.unused = fields, [x for x in used if x not in fields.values()]
+    names = [x for x in rows.columns if x in fields.values()]
+    rows = rows.select(*map(_quoted_column, names))
+    sample = pa.concat_tables([sample.select(names), *_timestamp_examples(rows, fields)])
+    converter = _Converter(file.name, file.part, sample, replace(options, fields=fields))
+    numbered = rows.select("*", F.monotonically_increasing_id())
+    converted = checkpoint(numbered.mapInArrow(converter, from_arrow_schema(_SCHEMA)), on_disk=True)
+    _collect_converted(file, converted)
+    file.apply_bounds(options.bounds)
+
+
+def _quoted_column(name: str) -> Column:
+    """Refer to a column whose name may contain dots or backticks."""
+    return F.col(f"`{name.replace('`', '``')}`")
+
+
+def _timestamp_examples(rows: DataFrame, fields: Mapping[str, str]) -> Iterator[pa.Table]:
+    """Yield a row for each numeric date, and for each pattern of digits in a date or time."""
+    types = dict(rows.dtypes)
+    for name in (fields[x] for x in (c.PUT_TIME, PUT_DATE) if x in fields):
+        if not types[name].startswith(("timestamp", "date")):
+            text = _quoted_column(name).cast("string")
+            date = F.regexp_extract(text, NUMERIC_DATE.replace("?P<date>", ""), 1)
+            groups = rows.groupBy(date, F.regexp_replace(text, r"\d", "0"))
+            examples = groups.agg(F.first(F.struct("*")).alias("row")).select("row.*")
+            yield examples.limit(_MAX_SPELLINGS).toArrow()
+
+
+@dataclass(frozen=True)
+class _Converter:
+    """Converts one partition. The last column of its input numbers the rows."""
+
+    name: str
+    part: NewPart
+    sample: pa.Table
+    options: FileOptions
+
+    def __call__(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        """Convert a partition's batches, and yield its puts, its rejects and last its totals."""
+        totals: Counter[str] = Counter()
+        needless: Counter[str] = Counter()
+        warnings: list[LoadWarning] = []
+        line, error = None, ""
+        for batch in (x for x in batches if x.num_rows):
+            rows = pa.table(batch).rename_columns([*self.sample.column_names, LINES])
+            file, line = LoadFile(self.name, self.part, 0), rows[LINES][0].as_py()
+            try:
+                take_table(file, FileTable(rows, earlier=lambda: self.sample), self.options)
+            except UnreadableFileError as problem:
+                error = str(problem)
+                break
+            file.apply_bounds(self.options.bounds)
+            puts = file.rows[MESSAGES.name]
+            totals.update(rows=rows.num_rows, puts=puts.num_rows, rejects=len(file.rejects))
+            totals.update(outside=file.outside, before=file.loaded_before)
+            needless += file.needless
+            warnings = _merge_warnings([*warnings, *file.warnings])
+            # Only the order of the puts matters, so they need not keep their own numbers.
+            yield from _as_output_batches(puts.append_column(LINE, rows[LINES][: puts.num_rows]))
+            yield from _as_output_batches(
+                pa.table({_REJECT: [json.dumps(asdict(x)) for x in file.rejects]})
+            )
+        if line is not None:
+            report = {
+                "partition": line >> _PARTITION_SHIFT,
+                "totals": totals,
+                "needless": needless,
+                "warnings": [asdict(x) for x in warnings],
+                "error": error,
+            }
+            yield from _as_output_batches(pa.table({_REPORT: [json.dumps(report)]}))
+
+
+def _as_output_batches(rows: pa.Table) -> list[pa.RecordBatch]:
+    """Return rows as batches with `_SCHEMA`, with null in the columns that they lack."""
+    columns = [
+        rows[x.name] if x.name in rows.column_names else pa.nulls(rows.num_rows, x.type)
+        for x in _SCHEMA
+    ]
+    return pa.table(columns, schema=_SCHEMA).to_batches() if rows.num_rows else []
+
+
+def _merge_warnings(warnings: Sequence[LoadWarning]) -> list[LoadWarning]:
+    """Add up the warnings that differ only in the value that they quote."""
+    merged: dict[str, LoadWarning] = {}
+    for x in sorted(warnings, key=lambda x: x.line):
+        key = QUOTED_VALUE.sub("", x.message)
+        merged[key] = replace(merged[key], rows=merged[key].rows + x.rows) if key in merged else x
+    return [*merged.values()]
+
+
+def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
+    """Add the executors' puts, rejects and warnings to `file`, with their table row numbers."""
+
+    def documents(column: str) -> list[dict[str, Any]]:
+        """Collect and parse the JSON values of one column."""
+        return [json.loads(x) for (x,) in converted.select(column).dropna().collect()]
+
+    reports = sorted(documents(_REPORT), key=lambda x: x["partition"])
+    for error in filter(None, (x["error"] for x in reports)):
+        raise UnreadableFileError(error)
+    totals = sum((Counter(x["totals"]) for x in reports), Counter[str]())
+    if totals["rejects"] > limits.REJECTED_ROWS:
+        (first,) = converted.select(_REJECT).dropna().limit(1).collect()[0]
+        raise UnreadableFileError(
+            f"the table exceeds the limit of {limits.REJECTED_ROWS:,} rejected rows, so it was not "
+            f"loaded. The first error is: {json.loads(first)['reason']}"
+        )
+    starts = accumulate((x["totals"]["rows"] for x in reports), initial=1)
+    start_of = {x["partition"]: start for x, start in zip(reports, starts, strict=False)}
+
+    def located(document: dict[str, Any]) -> dict[str, Any]:
+        """Replace the line of a reject or warning by its row number in the whole table."""
+        partition, row = divmod(document[LINE], 1 << _PARTITION_SHIFT)
+        return {**document, LINE: start_of[partition] + row}
+
+    if totals["rejects"]:
+        rejects = (LoadReject(**located(x)) for x in documents(_REJECT))
+        file.rejects += sorted(rejects, key=lambda x: x.line)
+    file.warnings += _merge_warnings(
+        [LoadWarning(**located(y)) for x in reports for y in x["warnings"]]
+    )
+    file.needless += sum((Counter(x["needless"]) for x in reports), Counter[str]())
+    file.outside, file.loaded_before = totals["outside"], totals["before"]
+    puts = converted.where(F.col(LINE).isNotNull()).select(*MESSAGES.names, LINE)
+    file.frames[MESSAGES.name] = CountedFrame(puts, totals["puts"])
+
+
+def catalog_table(
+    spark: SparkSession, name: str, loaded: LoadedContents, options: FileOptions
+) -> LoadFile | None:
+    """Return the rows that were appended since the last load; None if there is no new version.
+
+    Raises:
+        UsageError: the name is invalid, or the session has no catalogs.
+        InputError: it is not a readable Delta table, or loaded rows have changed.
+    """
+    if not re.fullmatch(r"[\w-]+(\.[\w-]+){0,2}", name):
+        raise UsageError(f"invalid --table {name}: expected CATALOG.SCHEMA.TABLE")
+    if not capabilities(spark).has_catalogs:
+        raise EngineError("the embedded engine cannot read a catalog's table; use --engine spark")
+    table = ".".join(f"`{x}`" for x in name.split("."))
+    try:
+        size = spark.sql(f"DESCRIBE HISTORY {table} LIMIT 1").collect()[0]["version"] + 1
+        hashes = hashes_of(spark.sql(f"DESCRIBE DETAIL {table}").collect()[0]["id"], size)
+        file = LoadFile(name, loaded.new_part(hashes, options.bounds.name), size)
+        if file.has_nothing_new:
+            return None
+        rows = spark.read.option("versionAsOf", size - 1).table(table)
+        if start := file.part.start:
+            rows = _appended_rows(
+                name, spark.read.option("versionAsOf", start - 1).table(table), rows
+            )
+        take_frame(file, rows, options)
+    except PythonException:
+        raise  # An executor failed, which says nothing about the table.
+    except PySparkException as error:
+        raise InputError(
+            f"cannot read {name} as a Delta table ({str(error).strip().splitlines()[0]}). Check "
+            "the name. For a view or another format, use load_frame in Python"
+        ) from error
+    except UnreadableFileError as error:
+        raise InputError(f"{name}: {error}") from error
+    return file
+
+
+def _appended_rows(name: str, before: DataFrame, now: DataFrame) -> DataFrame:
+    """Return the new rows: those of the new files, or the difference after a compaction."""
+    old, files = ({x.rpartition("/")[2] for x in y.inputFiles()} for y in (before, now))
+    if old <= files:
+        rows = now.where(F.col("_metadata.file_name").isin([*files - old]))
+    else:
+        # Spark cannot compare maps, and no column of a put is one.
+        names = [x for x, kind in now.dtypes if "map<" in kind or "variant" in kind]
+        same_columns = now.limit(0).unionByName(before, allowMissingColumns=True)
+        rows = now.drop(*names).exceptAll(same_columns.drop(*names))
+    if before.count() + rows.count() != now.count():
+        raise InputError(
+            f"rows of {name} were changed or deleted after they were loaded, and clwl can only "
+            f"follow appends. Run `clwl unload {name}`, then load the table again"
+        )
+    return rows
