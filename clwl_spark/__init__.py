@@ -99,7 +99,7 @@ if sys.version_info < _OLDEST:
 
 
 def __getattr__(name: str) -> Any:  # noqa: ANN401  (whatever is exported)
-    """Import an export when it is asked for."""
+    """Import an export on first use."""
     if name not in (*__all__, *_RESULTS):
         # Python's own protocol: hasattr and `from ... import` wait for this error.
         raise AttributeError(f"module 'clwl_spark' has no attribute {name!r}")
@@ -108,5 +108,5 @@ def __getattr__(name: str) -> Any:  # noqa: ANN401  (whatever is exported)
 
 
 def __dir__() -> list[str]:
-    """The exports, imported or not."""
+    """List the exports, including those that are not imported yet."""
     return sorted({*globals(), *__all__, *_RESULTS})

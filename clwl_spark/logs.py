@@ -15,14 +15,14 @@ from structlog.typing import EventDict, Processor
 from clwl_spark.filesystem.locations import without_secrets
 
 _SPARKS_LOGGERS: Final = ("DataFrameQueryContextLogger", "SQLQueryContextLogger")
-"""They print an error that is raised as well, so it would be told twice."""
+"""They log errors that are also raised, which would report them twice."""
 
 OnProgress = Callable[[str, int, int], None]
-"""Is told (stage, done, of) as work goes on."""
+"""Is called with (stage, done, total) as work proceeds."""
 
 
 def ignore_progress(_stage: str, _done: int, _of: int) -> None:
-    """An `OnProgress` for work that nobody waits for."""
+    """Do nothing: the `OnProgress` for work that shows no progress."""
 
 
 class LogFormat(StrEnum):
@@ -34,7 +34,7 @@ class LogFormat(StrEnum):
 
 
 class Loudness(StrEnum):
-    """How much is told on standard error."""
+    """How much is logged on standard error."""
 
     QUIET = "quiet"
     NORMAL = "normal"
@@ -79,8 +79,8 @@ def configure_logs(form: LogFormat, loudness: Loudness, *, for_reader: bool = Fa
 
     Args:
         form: `AUTO` means text on a terminal and JSON elsewhere.
-        loudness: `QUIET` leaves errors; on a terminal `NORMAL` leaves warnings, since progress
-            and summary are shown there, elsewhere every step is a line.
+        loudness: `QUIET` logs only errors. `NORMAL` logs every step, but on a terminal only
+            warnings, because progress and the summary are shown there.
         for_reader: `AUTO` logs as on a terminal, even if standard error is not one.
     """
     on_terminal = sys.stderr.isatty()
@@ -99,16 +99,16 @@ def configure_logs(form: LogFormat, loudness: Loudness, *, for_reader: bool = Fa
             *last,
         ],
         wrapper_class=structlog.make_filtering_bound_logger(
-            _level(loudness, quiet_terminal=interactive and as_text)
+            _lowest_level(loudness, quiet_terminal=interactive and as_text)
         ),
-        # Standard error as it is then: one that was redirected for a command may be closed.
+        # Look up standard error for each line, because a redirected one may have been closed.
         logger_factory=lambda *_: structlog.PrintLogger(sys.stderr),
         cache_logger_on_first_use=False,
     )
 
 
 def _without_secrets(_logger: object, _name: str, event: EventDict) -> EventDict:
-    """A line in which *** stands for what is secret."""
+    """Replace the secrets in a log event's strings with ***."""
     return {x: without_secrets(y) if isinstance(y, str) else y for x, y in event.items()}
 
 
@@ -119,8 +119,8 @@ def _sentence_first(_logger: object, name: str, event: EventDict) -> EventDict:
     return event
 
 
-def _level(loudness: Loudness, *, quiet_terminal: bool) -> int:
-    """The least level that is told."""
+def _lowest_level(loudness: Loudness, *, quiet_terminal: bool) -> int:
+    """Return the lowest level that is logged."""
     if loudness is Loudness.NORMAL:
         return logging.WARNING if quiet_terminal else logging.INFO
     return logging.ERROR if loudness is Loudness.QUIET else logging.DEBUG

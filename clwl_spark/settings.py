@@ -1,6 +1,6 @@
-"""Settings: read from TOML, overridden by words of the command line, checked once.
+"""Settings: read from TOML, overridden by the command line, and validated once.
 
-`conf/default.toml` is complete and says what each setting means; this module says what each may be.
+`conf/default.toml` has every setting with its meaning. This module defines the allowed values.
 """
 
 import re
@@ -42,7 +42,7 @@ _STORAGE: Final = "storage"
 _PLACES: Final = ("lake", "catalog")
 _URIS: Final = ("lake", "checkpoints")
 SERVERLESS: Final = "serverless"
-"""The profile of a session that takes only what serverless compute does."""
+"""The profile of a session that may use only the features of serverless compute."""
 _ANY_MODULE: Final = "*"
 _ELSEWHERE: Final = (
     "supply credentials through the environment (such as AWS_ACCESS_KEY_ID) or the machine's role"
@@ -50,11 +50,7 @@ _ELSEWHERE: Final = (
 
 
 def duration(text: str) -> timedelta:
-    """Time that a text such as `24h`, `90m` or `1h30m` means.
-
-    Raises:
-        UsageError: the text is none.
-    """
+    """Parse a duration such as `24h`, `90m` or `1h30m`, or raise `UsageError`."""
     if not re.fullmatch(f"({_PART})+", text):
         raise UsageError(
             f"{text!r} is not a valid duration; use a number and a unit, such as 5s, 90m, 24h or 7d"
@@ -63,7 +59,7 @@ def duration(text: str) -> timedelta:
 
 
 def duration_text(time: timedelta) -> str:
-    """Return the text that `duration` reads as this time, such as `1h30m`."""
+    """Format a duration in the form that `parse_duration` reads, such as `1h30m`."""
     parts = []
     for name, unit in reversed(_UNITS.items()):
         count, time = divmod(time, unit)
@@ -72,11 +68,7 @@ def duration_text(time: timedelta) -> str:
 
 
 def moment(text: str) -> datetime:
-    """Moment that an ISO 8601 text with a zone means.
-
-    Raises:
-        UsageError: the text is none, or does not say its zone.
-    """
+    """Parse an ISO 8601 timestamp that has a time zone, or raise `UsageError`."""
     try:
         parsed = datetime.fromisoformat(text)
     except ValueError as error:
@@ -89,7 +81,7 @@ def moment(text: str) -> datetime:
 
 
 def _duration_setting(value: object) -> timedelta:
-    """A duration of a settings file, for pydantic, which wants its own kind of error."""
+    """Parse a positive duration for pydantic, which expects a ValueError."""
     try:
         read = duration(str(value))
     except UsageError as error:
@@ -100,7 +92,7 @@ def _duration_setting(value: object) -> timedelta:
 
 
 def _matching(pattern: str, advice: str) -> AfterValidator:
-    """Accepts `''` and texts of that pattern; others get the advice."""
+    """Return a validator that accepts '' and matching texts, and rejects others with `advice`."""
 
     def check(text: str) -> str:
         if text and not re.fullmatch(pattern, text):
@@ -111,31 +103,31 @@ def _matching(pattern: str, advice: str) -> AfterValidator:
 
 
 def _spark_settings(table: Mapping[str, Any]) -> dict[str, str]:
-    """Spark's settings by full name, from TOML tables of any depth."""
-    flat = _flattened(table)
+    """Flatten nested TOML tables into Spark settings with their full names."""
+    flat = _flatten(table)
     return {name if name.startswith(_PREFIX) else _PREFIX + name: x for name, x in flat.items()}
 
 
-def _flattened(table: Mapping[str, Any]) -> dict[str, str]:
-    """The values of nested tables by dotted name, as Spark writes them."""
+def _flatten(table: Mapping[str, Any]) -> dict[str, str]:
+    """Return the values of nested tables by dotted name, as strings that Spark accepts."""
     flat: dict[str, str] = {}
     for name, value in table.items():
         if isinstance(value, Mapping):
-            flat |= {f"{name}.{below}": x for below, x in _flattened(value).items()}
+            flat |= {f"{name}.{below}": x for below, x in _flatten(value).items()}
         else:
             flat[name] = str(value).lower() if isinstance(value, bool) else str(value)
     return flat
 
 
-def _names(value: object) -> object:
-    """Names of a text, with commas between them or as a list of TOML's, as --set gives them."""
+def _split_names(value: object) -> object:
+    """Split a --set value, comma-separated or a TOML list, into names."""
     if isinstance(value, str):
         names = value.strip().removeprefix("[").removesuffix("]").split(",")
         return [name for x in names if (name := x.strip().strip("\"'"))]
     return value
 
 
-_Names = Annotated[tuple[str, ...], BeforeValidator(_names)]
+_Names = Annotated[tuple[str, ...], BeforeValidator(_split_names)]
 _Duration = Annotated[timedelta, BeforeValidator(_duration_setting)]
 _CatalogName = Annotated[str, _matching(r"[^.`]+\.[^.`]+", "expected CATALOG.SCHEMA")]
 _FunctionName = Annotated[str, _matching(r"\w+(\.\w+)*:\w+(:.+)?", "expected module:function")]
@@ -179,7 +171,7 @@ class Settings(BaseModel):
 
     @property
     def wanted(self) -> SemanticsOptions:
-        """The semantics that are asked for."""
+        """The semantics that the settings request."""
         return SemanticsOptions(
             Algorithm(self.algorithm) if self.algorithm else None,
             Edition(int(self.edition)) if self.edition else None,
@@ -189,14 +181,14 @@ class Settings(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class _Source:
-    """One place that settings come from: its name, its text (to find lines in) and its values."""
+    """One source of settings. Its text is kept to find line numbers for errors."""
 
     name: str
     values: Mapping[str, Any]
     text: str = ""
 
     def where(self, key: str) -> str:
-        """The place of a key: the source, and the line where there is one."""
+        """Return the source's name for an error about a key, with the key's line if it has one."""
         match = re.search(rf"(?m)^[ \t]*[\"']?{re.escape(key)}[\"']?[ \t]*[=.\]]", self.text)
         if match is None:
             return self.name
@@ -208,35 +200,32 @@ def read_settings(
     assignments: Sequence[str] = (),
     options: Mapping[str, str | None] | None = None,
 ) -> Settings:
-    """Read the defaults and what overrides them.
+    """Read the defaults, overridden by a TOML file, `KEY=VALUE` texts and options, in that order.
 
-    Args:
-        config: a TOML file with some of the settings.
-        assignments: `KEY=VALUE` texts; they win over the file.
-        options: settings by name that options of a command give, None = not given; they win.
+    An option that is None was not specified.
 
     Raises:
-        SettingsError: a file cannot be read, a name is unknown or a value unusable.
+        SettingsError: a file cannot be read, a name is unknown or a value is invalid.
     """
     sources = [_Source("default.toml", tomllib.loads(_default_text()))]
     if config is not None:
-        sources.append(_file(config))
-    sources.extend(_assignment(text) for text in assignments)
+        sources.append(_read_file(config))
+    sources.extend(_parse_assignment(text) for text in assignments)
     given = {name: value for name, value in (options or {}).items() if value is not None}
-    sources.extend(_Source(_option(name), {name: value}) for name, value in given.items())
-    return _merged(sources)
+    sources.extend(_Source(_option_name(name), {name: value}) for name, value in given.items())
+    return _merge_and_validate(sources)
 
 
 def _default_text() -> str:
-    """The complete defaults: within the package, or beside it in a checkout."""
+    """Read `default.toml` from the package, or from `conf` in a checkout."""
     packaged = resources.files("clwl_spark").joinpath("default.toml")
     if packaged.is_file():
         return packaged.read_text("utf-8")
     return (Path(__file__).parents[1] / "conf" / "default.toml").read_text("utf-8")
 
 
-def _file(path: Path) -> _Source:
-    """The settings of a TOML file."""
+def _read_file(path: Path) -> _Source:
+    """Read the settings of a TOML file."""
     try:
         values, text = read_toml(path)
     except UsageError as error:
@@ -244,8 +233,8 @@ def _file(path: Path) -> _Source:
     return _Source(str(path), values, text)
 
 
-def _assignment(text: str) -> _Source:
-    """The setting of a `KEY=VALUE` text; `spark.…` is a setting of Spark."""
+def _parse_assignment(text: str) -> _Source:
+    """Parse a `KEY=VALUE` text of --set. Keys that start with `spark.` are Spark's settings."""
     key, equals, value = text.partition("=")
     key = key.strip()
     if not equals:
@@ -258,21 +247,21 @@ def _assignment(text: str) -> _Source:
     return _Source(f"--set {text}", {key: value})
 
 
-def _option(setting: str) -> str:
-    """The option that gives a setting."""
+def _option_name(setting: str) -> str:
+    """Return the command-line option for a setting."""
     return f"--{setting.replace('_', '-')}"
 
 
-def _merged(sources: Sequence[_Source]) -> Settings:
-    """The settings that the later of the sources win, checked."""
+def _merge_and_validate(sources: Sequence[_Source]) -> Settings:
+    """Merge the sources, of which later ones win, and validate the result."""
     values: dict[str, Any] = {"spark": {}}
     origin: dict[str, str] = {}
     for source in sources:
-        _refuse_unknown(source)
-        _let_one_place_win(source, values)
+        _reject_unknown(source)
+        _clear_other_location(source, values)
         for key, value in source.values.items():
             origin[key] = source.where(key)
-            values[key] = _put_over(values.get(key), key, value)
+            values[key] = _override(values.get(key), key, value)
     try:
         settings = Settings.model_validate(values)
     except ValidationError as error:
@@ -284,30 +273,30 @@ def _merged(sources: Sequence[_Source]) -> Settings:
     for name in _EXITS:
         refuse_module(settings, name, origin[name])
     for name in _URIS:
-        place = getattr(settings, name)
-        if has_credentials(place):
+        location = getattr(settings, name)
+        if has_credentials(location):
             raise SettingsError(
                 f"{origin[name]}: the setting {name} has credentials in its URI. Remove them, and "
                 f"{_ELSEWHERE}"
             )
-        if is_store(place) and parts_of(place)[0].endswith("://"):
+        if is_store(location) and parts_of(location)[0].endswith("://"):
             raise SettingsError(
-                f"{origin[name]}: the object store URI {place} has no bucket name; add it after "
+                f"{origin[name]}: the object store URI {location} has no bucket name; add it after "
                 "the ://"
             )
     checked = dict(settings) | {x: tidied(getattr(settings, x)) for x in _URIS}
     return Settings.model_construct({x for source in sources[1:] for x in source.values}, **checked)
 
 
-def _put_over(before: Any, key: str, value: Any) -> Any:  # noqa: ANN401  (whatever TOML has)
-    """A setting's value after a source has given it another; those of a table stay one by one."""
+def _override(before: Any, key: str, value: Any) -> Any:  # noqa: ANN401  (whatever TOML has)
+    """Return a setting's new value. The values of a table are overridden one by one."""
     if not isinstance(value, Mapping) or not isinstance(before, Mapping):
         return value
     return {**before, **(_spark_settings(value) if key == "spark" else value)}
 
 
 def refuse_module(settings: Settings, name: str, origin: str) -> None:
-    """Refuse an exit whose module `allowed_modules` does not name."""
+    """Raise `SettingsError` if an exit's module is not in `allowed_modules`."""
     module = str(getattr(settings, name)).partition(":")[0]
     allowed = settings.allowed_modules
     names = {module.rsplit(".", at)[0] for at in range(module.count(".") + 1)}
@@ -320,8 +309,8 @@ def refuse_module(settings: Settings, name: str, origin: str) -> None:
         )
 
 
-def _refuse_unknown(source: _Source) -> None:
-    """Refuse the first name that is no setting, and say which one is near."""
+def _reject_unknown(source: _Source) -> None:
+    """Raise for the first name that is not a setting, and suggest a similar one."""
     for key in source.values:
         if key not in Settings.model_fields:
             names = did_you_mean(key, Settings.model_fields)
@@ -335,15 +324,15 @@ def _refuse_unknown(source: _Source) -> None:
             )
 
 
-def _let_one_place_win(source: _Source, values: dict[str, Any]) -> None:
-    """A source that names a lake by one of its two ways takes back the other way."""
-    named = [place for place in _PLACES if source.values.get(place)]
-    if len(named) > 1:
+def _clear_other_location(source: _Source, values: dict[str, Any]) -> None:
+    """If a source sets `lake` or `catalog`, clear both in the earlier values."""
+    specified = [key for key in _PLACES if source.values.get(key)]
+    if len(specified) > 1:
         raise SettingsError(f"{source.name}: both lake and catalog are set; remove one of them")
-    values.update({place: "" for place in _PLACES if named and place in values})
+    values.update({key: "" for key in _PLACES if specified and key in values})
 
 
 def _advice(error: Mapping[str, Any]) -> str:
-    """Pydantic's words without its lead-in."""
-    words = str(error["msg"]).removeprefix("Value error, ")
-    return words[:1].lower() + words[1:]
+    """Return pydantic's message without its prefix, starting in lower case."""
+    message = str(error["msg"]).removeprefix("Value error, ")
+    return message[:1].lower() + message[1:]

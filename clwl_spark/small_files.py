@@ -12,7 +12,7 @@ from clwl_spark.text.cleaning import clean
 from clwl_spark.text.encoding import decode, is_binary
 
 _NO_FILE: Final = (errno.EINVAL, errno.EISDIR)
-"""Of a pipe or a device, and of a folder."""
+"""The errors for a pipe or device, and for a folder."""
 _LONG_DOTTED_KEY: Final = re.compile(
     rf"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){{{limits.NESTING}}}"""
 )
@@ -38,11 +38,7 @@ def read_small_text(path: Path, longest: int = limits.HANDWRITTEN_BYTES) -> str:
 
 
 def read_toml(path: Path) -> tuple[dict[str, Any], str]:
-    """Return the values of a TOML file, and its text.
-
-    Raises:
-        UsageError: it cannot be read, is not a regular file, exceeds a limit, or is not TOML.
-    """
+    """Return the values of a TOML file, and its text. Any problem raises `UsageError`."""
     try:
         text = read_small_text(path, limits.TOML_BYTES)
         values = _parse_toml(text)
@@ -59,6 +55,7 @@ def read_toml(path: Path) -> tuple[dict[str, Any], str]:
 
 
 def _parse_toml(text: str) -> dict[str, Any]:
+    """Parse TOML, and raise RecursionError if it is nested too deeply."""
     if _LONG_DOTTED_KEY.search(text):
         raise RecursionError
     values = tomllib.loads(text)

@@ -11,15 +11,11 @@ from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
 _OF_A_DAY: Final = re.compile(r"\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
 
 Moment = str | datetime
-"""A moment as text in ISO 8601, or with its zone."""
+"""A timestamp as ISO 8601 text, or as a datetime with a time zone."""
 
 
 def moment_of(option: str, given: Moment) -> datetime:
-    """The moment that an option gives; beyond the years 1 to 9999 of UTC the nearer end of them.
-
-    Raises:
-        UsageError: it is none; the sentence names the option.
-    """
+    """Parse an option's timestamp, clamped to the years 1 to 9999. Errors name the option."""
     try:
         parsed = moment(given if isinstance(given, str) else given.isoformat())
     except UsageError as error:
@@ -28,7 +24,7 @@ def moment_of(option: str, given: Moment) -> datetime:
 
 
 def moment_or_age(option: str, given: Moment) -> datetime:
-    """As `moment_of`, but also accept a UTC date, or an age such as 2d."""
+    """As `parse_time_option`, but also accept a UTC date, or an age such as 2d."""
     if isinstance(given, str) and "-" not in given:
         try:
             return datetime.now(UTC) - duration(given)
@@ -42,7 +38,7 @@ def moment_or_age(option: str, given: Moment) -> datetime:
 
 
 def span_of(since: Moment | None, until: Moment | None) -> tuple[datetime | None, datetime | None]:
-    """As `moment_of`, of `--since` and `--until`, where they are given."""
+    """Parse `--since` and `--until`. One that was not specified stays None."""
     return (
         None if since is None else moment_of("--since", since),
         None if until is None else moment_of("--until", until),
@@ -50,29 +46,19 @@ def span_of(since: Moment | None, until: Moment | None) -> tuple[datetime | None
 
 
 def micros_of(option: str, given: Moment) -> int:
-    """The same in microseconds since 1970.
-
-    Raises:
-        UsageError: it is none.
-    """
+    """Parse an option's timestamp into microseconds since 1970."""
     return micros(moment_of(option, given))
 
 
 def micros_if(option: str, given: Moment | None) -> int | None:
-    """As `micros_of`, where something is given."""
+    """As `option_micros`, but None stays None."""
     return None if given is None else micros_of(option, given)
 
 
 def micros_before(option: str, given: Moment, last: int) -> int:
-    """As `micros_of`; a time of day, 14:00, is the last one up to a moment, in UTC without zone.
+    """As `option_micros`, but a time of day such as 14:00 means its last occurrence up to `last`.
 
-    Args:
-        option: the option.
-        given: what it gives.
-        last: that moment, in microseconds since 1970.
-
-    Raises:
-        UsageError: it is none.
+    `last` is in microseconds since 1970. A time of day without a zone is in UTC.
     """
     if not isinstance(given, str) or not _OF_A_DAY.fullmatch(given):
         return micros_of(option, given)

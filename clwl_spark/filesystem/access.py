@@ -1,4 +1,11 @@
-"""Credentials and options for object stores, for each library that reads them."""
+"""Options for object stores, translated for each library that reads or writes them.
+
+delta-rs and `obstore` take the same options, and Arrow, Sail and Hadoop have their own. Credentials
+are not among them. Each library takes those from the environment or the machine's role, so that no
+setting, table, log or plan contains any. Hadoop substitutes `${env.NAME}` where it needs one.
+
+Sources: the manuals of hadoop-aws (S3A), hadoop-azure (ABFS) and the Cloud Storage connector.
+"""
 
 import os
 from collections.abc import Mapping
@@ -12,22 +19,13 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from clwl_spark.filesystem.locations import parts_of, store_kind
 
-# MERGED access:
-# How this process reaches object stores: one set of settings for all who read and write there.
-#
-# delta-rs and `obstore` take the same options; Arrow and Sail have words of their own for them.
-# Credentials are none of them: each takes these from the environment (`AWS_ACCESS_KEY_ID` …) or
-# from
-# the role of the machine, so that no setting, table, log or plan has any.
-
-
 _REGIONS: Final = ("AWS_REGION", "AWS_DEFAULT_REGION")
 _ENDPOINTS: Final = {
     "s3": ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"),
     "azure": ("AZURE_ENDPOINT", "AZURE_STORAGE_ENDPOINT"),
     "gs": ("GOOGLE_BASE_URL",),
 }
-"""Variables that may have a store's address, by its kind; the libraries are told the last one."""
+"""The variables that may have a store's address, by kind. The libraries are given the last one."""
 _ALLOW_HTTP: Final = {"s3": "AWS_ALLOW_HTTP", "azure": "AZURE_ALLOW_HTTP"}
 """The client of Google's store allows it by itself."""
 _FIRST_WAIT: Final = timedelta(milliseconds=100)
@@ -45,7 +43,7 @@ class Storage(BaseModel):
     retries: Annotated[int, Field(ge=0, le=100)] = 10
 
     def endpoint_of(self, kind: str) -> str:
-        """The address of a kind of store (`store_kind`); '' = the provider's own."""
+        """Return the address of a kind of store (`store_kind`); '' = the provider's default."""
         return (self.endpoint or _first_variable(_ENDPOINTS[kind])).rstrip("/")
 
     @property
@@ -56,7 +54,7 @@ class Storage(BaseModel):
 
 @dataclass(slots=True)
 class _Process:
-    """What this process was told; the stores that it reaches are those of one place."""
+    """The storage settings of this process."""
 
     storage: Storage
 
@@ -68,22 +66,22 @@ _PREFIXES: Final = ("AWS_", "AZURE_", "GOOGLE_")
 
 
 def variables() -> dict[str, str]:
-    """The environment's variables that stores' libraries look at, credentials among them."""
+    """Return the environment variables that the stores' libraries read, including credentials."""
     return {x: os.environ[x] for x in os.environ if x.startswith(_PREFIXES)}
 
 
 def take_variables(given: Mapping[str, str]) -> None:
-    """Have these of another process, and none but these."""
+    """Replace this process's `store_variables` with those of another process."""
     for name in variables():
         del os.environ[name]
     os.environ.update(given)
 
 
 def use(storage: Storage) -> None:
-    """From now on, this process reaches object stores in this way.
+    """Set how this process reaches object stores from now on.
 
-    It is the process's, as the credentials in its environment are: Sail and the stores' own
-    libraries know no other scope.
+    The settings apply to the whole process, like the credentials in its environment, because Sail
+    and the stores' libraries know no other scope.
     """
     if storage != _PROCESS.storage:
         _PROCESS.storage = storage
@@ -92,31 +90,31 @@ def use(storage: Storage) -> None:
 
 
 def in_use() -> Storage:
-    """How this process reaches object stores, for a process that it starts."""
+    """Return the storage settings of this process."""
     return _PROCESS.storage
 
 
-def options(place: str) -> dict[str, str]:
-    """The options of delta-rs for a place; none for a folder of this machine."""
-    kind = store_kind(place)
+def options(location: str) -> dict[str, str]:
+    """Return delta-rs' storage options for a location; none for a local folder."""
+    kind = store_kind(location)
     if not kind:
         return {}
     storage = in_use()
-    given = {
+    limits = {
         "timeout": f"{storage.timeout_seconds}s",
         "max_retries": str(storage.retries),
-        "retry_timeout": f"{int(_all_tries(storage).total_seconds())}s",
+        "retry_timeout": f"{int(_total_timeout(storage).total_seconds())}s",
     }
-    return given | _address(storage, kind)
+    return limits | _address_options(storage, kind)
 
 
 def sail_variables() -> dict[str, str]:
-    """What Sail takes from the environment, as long as its session lives."""
-    return {x: y for kind in _ENDPOINTS for x, y in _address(in_use(), kind).items()}
+    """Return the environment variables that Sail needs for as long as its session lives."""
+    return {x: y for kind in _ENDPOINTS for x, y in _address_options(in_use(), kind).items()}
 
 
-def _address(storage: Storage, kind: str) -> dict[str, str]:
-    """Where a kind of store is, as options that are variables of the environment as well."""
+def _address_options(storage: Storage, kind: str) -> dict[str, str]:
+    """Return a kind of store's endpoint and region, as options that are also variable names."""
     endpoint = storage.endpoint_of(kind)
     given = {
         _ENDPOINTS[kind][-1]: endpoint,
@@ -133,38 +131,41 @@ def _first_variable(names: tuple[str, ...]) -> str:
 
 @lru_cache(maxsize=16)
 def object_store(root: str) -> Any:  # noqa: ANN401  (obstore's stores have no common class)
-    """The store at a root, such as s3://bucket, for small files.
+    """Return the `obstore` client for a root such as s3://bucket, for small files.
 
-    `obstore` is the library that delta-rs stands on, so that both mean the same by an option.
+    It uses the same library as delta-rs, so that an option means the same to both.
     """
     from obstore.store import from_url  # noqa: PLC0415  (20 ms that lakes in folders do without)
 
     kind, storage = store_kind(root), in_use()
     given: dict[str, Any] = {
-        "config": {x: y for x, y in _address(storage, kind).items() if x != _ALLOW_HTTP.get(kind)},
+        "config": {
+            x: y for x, y in _address_options(storage, kind).items() if x != _ALLOW_HTTP.get(kind)
+        },
         "client_options": {
             "timeout": timedelta(seconds=storage.timeout_seconds),
             "allow_http": storage.endpoint_of(kind).startswith("http:"),
         },
         "retry_config": {
             "max_retries": storage.retries,
-            "retry_timeout": _all_tries(storage),
+            "retry_timeout": _total_timeout(storage),
             "backoff": {"init_backoff": _FIRST_WAIT, "max_backoff": _LONGEST_WAIT, "base": 2},
         },
     }
     return from_url(root, **given)
 
 
-def _all_tries(storage: Storage) -> timedelta:
+def _total_timeout(storage: Storage) -> timedelta:
     return timedelta(seconds=storage.timeout_seconds * (storage.retries + 1))
 
 
 @lru_cache(maxsize=16)
 def arrow_store(root: str) -> Any:  # noqa: ANN401  (Arrow's file systems are not typed)
-    """Arrow's file system below the root of a store, for Parquet files.
+    """Return Arrow's file system below the root of a store, for Parquet files.
 
-    Arrow's own clients of Azure and Google look for other credentials than delta-rs, `obstore`
-    and Sail do (no account key, no SAS token, no key of a service account): there it is delta-rs'.
+    Arrow's own clients for Azure and Google do not find the credentials that delta-rs, `obstore`
+    and Sail use (account keys, SAS tokens, service account keys), so delta-rs' handler is used
+    there.
     """
     from deltalake.fs import DeltaStorageHandler  # noqa: PLC0415  (`clwl --help` does without)
     from pyarrow import fs  # noqa: PLC0415
@@ -182,40 +183,30 @@ def arrow_store(root: str) -> Any:  # noqa: ANN401  (Arrow's file systems are no
     return fs.SubTreeFileSystem(root.partition("://")[2], buckets)
 
 
-def within(place: str) -> tuple[Any, str]:
-    """Arrow's file system for a place in an object store, and the place's path there."""
-    root, below = parts_of(place)
+def within(location: str) -> tuple[Any, str]:
+    """Return Arrow's file system for a location in an object store, and the path within it."""
+    root, below = parts_of(location)
     return arrow_store(root), below
-
-
-# MERGED hadoop:
-# `[storage]` and the environment in the words of Hadoop's file systems, for a session of Spark.
-#
-# No setting holds a secret: Hadoop puts a variable's value for `${env.NAME}` where it needs it.
-#
-# Sources: the manuals of hadoop-aws (S3A), hadoop-azure (ABFS) and the Cloud Storage connector.
 
 
 _GCS: Final = "com.google.cloud.hadoop.fs.gcs"
 _ACCOUNT_KEY: Final = "AZURE_STORAGE_ACCOUNT_KEY"
 
 
-def spark_settings(place: str, *, is_prepared: bool) -> dict[str, str]:
-    """Settings by which Spark reaches a place as this process does; none where it is no store.
+def spark_settings(location: str, *, is_prepared: bool) -> dict[str, str]:
+    """Return the settings with which Spark reaches a store as this process does; none for a folder.
 
-    Args:
-        place: of the lake.
-        is_prepared: spark-submit has prepared the session. Its platform's file systems and roles
-            are left alone, unless `[storage]` is set, or the environment names an address.
+    If spark-submit has prepared the session, its platform's file systems and roles are left alone,
+    unless `[storage]` is set or the environment names an endpoint.
     """
-    kind, storage = store_kind(place), in_use()
+    kind, storage = store_kind(location), in_use()
     if not kind or (is_prepared and storage == Storage() and not storage.endpoint_of(kind)):
         return {}
-    given = {"s3": _s3a, "azure": _abfs, "gs": _gcs}[kind](storage)
+    given = {"s3": _s3a_settings, "azure": _abfs_settings, "gs": _gcs_settings}[kind](storage)
     return {f"spark.hadoop.fs.{name}": value for name, value in given.items() if value}
 
 
-def _s3a(storage: Storage) -> dict[str, str]:
+def _s3a_settings(storage: Storage) -> dict[str, str]:
     endpoint = storage.endpoint_of("s3")
     return {
         "s3.impl": "org.apache.hadoop.fs.s3a.S3AFileSystem",
@@ -227,18 +218,18 @@ def _s3a(storage: Storage) -> dict[str, str]:
     }
 
 
-def _abfs(storage: Storage) -> dict[str, str]:
+def _abfs_settings(storage: Storage) -> dict[str, str]:
     endpoint = urlsplit(storage.endpoint_of("azure"))
     return {
         "azure.account.key": f"${{env.{_ACCOUNT_KEY}}}" if _ACCOUNT_KEY in os.environ else "",
-        # ABFS takes no other address than host:port, below which the account is: an emulator's.
+        # ABFS accepts only an emulator's kind of endpoint: host:port, with the account below it.
         "azure.abfs.endpoint": endpoint.netloc if endpoint.port else "",
         "azure.http.read.timeout": str(storage.timeout_seconds * 1000),
         "azure.io.retry.max.retries": str(storage.retries),
     }
 
 
-def _gcs(storage: Storage) -> dict[str, str]:
+def _gcs_settings(storage: Storage) -> dict[str, str]:
     endpoint = storage.endpoint_of("gs")
     return {
         "gs.impl": f"{_GCS}.GoogleHadoopFileSystem",

@@ -1,4 +1,8 @@
-"""Files in folders of this machine and in object stores, read and written in the same words."""
+"""Read and write files in local folders and in object stores, with one set of functions.
+
+Local failures raise `OSError`. A store that does not answer, or rejects a request, raises
+`StorageError`.
+"""
 
 import os
 import re
@@ -20,33 +24,29 @@ from clwl_spark.errors import StorageError
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.locations import is_store, joined, name_of, parts_of, without_secrets
 
-_OF_STORE: Final = re.compile(
+_STORE_ERROR: Final = re.compile(
     r"AWS Error|Azure Error|google::cloud|Object [Ss]tore error|Error performing|"
     r"Generic (S3|GCS|MicrosoftAzure) error|lacked the necessary privileges"
 )
-"""What those say who are told by an object store that it will not, or by nobody that it does."""
+"""Matches the libraries' errors for a store that rejects a request or does not answer."""
 _LATE: Final = re.compile(r"performing PUT \S+ in \S+ - .*(timed out|kind: Timeout)", re.DOTALL)
 _COLOUR: Final = re.compile(r"\x1b\[\d+m")
 _CODE: Final = re.compile(r"Code>(\w+)<")
 _UNFINISHED: Final = re.compile(r"\..+\.parquet\.[0-9a-f]{32}")
-"""The name of a file of `parquet_sink` until it is whole."""
+"""The name of a file of `parquet_sink` until it is complete."""
 _AT_ONCE: Final = 16
-"""Requests for small files that are under way together."""
+"""How many requests for small files run in parallel."""
 
 
 def fingerprint(file: str) -> tuple[object, ...] | None:
-    """What changes when a file does; None = there is none, or none that can be seen.
-
-    Raises:
-        StorageError: the store does not answer, or refuses.
-    """
+    """Return a value that changes whenever a file does; None if it is missing or inaccessible."""
     if not is_store(file):
         try:
             status = Path(file).stat()
         except OSError:
             return None
         return (status.st_ino, status.st_size, status.st_mtime_ns)
-    store, path = _at(file)
+    store, path = _store_and_path(file)
     try:
         with answers(file):
             head = _obstore().head(store, path)
@@ -56,12 +56,12 @@ def fingerprint(file: str) -> tuple[object, ...] | None:
 
 
 def is_file(file: str) -> bool:
-    """Whether there is such a file, asked for by its name; no folder is listed."""
+    """Return whether a file exists, without listing its folder."""
     return fingerprint(file) is not None if is_store(file) else Path(file).is_file()
 
 
 def first_missing(files: Sequence[str]) -> str | None:
-    """The first of files that is not there; None = all are."""
+    """Return the first of the files that does not exist; None if all do."""
     if not files or not is_store(files[0]):
         return next((x for x in files if not Path(x).is_file()), None)
     with ThreadPoolExecutor(_AT_ONCE) as pool:
@@ -70,36 +70,26 @@ def first_missing(files: Sequence[str]) -> str | None:
 
 
 def size_of(file: str) -> int:
-    """Bytes of a file that is there.
-
-    Raises:
-        FileNotFoundError: it is not.
-        StorageError: the store does not answer, or refuses.
-    """
+    """Return a file's size in bytes, or raise FileNotFoundError."""
     if not is_store(file):
         return Path(file).stat().st_size
-    store, path = _at(file)
+    store, path = _store_and_path(file)
     with answers(file):
         return int(_obstore().head(store, path)["size"])
 
 
 def read_text(file: str) -> str:
-    """The text of a small file.
-
-    Raises:
-        OSError: there is none, or it cannot be read.
-        StorageError: the store does not answer, or refuses.
-    """
+    """Read a small UTF-8 file."""
     if not is_store(file):
         return Path(file).read_text(encoding="utf-8")
-    store, path = _at(file)
+    store, path = _store_and_path(file)
     with answers(file):
         return bytes(_obstore().get(store, path).bytes()).decode("utf-8")
 
 
 @dataclass(frozen=True, slots=True)
 class FileEntry:
-    """A file of a folder: its place, its bytes, and when it was last changed."""
+    """A file in a folder: its location, its size in bytes, and when it was last changed."""
 
     place: str
     size: int
@@ -107,19 +97,15 @@ class FileEntry:
 
     @property
     def name(self) -> str:
-        """Its name within the folder."""
+        """The file's name without its folder."""
         return name_of(self.place)
 
 
 def files_in(folder: str) -> list[FileEntry]:
-    """The files in a folder, by name; none where there is no folder.
-
-    Raises:
-        StorageError: the store does not answer, or refuses.
-    """
+    """List the files in a folder, sorted by name; none if the folder is missing."""
     if not is_store(folder):
-        return [*_files_here(Path(folder))]
-    store, path = _at(folder)
+        return [*_list_local_files(Path(folder))]
+    store, path = _store_and_path(folder)
     with answers(folder):
         objects = _obstore().list_with_delimiter(store, f"{path}/")["objects"]
     return [
@@ -129,16 +115,16 @@ def files_in(folder: str) -> list[FileEntry]:
 
 
 def folders_in(folder: str) -> list[str]:
-    """The places of the folders in a folder, as by `files_in`."""
+    """List the locations of a folder's subfolders, sorted."""
     if not is_store(folder):
         return sorted(str(x) for x in Path(folder).glob("*") if x.is_dir())
-    store, path = _at(folder)
+    store, path = _store_and_path(folder)
     with answers(folder):
         prefixes = _obstore().list_with_delimiter(store, f"{path}/")["common_prefixes"]
     return sorted(joined(folder, name_of(x)) for x in prefixes)
 
 
-def _files_here(folder: Path) -> Iterator[FileEntry]:
+def _list_local_files(folder: Path) -> Iterator[FileEntry]:
     for file in sorted(folder.iterdir()) if folder.is_dir() else ():
         try:
             status = file.stat()
@@ -149,32 +135,20 @@ def _files_here(folder: Path) -> Iterator[FileEntry]:
 
 
 def delete_file(file: str) -> None:
-    """Take a file away, here with the checksum that Hadoop has put beside it; it may be gone.
-
-    Raises:
-        OSError: it cannot be deleted.
-        StorageError: the store does not answer, or refuses.
-    """
+    """Delete a file if it exists. Locally, also delete the checksum that Hadoop puts next to it."""
     if is_store(file):
         with suppress(FileNotFoundError), answers(file):
-            _obstore().delete(*_at(file))
+            _obstore().delete(*_store_and_path(file))
         return
     Path(file).unlink(missing_ok=True)
     Path(file).with_name(f".{name_of(file)}.crc").unlink(missing_ok=True)
 
 
 def write_new(file: str, text: str) -> bool:
-    """Write a small file that is not there yet, in one step, whoever else does the same.
-
-    In a folder of this machine by a link, in an object store by a conditional put.
+    """Create a small file atomically: locally with a link, in a store with a conditional put.
 
     Returns:
-        Whether the file is this one's; False = there was one already, which stays. After a lost
-        answer it may be this one's all the same.
-
-    Raises:
-        OSError: the file system has no links, or no room; nothing of the file is left.
-        StorageError: the store does not answer, or refuses.
+        False if the file exists, and it stays. After a lost answer it may be ours anyway.
     """
     if is_store(file):
         return _put_new(file, text.encode(), access.in_use().retries)
@@ -191,42 +165,33 @@ def write_new(file: str, text: str) -> bool:
 
 
 def write_over(file: str, text: str) -> None:
-    """Write a small file in the place of one that is there.
-
-    Raises:
-        OSError: it cannot be written.
-        StorageError: the store does not answer, or refuses.
-    """
+    """Overwrite a small file."""
     if not is_store(file):
         Path(file).write_text(text, encoding="utf-8")
         return
     with answers(file):
-        _obstore().put(*_at(file), text.encode())
+        _obstore().put(*_store_and_path(file), text.encode())
 
 
 def copy_into(folder: str, source: Path) -> None:
-    """Copy a file of this machine into a folder, under its name.
-
-    Raises:
-        OSError: it cannot be written.
-        StorageError: the store does not answer, refuses, or has got another number of bytes.
-    """
+    """Copy a local file into a folder under the same name, and check its size in a store."""
     file = joined(folder, source.name)
     if not is_store(folder):
         with parquet_sink(folder, source.name) as sink:
             shutil.copyfile(source, sink)
         return
     with answers(file):
-        _obstore().put(*_at(file), source)
+        _obstore().put(*_store_and_path(file), source)
     if size_of(file) != source.stat().st_size:
         raise store_error(file, OSError(f"{source.name} was not transferred completely"))
 
 
 def _put_new(file: str, data: bytes, retries: int) -> bool:
+    """Create an object with a conditional put, retrying after timeouts; False if it exists."""
     from obstore.exceptions import AlreadyExistsError  # noqa: PLC0415
 
-    store, path = _at(file)
-    refusals: tuple[type[Exception], ...] = (OSError, *_refusals())
+    store, path = _store_and_path(file)
+    refusals: tuple[type[Exception], ...] = (OSError, *_obstore_errors())
     try:
         _obstore().put(store, path, data, mode="create")
     except AlreadyExistsError:
@@ -241,37 +206,37 @@ def _put_new(file: str, data: bytes, retries: int) -> bool:
 
 
 def delete_folder(folder: str) -> None:
-    """Take a folder away, with all that is in it; nothing happens where there is none."""
+    """Delete a folder with its contents, if it exists."""
     if not is_store(folder):
         shutil.rmtree(folder, ignore_errors=True)
         return
-    store, path = _at(folder)
+    store, path = _store_and_path(folder)
     with answers(folder):
         for page in _obstore().list(store, f"{path}/"):
             _obstore().delete(store, [x["path"] for x in page])
 
 
 def parquet_source(file: str) -> Any:  # noqa: ANN401  (Arrow takes either)
-    """What Arrow's readers of Parquet take for a file: its path here, or the open object."""
+    """Return what Arrow's Parquet readers accept for a file: a local path, or an open object."""
     if not is_store(file):
         return file
     store, path = access.within(file)
     return store.open_input_file(path)
 
 
-def parquet_file(file: str, **given: Any) -> pq.ParquetFile:  # noqa: ANN401  (Arrow's own words)
-    """A Parquet file to read; of an object store neighbouring parts are fetched together."""
+def parquet_file(file: str, **options: Any) -> pq.ParquetFile:  # noqa: ANN401  (Arrow's own words)
+    """Open a Parquet file for reading. In a store, neighbouring parts are fetched together."""
     if not is_store(file):
-        return pq.ParquetFile(file, memory_map=True, **given)
-    return pq.ParquetFile(parquet_source(file), pre_buffer=True, **given)
+        return pq.ParquetFile(file, memory_map=True, **options)
+    return pq.ParquetFile(parquet_source(file), pre_buffer=True, **options)
 
 
 @contextmanager
 def parquet_sink(folder: str, name: str) -> Iterator[Any]:
-    """For the block, what Arrow writes a file of Parquet to; it is there, whole, when it ends.
+    """Yield a target for Arrow to write a Parquet file to, which replaces any file of that name.
 
-    What is there under the name is written over. Where the block fails, a folder of this machine
-    stays as it was; of an object store, a file may be there that is not whole, and of no table.
+    If the block fails, a local folder stays as it was. A store may keep an incomplete file that
+    belongs to no table.
     """
     if is_store(folder):
         store, path = access.within(joined(folder, name))
@@ -290,57 +255,52 @@ def parquet_sink(folder: str, name: str) -> Iterator[Any]:
 
 
 def unfinished_in(folder: str) -> list[FileEntry]:
-    """The files that `parquet_sink` writes in a folder, or wrote when its process was killed."""
+    """List the files that `parquet_sink` is writing in a folder, or left when it was killed."""
     return (
         [] if is_store(folder) else [x for x in files_in(folder) if _UNFINISHED.fullmatch(x.name)]
     )
 
 
 @contextmanager
-def answers(place: str) -> Iterator[None]:
-    """For the block, what an object store refuses becomes an error with its remedy.
-
-    Raises:
-        FileNotFoundError: there is no such file.
-        StorageError: the store does not answer, or refuses.
-    """
+def answers(location: str) -> Iterator[None]:
+    """Turn a store's errors in the block into `StorageError`, except FileNotFoundError."""
     try:
         yield
     except (FileNotFoundError, StorageError):
         raise
-    except (OSError, pa.ArrowException, *_refusals()) as error:
-        raise store_error(place, error) from None
+    except (OSError, pa.ArrowException, *_obstore_errors()) as error:
+        raise store_error(location, error) from None
 
 
-def refusal(place: str, error: Exception) -> StorageError | None:
-    """An error of delta-rs, Arrow or Sail as one of this package's; None = no store made it."""
-    return store_error(place, error) if _OF_STORE.search(str(error)) else None
+def refusal(location: str, error: Exception) -> StorageError | None:
+    """Convert an error of delta-rs, Arrow or Sail to `StorageError`; None if no store caused it."""
+    return store_error(location, error) if _STORE_ERROR.search(str(error)) else None
 
 
 def is_late(error: Exception) -> bool:
-    """Whether a put's time was up and it was not sent again, as a conditional one never is."""
+    """Return whether a put timed out and was not retried, as a conditional put never is."""
     return _LATE.search(str(error)) is not None
 
 
-def store_error(place: str, error: Exception) -> StorageError:
-    """An object store did not answer, or refused, in one sentence without secrets."""
-    root, _ = parts_of(place)
-    cause = " ".join(without_secrets(_first_line(str(error))).split())
+def store_error(location: str, error: Exception) -> StorageError:
+    """Build the error for a store that failed, as one sentence without secrets."""
+    root, _ = parts_of(location)
+    cause = " ".join(without_secrets(_error_summary(str(error))).split())
     return StorageError(
         f"object store {root} cannot be used ({cause}). Check the [storage] settings "
         "and the credentials in the environment"
     )
 
 
-def _first_line(text: str) -> str:
-    """What an error says, without the debug text; of the document that stores add, its code."""
-    words, _, document = _COLOUR.sub("", text).partition("Debug source")[0].partition("<")
-    lines = [x.strip() for x in words.splitlines() if x.strip()]
+def _error_summary(text: str) -> str:
+    """Return an error's first lines without the debug text, and the code from a store's XML."""
+    message, _, document = _COLOUR.sub("", text).partition("Debug source")[0].partition("<")
+    lines = [x.strip() for x in message.splitlines() if x.strip()]
     return " ".join([*lines[:4], *_CODE.findall(document)[:1]])[:700]
 
 
-def _refusals() -> tuple[type[Exception], ...]:
-    """What `obstore` raises, but for a file that is there already."""
+def _obstore_errors() -> tuple[type[Exception], ...]:
+    """Return the errors that `obstore` raises, except the one for a file that already exists."""
     from obstore import exceptions as x  # noqa: PLC0415
 
     return (
@@ -356,12 +316,13 @@ def _refusals() -> tuple[type[Exception], ...]:
     )
 
 
-def _at(place: str) -> tuple[Any, str]:
-    root, below = parts_of(place)
+def _store_and_path(location: str) -> tuple[Any, str]:
+    root, below = parts_of(location)
     return access.object_store(root), below
 
 
 def _obstore() -> Any:  # noqa: ANN401  (a module, loaded when it is first used)
+    """Import `obstore`, which lakes in local folders do not need."""
     import obstore  # noqa: PLC0415
 
     return obstore

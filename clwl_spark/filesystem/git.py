@@ -1,4 +1,4 @@
-"""Read files at a git revision, and link to their lines."""
+"""Read files at a git revision without touching the working tree, and link to their lines."""
 
 import os
 import subprocess
@@ -10,9 +10,6 @@ from tempfile import TemporaryDirectory
 from urllib.parse import quote
 
 from clwl_spark.errors import InputError
-
-# MERGED git:
-# Get a file or folder as it was at a git revision, without touching the working tree.
 
 
 @contextmanager
@@ -31,11 +28,11 @@ def at_revision(path: Path, revision: str, within: Path | None = None) -> Iterat
         # Hooks inherit a GIT_DIR, with which git takes any folder for the top of the working tree.
         environment.pop("GIT_DIR", None)
 
-        def git(folder: Path, *words: str, given: bytes = b"") -> bytes:
-            command = ["git", "--literal-pathspecs", "-C", str(folder), *words]
+        def git(folder: Path, *arguments: str, stdin: bytes = b"") -> bytes:
+            command = ["git", "--literal-pathspecs", "-C", str(folder), *arguments]
             try:
                 done = subprocess.run(  # noqa: S603
-                    command, input=given, capture_output=True, env=environment, check=False
+                    command, input=stdin, capture_output=True, env=environment, check=False
                 )
             except OSError as error:
                 raise InputError(
@@ -59,10 +56,6 @@ def at_revision(path: Path, revision: str, within: Path | None = None) -> Iterat
         files = git(top, "ls-files", "-z", "--", str(scope.relative_to(top)))
         git(top, "checkout-index", f"--prefix={copy}/", "-z", "--stdin", given=files)
         yield copy / relative
-
-
-# MERGED git_links:
-# Build the URL of a line of a file, as the web pages of a CI job's repository show it.
 
 
 class SourceLinks:
@@ -95,9 +88,9 @@ class SourceLinks:
         return self._git("rev-parse", "--verify", "--end-of-options", f"{revision}^{{commit}}")
 
 
-def _git(*words: str) -> str:
+def _git(*arguments: str) -> str:
     """Return what git prints, or a blank if it fails."""
-    command = ["git", "--literal-pathspecs", *words]
+    command = ["git", "--literal-pathspecs", *arguments]
     try:
         done = subprocess.run(command, capture_output=True, check=True)  # noqa: S603
     except (OSError, ValueError, subprocess.CalledProcessError):

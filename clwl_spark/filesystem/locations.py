@@ -1,4 +1,4 @@
-"""Paths and URIs, and the removal of the secrets that they can contain."""
+"""Local paths and URIs, and the removal of secrets from them and from any text that is shown."""
 
 import os
 import posixpath
@@ -7,10 +7,6 @@ from pathlib import Path, PurePosixPath
 from typing import Final
 
 from clwl_spark.errors import UsageError
-
-# MERGED places:
-# Names of places: folders of this machine, URIs of object stores, and other URIs.
-
 
 _URI: Final = re.compile(r"\w[\w+.-]+:/")
 _SCHEMES: Final = {
@@ -24,98 +20,90 @@ _SCHEMES: Final = {
 _PLAIN: Final = re.compile(r"[\w./=@+:-]*", re.ASCII)
 
 
-def is_uri(place: str) -> bool:
-    """Whether a place is named by a URI; else it is a folder's path."""
-    return _URI.match(place) is not None
+def is_uri(location: str) -> bool:
+    """Return whether a location is a URI, and not a local path."""
+    return _URI.match(location) is not None
 
 
-def path_of(word: str | Path) -> Path:
-    """A path of this machine; an empty text would be the current folder, a URI one called `s3:`.
-
-    Raises:
-        UsageError: it is empty, as a shell's variable that is not set, or a URI.
-    """
-    if word == "":
+def path_of(argument: str | Path) -> Path:
+    """Convert an argument to a local path. Reject a URI, and a blank (an unset variable)."""
+    if argument == "":
         raise UsageError("the path is empty: specify a path, or . for the current folder")
-    if is_uri(str(word)):
+    if is_uri(str(argument)):
         raise UsageError(
-            f"{str(word).partition(':')[0]}://… is a URI, but this command needs a local path: "
+            f"{str(argument).partition(':')[0]}://… is a URI, but this command needs a local path: "
             "only the lake's own tables can be in an object store. Copy the files to or from the "
             "store yourself"
         )
-    return Path(word)
+    return Path(argument)
 
 
-def store_kind(place: str) -> str:
-    """The kind of object store that a place is in: s3, azure, gs; '' = it is in none."""
-    scheme, colon, _ = place.partition("://")
+def store_kind(location: str) -> str:
+    """Return the kind of object store that a location is in: s3, azure or gs; '' if none."""
+    scheme, colon, _ = location.partition("://")
     return _SCHEMES.get(scheme.lower(), "") if colon else ""
 
 
-def is_store(place: str) -> bool:
-    """Whether a place is in an object store that this process reads and writes itself."""
-    return store_kind(place) != ""
+def is_store(location: str) -> bool:
+    """Return whether a location is in an object store that this process can reach itself."""
+    return store_kind(location) != ""
 
 
-def is_plain_uri(place: str) -> bool:
-    """Whether no character of a URI has a meaning for any of those who read it."""
-    return _PLAIN.fullmatch(place) is not None
+def is_plain_uri(location: str) -> bool:
+    """Return whether a URI has no character that any of its readers treats specially."""
+    return _PLAIN.fullmatch(location) is not None
 
 
 def joined(folder: str, *names: str) -> str:
-    """The place of something below a folder."""
+    """Join names onto a local folder or a URI."""
     if is_uri(folder):
         return "/".join([folder.rstrip("/"), *names])
     return str(Path(folder, *names))
 
 
 def absolute(folder: str) -> str:
-    """A folder in full; a URI is."""
+    """Make a local path absolute. A URI stays as it is."""
     return folder if is_uri(folder) else str(Path(folder).absolute())
 
 
-def tidied(place: str) -> str:
-    """A place in an object store without `//`, `.` and `..`, which no store knows; others stay."""
-    if not is_store(place):
-        return place
-    root, below = parts_of(place)
+def tidied(location: str) -> str:
+    """Remove `//`, `.` and `..` from an object store's URI. Other locations stay as they are."""
+    if not is_store(location):
+        return location
+    root, below = parts_of(location)
     return root + posixpath.normpath(f"/{below}").rstrip("/")
 
 
-def name_of(place: str) -> str:
-    """The last part of a place."""
-    return PurePosixPath(place).name
+def name_of(location: str) -> str:
+    """Return the last part of a path or URI."""
+    return PurePosixPath(location).name
 
 
-def parts_of(place: str) -> tuple[str, str]:
-    """The root of an object store and what is below it: (s3://bucket, folder/file)."""
-    scheme, _, rest = place.partition("://")
+def parts_of(location: str) -> tuple[str, str]:
+    """Split a store's URI into its root and its path: (s3://bucket, folder/file)."""
+    scheme, _, rest = location.partition("://")
     bucket, _, below = rest.partition("/")
     return f"{scheme}://{bucket}", below.strip("/")
 
 
-def has_credentials(place: str) -> bool:
-    """Whether a URI says who asks, or with what: user:password@, or anything after a `?`.
+def has_credentials(location: str) -> bool:
+    """Return whether a URI has user:password@, a query or a fragment.
 
-    What stands before the @ of `abfss://container@account…` is a container's name.
+    The part before the @ of `abfss://container@account…` is a container's name.
     """
-    if not is_uri(place):
+    if not is_uri(location):
         return False
-    rest = place.partition("://")[2]
+    rest = location.partition("://")[2]
     user, at, _ = rest.rpartition("@")
-    is_asking = bool(at) and (":" in user or (store_kind(place) == "s3" and "/" not in user))
-    return is_asking or "?" in rest or "#" in rest
-
-
-# MERGED secrets:
-# Secrets taken out of what is said: on the screen, in logs and in errors.
+    has_user = bool(at) and (":" in user or (store_kind(location) == "s3" and "/" not in user))
+    return has_user or "?" in rest or "#" in rest
 
 
 HIDDEN: Final = "***"
-_NAMED: Final = re.compile(
+_SECRET_VARIABLE: Final = re.compile(
     r"SECRET|TOKEN|PASSWORD|PASSWD|_SAS\b|SAS_KEY|ACCESS_KEY|ACCOUNT_KEY|SERVICE_ACCOUNT_KEY|CREDENTIAL"
 )
-"""Variables of the environment whose values are secrets."""
+"""Matches the names of environment variables whose values are secrets."""
 _SHORTEST: Final = 6
 """A shorter value would hide ordinary words."""
 _ENDS: Final = (
@@ -130,7 +118,7 @@ _NOT_PROSE: Final = (
 """After a file or object name that ends like a secret's, a line number or a sentence may follow."""
 _DESCRIBING: Final = ("_FILE", "_DIR", "_PATH", "_HELPER", "_PROVIDER", "_SOURCE", "_TYPE", "_NAME")
 """Endings of variables that say where a secret is, not what it is."""
-_SAYS: Final = (
+_SECRET_PATTERNS: Final = (
     (re.compile(r"(\w[\w+.-]*://)[^/\s:@]*:[^\s@]+@"), rf"\1{HIDDEN}@"),
     (
         re.compile(rf"(?i)({_ENDS}[\"']?{_NOT_PROSE}\s*[=:]\s*[\"']?)[^\s\"'&,;)}}\]>]+"),
@@ -150,27 +138,27 @@ _SAYS: Final = (
 
 
 def without_secrets(text: str) -> str:
-    """A text in which *** stands for what is secret.
+    """Replace the secrets in a text with ***.
 
-    That are the values of variables of the environment that name one, and what is written as one:
-    a password in a URI, `secret…=`, the signature of a signed URL, a private key.
+    These are the values of secret environment variables, passwords in URIs, `secret…=` values, the
+    signatures of signed URLs, and private keys.
     """
-    for value in sorted(_values(), key=len, reverse=True):
+    for value in sorted(_secret_values(), key=len, reverse=True):
         # A password that is an ordinary word must not be cut out of longer words.
         is_word = value.isalpha() and value.islower()
         whole = rf"(?<![a-z]){value}(?![a-z])" if is_word else re.escape(value)
         text = re.sub(whole, HIDDEN, text)
-    for pattern, instead in _SAYS:
+    for pattern, instead in _SECRET_PATTERNS:
         text = pattern.sub(instead, text)
     return text
 
 
-def _values() -> set[str]:
-    """Values of the environment's variables that name a secret."""
+def _secret_values() -> set[str]:
+    """Return the values of the environment variables whose names suggest a secret."""
     return {
         value
         for name, value in os.environ.items()
         if len(value) >= _SHORTEST
-        and _NAMED.search(name.upper())
+        and _SECRET_VARIABLE.search(name.upper())
         and not name.endswith(_DESCRIBING)
     }

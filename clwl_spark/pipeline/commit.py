@@ -1,4 +1,9 @@
-"""The commit sequence of a batch, on every engine."""
+"""The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
+
+The order is outcomes, rejected messages, saved states, balancing history, routing state, and last
+the run's row. Every write is idempotent, so a batch that is killed anywhere is routed and committed
+again. A restatement replaces its period in one commit per table, where other batches append.
+"""
 
 from collections import Counter
 from collections.abc import Container, Iterable, Mapping
@@ -32,15 +37,6 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import FIRST, LAST
-
-# MERGED commit:
-# The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
-#
-# The order is outcomes, rejected messages, saved states, balancing history, routing state, and last
-# the run's row. Every write is idempotent, so a batch that is killed anywhere is routed and
-# committed
-# again. A restatement replaces its period in one commit per table, where other batches append.
-
 
 _RESULTS: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
 _STATE: Final = (SAVED_STATES.name, BALANCE_HISTORY.name, ROUTER_MEMORY.name)
@@ -80,13 +76,10 @@ class _Write:
 
 
 def commit_batch(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False) -> RunSummary:
-    """Write a batch and finish its run.
+    """Write a claimed batch to all tables, and finish its run.
 
-    Args:
-        lake: the lake.
-        run: which has claimed the batch.
-        batch: the routed messages.
-        may_grow: a killed attempt may have committed fewer messages under the same transactions.
+    `may_grow` means that a killed attempt may have committed fewer messages under the same
+    transactions.
     """
     run, summary = write_batch(lake, run, batch, may_grow=may_grow)
     finish(lake, run, summary)
@@ -99,7 +92,7 @@ def write_batch(
     """As `commit_batch`, but return the arguments for `finish` instead of calling it."""
     lake.check_writable([*_STATE, *([REJECTED_MESSAGES.name] if batch.summary.rejected else [])])
     for table in _RESULTS:
-        once = _unused(lake, run, table) if may_grow else run.once(table)
+        once = _unused_transaction(lake, run, table) if may_grow else run.once(table)
         write = _Write(once, may_grow or may_have_expired(lake, run, table))
         _write_results(lake, run, batch, table, write)
     run = _write_state(lake, run, batch, is_repeated=may_grow)
@@ -110,13 +103,13 @@ def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) 
     """Write a finished batch again, to the tables that have lost it."""
     for table in (x for x in _RESULTS if x in lost):
         # Checking keys would also drop a message that was put twice, so it is avoided if possible.
-        write = _Write(_unused(lake, run, table), not ends_before(lake, run, table))
+        write = _Write(_unused_transaction(lake, run, table), not ends_before(lake, run, table))
         _write_results(lake, run, batch, table, write)
     if ROUTER_MEMORY.name in lost:
         _write_state(lake, run, batch, is_repeated=True)
 
 
-def _unused(lake: Lake, run: Run, table: str) -> Transaction:
+def _unused_transaction(lake: Lake, run: Run, table: str) -> Transaction:
     """Return the batch's transaction, or a second one if the table has that already."""
     once = run.once(table)
     if not lake.has_transaction(table, once):
@@ -125,6 +118,7 @@ def _unused(lake: Lake, run: Run, table: str) -> Transaction:
 
 
 def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: _Write) -> None:
+    """Write a batch's outcomes or rejected messages, unless the table has its transaction."""
     summary = batch.summary
     count, supply = summary.rejected, batch.rejected
     if table == OUTCOMES.name:
@@ -187,12 +181,8 @@ def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -
     return replace(run, newest_put_time=max([run.newest_put_time, *kept]), stale_from=LAST)
 
 
-# MERGED counts:
-# The counts of a run, whichever engine has routed its blocks.
-
-
 def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
-    """Outcomes of a run by what its blocks say of themselves (`block_results.RoutedBlock`)."""
+    """Sum the counts that a run's routed blocks report (`RoutedBlock.figures`)."""
     reasons: Counter[str] = Counter()
     totals: Counter[str] = Counter()
     peak = 0.0

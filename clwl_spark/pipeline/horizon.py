@@ -20,11 +20,9 @@ from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
 
 
 def horizon(lake: Lake, states: Mapping[str, Chain] | None = None) -> datetime | None:
-    """Return the horizon; None if the lake still has its first routed message.
+    """Return the put time before which messages were deleted; None if the lake has them all.
 
-    Args:
-        lake: the lake.
-        states: its `chains`, if the caller has read them.
+    `states` are the lake's `state_chains`, if the caller has read them.
     """
     expired = max((micros(x.put_time) for x in recorded(lake, ChangeKind.EXPIRED)), default=FIRST)
     deleted = _deleted_before(lake, expired, chains(lake) if states is None else states)
@@ -37,10 +35,10 @@ def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> in
     The saved states know the time of each sender's first put of each day.
     """
     spans = [x.span for chain in states.values() for x in chain[1:]]
-    known = {x.oldest for x in spans if x.oldest > FIRST and x.oldest >= expired}
+    first_puts = {x.oldest for x in spans if x.oldest > FIRST and x.oldest >= expired}
     spans = spans or ([Span()] if lake.count(OUTCOMES.name) else [])
     has_unknown = expired == FIRST and any(x.oldest == FIRST for x in spans)
-    if not has_unknown and (not known or _are_intact(lake)):
+    if not has_unknown and (not first_puts or _are_intact(lake)):
         return FIRST
     messages = lake.read_or_empty(MESSAGES.name)
     in_order = lake.read_or_empty(OUTCOMES.name).where(~F.col(c.OUT_OF_ORDER))
@@ -52,7 +50,7 @@ def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> in
     # A message that arrives late does not bring back the deleted ones around it.
     kept = max(first_message, first_outcome)
     is_deleted = first_outcome < first_message
-    if not is_deleted and (probes := sorted(x for x in known if x < min([kept, *unloaded]))):
+    if not is_deleted and (probes := sorted(x for x in first_puts if x < min([kept, *unloaded]))):
         times = messages.select(F.unix_micros(c.PUT_TIME).alias(c.PUT_TIME))
         is_deleted = with_one_of(times, c.PUT_TIME, probes).distinct().count() < len(probes)
     if not is_deleted and has_unknown:

@@ -1,7 +1,7 @@
-"""Outcomes written by Arrow: a Parquet file for each split of messages, in the split's order.
+"""Write outcomes to Parquet files with Arrow, in the order of their messages' splits.
 
-What an outcome says beyond its message repeats a lot, so it is written as dictionaries of the
-answers' words, and only message_id, put_seq and put_time are read again.
+Most columns of an outcome repeat a lot, so they are written as dictionaries. Only message_id,
+put_seq and put_time are read again from the messages.
 """
 
 import uuid
@@ -41,21 +41,20 @@ PARQUET_SETTINGS: Final = {
         if x not in OUTCOMES.skipped_by
     },
 }
-"""Session settings that make Spark's Parquet writer skip the same work as `_writer`."""
+"""Session settings that make Spark's Parquet writer skip the same work as `_parquet_writer`."""
 _MILLISECOND: Final = timedelta(milliseconds=1)
 _LAST: Final = datetime.max.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
 class SplitAnswers:
-    """What a split's messages were answered, in the order of the split.
+    """The routing answers for a split's messages, in the order of the split.
 
     Attributes:
-        rows: (outcomes,) row of the split, ascending.
-        code: (outcomes,) row of `answers`.
+        rows: (outcomes,) the row of the split, ascending.
+        code: (outcomes,) the row of `answers`, which has ANSWER_SCHEMA and may have unused rows.
         late: (outcomes,) out_of_order.
-        answers: answers (`ANSWER_SCHEMA`); some were not given.
-        snapshot: (outcomes,) the snapshot in force; None = the answer says it.
+        snapshot: (outcomes,) the snapshot in force; None = the answer names it.
     """
 
     rows: NDArray[np.int32]
@@ -72,18 +71,18 @@ def write_blocks(
 
     Grain: one row per block in, one row (name) out; none for a task without blocks.
     """
-    groups = (_with_run(x, run_id) for x in _row_groups(unpack_outcomes(batches)))
+    groups = (_with_run_id(x, run_id) for x in _row_groups(unpack_outcomes(batches)))
     first = next(groups, None)
     if first is None:
         return
     name = f"part-{uuid.uuid4()}.snappy.parquet"
-    with _writer(Path(folder, name), first.schema) as writer:
+    with _parquet_writer(Path(folder, name), first.schema) as writer:
         for group in chain([first], groups):
             writer.write_table(group)
     yield pa.record_batch({NAME: [name]})
 
 
-def _with_run(rows: pa.Table, run_id: str) -> pa.Table:
+def _with_run_id(rows: pa.Table, run_id: str) -> pa.Table:
     same = pa.DictionaryArray.from_arrays(np.zeros(rows.num_rows, np.int8), [run_id])
     return rows.append_column(c.RUN_ID, same)
 
@@ -107,33 +106,33 @@ def answered(split: Split, blocks: Sequence[Mapping[str, Any]]) -> SplitAnswers:
     rows, codes, late, answers, snapshots = [], [], [], [], []
     first = 0
     for block in blocks:
-        data, own_answers = from_ipc(block[DATA]), from_ipc(block[ANSWERS])
+        data, block_answers = from_ipc(block[DATA]), from_ipc(block[ANSWERS])
         of_block = from_ipc(block[PAYLOAD])[SPLIT_ROW].to_numpy()
         rows.append(of_block[data[ROW].to_numpy()])
         codes.append(data[ANSWER].to_numpy() + np.int32(first))
         late.append(data[c.OUT_OF_ORDER].to_numpy())
-        answers.append(own_answers)
+        answers.append(block_answers)
         snapshots += [data[c.SNAPSHOT_ID]] if c.SNAPSHOT_ID in data.column_names else []
-        first += own_answers.num_rows
+        first += block_answers.num_rows
     row = np.concatenate(rows)
-    order = _order(row, split.rows)
+    order = _sort_order(row, split.rows)
     return SplitAnswers(
         row[order],
         np.concatenate(codes)[order],
         np.concatenate(late)[order],
         pa.concat_tables(answers).unify_dictionaries(),
-        _concatenated(snapshots).take(pa.array(order)) if snapshots else None,
+        _concat_dictionaries(snapshots).take(pa.array(order)) if snapshots else None,
     )
 
 
-def _concatenated(words: Sequence[pa.ChunkedArray]) -> pa.Array:
-    """Words of dictionaries, one behind the other."""
-    chunks = pa.chunked_array([y for x in words for y in x.chunks])
+def _concat_dictionaries(columns: Sequence[pa.ChunkedArray]) -> pa.Array:
+    """Concatenate dictionary-encoded columns into one array with a single dictionary."""
+    chunks = pa.chunked_array([y for x in columns for y in x.chunks])
     return chunks.unify_dictionaries().combine_chunks()
 
 
-def _order(rows: NDArray[np.int32], total: int) -> NDArray[np.int64]:
-    """The order of the rows; where each of `total` rows is there once, without sorting."""
+def _sort_order(rows: NDArray[np.int32], total: int) -> NDArray[np.int64]:
+    """Return the indexes that sort `rows`, without sorting if each of `total` rows occurs once."""
     if len(rows) == total:
         at = np.full(total, -1, dtype=np.int64)
         at[rows] = np.arange(total)
@@ -145,21 +144,14 @@ def _order(rows: NDArray[np.int32], total: int) -> NDArray[np.int64]:
 def write_file(
     parts: Iterable[tuple[Split, SplitAnswers]], folder: str, name: str, run_id: str
 ) -> DataFile:
-    """Write a file of outcomes, those of one split behind the other's.
-
-    Args:
-        parts: splits, one at least, and what their messages were answered.
-        folder: of the table.
-        name: of the file; what is there under it is written over.
-        run_id: the run that routed them.
-    """
+    """Write the outcomes of one or more splits to a file in the table's folder, overwriting it."""
     statistics = _Statistics()
     writer: pq.ParquetWriter | None = None
     with parquet_sink(folder, name) as sink:
         for split, answers in parts:
             for rows in _split_outcomes(split, answers, statistics):
-                table = _with_run(rows, run_id)
-                writer = writer or _writer(sink, table.schema)
+                table = _with_run_id(rows, run_id)
+                writer = writer or _parquet_writer(sink, table.schema)
                 writer.write_table(table, row_group_size=ROW_GROUP)
         if writer is not None:
             writer.close()
@@ -186,28 +178,30 @@ def described(file: Path) -> DataFile:
 def _split_outcomes(
     split: Split, part: SplitAnswers, statistics: "_Statistics"
 ) -> Iterator[pa.Table]:
-    """Rows of `outcomes`, in the order of the split."""
+    """Yield a split's rows for `outcomes` in order, and add them to the statistics."""
     columns = {x: part.answers[x].combine_chunks() for x in ANSWER_SCHEMA.names}
     first = 0
     for batch in read_split(split, _OF_MESSAGES, ROW_GROUP):
         low, high = np.searchsorted(part.rows, [first, first + batch.num_rows])
-        of_messages = _taken(batch, part.rows[low:high] - first)
+        of_messages = _take_rows(batch, part.rows[low:high] - first)
         first += batch.num_rows
         statistics.add(of_messages)
-        rows = _outcomes(of_messages, columns, part.code[low:high], part.late[low:high])
+        rows = _build_outcomes(of_messages, columns, part.code[low:high], part.late[low:high])
         if part.snapshot is not None:
-            own = part.snapshot.slice(low, high - low)
-            rows = rows.set_column(rows.schema.get_field_index(c.SNAPSHOT_ID), c.SNAPSHOT_ID, own)
-            words = own.unique().dictionary.take(own.unique().indices)
-            statistics.add(pa.table({c.SNAPSHOT_ID: words}))
+            snapshots = part.snapshot.slice(low, high - low)
+            rows = rows.set_column(
+                rows.schema.get_field_index(c.SNAPSHOT_ID), c.SNAPSHOT_ID, snapshots
+            )
+            names = snapshots.unique().dictionary.take(snapshots.unique().indices)
+            statistics.add(pa.table({c.SNAPSHOT_ID: names}))
         yield rows
-    given = np.flatnonzero(np.bincount(part.code, minlength=part.answers.num_rows))
+    used = np.flatnonzero(np.bincount(part.code, minlength=part.answers.num_rows))
     skipped_by = [x for x in _SKIPPED_BY if x != c.SNAPSHOT_ID or part.snapshot is None]
-    statistics.add(with_words(part.answers.select(skipped_by).take(pa.array(given))))
+    statistics.add(with_words(part.answers.select(skipped_by).take(pa.array(used))))
 
 
-def _writer(sink: Any, schema: pa.Schema) -> pq.ParquetWriter:  # noqa: ANN401  (`parquet_sink`)
-    """A writer of Parquet as Spark reads it; Arrow's own schema is left out."""
+def _parquet_writer(sink: Any, schema: pa.Schema) -> pq.ParquetWriter:  # noqa: ANN401  (`parquet_sink`)
+    """Return a Parquet writer whose files Spark reads, without Arrow's own schema."""
     return pq.ParquetWriter(
         sink,
         schema,
@@ -218,19 +212,19 @@ def _writer(sink: Any, schema: pa.Schema) -> pq.ParquetWriter:  # noqa: ANN401  
     )
 
 
-def _taken(batch: pa.RecordBatch, rows: NDArray[np.int32]) -> pa.RecordBatch:
-    """The batch's messages, one for each outcome."""
+def _take_rows(batch: pa.RecordBatch, rows: NDArray[np.int32]) -> pa.RecordBatch:
+    """Return a batch's messages at these rows, without a copy if they are all of them."""
     whole = len(rows) == batch.num_rows and bool(np.all(np.diff(rows) == 1))
     return batch if whole else batch.take(pa.array(rows))
 
 
-def _outcomes(
+def _build_outcomes(
     of_messages: pa.RecordBatch,
     answers: Mapping[str, pa.Array],
     code: NDArray[np.int32],
     late: NDArray[np.bool_],
 ) -> pa.Table:
-    """Rows of `outcomes`, strings of the answers as dictionaries."""
+    """Combine messages with their answers into rows of `outcomes`, with dictionary strings."""
     codes = pa.array(code)
     columns = {name: of_messages[name] for name in _OF_MESSAGES.names}
     columns |= {name: column.take(codes) for name, column in answers.items()}
@@ -242,13 +236,12 @@ class _Statistics:
     """Delta's statistics of a file, for the columns that readers skip files by."""
 
     def __init__(self) -> None:
-        """Nothing was written yet."""
         self._rows = 0
         self._least: dict[str, Any] = {}
         self._greatest: dict[str, Any] = {}
 
     def add(self, rows: pa.RecordBatch | pa.Table) -> None:
-        """Take columns of what is written into account; those of messages count its rows."""
+        """Widen the bounds by these rows. Only those that have put_seq are counted as rows."""
         names = rows.schema.names
         if c.PUT_SEQ in names:
             self._rows += rows.num_rows
@@ -258,23 +251,23 @@ class _Statistics:
             self._greatest[name] = max(span["max"], self._greatest.get(name, span["max"]))
 
     def to_json(self) -> dict[str, Any]:
-        """The document of the log."""
+        """Return the statistics for the log, with the latest put_time rounded up."""
         greatest = dict(self._greatest)
         if c.PUT_TIME in greatest:
             last = min(greatest[c.PUT_TIME], _LAST - _MILLISECOND)
             greatest[c.PUT_TIME] = last + _MILLISECOND
         return {
             "numRecords": self._rows,
-            "minValues": {name: _statistic(x) for name, x in self._least.items()},
-            "maxValues": {name: _statistic(x) for name, x in greatest.items()},
+            "minValues": {name: _format_statistic(x) for name, x in self._least.items()},
+            "maxValues": {name: _format_statistic(x) for name, x in greatest.items()},
             "nullCount": dict.fromkeys(self._least, 0),
         }
 
 
-def _statistic(value: Any) -> Any:  # noqa: ANN401  (whatever a column has)
-    """A value as Delta's statistics say it: moments to the millisecond, the rest of it cut off.
+def _format_statistic(value: Any) -> Any:  # noqa: ANN401  (whatever a column has)
+    """Format a bound for Delta's statistics, which truncate timestamps to milliseconds.
 
-    Of the last millisecond nothing is, since there is none after it that could be said.
+    The last possible timestamp keeps its microseconds, because there is no later one to round to.
     """
     if isinstance(value, datetime):
         unit = "microseconds" if value == _LAST else "milliseconds"

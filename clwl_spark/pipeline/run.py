@@ -1,4 +1,9 @@
-"""One routing run: plan the new requests, route one batch, and commit it."""
+"""One routing run: plan the new requests, route one batch, and commit it, exactly once.
+
+Before a run routes, its row in `runs` claims the batch and records its messages, snapshots and
+starting state. Each of its writes is a merge, or has the batch's number as its transaction. A batch
+that was killed anywhere is therefore routed again to the same rows, and nothing is written twice.
+"""
 
 import errno
 import os
@@ -32,7 +37,7 @@ from clwl_spark.errors import (
 )
 from clwl_spark.filesystem.files import refusal
 from clwl_spark.filesystem.locations import is_store
-from clwl_spark.logs import OnProgress
+from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.pipeline.engines.choose import (
     EMBEDDED,
     count_waiting,
@@ -108,22 +113,12 @@ from clwl_spark.tables import (
     SNAPSHOT_RESETS,
 )
 
-# MERGED faults:
-# What the machine refuses while a batch is routed, told with the remedy.
-#
-# A full disk, a folder that cannot be written, a file of messages that is gone or damaged, and
-# memory
-# that is short come as errors of many kinds, from Python, Arrow and delta-rs. Whatever was written
-# of
-# the batch by then is written once, so the next run goes on.
-
-
 _MEBIBYTE: Final = 2**20
 _BYTES_A_MESSAGE: Final = 100
-"""Of outcomes in the lake, or of blocks in the temporary folder, at the most."""
-_ENGINES: Final = (OSError, MemoryError, pa.ArrowException, DeltaError)
+"""An upper bound, for outcomes in the lake or for blocks in the temporary folder."""
+_LIBRARY_ERRORS: Final = (OSError, MemoryError, pa.ArrowException, DeltaError)
 _TWO_RUNS: Final = re.compile("DELTA_CONCURRENT_TRANSACTION|CONCURRENT_STREAM_LOG_UPDATE")
-"""Spark's words for another writer of the same transaction, or of the same checkpoint."""
+"""Spark's errors for another writer of the same transaction or checkpoint."""
 _CONSTRAINT: Final = re.compile(
     r"\[DELTA_(?:NOT_NULL_CONSTRAINT_VIOLATED|VIOLATE_CONSTRAINT\w*)\] (.*)"
 )
@@ -134,31 +129,27 @@ GOES_ON: Final = "nothing is lost, and the next `clwl route` resumes where this 
 
 @contextmanager
 def faults_named(lake: Lake) -> Iterator[None]:
-    """For the block, what the machine refuses becomes an error with its remedy.
+    """Turn the libraries' errors in the block into clwl errors with a remedy.
 
-    Raises:
-        CannotWriteError: a disk is full, or a folder cannot be written.
-        LakeStateError: another run writes the same batch.
-        LostMessagesError: a file of messages is gone or damaged.
-        OutOfMemoryError: memory is short.
-        StorageError: the object store of the lake does not answer, or refuses.
+    That covers a full disk, a read-only folder, a lack of memory, a missing or damaged message
+    file, a failing object store, and another run of the same batch.
     """
     try:
         yield
     except ClwlError:
         raise
     except (PySparkException, Py4JJavaError) as error:
-        if named := _of_spark(lake, error):
-            raise named from error
+        if explained := _explain_spark_error(lake, error):
+            raise explained from error
         raise
-    except _ENGINES as error:
-        if lake.backend.shows_files and (named := _explained(lake, error)):
-            raise named from error
+    except _LIBRARY_ERRORS as error:
+        if lake.backend.shows_files and (explained := _explain_error(lake, error)):
+            raise explained from error
         raise
 
 
-def _of_spark(lake: Lake, error: Exception) -> ClwlError | None:
-    """As `_explained`; nothing is known of the disks of a cluster's machines."""
+def _explain_spark_error(lake: Lake, error: Exception) -> ClwlError | None:
+    """As `_explain_error`, for Spark's errors. The disks of a cluster's machines are unknown."""
     if _TWO_RUNS.search(str(error)):
         return routed_elsewhere(lake)
     if _GROUP_TOO_LARGE in str(error):
@@ -176,60 +167,51 @@ def _of_spark(lake: Lake, error: Exception) -> ClwlError | None:
     if not lake.backend.shows_files:
         return None
     if is_full_disk(error):
-        return _disk_full(lake) if has_all_cores(lake.spark) else None
+        return _disk_full_error(lake) if has_all_cores(lake.spark) else None
     return unreadable_messages(lake, reads=False) if "FAILED_READ_FILE" in str(error) else None
 
 
-def _explained(lake: Lake, error: Exception) -> ClwlError | None:
-    """The error in words; None where nothing is known of it."""
+def _explain_error(lake: Lake, error: Exception) -> ClwlError | None:
+    """Return the clwl error for a failure of Python, Arrow or delta-rs; None if it is unknown."""
     if is_store(lake.root) and (refused := refusal(lake.root, error)):
         return refused
     if is_full_disk(error):
-        return _disk_full(lake)
+        return _disk_full_error(lake)
     if is_cannot_write(error):
         return CannotWriteError(
-            f"lake {lake.root} cannot be written ({_reason(error)}). Give this user write "
-            f"access to its folders; {GOES_ON}"
+            f"lake {lake.root} cannot be written ({_write_failure_reason(error)}). Give this "
+            f"user write access to its folders; {GOES_ON}"
         )
-    if _is_short_memory(error):
+    if _is_out_of_memory(error):
         return OutOfMemoryError(
             "routing ran out of memory. Lower the worker_memory_mib setting, or use --engine "
             f"spark; {GOES_ON}"
         )
-    # What the system refuses has a number, what Arrow finds in a file has none.
+    # The system's errors have a number, and Arrow's errors about a file's content have none.
     is_of_data = isinstance(error, OSError | pa.ArrowException) and not getattr(error, "errno", 0)
     return unreadable_messages(lake, reads=is_of_data)
 
 
-def _is_short_memory(error: Exception) -> bool:
-    """Whether it is: Python's, Arrow's, or the system's word, for which Arrow gives no number."""
-    is_told = isinstance(error, MemoryError | pa.ArrowMemoryError)
-    return is_told or os.strerror(errno.ENOMEM) in str(error)
+def _is_out_of_memory(error: Exception) -> bool:
+    """Return whether an error reports a lack of memory. Arrow gives the system's only as text."""
+    has_type = isinstance(error, MemoryError | pa.ArrowMemoryError)
+    return has_type or os.strerror(errno.ENOMEM) in str(error)
 
 
-def _reason(error: Exception) -> str:
+def _write_failure_reason(error: Exception) -> str:
     return "no permission" if "ermission" in str(error) else "it is read-only"
 
 
-def _disk_full(lake: Lake) -> CannotWriteError:
-    """The fuller one of the two places that a batch is written to."""
-    places = (x for x in (lake.root, tempfile.gettempdir()) if not is_store(x))
-    place, free = min(((x, shutil.disk_usage(x).free) for x in places), key=lambda x: x[1])
+def _disk_full_error(lake: Lake) -> CannotWriteError:
+    """Build the error for the fuller of the lake's disk and the temporary folder's."""
+    folders = (x for x in (lake.root, tempfile.gettempdir()) if not is_store(x))
+    folder, free = min(((x, shutil.disk_usage(x).free) for x in folders), key=lambda x: x[1])
     rows = count_waiting(lake.path(MESSAGES.name), lake.path(RUNS.name))
     return CannotWriteError(
-        f"the disk of {place} is full ({free // _MEBIBYTE:,} MiB are left). Free some "
+        f"the disk of {folder} is full ({free // _MEBIBYTE:,} MiB are left). Free some "
         f"space: about {rows * _BYTES_A_MESSAGE // _MEBIBYTE + 1:,} MiB are needed "
         f"for the {rows:,} waiting messages; {GOES_ON}"
     )
-
-
-# MERGED run:
-# One run of routing: plan what is asked for, route one micro-batch, write, count.
-#
-# Exactly once. Before a run routes, its row in `runs` claims the batch, and says which messages it
-# routes with which snapshots from which memory. All writes of a batch carry the batch's number as
-# transaction or are merges: a batch that was killed anywhere is routed again from the memory before
-# it, with the same snapshots, to the same rows, and what was written is not written twice.
 
 
 WRITTEN: Final = (
@@ -244,7 +226,7 @@ WRITTEN: Final = (
     RUNS,
 )
 BESIDE_OUTCOMES: Final = tuple(x.name for x in WRITTEN if x is not OUTCOMES)
-"""Those that are written row by row; `outcomes` gets whole files, which asks less of it."""
+"""The tables that are written as rows. `outcomes` gets whole files, which requires less of it."""
 _REPLACED: Final = tuple(
     x.name for x in (OUTCOMES, REJECTED_MESSAGES, SAVED_STATES, BALANCE_HISTORY, ROUTER_MEMORY)
 )
@@ -257,7 +239,7 @@ _PLANS_STAY: Final = (
 
 @dataclass(frozen=True, slots=True)
 class _Call:
-    """What the runs of one call have in common."""
+    """What the runs of one call of `route` share."""
 
     lake: Lake
     options: RouteOptions
@@ -270,18 +252,13 @@ class _Call:
 def route(lake: Lake, options: RouteOptions, progress: OnProgress | None = None) -> RunSummary:
     """Route every message that is not routed yet, and stop.
 
-    Args:
-        lake: where the messages and the topology are; outcomes are written there.
-        options: how to route.
-        progress: is told (stage, done, of) as work goes on.
-
     Raises:
-        MissingLakeError: there are no messages or no snapshots table.
-        LakeStateError: the checkpoint is ahead of the lake, a table has lost a batch, a lake of
-            other semantics, or one that another run routes at this moment.
+        MissingLakeError: there is no table of messages or snapshots.
+        LakeStateError: the checkpoint is ahead of the lake, a table has lost a batch, the lake has
+            other semantics, or another run is routing it.
     """
     with workers() as pool:
-        return _route(lake, options, progress, FactsCache(), pool, _route_all)
+        return _prepare_and_run(lake, options, progress, FactsCache(), pool, _route_all)
 
 
 def check_restatable(lake: Lake) -> None:
@@ -295,16 +272,12 @@ def route_again(
 ) -> RunSummary:
     """Route a period of the messages again, as one batch that replaces their results.
 
-    Args:
-        lake: which has no unfinished run.
-        options: how to route.
-        period: which starts at a saved state of every sender.
-        upto: a version of `messages` in which all messages before the period are routed.
-        progress: is told (stage, done, of).
+    The lake must have no unfinished run, and `period` must start at a saved state of every sender.
+    `upto` is a version of `messages` in which all messages before the period are routed.
     """
     with workers() as pool:
-        work = partial(_restate, period=period, upto=upto)
-        return _route(lake, options, progress, FactsCache(), pool, work)
+        work = partial(_restate_batch, period=period, upto=upto)
+        return _prepare_and_run(lake, options, progress, FactsCache(), pool, work)
 
 
 def resume(lake: Lake, options: RouteOptions) -> None:
@@ -312,10 +285,14 @@ def resume(lake: Lake, options: RouteOptions) -> None:
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is not None and last["status"] == RUNNING:
         with workers() as pool:
-            _route(lake, options, None, FactsCache(), pool, lambda call: _route_batch(call)[1])
+            _prepare_and_run(
+                lake, options, None, FactsCache(), pool, lambda call: _route_batch(call)[1]
+            )
 
 
-def _restate(call: _Call, period: Period, upto: IntakeMark | None) -> RunSummary:
+def _restate_batch(call: _Call, period: Period, upto: IntakeMark | None) -> RunSummary:
+    """Route one batch that restates a period."""
+
     def restating(run: Run) -> Run:
         end = upto or IntakeMark()
         if run.taken and run.taken.table_id == end.table_id and run.taken.version > end.version:
@@ -325,7 +302,7 @@ def _restate(call: _Call, period: Period, upto: IntakeMark | None) -> RunSummary
     return _route_batch(call, restating)[1]
 
 
-def _route(
+def _prepare_and_run(
     lake: Lake,
     options: RouteOptions,
     progress: OnProgress | None,
@@ -333,14 +310,14 @@ def _route(
     pool: Workers,
     work: Callable[[_Call], RunSummary],
 ) -> RunSummary:
-    """As `route`, with what the run before this one in the same process has left."""
+    """Check and create the tables, load the exits, and then run and time `work`."""
     started = time.monotonic()
-    on_progress = progress or (lambda _stage, _done, _of: None)
+    on_progress = progress or ignore_progress
     with queries_released(lake.spark), releasing(), faults_named(lake):
         lake.expect("messages")
         lake.expect("snapshots")
         lake.create(WRITTEN)
-        # The workers load it; a name that is wrong is told before there are messages for it.
+        # The workers load the exit again. This reports a wrong name even without messages.
         load_message_exit(options.message_exit)
         call = _Call(
             lake, options, load_exit(options.exit_function), on_progress, facts_cache, pool
@@ -350,16 +327,17 @@ def _route(
 
 
 def _route_all(call: _Call) -> RunSummary:
-    """Route a batch that was killed, if there is one, and what is new."""
+    """Resume a batch that was killed, if there is one, and then route what is new."""
     total: RunSummary | None = None
     while True:
         run, summary = _route_batch(call)
-        total = summary if total is None else _added(total, summary)
+        total = summary if total is None else _add_summaries(total, summary)
         if not run.resumed:
             return total
 
 
 def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tuple[Run, RunSummary]:
+    """Lock the lake, begin or resume a run, and route its batch. `adjust` changes a new run."""
     with one_runner(call.lake):
         refuse_losses(call.lake, may_write=True)
         how = call.options
@@ -368,14 +346,14 @@ def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tup
             raise routed_elsewhere(call.lake)
         structlog.contextvars.bind_contextvars(run_id=run.run_id)
         with releasing():
-            summary = _route_new(call, run if adjust is None else adjust(run))
+            summary = _route_with_engine(call, run if adjust is None else adjust(run))
         if summary.batch_id is not None:
             call.lake.backend.compact_small_files(RUNS.name)
     return run, summary
 
 
-def _route_new(call: _Call, run: Run) -> RunSummary:
-    """Route the run's micro-batch, if there is one; else nothing is written."""
+def _route_with_engine(call: _Call, run: Run) -> RunSummary:
+    """Route the run's batch with the chosen engine. Nothing is written if it has no messages."""
     if not run.resumed and run.restates is None and all_taken(call.lake, run):
         embedded = requires_embedded(call.lake, call.options.engine)
         return RunSummary(run.run_id, engine=EMBEDDED if embedded else SparkEngine.name)
@@ -391,17 +369,17 @@ def _route_new(call: _Call, run: Run) -> RunSummary:
         binding_ttl=duration_text(call.options.binding_ttl),
         message_exit=call.options.message_exit,
     )
-    ladder = RuleSet(run.semantics, call.exit_function)
+    rule_set = RuleSet(run.semantics, call.exit_function)
     if call.exit_function is not None:
         run = replace(run, pins=apart(run.pins))
     if routes_here(call.lake, run, call.options.engine):
         engine = EmbeddedEngine(call.workers, call.facts_cache)
-        return engine.route(call.lake, run, call.options, ladder, call.on_progress)
-    return _route_stream(call, run, ladder)
+        return engine.route(call.lake, run, call.options, rule_set, call.on_progress)
+    return _route_stream(call, run, rule_set)
 
 
-def _route_stream(call: _Call, run: Run, ladder: RuleSet) -> RunSummary:
-    """Route the run's micro-batch by Spark's stateful query."""
+def _route_stream(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
+    """Route the run's batch with Spark, starting a new checkpoint if the old one fails."""
     if run.is_first_here and run.batch_id:
         take_over(call.lake, run)
         run = replace(run, memory_version=call.lake.version(ROUTER_MEMORY.name))
@@ -409,18 +387,18 @@ def _route_stream(call: _Call, run: Run, ladder: RuleSet) -> RunSummary:
         run = replace(run, checkpoint="")  # the stream's copy of the state becomes outdated
         claim(call.lake, run)
         with with_settings(call.lake.spark, ANY_AGE):
-            return _plan_and_route(call, run, ladder)
+            return _plan_and_route(call, run, rule_set)
     run = _with_expected_end(call.lake, _with_checkpoint(call, run))
     claim(call.lake, run)
     summary, operator = None, call.options.operator
     while summary is None:
         try:
             with with_settings(call.lake.spark, ANY_AGE):
-                summary = _plan_and_route(call, run, ladder)
+                summary = _plan_and_route(call, run, rule_set)
         except (RowsHiddenError, PySparkException) as error:
             if isinstance(error, PySparkException) and not is_mended_by_keys(call.lake, run, error):
                 raise
-            run = _by_key(call, run)
+            run = _switch_to_keys(call, run)
             write_again(call.lake, run)
         except CheckpointLostError:
             if run.first_batch == run.batch_id:
@@ -441,14 +419,14 @@ def _with_expected_end(lake: Lake, run: Run) -> Run:
 
 
 def _with_checkpoint(call: _Call, run: Run) -> Run:
-    """The run with the checkpoint of the batches before it, or a new one where that will not do."""
+    """Return the run with the earlier batches' checkpoint, or a new one if that is unusable."""
     operator = call.options.operator
     if has_lost_its_end(call.lake, run):
         raise end_lost(call.lake, run)
     run = replace(run, taken=taken_before(call.lake, run))
     if not run.resumed and needs_keys(call.lake, run):
-        return _by_key(call, run)
-    is_other = run.upto is None and _is_by_another(call, run)
+        return _switch_to_keys(call, run)
+    is_other = run.upto is None and _has_other_operator(call, run)
     if not run.checkpoint or is_other or is_checkpoint_lost(call.lake, run):
         run = _with_new_checkpoint(run, operator, is_lost=not is_other)
         if run.resumed:
@@ -459,7 +437,8 @@ def _with_checkpoint(call: _Call, run: Run) -> Run:
     return run
 
 
-def _by_key(call: _Call, run: Run) -> Run:
+def _switch_to_keys(call: _Call, run: Run) -> Run:
+    """Warn, and give the run a checkpoint that finds new messages by key."""
     why = (
         "rows of the messages table were updated or deleted, so clwl reads the whole table to "
         "find those that are not routed yet. This is slower, but no action is needed"
@@ -468,8 +447,8 @@ def _by_key(call: _Call, run: Run) -> Run:
     return by_key(call.lake, run, call.options.operator)
 
 
-def _is_by_another(call: _Call, run: Run) -> bool:
-    """Whether another operator than is wanted keeps the state of the run's checkpoint.
+def _has_other_operator(call: _Call, run: Run) -> bool:
+    """Return whether the checkpoint belongs to another stateful operator than the requested one.
 
     Raises:
         LakeStateError: it does, and nothing else knows which messages are routed.
@@ -486,7 +465,7 @@ def _is_by_another(call: _Call, run: Run) -> bool:
 
 
 def _with_new_checkpoint(run: Run, operator: str, *, is_lost: bool = True) -> Run:
-    """The run with a checkpoint of its own; what Spark's state lacks comes from the lake."""
+    """Give the run a new checkpoint, which takes its state from the lake; warn if one was lost."""
     if run.checkpoint and is_lost:
         logger = structlog.get_logger()
         why = (
@@ -497,11 +476,11 @@ def _with_new_checkpoint(run: Run, operator: str, *, is_lost: bool = True) -> Ru
     return run.with_new_checkpoint(operator, run.keys_as_of)
 
 
-def _plan_and_route(call: _Call, run: Run, ladder: RuleSet) -> RunSummary:
-    """Route the run's micro-batch; before it, again, one that the checkpoint does not know."""
+def _plan_and_route(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
+    """Plan and route the run's batch, after the previous one if the checkpoint lacks that."""
     lake, options = call.lake, call.options
     call.on_progress("planning", 0, 1)
-    provider = PlanProvider(lake, run, ladder, call.facts_cache)
+    provider = PlanProvider(lake, run, rule_set, call.facts_cache)
     provider.plan_new_messages()
     call.on_progress("routing", 0, 1)
     try:
@@ -510,12 +489,12 @@ def _plan_and_route(call: _Call, run: Run, ladder: RuleSet) -> RunSummary:
         before = previous(lake, run)
         if call.exit_function is not None:
             before = replace(before, pins=apart(before.pins))
-        route_batch(lake, before, options, PlanProvider(lake, before, ladder))
+        route_batch(lake, before, options, PlanProvider(lake, before, rule_set))
         return route_batch(lake, run, options, provider)
 
 
-def _added(one: RunSummary, other: RunSummary) -> RunSummary:
-    """The counts of two runs of one call, under the later one's name."""
+def _add_summaries(one: RunSummary, other: RunSummary) -> RunSummary:
+    """Add the counts of two runs, under the later one's ID."""
     reasons = Counter(one.by_reason) + Counter(other.by_reason)
     return replace(
         other,
@@ -538,23 +517,25 @@ def follow(
     progress: OnProgress | None = None,
     prepare: Callable[[], None] = lambda: None,
 ) -> Iterator[RunSummary]:
-    """Route what comes, run after run, until `stop` says so; a summary for each run that routed.
+    """Route new messages until `stop` returns true, and yield a summary of each run that had any.
 
-    Each run reads the snapshots anew, so one that arrives counts from its `valid_from` on. A run
-    that another writer has got in the way of is gone on with at the next look, and so is one that
-    finds a restatement at work. `prepare` is called before each run.
+    Each run reads the snapshots again, so a new one counts from its `valid_from` on. A run that
+    conflicts with another writer or a restatement is resumed at the next poll. `prepare` is called
+    before each run.
     """
     lake.expect("messages")
     routed_version = None
     facts_cache = FactsCache()
     with workers() as pool:
         while not stop():
-            # The number alone may be that of a table which was here before.
+            # The version alone could be that of a table which was replaced since.
             version = states_of(lake, ["messages"]) or lake.version("messages")
             if version != routed_version:
                 try:
                     prepare()
-                    summary = _route(lake, options, progress, facts_cache, pool, _route_all)
+                    summary = _prepare_and_run(
+                        lake, options, progress, facts_cache, pool, _route_all
+                    )
                 except (OtherWriterError, LakeBusyError, UncheckedSnapshotError) as error:
                     if routed_version is None and isinstance(error, LakeBusyError):
                         raise  # probably a second `route --follow`

@@ -1,4 +1,14 @@
-"""The stored routing state: the tables `router_memory` and `saved_states`."""
+"""The stored routing state: the tables `router_memory` and `saved_states`.
+
+`router_memory` has each queue manager's state after the last batch. Every engine starts a batch
+from it and writes it last, so a lake can change its engine between batches, and can lose Spark's
+checkpoint. A batch that is routed again starts from the same version of the table as before.
+
+`saved_states` has each sender's state at the end of each day of its puts. A restatement starts from
+there, so its cost does not depend on the lake's age. Each state records the `Span` of puts since
+the previous one. Together with `router_memory` they form a chain per sender, which shows the put
+times that follow any state without reading a message.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -33,73 +43,47 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import AFTER_SEQ, FIRST_PUT_TIME
 from clwl_spark.tables.timestamps import FIRST, LAST
 
-# MERGED memory_table:
-# The table `router_memory`: what the queue managers remember after the last routed batch.
-#
-# Every engine begins a batch with it and writes it after the batch's other tables, so a lake may
-# change its engine from batch to batch, and a lost checkpoint of Spark's is no loss. A batch that
-# is
-# routed again begins with the version of the table that it began with before.
-
-
 VERSION: Final = "version"
 PAYLOAD: Final = "payload"
 _BATCH: Final = "batch_id"
 
 
 def memory_frame(lake: Lake, run: Run) -> DataFrame:
-    """The table before the run's batch."""
+    """Return `router_memory` from before the run's batch, as a frame."""
     rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
     return rows if isinstance(rows, DataFrame) else frame_from_arrow(lake.spark, rows)
 
 
 def remembers_before(lake: Lake, run: Run) -> bool:
-    """Whether any queue manager remembers something before the run's batch."""
+    """Return whether any queue manager has routing state before the run's batch."""
     rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
     return not rows.isEmpty() if isinstance(rows, DataFrame) else rows.num_rows > 0
 
 
 def memories_before(lake: Lake, run: Run) -> dict[str, bytes]:
-    """What each queue manager remembers before the run's batch (`history.to_bytes`).
-
-    Raises:
-        LakeStateError: a row was written by a version of this package that is not known.
-    """
+    """Return each queue manager's serialized state before the run's batch."""
     return memories_in(rows_before(lake, run))
 
 
-def memories_as_of(lake: Lake, version: int) -> dict[str, bytes]:
-    """Return the states in a version of the table."""
-    return memories_in(_rows_as_of(lake, version))
-
-
 def rows_before(lake: Lake, run: Run) -> pa.Table:
-    """The rows of the table before the run's batch."""
-    return _rows_as_of(lake, run.memory_version)
+    """Return the rows of `router_memory` from before the run's batch."""
+    return _state_rows_as_of(lake, run.memory_version)
 
 
-def _rows_as_of(lake: Lake, version: int) -> pa.Table:
+def _state_rows_as_of(lake: Lake, version: int) -> pa.Table:
     rows = lake.rows_as_of(ROUTER_MEMORY.name, version)
     return rows.toArrow() if isinstance(rows, DataFrame) else rows
 
 
 def current_rows(lake: Lake) -> pa.Table:
-    """The rows of the table as it is; none where it is not there.
-
-    Raises:
-        LakeStateError: a row was written by a version of this package that is not known.
-    """
+    """Return the rows of `router_memory`, if it exists. Raise for an unknown format version."""
     table = lake.in_memory(ROUTER_MEMORY.name)
-    _refuse_other_forms(table)
+    _require_current_format(table)
     return table
 
 
 def damaged_memories(lake: Lake) -> dict[int, set[str]]:
-    """Queue managers whose memory is not as it was written, by the batch that wrote it, in order.
-
-    Raises:
-        LakeStateError: a row was written by a version of this package that is not known.
-    """
+    """Return the queue managers with a damaged state, by the batch that wrote it, in order."""
     damaged: dict[int, set[str]] = defaultdict(set)
     for row in current_rows(lake).to_pylist():
         if is_damaged(row[PAYLOAD]):
@@ -108,16 +92,12 @@ def damaged_memories(lake: Lake) -> dict[int, set[str]]:
 
 
 def memories_in(table: pa.Table) -> dict[str, bytes]:
-    """What rows of the table say that queue managers remember (`history.to_bytes`).
-
-    Raises:
-        LakeStateError: a row was written by a version of this package that is not known.
-    """
-    _refuse_other_forms(table)
+    """Return the serialized states in rows of `router_memory`. Raise for an unknown format."""
+    _require_current_format(table)
     return dict(zip(table[c.QMGR].to_pylist(), table[PAYLOAD].to_pylist(), strict=True))
 
 
-def _refuse_other_forms(table: pa.Table) -> None:
+def _require_current_format(table: pa.Table) -> None:
     other = {x for x in table[VERSION].to_pylist() if x != FORM}
     if other:
         raise LakeStateError(
@@ -127,42 +107,34 @@ def _refuse_other_forms(table: pa.Table) -> None:
         )
 
 
-def memory_rows(lake: Lake, batch_id: int, memories: Mapping[str, bytes]) -> pa.Table:
-    """Rows of the table, by queue manager in order."""
-    return _rows(batch_id, memories).cast(lake.arrow_schema(ROUTER_MEMORY.name))
+def memory_rows(lake: Lake, batch_id: int, states: Mapping[str, bytes]) -> pa.Table:
+    """Build rows for `router_memory` from serialized states, sorted by queue manager."""
+    return _build_state_rows(batch_id, states).cast(lake.arrow_schema(ROUTER_MEMORY.name))
 
 
-def _rows(batch_id: int, memories: Mapping[str, bytes]) -> pa.Table:
-    """Rows of the table, by queue manager in order."""
-    rows = [(qmgr, batch_id, FORM, memories[qmgr]) for qmgr in sorted(memories)]
+def _build_state_rows(batch_id: int, states: Mapping[str, bytes]) -> pa.Table:
+    """As `state_rows`, without a lake, for use in Spark's workers."""
+    rows = [(qmgr, batch_id, FORM, states[qmgr]) for qmgr in sorted(states)]
     return table_of(rows, ROUTER_MEMORY.arrow(ROUTER_MEMORY.names))
 
 
-def history_of(lake: Lake, memories: Mapping[str, bytes]) -> pa.Table:
-    """Rows of `balance_history` that memories say."""
+def history_of(lake: Lake, states: Mapping[str, bytes]) -> pa.Table:
+    """Derive the rows of `balance_history` from serialized states."""
     columns = lake.arrow_schema(BALANCE_HISTORY.name)
-    chosen = [history_table(x, chosen_channels(from_bytes(y, x))) for x, y in memories.items()]
+    chosen = [history_table(x, chosen_channels(from_bytes(y, x))) for x, y in states.items()]
     return pa.concat_tables([columns.empty_table(), *(x.cast(columns) for x in chosen)])
 
 
 def unpack_memories(data: bytes) -> dict[str, bytes]:
-    """The memories of a routed block of them, by queue manager."""
+    """Return the serialized states in a routed state block, by queue manager."""
     return from_state("", STATE_VERSION, data)
 
 
 def memory_batches(batch_id: int, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """One row per routed block of memories in, one row of the table per queue manager out."""
+    """Turn batches of state blocks into rows of `router_memory`, one per queue manager."""
     for batch in batches:
         for data in batch.column(0):
-            yield from _rows(batch_id, unpack_memories(data.as_py())).to_batches()
-
-
-# MERGED saved_states:
-# The table `saved_states`: each sender's routing state at the end of each day of its puts.
-#
-# A restatement starts from these states, so its cost does not depend on the lake's age. Each state
-# records the `Span` of puts since the previous one. Together with `router_memory` they form a chain
-# per sender, which shows the put times that follow any state without reading a message.
+            yield from _build_state_rows(batch_id, unpack_memories(data.as_py())).to_batches()
 
 
 POSITION_COLUMNS: Final = (c.PUT_SEQ, AFTER_SEQ, FIRST_PUT_TIME, c.PUT_TIME)
@@ -196,12 +168,12 @@ def chains_of(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:
     found: dict[str, Chain] = {}
     for qmgr, payload in current.items():
         now = Position(*position_of(payload, qmgr))
-        found[qmgr] = [ORIGIN] if now.put_seq == NO_PUT_SEQ else _chain(saved[qmgr], now)
+        found[qmgr] = [ORIGIN] if now.put_seq == NO_PUT_SEQ else _link_states(saved[qmgr], now)
     return found
 
 
-def _chain(saved: Iterable[Position], now: Position) -> Chain:
-    """Follow the links back. A restatement can reopen a day, which supersedes its saved state."""
+def _link_states(saved: Iterable[Position], now: Position) -> Chain:
+    """Follow the links back from the current state. A reopened day supersedes its saved state."""
     chain = [now]
     for state in sorted(saved, reverse=True):
         if state.put_seq <= chain[-1].span.after:
@@ -227,28 +199,35 @@ def earliest_after(chain: Chain, at: int) -> int:
 
 def states_at(lake: Lake, positions: Iterable[tuple[str, int]]) -> dict[str, bytes]:
     """Read the saved states with these (qmgr, put_seq)."""
-    wanted = set(positions)
-    states = dict.fromkeys((x for x, y in wanted if y == NO_PUT_SEQ), to_bytes(RoutingState()))
-    if put_seqs := sorted({x for _, x in wanted} - {NO_PUT_SEQ}):
+    keys = set(positions)
+    states = dict.fromkeys((x for x, y in keys if y == NO_PUT_SEQ), to_bytes(RoutingState()))
+    if put_seqs := sorted({x for _, x in keys} - {NO_PUT_SEQ}):
         names = (c.QMGR, c.PUT_SEQ, PAYLOAD)
         rows = lake.in_memory(SAVED_STATES.name, c.PUT_SEQ, put_seqs, names=names).to_pylist()
-        states |= {x[c.QMGR]: x[PAYLOAD] for x in rows if (x[c.QMGR], x[c.PUT_SEQ]) in wanted}
+        states |= {x[c.QMGR]: x[PAYLOAD] for x in rows if (x[c.QMGR], x[c.PUT_SEQ]) in keys}
     return states
 
 
 def initial_states(lake: Lake) -> dict[str, bytes]:
     """Return the states that were imported before the lake's first batch."""
     first = lake.in_memory(RUNS.name, "batch_id", [0], names=["memory_version"])[0].to_pylist()
-    return memories_as_of(lake, first[0]) if any(first) else {}
+    return memories_in(_state_rows_as_of(lake, first[0])) if any(first) else {}
 
 
 def starting_states(lake: Lake, run: Run) -> dict[str, bytes]:
     """Return each sender's state before a batch: the current one, unless the batch restates."""
     current = memories_before(lake, run)
-    return current if run.restates is None else current | _rewound(lake, run.restates, current)
+    return (
+        current
+        if run.restates is None
+        else current | _states_before_period(lake, run.restates, current)
+    )
 
 
-def _rewound(lake: Lake, period: Period, current: Mapping[str, bytes]) -> dict[str, bytes]:
+def _states_before_period(
+    lake: Lake, period: Period, current: Mapping[str, bytes]
+) -> dict[str, bytes]:
+    """Return the saved state from before a period, for each sender that has puts in it."""
     if period.since is None:
         return states_at(lake, ((x, NO_PUT_SEQ) for x in current)) | initial_states(lake)
     stragglers, positions = dict(period.stragglers), []

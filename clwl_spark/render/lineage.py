@@ -14,10 +14,10 @@ import structlog
 
 from clwl_spark.filesystem.locations import is_uri
 from clwl_spark.spark.conf import setting
-from clwl_spark.store.creation import TableAccess, noted
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import newest_version
 from clwl_spark.store.spark_tables import BUILT_IN
+from clwl_spark.store.table_access import TableAccess, noted
 from clwl_spark.tables import TABLES
 from clwl_spark.version import __version__
 

@@ -1,1 +1,1 @@
-"""Sessions, and what is done differently with Apache Spark, Spark Connect and Sail."""
+"""Sessions, and everything that differs between Apache Spark, Spark Connect and Sail."""

@@ -1,4 +1,4 @@
-"""A local Spark that a command has started for itself: it ends soon, and without stacks."""
+"""Make a command's own local Spark stop promptly on a signal, and without stack traces."""
 
 import logging
 import signal
@@ -17,11 +17,10 @@ _CANCEL_SECONDS: Final = 0.2
 
 @contextmanager
 def commanded(spark: SparkSession, *, verbose: bool) -> Iterator[None]:
-    """A signal that ends the block cancels Spark's jobs, for which other threads may wait.
+    """During the block, make a signal cancel Spark's jobs, for which other threads may wait.
 
-    Args:
-        spark: the session; one without Java is left as it is.
-        verbose: failures are logged beside being raised; so they are under `spark.log.level`.
+    Spark's own error logs are turned off, unless `verbose` or `spark.log.level` is set. A session
+    without a JVM is left as it is.
     """
     if not has_jvm(spark):
         yield
@@ -37,7 +36,7 @@ def commanded(spark: SparkSession, *, verbose: bool) -> Iterator[None]:
         try:
             signal.raise_signal(number)
         except BaseException:
-            # By another thread: this one's connection to Java is in the midst of a call.
+            # Cancel from another thread, because this one's JVM connection is in a call.
             stack.enter_context(
                 repeating(context.cancelAllJobs, _CANCEL_SECONDS, (Py4JError, OSError))
             )

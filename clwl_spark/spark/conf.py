@@ -1,4 +1,14 @@
-"""Session settings, and the features that a session allows."""
+"""Session settings, and the features that a session allows.
+
+Serverless compute rejects `cache`, `persist`, checkpoints, most settings and any access to the JVM.
+A session with these limits keeps rows in files in a folder that the caller names, and leaves
+settings as they are. Only this package treats it differently.
+
+Queries on few rows consist mostly of Spark's fixed costs: adaptive execution starts a job for every
+shuffle, and a broadcast is a job too. The settings that avoid these last for a block.
+
+Source: docs/how-to/deploy.md, Databricks.
+"""
 
 import threading
 import uuid
@@ -12,17 +22,6 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.spark.embedded import is_embedded
 
-# MERGED limits:
-# What a session may be asked for: all that Spark has, or what serverless compute takes.
-#
-# Serverless compute refuses `cache`, `persist` and checkpoints, all settings but a few, and
-# whatever
-# is Java's. A session that is limited so keeps rows in files of a folder that the caller names, and
-# leaves settings as they are. Nothing else tells the two apart: what differs is in this room.
-#
-# Source: docs/how-to/deploy.md, Databricks.
-
-
 SETTINGS_TAKEN: Final = frozenset(
     {
         "spark.databricks.execution.timeout",
@@ -33,10 +32,9 @@ SETTINGS_TAKEN: Final = frozenset(
         "spark.sql.shuffle.partitions",
     }
 )
-"""The settings that serverless compute lets a session have otherwise; others it refuses, even to
-tell."""
+"""The settings that serverless compute lets a session change. It rejects even reading others."""
 _FOLDER: Final = "clwl_rows_in"
-"""Attribute of a limited session: the folder of the rows that it keeps."""
+"""The attribute of a serverless session that names the folder in which it keeps rows."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,12 +62,7 @@ def capabilities(spark: SparkSession) -> Capabilities:
 
 
 def limit(spark: SparkSession, folder: str) -> None:
-    """From now on the session is asked for no more than serverless compute takes.
-
-    Args:
-        spark: the session.
-        folder: where rows are kept that several steps read; '' = the session takes all again.
-    """
+    """Use only serverless features from now on, keeping rows in `folder`; '' lifts the limits."""
     if folder:
         setattr(spark, _FOLDER, folder.rstrip("/"))
     elif limited_to(spark):
@@ -77,35 +70,31 @@ def limit(spark: SparkSession, folder: str) -> None:
 
 
 def limited_to(spark: SparkSession) -> str:
-    """The folder that a limited session keeps rows in; '' = it takes all that Spark has."""
+    """Return the folder in which a serverless session keeps rows; '' for any other session."""
     folder: str = getattr(spark, _FOLDER, "")
     return folder
 
 
 def new_folder(spark: SparkSession) -> str:
-    """A folder of a limited session that is not there yet."""
+    """Return the path of a new folder for a serverless session's rows, without creating it."""
     return f"{limited_to(spark)}/{uuid.uuid4().hex}"
 
 
 def takes_setting(spark: SparkSession, name: str) -> bool:
-    """Whether the session may be asked about a setting, and given another one."""
+    """Return whether the session may read and change a setting."""
     return not limited_to(spark) or name in SETTINGS_TAKEN
 
 
 def setting(spark: SparkSession, name: str, absent: str) -> str:
-    """A setting's value; `absent` where it has none, or nobody may ask."""
-    # Spark refuses an absent value that the setting could not have, unless it is none at all.
+    """Return a Spark setting's value; `absent` if it is unset or may not be read."""
+    # Spark rejects a default that the setting could not have, but accepts None.
     value = spark.conf.get(name, None) if takes_setting(spark, name) else None
     return absent if value is None else str(value)
 
 
-# MERGED conf:
-# Settings of a session: changed for a block, and made lighter to send.
-
-
 MOMENTS_AS_NUMBERS: Final = {"spark.sql.parquet.outputTimestampType": "TIMESTAMP_MICROS"}
-"""Moments in Parquet files are numbers of microseconds. Spark's own default is an older type, which
-most readers take for nanoseconds: they cannot read the years 1 and 9999 then."""
+"""Spark's default is INT96, which most readers take for nanoseconds. They then cannot read the
+years 1 and 9999."""
 
 _CHANGING: Final = threading.RLock()
 _LAYERS: Final[WeakKeyDictionary[SparkSession, dict[str, dict[object, str | None]]]] = (
@@ -116,9 +105,9 @@ _LAYERS: Final[WeakKeyDictionary[SparkSession, dict[str, dict[object, str | None
 
 @contextmanager
 def with_settings(spark: SparkSession, settings: Mapping[str, str]) -> Iterator[None]:
-    """For the block, the session has these settings; then what it had, unset ones unset again.
+    """Apply Spark settings for the block, and then restore or unset them.
 
-    One that the session may not be given is left out: none of them changes what rows are.
+    Settings that the session does not allow are skipped, since none of them changes any result.
     Blocks of several threads may overlap and end in any order.
     """
     block = object()
@@ -141,10 +130,6 @@ def with_settings(spark: SparkSession, settings: Mapping[str, str]) -> Iterator[
                     spark.conf.unset(name)
                 else:
                     spark.conf.set(name, value)
-
-
-# MERGED local_settings:
-# Spark's settings for a session that is started here.
 
 
 SHARED_SETTINGS: Final[Mapping[str, str]] = {
@@ -235,16 +220,8 @@ logger.tasks.level = fatal
 logger.listeners.name = org.apache.spark.TaskContextImpl
 logger.listeners.level = fatal
 """
-"""A task's error, and a stream's, is told where its end is awaited: the exception holds it. A batch
-that asks for plans, or for what is known of duplicates, ends with one and is tried again."""
-
-
-# MERGED small_queries:
-# Settings for queries on few rows, where Spark's fixed costs are nearly all of the time.
-#
-# They last for a block, after which the session has its own settings again. Adaptive execution
-# starts
-# a job for every shuffle, and a broadcast is a job too.
+"""The errors of tasks and streams are not logged, because the exception reports them. A batch
+that needs plans or a lookup of duplicates also ends with an error, and is then retried."""
 
 
 ONE_TASK_ROWS: Final = 50_000
@@ -276,27 +253,28 @@ def small_logs(spark: SparkSession) -> dict[str, str]:
 
 def reading_logs(spark: SparkSession) -> AbstractContextManager[None]:
     """Let Delta replay a table's log in one job of few tasks."""
-    return _on_the_jvm(spark, {"spark.sql.adaptive.enabled": "false"})
+    return _with_jvm_settings(spark, {"spark.sql.adaptive.enabled": "false"})
 
 
 def interpreting(spark: SparkSession) -> AbstractContextManager[None]:
-    """Suit the session to queries with small results: no code generation, and few tasks."""
-    return _on_the_jvm(spark, {**INTERPRETED, **_few_partitions(spark)})
+    """Tune the session for queries with small results: no code generation, and few tasks."""
+    return _with_jvm_settings(spark, {**INTERPRETED, **_few_partitions(spark)})
 
 
 def in_few_tasks(spark: SparkSession) -> AbstractContextManager[None]:
-    """Suit the session to an aggregation of many rows into few."""
+    """Tune the session for an aggregation of many rows into few."""
     partitions = setting(spark, _PARTITIONS[0], "")
     is_few = partitions.isdecimal() and int(partitions) <= _FEW_PARTITIONS
-    return _on_the_jvm(spark, {} if is_few else {_PARTITIONS[0]: str(_FEW_PARTITIONS)})
+    return _with_jvm_settings(spark, {} if is_few else {_PARTITIONS[0]: str(_FEW_PARTITIONS)})
 
 
 def in_one_task(spark: SparkSession, *, when: bool = True) -> AbstractContextManager[None]:
     """Run each query as one job with one task per shuffle. All of its inputs must be small."""
-    return _on_the_jvm(spark, _ONE_TASK) if when else nullcontext()
+    return _with_jvm_settings(spark, _ONE_TASK) if when else nullcontext()
 
 
 def _few_partitions(spark: SparkSession) -> dict[str, str]:
+    """Return the settings that lower a cluster's number of partitions for small queries."""
     # Without adaptive execution, nothing merges a cluster's many partitions. With 128 of them,
     # planning a thousand requests took 6,000 tasks.
     partitions = setting(spark, _PARTITIONS[0], "")
@@ -306,7 +284,10 @@ def _few_partitions(spark: SparkSession) -> dict[str, str]:
     return dict.fromkeys(_PARTITIONS, str(_FEW_PARTITIONS)) if is_many else {}
 
 
-def _on_the_jvm(spark: SparkSession, settings: Mapping[str, str]) -> AbstractContextManager[None]:
+def _with_jvm_settings(
+    spark: SparkSession, settings: Mapping[str, str]
+) -> AbstractContextManager[None]:
+    """Apply settings for a block on Apache Spark; do nothing on the embedded engine."""
     if is_embedded(spark):
         return nullcontext()
     return with_settings(spark, {**small_logs(spark), **settings})

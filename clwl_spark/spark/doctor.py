@@ -1,4 +1,4 @@
-"""Says what on this machine would keep the package from working, and what to do about it."""
+"""Find what on this machine would keep the package from working, and say how to fix it."""
 
 import json
 import os
@@ -54,14 +54,11 @@ _LOCK: Final = Path(__file__).parents[2] / "requirements.txt"
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One thing that was looked at.
+    """The result of one check of the machine.
 
     Attributes:
-        name: what was looked at.
-        ok: whether it fits.
-        found: what is there.
-        remedy: what to do if it does not fit; else `''`.
-        required: False where it only concerns an engine that the user can do without.
+        remedy: what to do if it failed; otherwise ''.
+        required: False if it only concerns an engine that the user can do without.
     """
 
     name: str
@@ -72,16 +69,11 @@ class Check:
 
 
 def checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -> list[Check]:
-    """Look at everything that can be judged without starting Spark.
-
-    Args:
-        env: the environment that Spark would be started from.
-        lock: the versions that were tested together; need not exist.
-    """
+    """Run every check that starts no engine. The file of tested versions may be missing."""
     return [
         check_python(sys.version_info[:3]),
         check_java(env),
-        *(check_library(name, wanted) for name, wanted in LIBRARIES.items()),
+        *(check_library(name, specifier) for name, specifier in LIBRARIES.items()),
         check_jars(env),
         check_workers(env),
         check_space(),
@@ -90,12 +82,12 @@ def checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -> list[Chec
 
 
 def doctor_report(findings: Sequence[Check], *, as_json: bool = False) -> str:
-    """Write checks as lines for a reader, or as one JSON document."""
+    """Format checks as lines of text, or as one JSON document."""
     if as_json:
         document = {"ok": healthy(findings), "checks": [asdict(check) for check in findings]}
         return json.dumps(document, indent=2)
     width = max((len(check.name) for check in findings), default=0)
-    lines = [_line(check, width) for check in findings]
+    lines = [_format_check(check, width) for check in findings]
     if healthy(findings) and not all(x.ok for x in findings):
         lines.append("clwl is ready. The notes are about an optional engine.")
     return "\n".join(lines)
@@ -107,12 +99,7 @@ def healthy(findings: Sequence[Check]) -> bool:
 
 
 def for_engine(findings: Sequence[Check], engine: str) -> list[Check]:
-    """Mark the checks of engines that are not needed as optional.
-
-    Args:
-        findings: the results of all checks.
-        engine: the `engine` setting. For `auto`, one working engine is enough.
-    """
+    """Mark the checks of unneeded engines as optional. For `auto`, one working engine is enough."""
     passed = {x.name for x in findings if x.ok}
     if engine == "auto":
         needed = [x for x, names in ENGINE_CHECKS.items() if names[0] in passed][:1]
@@ -124,13 +111,13 @@ def for_engine(findings: Sequence[Check], engine: str) -> list[Check]:
 
 
 def check_python(version: tuple[int, ...]) -> Check:
-    """Python is new enough."""
-    words = ".".join(map(str, version))
-    return _verdict("python", words, version >= OLDEST_PYTHON, "install Python 3.11 or newer")
+    """Check that Python is new enough."""
+    text = ".".join(map(str, version))
+    return _check_result("python", text, version >= OLDEST_PYTHON, "install Python 3.11 or newer")
 
 
 def check_java(env: Mapping[str, str]) -> Check:
-    """A Java for Spark is there; says where it came from."""
+    """Check that there is a Java for Spark, and report where it was found."""
     try:
         java = java_home(cache_folder(env), env)
     except JavaMissing as error:
@@ -141,59 +128,59 @@ def check_java(env: Mapping[str, str]) -> Check:
     return Check("java", ok=True, found=f"{java.version} from {java.origin}: {java.executable}")
 
 
-def check_library(name: str, wanted: str) -> Check:
-    """A library has a version that this package works with."""
-    remedy = install_command(name) if name in REQUIREMENTS else f"pip install '{name}{wanted}'"
+def check_library(name: str, specifier: str) -> Check:
+    """Check that a library is installed in a version that this package supports."""
+    remedy = install_command(name) if name in REQUIREMENTS else f"pip install '{name}{specifier}'"
     try:
         # Platforms put their pyspark on the path without a distribution's metadata.
         version = pyspark.__version__ if name == "pyspark" else metadata.version(name)
     except metadata.PackageNotFoundError:
         return Check(name, ok=False, found="missing", remedy=remedy)
-    fits = Requirement(name + wanted).specifier.contains(Version(version), prereleases=True)
-    return _verdict(name, version, fits, remedy)
+    fits = Requirement(name + specifier).specifier.contains(Version(version), prereleases=True)
+    return _check_result(name, version, fits, remedy)
 
 
 def check_jars(env: Mapping[str, str]) -> Check:
-    """The Delta JARs are in the cache, whole and unchanged."""
+    """Check that the Delta JARs are in the cache, complete and unchanged."""
     cache = cache_folder(env)
     faults = jar_faults(cache)
     finding = "; ".join(faults) or f"both whole, in {jars_folder(cache)}"
     remedy = "run `python -m clwl_spark.spark.runtime` with access to Maven Central"
     remedy = install_command("pyspark") if pyspark_fault() else remedy
-    return _verdict("delta jars", finding, not faults, remedy)
+    return _check_result("delta jars", finding, not faults, remedy)
 
 
 def check_workers(env: Mapping[str, str]) -> Check:
-    """`PYSPARK_PYTHON`, if set, starts the Python that runs here."""
+    """Check that `PYSPARK_PYTHON`, if it is set, starts this Python environment."""
     chosen = env.get("PYSPARK_PYTHON")
     if not chosen:
         return Check("worker python", ok=True, found=f"{sys.executable} (as the driver's)")
-    prefix = _prefix(chosen, env)
+    prefix = _python_prefix(chosen, env)
     same = prefix == sys.prefix
     where = prefix or "which does not start"
     remedy = f"unset PYSPARK_PYTHON, or set it to {sys.executable}"
-    return _verdict("worker python", f"PYSPARK_PYTHON={chosen}: {where}", same, remedy)
+    return _check_result("worker python", f"PYSPARK_PYTHON={chosen}: {where}", same, remedy)
 
 
 def check_space() -> Check:
-    """The folder for temporary files has room for a shuffle."""
+    """Check that the temporary folder has room for a shuffle."""
     folder = tempfile.gettempdir()
     free = shutil.disk_usage(folder).free / 2**30
     remedy = f"free {FREE_GIGABYTES} GB in {folder}, or set TMPDIR to another disk"
-    return _verdict("disk space", f"{free:.1f} GB in {folder}", free >= FREE_GIGABYTES, remedy)
+    return _check_result("disk space", f"{free:.1f} GB in {folder}", free >= FREE_GIGABYTES, remedy)
 
 
 def check_lock(lock: Path) -> Check:
-    """What is installed is what the lock names."""
+    """Check that the installed libraries match the lock file."""
     if not lock.is_file():
         return Check("lock", ok=True, found="none (installed as a package)")
-    drift = [fault for line in lock.read_text().splitlines() if (fault := _drift(line))]
+    drift = [fault for line in lock.read_text().splitlines() if (fault := _lock_mismatch(line))]
     finding = "; ".join(drift) or "all libraries match the lock file"
-    return _verdict("lock", finding, not drift, "run `make setup`")
+    return _check_result("lock", finding, not drift, "run `make setup`")
 
 
 def check_embedded() -> Check:
-    """The engine embedded starts, and works something out."""
+    """Check that the embedded engine starts and can run a query."""
     if lacking := why_not_here():
         problem, _, remedy = lacking.partition(": ")
         return Check("engine embedded", ok=False, found=problem, remedy=remedy)
@@ -214,7 +201,7 @@ def check_embedded() -> Check:
 
 
 def check_spark() -> Check:
-    """A session starts, and a Delta table comes back as it was written."""
+    """Check that Spark starts, and can write a Delta table and read it back."""
     try:
         with tempfile.TemporaryDirectory() as folder, spark_session(SMALL_WORK, "doctor") as spark:
             spark.range(TRIAL_ROWS).write.format("delta").save(f"{folder}/table")
@@ -228,24 +215,23 @@ def check_spark() -> Check:
 
 
 def _first_line(error: Exception) -> str:
-    """The first line of what an error says."""
+    """Return the first line of an error's message, or else its class name."""
     return next(iter(str(error).splitlines()), type(error).__name__)
 
 
-def _verdict(name: str, finding: str, ok: bool, remedy: str) -> Check:  # noqa: FBT001
-    """A check whose remedy shows only where it is needed."""
+def _check_result(name: str, finding: str, ok: bool, remedy: str) -> Check:  # noqa: FBT001
+    """Build a check that has its remedy only if it failed."""
     return Check(name, ok=ok, found=finding, remedy="" if ok else remedy)
 
 
-def _line(check: Check, width: int) -> str:
-    """One check as a line."""
+def _format_check(check: Check, width: int) -> str:
     advice = f" -> {check.remedy}" if check.remedy else ""
     verdict = "ok  " if check.ok else "FAIL" if check.required else "note"
     return f"{verdict} {check.name:<{width}} {check.found}{advice}"
 
 
-def _prefix(python: str, env: Mapping[str, str]) -> str:
-    """The environment that a Python program runs in; `''` if it does not start."""
+def _python_prefix(python: str, env: Mapping[str, str]) -> str:
+    """Return the `sys.prefix` of a Python program; '' if it does not start."""
     program = shutil.which(python, path=env.get("PATH"))
     if program is None:
         return ""
@@ -259,8 +245,8 @@ def _prefix(python: str, env: Mapping[str, str]) -> str:
     return done.stdout.strip()
 
 
-def _drift(line: str) -> str:
-    """How the installed library differs from a line of the lock; `''` if it does not."""
+def _lock_mismatch(line: str) -> str:
+    """Describe how an installed library differs from its line in the lock; '' if it does not."""
     try:
         locked = Requirement(line.removesuffix("\\").strip())
     except InvalidRequirement:

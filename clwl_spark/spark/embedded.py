@@ -14,7 +14,7 @@ import re
 import shutil
 import sys
 import uuid
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
@@ -27,23 +27,28 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.filesystem.access import sail_variables
 from clwl_spark.spark.libraries import SAIL, install_command
-from clwl_spark.spark.machine import TemporaryFolder, machine_cores, machine_memory_mib
+from clwl_spark.spark.machine import (
+    TemporaryFolder,
+    machine_cores,
+    machine_memory_mib,
+    with_environment,
+)
 from clwl_spark.spark.private_port import LOOPBACK, private_port
 from clwl_spark.spark.signals import repeating, uninterrupted
 
 _CLIENT: Final = ("grpc", "grpc_status", "google.rpc", "google.protobuf", "zstandard")
-"""What PySpark's Connect client imports, beside pandas and pyarrow."""
+"""What PySpark's Connect client imports, apart from pandas and pyarrow."""
 CONNECT_MODE: Final = "SPARK_CONNECT_MODE_ENABLED"
 """PySpark's functions make columns for Connect where this variable is set."""
 _MEBIBYTE: Final = 2**20
 _PARTITIONS: Final = 4
-"""The least of a frame: with fewer, DataFusion sends rows that are together by some columns out
-anew, and sorts them, for each window that takes these and others."""
+"""The minimum for a frame. With fewer, DataFusion shuffles and sorts again for each window,
+even if the rows are already partitioned by some of its columns."""
 _STDERR: Final = 2
 _ALIVE_SECONDS: Final = 300.0
-"""Sail forgets a session from which nothing came for 900 seconds: a notebook's over lunch."""
-_AGAIN: Final = 4
-"""So often a call is made again, after 50, 200, 800 and 3,200 milliseconds."""
+"""Sail drops a session that is idle for 900 seconds, such as a notebook's over lunch."""
+_RETRIES: Final = 4
+"""A broken call is repeated after 50, 200, 800 and 3,200 milliseconds."""
 _SCRATCH: Final = "clwl_scratch"
 """Attribute of an embedded session: its folder of temporary files."""
 _PORT: Final = "clwl_port"
@@ -52,14 +57,14 @@ _PLAIN: Final = re.compile(r"[\w./+=-]*", re.ASCII)
 
 
 def why_not_here() -> str:
-    """Why this Python has no embedded engine; '' = it has one."""
+    """Return why the embedded engine is not available in this Python; '' if it is."""
     try:
         installed = metadata.version("pysail")
     except metadata.PackageNotFoundError:
         return f"pysail is not installed: {install_command('pysail')}"
     if installed != SAIL:
         return f"pysail is {installed}, this version needs {SAIL}: {install_command('pysail')}"
-    absent = [x for x in _CLIENT if not _is_there(x)]
+    absent = [x for x in _CLIENT if not _is_importable(x)]
     if absent:
         return f"PySpark's Connect client lacks {', '.join(absent)}: {install_command('pyspark')}"
     return ""
@@ -67,32 +72,32 @@ def why_not_here() -> str:
 
 @contextmanager
 def embedded_session(memory_mib: int = 0) -> Iterator[SparkSession]:
-    """Start Sail and give a session of it; both end with the block.
+    """Start Sail and yield a session of it. Both end with the block.
 
-    Args:
-        memory_mib: most memory that queries may use together; above it they spill to files where
-            Sail can, or fail. 0 = half of the machine's.
+    Queries may use `memory_mib` together (0 = half of the machine's memory). Beyond that they spill
+    to files where Sail can, and otherwise fail.
     """
     # The port is open to all until the client has connected, so the slow import comes first.
     importlib.import_module("pyspark.sql.connect.session")
     folder = TemporaryFolder("clwl-sail-")
     scratch = folder.path
     atexit.register(folder.close)
-    most = (memory_mib or machine_memory_mib() // 2) * _MEBIBYTE
-    with _variables(_server_settings(scratch, most)):
+    max_bytes = (memory_mib or machine_memory_mib() // 2) * _MEBIBYTE
+    with with_environment(_server_settings(scratch, max_bytes)):
         server = importlib.import_module("pysail.spark").SparkConnectServer(LOOPBACK, 0)
         server.start(background=True)
     logging.getLogger("pyspark.sql.connect.client").setLevel(logging.CRITICAL)
     try:
-        with _variables({CONNECT_MODE: "1", **sail_variables()}):
-            yield from _session(server.listening_address[1], scratch)
+        with with_environment({CONNECT_MODE: "1", **sail_variables()}):
+            yield from _connect(server.listening_address[1], scratch)
     finally:
         with uninterrupted():
             server.stop()
             folder.close()
 
 
-def _session(port: int, scratch: Path) -> Iterator[SparkSession]:
+def _connect(port: int, scratch: Path) -> Iterator[SparkSession]:
+    """Yield a client session of the Sail server on a port, and keep it alive and private."""
     client = importlib.import_module("pyspark.sql.connect.session")
     retries = importlib.import_module("pyspark.sql.connect.client.retries")
     session: Any = None
@@ -100,22 +105,22 @@ def _session(port: int, scratch: Path) -> Iterator[SparkSession]:
         # Interrupted half-made, a client would look for its server for minutes when Python ends.
         with uninterrupted():
             session = client.SparkSession.builder.remote(f"sc://{LOOPBACK}:{port}").create()
-            # What a lost connection would need takes longer than most queries of this process.
+            # Preparing for a lost connection takes longer than most of our queries.
             session.client.disable_reattachable_execute()
-            # PySpark waits ten minutes for a server that is gone; this one is of this process.
-            again: Any = retries.RetryPolicy(_AGAIN, initial_backoff=50, backoff_multiplier=4.0)
-            again.can_retry = _broke_off
-            session.client.set_retry_policies([again])
+            # PySpark waits ten minutes for a server that is gone; ours is in this process.
+            policy: Any = retries.RetryPolicy(_RETRIES, initial_backoff=50, backoff_multiplier=4.0)
+            policy.can_retry = _is_retryable
+            session.client.set_retry_policies([policy])
         # Sail's thread installs a Ctrl-C handler that stops the server. It has done so by the time
         # it answers, and the end of this block replaces that handler with Python's.
         with uninterrupted():
             session.conf.set("spark.sql.session.timeZone", "UTC")
-            # Where a column was made is looked up in Python's stack, 3 % of an answer's time.
+            # Recording each column's origin from Python's stack takes 3 % of an answer's time.
             session.conf.set("spark.python.sql.dataFrameDebugging.enabled", "false")
         setattr(session, _SCRATCH, scratch)
         setattr(session, _PORT, port)
-        ask = partial(session.conf.get, "spark.sql.session.timeZone")
-        with private_port(port), repeating(ask, _ALIVE_SECONDS, (PySparkException,)):
+        ping = partial(session.conf.get, "spark.sql.session.timeZone")
+        with private_port(port), repeating(ping, _ALIVE_SECONDS, (PySparkException,)):
             yield session
     finally:
         if session is not None:
@@ -123,8 +128,8 @@ def _session(port: int, scratch: Path) -> Iterator[SparkSession]:
                 session.stop()
 
 
-def _broke_off(error: BaseException) -> bool:
-    """Whether a call ended with no word of Sail on it; False for a query, which gave rows maybe."""
+def _is_retryable(error: BaseException) -> bool:
+    """Return whether a call got no answer from Sail, and is no query, which may have sent rows."""
     grpc = importlib.import_module("grpc")
     rpc_status = importlib.import_module("grpc_status.rpc_status")
     is_query = isinstance(error, Iterator)
@@ -132,7 +137,7 @@ def _broke_off(error: BaseException) -> bool:
 
 
 def is_embedded(spark: SparkSession) -> bool:
-    """Whether the session is one of `embedded_session`."""
+    """Return whether the session is the embedded engine's."""
     return hasattr(spark, _SCRATCH)
 
 
@@ -152,13 +157,13 @@ def port_of(spark: SparkSession) -> int:
 
 
 def scratch_folder(spark: SparkSession) -> Path:
-    """The folder of temporary files of an embedded session; it goes with the session."""
+    """Return an embedded session's temporary folder, which is deleted with the session."""
     folder: Path = getattr(spark, _SCRATCH)
     return folder
 
 
 def new_scratch_folder(spark: SparkSession) -> Path:
-    """The path of a folder that is not there yet, for rows that an embedded session keeps."""
+    """Return the path of a new folder for an embedded session's rows, without creating it."""
     folder = scratch_folder(spark) / "checkpoints" / uuid.uuid4().hex
     if (block := _OF_BLOCK.get()) is not None:
         block.append(folder)
@@ -167,7 +172,7 @@ def new_scratch_folder(spark: SparkSession) -> Path:
 
 @contextmanager
 def scratch_released() -> Iterator[None]:
-    """Delete what `new_scratch_folder` named within the block when it ends."""
+    """When the block ends, delete the folders that `new_scratch_folder` named in it."""
     folders: list[Path] = []
     outer = _OF_BLOCK.set(folders)
     try:
@@ -198,7 +203,7 @@ def queries_released(spark: SparkSession) -> Iterator[None]:
 
 
 def plain_path(spark: SparkSession, folder: str) -> str:
-    """A path of a folder in which no character has a meaning; Sail takes some for patterns."""
+    """Return a folder's path, or a link to it if Sail would read some characters as a pattern."""
     if _PLAIN.fullmatch(folder):
         return folder
     link = Path(scratch_folder(spark), "links", hashlib.sha256(folder.encode()).hexdigest())
@@ -209,9 +214,9 @@ def plain_path(spark: SparkSession, folder: str) -> str:
 
 @contextmanager
 def without_panic_texts() -> Iterator[None]:
-    """For the block, only Python writes to standard error.
+    """Let only Python write to standard error during the block.
 
-    A panic in Rust prints its own text there before it becomes an error that says the same.
+    A panic in Rust prints its own text there before it becomes an error with the same message.
     """
     if sys.stderr is not sys.__stderr__ or sys.stderr is None or sys.stderr.fileno() != _STDERR:
         yield
@@ -231,8 +236,8 @@ def without_panic_texts() -> Iterator[None]:
         sys.stderr = before
 
 
-def _server_settings(scratch: Path, most_bytes: int) -> dict[str, str]:
-    """Sail's settings, which it takes from the environment when a server is made."""
+def _server_settings(scratch: Path, max_bytes: int) -> dict[str, str]:
+    """Return the environment variables that configure a Sail server, and create their folders."""
     checkpoints, spilled = scratch / "checkpoints", scratch / "spilled"
     for folder in (checkpoints, spilled, scratch / "links"):
         folder.mkdir()
@@ -246,31 +251,16 @@ def _server_settings(scratch: Path, most_bytes: int) -> dict[str, str]:
         # By default these caches keep every temporary file's footer for half an hour.
         "SAIL_PARQUET__FILE_METADATA_CACHE__SIZE_LIMIT": str(16 * _MEBIBYTE),
         "SAIL_PARQUET__FILE_STATISTICS_CACHE__MAX_ENTRIES": "1000",
-        # Who can spill has a share of its own: where the first took all, a later sort failed.
+        # Give each spilling operator its own share. When the first took all, a later sort failed.
         "SAIL_RUNTIME__MEMORY_POOL__TYPE": "fair",
-        "SAIL_RUNTIME__MEMORY_POOL__FAIR__MAX_SIZE": str(most_bytes),
+        "SAIL_RUNTIME__MEMORY_POOL__FAIR__MAX_SIZE": str(max_bytes),
         "SAIL_RUNTIME__TEMPORARY_FILES__PATHS": f'["{spilled}"]',
     }
 
 
-def _is_there(module: str) -> bool:
+def _is_importable(module: str) -> bool:
     try:
         importlib.import_module(module)
     except ImportError:
         return False
     return True
-
-
-@contextmanager
-def _variables(variables: Mapping[str, str]) -> Iterator[None]:
-    """Set environment variables for the block, and put back what was there."""
-    before = {name: os.environ.get(name) for name in variables}
-    os.environ.update(variables)
-    try:
-        yield
-    finally:
-        for name, value in before.items():
-            if value is None:
-                os.environ.pop(name, None)
-            else:
-                os.environ[name] = value

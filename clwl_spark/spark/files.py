@@ -1,4 +1,4 @@
-"""Files where Spark can write, and whether this process sees them too."""
+"""Read, write and delete small files and folders through a session's own file systems."""
 
 import shutil
 from collections.abc import Callable, Iterator
@@ -25,18 +25,13 @@ _GLOB: Final = frozenset("{}[]*?\\")
 
 @dataclass(frozen=True, slots=True)
 class HadoopPath:
-    """A place as the driver's Java reaches it, with no job; what fails is a `Py4JJavaError`.
-
-    Attributes:
-        system: Hadoop's FileSystem.
-        path: Hadoop's Path.
-    """
+    """A Hadoop FileSystem and Path in the driver's JVM. Calls need no Spark job."""
 
     system: Any
     path: Any
 
     def fingerprint(self) -> tuple[object, ...] | None:
-        """What changes when the file is written a second later; None = there is none."""
+        """Return the file's modification time, as a tuple; None if it does not exist."""
         try:
             return (self.system.getFileStatus(self.path).getModificationTime(),)
         except Py4JJavaError:
@@ -55,7 +50,7 @@ class HadoopPath:
             return bytes(stream.readAllBytes()).decode(errors="replace")
 
     def write_new(self, text: str) -> bool:
-        """Write a small file that is not there yet; False = there was one, which stays."""
+        """Create a small file; return False if it exists, and leave it as it is."""
         try:
             self._write(text, overwrite=False)
         except Py4JJavaError:
@@ -65,11 +60,11 @@ class HadoopPath:
         return True
 
     def write_over(self, text: str) -> None:
-        """Write a small file in the place of one that is there."""
+        """Overwrite a small file."""
         self._write(text, overwrite=True)
 
     def delete(self) -> None:
-        """Take it away, a folder with all that is in it; it may be gone."""
+        """Delete the file, or the folder with its contents, if it exists."""
         self.system.delete(self.path, True)
 
     def _write(self, text: str, *, overwrite: bool) -> None:
@@ -77,31 +72,31 @@ class HadoopPath:
             stream.write(text.encode())
 
 
-def hadoop_path(spark: SparkSession, place: str) -> HadoopPath | None:
-    """A place by the session's own file systems; None = it is one of Connect's, without Java."""
-    file = hadoop_file(spark, place)
+def hadoop_path(spark: SparkSession, location: str) -> HadoopPath | None:
+    """Return a location in the session's Hadoop file systems; None if it has no JVM."""
+    file = hadoop_file(spark, location)
     return None if file is None else HadoopPath(*file)
 
 
 def without_patterns(path: str) -> str:
-    """A path in which Spark finds no pattern."""
+    """Escape the characters that Spark would read as a pattern in a path."""
     return "".join(f"\\{x}" if x in _GLOB else x for x in path)
 
 
 def keeps_files_here(spark: SparkSession) -> bool:
-    """Whether a folder without a scheme is one of this machine for the session too.
+    """Return whether a path without a scheme is local for the session too.
 
-    A Connect server is somewhere else, as far as anybody here knows.
+    A Connect server is assumed to be on another machine.
     """
     return is_embedded(spark) or default_file_system(spark).startswith("file:")
 
 
-def files_at(spark: SparkSession, place: str, column: Literal["path", "content"]) -> list[str]:
-    """Paths, or texts, of a small file or a folder's, as a session sees them; there may be none."""
-    if not limited_to(spark) and (path := hadoop_path(spark, place)):
+def files_at(spark: SparkSession, location: str, column: Literal["path", "content"]) -> list[str]:
+    """Return the paths or texts of a small file, or of a folder's files, through a session."""
+    if not limited_to(spark) and (path := hadoop_path(spark, location)):
         return [x.read() if column == "content" else x.path.toString() for x in path.files()]
     try:
-        frame = spark.read.format("binaryFile").load(without_patterns(place))
+        frame = spark.read.format("binaryFile").load(without_patterns(location))
         return [x[0] for x in frame.selectExpr(f"CAST({column} AS STRING)").collect()]
     except AnalysisException as error:
         if error.getCondition() != "PATH_NOT_FOUND":
@@ -110,21 +105,21 @@ def files_at(spark: SparkSession, place: str, column: Literal["path", "content"]
 
 
 def delete_folder(spark: SparkSession, folder: str) -> None:
-    """Take a folder away, with all that is in it, wherever the session can write.
+    """Delete a folder with its contents, wherever the session can write.
 
     Raises:
-        EngineError: Spark Connect has no way to files, and its workers do not see the folder.
+        EngineError: Spark Connect has no file access, and its workers do not see the folder.
     """
     if is_embedded(spark):
         files.delete_folder(folder)
         return
     if limited_to(spark) and Path(folder.removeprefix("file:")).is_dir():
-        # A volume is a folder of the driver's, too; which name a folder has here was drawn.
+        # The driver sees a volume too. The folder's name is random, so it is the same folder.
         files.delete_folder(folder.removeprefix("file:"))
         return
     if path := hadoop_path(spark, folder):
         path.delete()
-    elif not _in_worker(spark, partial(_deleted, folder.removeprefix("file:"))):
+    elif not _run_in_worker(spark, partial(_delete_if_exists, folder.removeprefix("file:"))):
         raise EngineError(
             f"cannot delete {folder}, because the Spark Connect server's Python process "
             "cannot see it. Delete it yourself, and keep the lake in a folder that all "
@@ -133,7 +128,7 @@ def delete_folder(spark: SparkSession, folder: str) -> None:
 
 
 def forget_folder(spark: SparkSession, folder: str) -> None:
-    """Take away rows that a limited session has kept; where nobody can, say where they are."""
+    """Delete a serverless session's temporary folder, or log where it was left."""
     try:
         delete_folder(spark, folder)
     except EngineError:
@@ -142,18 +137,14 @@ def forget_folder(spark: SparkSession, folder: str) -> None:
 
 
 def refuse_lasting(spark: SparkSession, folder: str) -> None:
-    """Refuse a folder in which the session can write, and which could not be deleted then.
-
-    Raises:
-        EngineError: it is so; of a Connect server that is known only by trying.
-    """
+    """Raise `EngineError` if a Connect server can write to a folder, but not delete it again."""
     if not is_embedded(spark) and not has_jvm(spark):
         spark.range(1).write.parquet(folder)
         delete_folder(spark, folder)
 
 
-def _in_worker(spark: SparkSession, ask: Callable[[], bool]) -> bool:
-    """What one of the session's workers answers."""
+def _run_in_worker(spark: SparkSession, ask: Callable[[], bool]) -> bool:
+    """Call a function in one of the session's Python workers, and return its result."""
 
     def answer(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         for _ in batches:
@@ -163,7 +154,8 @@ def _in_worker(spark: SparkSession, ask: Callable[[], bool]) -> bool:
     return bool(one.collect()[0][0])
 
 
-def _deleted(folder: str) -> bool:
+def _delete_if_exists(folder: str) -> bool:
+    """Delete a local folder, and return whether it existed."""
     was_there = Path(folder).is_dir()
     shutil.rmtree(folder, ignore_errors=True)
     return was_there

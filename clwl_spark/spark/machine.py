@@ -1,4 +1,8 @@
-"""This machine's resources: cores, memory, worker processes and temporary folders."""
+"""This machine's resources: cores, memory, worker processes and temporary folders.
+
+In a container, a process may use less than the machine has. Source: the Linux kernel's
+documentation, "Control Group v2", "CFS Bandwidth Control" and "Memory Resource Controller".
+"""
 
 import ctypes
 import fcntl
@@ -14,7 +18,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import contextmanager, suppress
@@ -23,85 +27,80 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final, TypeVar
 
-# MERGED machine:
-# The cores and the memory that this process may use: in a container, less than the machine has.
-#
-# Source: the Linux kernel's documentation, "Control Group v2" and, of version 1, "CFS Bandwidth
-# Control" and "Memory Resource Controller".
-
-
 _ROOT: Final = Path("/")
 _MEBIBYTE: Final = 2**20
 
 
 def machine_cores(root: Path = _ROOT) -> int:
-    """Cores that this process may keep busy, from 1; a quota of 1.5 counts as two.
-
-    Args:
-        root: of the file system that has `proc` and `sys`.
-    """
+    """Return how many cores this process may use. A quota of 1.5 counts as two."""
     allowed = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
     quotas = (
-        *_limits(root, "", "cpu.max"),
-        *_limits(root, "cpu", "cpu.cfs_quota_us", "cpu.cfs_period_us"),
+        *_cgroup_limits(root, "", "cpu.max"),
+        *_cgroup_limits(root, "cpu", "cpu.cfs_quota_us", "cpu.cfs_period_us"),
     )
     return min([allowed or 1, *(math.ceil(quota / period) for quota, period in quotas)])
 
 
 def machine_memory_mib(root: Path = _ROOT) -> int:
-    """Memory that this process and its children may use together.
-
-    Args:
-        root: of the file system that has `proc` and `sys`.
-    """
+    """Return how much memory this process and its children may use together."""
     physical = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    limits = (*_limits(root, "", "memory.max"), *_limits(root, "memory", "memory.limit_in_bytes"))
-    return min([physical, *(most for (most,) in limits)]) // _MEBIBYTE
+    limits = (
+        *_cgroup_limits(root, "", "memory.max"),
+        *_cgroup_limits(root, "memory", "memory.limit_in_bytes"),
+    )
+    return min([physical, *(limit for (limit,) in limits)]) // _MEBIBYTE
+
+
+@contextmanager
+def with_environment(variables: Mapping[str, str]) -> Iterator[None]:
+    """Set environment variables for the block, and then restore them."""
+    before = {name: os.environ.get(name) for name in variables}
+    os.environ.update(variables)
+    try:
+        yield
+    finally:
+        for name, value in before.items():
+            if value is None:
+                os.environ.pop(name, None)
+            else:
+                os.environ[name] = value
 
 
 def peak_mib() -> float:
-    """The largest memory that this process ever had, MiB."""
+    """Return this process's peak resident memory in MiB."""
     unit = 1 if sys.platform == "darwin" else 1024
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * unit / _MEBIBYTE
 
 
-def _limits(root: Path, controller: str, *files: str) -> Iterator[list[int]]:
-    """The numbers in these files, of each group that has a limit: not `max`, and not -1."""
-    for group in _groups(root, controller):
-        texts = [_text(group / x) for x in files]
-        words = " ".join(texts).split()
-        if all(texts) and all(x.isdecimal() for x in words):
-            yield [*map(int, words)]
+def _cgroup_limits(root: Path, controller: str, *files: str) -> Iterator[list[int]]:
+    """Yield the numbers in these files for each control group with a limit (not `max` or -1)."""
+    for group in _cgroup_folders(root, controller):
+        texts = [_read_or_blank(group / x) for x in files]
+        values = " ".join(texts).split()
+        if all(texts) and all(x.isdecimal() for x in values):
+            yield [*map(int, values)]
 
 
-def _groups(root: Path, controller: str) -> Iterator[Path]:
-    """Folders of this process's control group and of those above it; controller '' = version 2.
+def _cgroup_folders(root: Path, controller: str) -> Iterator[Path]:
+    """Yield the folders of this process's control group and its parents; controller '' = v2.
 
-    A container may have its own group mounted as the uppermost: the others are not there then.
+    A container may have its own group mounted at the top, and then the others do not exist.
     """
-    for line in _text(root / "proc/self/cgroup").splitlines():
+    for line in _read_or_blank(root / "proc/self/cgroup").splitlines():
         _, controllers, name = line.split(":", 2)
         if controller in controllers.split(","):
-            own = Path(name.lstrip("/"))
-            yield from (root / "sys/fs/cgroup" / controller / x for x in (own, *own.parents))
+            group = Path(name.lstrip("/"))
+            yield from (root / "sys/fs/cgroup" / controller / x for x in (group, *group.parents))
 
 
-def _text(file: Path) -> str:
+def _read_or_blank(file: Path) -> str:
     try:
         return os.fsdecode(file.read_bytes()).strip()
     except OSError:
         return ""
 
 
-# MERGED allocators:
-# Allocator settings that limit the memory growth of a long-running process.
-#
-# Arrow, Sail and delta-rs each bring their own allocator, tuned for short bursts of work. Over
-# thousands of small batches they hold on to ever more freed memory, although live data does not
-# grow.
-
-
-_VARIABLES: Final = {
+_ALLOCATOR_VARIABLES: Final = {
     # Arrow's mimalloc keeps freed pages for each thread of its pools.
     "ARROW_DEFAULT_MEMORY_POOL": "system",
     # Sail's mimalloc asks for huge pages, so one live object keeps 2 MiB resident.
@@ -114,8 +113,12 @@ _M_ARENA_MAX: Final = -8
 
 
 def prepare_long_run() -> None:
-    """Set the variables that the user has not set. Each library reads them when it is imported."""
-    for name, value in _VARIABLES.items():
+    """Configure the allocators to return freed memory. Call this before importing the libraries.
+
+    Arrow, Sail and delta-rs each bring an allocator that is tuned for short bursts of work. Over
+    thousands of small batches they hold ever more freed memory. The user's own settings stay.
+    """
+    for name, value in _ALLOCATOR_VARIABLES.items():
         os.environ.setdefault(name, value)
     # glibc spreads short-lived threads over many arenas, and each keeps its freed pages. It read
     # MALLOC_ARENA_MAX before Python started, so this needs mallopt(3).
@@ -123,14 +126,10 @@ def prepare_long_run() -> None:
         ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)
 
 
-# MERGED processes:
-# Start worker processes on this machine safely, from any program and next to a session.
-
-
 Task = TypeVar("Task")
 Done = TypeVar("Done")
 _MAIN: Final = "__main__"
-_MOST_PROCESSES: Final = 8
+_MAX_PROCESSES: Final = 8
 _CHUNKS_PER_PROCESS: Final = 16
 
 
@@ -139,10 +138,10 @@ def map_in_processes(function: Callable[[Task], Done], tasks: Sequence[Task]) ->
 
     If the platform cannot start or keep the processes, the remaining tasks run in this one.
     """
-    count, done = min(machine_cores(), len(tasks), _MOST_PROCESSES), 0
+    count, done = min(machine_cores(), len(tasks), _MAX_PROCESSES), 0
     if count > 1 and not current_process().daemon:
         with suppress(OSError, NotImplementedError, BrokenProcessPool):
-            pool = ProcessPoolExecutor(count, get_context("spawn"), _begin)
+            pool = ProcessPoolExecutor(count, get_context("spawn"), _init_worker)
             try:
                 with without_program():
                     size = 1 + len(tasks) // (count * _CHUNKS_PER_PROCESS)
@@ -155,14 +154,14 @@ def map_in_processes(function: Callable[[Task], Done], tasks: Sequence[Task]) ->
     yield from map(function, tasks[done:])
 
 
-def _begin() -> None:
+def _init_worker() -> None:
     gc.set_threshold(50_000)
     end_with_parent()
 
 
 @contextmanager
 def without_program() -> Iterator[None]:
-    """For the block, processes that start get no program to load."""
+    """Hide `__main__` during the block, so that new processes do not rerun the user's script."""
     program = sys.modules[_MAIN]
     sys.modules[_MAIN] = ModuleType(_MAIN)
     try:
@@ -172,10 +171,7 @@ def without_program() -> Iterator[None]:
 
 
 def end_with_parent(folder: str = "") -> None:
-    """In a worker: end when the process that has the workers ends, however it does.
-
-    Ctrl-C reaches the whole group of processes; it is for that one to say what happens.
-    """
+    """Make a worker ignore Ctrl-C, and exit and delete `folder` when its parent process ends."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     parent = parent_process()
     if parent is None:
@@ -191,38 +187,26 @@ def end_with_parent(folder: str = "") -> None:
     threading.Thread(target=watch, daemon=True).start()
 
 
-# MERGED temporary:
-# Temporary folders of this process; those that killed processes left behind are taken away.
-#
-# Each is locked by its process, by the system: the lock is gone with the process, however that
-# ends,
-# so a folder whose lock can be had is nobody's. Nothing is taken away where there are no locks.
-
-
 PREFIXES: Final = ("clwl-route-", "clwl-compaction-", "clwl-sail-", "clwl-spark-")
 _YOUNG_SECONDS: Final = 60
-"""A folder that was made so lately may be one that is going to be locked."""
+"""A folder that is younger than this may be about to be locked."""
 
 
 class TemporaryFolder:
-    """A folder of this process, until `close`.
+    """A temporary folder that this process locks until `close`.
 
-    Attributes:
-        path: of it.
+    The system releases the lock however the process ends, so an unlocked folder is abandoned and
+    may be deleted. Nothing is deleted on a file system without locks.
     """
 
     def __init__(self, prefix: str) -> None:
-        """Make it, and take away what others have left behind.
-
-        Args:
-            prefix: one of PREFIXES, which its name begins with.
-        """
+        """Delete abandoned folders, and create one whose name starts with one of PREFIXES."""
         sweep()
         self.path = Path(tempfile.mkdtemp(prefix=prefix))
-        self._lock: int | None = _locked(self.path)
+        self._lock: int | None = _try_lock(self.path)
 
     def close(self) -> None:
-        """Take it away, with all that is in it; done twice it does nothing."""
+        """Delete the folder with its contents. This can be called twice."""
         shutil.rmtree(self.path, ignore_errors=True)
         if self._lock is not None:
             os.close(self._lock)
@@ -230,16 +214,16 @@ class TemporaryFolder:
 
 
 def sweep() -> None:
-    """Take away the folders of this user's processes that are gone."""
-    place = Path(tempfile.gettempdir())
+    """Delete the temporary folders that this user's killed processes have left."""
+    parent = Path(tempfile.gettempdir())
     with suppress(OSError):
-        for name in os.listdir(place):  # noqa: PTH208  (the system's folder may be large)
-            if name.startswith(PREFIXES) and _is_left(place / name):
-                _take_away(place / name)
+        for name in os.listdir(parent):  # noqa: PTH208  (the system's folder may be large)
+            if name.startswith(PREFIXES) and _may_be_abandoned(parent / name):
+                _delete_if_unlocked(parent / name)
 
 
-def _is_left(folder: Path) -> bool:
-    """Whether a folder may be one that was left behind: this user's, and not made just now."""
+def _may_be_abandoned(folder: Path) -> bool:
+    """Return whether a folder belongs to this user and was not created just now."""
     try:
         status = folder.lstat()
     except OSError:
@@ -248,15 +232,15 @@ def _is_left(folder: Path) -> bool:
     return is_ours and time.time() - status.st_mtime > _YOUNG_SECONDS
 
 
-def _take_away(folder: Path) -> None:
-    lock = _locked(folder)
+def _delete_if_unlocked(folder: Path) -> None:
+    lock = _try_lock(folder)
     if lock is not None:
         shutil.rmtree(folder, ignore_errors=True)
         os.close(lock)
 
 
-def _locked(folder: Path) -> int | None:
-    """A lock on a folder, held until it is closed; None where another process has it."""
+def _try_lock(folder: Path) -> int | None:
+    """Lock a folder and return the descriptor that holds the lock; None if that fails."""
     try:
         opened = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
     except OSError:

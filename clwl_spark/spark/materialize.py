@@ -1,7 +1,7 @@
-"""What to do with frames that several steps read, so that each is worked out once."""
+"""Materialize frames that several steps read, so that each is computed once.
 
-# Writing to Delta has a start-up cost of about 5 s on a cold JVM. For joins with millions of
-# channel statuses, a broadcast is about four times faster than a sort-merge join.
+They are not written to Delta, which has a start-up cost of about 5 s on a cold JVM.
+"""
 
 import shutil
 import uuid
@@ -36,19 +36,19 @@ from clwl_spark.tables.declare import from_arrow_schema
 Materialize = Callable[[DataFrame], DataFrame]
 
 FEW: Final = 1_000
-"""Up to so many requests, what belongs to them is small enough to be held by the driver."""
+"""Up to this many requests, the rows that belong to them are small enough for the driver."""
 
 ROWS_HERE: Final = 1_000_000
-"""Rows of plans that are read and written within this process, some 200 MB."""
+"""Up to this many rows of plans, about 200 MB, are read and written in this process."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Resources:
-    """What a block keeps.
+    """What a `releasing` block frees when it ends.
 
     Attributes:
-        rdds: ids of what is in Spark's memory; no frames, so that Java can forget them before.
-        folders: with the rows of a limited session, by session.
+        rdds: the IDs of checkpoints. They are not frames, so that the JVM can free them earlier.
+        folders: where each serverless session has put its rows.
     """
 
     rdds: list[int] = field(default_factory=list)
@@ -58,20 +58,20 @@ class _Resources:
 _KEPT: Final[ContextVar[_Resources | None]] = ContextVar("kept", default=None)
 
 _IS_KEPT: Final = "_clwl_kept"
-"""Attribute of a frame whose rows are worked out."""
+"""The attribute that marks a frame from `checkpoint`."""
 
 BROADCAST_ROWS: Final = 1_000_000
-"""Rows of a few names that every worker holds for a join; some 200 MB."""
+"""Up to this many rows of a few names, about 200 MB, are broadcast for a join."""
 
 
 @contextmanager
 def persisted(frame: DataFrame) -> Iterator[DataFrame]:
-    """Give a frame whose rows are kept where they were worked out, until the block ends."""
+    """Yield a frame whose rows are cached on disk until the block ends."""
     if is_embedded(frame.sparkSession):
         yield checkpoint(frame)
         return
     if limited_to(frame.sparkSession):
-        with _in_own_files(frame) as rows:
+        with _stored_for_block(frame) as rows:
             yield rows
         return
     # With MEMORY_AND_DISK, Spark reads a spilled partition back into the heap in one piece. A busy
@@ -84,90 +84,79 @@ def persisted(frame: DataFrame) -> Iterator[DataFrame]:
 
 
 def as_it_is(frame: DataFrame) -> DataFrame:
-    """Keep a frame as its plan."""
+    """Return the frame unchanged: the `Materialize` that computes nothing."""
     return frame
 
 
 def checkpoint(frame: DataFrame, *, on_disk: bool = False) -> DataFrame:
-    """Work the frame out now: later steps start from its rows, not from its plan.
+    """Compute a frame now, so that later steps start from its rows and not from its plan.
 
-    Not `eager=False`: Spark then forgets the frame's metrics before they are used, and says so.
-    Sail's own `localCheckpoint` takes the rows to be spread as the plan had them before it was
-    optimized, and then finds a group in two places: its rows are kept in Parquet files instead.
-    Use `on_disk` for partitions that may not fit in the heap (see `persisted`).
+    With `eager=False`, Spark forgets the frame's metrics before they are used, and warns. Sail's
+    own `localCheckpoint` assumes the partitioning of the unoptimized plan, and then finds a group
+    in two places, so its rows go to Parquet files instead. Use `on_disk` for partitions that may
+    not fit in the heap (see `persisted`).
     """
-    stored = _worked_out(frame, StorageLevel.DISK_ONLY if on_disk else None)
+    stored = _compute_and_store(frame, StorageLevel.DISK_ONLY if on_disk else None)
     setattr(stored, _IS_KEPT, True)
     return stored
 
 
-def _worked_out(frame: DataFrame, level: StorageLevel | None) -> DataFrame:
+def _compute_and_store(frame: DataFrame, level: StorageLevel | None) -> DataFrame:
+    """Store a frame's rows in the way that its session supports, and return a frame over them."""
     if is_embedded(frame.sparkSession):
-        return _in_files(frame)
+        return _store_in_scratch(frame)
     if limited_to(frame.sparkSession):
-        return _in_limited_files(frame)
+        return _store_until_released(frame)
     stored = frame.localCheckpoint(storageLevel=level)
     block = _KEPT.get()
     if block is not None and (rdd := checkpoint_rdd_id(stored)) is not None:
         block.rdds.append(rdd)
-    return _with_own_columns(stored)
+    return _with_fresh_column_ids(stored)
 
 
-def _with_own_columns(frame: DataFrame) -> DataFrame:
-    """The rows, as columns that Spark knows from those of the frame that was worked out.
-
-    Else it may refuse to join the rows with what else comes from that frame.
-    """
+def _with_fresh_column_ids(frame: DataFrame) -> DataFrame:
+    """Alias every column, or Spark may reject a join with other frames from the same source."""
     return frame.select(*(F.col(f"`{x}`").alias(x) for x in frame.columns))
 
 
-def _in_files(frame: DataFrame) -> DataFrame:
-    """A frame whose rows are in files of the session; where there are none, in its plan."""
-    folder = _new_folder(frame)
+def _store_in_scratch(frame: DataFrame) -> DataFrame:
+    """Write a frame to the embedded session's temporary files, and return a frame over them."""
+    folder = str(new_scratch_folder(frame.sparkSession))
     frame.write.parquet(folder)
     stored = frame.sparkSession.read.parquet(folder)
     return stored if stored.columns else frame_from_rows(frame.sparkSession, [], frame.schema)
 
 
-def _in_limited_files(frame: DataFrame) -> DataFrame:
-    """A frame whose rows are in files of a limited session, until the block of `releasing` ends."""
+def _store_until_released(frame: DataFrame) -> DataFrame:
+    """Write a serverless frame to files that last until the `releasing` block ends."""
     spark, block = frame.sparkSession, _KEPT.get()
     folder = new_folder(spark)
     if block is not None:
         folder = f"{block.folders.setdefault(spark, folder)}/{uuid.uuid4().hex}"
-    return _written(frame, folder)
+    return _write_and_read(frame, folder)
 
 
 @contextmanager
-def _in_own_files(frame: DataFrame) -> Iterator[DataFrame]:
-    """A frame whose rows are in files of a limited session, for the block."""
+def _stored_for_block(frame: DataFrame) -> Iterator[DataFrame]:
+    """Write a serverless frame to files, yield a frame over them, and then delete them."""
     folder = new_folder(frame.sparkSession)
     try:
-        yield _written(frame, folder)
+        yield _write_and_read(frame, folder)
     finally:
         forget_folder(frame.sparkSession, folder)
 
 
-def _written(frame: DataFrame, folder: str) -> DataFrame:
-    """A frame that reads what is now in a folder; nobody looks into files for its types."""
+def _write_and_read(frame: DataFrame, folder: str) -> DataFrame:
+    """Write a frame as Parquet, and read it back without inferring its schema."""
     types = frame.schema
     frame.write.parquet(folder)
     return frame.sparkSession.read.schema(types).parquet(folder)
 
 
-def _new_folder(frame: DataFrame) -> str:
-    return str(new_scratch_folder(frame.sparkSession))
-
-
 @contextmanager
 def rows_in_files(frame: DataFrame, schema: pa.Schema) -> Iterator[Dataset]:
-    """Rows of the embedded engine's for the block, to pass over without holding them.
-
-    Args:
-        frame: it.
-        schema: the columns wanted, in Arrow's types.
-    """
-    folder = _new_folder(frame)
+    """Write an embedded frame to temporary files, and yield them as a dataset with `schema`."""
+    folder = str(new_scratch_folder(frame.sparkSession))
     frame.select(*schema.names).write.parquet(folder)
     # Without rows Sail makes no folder.
     files = sorted(str(x) for x in Path(folder).glob("*.parquet"))
@@ -188,10 +177,10 @@ def collect_in_parts(frame: DataFrame, schema: pa.Schema) -> Iterator[pa.Table]:
 
 @contextmanager
 def releasing() -> Iterator[None]:
-    """When the block ends, the engine gives back what `checkpoint` has kept: memory or files.
+    """When the block ends, free the memory and files that `checkpoint` has used in it.
 
-    By itself Spark does so some time after Java has forgotten the frames. With Spark Connect, the
-    server forgets a frame when this process does.
+    By itself, Spark does so some time after the JVM has collected the frames. A Connect server
+    frees a frame when this process does.
     """
     block = _Resources()
     outer = _KEPT.set(block)
@@ -208,9 +197,9 @@ def releasing() -> Iterator[None]:
 
 
 def inline(frame: DataFrame) -> DataFrame:
-    """Work the frame out now and hold its few rows in the plan.
+    """Compute a frame now, and hold its few rows in the plan.
 
-    It halves the time against `checkpoint`: the optimizer works on the rows itself, and joins with
+    That takes half the time of `checkpoint`: the optimizer works on the rows itself, and joins with
     them need no exchange.
     """
     if rows_at_hand(frame) is not None:
@@ -224,14 +213,7 @@ def mapped(
     schema: pa.Schema,
     keep: Materialize,
 ) -> DataFrame:
-    """What a function makes of a frame's rows: by `mapInArrow`; of few, within this process.
-
-    Args:
-        frame: the rows.
-        function: takes and gives batches.
-        schema: of what it gives.
-        keep: what is done with the frame's like: `inline` = there are few.
-    """
+    """Apply a function as `mapInArrow` does, but in this process if `keep` is `inline`."""
     if keep is not inline:
         return frame.mapInArrow(function, from_arrow_schema(schema))
     table = pa.Table.from_batches(function(typed_rows(frame)[0].to_batches()), schema)
@@ -241,18 +223,18 @@ def mapped(
 def frame_at_hand(
     spark: SparkSession, rows: pa.Table, types: StructType | None = None
 ) -> DataFrame:
-    """A few rows as `inline` holds them."""
+    """Build a frame that holds a few rows, which `rows_at_hand` returns whatever their size."""
     return with_rows(frame_from_arrow(spark, rows, types), rows)
 
 
 def select_at_hand(frame: DataFrame, names: Sequence[str]) -> DataFrame:
-    """Some columns of a frame, whose rows stay at hand if they are."""
+    """Select columns of a frame, and keep its rows attached if it has them."""
     rows, selected = rows_at_hand(frame), frame.select(*names)
     return selected if rows is None else with_rows(selected, rows.select([*names]))
 
 
 def is_seen_to_differ(frame: DataFrame, names: Sequence[str]) -> bool:
-    """Whether rows are at hand, and no two of them agree in all these columns."""
+    """Return whether a frame's attached rows show that these columns are a unique key."""
     rows = rows_at_hand(frame)
     if rows is None:
         return False
@@ -260,21 +242,16 @@ def is_seen_to_differ(frame: DataFrame, names: Sequence[str]) -> bool:
 
 
 def alike(frame: DataFrame, names: Sequence[str], within: Sequence[str] = ()) -> frozenset[str]:
-    """Columns in which all rows are alike, of a frame whose rows are kept; of another, none.
+    """Return those of `names` that have one value per group of `within`.
 
-    It may leave out a column that has nothing but nulls.
-
-    Args:
-        frame: the rows.
-        names: of the columns that are asked about.
-        within: other columns; only rows that agree in these are held against one another.
+    The result is empty unless the frame is materialized. It may omit a column with only nulls.
     """
     rows = rows_at_hand(frame)
     if rows is not None:
         aggregates = [(x, "count_distinct", pc.CountOptions("all")) for x in names]
         counts = rows.group_by([*within], use_threads=False).aggregate(aggregates)
-        most = {x: pc.max(counts[f"{x}_count_distinct"]).as_py() or 0 for x in names}
-        return frozenset(x for x in names if most[x] <= 1)
+        distinct = {x: pc.max(counts[f"{x}_count_distinct"]).as_py() or 0 for x in names}
+        return frozenset(x for x in names if distinct[x] <= 1)
     if _IS_KEPT not in vars(frame):
         return frozenset()
     all_rows = F.count(F.lit(1))
@@ -285,9 +262,9 @@ def alike(frame: DataFrame, names: Sequence[str], within: Sequence[str] = ()) ->
 
 
 def broadcast_if_small(frame: DataFrame, keep: Materialize) -> DataFrame:
-    """A frame in which millions of rows are looked up: held by all, unless it is large itself.
+    """Checkpoint a lookup table, and broadcast it unless it is large, if `keep` is `checkpoint`.
 
-    A join that sorts or hashes the millions takes several times as long.
+    Against millions of channel statuses, a sort-merge join takes about four times as long.
     """
     if keep is not checkpoint:
         return frame
@@ -296,5 +273,5 @@ def broadcast_if_small(frame: DataFrame, keep: Materialize) -> DataFrame:
 
 
 def fitting(rows: int) -> Materialize:
-    """`inline` for few rows, else `checkpoint`."""
+    """Return `inline` for few rows, and otherwise `checkpoint`."""
     return inline if rows <= FEW else checkpoint

@@ -1,4 +1,4 @@
-"""What runs side by side: pieces of a session's small work, and its tasks."""
+"""Run a session's small jobs in parallel, and find out how many cores it has."""
 
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
@@ -22,7 +22,7 @@ _RANGE: Final = 100_000
 def run_parallel(
     spark: SparkSession, do: Callable[[Given], Made], many: Iterable[Given]
 ) -> list[Made]:
-    """What `do` makes of each, in their order; four at a time."""
+    """Call a function for each item in four threads, and return the results in order."""
     target = inheritable_thread_target(spark)(do)
     with ThreadPoolExecutor(_AT_A_TIME) as pool:
         futures = [pool.submit(copy_context().run, target, x) for x in many]
@@ -30,7 +30,7 @@ def run_parallel(
 
 
 def cores(spark: SparkSession) -> int:
-    """Tasks that the session runs at a time, as far as it says so."""
+    """Return how many tasks the session runs at a time."""
     if is_embedded(spark):
         return machine_cores()
     try:
@@ -42,7 +42,7 @@ def cores(spark: SparkSession) -> int:
 
 
 def has_all_cores(spark: SparkSession) -> bool:
-    """Whether the session works on this machine alone, in the cores that this process has."""
+    """Return whether the session's tasks run only on this process's own cores."""
     if is_embedded(spark):
         return True
     try:

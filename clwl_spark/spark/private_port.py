@@ -49,11 +49,13 @@ def private_port(port: int) -> Iterator[None]:
     with ExitStack() as stack:
         with suppress(OSError, LookupError):  # Not Linux, or a sandbox. `clwl doctor` reports it.
             inodes = [x.inode for x in _sockets(port) if x.state == _LISTEN]
-            listener = socket.fromfd(_descriptors()[inodes[0]], socket.AF_INET, socket.SOCK_STREAM)
+            listener = socket.fromfd(
+                _socket_descriptors()[inodes[0]], socket.AF_INET, socket.SOCK_STREAM
+            )
             _admit(stack.enter_context(listener), [])
 
             def admit_own() -> None:
-                _admit(listener, _connecting(port, frozenset(_descriptors())))
+                _admit(listener, _connecting_ports(port, frozenset(_socket_descriptors())))
 
             stack.enter_context(repeating(admit_own, _ADMIT_SECONDS, (OSError,)))
             if any(x.state == _ESTABLISHED and x.uid != os.geteuid() for x in _sockets(port)):
@@ -90,9 +92,9 @@ def _admit(listener: socket.socket, ports: Sequence[int]) -> None:
 
 
 @lru_cache(maxsize=4)  # Listing the machine's sockets is slow, so wait until ours have changed.
-def _connecting(port: int, own: frozenset[str]) -> list[int]:
+def _connecting_ports(port: int, inodes: frozenset[str]) -> list[int]:
     """Return the source ports from which this process is trying to connect."""
-    return [x.port for x in _sockets(port) if x.state == _SYN_SENT and x.inode in own]
+    return [x.port for x in _sockets(port) if x.state == _SYN_SENT and x.inode in inodes]
 
 
 def _sockets(port: int) -> Iterator[_Socket]:
@@ -105,7 +107,7 @@ def _sockets(port: int) -> Iterator[_Socket]:
                 yield _Socket(int(local[-4:], 16), state, int(uid), f"socket:[{inode}]")
 
 
-def _descriptors() -> dict[str, int]:
+def _socket_descriptors() -> dict[str, int]:
     """Return the file descriptors of this process's sockets, by inode."""
     found = {}
     for link in Path("/proc/self/fd").iterdir():

@@ -1,4 +1,4 @@
-"""A Spark Connect server that somebody else has started."""
+"""Connect to a Spark Connect server that somebody else has started."""
 
 from typing import Final
 
@@ -11,28 +11,24 @@ from clwl_spark.errors import SetupError
 
 _SECONDS: Final = 20
 _GONE_SECONDS: Final = 60
-"""So long a server that has answered before may take no connection."""
+"""How long a server that has answered before may be unreachable."""
 
 
 def refuse_silent_server(address: str) -> None:
-    """Refuse a server that does not answer; PySpark would ask it for a quarter of an hour.
+    """Raise `SetupError` if an `sc://` address is invalid, or no server answers there.
 
-    Args:
-        address: as SPARK_REMOTE has it; one that is no `sc://` starts its server itself.
-
-    Raises:
-        SetupError: the address is none, or nobody answers.
+    PySpark would keep trying for a quarter of an hour. Other addresses start their own server.
     """
     if not address.startswith("sc://"):
         return
     try:
         builder = DefaultChannelBuilder(address)
-    except ValueError:  # its words may repeat a token
+    except ValueError:  # its message may contain a token
         raise SetupError(
             "the environment variable SPARK_REMOTE is not a valid Spark Connect address: write "
             "it as sc://HOST:PORT or sc://HOST:PORT/;KEY=VALUE, or unset it"
         ) from None
-    if not _answers(builder, _SECONDS):
+    if not _is_reachable(builder, _SECONDS):
         raise SetupError(
             f"no Spark Connect server answers at {builder.endpoint}: start it there, or unset "
             "SPARK_REMOTE"
@@ -40,20 +36,16 @@ def refuse_silent_server(address: str) -> None:
 
 
 def remote_session(address: str) -> SparkSession:
-    """The session of SPARK_REMOTE, whose calls fail once its server is gone.
-
-    Raises:
-        SetupError: as by `refuse_silent_server`.
-    """
+    """Return the session of SPARK_REMOTE, whose calls fail soon once its server is gone."""
     refuse_silent_server(address)
     session = SparkSession.builder.getOrCreate()
     if address.startswith("sc://"):
-        session.client.set_retry_policies([_WhileItAnswers(DefaultChannelBuilder(address))])
+        session.client.set_retry_policies([_RetryWhileReachable(DefaultChannelBuilder(address))])
     return session
 
 
-class _WhileItAnswers(DefaultPolicy):
-    """PySpark's own takes a quarter of an hour for each call, and tidying up makes many."""
+class _RetryWhileReachable(DefaultPolicy):
+    """PySpark's own policy retries each call for a quarter of an hour, and cleanup makes many."""
 
     def __init__(self, builder: DefaultChannelBuilder) -> None:
         super().__init__()
@@ -61,13 +53,14 @@ class _WhileItAnswers(DefaultPolicy):
         self._is_gone = False
 
     def can_retry(self, e: BaseException) -> bool:
+        """Retry as PySpark would, but only while the server accepts connections."""
         if not super().can_retry(e):
             return False
-        self._is_gone = not _answers(self._builder, 1 if self._is_gone else _GONE_SECONDS)
+        self._is_gone = not _is_reachable(self._builder, 1 if self._is_gone else _GONE_SECONDS)
         return not self._is_gone
 
 
-def _answers(builder: DefaultChannelBuilder, seconds: float) -> bool:
+def _is_reachable(builder: DefaultChannelBuilder, seconds: float) -> bool:
     try:
         with builder.toChannel() as channel:
             grpc.channel_ready_future(channel).result(timeout=seconds)

@@ -8,20 +8,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-# MERGED repeating:
-# Something that is done again and again, beside a block.
-
 
 @contextmanager
 def repeating(
     do: Callable[[], object], seconds: float, faults: tuple[type[Exception], ...]
 ) -> Iterator[None]:
-    """For the block, a thread does something now and then; its last turn ends before the block.
+    """Call a function every `seconds` in a thread during the block, ignoring `faults`.
 
-    Args:
-        do: it.
-        seconds: before the first turn, and between two.
-        faults: with which a turn may fail; the next one comes all the same.
+    The first call comes after one interval, and the last one ends before the block does.
     """
     ended = threading.Event()
 
@@ -39,28 +33,23 @@ def repeating(
         thread.join()
 
 
-# MERGED signals:
-# Ctrl-C and SIGTERM: handled, put off, or the end of a block. The main thread gets them.
-
-
 _STOPPING: Final = (signal.SIGINT, signal.SIGTERM)
 _LOOK_SECONDS: Final = 0.1
 
 
 class StoppedError(BaseException):
-    """A signal's number, raised in the main thread, so that Spark is shut down on the way out.
+    """A signal's number, raised in the main thread so that Spark is shut down on the way out.
 
-    It is no KeyboardInterrupt, whose stack Py4J would print.
+    It is not a KeyboardInterrupt, because Py4J would print that one's stack.
     """
 
 
 @contextmanager
 def on_stop(handle: Callable[[int], None], *, once: bool = False) -> Iterator[None]:
-    """For the block, Ctrl-C and SIGTERM call a function; in another thread nothing changes.
+    """During the block, call `handle` with the number of a Ctrl-C or SIGTERM.
 
-    Args:
-        handle: is given the signal's number.
-        once: the second signal of a kind does what it did before the block.
+    With `once`, the second signal of a kind goes to the earlier handler. Outside the main thread
+    nothing changes.
     """
     if threading.current_thread() is not threading.main_thread():
         yield
@@ -84,7 +73,7 @@ def on_stop(handle: Callable[[int], None], *, once: bool = False) -> Iterator[No
 
 @contextmanager
 def uninterrupted() -> Iterator[None]:
-    """Put Ctrl-C and SIGTERM off until the block's end; a handler set within it is taken back."""
+    """Defer Ctrl-C and SIGTERM until the block ends, and undo any handler that is set in it."""
     caught: list[int] = []
     try:
         with on_stop(caught.append):
@@ -96,25 +85,23 @@ def uninterrupted() -> Iterator[None]:
 
 @contextmanager
 def ending_on_signals() -> Iterator[None]:
-    """Ctrl-C and SIGTERM end the block, whatever fails on the way out.
+    """End the block with `StoppedError` on Ctrl-C or SIGTERM, whatever fails on the way out.
 
     An exception that a handler raises can be lost: Python drops what is raised in a finalizer, and
     a library may catch everything. A signal whose exception is gone is therefore sent again.
-
-    Raises:
-        StoppedError: a signal has come.
     """
     is_in_background = signal.getsignal(signal.SIGINT) is signal.SIG_IGN
-    come: list[int] = []
+    received: list[int] = []
     lost: list[int] = []
 
     def watched(stop: StoppedError, number: int) -> StoppedError:
+        """Note the signal as lost if its exception is garbage-collected."""
         weakref.finalize(stop, lost.append, number)
         return stop
 
     def end(number: int) -> None:
         if number == signal.SIGTERM or not is_in_background:
-            come.append(number)
+            received.append(number)
             raise watched(StoppedError(number), number)
 
     def send_again() -> None:
@@ -122,19 +109,19 @@ def ending_on_signals() -> Iterator[None]:
             signal.pthread_kill(threading.main_thread().ident or 0, lost.pop())
 
     try:
-        with _dropped_quietly(), on_stop(end), repeating(send_again, _LOOK_SECONDS, ()):
+        with _hiding_dropped_stops(), on_stop(end), repeating(send_again, _LOOK_SECONDS, ()):
             yield
     except Exception as error:
-        if come:  # a scheduler ends Java too, which cannot be told to stop then
-            raise StoppedError(come[0]) from error
+        if received:  # a scheduler also kills the JVM, so stopping it fails
+            raise StoppedError(received[0]) from error
         raise
-    if come:
-        raise StoppedError(come[0])
+    if received:
+        raise StoppedError(received[0])
 
 
 @contextmanager
-def _dropped_quietly() -> Iterator[None]:
-    """For the block, Python prints no stack of a `StoppedError` that it drops."""
+def _hiding_dropped_stops() -> Iterator[None]:
+    """During the block, print no stack for a `StoppedError` that Python drops in a finalizer."""
     before = sys.unraisablehook
     sys.unraisablehook = lambda x: None if x.exc_type is StoppedError else before(x)
     try:

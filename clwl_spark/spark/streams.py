@@ -1,4 +1,4 @@
-"""Streams that hand what is there to a function, batch by batch."""
+"""Run a stream over the available data, and hand each batch to a function."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -16,35 +16,26 @@ BatchFunction = Callable[[DataFrame, int], None]
 _SLOW_START: Final = "Python worker failed to connect back"
 """Spark gives a new Python 10 seconds to start; on a machine that is busy it may need longer."""
 _STARTS: Final = 4
-_OF_STATE: Final = (
+_STATE_METRICS: Final = (
     "numRowsTotal",
     "numRowsUpdated",
     "allUpdatesTimeMs",
     "commitTimeMs",
     "memoryUsedBytes",
 )
-"""What is added up of the operators of a stream that keep state."""
+"""The metrics that are summed over a stream's stateful operators."""
 
 
 def batches_run_here(spark: SparkSession) -> bool:
-    """Whether a stream's batch function runs in this process, so that it can set variables."""
+    """Return whether a stream's batch function runs in this process, and so can set variables."""
     return has_jvm(spark) and not limited_to(spark)
 
 
 def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict[str, int]:
-    """Hand all that a stream has to a function, and stop.
+    """Hand all available batches to a function, and return the last one's `progress_metrics`.
 
-    With Spark Connect the function runs in a process of the server's: it is pickled, its session
-    is the same one there, and what it leaves in variables is lost. An error of this package that
-    it raises, or a worker, is raised here as well.
-
-    Args:
-        rows: a stream.
-        function: is given each batch and its number.
-        checkpoint: folder that remembers what was handed out.
-
-    Returns:
-        What Spark says of the last batch (`figures_of`); nothing where there was none.
+    With Spark Connect the function is pickled and runs in a process of the server, so what it
+    leaves in variables is lost. A clwl error that it or a worker raises is raised here as well.
     """
     for left in reversed(range(_STARTS)):
         try:
@@ -59,7 +50,7 @@ def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> di
 
 
 def _run_once(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict[str, int]:
-    """As `run_batches`, with Spark's own errors."""
+    """As `run_batches`, but with one attempt, and with Spark's own errors."""
     with (
         reading_logs(rows.sparkSession),
         keeping_active_session(),
@@ -77,17 +68,13 @@ def _run_once(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict
 
 
 def figures_of(progress: StreamingQueryProgress) -> dict[str, int]:
-    """The figures of a batch that a StreamingQueryListener is told, by Spark's words.
+    """Return a batch's metrics under Spark's names, as a StreamingQueryListener gets them.
 
-    Args:
-        progress: of the batch; with Spark Connect its rows are those of its sources.
-
-    Returns:
-        `numInputRows`; milliseconds of each step, as `durationMs.addBatch`; and of the operators
-        that keep state, added up: rows, milliseconds and bytes, as `stateOperators.numRowsTotal`.
+    These are `numInputRows`, the milliseconds of each step (`durationMs.addBatch`), and sums over
+    the stateful operators (`stateOperators.numRowsTotal`).
     """
     operators = progress.stateOperators
-    state = {x: sum(int(y[x]) for y in operators) for x in _OF_STATE if operators}
+    state = {x: sum(int(y[x]) for y in operators) for x in _STATE_METRICS if operators}
     return {
         "numInputRows": int(progress.numInputRows),
         **{f"durationMs.{x}": int(y) for x, y in sorted(progress.durationMs.items())},
@@ -97,15 +84,11 @@ def figures_of(progress: StreamingQueryProgress) -> dict[str, int]:
 
 @contextmanager
 def released_callback(function: BatchFunction, rows_in: str = "") -> Iterator[BatchFunction]:
-    """Lend a function to a stream for the block; Java then holds an empty hand.
+    """Yield a wrapper of a stream's function that lets go of the function when the block ends.
 
-    Java never lets go of a function of a stream whose frames Python holds, nor Python of these
-    frames while Java holds the function: without this a process that routes again and again
-    (`--follow`) fills its memory with plans.
-
-    Args:
-        function: of the stream.
-        rows_in: where the session of its batches, which may be another, has to keep rows (`limit`).
+    The JVM never releases a callback while Python holds the stream's frames, and Python keeps those
+    while the JVM holds the callback. `route --follow` would fill its memory with plans. `rows_in`
+    is the serverless folder for the batches' session, which may differ from the caller's.
     """
     slot = [function]
 

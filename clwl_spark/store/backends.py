@@ -19,7 +19,7 @@ from clwl_spark.spark.conf import setting
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.store import local_reads
 from clwl_spark.store.commits import mark_transaction, unwritable
-from clwl_spark.store.creation import TableAccess, delta_table, has_log
+from clwl_spark.store.creation import delta_table, has_log
 from clwl_spark.store.maintenance import compact_in_passing
 from clwl_spark.store.protocol import (
     NO_TRANSACTION,
@@ -36,6 +36,7 @@ from clwl_spark.store.spark_tables import (
     load_if_there,
     table_detail,
 )
+from clwl_spark.store.table_access import TableAccess
 from clwl_spark.tables import TABLES
 
 # ruff: noqa: ARG002  (Spark's answers often do not depend on the arguments)

@@ -1,4 +1,4 @@
-"""Data files that were written without Spark become part of a Delta table, all in one commit."""
+"""Add data files that were written without Spark to a Delta table, in one commit."""
 
 import json
 import time
@@ -30,13 +30,7 @@ from clwl_spark.tables.require import wrong_columns
 
 @dataclass(frozen=True, slots=True)
 class DataFile:
-    """A Parquet file in a table's folder.
-
-    Attributes:
-        name: of the file.
-        size: bytes.
-        statistics: Delta's, of its rows: numRecords, minValues, maxValues, nullCount.
-    """
+    """A Parquet file in a table's folder, with its size in bytes and its statistics for the log."""
 
     name: str
     size: int
@@ -44,18 +38,22 @@ class DataFile:
 
 
 def unreadable(folder: str, table: Table) -> str:
-    """Why the files of a table cannot be read without Delta's help; '' = they can be."""
+    """Return why a table's Parquet files cannot be read directly; '' if they can."""
     delta = opened(folder)
     if delta is None:
         return f"{folder} is not a table in a local folder"
     needs = [f"needs a Delta reader that supports {x}" for x in unread_features(delta)]
     wrong = wrong_columns(types_of(delta), table)
-    words = (*_partitioned(partitions_among(delta, table.names)), *_other_types(wrong), *needs)
-    return next((f"{table.name} {x}" for x in words), "")
+    reasons = (
+        *_partition_reasons(partitions_among(delta, table.names)),
+        *_type_reasons(wrong),
+        *needs,
+    )
+    return next((f"{table.name} {x}" for x in reasons), "")
 
 
 def unwritable(folder: str, table: Table) -> str:
-    """Why files cannot be added to a table without Delta's help; '' = they can be."""
+    """Return why Parquet files cannot be added to a table directly; '' if they can."""
     delta = opened(folder)
     if delta is None:
         return f"{folder} is not a table in a local folder"
@@ -66,9 +64,9 @@ def unwritable(folder: str, table: Table) -> str:
         f"has an invariant on {x['name']}" for x in fields if "delta.invariants" in x["metadata"]
     ]
     needs = [f"needs a Delta writer that supports {x}" for x in unwritten_features(delta)]
-    apart = _partitioned(delta.metadata().partition_columns)
-    words = (*apart, *_differences(delta, table), *constraints, *needs)
-    return next((f"{table.name} {x}" for x in words), "")
+    partitioned = _partition_reasons(delta.metadata().partition_columns)
+    reasons = (*partitioned, *_schema_reasons(delta, table), *constraints, *needs)
+    return next((f"{table.name} {x}" for x in reasons), "")
 
 
 def commit_files(
@@ -78,15 +76,15 @@ def commit_files(
     version: int,
     replacing: Period | None = None,
 ) -> None:
-    """Append files to a table, all or none; the application's transaction goes with them.
+    """Append files to a table atomically, together with the application's transaction.
 
-    Where the table has the transaction already, as of another machine that went on with the same
-    batch, nothing is done; where it comes meanwhile, delta-rs refuses. The same commit deletes the
-    rows of the period `replacing`.
+    Nothing happens if the table has the transaction, for example from another machine that resumed
+    the same batch. If it arrives meanwhile, delta-rs rejects the commit. The same commit deletes
+    the rows of the period `replacing`.
 
     Raises:
         InputError: a file has a null in a NOT NULL column. The files are deleted.
-        OtherWriterError: the table was changed meanwhile, otherwise than by an append.
+        OtherWriterError: another writer changed the table meanwhile, other than by appending.
     """
     now = int(time.time() * 1000)
     added = [AddAction(x.name, x.size, {}, now, True, json.dumps(x.statistics)) for x in files]
@@ -109,13 +107,13 @@ def commit_files(
 
 
 def _enforce_not_null(folder: str, delta: DeltaTable, files: Sequence[DataFile]) -> None:
-    """delta-rs does not look into files that it only commits."""
+    """Delete the files and raise if they break a NOT NULL, which delta-rs would not check."""
     required = [x.name for x in delta.schema().fields if not x.nullable]
-    places = [joined(folder, x.name) for x in files] if required else []
-    column = next(filter(None, (_first_with_null(x, required) for x in places)), None)
+    paths = [joined(folder, x.name) for x in files] if required else []
+    column = next(filter(None, (_first_column_with_null(x, required) for x in paths)), None)
     if column:
-        for place in places:
-            delete_file(place)
+        for path in paths:
+            delete_file(path)
         raise InputError(
             f"cannot write to table '{name_of(folder)}': its column {column} is NOT NULL, but the "
             f"new rows have nulls in it. Run ALTER TABLE ... ALTER COLUMN {column} DROP NOT NULL, "
@@ -123,7 +121,7 @@ def _enforce_not_null(folder: str, delta: DeltaTable, files: Sequence[DataFile])
         )
 
 
-def _first_with_null(file: str, columns: Sequence[str]) -> str | None:
+def _first_column_with_null(file: str, columns: Sequence[str]) -> str | None:
     with parquet_file(file) as parquet:
         batches = parquet.iter_batches(columns=columns)
         return next(
@@ -137,8 +135,8 @@ def _first_with_null(file: str, columns: Sequence[str]) -> str | None:
         )
 
 
-def _partitioned(partitions: Sequence[str]) -> list[str]:
-    """Whether rows have values that are not in their files."""
+def _partition_reasons(partitions: Sequence[str]) -> list[str]:
+    """Return a reason for each partition column, because its values are not in the files."""
     return [f"is partitioned by {x}" for x in partitions]
 
 
@@ -147,15 +145,16 @@ def mark_transaction(folder: str, application: str, version: int) -> None:
     commit_files(folder, [], application, version)
 
 
-def _differences(delta: DeltaTable, table: Table) -> list[str]:
-    """In what a table is not as the contract has it, as far as files for it are concerned."""
+def _schema_reasons(delta: DeltaTable, table: Table) -> list[str]:
+    """Return the differences from the declared schema that rule out adding files directly."""
     types = types_of(delta)
     wrong = [x.name for x in table.columns if types.get(x.name, x.optional and x.type) != x.type]
     fields = delta.schema().fields
     added = [x.name for x in fields if x.name not in table.names and not x.nullable]
-    words = f"has additional NOT NULL columns: {', '.join(added)}"
-    return [*_other_types(wrong), *([words] if added else [])]
+    reason = f"has additional NOT NULL columns: {', '.join(added)}"
+    return [*_type_reasons(wrong), *([reason] if added else [])]
 
 
-def _other_types(columns: Sequence[str]) -> list[str]:
+def _type_reasons(columns: Sequence[str]) -> list[str]:
+    """Return the reason that some columns have other types, or nothing if there are none."""
     return [f"has other types in {', '.join(columns)}"] if columns else []

@@ -1,4 +1,12 @@
-"""Read a table's commits from its Delta log, and a stream's position in it."""
+"""Read a table's commits from its Delta log, and a stream's position from its checkpoint.
+
+All engines share the rule for which commits bring new rows. Only a known kind of append has its
+rows taken as they are. Any other commit that adds rows may add old ones (RESTORE and CLONE do), so
+its rows are compared by key with those already routed.
+
+Sources: "Delta Transaction Log Protocol": log entries, add and remove file, transaction
+identifiers. Delta Lake's manual: table history, operation metrics, RESTORE, `skipChangeCommits`.
+"""
 
 import json
 import re
@@ -13,18 +21,6 @@ from clwl_spark.filesystem.files import files_in, is_file, read_text
 from clwl_spark.filesystem.locations import joined, name_of
 from clwl_spark.spark.files import files_at
 from clwl_spark.store.creation import LOG
-
-# MERGED commit_kinds:
-# The rule for which commits bring new rows, shared by all engines.
-#
-# A commit is described either by its actions in the log or by a row of Spark's DESCRIBE HISTORY.
-# Only a known kind of append has its rows taken as they are. Any other commit that adds rows may
-# add old ones (RESTORE and CLONE do), so its rows are compared by key with those already routed.
-#
-# Sources: "Delta Transaction Log Protocol": add and remove file; Delta Lake's manual: table
-# history,
-# operation metrics, RESTORE and `skipChangeCommits`.
-
 
 COMPACTION: Final = "clwl maintain: compaction"
 """The userMetadata of our compaction, whose operation is WRITE."""
@@ -107,6 +103,7 @@ def of_history(info: CommitInfo) -> Commit:
 
 
 def _classify(info: CommitInfo, *, adds: bool, removes: bool) -> Commit:
+    """Classify a commit, given whether it adds and removes data files."""
     if not adds:
         return Commit(removes, new_rows=0)
     operation = info.get("operation")
@@ -128,13 +125,6 @@ def _metric(info: CommitInfo, *names: str) -> int | None:
     return next((int(x) for x in values if x.isdecimal()), None)
 
 
-# MERGED transactions:
-# A table's log, read commit by commit: which idempotent write added what, and what was undone.
-#
-# Source: "Delta Transaction Log Protocol": delta log entries, log compaction files, transaction
-# identifiers.
-
-
 COMMIT_FILE: Final = re.compile(r"\d{20}\.json")
 """The log has other JSON files too: log compactions and V2 checkpoints."""
 _AGAIN: Final = "-again-"
@@ -146,11 +136,7 @@ def repeating(application: str, table_version: int) -> str:
 
 
 def actions_of(commit: str) -> list[dict[str, Any]]:
-    """Parse a commit. A writer may list the kinds that an action is not, as null.
-
-    Raises:
-        ValueError: it is not valid JSON.
-    """
+    """Parse a commit's JSON into its actions, without the kinds that a writer lists as null."""
     lines = (json.loads(x) for x in commit.split("\n") if x.strip())
     return [{kind: x for kind, x in line.items() if x is not None} for line in lines]
 
@@ -159,8 +145,9 @@ def transactions_of_files(folder: str, application: str) -> dict[str, int]:
     """Map data files to the application's transaction that added them, as far as the log goes."""
     return {
         unquote(x["add"]["path"]): version
-        for _, actions in _newest_first(folder)
-        for version in _versions(actions, application) | _repeated(actions, application)
+        for _, actions in _commits_newest_first(folder)
+        for version in _transaction_versions(actions, application)
+        | _repeated_versions(actions, application)
         for x in actions
         if "add" in x
     }
@@ -171,8 +158,8 @@ def logged_transactions(folder: str, application: str) -> Iterator[tuple[int, in
 
     A commit still names its transaction when the table's state has let it expire.
     """
-    for table_version, actions in _newest_first(folder):
-        for version in _versions(actions, application):
+    for table_version, actions in _commits_newest_first(folder):
+        for version in _transaction_versions(actions, application):
             yield table_version, version
 
 
@@ -185,20 +172,23 @@ def undone_by_restore(folder: str, application: str) -> set[int]:
     undone: set[int] = set()
     repeated: set[int] = set()
     differing: set[str] = set()
-    for _, actions in _newest_first(folder):
-        own, again = _versions(actions, application), _repeated(actions, application)
+    for _, actions in _commits_newest_first(folder):
+        original, again = (
+            _transaction_versions(actions, application),
+            _repeated_versions(actions, application),
+        )
         if differing or commit_info(actions).get("operation") == "RESTORE":
-            undone |= (own | again) - repeated
+            undone |= (original | again) - repeated
             for path in (x[kind]["path"] for x in actions for kind in {"add", "remove"} & {*x}):
                 differing ^= {unquote(path)}
-        elif own:
+        elif original:
             break
         else:
             repeated |= again
     return undone
 
 
-def _newest_first(folder: str) -> Iterator[tuple[int, Actions]]:
+def _commits_newest_first(folder: str) -> Iterator[tuple[int, Actions]]:
     for file in reversed(files_in(joined(folder, LOG))):
         if COMMIT_FILE.fullmatch(file.name):
             try:
@@ -208,68 +198,62 @@ def _newest_first(folder: str) -> Iterator[tuple[int, Actions]]:
             yield int(file.name[:20]), actions_of(text)
 
 
-def _versions(actions: Actions, application: str) -> set[int]:
-    return {int(x["version"]) for x in _transactions(actions) if x["appId"] == application}
+def _transaction_versions(actions: Actions, application: str) -> set[int]:
+    """Return the versions of an application's transactions in a commit."""
+    return {int(x["version"]) for x in _txn_actions(actions) if x["appId"] == application}
 
 
-def _repeated(actions: Actions, application: str) -> set[int]:
+def _repeated_versions(actions: Actions, application: str) -> set[int]:
+    """Return the versions that a commit wrote a second time (`repeat_application`)."""
     prefix = application + _AGAIN
-    return {int(x["version"]) for x in _transactions(actions) if x["appId"].startswith(prefix)}
+    return {int(x["version"]) for x in _txn_actions(actions) if x["appId"].startswith(prefix)}
 
 
-def _transactions(actions: Actions) -> Iterator[dict[str, Any]]:
+def _txn_actions(actions: Actions) -> Iterator[dict[str, Any]]:
     return (x["txn"] for x in actions if "txn" in x)
-
-
-# MERGED offsets:
-# How far a stream of Spark's over a Delta table has come, told from its checkpoint.
-#
-# Source: Spark's and Delta's own classes `OffsetSeqLog`, `CommitLog` and `DeltaSourceOffset`: the
-# last line of a batch's file in `offsets` says where it ends in the table's log, and its file in
-# `commits` that it is done.
 
 
 @dataclass(frozen=True, slots=True)
 class Offsets:
-    """A checkpoint of a stream.
+    """The checkpoint of a Spark stream over a Delta table. Without `spark`, this process reads it.
 
-    Attributes:
-        folder: the checkpoint's.
-        spark: a session that reads it; None = this process does, here or in an object store.
+    The last line of a batch's file in `offsets` says where it ends in the table's log. Its file in
+    `commits` says that it is done.
+
+    Source: the classes `OffsetSeqLog` and `CommitLog` of Spark, and `DeltaSourceOffset` of Delta.
     """
 
     folder: str
     spark: SparkSession | None = None
 
     def batches(self) -> list[int]:
-        """Numbers of the batches that have begun, ascending."""
-        return self._numbers("offsets")
+        """Return the numbers of the batches that have begun, in ascending order."""
+        return self._batch_numbers("offsets")
 
     def done(self) -> list[int]:
-        """Numbers of the batches that are done, ascending."""
-        return self._numbers("commits")
+        """Return the numbers of the batches that Spark has committed, in ascending order."""
+        return self._batch_numbers("commits")
 
     def has_begun(self, batch: int) -> bool:
-        """Whether a batch has begun."""
-        return self._has(f"offsets/{batch}")
+        """Return whether Spark has recorded a batch's offsets."""
+        return self._has_file(f"offsets/{batch}")
 
     def is_done(self, batch: int) -> bool:
-        """Whether a batch is done, in the checkpoint's own words."""
-        return self._has(f"commits/{batch}")
+        """Return whether Spark has committed a batch."""
+        return self._has_file(f"commits/{batch}")
 
     def is_last(self, batch: int) -> bool:
-        """Whether a batch is done and no other one has begun."""
+        """Return whether a batch is committed and no later one has begun."""
         return self.is_done(batch) and not self.has_begun(batch + 1)
 
     def end(self, batch: int) -> dict[str, Any]:
-        """Where a batch ends in the table's log; nothing where the checkpoint does not say it."""
-        return self._object(f"offsets/{batch}", -1)
+        """Return the offset at which a batch ends in the table's log; empty if it is unknown."""
+        return self._read_json_line(f"offsets/{batch}", -1)
 
     def whole_end(self, batch: int) -> tuple[str, int] | None:
-        """Delta's id of the table, and its last version that was taken whole with a batch.
+        """Return Delta's ID of the table, and the last version that a batch has read completely.
 
-        Returns:
-            None where the batch ended within a version, or the checkpoint does not say.
+        The result is None if the batch ended inside a version, or the checkpoint does not say.
         """
         end = self.end(batch)
         version, index = end.get("reservoirVersion"), end.get("index")
@@ -279,14 +263,15 @@ class Offsets:
         return (str(end.get("reservoirId")), version - 1) if at_its_start else None
 
     def query_id(self) -> str:
-        """The id that Spark gave the checkpoint before its first batch; '' = there is none."""
-        return str(self._object("metadata", 0).get("id", ""))
+        """Return the ID that Spark gave the checkpoint before its first batch; '' if none."""
+        return str(self._read_json_line("metadata", 0).get("id", ""))
 
-    def _has(self, name: str) -> bool:
+    def _has_file(self, name: str) -> bool:
         file = joined(self.folder, name)
         return is_file(file) if self.spark is None else bool(files_at(self.spark, file, "path"))
 
-    def _numbers(self, part: str) -> list[int]:
+    def _batch_numbers(self, part: str) -> list[int]:
+        """Return the batch numbers that name the files in a subfolder, in ascending order."""
         folder = joined(self.folder, part)
         if self.spark is None:
             names = [x.name for x in files_in(folder)]
@@ -294,8 +279,8 @@ class Offsets:
             names = [*map(name_of, files_at(self.spark, folder, "path"))]
         return sorted(int(x) for x in names if x.isdecimal())
 
-    def _object(self, name: str, line: int) -> dict[str, Any]:
-        """What a line of a file says in JSON; nothing where it says nothing."""
+    def _read_json_line(self, name: str, line: int) -> dict[str, Any]:
+        """Parse one line of a checkpoint file as a JSON object; empty if that fails."""
         file, spark = joined(self.folder, name), self.spark
         try:
             text = read_text(file) if spark is None else files_at(spark, file, "content")[0]

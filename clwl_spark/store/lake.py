@@ -32,7 +32,7 @@ from clwl_spark.spark.frames import (
 )
 from clwl_spark.spark.materialize import ROWS_HERE, rows_in_files
 from clwl_spark.spark.parallel import run_parallel
-from clwl_spark.store import local_reads as delta_files
+from clwl_spark.store import local_reads
 from clwl_spark.store.backends import DeltaRsBackend, SparkBackend
 from clwl_spark.store.commits import DataFile, commit_files
 from clwl_spark.store.creation import (
@@ -44,7 +44,8 @@ from clwl_spark.store.creation import (
     renewal_statements,
     spark_one_of,
 )
-from clwl_spark.store.local_reads import AtLeast, frame_of, frame_of_files
+from clwl_spark.store.delta_log import transactions_of_files
+from clwl_spark.store.local_reads import AtLeast
 from clwl_spark.store.local_writes import (
     add_columns,
     append_rows,
@@ -103,13 +104,7 @@ _CONTENT: Final = frozenset(x.name for x in SNAPSHOT_CONTENT)
 
 @dataclass(frozen=True, slots=True)
 class Creation:
-    """What `Lake.create` did for a table.
-
-    Attributes:
-        table: its name.
-        is_new: it was not there before.
-        added: optional columns that it lacked.
-    """
+    """What `Lake.create` did for a table. `added` names the optional columns that it lacked."""
 
     table: str
     is_new: bool
@@ -118,13 +113,7 @@ class Creation:
 
 @dataclass(frozen=True, slots=True)
 class SchemaGap:
-    """What a table of an earlier version lacks.
-
-    Attributes:
-        table: its name.
-        columns: optional columns that it has not.
-        checks: CHECKs that it has otherwise than the contract, by name.
-    """
+    """The optional columns and the current CHECKs that a table of an earlier release lacks."""
 
     table: str
     columns: tuple[str, ...]
@@ -133,7 +122,7 @@ class SchemaGap:
 
 @dataclass(frozen=True)
 class Lake(WritableSource):
-    """The contract's tables in one folder or catalog schema.
+    """The declared tables in one folder or catalog schema.
 
     Attributes:
         spark: the caller's session; it is used as it is and never stopped.
@@ -163,11 +152,7 @@ class Lake(WritableSource):
 
     @property
     def checkpoint_root(self) -> str:
-        """Where checkpoints are kept.
-
-        Raises:
-            LakeStateError: a catalog lake without the setting `checkpoints`.
-        """
+        """The folder of Spark's checkpoints. A catalog lake needs the setting `checkpoints`."""
         if self.checkpoints:
             return self.checkpoints.rstrip("/")
         if self.in_catalog:
@@ -179,15 +164,15 @@ class Lake(WritableSource):
 
     @property
     def option(self) -> str:
-        """The option by which a command is told `root`."""
+        """The command-line option that specifies `root`."""
         return "--catalog" if self.in_catalog else "--lake"
 
     def name_of(self, table: str) -> str:
-        """What a table is called in this lake."""
+        """Return the name under which this lake stores a table."""
         return table
 
     def path(self, table: str) -> str:
-        """Folder of a table of a path lake. Every write starts by asking for it."""
+        """Return the folder of a table in a path lake. Every write starts by asking for it."""
         if self.memory is not None:
             raise UsageError(f"this needs the table '{table}' in a lake; ingest the files first")
         # Messages that only Spark can read may have no path; `read` and `stream` find them.
@@ -198,10 +183,10 @@ class Lake(WritableSource):
 
     @cached_property
     def uses_delta_rs(self) -> bool:
-        """Whether this process reads and writes the tables itself, by delta-rs and Arrow.
+        """Whether this process reads and writes the tables itself, with delta-rs and Arrow.
 
-        It does in folders that are of this machine for Spark, too; and in object stores where no
-        Apache Spark is in use, whose writers to a log may not know of conditional puts.
+        It does in local folders that Spark also sees as local. In object stores it only does when
+        no Apache Spark is in use, because Spark's log writers may not use conditional puts.
         """
         if self.in_catalog:
             return False
@@ -216,18 +201,19 @@ class Lake(WritableSource):
 
     @property
     def backend(self) -> SparkBackend:
-        """What can be known about the tables' logs and files."""
+        """The back end's capabilities, and its access to the tables' logs and files."""
         return DeltaRsBackend(self) if self.uses_delta_rs else SparkBackend(self)
 
     def sql_name(self, table: str) -> str:
-        """The table's name within SQL."""
+        """Return the table's quoted name in Spark SQL."""
         if (other := self.locations.get(table)) is not None:
             return other.sql_name(table)
         if self.in_catalog:
             return name_in_catalog(self.root, self.name_of(table))
         return name_of_folder(self.path(table))
 
-    def _refuse_if_embedded(self, table: str) -> None:
+    def _require_spark(self, table: str) -> None:
+        """Raise if there is no Apache Spark to do what delta-rs cannot do with a table."""
         if self.is_embedded and is_odd_place(self.path(table)):
             why = odd_place(self.path(table))
             raise EngineError(
@@ -239,8 +225,8 @@ class Lake(WritableSource):
                 "that the embedded engine cannot write; use --engine spark"
             )
 
-    def _refuse_if_blocked(self) -> None:
-        """Refuse to make tables in a folder that cannot be made or written."""
+    def _require_writable_root(self) -> None:
+        """Create a local lake's folder, and raise if that fails or it is read-only."""
         if is_uri(self.root):
             return
         try:
@@ -257,7 +243,6 @@ class Lake(WritableSource):
     # and 3 s to sort the files for a stream that starts from the table's current state.
 
     def exists(self, table: str) -> bool:
-        """Whether the table is there."""
         if self.memory is not None:
             return self.memory.exists(table)
         delta = self.backend.open_log(table)
@@ -271,13 +256,11 @@ class Lake(WritableSource):
         *,
         like: Table | None = None,
     ) -> DataFrame:
-        """The table's rows; columns that the contract names come first and are checked.
+        """Return a table's rows. The declared columns come first, and their types are checked.
 
         Args:
-            table: the table.
-            column: name of a column; '' = all rows.
-            values: the rows that have one of these values in it.
-            like: the contract's table whose columns it has; None = that of its name.
+            column: selects the rows that have one of `values` in it; '' = all rows.
+            like: the declaration to check against, if it is not the one with the table's name.
 
         Raises:
             MissingLakeError: there is no such table.
@@ -285,18 +268,19 @@ class Lake(WritableSource):
         """
         if (other := self.locations.get(table)) is not None:
             return self._without_left_out(table, other.read(table, column, values, like=like))
-        frame = self._load(table) if like else self._frame(table)
+        frame = self._load(table) if like else self._load_cached(table)
         if frame is None:
             raise MissingLakeError(table, f"lake {self.root}")
-        return self._whole(table, require(frame, like or TABLES[table]), column, values)
+        return self._select_with_steps(table, require(frame, like or TABLES[table]), column, values)
 
     def _without_left_out(self, table: str, rows: DataFrame) -> DataFrame:
+        """Drop the messages of the queue managers in `left_out`."""
         if table != MESSAGES.name or not self.left_out:
             return rows
         return rows.where(~F.coalesce(F.col(c.QMGR).isin(sorted(self.left_out)), F.lit(False)))
 
     def read_from(self, table: str, at_least: AtLeast) -> DataFrame:
-        """Rows of `read`, among them all that reach these values; other files are not opened."""
+        """As `read`, but skip the files whose values are all below `at_least`."""
         frame = None if table in _CONTENT else self._load(table, at_least)
         return self.read(table) if frame is None else require(frame, TABLES[table])
 
@@ -310,12 +294,7 @@ class Lake(WritableSource):
         return rows.where(F.expr(period.sql(spark_one_of)) & is_valid)
 
     def expect(self, table: str) -> None:
-        """Raise what `read` would; where its log is read here, none of the table's files is opened.
-
-        Raises:
-            MissingLakeError: there is no such table.
-            MissingColumnsError: it lacks columns, or they have other types.
-        """
+        """Check that a table exists and has its columns, from its log alone if possible."""
         delta = self.backend.open_log(table)
         if delta is None or unread_features(delta):
             self.read(table)
@@ -325,34 +304,34 @@ class Lake(WritableSource):
     def read_or_empty(
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
     ) -> DataFrame:
-        """As `read`, but a table that is not there has no rows."""
-        frame = self._frame(table)
+        """As `read`, but a missing table has no rows."""
+        frame = self._load_cached(table)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
-        return self._whole(table, require(frame, TABLES[table]), column, values)
+        return self._select_with_steps(table, require(frame, TABLES[table]), column, values)
 
     def stored(self, table: str) -> DataFrame:
         """As `read_or_empty`, without the rows of snapshots that are stored as changes."""
-        frame = self._frame(table)
+        frame = self._load_cached(table)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         return require(frame, TABLES[table])
 
     def steps(self) -> dict[str, StoredChange]:
-        """The snapshots that are stored as changes, by name, in the order of their lines."""
+        """Return the snapshots that are stored as changes, by name, in timeline order."""
         if self.memory is not None:
             return {}
         if self.backend.is_known_absent(SNAPSHOT_CHANGES.name):
             return {}
-        heads = self._small_again(SNAPSHOTS.name)  # Spark takes longer to miss a table
+        heads = self._read_if_was_small(SNAPSHOTS.name)  # Spark takes longer to miss a table
         if heads is not None and heads[c.CHANGED_TABLES].null_count == heads.num_rows:
             return {}
         if not self.exists(SNAPSHOT_CHANGES.name):
             return {}
-        return steps_among(_with_changes(self.in_memory(SNAPSHOTS.name)).to_pylist())
+        return steps_among(_stored_as_changes(self.in_memory(SNAPSHOTS.name)).to_pylist())
 
-    def _steps_among(self, table: str, column: str, values: Sequence[Any]) -> list[StoredChange]:
-        """The snapshots stored as changes whose rows of a table are asked for."""
+    def _selected_steps(self, table: str, column: str, values: Sequence[Any]) -> list[StoredChange]:
+        """Return the snapshots stored as changes that a selection of a table's rows includes."""
         if table not in _CONTENT:
             return []
         steps = self.steps()
@@ -360,19 +339,19 @@ class Lake(WritableSource):
             return [steps[x] for x in dict.fromkeys(values) if x in steps]
         return [*steps.values()]
 
-    def _whole(
+    def _select_with_steps(
         self, table: str, frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]
     ) -> DataFrame:
-        """The rows that have one of the values in a column, all snapshots whole."""
-        wanted = self._steps_among(table, column, values)
-        if wanted:
-            last = {x.root: 0 for x in wanted}
-            for x in wanted:
+        """Select rows by a column, and add the rows of snapshots that are stored as changes."""
+        selected = self._selected_steps(table, column, values)
+        if selected:
+            last = {x.root: 0 for x in selected}
+            for x in selected:
                 last[x.root] = max(last[x.root], x.place)
-            line = [x for x in self.steps().values() if x.place <= last.get(x.root, 0)]
-            names = [x.snapshot_id for x in line]
+            timeline = [x for x in self.steps().values() if x.place <= last.get(x.root, 0)]
+            names = [x.snapshot_id for x in timeline]
             changes = self.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, names)
-            frame = with_steps(frame, TABLES[table], wanted, changes, line)
+            frame = with_steps(frame, TABLES[table], selected, changes, timeline)
         return with_one_of(frame, column, values)
 
     def _is_absent(self, table: str) -> bool:
@@ -387,27 +366,23 @@ class Lake(WritableSource):
         *,
         names: Sequence[str] = (),
     ) -> pa.Table | None:
-        """The rows of `read_or_empty`, read within this process.
+        """Return the rows of `read_or_empty` without a query, with only the columns in `names`.
 
-        Args:
-            table: the table.
-            column: name of the column; '' = all rows.
-            values: of the column.
-            most: rows that are few; None = any number is.
-            names: of the columns wanted; () = all.
-
-        Returns:
-            The rows; None where they are not few, or only Spark can tell.
+        The result is None if there are more than `most` rows, or if only Spark can read them.
         """
         if self.memory is not None:
             return self.memory.few_in_memory(table, column, values, most, names=names)
         columns = self.arrow_schema(table, names).names
         wanted = pa.array(values, self.arrow_schema(table).field(column).type) if column else None
         if not self.uses_delta_rs:
-            rows = None if self._steps_among(table, column, values) else self._small_or_empty(table)
-            rows = None if rows is None else delta_files.among(rows, columns, (column, wanted))
+            rows = (
+                None
+                if self._selected_steps(table, column, values)
+                else self._read_small_or_empty(table)
+            )
+            rows = None if rows is None else local_reads.among(rows, columns, (column, wanted))
         elif (source := self.dataset(table, column, values)) is not None:
-            rows = delta_files.scan(self.path(table), source, columns, (column, wanted), most)
+            rows = local_reads.scan(self.path(table), source, columns, (column, wanted), most)
         else:
             return None
         return rows if rows is not None and (most is None or rows.num_rows <= most) else None
@@ -415,14 +390,18 @@ class Lake(WritableSource):
     def reads_directly(
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
     ) -> bool:
-        """Only the engine reads a catalog, or a snapshot that is stored as changes."""
+        """Return False for a catalog, and for a snapshot stored as changes: those need a query."""
         return self.dataset(table, column, values) is not None
 
-    def _small_or_empty(self, table: str) -> pa.Table | None:
-        """As `_small`, but a table that is not there has no rows."""
-        if (rows := self._small_again(table)) is not None:
+    def _read_small_or_empty(self, table: str) -> pa.Table | None:
+        """As `_read_small`, but a missing table has no rows."""
+        if (rows := self._read_if_was_small(table)) is not None:
             return rows
-        return self._small(table) if self.exists(table) else self.arrow_schema(table).empty_table()
+        return (
+            self._read_small(table)
+            if self.exists(table)
+            else self.arrow_schema(table).empty_table()
+        )
 
     def dataset(
         self,
@@ -433,65 +412,53 @@ class Lake(WritableSource):
         version: int | None = None,
         without: Transaction | None = None,
     ) -> Dataset | None:
-        """The rows of a table, to pass over within this process without holding them.
+        """Return a table as a lazy Arrow dataset; empty if it is missing, None if it needs Spark.
 
         Args:
-            table: the table.
-            column: a column that the reader will ask values of.
-            values: these; rows with others may be among the dataset's.
-            version: of the table; None = the newest.
-            without: a transaction whose files are left out, as far as the log has them.
-
-        Returns:
-            The rows; without any where the table is not there; None where only Spark can tell.
+            column: the column that the caller will filter for `values`. Other rows may be included.
+            version: None = the newest.
+            without: a transaction whose files are left out, as far as the log still has them.
         """
-        wanted = self.arrow_schema(table)
-        if not self.uses_delta_rs or self._steps_among(table, column, values):
+        schema = self.arrow_schema(table)
+        if not self.uses_delta_rs or self._selected_steps(table, column, values):
             return None
         left_out: set[str] = set()
         if without is not None:
-            brought = delta_files.transactions_of_files(self.path(table), without.application)
-            left_out = {name for name, at in brought.items() if at == without.version}
+            transactions = transactions_of_files(self.path(table), without.application)
+            left_out = {name for name, at in transactions.items() if at == without.version}
         optional = {x.name for x in TABLES[table].columns if x.optional}
-        return delta_files.dataset_of(self.path(table), wanted, version, left_out, optional)
+        return local_reads.dataset_of(self.path(table), schema, version, left_out, optional)
 
     def scan(self, table: str, column: str, values: Sequence[str]) -> Dataset | DataFrame:
         """Return at least the selected rows, to search; from their files if possible."""
         files = self.dataset(table, column, values)
         if files is None:
             return super().scan(table, column, values)
-        return delta_files.searchable(files, column, values)
+        return local_reads.searchable(files, column, values)
 
     def read_files(self, table: str, files: Sequence[tuple[str, int]]) -> DataFrame:
-        """The rows of some Parquet files, (path, rows) each, that a table in a folder here has."""
-        return frame_of_files(self.spark, self.path(table), files, TABLES[table].schema)
+        """Return the rows of some of a table's Parquet files, each given as (path, rows)."""
+        return local_reads.frame_of_files(self.spark, self.path(table), files, TABLES[table].schema)
 
     def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
-        """The rows of a table that have the greatest number in a column, as by `rows`.
-
-        Raises:
-            MissingLakeError: there is no such table.
-            MissingColumnsError: it lacks columns, or they have other types.
-        """
+        """Return the rows that have the greatest number in a column, as dicts like `rows`."""
         rows = self.backend.greatest_rows(table, column)
-        wanted = self.arrow_schema(table)
-        if rows is None or rows.schema.types != wanted.types:
+        schema = self.arrow_schema(table)
+        if rows is None or rows.schema.types != schema.types:
             return super().greatest(table, column)
         return cast("list[dict[str, Any]]", rows.to_pylist())
 
     def stream(self, table: str, after: int | None = None, *, is_early: bool = False) -> DataFrame:
-        """All rows ever appended to the table, as a stream; other changes are passed over.
+        """Return all rows ever appended to the table as a stream, skipping other changes.
+
+        One micro-batch takes all that is there: messages are routed in put_seq order within a
+        batch, so a batch must not be cut by file. Starting from the table's current state makes
+        Spark sort its files first, which is slow on a cold JVM, so a table with only appends is
+        read commit by commit.
 
         Args:
-            table: the table.
-            after: a version; a stream that begins takes what came later. None = all.
-            is_early: the stream's first batch is read, as it also is when the second one starts.
-
-        One micro-batch takes all that is there: messages are routed in the order of put_seq
-        within a batch, so a batch must not be cut by file.
-
-        A stream that begins with the table's present state makes Spark sort its files first, which
-        is slow where Java is cold. One that was only appended to is read commit by commit.
+            after: a new stream starts after this version; None = from the beginning.
+            is_early: the stream's first batch is read, which also happens when the second starts.
         """
         if (other := self.locations.get(table)) is not None:
             return self._without_left_out(table, other.stream(table, after, is_early=is_early))
@@ -511,27 +478,25 @@ class Lake(WritableSource):
         return require(frame, TABLES[table])
 
     def rows_as_of(self, table: str, version: int) -> DataFrame | pa.Table:
-        """The rows that a version of the table has; in memory where delta-rs reads the table."""
-        here = as_of(self.path(table), version, _plain_rows) if self.uses_delta_rs else None
-        if here is not None:
-            wanted = self.arrow_schema(table)
-            added = (x for x in wanted if x.name not in here.schema.names)
-            here = here.replace_schema(pa.schema([*here.schema, *added]))
-            return here.to_table(wanted.names).cast(wanted)
+        """Return the rows of a version of a table; in memory if delta-rs can read it."""
+        files = (
+            as_of(self.path(table), version, _dataset_if_readable) if self.uses_delta_rs else None
+        )
+        if files is not None:
+            schema = self.arrow_schema(table)
+            added = (x for x in schema if x.name not in files.schema.names)
+            files = files.replace_schema(pa.schema([*files.schema, *added]))
+            return files.to_table(schema.names).cast(schema)
         return self.frame_as_of(table, version)
 
     def frame_as_of(self, table: str, version: int) -> DataFrame:
-        """The rows that a version of the table has, as Apache Spark reads them."""
-        self._refuse_if_embedded(table)
+        """Return the rows of a version of a table. This needs Apache Spark."""
+        self._require_spark(table)
         name = self.sql_name(table)
         return self.spark.sql(f"SELECT * FROM {name} VERSION AS OF {version:d}")  # noqa: S608
 
     def version(self, table: str) -> int:
-        """The table's newest version.
-
-        Raises:
-            MissingLakeError: there is no such table.
-        """
+        """Return the newest Delta version of a table, which must exist."""
         if (delta := self.backend.open_log(table)) is not None:
             return int(delta.version())
         if self.is_embedded or self.backend.is_known_absent(table):
@@ -540,51 +505,48 @@ class Lake(WritableSource):
 
     def properties(self, table: str) -> Mapping[str, str]:
         """Return the properties of a table that exists."""
-        here = self.backend.open_log(table)
-        if here is not None:
-            return here.metadata().configuration
-        self._refuse_if_embedded(table)
-        given = self.spark.sql(f"SHOW TBLPROPERTIES {self.sql_name(table)}").collect()
-        return {x[0]: x[1] for x in given}
+        delta = self.backend.open_log(table)
+        if delta is not None:
+            return delta.metadata().configuration
+        self._require_spark(table)
+        rows = self.spark.sql(f"SHOW TBLPROPERTIES {self.sql_name(table)}").collect()
+        return {x[0]: x[1] for x in rows}
 
     def count(self, table: str) -> int:
         """Count the rows of a table, from its log if possible."""
-        here = self.backend.open_log(table)
-        if here is None or unread_features(here):
+        delta = self.backend.open_log(table)
+        if delta is None or unread_features(delta):
             return self.read_or_empty(table).count()
-        return delta_files.count_rows(self.path(table), here)
+        return local_reads.count_rows(self.path(table), delta)
 
     def has_transaction(self, table: str, transaction: Transaction) -> bool:
-        """Whether the table is known to have a transaction. Spark cannot show them."""
+        """Return whether the table is known to have a transaction. Spark cannot show them."""
         return self.newest_transaction(table, transaction.application) >= transaction.version
 
     def newest_transaction(self, table: str, application: str) -> int:
-        """The newest transaction of an application in a table.
-
-        Returns:
-            Its version; NO_TRANSACTION where it has none, or only Spark reads the table.
-        """
+        """Return an application's newest transaction version; NO_TRANSACTION if none is known."""
         return self.backend.newest_transaction(table, application)
 
-    def _frame(self, table: str) -> DataFrame | None:
-        """As `_load`; the rows of a small table that Spark alone reads are at hand, too."""
+    def _load_cached(self, table: str) -> DataFrame | None:
+        """As `_load`, but use the cached rows of a small table that only Spark can read."""
         if self.memory is not None:
             return self.memory.read_or_empty(table)
-        if (rows := self._small_again(table)) is not None:
+        if (rows := self._read_if_was_small(table)) is not None:
             return frame_from_arrow(self.spark, rows)
         frame = self._load(table)
-        rows = None if frame is None else self._small(table)
+        rows = None if frame is None else self._read_small(table)
         return frame if rows is None else frame_from_arrow(self.spark, rows)
 
-    def _small_again(self, table: str) -> pa.Table | None:
-        """As `_small`, of a table that was so before; None = it may not be there at all."""
+    def _read_if_was_small(self, table: str) -> pa.Table | None:
+        """As `_read_small`, but only for a table that was small before, and so must exist."""
         is_known = not self.uses_delta_rs and was_small(self.spark, self.sql_name(table))
-        return self._small(table) if is_known else None
+        return self._read_small(table) if is_known else None
 
-    def _small(self, table: str) -> pa.Table | None:
-        """The rows of a table that is there, small, and read by Spark alone; each column nullable.
+    def _read_small(self, table: str) -> pa.Table | None:
+        """Return the cached rows of a small table that only Spark can read; None for any other.
 
-        Not messages, which anyone writes: not every cell of theirs is one that Arrow takes.
+        All columns are nullable. Tables that anyone writes, such as `messages`, are never cached,
+        because Arrow may reject some of their values.
         """
         if self.uses_delta_rs or TABLES[table].by_anyone:
             return None
@@ -593,23 +555,23 @@ class Lake(WritableSource):
             self.sql_name(table),
             lambda: require(load_table(self, table), TABLES[table]),
         )
-        wanted = pa.schema([x.with_nullable(True) for x in self.arrow_schema(table)])
-        return None if rows is None else rows.cast(wanted)
+        schema = pa.schema([x.with_nullable(True) for x in self.arrow_schema(table)])
+        return None if rows is None else rows.cast(schema)
 
     def _load(self, table: str, at_least: AtLeast | None = None) -> DataFrame | None:
-        """All rows, or all that `frame_of` leaves; None where there is no such table.
+        """Return a table as a frame, skipping files below `at_least`; None if it is missing.
 
-        In a folder of this machine, few rows are read by delta-rs, whichever the engine: Spark is
-        slow to open a table.
+        In a local folder, delta-rs reads few rows for either engine, because Spark is slow to open
+        a table.
         """
         if self.uses_delta_rs:
             folder = self.path(table)
             delta = opened(folder)
-            if delta is None and (self.is_embedded or delta_files.is_absent(folder)):
+            if delta is None and (self.is_embedded or local_reads.is_absent(folder)):
                 return None
             lacks = [] if delta is None else unread_features(delta)
             if delta is not None and not lacks:
-                frame = frame_of(self.spark, delta, folder, at_least, TABLES.get(table))
+                frame = local_reads.frame_of(self.spark, delta, folder, at_least, TABLES.get(table))
                 if frame is not None:
                     return frame
             if self.is_embedded:
@@ -622,14 +584,8 @@ class Lake(WritableSource):
     # Writing.
 
     def create(self, tables: Iterable[Table]) -> list[Creation]:
-        """Create the tables that are not there, with constraints and comments.
-
-        One that is there gets the optional columns that it lacks.
-
-        Returns:
-            What was done for each, in order.
-        """
-        return run_parallel(self.spark, self._create, tables)
+        """Create the missing tables, and give the others the optional columns that they lack."""
+        return run_parallel(self.spark, self._create_or_explain, tables)
 
     def check_writable(self, tables: Iterable[str], *, deletes: bool = False) -> None:
         """Check all tables of an operation before it changes the first one.
@@ -645,15 +601,15 @@ class Lake(WritableSource):
         tables = [*tables]
         for table in tables:
             if self.is_embedded and takes_spark(self.path(table), TABLES[table]):
-                self._refuse_if_embedded(table)
-            self._refuse_read_only(table)
+                self._require_spark(table)
+            self._require_writable_folder(table)
         if deletes:
             self.check_deletable(tables)
 
     def check_deletable(self, tables: Iterable[str]) -> None:
         """As `check_writable`, for an operation that only deletes periods or old rows."""
         for table in filter(self.exists, tables):
-            self._refuse_read_only(table)
+            self._require_writable_folder(table)
             if self.properties(table).get("delta.appendOnly", "").lower() == "true":
                 raise LakeStateError(
                     f"cannot delete rows from table '{self.name_of(table)}' in lake {self.root}, "
@@ -662,9 +618,10 @@ class Lake(WritableSource):
             if not self.uses_delta_rs:  # only an attempt shows the user's rights
                 delete_by_spark(self, TABLES[table], "false")
             elif deletable(self.path(table)) is None:
-                self._refuse_if_embedded(table)
+                self._require_spark(table)
 
-    def _refuse_read_only(self, table: str) -> None:
+    def _require_writable_folder(self, table: str) -> None:
+        """Raise if this user may not write to a local table's folder or log."""
         if not self.uses_delta_rs or is_uri(self.root):
             return
         for folder in (Path(self.path(table)), Path(self.path(table), LOG)):
@@ -675,32 +632,29 @@ class Lake(WritableSource):
                 )
 
     def behind(self, table: Table) -> SchemaGap | None:
-        """What `create` would give a table that is there; None = it is not."""
-        existing = self._columns(table.name)
+        """Return what `create` would add to an existing table; None if the table is missing."""
+        existing = self._column_names(table.name)
         if existing is None:
             return None
         absent = tuple(x.name for x in table.columns if x.optional and x.name not in existing)
         return SchemaGap(table.name, absent, tuple(old_checks(self.properties(table.name), table)))
 
     def side_by_side(self, write: Callable[[str], None], tables: Iterable[str]) -> None:
-        """Write several tables, in no order; a commit in a catalog or a store takes seconds.
-
-        Args:
-            write: does it, by methods of this lake.
-            tables: names.
-        """
+        """Call `write` for several tables in parallel, since a remote commit takes seconds."""
         run_parallel(self.spark, write, tables)
 
-    def _create(self, table: Table) -> Creation:
+    def _create_or_explain(self, table: Table) -> Creation:
+        """Create or upgrade a table. If a catalog rejects that, say which SQL to run."""
         if not self.in_catalog:
-            return self._created(table)
+            return self._create_or_upgrade(table)
         with ddl_named(self.root, table.name, self.name_of(table.name)):
-            return self._created(table)
+            return self._create_or_upgrade(table)
 
-    def _created(self, table: Table) -> Creation:
+    def _create_or_upgrade(self, table: Table) -> Creation:
+        """Create a table, or give an existing one the current CHECKs and optional columns."""
         if self.uses_delta_rs and create_in_folder(self.path(table.name), table):
             return Creation(table.name, is_new=True)
-        existing = self._columns(table.name)
+        existing = self._column_names(table.name)
         if existing is None:
             self._create_by_spark(table)
             return Creation(table.name, is_new=True)
@@ -708,7 +662,7 @@ class Lake(WritableSource):
         absent = [x for x in table.columns if x.optional and x.name not in existing]
         if self.is_embedded:
             if not add_columns(self.path(table.name), table):
-                self._refuse_if_embedded(table.name)
+                self._require_spark(table.name)
         elif absent:
             columns = ", ".join(map(declared, absent))
             self.spark.sql(f"ALTER TABLE {self.sql_name(table.name)} ADD COLUMNS ({columns})")
@@ -716,12 +670,12 @@ class Lake(WritableSource):
 
     def _create_by_spark(self, table: Table) -> None:
         if self.uses_delta_rs:
-            self._refuse_if_blocked()
-        self._refuse_if_embedded(table.name)
+            self._require_writable_root()
+        self._require_spark(table.name)
         self.spark.sql(create_statement(self.sql_name(table.name), table))
 
     def _renew_checks(self, table: Table) -> None:
-        """A table of an earlier version gets the contract's CHECKs, which know more words."""
+        """Give a table of an earlier release the current CHECKs, which allow more values."""
         if not any(x.check for x in table.columns):
             return
         if self.uses_delta_rs and renew_checks(self.path(table.name), table):
@@ -732,8 +686,8 @@ class Lake(WritableSource):
         for statement in renewal_statements(name, self.properties(table.name), table):
             self.spark.sql(statement)
 
-    def _columns(self, table: str) -> list[str] | None:
-        """Names of the table's columns; None = there is no such table."""
+    def _column_names(self, table: str) -> list[str] | None:
+        """Return the names of a table's columns; None if there is no such table."""
         if (delta := self.backend.open_log(table)) is not None:
             return [x.name for x in delta.schema().fields]
         frame = self._load(table)
@@ -754,21 +708,15 @@ class Lake(WritableSource):
         transaction: Transaction | None = None,
         most: int | None = None,
     ) -> None:
-        """Append rows; with a transaction, once. Where there are none, nothing is committed.
+        """Append rows, only once if there is a transaction. Without rows nothing is committed.
 
-        Rows in memory are written without Spark where that is certain to be right
-        (`delta.local_writes`), and so are those of a frame that is known to have few.
-
-        Args:
-            table: the table.
-            rows: its rows.
-            transaction: which append this is.
-            most: rows that a frame has at the most; None = nobody knows.
+        delta-rs writes rows in memory where that is safe (`local_writes`), and also a frame that
+        has few rows. `most` is an upper bound of a frame's rows; None = unknown.
         """
         if isinstance(rows, pa.Table) and not rows.num_rows:
             return
-        append = partial(append_rows, once=_pair(transaction))
-        if self._streamed(table, rows, append, most):
+        append = partial(append_rows, once=_as_tuple(transaction))
+        if self._write_staged(table, rows, append, most):
             return
         # Spark does not see a transaction that has expired but is still in the log.
         if transaction is None or not self.has_transaction(table, transaction):
@@ -803,8 +751,8 @@ class Lake(WritableSource):
         self, table: str, rows: DataFrame | Dataset, period: Period, once: Transaction | None = None
     ) -> None:
         """Replace the rows of a period with these, in one commit."""
-        replace = partial(replace_rows, condition=period.sql(one_of), once=_pair(once))
-        if not self._streamed(table, rows, replace):
+        replace = partial(replace_rows, condition=period.sql(one_of), once=_as_tuple(once))
+        if not self._write_staged(table, rows, replace):
             frame = self._as_frame(table, rows)
             replace_frame(self, TABLES[table], frame, period.sql(spark_one_of), once)
 
@@ -820,18 +768,18 @@ class Lake(WritableSource):
         if not self._try_delta_rs(table, lambda x: expire_rows(x, condition(one_of))):
             delete_by_spark(self, TABLES[table], condition(spark_one_of))
 
-    def _streamed(
+    def _write_staged(
         self,
         table: str,
         rows: DataFrame | pa.Table | Dataset,
         write: Callable[[str, Table, Any], bool],
-        most: int | None = None,
+        max_rows: int | None = None,
     ) -> bool:
-        """As `_by_arrow`, but a large frame of the embedded engine goes through files."""
-        if self.is_embedded and isinstance(rows, DataFrame) and not _are_few(rows, most):
+        """As `_write_by_delta_rs`, but a large frame of the embedded engine goes through files."""
+        if self.is_embedded and isinstance(rows, DataFrame) and not _are_few(rows, max_rows):
             with rows_in_files(rows, self.arrow_schema(table)) as staged:
-                return self._by_arrow(table, staged, write)
-        return self._by_arrow(table, rows, write, most)
+                return self._write_by_delta_rs(table, staged, write)
+        return self._write_by_delta_rs(table, rows, write, max_rows)
 
     def replace(
         self,
@@ -841,18 +789,10 @@ class Lake(WritableSource):
         values: Iterable[str],
         most: int | None = None,
     ) -> None:
-        """Replace the rows that have one of the values in a column of strings by these.
-
-        Args:
-            table: the table.
-            rows: its new rows.
-            column: a column of strings.
-            values: of the rows that go, and of the new ones.
-            most: as for `append`.
-        """
+        """Replace the rows that have one of `values` in a string column. `most`: see `append`."""
         which = sorted(values)
         replace = partial(replace_rows, condition=one_of(column, which))
-        if not self._by_arrow(table, rows, replace, most):
+        if not self._write_by_delta_rs(table, rows, replace, most):
             frame = self._as_frame(table, rows)
             remaining = partial(after_replace, column, which)
             with writing_through(self.spark, self.sql_name(table), frame, remaining):
@@ -875,13 +815,13 @@ class Lake(WritableSource):
         transaction: Transaction | None = None,
         within: str = "",
     ) -> None:
-        """Update the rows whose key is there, insert the others; doing it twice changes nothing.
+        """Update the rows whose key exists, and insert the others. This is idempotent.
 
-        Rows in memory are written as by `append`, with the transaction, if one is given; Spark's
-        SQL knows none. `within` is that of `merge_rows`.
+        Only delta-rs records the transaction, because Spark's MERGE has none. For `within`, see
+        `merge_rows`.
         """
-        once = _pair(transaction)
-        if not self._by_arrow(table, rows, partial(merge_rows, once=once, within=within)):
+        once = _as_tuple(transaction)
+        if not self._write_by_delta_rs(table, rows, partial(merge_rows, once=once, within=within)):
             merge_frame(self, TABLES[table], self._as_frame(table, rows))
 
     def change(
@@ -893,28 +833,21 @@ class Lake(WritableSource):
         values: Iterable[str],
         most: int | None = None,
     ) -> None:
-        """Write rows by their key: insert or replace them, delete those where `gone` is true.
+        """Insert or replace rows by their key, and delete those whose boolean `gone` is true.
 
-        Args:
-            table: a table with keys, which are not null.
-            frame: the table's columns, and `gone`.
-            gone: name of a boolean column.
-            column: a column of strings.
-            values: that all rows that may change have in it.
-            most: as for `append`.
+        The table's keys must not be null. Every row that may change has one of `values` in the
+        string `column`. `most`: see `append`.
         """
         which = sorted(values)
         change = partial(change_rows, gone=gone, condition=one_of(f"t.{column}", which))
-        if not self._by_arrow(table, frame, change, most, gone):
+        if not self._write_by_delta_rs(table, frame, change, most, gone):
             change_frame(self, TABLES[table], frame, gone, spark_one_of(f"t.{column}", which))
 
     def update(self, table: str, frame: DataFrame, on: Mapping[str, str]) -> None:
-        """Update rows in one commit, which adds none.
+        """Update rows in one commit, and add none.
 
-        Args:
-            table: the table.
-            frame: the new values, in the columns that the table also has, and the match columns.
-            on: maps columns of the table to the columns of `frame` that they must equal.
+        `on` maps columns of the table to the columns of `frame` that they must equal. The new
+        values are in the columns that both have.
         """
         same = " AND ".join(f"(t.{x} IS NOT DISTINCT FROM s.{y})" for x, y in on.items())
         values = {x: f"s.{x}" for x in TABLES[table].names if x in frame.columns}
@@ -923,10 +856,10 @@ class Lake(WritableSource):
         if not self.is_embedded:
             update_frame(self, TABLES[table], frame, same, values)
         elif not update_rows(self.path(table), TABLES[table], to_arrow(frame), same, values):
-            self._refuse_if_embedded(table)
+            self._require_spark(table)
 
     def delete(self, table: str, column: str, *values: str | int) -> None:
-        """Delete the rows that have one of the values, one at least, in a column."""
+        """Delete the rows that have one of the values in a column. At least one is required."""
         which = one_of(column, values)
         if not self._try_delta_rs(table, lambda x: delete_rows(x, TABLES[table], which)):
             delete_by_spark(self, TABLES[table], spark_one_of(column, values))
@@ -942,75 +875,69 @@ class Lake(WritableSource):
             clear_by_spark(self, TABLES[table], names, for_spark)
 
     def remove_folder(self, folder: str) -> None:
-        """Take a folder away, with all that is in it, wherever Spark can write."""
+        """Delete a folder with its contents, wherever Spark can write."""
         delete_folder(self.spark, folder)
 
-    def _by_arrow(
+    def _write_by_delta_rs(
         self,
         table: str,
         rows: DataFrame | pa.Table | Dataset,
         write: Callable[[str, Table, Any], bool],
-        most: int | None = None,
-        *more: str,
+        max_rows: int | None = None,
+        *extra_columns: str,
     ) -> bool:
-        """Write rows by delta-rs, where they are in memory or few, or the engine is embedded.
+        """Write with delta-rs if the rows are few or the engine is embedded; False = Spark must.
 
-        Few rows take Spark a second. Sail has a writer of its own for Delta, which takes no notice
-        of transactions and of other writers: no table of a lake is ever written by it.
+        Even few rows take Spark a second. Sail's own Delta writer is never used, because it ignores
+        transactions and other writers.
 
         Args:
-            table: the table.
-            rows: its rows.
-            write: does it; False = delta-rs cannot be sure what this table asks of a writer.
-            most: as for `append`.
-            more: names of columns that come after the table's.
-
-        Returns:
-            Whether that is done; False = Spark has to.
+            write: returns False if delta-rs cannot be sure what the table requires of a writer.
+            extra_columns: come after the table's columns.
         """
         if isinstance(rows, DataFrame):
-            if not (self.is_embedded or (self.uses_delta_rs and _are_few(rows, most))):
+            if not (self.is_embedded or (self.uses_delta_rs and _are_few(rows, max_rows))):
                 return False
-            rows = self._in_memory(table, rows, more)
+            rows = self._collect(table, rows, extra_columns)
         return self._try_delta_rs(table, lambda x: write(x, TABLES[table], rows))
 
     def _try_delta_rs(self, table: str, write: Callable[[str], bool]) -> bool:
         """Let delta-rs write to the table's folder; False = Spark must. Without Spark, raise."""
         if self.uses_delta_rs and write(self.path(table)):
             return True
-        self._refuse_if_embedded(table)
+        self._require_spark(table)
         return False
 
-    def _in_memory(self, table: str, frame: DataFrame, more: Sequence[str]) -> pa.Table:
-        """A frame's rows, in the contract's types."""
+    def _collect(self, table: str, frame: DataFrame, extra_columns: Sequence[str]) -> pa.Table:
+        """Collect a frame's rows, cast to the table's declared types."""
         schema = self.arrow_schema(table)
-        names, at_hand = [*schema.names, *more], rows_at_hand(frame)
+        names, at_hand = [*schema.names, *extra_columns], rows_at_hand(frame)
         rows = to_arrow(frame.select(*names)) if at_hand is None else at_hand.select(names)
-        types = [*schema.types, *(rows.schema.field(x).type for x in more)]
+        types = [*schema.types, *(rows.schema.field(x).type for x in extra_columns)]
         columns = [x.cast(y) for x, y in zip(rows.columns, types, strict=True)]
         return pa.table(columns, names=rows.column_names)
 
     def _as_frame(self, table: str, rows: DataFrame | pa.Table | Dataset) -> DataFrame:
-        """Rows as a frame."""
         rows = rows.to_table() if isinstance(rows, Dataset) else rows
         if isinstance(rows, pa.Table):
             return frame_from_arrow(self.spark, rows, TABLES[table].schema)
         return rows
 
 
-def _pair(transaction: Transaction | None) -> tuple[str, int] | None:
+def _as_tuple(transaction: Transaction | None) -> tuple[str, int] | None:
     return (transaction.application, transaction.version) if transaction else None
 
 
-def _are_few(rows: DataFrame, most: int | None) -> bool:
-    """Whether a frame's rows are known to be so few that this process can hold them."""
-    return rows_at_hand(rows) is not None or (most is not None and most <= ROWS_HERE)
+def _are_few(rows: DataFrame, max_rows: int | None) -> bool:
+    """Return whether a frame is known to have so few rows that this process can hold them."""
+    return rows_at_hand(rows) is not None or (max_rows is not None and max_rows <= ROWS_HERE)
 
 
-def _with_changes(snapshots: pa.Table) -> pa.Table:
+def _stored_as_changes(snapshots: pa.Table) -> pa.Table:
+    """Return the rows of `snapshots` whose snapshots are stored as changes to a base."""
     columns = [c.SNAPSHOT_ID, c.BASE, c.CHANGED_TABLES]
     return snapshots.select(columns).filter(snapshots[c.CHANGED_TABLES].is_valid())
 
 
-def _plain_rows(table: DeltaTable) -> Dataset | None:
+def _dataset_if_readable(table: DeltaTable) -> Dataset | None:
     return None if unread_features(table) else rows_of(table)

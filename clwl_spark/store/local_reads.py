@@ -1,4 +1,9 @@
-"""Read Delta tables with delta-rs."""
+"""Read Delta tables with delta-rs, as Arrow data or as frames, where Spark would run a job.
+
+delta-rs reads the log and lists the files. Few rows are read with Arrow, and more by Sail from the
+Parquet files. Sail's own Delta reader is not used: it rejects files that delta-rs wrote with string
+views, and finds nothing in folders with unusual names.
+"""
 
 import json
 from collections import defaultdict
@@ -26,9 +31,8 @@ from clwl_spark.filesystem.locations import is_store, is_uri, joined
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import without_patterns
 from clwl_spark.spark.frames import frame_from_arrow
-from clwl_spark.store.creation import LOG, has_log, note_read
+from clwl_spark.store.creation import LOG, has_log
 from clwl_spark.store.delta_log import actions_of, of_actions
-from clwl_spark.store.delta_log import transactions_of_files as transactions_of_files  # noqa: PLC0414  (re-export)
 from clwl_spark.store.protocol import (
     SPARKS_TIMES,
     add_actions,
@@ -41,13 +45,10 @@ from clwl_spark.store.protocol import (
     rows_of,
     unread_features,
 )
+from clwl_spark.store.table_access import note_read
 from clwl_spark.tables import Table
 from clwl_spark.tables.cells import with_readable_texts
 from clwl_spark.tables.declare import to_arrow_schema
-
-# MERGED local_tables:
-# Small Delta tables read by delta-rs within this process, where Spark would run a job.
-
 
 _FEW_COMMITS: Final = 100
 _AN_ADD: Final = {"dataChange": True}
@@ -55,43 +56,40 @@ _AN_ADD: Final = {"dataChange": True}
 
 def dataset_of(
     folder: str,
-    wanted: pa.Schema,
+    schema: pa.Schema,
     version: int | None = None,
     without: AbstractSet[str] = frozenset(),
     optional: AbstractSet[str] = frozenset(),
 ) -> Dataset | None:
-    """A table where this process reads, of which nothing is read yet.
+    """Return a table as a lazy dataset with the columns of `schema`; empty if it is missing.
+
+    The result is None if Spark has to read it: it is not a Delta table, has other columns, has a
+    file elsewhere, or uses deletion vectors or column mapping.
 
     Args:
-        folder: of the Delta table.
-        wanted: its columns.
-        version: of the table; None = the newest.
-        without: names of files that are left out.
-        optional: names of columns that it may lack; they are null then.
-
-    Returns:
-        Its rows; none where there is no folder; None where Spark has to read: elsewhere, no Delta
-        table, other columns, a file that is elsewhere, or a table that delta-rs does not know how
-        to read (deletion vectors, column mapping).
+        version: None = the newest.
+        without: the names of files to leave out.
+        optional: the columns that the table may lack, which are then null.
     """
     note_read(folder)
     if is_absent(folder):
-        return dataset(wanted.empty_table())
-    rows = as_of(folder, version, partial(_readable_rows, folder))
+        return dataset(schema.empty_table())
+    rows = as_of(folder, version, partial(_dataset_if_complete, folder))
     if rows is None:
         return None
     present = set(rows.schema.names)
-    lacking = [x for x in wanted if x.name in optional and x.name not in present]
+    lacking = [x for x in schema if x.name in optional and x.name not in present]
     if lacking:
         rows = rows.replace_schema(pa.schema([*rows.schema, *lacking]))
     types = {x.name: x.type for x in rows.schema}
-    if any(types.get(x.name) != x.type for x in wanted):
+    if any(types.get(x.name) != x.type for x in schema):
         return None
-    return _without(rows, without) if without else rows
+    return _without_files(rows, without) if without else rows
 
 
-def _readable_rows(folder: str, table: DeltaTable) -> FileSystemDataset | None:
-    if first_missing(_files(folder, table)):
+def _dataset_if_complete(folder: str, table: DeltaTable) -> FileSystemDataset | None:
+    """Return a table's dataset; None if a file is missing or delta-rs cannot read it."""
+    if first_missing(_file_paths(folder, table)):
         return None
     try:
         return rows_of(table)
@@ -104,26 +102,15 @@ def scan(
     source: Dataset,
     columns: Sequence[str],
     one_of: tuple[str, pa.Array | None],
-    most: int | None,
+    max_rows: int | None,
 ) -> pa.Table | None:
-    """Some rows and columns of a table's dataset; the files of a small table are read once.
-
-    Args:
-        folder: of the Delta table.
-        source: `dataset_of` it.
-        columns: names of those wanted.
-        one_of: a column, and the values that wanted rows have in it; None = all rows.
-        most: beyond so many rows, reading may stop; None = it goes on.
-
-    Returns:
-        They; None where a file cannot be read.
-    """
+    """As `read_selected`, but cache a small table's rows; None if a file cannot be read."""
     table = opened(folder)
     try:
         rows = cached_rows(table) if table is not None and rows_of(table) is source else None
         if rows is not None:
             return among(rows, columns, one_of)
-        return read_among(source, columns, one_of, most)
+        return read_among(source, columns, one_of, max_rows)
     except (OSError, pa.ArrowException):
         return None
 
@@ -132,18 +119,19 @@ def read_among(
     source: Dataset,
     columns: Sequence[str],
     one_of: tuple[str, pa.Array | None],
-    most: int | None = None,
+    max_rows: int | None = None,
 ) -> pa.Table:
-    """Some of the rows and columns of a dataset, as by `scan`.
+    """Read some columns of the rows that `one_of` selects: (column, values), or None for all.
 
-    Files that delta-rs wrote anew (DELETE, MERGE, OPTIMIZE) say that their texts are views, and
-    Arrow fails to hold a text against their statistics. It does not try with a function's result.
+    Reading may stop after more than `max_rows`. Files that delta-rs rewrote (DELETE, MERGE,
+    OPTIMIZE) declare string views, and Arrow fails to compare a string with their statistics. It
+    does not try that for the result of a function such as `coalesce`.
     """
 
     def read(condition: pc.Expression | None) -> pa.Table:
-        if most is None:
+        if max_rows is None:
             return source.to_table(columns, filter=condition)
-        return source.head(most + 1, columns=columns, filter=condition)
+        return source.head(max_rows + 1, columns=columns, filter=condition)
 
     column, values = one_of
     if values is None:
@@ -155,9 +143,9 @@ def read_among(
 
 
 def searchable(source: Dataset, column: str, values: Sequence[str]) -> Dataset:
-    """At least the rows with one of some texts in a column, to be searched for any other text.
+    """Return a dataset with at least the selected rows, which can be filtered by any string.
 
-    They are in memory where a file of theirs has views (`read_among`).
+    The rows are read into memory if one of their files has string views (`read_selected`).
     """
     wanted = pa.array(values, pa.string())
     files = source.get_fragments(pc.field(column).isin(wanted))
@@ -167,28 +155,20 @@ def searchable(source: Dataset, column: str, values: Sequence[str]) -> Dataset:
 
 
 def among(rows: pa.Table, columns: Sequence[str], one_of: tuple[str, pa.Array | None]) -> pa.Table:
-    """Some of the rows and columns of a table in memory, as by `scan`."""
-    (column, values), wanted = one_of, rows.select(columns)
-    return wanted if values is None else wanted.filter(pc.is_in(rows[column], values))
+    """As `read_selected`, for a table in memory."""
+    (column, values), selected = one_of, rows.select(columns)
+    return selected if values is None else selected.filter(pc.is_in(rows[column], values))
 
 
-def _without(source: FileSystemDataset, names: AbstractSet[str]) -> Dataset:
-    """A dataset without some of its files."""
+def _without_files(source: FileSystemDataset, names: AbstractSet[str]) -> Dataset:
     fragments = [x for x in source.get_fragments() if x.path not in names]
     return FileSystemDataset(fragments, source.schema, source.format, source.filesystem)
 
 
 def greatest_rows(folder: str, column: str) -> pa.Table | None:
-    """The rows of a table that have the greatest number in a column, whatever else there is.
+    """Return the rows with the greatest integer in a column; None if that needs Spark.
 
-    Only the files are opened whose statistics say that they may have it.
-
-    Args:
-        folder: of the Delta table, where this process reads.
-        column: a column of whole numbers, of which Delta keeps statistics.
-
-    Returns:
-        The rows; None where Spark has to read: as by `dataset_of`, or without statistics.
+    Only the files whose statistics allow that value are opened.
     """
     note_read(folder)
     table = opened(folder)
@@ -198,17 +178,17 @@ def greatest_rows(folder: str, column: str) -> pa.Table | None:
     try:
         if (rows := cached_rows(table)) is not None and column in rows.column_names:
             return rows.filter(pc.equal(rows[column], pc.max(rows[column])))
-        known = add_actions(table)
-        if name not in known.column_names or known[name].null_count:
+        files = add_actions(table)
+        if name not in files.column_names or files[name].null_count:
             return None
-        greatest = pc.field(column) == pc.max(known[name])
+        greatest = pc.field(column) == pc.max(files[name])
         return rows_of(table).to_table(filter=greatest)
     except (DeltaError, OSError, pa.ArrowException):
         return None
 
 
 def is_absent(folder: str) -> bool:
-    """True where it is sure that there is no table: there is no folder, or in a store no log."""
+    """Return whether a table certainly does not exist: it has no folder, or in a store no log."""
     if is_store(folder):
         return not has_log(folder)
     return not is_uri(folder) and not Path(folder).exists()
@@ -216,7 +196,7 @@ def is_absent(folder: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class NewFiles:
-    """The files that commits brought, (path, rows) each, in their order.
+    """The (path, rows) of the files that some commits added, in order.
 
     Attributes:
         appended: by appends; all of their rows are new.
@@ -230,15 +210,9 @@ class NewFiles:
 def active_files(
     folder: str, version: int, at_least: Mapping[str, int] | None = None
 ) -> list[tuple[str, int]] | None:
-    """The files of a table's version, (path, rows) each.
+    """Return the (path, rows) of a version's files, skipping those that are below `at_least`.
 
-    Args:
-        folder: of the Delta table, where this process reads.
-        version: of it.
-        at_least: files whose values are all lower may be left out.
-
-    Returns:
-        They; None where the log does not say it, or rows are only marked as deleted.
+    The result is None if the log lacks the version, or the table has deletion vectors.
     """
     return as_of(folder, version, partial(_active_files, folder, at_least=at_least))
 
@@ -246,25 +220,26 @@ def active_files(
 def _active_files(
     folder: str, table: DeltaTable, at_least: Mapping[str, int] | None = None
 ) -> list[tuple[str, int]] | None:
+    """As `active_files`, for a table that is open."""
     if "deletionVectors" in unread_features(table):
         return None
     files = files_reaching(table, at_least or {})
     paths = (joined(folder, x) for x in files["name"].to_pylist())
     try:
-        return sorted(map(_counted, paths, files["num_records"].to_pylist()))
+        return sorted(map(_with_row_count, paths, files["num_records"].to_pylist()))
     except (OSError, pa.ArrowException):
         return None
 
 
 def count_rows(folder: str, table: DeltaTable) -> int:
-    """The rows of a table's files; too few where one has no statistics and cannot be asked."""
+    """Count a table's rows from its log. An unreadable file without statistics counts as 0."""
     rows = add_actions(table)["num_records"]
     files = _active_files(folder, table) if rows.null_count else None
     return sum(x for _, x in files) if files else pc.sum(rows).as_py() or 0
 
 
-def _counted(file: str, rows: int | None) -> tuple[str, int]:
-    """A file with its rows; it is asked itself where its writer has kept no statistics."""
+def _with_row_count(file: str, rows: int | None) -> tuple[str, int]:
+    """Return (file, rows), reading the count from the footer if the log has none."""
     if rows is not None:
         return file, rows
     with parquet_file(file) as parquet:
@@ -272,17 +247,9 @@ def _counted(file: str, rows: int | None) -> tuple[str, int]:
 
 
 def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
-    """The files that commits after a version brought, up to another one.
+    """Return the files with new rows that the commits in (after, upto] added.
 
-    Commits that only move, update or delete rows bring nothing.
-
-    Args:
-        folder: of the Delta table, where this process reads.
-        after: version.
-        upto: version.
-
-    Returns:
-        They; None where the log does not say it (any more), or rows are only marked as deleted.
+    The result is None if the log no longer has those commits, or they use deletion vectors.
     """
     files = NewFiles([], [])
     try:
@@ -290,7 +257,7 @@ def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
             commit = of_actions(actions)
             if commit.hides_rows or commit.is_append:
                 (files.appended if commit.is_append else files.changed).extend(
-                    _added(folder, actions)
+                    _added_files(folder, actions)
                 )
     except (OSError, ValueError, KeyError):
         return None
@@ -298,14 +265,7 @@ def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
 
 
 def is_only_appended(folder: str) -> bool:
-    """Whether a table's rows are those of all its commits: each one only ever appended some.
-
-    Args:
-        folder: of the Delta table, where this process reads.
-
-    Returns:
-        True where the whole log says so; False where it does not, or is too long to be asked.
-    """
+    """Return whether the log is short, complete, and has nothing but appends."""
     newest = newest_version(folder)
     if newest is None or newest > _FEW_COMMITS:
         return False
@@ -321,54 +281,37 @@ def is_only_appended(folder: str) -> bool:
 
 
 def commit_actions(folder: str, first: int, last: int) -> Iterator[list[dict[str, Any]]]:
-    """The actions of each of these commits.
-
-    Raises:
-        OSError: the log has lost one.
-        ValueError: one is no log.
-    """
+    """Yield the actions of each commit in a range. Raise OSError if the log has lost one."""
     for version in range(first, last + 1):
         commit = read_text(joined(folder, LOG, f"{version:020}.json"))
         yield actions_of(commit)
 
 
-def _added(folder: str, actions: Sequence[dict[str, Any]]) -> Iterator[tuple[str, int]]:
-    """The files that a commit brought.
-
-    Raises:
-        OSError, ValueError: how many rows a file has cannot be told.
-    """
+def _added_files(folder: str, actions: Sequence[dict[str, Any]]) -> Iterator[tuple[str, int]]:
+    """Yield the (path, rows) that a commit added; raise ValueError if one cannot be used."""
     for added in (x["add"] for x in actions if "add" in x):
         if added["dataChange"]:
             if added.get("deletionVector") or is_uri(added["path"]):
                 raise ValueError(added["path"])
             rows = json.loads(added.get("stats") or "{}").get("numRecords")
-            yield _counted(joined(folder, unquote(added["path"])), rows)
+            yield _with_row_count(joined(folder, unquote(added["path"])), rows)
 
 
 def newest_version(folder: str) -> int | None:
-    """The newest version of a table in a folder of this machine; None where only Spark can tell."""
+    """Return the newest version of the table in a folder; None if delta-rs cannot open it."""
     delta = opened(folder)
     return None if delta is None else int(delta.version())
 
 
-def _files(folder: str, table: DeltaTable) -> list[str]:
+def _file_paths(folder: str, table: DeltaTable) -> list[str]:
     return [joined(folder, x) for x in add_actions(table)["name"].to_pylist()]
 
 
-# MERGED local_frames:
-# Delta tables that this process reads, as frames.
-#
-# delta-rs reads the log and says which files there are; few rows come here as Arrow, more are read
-# by Sail from the Parquet files. Sail's own reader of Delta tables is not used: it refuses files
-# that delta-rs wrote with string views, and finds nothing in folders with unusual names.
-
-
 INLINE_ROWS: Final = 20_000
-"""Up to so many rows are held by the frame's plan; there is no file to open then."""
+"""Up to this many rows are held in the frame's plan, so that no file has to be opened."""
 
 AtLeast = Mapping[str, int]
-"""By column, the least whole number, or moment in microseconds, that wanted rows have."""
+"""By column, the lowest integer, or timestamp in microseconds, that the needed rows have."""
 
 
 def frame_of(
@@ -378,27 +321,24 @@ def frame_of(
     at_least: AtLeast | None = None,
     like: Table | None = None,
 ) -> DataFrame | None:
-    """All rows of a table's version, each column nullable; None where Spark reads them itself.
+    """Return a table's rows as a frame of nullable columns; None if Spark should read it itself.
 
     Args:
-        spark: the session.
-        table: one of whose reader features this package has all.
-        folder: the table's.
-        at_least: the files that have no such row may be left out.
-        like: what it is in the contract; other columns that it is partitioned by are left out.
+        at_least: files without such rows may be skipped.
+        like: the table's declaration. Partition columns that it lacks are left out.
     """
     note_read(folder)
-    types = _types(table, like)
-    some = _files_with(table, types, at_least)
+    types = _frame_schema(table, like)
+    some = _files_to_read(table, types, at_least)
     actions = add_actions(table) if some is None else some
     names = actions["name"].to_pylist()
     try:
         if not _is_inlined(spark, table, actions, types):
             rows = None
         elif some is None:
-            rows = _all_rows(table).select(types.names)
+            rows = _read_all_rows(table).select(types.names)
         else:
-            rows = _in_memory([joined(folder, x) for x in names], types)
+            rows = _read_parquet([joined(folder, x) for x in names], types)
     except (DeltaError, OSError, pa.ArrowException):
         if is_embedded(spark):
             raise
@@ -409,34 +349,37 @@ def frame_of(
         )
     if not is_embedded(spark):
         return None
-    return _by_sail(spark, folder, names, types)
+    return _read_by_sail(spark, folder, names, types)
 
 
-def _types(table: DeltaTable, like: Table | None) -> StructType:
+def _frame_schema(table: DeltaTable, like: Table | None) -> StructType:
+    """Return a table's schema as nullable columns, without undeclared partition columns."""
     fields = StructType.fromJson(json.loads(table.schema().to_json()))
     parts = table.metadata().partition_columns
-    wanted = (
+    kept = (
         x for x in fields if like is None or x.name.lower() in like.names or x.name not in parts
     )
-    return StructType([StructField(x.name, x.dataType) for x in wanted])
+    return StructType([StructField(x.name, x.dataType) for x in kept])
 
 
-def _files_with(table: DeltaTable, types: StructType, at_least: AtLeast | None) -> pa.Table | None:
-    """Of `add_actions` the files that may have such rows; None = all are read."""
+def _files_to_read(
+    table: DeltaTable, types: StructType, at_least: AtLeast | None
+) -> pa.Table | None:
+    """Return the `add_actions` of the files that may reach `at_least`; None = read all."""
     if not at_least or partitions_among(table, types.names):
         return None
     return files_reaching(table, at_least)
 
 
 def _is_inlined(spark: SparkSession, table: DeltaTable, files: pa.Table, types: StructType) -> bool:
-    """Whether the rows are read at once: they are few, or Sail would find a column in no file."""
+    """Return whether to read the rows now: they are few, or have partitions, which Sail misses."""
     if is_embedded(spark) and partitions_among(table, types.names):
         return True
     counted = files["num_records"].to_pylist()
     return None not in counted and sum(counted) <= INLINE_ROWS and not has_long_lists(table)
 
 
-def _all_rows(table: DeltaTable) -> pa.Table:
+def _read_all_rows(table: DeltaTable) -> pa.Table:
     cached = cached_rows(table)
     return rows_of(table).to_table() if cached is None else cached
 
@@ -444,45 +387,43 @@ def _all_rows(table: DeltaTable) -> pa.Table:
 def frame_of_files(
     spark: SparkSession, folder: str, files: Sequence[tuple[str, int]], types: StructType
 ) -> DataFrame:
-    """Rows of some of a table's Parquet files.
-
-    Args:
-        spark: the session.
-        folder: the table's, on this machine.
-        files: (path, rows) each, below the folder.
-        types: the columns; one that a file does not have is null.
-    """
+    """Return a frame over some of a table's (path, rows) files. Missing columns are null."""
     nullable = StructType([StructField(x.name, x.dataType) for x in types])
     if sum(rows for _, rows in files) <= INLINE_ROWS:
-        return frame_from_arrow(spark, _in_memory([x for x, _ in files], nullable), nullable)
+        return frame_from_arrow(spark, _read_parquet([x for x, _ in files], nullable), nullable)
     if is_embedded(spark):
         names = [x.removeprefix(f"{folder.rstrip('/')}/") for x, _ in files]
-        return _by_sail(spark, folder, names, nullable)
+        return _read_by_sail(spark, folder, names, nullable)
     return spark.read.schema(nullable).parquet(*(without_patterns(x) for x, _ in files))
 
 
-def _in_memory(files: Sequence[str], types: StructType) -> pa.Table:
-    wanted = to_arrow_schema(types)
+def _read_parquet(files: Sequence[str], types: StructType) -> pa.Table:
+    """Read Parquet files into an Arrow table with these types."""
+    schema = to_arrow_schema(types)
     if not files:
-        return wanted.empty_table()
-    spark_s = ParquetFileFormat(SPARKS_TIMES)
+        return schema.empty_table()
+    parquet = ParquetFileFormat(SPARKS_TIMES)
     if is_store(files[0]):
         store, _ = access.within(files[0])
         paths = [access.within(x)[1] for x in files]
-        return dataset(paths, schema=wanted, format=spark_s, filesystem=store).to_table()
-    return dataset([*files], schema=wanted, format=spark_s).to_table()
+        return dataset(paths, schema=schema, format=parquet, filesystem=store).to_table()
+    return dataset([*files], schema=schema, format=parquet).to_table()
 
 
-def _by_sail(
+def _read_by_sail(
     spark: SparkSession, folder: str, names: Iterable[str], types: StructType
 ) -> DataFrame:
-    here = folder.rstrip("/") if is_store(folder) else plain_path(spark, folder)
-    frames = (_typed(spark.read.parquet(*files), types) for files in _by_types(folder, here, names))
+    """Return a frame in which Sail reads these files of a table."""
+    sail_folder = folder.rstrip("/") if is_store(folder) else plain_path(spark, folder)
+    frames = (
+        _cast_to_schema(spark.read.parquet(*files), types)
+        for files in _group_by_schema(folder, sail_folder, names)
+    )
     return reduce(DataFrame.unionByName, frames)
 
 
-def _typed(frame: DataFrame, types: StructType) -> DataFrame:
-    """The columns of a table, of files that were written before it had all of them."""
+def _cast_to_schema(frame: DataFrame, types: StructType) -> DataFrame:
+    """Select and cast a table's columns. Those that older files lack are null."""
     present = set(frame.columns)
     return frame.select(
         *(
@@ -492,15 +433,15 @@ def _typed(frame: DataFrame, types: StructType) -> DataFrame:
     )
 
 
-def _by_types(folder: str, here: str, names: Iterable[str]) -> list[list[str]]:
-    """Files by the types of their columns: Sail reads no two together that differ in them.
+def _group_by_schema(folder: str, sail_folder: str, names: Iterable[str]) -> list[list[str]]:
+    """Group files by their schema, because Sail cannot read different ones together.
 
-    Nor in what they call the parts of a map, as those of compaction and of an append do.
+    That includes the names of a map's parts, which differ between compaction and appends.
     """
     groups: dict[str, list[str]] = defaultdict(list)
     for name in names:
         schema = pq.read_metadata(parquet_source(joined(folder, name))).schema
         types = [(x.name, str(x.type)) for x in schema.to_arrow_schema()]
         paths = [schema.column(x).path for x in range(len(schema))]
-        groups[json.dumps([types, paths])].append(f"{here}/{name}")
+        groups[json.dumps([types, paths])].append(f"{sail_folder}/{name}")
     return list(groups.values())

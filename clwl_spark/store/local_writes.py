@@ -1,4 +1,16 @@
-"""Write Delta tables with delta-rs, and retry commits safely."""
+"""Write Delta tables with delta-rs, and retry commits safely.
+
+delta-rs writes few rows far sooner than Spark. Each writer here first checks that the table has
+exactly the declared columns, constraints and properties, and no other features. If not, it writes
+nothing and returns False, and Spark has to write. delta-rs enforces CHECK and NOT NULL, and rejects
+a commit that conflicts with another writer's. `once` is a transaction's (application, version).
+
+An object store can lose the answer to a put that succeeded, and its listing can lag. delta-rs then
+takes its own commit for another writer's, or cannot find the version that it just wrote. Each
+commit therefore carries a token, and in doubt the log is searched for it, file by file. A put that
+timed out may still arrive, but only as the version that it was for. The next attempt either
+competes for the same version, so that one of them is rejected, or finds the token there.
+"""
 
 import json
 import random
@@ -31,12 +43,9 @@ from clwl_spark.filesystem.locations import is_store, joined, name_of
 from clwl_spark.store.creation import (
     CONSTRAINT,
     LOG,
-    LOG_RETENTION,
     MEANWHILE,
-    cleans_log,
     delta_table,
     has_properties,
-    note_written,
     old_checks,
 )
 from clwl_spark.store.protocol import (
@@ -48,32 +57,18 @@ from clwl_spark.store.protocol import (
     unknown_features,
     unwritten_features,
 )
+from clwl_spark.store.retention import LOG_RETENTION, cleans_log
+from clwl_spark.store.table_access import note_written
 from clwl_spark.tables import Table
 
-# MERGED attempts:
-# Attempts to commit to a table, of which it may be unknown whether they are done.
-#
-# Between here and an object store an answer may be lost after a put was done, and a listing may
-# lack
-# a commit that is there: delta-rs then takes its own commit for another writer's, or says that the
-# version it has just made is not available. So each commit says whose it is, and in case of doubt
-# the
-# log is read, commit by commit, by their names.
-#
-# A put whose time is up may arrive yet, but only as the version that it was for. The next attempt
-# is
-# for the same version, and one of the two is refused; or that version is there, and says whose it
-# is.
-
-
 _WAIT_SECONDS: Final = 0.025
-"""Before another attempt, at the most; twice as long after each conflict."""
-_WHOSE: Final = "clwlCommit"
-"""In a commit's commitInfo."""
+"""The longest wait before another attempt. It doubles after each conflict."""
+_COMMIT_ID_FIELD: Final = "clwlCommit"
+"""The field of commitInfo that has a commit's token."""
 _CHECKPOINT_INTERVAL: Final = 100
 """delta-rs' default: it writes a checkpoint with versions 99, 199 and so on."""
 _INTERVAL_IN_STORES: Final = 20
-"""There each commit since the last checkpoint costs every command that opens it two requests."""
+"""In a store, each commit since the last checkpoint costs every reader two requests."""
 _UNDERSTOOD: Final = re.compile(r"interval \d+ (week|day|hour|minute|second)s?")
 
 
@@ -91,31 +86,27 @@ def commit(
     once: tuple[str, int] | None = None,
     conflicts: int = 5,
 ) -> bool:
-    """Change a table by one commit; anew where another writer is faster or the store is late.
+    """Change a table in one commit, and retry after a conflict or a timeout.
 
     Args:
-        folder: of the table.
-        newest: gives its newest version, to write to; None = this process may not.
-        change: writes, and commits with these keywords.
-        once: application and version of a transaction; a table that has it is not changed.
-        conflicts: how often another writer may be faster.
-
-    Returns:
-        Whether the change is there; False = `newest` gave no table.
+        newest: opens the newest version; if it returns None, the result is False.
+        change: writes and commits, with the keywords that it is given.
+        once: a table that has this transaction is not changed.
+        conflicts: how many conflicts with other writers are retried.
 
     Raises:
-        OtherWriterError: another writer was faster more often than that.
-        StorageError: the store refuses, or was late more often than the setting `retries` allows.
+        OtherWriterError: there were more conflicts than that.
+        StorageError: the store rejects the write, or timed out more often than `retries` allows.
     """
-    whose = uuid.uuid4().hex if is_store(folder) else ""
+    token = uuid.uuid4().hex if is_store(folder) else ""
     tried_after: int | None = None
     lost = late = 0
     while True:
         table = newest()
-        if _has_commit(folder, tried_after, whose):
+        if _has_commit(folder, tried_after, token):
             return True
         if table is None:
-            if late:  # whoever wrote it instead might write it a second time
+            if late:  # if Spark took over, it might write the rows a second time
                 raise store_error(
                     folder, TimeoutError("a Delta commit timed out and may still complete")
                 )
@@ -125,13 +116,13 @@ def commit(
         tried_after = table.version()
         note_written(folder)
         try:
-            change(table, _options(table, whose, once))
+            change(table, _commit_options(table, token, once))
         except (DeltaError, OSError) as error:
-            if _has_commit(folder, tried_after, whose):
+            if _has_commit(folder, tried_after, token):
                 return True
             lost += isinstance(error, CommitFailedError)
             late += is_late(error)
-            _raise_unless_worth_another(folder, error, conflicts - lost, late)
+            _raise_unless_retryable(folder, error, conflicts - lost, late)
             _wait(lost)
             continue
         if is_store(folder):
@@ -150,12 +141,12 @@ def _spare_later_listings(table: DeltaTable, before: int) -> None:
             table.create_checkpoint()
 
 
-def _options(table: DeltaTable, whose: str, once: tuple[str, int] | None) -> CommitOptions:
-    """What delta-rs is told of the commit after a table's version.
+def _commit_options(table: DeltaTable, token: str, once: tuple[str, int] | None) -> CommitOptions:
+    """Return delta-rs' options for the next commit: token, transaction and log clean-up.
 
-    It would list the whole log after each one, for files that have expired. That is left to the
-    commits that get a checkpoint, as Spark does it; and to Spark where delta-rs would misread how
-    long the log is kept, and take 30 days or less.
+    delta-rs would list the whole log after each commit to find expired files. As in Spark, only
+    commits that get a checkpoint do that. It is left to Spark if delta-rs would misread the log's
+    retention, and assume 30 days or less.
     """
     gets_checkpoint = (table.version() + 2) % _CHECKPOINT_INTERVAL == 0
     properties = table.metadata().configuration
@@ -166,9 +157,9 @@ def _options(table: DeltaTable, whose: str, once: tuple[str, int] | None) -> Com
     last_updated = time.time_ns() // 1_000_000
     return {
         "commit_properties": CommitProperties(
-            custom_metadata={_WHOSE: whose} if whose else None,
+            custom_metadata={_COMMIT_ID_FIELD: token} if token else None,
             app_transactions=[Transaction(*once, last_updated)] if once else None,
-            max_commit_retries=0 if whose else None,
+            max_commit_retries=0 if token else None,
         ),
         "post_commithook_properties": PostCommitHookProperties(
             cleanup_expired_logs=None if cleans else False
@@ -176,21 +167,24 @@ def _options(table: DeltaTable, whose: str, once: tuple[str, int] | None) -> Com
     }
 
 
-def _has_commit(folder: str, after: int | None, whose: str) -> bool:
-    """Whether a commit after a version has this word; '' = on a disk, where no answer is lost."""
-    if after is None or not whose:
+def _has_commit(folder: str, after: int | None, token: str) -> bool:
+    """Return whether a commit after a version has this token. Local disks need no token."""
+    if after is None or not token:
         return False
     version = after + 1
     while is_file(file := joined(folder, LOG, f"{version:020}.json")):
-        if whose in read_text(file):
+        if token in read_text(file):
             return True
         version += 1
     return False
 
 
-def _raise_unless_worth_another(folder: str, error: Exception, to_lose: int, late: int) -> None:
+def _raise_unless_retryable(
+    folder: str, error: Exception, conflicts_left: int, timeouts: int
+) -> None:
+    """Raise unless the error is a conflict or a timeout, and attempts are left."""
     if isinstance(error, CommitFailedError):
-        if to_lose >= 0:
+        if conflicts_left >= 0:
             return
         raise OtherWriterError(
             f"could not write to table {name_of(folder)} of lake {folder.rpartition('/')[0]}, "
@@ -200,82 +194,50 @@ def _raise_unless_worth_another(folder: str, error: Exception, to_lose: int, lat
     refused = refusal(folder, error) if is_store(folder) else None
     if refused is None:
         raise error
-    if not is_late(error) or late > access.in_use().retries:
+    if not is_late(error) or timeouts > access.in_use().retries:
         raise refused from None
 
 
 def _wait(conflicts: int) -> None:
-    """Let another writer finish, longer each time."""
+    """Sleep for a random time that doubles with each conflict, so that other writers finish."""
     time.sleep(_WAIT_SECONDS * 2**conflicts * random.random())  # noqa: S311  (no secret)
 
 
-# MERGED local_writes:
-# Rows in memory written to Delta tables by delta-rs, where Spark would run jobs.
-#
-# delta-rs writes few rows far sooner than Spark. Every function here looks at the table first and
-# leaves it to Spark unless it is certain what a writer has to do there: the table is where this
-# process writes, its columns, constraints and properties are those that the contract declares, and
-# its protocol has no feature but those. Both CHECK and NOT NULL are enforced by delta-rs, and a
-# commit that another writer's commit contradicts is refused.
-
-
 _READ_AHEAD: Final = 2_000_000
-"""Rows that may all be in memory before the first is written."""
+"""Up to this many rows may all be in memory before the first is written."""
 
 
 def append_rows(
     folder: str, table: Table, rows: pa.Table | Dataset, once: tuple[str, int] | None = None
 ) -> bool:
-    """Append rows; once where Spark or this has written the transaction already.
-
-    Args:
-        folder: of the table, on this machine.
-        table: what it is in the contract.
-        rows: with the contract's columns and types; where there are none, nothing is committed.
-        once: application and version of the append's transaction.
-
-    Returns:
-        Whether that is done; False = nothing was written, and Spark has to.
-
-    Raises:
-        OtherWriterError: another writer is faster, each time.
-    """
+    """Append rows, unless there are none or the table has the transaction; False = Spark must."""
 
     def append(delta: DeltaTable, options: CommitOptions) -> None:
-        if count := _count(rows):
-            given = rows if isinstance(rows, pa.Table) else _scanned(rows, count)
+        if count := _count_rows(rows):
+            given = rows if isinstance(rows, pa.Table) else _batch_reader(rows, count)
             write_deltalake(delta, given, mode="append", **options)
 
-    return _changed(folder, table, append, once)
+    return _commit_if_declared(folder, table, append, once)
 
 
-def _scanned(rows: Dataset, count: int) -> pa.RecordBatchReader:
-    """So many rows. A scan with threads is faster, but reads gigabytes ahead of a writer."""
+def _batch_reader(rows: Dataset, count: int) -> pa.RecordBatchReader:
+    """Stream a dataset of `count` rows. Threads are faster, but read gigabytes ahead."""
     if count <= _READ_AHEAD:
         return rows.scanner().to_reader()
     return rows.scanner(batch_readahead=1, fragment_readahead=1, use_threads=False).to_reader()
 
 
-def _count(rows: pa.Table | Dataset) -> int:
+def _count_rows(rows: pa.Table | Dataset) -> int:
     return int(rows.num_rows if isinstance(rows, pa.Table) else rows.count_rows())
 
 
 def merge_rows(
     folder: str, table: Table, rows: pa.Table, once: tuple[str, int] | None = None, within: str = ""
 ) -> bool:
-    """Update the rows whose key is there, insert the others.
+    """Update the rows whose key exists and insert the others; False = Spark must.
 
-    Args:
-        folder: of the table, on this machine.
-        table: what it is in the contract; its keys are not null.
-        rows: with the contract's columns and types; a key's once.
-        once: application and version of the merge's transaction.
-        within: a column, not null, in which a key keeps its value; files without one of the rows'
-            values are not read. '' = there is none.
-
-    Returns:
-        Whether that is done; False = nothing was written, and Spark has to, which refuses a key
-        that comes twice.
+    A repeated key is left to Spark, which rejects it. `within` names a non-null column whose value
+    never changes for a key, so that files without those values are skipped.
     """
     keys = list(table.keys)
     same = " AND ".join(f"t.{key} = s.{key}" for key in keys)
@@ -289,7 +251,7 @@ def merge_rows(
         merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
         merging.when_matched_update_all().when_not_matched_insert_all().execute()
 
-    return rows.num_rows == 0 or _changed(folder, table, merge, once)
+    return rows.num_rows == 0 or _commit_if_declared(folder, table, merge, once)
 
 
 def replace_rows(
@@ -299,31 +261,19 @@ def replace_rows(
     condition: str,
     once: tuple[str, int] | None = None,
 ) -> bool:
-    """Replace the rows for which `one_of` holds by these.
-
-    Returns:
-        Whether that is done; False = nothing was written, and Spark has to.
-    """
+    """Replace the rows that meet a SQL condition with these; False = Spark must."""
 
     def replace(delta: DeltaTable, options: CommitOptions) -> None:
-        given = rows if isinstance(rows, pa.Table) else _scanned(rows, _count(rows))
+        given = rows if isinstance(rows, pa.Table) else _batch_reader(rows, _count_rows(rows))
         write_deltalake(delta, given, mode="overwrite", predicate=condition, **options)
 
-    return _changed(folder, table, replace, once)
+    return _commit_if_declared(folder, table, replace, once)
 
 
 def change_rows(folder: str, table: Table, rows: pa.Table, gone: str, condition: str) -> bool:
-    """Insert rows or replace those of their key; delete those where `gone` is true.
+    """Insert or replace rows by key, and delete those whose `gone` is true; False = Spark must.
 
-    Args:
-        folder: of the table, on this machine.
-        table: what it is in the contract; its keys are not null.
-        rows: with the contract's columns and types, and `gone`; a key's once.
-        gone: name of a boolean column.
-        condition: `one_of`, true for all rows that may change, in the table called t.
-
-    Returns:
-        Whether that is done; False = nothing was written, and Spark has to.
+    Keys must be unique and not null. `condition` is true for all rows `t` that may change.
     """
     same = " AND ".join(f"t.{key} = s.{key}" for key in table.keys)
     values = {name: f"s.{name}" for name in table.names}
@@ -335,50 +285,43 @@ def change_rows(folder: str, table: Table, rows: pa.Table, gone: str, condition:
         merging = merging.when_matched_update(values)
         merging.when_not_matched_insert(values, f"NOT s.{gone}").execute()
 
-    return rows.num_rows == 0 or _changed(folder, table, change)
+    return rows.num_rows == 0 or _commit_if_declared(folder, table, change)
 
 
 def update_rows(
     folder: str, table: Table, rows: pa.Table, on: str, values: Mapping[str, str]
 ) -> bool:
-    """Set values in the rows `t` that match one of the rows `s`. False = Spark has to."""
+    """Set values in the rows `t` that match one of the rows `s`; False = Spark must."""
 
     def update(delta: DeltaTable, options: CommitOptions) -> None:
         merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
         merging.when_matched_update(dict(values)).execute()
 
-    return rows.num_rows == 0 or _changed(folder, table, update)
+    return rows.num_rows == 0 or _commit_if_declared(folder, table, update)
 
 
 def add_columns(folder: str, table: Table) -> bool:
-    """Give a table the optional columns that it lacks.
-
-    Returns:
-        Whether it has them all now.
-    """
+    """Add the optional columns that a table lacks; False = Spark must."""
     delta = opened(folder)
     if delta is None or unwritten_features(delta):
         return False
     existing = {field.name for field in delta.schema().fields}
-    wanted = {x.name for x in table.columns if x.optional} - existing
+    missing = {x.name for x in table.columns if x.optional} - existing
     fields = Schema.from_json(table.schema.json()).fields
-    if absent := [x for x in fields if x.name in wanted]:
-        _alter(folder, TableAlterer.add_columns, absent)
+    if absent := [x for x in fields if x.name in missing]:
+        _alter_table(folder, TableAlterer.add_columns, absent)
     return True
 
 
 def renew_checks(folder: str, table: Table) -> bool:
-    """Give a table that an earlier version made the contract's CHECKs in place of its own.
+    """Replace the CHECKs of an earlier release with the declared ones; False = Spark must.
 
-    A new word for a column (an error, say) would be refused by the CHECK of before. The rows that
-    are there must fit the new one. It is set as a property: delta-rs' `add_constraint` replaces
-    none, so that a kill could leave the table without, and writes it down in words of its own.
-
-    Returns:
-        Whether the CHECKs that it has are the contract's now; False = only Spark can tell.
+    An old CHECK would reject new values, such as a new error. The CHECK is set as a property,
+    because delta-rs' `add_constraint` rewrites its text and cannot replace one, so that a kill
+    could leave the table without.
 
     Raises:
-        InputError: a row does not fit; the table keeps the CHECK that it has.
+        InputError: an existing row breaks the new CHECK. The table keeps the old one.
     """
     delta = opened(folder)
     if delta is None or is_odd_place(folder) or unwritten_features(delta):
@@ -393,34 +336,30 @@ def renew_checks(folder: str, table: Table) -> bool:
                 f"{check}, which this release of clwl adds. Correct or delete that row, then run "
                 "the command again"
             )
-        _alter(folder, set_property, {CONSTRAINT + name: check})
+        _alter_table(folder, set_property, {CONSTRAINT + name: check})
         if CONSTRAINT + name + MEANWHILE in properties:
-            _alter(folder, TableAlterer.drop_constraint, name + MEANWHILE)
+            _alter_table(folder, TableAlterer.drop_constraint, name + MEANWHILE)
     return True
 
 
-def _alter(folder: str, how: Callable[..., None], what: object) -> None:
-    """Change what a table is, by a commit that is sent again as those of rows are."""
+def _alter_table(folder: str, how: Callable[..., None], what: object) -> None:
+    """Apply a method of `TableAlterer` in a commit that is retried like those of rows."""
     commit(folder, lambda: delta_table(folder), lambda x, options: how(x.alter, what, **options))
 
 
 def one_of(column: str, values: Sequence[str | int]) -> str:
-    """delta-rs' SQL that is true where a column has one of the values."""
+    """Return `column IN (values)` in the SQL of delta-rs."""
     quoted = (str(x) if isinstance(x, int) else "'" + x.replace("'", "''") + "'" for x in values)
     return f"{column} IN ({', '.join(quoted)})"
 
 
 def delete_rows(folder: str, table: Table, condition: str) -> bool:
-    """Delete the rows for which `one_of` holds.
-
-    Returns:
-        Whether that is done; False = nothing was deleted, and Spark has to.
-    """
+    """Delete the rows that meet a SQL condition; False = Spark must."""
 
     def delete(delta: DeltaTable, options: CommitOptions) -> None:
         delta.delete(condition, **options)
 
-    return _changed(folder, table, delete)
+    return _commit_if_declared(folder, table, delete)
 
 
 def expire_rows(folder: str, condition: str) -> bool:
@@ -436,53 +375,45 @@ def deletable(folder: str) -> DeltaTable | None:
 
 
 def clear_rows(folder: str, table: Table, columns: Sequence[str], condition: str) -> bool:
-    """Set columns to null in the rows for which a condition holds, made of `one_of`.
-
-    Returns:
-        Whether that is done; False = nothing was written, and Spark has to.
-    """
+    """Set columns to null in the rows that meet a SQL condition; False = Spark must."""
 
     def clear(delta: DeltaTable, options: CommitOptions) -> None:
         delta.update(dict.fromkeys(columns, "NULL"), predicate=condition, **options)
 
-    return _changed(folder, table, clear)
+    return _commit_if_declared(folder, table, clear)
 
 
-def _changed(
+def _commit_if_declared(
     folder: str,
     table: Table,
     change: Callable[[DeltaTable, CommitOptions], None],
     once: tuple[str, int] | None = None,
 ) -> bool:
-    """Change a table, if it is known."""
-    with _offences_named(table):
-        return commit(folder, lambda: _writable(folder, table), change, once)
+    """Commit a change if the table is exactly as declared; False = Spark must."""
+    with _explaining_violations(table):
+        return commit(folder, lambda: _open_if_declared(folder, table), change, once)
 
 
 @contextmanager
-def _offences_named(table: Table) -> Iterator[None]:
-    """A row that breaks a rule of the table becomes an error with its remedy.
-
-    Raises:
-        InputError: a key is null, or a value is none that its column may have.
-    """
+def _explaining_violations(table: Table) -> Iterator[None]:
+    """Turn a violated CHECK or NOT NULL into an `InputError` with its remedy."""
     try:
         yield
     except DeltaError as error:
         if "failed validation check" in str(error):
             checked = ", ".join(x.name for x in table.columns if x.check)
-            words = (
+            problem = (
                 f"a row breaks a CHECK constraint on one of the columns {checked}; correct the row"
             )
         elif "declared as non-nullable" in str(error):
-            words = "a row has null in a key column; give it a value"
+            problem = "a row has null in a key column; give it a value"
         else:
             raise
-        raise InputError(f"cannot write to table '{table.name}': {words}") from error
+        raise InputError(f"cannot write to table '{table.name}': {problem}") from error
 
 
-def _writable(folder: str, table: Table) -> DeltaTable | None:
-    """The table, if it is as the contract declares it in all that a writer has to respect."""
+def _open_if_declared(folder: str, table: Table) -> DeltaTable | None:
+    """Open a table for writing if it matches its declaration; otherwise return None."""
     delta = opened_to_write(folder)
     if delta is None or is_odd_place(folder):
         return None
@@ -490,7 +421,7 @@ def _writable(folder: str, table: Table) -> DeltaTable | None:
 
 
 def takes_spark(folder: str, table: Table) -> bool:
-    """Whether only Spark writes a table, also once it has this version's columns and CHECKs."""
+    """Return whether only Spark can write a table, even with current columns and CHECKs."""
     delta = opened(folder)
     if delta is None:
         return False
@@ -504,21 +435,21 @@ def takes_spark(folder: str, table: Table) -> bool:
 def _is_as_declared(
     delta: DeltaTable, table: Table, properties: Mapping[str, str], but_for: Container[str] = ()
 ) -> bool:
-    """Whether a table with these properties is the contract's, but for columns that it lacks."""
+    """Return whether a table with these properties is as declared, ignoring columns `but_for`."""
     if unknown_features(delta):
         return False
     if delta.metadata().partition_columns or not has_properties(properties, table):
         return False
     # Columns that a table was given later are its last ones.
     actual, declared = (
-        {_signature(y) for y in json.loads(x)["fields"] if y["name"] not in but_for}
+        {_column_signature(y) for y in json.loads(x)["fields"] if y["name"] not in but_for}
         for x in (delta.schema().to_json(), table.schema.json())
     )
     return actual == declared
 
 
-def _signature(field: dict[str, object]) -> tuple[str, ...]:
-    """A column's name, type, whether it may be null, and what is said of it but for comments."""
+def _column_signature(field: dict[str, object]) -> tuple[str, ...]:
+    """Return a column's name, type, nullability and metadata, without its comment."""
     metadata = {x: y for x, y in dict(field["metadata"]).items() if x != "comment"}  # type: ignore[call-overload]
     kind = json.dumps(field["type"], sort_keys=True)
     return str(field["name"]), kind, str(field["nullable"]), json.dumps(metadata, sort_keys=True)

@@ -1,4 +1,16 @@
-"""Compact and vacuum Delta tables without Spark."""
+"""Compact and vacuum Delta tables, and shorten their logs, without Spark.
+
+delta-rs writes the files and their statistics, but its own compaction is not used. Before 1.7 it
+commits although another process has compacted the same files, which doubles the rows. From 1.7 on
+its files declare string views, which Arrow's datasets cannot filter.
+
+delta-rs also writes checkpoints and lists the files that no version needs, but they are deleted
+here. That way a dry run knows them all, the table gets no commit, and the files of a version within
+`keep` stay even if a checkpoint has forgotten when they were removed.
+
+Source: "Delta Transaction Log Protocol": add and remove, `dataChange`, checkpoints, metadata
+clean-up, change data files.
+"""
 
 import math
 import posixpath
@@ -36,7 +48,7 @@ from clwl_spark.filesystem.files import (
 )
 from clwl_spark.filesystem.locations import is_store, is_uri, joined, name_of
 from clwl_spark.spark.machine import TemporaryFolder
-from clwl_spark.store.creation import LOG, LOG_RETENTION, Retention, delta_table, retention_of
+from clwl_spark.store.creation import LOG, delta_table
 from clwl_spark.store.delta_log import COMMIT_FILE, COMPACTION, actions_of
 from clwl_spark.store.local_reads import commit_actions
 from clwl_spark.store.local_writes import CommitOptions, commit
@@ -50,22 +62,12 @@ from clwl_spark.store.protocol import (
     opened,
     unknown_features,
 )
+from clwl_spark.store.retention import LOG_RETENTION, Retention, retention_of
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY
 
-# MERGED compaction:
-# Many small files of a Delta table become few, with the same rows, whoever else writes to it.
-#
-# delta-rs writes the files and their statistics, but its own compaction is not used. Before 1.7 it
-# commits although somebody else has compacted the same files meanwhile: each row is there twice.
-# From
-# 1.7 on its files say that texts are views, in which Arrow's datasets cannot look for a text.
-#
-# Source: "Delta Transaction Log Protocol": add and remove, `dataChange`.
-
-
 _TARGET_SIZE: Final = ("delta.targetFileSize", 100 * 2**20)
-"""Bytes of a file that compaction makes, and up to which it takes one: delta-rs' own default."""
+"""The bytes of a compacted file; larger files are left alone. This is delta-rs' default."""
 _UNESCAPED: Final = "!$&'()+,/:;=@"
 """Punctuation that delta-rs does not escape when it writes a path to the log."""
 _CONFLICTS: Final = 8
@@ -74,17 +76,17 @@ _AT_A_TIME: Final = 10
 _BATCH_ROWS: Final = 2**16
 _BUSY_DAY_ROWS: Final = 50_000
 _ENOUGH_ROWS: Final = 1_000
-"""A file of so many is left alone by `compact_in_passing`, which so never has much to write."""
+"""`compact_in_passing` leaves a file with this many rows alone, so it never has much to write."""
 
 File = dict[str, Any]
 """A row of `add_actions`."""
 
 
 def small_neighbours(table: DeltaTable, enough_rows: int = _NO_LIMIT) -> list[list[File]]:
-    """The files that become one each: small ones of a partition, as they came, while they fit."""
+    """Group each partition's small files, oldest first, into groups that each become one file."""
     name, default = _TARGET_SIZE
-    given = table.metadata().configuration.get(name, "")
-    target = int(given) if given.isdecimal() else default
+    configured = table.metadata().configuration.get(name, "")
+    target = int(configured) if configured.isdecimal() else default
     parts = [f"partition.{x}" for x in table.metadata().partition_columns]
     names = ["path", "name", "size_bytes", "num_records", "modification_time", *parts]
     files = add_actions(table).select(names).append_column("day", _busy_days(add_actions(table)))
@@ -120,22 +122,19 @@ def _busy_days(files: pa.Table) -> pa.Array:
 
 
 def is_removable(path: str, name: str) -> bool:
-    """Whether delta-rs would remove a file under the same spelling that it was added with.
+    """Return whether delta-rs would remove a file under the spelling that it was added with.
 
     Readers match an add and a remove by their text, so another spelling would double the rows.
-
-    Args:
-        path: as the log spells it.
-        name: the same without escapes.
+    `path` is the spelling in the log, and `name` is the same without escapes.
     """
     is_relative = not is_uri(name) and {"", ".", ".."}.isdisjoint(name.split("/"))
     return is_relative and quote(name, safe=_UNESCAPED) == path
 
 
 def compact_in_passing(folder: str) -> None:
-    """Keep the files few of a table that gets a row at a time, and is read each time.
+    """Compact a table that gets a row at a time, once it has enough small files.
 
-    What cannot be done now is left to the next call: no row depends on it.
+    A failure is only logged, because no row depends on it and the next call tries again.
     """
     table = opened(folder)
     if table is None or is_odd_place(folder) or unknown_features(table):
@@ -152,23 +151,19 @@ def compact_in_passing(folder: str) -> None:
 
 
 def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) -> None:
-    """Replace each group of files by one, in one commit; appends of others may come before it.
+    """Replace each group of `group_small_files` with one file, in one commit.
 
-    Args:
-        folder: of the table.
-        table: a version of it whose features delta-rs knows.
-        groups: `small_neighbours` of that version.
+    Appends of other writers may come before that commit.
 
     Raises:
-        OtherWriterError: somebody else has taken one of the files away, or is always faster.
+        OtherWriterError: another writer removed one of the files, or is always faster.
         DeltaError: a file cannot be read, or spells a column of the table in another case.
-        StorageError: the store does not answer, or refuses.
     """
     now = int(time.time() * 1000)
     added: list[AddAction] = []
     removed: list[RemoveAction] = []
     for group in groups:
-        new_files = _rewritten(folder, table, group)
+        new_files = _rewrite_files(folder, table, group)
         values = dict(new_files[0].partition_values) if new_files else None
         added += new_files
         removed += [RemoveAction(x["name"], False, now, x["size_bytes"], values) for x in group]
@@ -183,9 +178,9 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
                 f"could not compact table {folder}, because another process rewrote its files at "
                 "the same time. Run the command again"
             )
-        given = options["commit_properties"]
-        metadata = {**(given.custom_metadata or {}), "userMetadata": COMPACTION}
-        # Only as the very next version: of no other is it known that it has the files.
+        defaults = options["commit_properties"]
+        metadata = {**(defaults.custom_metadata or {}), "userMetadata": COMPACTION}
+        # Commit only as the very next version, because a later one may lack the files.
         options["commit_properties"] = CommitProperties(metadata, max_commit_retries=0)
         parts = newest.metadata().partition_columns
         actions: list[AddAction | RemoveAction] = [*added, *removed]
@@ -208,7 +203,9 @@ def removal_of(folder: str, table: DeltaTable, period: Period) -> list[AddAction
     keys = pa.schema(map(schema.field, period.columns))
     actions: list[AddAction | RemoveAction] = []
     for file in files_reaching(table, period.at_least).to_pylist():
-        batches = _batches(_at_hand(joined(folder, file["name"])), file, keys, _BATCH_ROWS)
+        batches = _read_batches(
+            _path_or_bytes(joined(folder, file["name"])), file, keys, _BATCH_ROWS
+        )
         inside = pa.chunked_array(map(period.mask, batches), pa.bool_())
         if not pc.any(inside).as_py():
             continue
@@ -219,26 +216,26 @@ def removal_of(folder: str, table: DeltaTable, period: Period) -> list[AddAction
             )
         actions.append(RemoveAction(file["name"], True, now, file["size_bytes"], {}))
         if not pc.all(inside).as_py():
-            kept = _rewritten(folder, table, [file], without=period)
+            kept = _rewrite_files(folder, table, [file], without=period)
             actions += [replace(x, data_change=True) for x in kept]
     return actions
 
 
-def _rewritten(
+def _rewrite_files(
     folder: str, table: DeltaTable, group: Sequence[File], without: Period | None = None
 ) -> list[AddAction]:
-    """The rows of files as one in the table's folder, by way of a table in a temporary one."""
+    """Write the rows of some files as one file in the table's folder, via a temporary table."""
     schema, metadata = pa.schema(table.schema().to_arrow()), table.metadata()
     skipping = {x: y for x, y in metadata.configuration.items() if "dataSkipping" in x}
     failures: list[str] = []
-    # What reads Azure's and Google's stores cannot run while delta-rs waits for rows.
-    sources = [_at_hand(joined(folder, x["name"])) for x in group]
-    at_a_time = _rows_at_a_time(sources)
+    # Download first: the readers for Azure and Google cannot run while delta-rs waits for rows.
+    sources = [_path_or_bytes(joined(folder, x["name"])) for x in group]
+    at_a_time = _row_group_size(sources)
 
     def batches() -> Iterator[pa.RecordBatch]:
         for file, source in zip(group, sources, strict=True):
             try:
-                for rows in _batches(source, file, schema, at_a_time or _BATCH_ROWS):
+                for rows in _read_batches(source, file, schema, at_a_time or _BATCH_ROWS):
                     yield rows if without is None else rows.filter(pc.invert(without.mask(rows)))
             except (OSError, pa.ArrowException) as error:
                 # Raised, it would come back from delta-rs with a traceback in its text.
@@ -259,32 +256,32 @@ def _rewritten(
         if failures:
             raise DeltaError(failures[0])
         adds = [x["add"] for x in next(commit_actions(str(scratch.path), 0, 0)) if "add" in x]
-        return [_copy_in(scratch.path, folder, x) for x in adds]
+        return [_copy_into_table(scratch.path, folder, x) for x in adds]
 
 
-def _rows_at_a_time(sources: Sequence[str | pa.Buffer]) -> int | None:
-    """Rows of a row group, which is read whole for one of them; None = lists are not long."""
+def _row_group_size(sources: Sequence[str | pa.Buffer]) -> int | None:
+    """Return a smaller row group size for files with long lists; None if there are none."""
     width = 1
     for source in sources:
-        with suppress(OSError, pa.ArrowException):  # it is told when its rows are read
+        with suppress(OSError, pa.ArrowException):  # reading its rows reports the error
             file = pq.read_metadata(source)
             width = max(width, most_values(file) // max(file.num_rows, 1))
     return max(FEW_VALUES // width, 1) if width * _BATCH_ROWS > FEW_VALUES else None
 
 
-def _at_hand(file: str) -> str | pa.Buffer:
-    """A file of this machine as it is; of a store its bytes, which a group has few enough of."""
+def _path_or_bytes(file: str) -> str | pa.Buffer:
+    """Return a local file's path, or download a store's file. A group's files fit in memory."""
     if not is_store(file):
         return file
     with answers(file), parquet_source(file) as source:
         return pa.py_buffer(source.read())
 
 
-def _batches(
+def _read_batches(
     source: str | pa.Buffer, file: File, schema: pa.Schema, rows: int
 ) -> Iterator[pa.RecordBatch]:
-    """A file's rows in the table's columns; those that it lacks are its partition's, or null."""
-    # Spark writes moments as INT96, whose range Arrow's nanoseconds do not have.
+    """Yield a file's rows in the table's schema. Missing columns are its partition's, or null."""
+    # Spark writes timestamps as INT96, whose range does not fit Arrow's nanoseconds.
     with pq.ParquetFile(source, coerce_int96_timestamp_unit="us") as parquet:
         present = set(parquet.schema_arrow.names)
         # Other columns are left out, as readers do: with the change data feed, files have some.
@@ -305,22 +302,12 @@ def _batches(
             yield pa.RecordBatch.from_arrays(columns, schema=schema)
 
 
-def _copy_in(scratch: Path, folder: str, add: File) -> AddAction:
-    """Copy a file that a temporary table has got into a table's folder."""
+def _copy_into_table(scratch: Path, folder: str, add: File) -> AddAction:
+    """Copy a file of a temporary table into a table's folder, and return its add action."""
     name = add["path"].rpartition("/")[2]
     copy_into(folder, next(scratch.rglob(name)))
     when = add["modificationTime"]
     return AddAction(name, add["size"], add["partitionValues"], when, False, add["stats"])
-
-
-# MERGED upkeep:
-# A Delta table in a folder or an object store, kept small: compaction, vacuum, checkpoint, log.
-#
-# delta-rs writes checkpoints and says which files no version needs. They are deleted here:
-# so a dry run knows them all, the table gets no commit for it, and files stay that a version within
-# `keep` has although a checkpoint of the log has forgotten when they were removed.
-#
-# Source: "Delta Transaction Log Protocol": checkpoints, metadata clean-up, change data files.
 
 
 LOG_AT_RISK: Final = (
@@ -335,15 +322,12 @@ _FEED: Final = "_change_data/"
 
 @dataclass(frozen=True, slots=True)
 class Permission:
-    """What may be done to a table now.
+    """What maintenance may do to a table now.
 
     Attributes:
-        compact: many small files may become few.
-        vacuum: files may be deleted that no version of the last `keep` needs.
         checkpoint: the log may get a checkpoint.
-        log_from: log files of this version and later ones stay, somebody reads on from there;
-            None = nobody does.
-        why: a sentence, where not everything may be done.
+        log_from: a stream still needs the log from this version on; None = none does.
+        why: a sentence, if something is not allowed.
     """
 
     compact: bool = True
@@ -355,17 +339,11 @@ class Permission:
 
 @dataclass(frozen=True, slots=True)
 class TableUpkeep:
-    """What was done to a table, or would be; None = only the table's own engine knows.
+    """What maintenance did to a table, or would do. A count is None if Spark does not report it.
 
     Attributes:
-        table: its name.
-        files_before: data files of the newest version.
-        files_after: those of the version after compaction.
-        files_deleted: data files that no version needed any more.
-        orphans: those of them that no version ever had: a killed writer left them.
-        log_files_deleted: commits and checkpoints that time travel needs no more.
-        bytes_freed: by what was deleted.
-        log_checkpoint: version of the checkpoint that the log got; None = it needs no new one.
+        orphans: the deleted files that no version ever had, which a killed writer left.
+        log_checkpoint: the version of the log's new checkpoint; None = it needed none.
         note: a sentence on what was left undone; '' = nothing was.
     """
 
@@ -383,40 +361,33 @@ class TableUpkeep:
 def maintain_folder(
     folder: str, permission: Permission, keep: timedelta, *, dry_run: bool
 ) -> TableUpkeep:
-    """Compact a table, delete what no version of the last `keep` needs, and shorten its log.
+    """Compact a table, delete the files that no version within `keep` needs, and shorten its log.
 
-    Args:
-        folder: of the Delta table; delta-rs knows all of its features.
-        permission: what may be done.
-        keep: how long deleted files and log files stay; longer where the table's properties say so.
-        dry_run: change nothing, and say what would be done.
-
-    Raises:
-        DeltaError: the table is damaged.
-        OSError: a file cannot be deleted.
-        StorageError: the store does not answer, or refuses.
+    delta-rs must support all of its features. The table's properties can extend `keep`.
     """
     table = delta_table(folder)
     log = files_in(joined(folder, LOG))
     retention = retention_of(table.metadata().configuration, keep)
-    gone, orphans = _unneeded(folder, table, log, retention.files) if permission.vacuum else ([], 0)
-    logs = _expired(log, retention.log, permission.log_from) if permission.vacuum else []
-    freed = sum(map(size_of, gone)) + sum(x.size for x in logs)
-    allowed = _while_the_log_is_kept(retention, log, permission, logs)
+    unneeded, orphans = (
+        _unneeded_files(folder, table, log, retention.files) if permission.vacuum else ([], 0)
+    )
+    logs = _expired_log_files(log, retention.log, permission.log_from) if permission.vacuum else []
+    freed = sum(map(size_of, unneeded)) + sum(x.size for x in logs)
+    allowed = _protect_log(retention, log, permission, logs)
     before = len(add_actions(table))
-    after, note = _compacted(folder, table, dry_run=dry_run) if allowed.compact else (before, "")
+    after, note = _compact_all(folder, table, dry_run=dry_run) if allowed.compact else (before, "")
     version = table.version() + int(dry_run and after != before)
     checkpoint = _checkpoint_due(log, version) if allowed.checkpoint else None
     if not dry_run:
         if checkpoint is not None:
             table.create_checkpoint()
-        for file in (*gone, *(x.place for x in logs)):
+        for file in (*unneeded, *(x.place for x in logs)):
             delete_file(file)
     return TableUpkeep(
         name_of(folder),
         before,
         after,
-        len(gone),
+        len(unneeded),
         orphans,
         len(logs),
         freed,
@@ -425,26 +396,23 @@ def maintain_folder(
     )
 
 
-def _expired(log: Sequence[FileEntry], keep: timedelta, log_from: int | None) -> list[FileEntry]:
-    """Files of the log that no version within `keep`, and nobody who reads on, needs.
+def _expired_log_files(
+    log: Sequence[FileEntry], keep: timedelta, log_from: int | None
+) -> list[FileEntry]:
+    """Return the log files that neither a version within `keep` nor a stream needs.
 
-    All versions from a checkpoint on can be built again, so commits before one that is itself
-    older than `keep` may go; and so may commits of killed writers that never got their name.
-
-    Args:
-        log: the files of the log.
-        keep: how long commits stay.
-        log_from: as in `Permission`.
+    Any version can be rebuilt from a checkpoint, so the commits before one that is older than
+    `keep` may go. So may the temporary commit files of killed writers.
     """
     oldest = _now() - keep
     unnamed = [x for x in log if x.name.endswith(".tmp") and x.changed_at <= oldest]
-    return [*_before_checkpoint(log, oldest, log_from), *unnamed]
+    return [*_files_before_checkpoint(log, oldest, log_from), *unnamed]
 
 
-def _before_checkpoint(
+def _files_before_checkpoint(
     log: Sequence[FileEntry], oldest: datetime, log_from: int | None
 ) -> list[FileEntry]:
-    """Log files older than a moment, and than the last checkpoint before that moment."""
+    """Return the log files that precede the last checkpoint from before `oldest`."""
     files = [x for x in log if _OF_VERSION.match(x.name)]
     expired = {x: int(x.name[:20]) for x in files if x.changed_at <= oldest}
     checkpoints = [
@@ -456,8 +424,8 @@ def _before_checkpoint(
     return [x for x, version in expired.items() if version < first]
 
 
-def _compacted(folder: str, table: DeltaTable, *, dry_run: bool) -> tuple[int, str]:
-    """Compact a table; its data files then, and why it was not done if it was not."""
+def _compact_all(folder: str, table: DeltaTable, *, dry_run: bool) -> tuple[int, str]:
+    """Compact a table. Return its number of data files, and a note on what was left undone."""
     groups, files = small_neighbours(table), add_actions(table)
     is_plain = all(map(is_removable, files["path"].to_pylist(), files["name"].to_pylist()))
     why = "" if is_plain else "files with an absolute or unusual path in the log were not compacted"
@@ -471,45 +439,47 @@ def _compacted(folder: str, table: DeltaTable, *, dry_run: bool) -> tuple[int, s
     return len(add_actions(table)), why
 
 
-def _unneeded(
+def _unneeded_files(
     folder: str, table: DeltaTable, log: Sequence[FileEntry], retention: timedelta
 ) -> tuple[list[str], int]:
-    """Data files that no version within `retention` needs, and how many no version ever had."""
-    candidates = [x for x in _vacuumed(table, retention, full=True) if x.endswith(".parquet")]
+    """Return the data files that no version within `retention` needs, and how many are orphans."""
+    candidates = [
+        x for x in _vacuum_candidates(table, retention, full=True) if x.endswith(".parquet")
+    ]
     candidates += [x.name for x in unfinished_in(folder) if x.changed_at <= _now() - retention]
     if not candidates:
         return [], 0
-    named, removed_since = _in_log(log, _now() - retention)
+    logged, removed_since = _files_in_log(log, _now() - retention)
     # delta-rs takes a live file for an orphan if the log spells its path differently.
     needed = {*removed_since, *map(_listed_name, add_actions(table)["path"].to_pylist())}
     unneeded = (x for x in candidates if needed.isdisjoint((x, name_of(x))))
-    gone = [x for x in unneeded if is_file(joined(folder, x))]
-    named |= set(_vacuumed(table, retention, full=False))
-    orphans = [x for x in gone if x not in named and not x.startswith(_FEED)]
-    return [joined(folder, x) for x in gone], len(orphans)
+    existing = [x for x in unneeded if is_file(joined(folder, x))]
+    logged |= set(_vacuum_candidates(table, retention, full=False))
+    orphans = [x for x in existing if x not in logged and not x.startswith(_FEED)]
+    return [joined(folder, x) for x in existing], len(orphans)
 
 
-def _vacuumed(table: DeltaTable, keep: timedelta, *, full: bool) -> list[str]:
-    """What delta-rs would delete: of all files, or of those that the log says were removed."""
+def _vacuum_candidates(table: DeltaTable, keep: timedelta, *, full: bool) -> list[str]:
+    """Return what delta-rs would delete: among all files, or among those that the log removed."""
     hours = math.ceil(keep / timedelta(hours=1))
     return table.vacuum(hours, dry_run=True, enforce_retention_duration=False, full=full)
 
 
-def _in_log(log: Sequence[FileEntry], since: datetime) -> tuple[set[str], set[str]]:
-    """Files that the log's commits name; those that commits since a moment have removed."""
-    named: set[str] = set()
+def _files_in_log(log: Sequence[FileEntry], since: datetime) -> tuple[set[str], set[str]]:
+    """Return all files that the log's commits name, and those that were removed since a time."""
+    logged: set[str] = set()
     removed: set[str] = set()
     for log_file in (x for x in log if COMMIT_FILE.fullmatch(x.name)):
         is_young = log_file.changed_at > since
-        for kind, path in _paths(read_text(log_file.place)):
-            named.add(path)
+        for kind, path in _file_actions(read_text(log_file.place)):
+            logged.add(path)
             if kind == "remove" and is_young:
                 removed.add(path)
-    return named, removed
+    return logged, removed
 
 
-def _paths(commit: str) -> Iterator[tuple[str, str]]:
-    """(action, file) of a commit's text."""
+def _file_actions(commit: str) -> Iterator[tuple[str, str]]:
+    """Yield (action, file name) for each add, remove and cdc action in a commit's text."""
     for actions in actions_of(commit):
         for kind in ("add", "remove", "cdc"):
             if action := actions.get(kind):
@@ -526,31 +496,26 @@ def _listed_name(path: str) -> str:
     return name_of(name) if is_uri(path) or name.startswith(("/", "../")) else name
 
 
-def _while_the_log_is_kept(
+def _protect_log(
     retention: Retention,
     log: Sequence[FileEntry],
     permission: Permission,
     logs: Sequence[FileEntry],
 ) -> Permission:
-    """What may be done by delta-rs, which shortens the log whenever it commits or checkpoints.
+    """Forbid compaction and checkpoints if delta-rs would then delete needed log files.
 
-    It goes by the table's own retention, and knows neither `keep` nor who reads on.
-
-    Args:
-        retention: of the table.
-        log: the files of its log.
-        permission: what may be done as far as rows and files go.
-        logs: files of the log that may go.
+    delta-rs shortens the log whenever it commits or checkpoints. It goes by the table's retention,
+    and knows neither `keep` nor the streams. `logs` are the files that may go.
     """
     oldest = _now() - retention.delta_log
-    if set(_before_checkpoint(log, oldest, None)) <= set(logs):
+    if set(_files_before_checkpoint(log, oldest, None)) <= set(logs):
         return permission
     why = permission.why or LOG_AT_RISK
     return replace(permission, compact=False, checkpoint=False, why=why)
 
 
 def _checkpoint_due(log: Sequence[FileEntry], version: int) -> int | None:
-    """The version, if the log should get a checkpoint of it; else None."""
+    """Return `version` if the log should get a checkpoint of it, and otherwise None."""
     last = max(
         (int(x.name[:20]) for x in log if _OF_VERSION.match(x.name) and ".checkpoint." in x.name),
         default=0,

@@ -55,10 +55,12 @@ class Period:
             return f"{c.PUT_TIME} IS NOT NULL"
         start, since = (f"{c.PUT_TIME} >= {time_literal(x)}" for x in (self.start, self.since))
         later = [f"({one_of(c.QMGR, [x])} AND {c.PUT_SEQ} > {y:d})" for x, y in self.stragglers]
-        inside = f"{start} AND {_any([since, *later])}" if later else since
+        inside = f"{start} AND {_join_with_or([since, *later])}" if later else since
         if not self.kept:
             return inside
-        kept = _any([f"({one_of(c.QMGR, [x])} AND {c.PUT_SEQ} <= {y:d})" for x, y in self.kept])
+        kept = _join_with_or(
+            [f"({one_of(c.QMGR, [x])} AND {c.PUT_SEQ} <= {y:d})" for x, y in self.kept]
+        )
         return f"{inside} AND ({c.QMGR} IS NULL OR {c.PUT_SEQ} IS NULL OR NOT {kept})"
 
     def mask(self, rows: pa.RecordBatch) -> pa.Array:
@@ -97,7 +99,11 @@ def time_literal(microseconds: int) -> str:
     return f"'{moment_text(moment_at(microseconds))}'"
 
 
-def _any(conditions: Sequence[str]) -> str:
+def _join_with_or(conditions: Sequence[str]) -> str:
     # Balanced, because SQL parsers limit the depth of an expression.
     half = len(conditions) // 2
-    return f"({_any(conditions[:half])} OR {_any(conditions[half:])})" if half else conditions[0]
+    return (
+        f"({_join_with_or(conditions[:half])} OR {_join_with_or(conditions[half:])})"
+        if half
+        else conditions[0]
+    )

@@ -1,4 +1,4 @@
-"""What a Delta table asks of those who read and write its files without Delta's help.
+"""Open Delta tables with delta-rs and cache them; list their files, features and transactions.
 
 Source: "Delta Transaction Log Protocol": table features, reader and writer version requirements.
 """
@@ -30,17 +30,18 @@ from pyspark.sql.types import StructType
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.files import fingerprint, is_file
 from clwl_spark.filesystem.locations import is_plain_uri, is_store, is_uri, joined, name_of
-from clwl_spark.store.creation import LOG, TRANSACTION_RETENTION, delta_table, has_log
+from clwl_spark.store.creation import LOG, delta_table, has_log
 from clwl_spark.store.delta_log import logged_transactions
+from clwl_spark.store.retention import TRANSACTION_RETENTION
 from clwl_spark.tables.timestamps import SECOND
 
 Fact = TypeVar("Fact")
 
 SPARKS_TIMES: Final = ParquetReadOptions(coerce_int96_timestamp_unit="us")
-"""Spark writes moments as INT96, whose range Arrow's nanoseconds do not have."""
+"""Spark writes timestamps as INT96, whose range does not fit Arrow's nanoseconds."""
 NO_TRANSACTION: Final = -1
 """Comes before the version of any transaction."""
-_KNOWN: Final = frozenset(
+_SUPPORTED: Final = frozenset(
     {
         "appendOnly",
         "invariants",
@@ -52,7 +53,7 @@ _KNOWN: Final = frozenset(
 )
 """With timestampNtz the files say which timestamps have no zone. vacuumProtocolCheck asks that the
 writer features be checked before a vacuum, which maintenance always does."""
-_READABLE: Final = _KNOWN | {"v2Checkpoint"}
+_READABLE: Final = _SUPPORTED | {"v2Checkpoint"}
 """delta-rs reads V2 checkpoints, but our log clean-up does not know their sidecar files."""
 _ODD: Final = re.compile(r"[\[\]^|\\\n]|%[0-9A-Fa-f]{2}")
 _LEGACY_WRITER: Final = 3
@@ -77,9 +78,9 @@ class Transaction:
 
 
 def is_odd_place(folder: str) -> bool:
-    """Whether delta-rs cannot write to a folder of such a name: it ends in a panic, or goes astray.
+    """Return whether a folder's name makes delta-rs panic, or write to the wrong place.
 
-    Reading it, and committing files that are there, works or is refused as by `opened`.
+    Reading the folder, and committing existing files, either works or fails cleanly.
     """
     if is_store(folder):
         return not is_plain_uri(folder)
@@ -87,7 +88,7 @@ def is_odd_place(folder: str) -> bool:
 
 
 def odd_place(folder: str) -> str:
-    """What a folder is for which `is_odd_place` holds, in words."""
+    """Explain to the user why delta-rs cannot write to a folder with this name."""
     if is_store(folder):
         return (
             f"the name of {folder.rpartition('/')[0]} has a character other than letters, "
@@ -101,59 +102,53 @@ def odd_place(folder: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _OpenTable:
-    """A table as it was read, with the state of its log then (`log_state`)."""
+    """A cached table, with the `log_state` from when it was read."""
 
     table: DeltaTable
     log: tuple[object, ...]
 
     def is_newest(self, folder: str) -> bool:
+        """Return whether the log is unchanged since the table was read."""
         return bool(self.log) and self.log == log_state(folder, self.table.version())
 
 
 _NEWEST: Final[dict[str, _OpenTable]] = {}
-"""Tables by folder: a log takes milliseconds to read, and a run asks 40 times for eight of them."""
+"""Tables by folder. A log takes milliseconds to read, and a run asks 40 times for eight of them."""
 MOST_KEPT: Final = 100
-"""Tables that are kept."""
 SMALL_FILES: Final = 16
 SMALL_ROWS: Final = 5_000
 SMALL_BYTES: Final = 2**19
 """Beyond one of these a reader gains by leaving out the files and columns that it does not need."""
 FEW_VALUES: Final = 2**18
-"""Of a column of lists, so many are read in some milliseconds, however few rows they are in."""
+"""This many values of a list column are read in milliseconds, however few rows they are in."""
 _OPENING: Final[dict[str, threading.Lock]] = {}
 """Held while a table of an object store is opened, by folder."""
 
 
 def opened(folder: str) -> DeltaTable | None:
-    """The newest version of the table, to read; None where delta-rs can read none.
-
-    It is the object of the call before, as long as the log is the same.
-    """
+    """Return a table's newest version, cached while its log is unchanged; None if unreadable."""
     if not is_store(folder):
-        return _newest(folder)
+        return _open_cached(folder)
     # Threads that ask at once would each list the log.
     with _OPENING.setdefault(folder, threading.Lock()):
-        return _newest(folder)
+        return _open_cached(folder)
 
 
 def as_of(folder: str, version: int | None, ask: Callable[[DeltaTable], Fact]) -> Fact | None:
-    """What a function says of a version of the table; None where delta-rs cannot read that one.
+    """Call `ask` on a version of a table (None = the newest); None if delta-rs cannot open it.
 
-    Args:
-        folder: of the table.
-        version: None = the newest, whose log is not read again if it is named by its number either.
-        ask: its answer must not hold the table's object, with which a writer may go on.
+    The result must not hold the table object, because a writer may take it over.
     """
     table = opened(folder)
     if table is not None and version in (None, table.version()):
         answer = ask(table)
         if version in (None, table.version()):  # no thread has written through it meanwhile
             return answer
-    table = None if version is None else _read(folder, version)
+    table = None if version is None else _open_uncached(folder, version)
     return None if table is None else ask(table)
 
 
-def _newest(folder: str) -> DeltaTable | None:
+def _open_cached(folder: str) -> DeltaTable | None:
     seen = _NEWEST.get(folder)
     if seen is not None and seen.is_newest(folder):
         return seen.table
@@ -164,24 +159,25 @@ def _newest(folder: str) -> DeltaTable | None:
 
 
 def opened_to_write(folder: str) -> DeltaTable | None:
-    """As `opened`, but the caller owns the object, because a write through it changes it.
+    """As `open_table`, but the caller owns the object, because a write through it changes it.
 
     Reading a log again costs more than a small write, so the cached object is handed over.
     """
     seen = _NEWEST.pop(folder, None)
     if seen is not None and seen.is_newest(folder):
         return seen.table
-    return _read(folder, None)
+    return _open_uncached(folder, None)
 
 
 def keep_opened(folder: str, table: DeltaTable) -> None:
-    """Let `opened` have a table that was just read, or written to by this object."""
+    """Cache a table object that was just read or written, for `open_table`."""
     if len(_NEWEST) >= MOST_KEPT:
         _NEWEST.clear()
     _NEWEST[folder] = _OpenTable(table, log_state(folder, table.version()))
 
 
-def _read(folder: str, version: int | None) -> DeltaTable | None:
+def _open_uncached(folder: str, version: int | None) -> DeltaTable | None:
+    """Open a version of a table; None if it is missing or unreadable."""
     if not has_log(folder):
         return None
     try:
@@ -191,14 +187,14 @@ def _read(folder: str, version: int | None) -> DeltaTable | None:
 
 
 def once_a_version(function: Callable[[DeltaTable], Fact]) -> Callable[[DeltaTable], Fact]:
-    """Keep what a function says of a table with the table's object, until its version changes."""
+    """Decorate a function of a table, to cache its result until the table's version changes."""
 
     @wraps(function)
     def cached(table: DeltaTable) -> Fact:
-        known: dict[object, tuple[int, Fact]] = vars(table).setdefault("_clwl_facts", {})
-        version, entry = table.version(), known.get(function)
+        results: dict[object, tuple[int, Fact]] = vars(table).setdefault("_clwl_facts", {})
+        version, entry = table.version(), results.get(function)
         if entry is None or entry[0] != version:
-            entry = known[function] = (version, function(table))
+            entry = results[function] = (version, function(table))
         return entry[1]
 
     return cached
@@ -206,10 +202,10 @@ def once_a_version(function: Callable[[DeltaTable], Fact]) -> Callable[[DeltaTab
 
 @once_a_version
 def add_actions(table: DeltaTable) -> pa.Table:
-    """A table's data files.
+    """Return a table's data files.
 
-    Grain: one row a file: path (as the log escapes it), name (below the folder, as on the disk),
-    num_records (null = its writer did not count), `max.<column>` and so on.
+    Grain: one row per file: path (as the log escapes it), name (relative, as on the disk),
+    num_records (null if its writer did not count), `max.<column>` and so on.
     """
     files = pa.table(table.get_add_actions(flatten=True))
     names = pa.array([*map(unquote, files["path"].to_pylist())], pa.string())
@@ -226,7 +222,7 @@ def files_reaching(table: DeltaTable, at_least: Mapping[str, int]) -> pa.Table:
 
 
 def _may_reach(greatest: pa.ChunkedArray, least: int) -> pa.Array | pa.ChunkedArray:
-    """(files,) whether one may have the value; the bounds of texts say nothing of numbers."""
+    """Return for each file whether its maximum may reach a value. String bounds say nothing."""
     if pa.types.is_timestamp(greatest.type) and greatest.type.tz:
         # Statistics truncate timestamps.
         greatest, least = greatest.cast(pa.timestamp("us", "UTC")), least - SECOND
@@ -236,12 +232,12 @@ def _may_reach(greatest: pa.ChunkedArray, least: int) -> pa.Array | pa.ChunkedAr
 
 
 def partitions_among(table: DeltaTable, columns: Container[str]) -> list[str]:
-    """Those of some columns that a table is partitioned by: their values are in no file."""
+    """Return those of the columns that partition the table, whose values are in no file."""
     return [x for x in table.metadata().partition_columns if x in columns]
 
 
 def files_elsewhere(folder: str) -> str:
-    """That a table has files outside its folder, which only Spark reads; '' = it has none."""
+    """Say that a table has files outside its folder, which only Spark reads; '' if it has none."""
     table = opened(folder)
     if table is None or not _has_absolute_paths(table):
         return ""
@@ -254,31 +250,31 @@ def _has_absolute_paths(table: DeltaTable) -> bool:
 
 
 def types_of(table: DeltaTable) -> dict[str, str]:
-    """A table's types in Spark's words, by column."""
+    """Return the Spark SQL type of each of a table's columns."""
     fields = StructType.fromJson(json.loads(table.schema().to_json()))
     return {x.name: x.dataType.simpleString() for x in fields}
 
 
 @once_a_version
 def rows_of(table: DeltaTable) -> FileSystemDataset:
-    """A table's rows, of which nothing is read yet; by Arrow's own file systems."""
-    place, files = table.table_uri, None
-    if is_plain_uri(place):
-        here = (LocalFileSystem(), place.removeprefix("file://"))
-        store, path = access.within(place) if is_store(place) else here
+    """Return a table as a lazy dataset on Arrow's own file systems."""
+    uri, files = table.table_uri, None
+    if is_plain_uri(uri):
+        local = (LocalFileSystem(), uri.removeprefix("file://"))
+        store, path = access.within(uri) if is_store(uri) else local
         files = SubTreeFileSystem(path, store)
     try:
         rows = table.to_pyarrow_dataset(filesystem=files, parquet_read_options=SPARKS_TIMES)
     except DeltaProtocolError:
         # delta-rs builds no dataset for some features that change no row (vacuumProtocolCheck).
-        if unread_features(table) or (files is None and is_store(place)):
+        if unread_features(table) or (files is None and is_store(uri)):
             raise
-        folder = unquote(place.removeprefix("file://"))
-        return _of_files(table, files or SubTreeFileSystem(folder, LocalFileSystem()))
+        folder = unquote(uri.removeprefix("file://"))
+        return _dataset_from_files(table, files or SubTreeFileSystem(folder, LocalFileSystem()))
     return _without_false_bounds(table, rows)
 
 
-def _of_files(table: DeltaTable, files: FileSystem) -> FileSystemDataset:
+def _dataset_from_files(table: DeltaTable, files: FileSystem) -> FileSystemDataset:
     """Build the dataset from the table's list of files."""
     schema, parquet = pa.schema(table.schema().to_arrow()), ParquetFileFormat(SPARKS_TIMES)
     names = table.metadata().partition_columns
@@ -286,7 +282,7 @@ def _of_files(table: DeltaTable, files: FileSystem) -> FileSystemDataset:
     listed = add_actions(table).select(["name", *(f"partition.{x}" for x in names)])
     fragments = [
         parquet.make_fragment(
-            x["name"], files, _partition_of({y: x[f"partition.{y}"] for y in names}, parts)
+            x["name"], files, _partition_condition({y: x[f"partition.{y}"] for y in names}, parts)
         )
         for x in listed.to_pylist()
     ]
@@ -294,30 +290,30 @@ def _of_files(table: DeltaTable, files: FileSystem) -> FileSystemDataset:
 
 
 def _without_false_bounds(table: DeltaTable, rows: FileSystemDataset) -> FileSystemDataset:
-    """The same rows; a file whose statistics lack a column is not passed over for it.
+    """Repair a dataset so that filters do not skip files whose statistics lack a column.
 
-    delta-rs says of such a file that the column is `>= null`: a filter on it finds no row there.
-    The values of partitions, which it says in the same place, are all that is left of that.
+    delta-rs describes such a column as `>= null`, so a filter on it finds no row. Only the file's
+    partition values are kept from that description.
     """
-    false = _without_bounds(add_actions(table))
-    if not false:
+    unbounded = _files_without_bounds(add_actions(table))
+    if not unbounded:
         return rows
     parts = [rows.schema.field(x) for x in table.metadata().partition_columns]
-    mended = [
+    fragments = [
         rows.format.make_fragment(
             x.path,
             rows.filesystem,
-            _partition_of(get_partition_keys(x.partition_expression), parts),
+            _partition_condition(get_partition_keys(x.partition_expression), parts),
         )
-        if x.path in false
+        if x.path in unbounded
         else x
         for x in rows.get_fragments()
     ]
-    return FileSystemDataset(mended, rows.schema, rows.format, rows.filesystem)
+    return FileSystemDataset(fragments, rows.schema, rows.format, rows.filesystem)
 
 
-def _partition_of(values: Mapping[str, object], parts: Sequence[pa.Field]) -> pc.Expression:
-    """What is true of all rows of a file by the partition that it is in."""
+def _partition_condition(values: Mapping[str, object], parts: Sequence[pa.Field]) -> pc.Expression:
+    """Return the condition that all rows of a file with these partition values meet."""
     condition = pc.scalar(True)
     for x in parts:
         cell, value = pc.field(x.name), values.get(x.name)
@@ -325,8 +321,8 @@ def _partition_of(values: Mapping[str, object], parts: Sequence[pa.Field]) -> pc
     return condition
 
 
-def _without_bounds(files: pa.Table) -> set[str]:
-    """Of `add_actions`, the files that may have a text or whole number, and no bound of it."""
+def _files_without_bounds(files: pa.Table) -> set[str]:
+    """Return the files that may have strings or integers for which the log has no bounds."""
     unbounded: set[str] = set()
     for name, cells in zip(files.column_names, files.columns, strict=True):
         bound, _, column = name.partition(".")
@@ -340,11 +336,7 @@ def _without_bounds(files: pa.Table) -> set[str]:
 
 @once_a_version
 def cached_rows(table: DeltaTable) -> pa.Table | None:
-    """All rows of a small table, read once for all who ask; None = it is not small.
-
-    Raises:
-        DeltaError, OSError, ArrowException: its files cannot be read.
-    """
+    """Read and cache all rows of a small table; None if it is not small."""
     files = add_actions(table)
     if files.num_rows > SMALL_FILES:
         return None
@@ -356,12 +348,9 @@ def cached_rows(table: DeltaTable) -> pa.Table | None:
 
 @once_a_version
 def has_long_lists(table: DeltaTable) -> bool:
-    """Whether a table has far more in it than its rows and bytes say.
+    """Return whether a table's lists hold far more values than its rows and bytes suggest.
 
-    So it is with `runs` after months: each row names all snapshots, which takes next to no bytes.
-
-    Raises:
-        DeltaError, OSError, ArrowException: its files cannot be read.
+    That happens to `runs` after months: each row names all snapshots, which takes almost no bytes.
     """
     if not any(x.type.type == "array" for x in table.schema().fields):
         return False
@@ -369,7 +358,7 @@ def has_long_lists(table: DeltaTable) -> bool:
 
 
 def most_values(file: pq.FileMetaData) -> int:
-    """The values in a Parquet file's fullest column: its rows, unless it has lists."""
+    """Return the number of values in a Parquet file's fullest column, counting list elements."""
     groups = [file.row_group(x) for x in range(file.num_row_groups)]
     lists = [x for x in range(file.num_columns) if file.schema.column(x).max_repetition_level]
     values = (sum(y.column(x).num_values for y in groups) for x in lists)
@@ -377,7 +366,7 @@ def most_values(file: pq.FileMetaData) -> int:
 
 
 def log_state(folder: str, version: int) -> tuple[object, ...]:
-    """What changes when a log does whose newest version this is; () = it is not the newest one."""
+    """Return a fingerprint of the log; () if `version` is not its newest."""
     log = joined(folder, LOG)
     newest = fingerprint(joined(log, f"{version:020}.json"))
     if newest is None or is_file(joined(log, f"{version + 1:020}.json")):
@@ -386,7 +375,7 @@ def log_state(folder: str, version: int) -> tuple[object, ...]:
 
 
 def unread_features(table: DeltaTable) -> list[str]:
-    """Features that make a row something else than what a Parquet file says; none = plain."""
+    """Return the table's features that keep us from reading its Parquet files as they are."""
     protocol = table.protocol()
     if protocol.min_reader_version == 1:
         return []
@@ -396,7 +385,7 @@ def unread_features(table: DeltaTable) -> list[str]:
 
 
 def unwritten_features(table: DeltaTable) -> list[str]:
-    """Features that a writer of this package does not have; none = it may write."""
+    """Return the table's writer features that this package does not support."""
     protocol = table.protocol()
     if protocol.min_writer_version <= _LEGACY_WRITER:
         return []
@@ -405,16 +394,16 @@ def unwritten_features(table: DeltaTable) -> list[str]:
         return ["generatedColumns"] if is_generated else []
     if protocol.min_writer_version < _NAMED_FROM_WRITER:
         return [f"version {protocol.min_writer_version}"]
-    return sorted(set(protocol.writer_features or ()) - _KNOWN)
+    return sorted(set(protocol.writer_features or ()) - _SUPPORTED)
 
 
 def unknown_features(table: DeltaTable) -> list[str]:
-    """Features that keep this package from reading a table's rows and writing them anew."""
+    """Return the features that keep this package from reading a table's rows and rewriting them."""
     return [*unread_features(table), *unwritten_features(table)]
 
 
 def newest_transaction(folder: str, table: DeltaTable, application: str) -> int:
-    """The version of an application's newest transaction; NO_TRANSACTION = it has none."""
+    """Return an application's newest transaction version, even if expired; or NO_TRANSACTION."""
     newest = table.transaction_version(application)
     if newest is None and TRANSACTION_RETENTION in table.metadata().configuration:
         logged = logged_transactions(folder, application)

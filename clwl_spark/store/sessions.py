@@ -1,4 +1,4 @@
-"""Which engine answers, and the session of it: embedded, a local Apache Spark, or a given one."""
+"""Choose the engine for work on a lake, and start its session: embedded, local Spark, or given."""
 
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -37,13 +37,13 @@ _LAUNCHED: Final = ("PYSPARK_GATEWAY_PORT", "SPARK_REMOTE")
 """Set where spark-submit, or a Connect server, has prepared a session."""
 _EMBEDDED: Final = "embedded"
 FEW_ROWS: Final = 100_000
-"""Up to so many, a session of Spark is started for small work."""
+"""Up to this many rows, Spark is started with the settings for small work."""
 _ROWS: Final = "rows"
-"""Beside checkpoints: where a session of serverless compute keeps rows."""
+"""The folder, next to the checkpoints, in which a serverless session keeps rows."""
 
 
 class Engine(StrEnum):
-    """What runs the DataFrames of an answer."""
+    """The engine that runs the DataFrames."""
 
     EMBEDDED = "embedded"
     SPARK = "spark"
@@ -51,13 +51,12 @@ class Engine(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class EngineChoice:
-    """The engine that answers.
+    """The chosen engine.
 
     Attributes:
-        engine: it.
-        why: why it is not `embedded`; '' where it is.
-        rows: that the tables have by Delta's log; None = nobody counted them.
-        is_lacking: the engine embedded would do, but is not installed as it has to be.
+        why: why it is not the embedded one; '' if it is.
+        rows: in the tables to be read, according to their logs; None = not counted.
+        is_lacking: the embedded engine would do, but is not installed properly.
     """
 
     engine: Engine
@@ -67,28 +66,27 @@ class EngineChoice:
 
 
 def reads_little(choice: EngineChoice) -> bool:
-    """Whether few rows are read; not where nobody knows."""
+    """Return whether the work is known to read few rows."""
     return choice.rows is not None and choice.rows <= FEW_ROWS
 
 
 def running_session() -> SparkSession | None:
-    """The session that somebody else started in this process, if there is one."""
+    """Return the session that is already active in this process, if there is one."""
     return SparkSession.getActiveSession()
 
 
 def is_given() -> bool:
-    """Whether a session is there already, or prepared."""
+    """Return whether a session is running, or spark-submit or a Connect server has prepared one."""
     return not os.environ.keys().isdisjoint(_LAUNCHED) or running_session() is not None
 
 
 def is_left_to_spark(settings: Settings) -> bool:
-    """Whether this process does not look at the lake's files.
+    """Return whether this process must not look at the lake's files itself.
 
-    Nor does it at those in an object store if Apache Spark answers, which may have credentials
-    that this process has not.
+    That includes an object store when Apache Spark runs, which may have other credentials.
     """
     if not is_store(settings.lake):
-        return bool(_place_reason(settings))
+        return bool(_why_location_needs_spark(settings))
     if (running := running_session()) is not None:
         return not is_embedded(running)
     return is_given() if settings.engine == "auto" else settings.engine != _EMBEDDED
@@ -101,29 +99,28 @@ def choose_engine(
     writes: Iterable[str] = (),
     scans: Iterable[str] = (),
 ) -> EngineChoice:
-    """The engine for work on a lake.
+    """Choose the embedded engine if it can do the work, and otherwise Spark.
 
     Args:
-        settings: say where the lake is, and `engine` and `embedded_rows`.
-        tables: names of those whose rows the work reads; None = nobody knows how many come.
-        only_spark: why Apache Spark alone can do the work; '' = it need not.
-        writes: names of the tables that the work may write. Whoever asks for `embedded` is not
-            refused for one that it turns out to leave alone.
-        scans: in the same way, of those that it may pass over, however many rows they have.
+        tables: those whose rows the work reads; None = the number of rows is unknown.
+        only_spark: why only Apache Spark can do the work; '' = either engine can.
+        writes: the tables that the work may write. They do not rule out an explicit `embedded`,
+            because the work may leave them alone.
+        scans: likewise, the tables that it may scan, however many rows they have.
 
     Raises:
-        EngineError: `embedded` is asked for and cannot do it.
+        EngineError: `embedded` was requested and cannot do the work.
     """
     name = settings.engine
     if (running := running_session()) is not None:
-        return _of_running(running, name, only_spark)
+        return _choice_for_running(running, name, only_spark)
     if name in ("spark", "arrow"):
         return EngineChoice(Engine.SPARK, f"engine {name} was requested", rows_in(settings, tables))
     if name == "auto" and is_given():
         return EngineChoice(Engine.SPARK, "a Spark session was supplied")
-    embedded = _embedded(settings, tables, only_spark)
+    embedded = _try_embedded(settings, tables, only_spark)
     if not embedded.why and name != _EMBEDDED:
-        why = _unwritten(settings, writes) or _unscanned(settings, [*scans])
+        why = _why_cannot_write(settings, writes) or _why_cannot_scan(settings, [*scans])
         embedded = replace(embedded, why=why)
     if not embedded.why:
         return embedded
@@ -132,49 +129,47 @@ def choose_engine(
     return replace(embedded, engine=Engine.SPARK, rows=rows_in(settings, tables))
 
 
-def _embedded(settings: Settings, tables: Iterable[str] | None, only_spark: str) -> EngineChoice:
-    """The engine embedded; `why` says why it cannot do the work."""
-    reason = only_spark or _place_reason(settings)
+def _try_embedded(
+    settings: Settings, tables: Iterable[str] | None, only_spark: str
+) -> EngineChoice:
+    """Return the embedded engine as the choice, with `why` set if it cannot do the work."""
+    reason = only_spark or _why_location_needs_spark(settings)
     if reason:
         return EngineChoice(Engine.EMBEDDED, reason)
     if lacking := why_not_here():
         return EngineChoice(Engine.EMBEDDED, lacking, is_lacking=True)
-    seen = _survey(settings, tables or ())
-    reason = seen.reason
-    if not reason and seen.rows > settings.embedded_rows:
+    survey = _survey_tables(settings, tables or ())
+    reason = survey.reason
+    if not reason and survey.rows > settings.embedded_rows:
         reason = (
-            f"the command must read {seen.rows:,} rows, but the embedded_rows setting allows only "
-            f"{settings.embedded_rows:,}"
+            f"the command must read {survey.rows:,} rows, but the embedded_rows setting allows "
+            f"only {settings.embedded_rows:,}"
         )
-    return EngineChoice(Engine.EMBEDDED, reason, seen.rows)
+    return EngineChoice(Engine.EMBEDDED, reason, survey.rows)
 
 
-def _unwritten(settings: Settings, tables: Iterable[str]) -> str:
-    """Why the engine embedded cannot write the tables; '' = it can."""
+def _why_cannot_write(settings: Settings, tables: Iterable[str]) -> str:
+    """Return why the embedded engine cannot write the tables; '' if it can."""
     name = next((x for x in tables if takes_spark(joined(settings.lake, x), TABLES[x])), "")
     return name and f"table '{name}' has columns, properties or features that only Spark writes"
 
 
-def _unscanned(settings: Settings, tables: Sequence[str]) -> str:
-    """Why it cannot pass over them. It holds one partitioned by a column of the contract."""
+def _why_cannot_scan(settings: Settings, tables: Sequence[str]) -> str:
+    """Return why the embedded engine cannot scan the tables. It loads partitioned ones whole."""
     deltas = {x: opened(joined(settings.lake, x)) for x in tables}
     loaded = [
         x for x, y in deltas.items() if y is not None and partitions_among(y, TABLES[x].names)
     ]
-    return _survey(settings, tables).reason or _embedded(settings, loaded, "").why
+    return _survey_tables(settings, tables).reason or _try_embedded(settings, loaded, "").why
 
 
 @contextmanager
 def session_for(
     choice: EngineChoice, settings: Settings, app_name: str, suited: Mapping[str, str]
 ) -> Iterator[SparkSession]:
-    """Give the session that is running, or one of the chosen engine that ends with the block.
+    """Yield the running session, or start the chosen engine for the block.
 
-    Args:
-        choice: the engine.
-        settings: memory of the engine embedded, and Spark's settings, which win.
-        app_name: what Spark shows for a session started here.
-        suited: Spark's settings that suit the work.
+    `suited` has Spark settings for this work, which the user's settings override.
     """
     if choice.engine is Engine.EMBEDDED and running_session() is None:
         with embedded_session(settings.embedded_memory_mib) as session:
@@ -182,21 +177,21 @@ def session_for(
         return
     if not is_given():
         refuse_forgotten(settings.catalog, settings.spark)
-    # Java's side of PySpark takes 0.2 s to import, which nobody waits for who does without it.
+    # PySpark's JVM modules take 0.2 s to import, and the embedded engine does not need them.
     from clwl_spark.spark.local import spark_session  # noqa: PLC0415
 
-    reached = spark_settings(settings.lake, is_prepared=is_given())
-    with spark_session({**suited, **reached, **settings.spark}, app_name) as session:
+    storage = spark_settings(settings.lake, is_prepared=is_given())
+    with spark_session({**suited, **storage, **settings.spark}, app_name) as session:
         yield session
 
 
 def lake_of(spark: SparkSession, settings: Settings) -> Lake:
-    """The lake that the settings name."""
+    """Return the lake that the settings name, and apply their profile to the session."""
     warn_if_untested(pyspark.__version__)
     if settings.catalog:
         lake = Lake(spark, settings.catalog, in_catalog=True, checkpoints=settings.checkpoints)
     else:
-        # In full, since Delta's SQL knows no relative folders.
+        # Delta's SQL does not accept relative folders.
         root, checkpoints = (x and absolute(x) for x in (settings.lake, settings.checkpoints))
         lake = Lake(spark, root, checkpoints=checkpoints)
     is_limited = settings.profile == SERVERLESS and not lake.is_embedded
@@ -206,13 +201,14 @@ def lake_of(spark: SparkSession, settings: Settings) -> Lake:
 
 @dataclass(frozen=True, slots=True)
 class _TableSurvey:
-    """Of tables: rows by Delta's log, and why the engine embedded cannot read them."""
+    """The rows of some tables by their logs, and why the embedded engine cannot read them."""
 
     rows: int = 0
     reason: str = ""
 
 
-def _of_running(running: SparkSession, name: str, only_spark: str) -> EngineChoice:
+def _choice_for_running(running: SparkSession, name: str, only_spark: str) -> EngineChoice:
+    """Return the engine of a running session, or raise if the work needs the other one."""
     if is_embedded(running):
         if only_spark:
             raise EngineError(
@@ -228,8 +224,8 @@ def _of_running(running: SparkSession, name: str, only_spark: str) -> EngineChoi
     return EngineChoice(Engine.SPARK, "a Spark session was supplied")
 
 
-def _place_reason(settings: Settings) -> str:
-    """Why this process cannot read tables where they are; '' = it can."""
+def _why_location_needs_spark(settings: Settings) -> str:
+    """Return why this process cannot read the lake where it is; '' if it can."""
     if settings.catalog:
         return f"{settings.catalog} is in a catalog, which only Spark can access"
     if settings.lake.startswith("file:"):
@@ -243,22 +239,25 @@ def _place_reason(settings: Settings) -> str:
 
 
 def rows_in(settings: Settings, tables: Iterable[str] | None) -> int | None:
-    """Rows of a lake's tables by Delta's log; None where that cannot be told here."""
+    """Count the rows of a lake's tables from their logs; None if this process cannot."""
     if tables is None or is_given() or is_left_to_spark(settings):
         return None
-    seen = _survey(settings, tables)
-    return None if seen.reason else seen.rows
+    survey = _survey_tables(settings, tables)
+    return None if survey.reason else survey.rows
 
 
-def _survey(settings: Settings, tables: Iterable[str]) -> _TableSurvey:
-    """All tables in a lake's folder, looked at side by side."""
+def _survey_tables(settings: Settings, tables: Iterable[str]) -> _TableSurvey:
+    """Count the tables' rows in parallel, and find the first that needs Spark."""
     folders = [joined(settings.lake, x) for x in dict.fromkeys(tables)]
     with ThreadPoolExecutor() as pool:
-        seen: Sequence[_TableSurvey] = list(pool.map(_survey_table, folders))
-    return _TableSurvey(sum(x.rows for x in seen), next((x.reason for x in seen if x.reason), ""))
+        surveys: Sequence[_TableSurvey] = list(pool.map(_survey_table, folders))
+    return _TableSurvey(
+        sum(x.rows for x in surveys), next((x.reason for x in surveys if x.reason), "")
+    )
 
 
 def _survey_table(folder: str) -> _TableSurvey:
+    """Count a table's rows from its log, or say why only Spark can read it."""
     if not has_log(folder):
         return _TableSurvey()
     table = opened(folder)

@@ -1,4 +1,10 @@
-"""Read and write Delta tables with Spark, in folders and in catalogs."""
+"""Read and write Delta tables with Spark, in folders and in catalogs.
+
+Each query of a Delta table takes a job over its log, and a command reads a dozen small tables
+dozens of times. Their rows are therefore cached, and DESCRIBE DETAIL shows without a job whether
+they are current. After a write, the new rows are derived from the cached ones, if the table's
+version shows that this was the only commit. Reading them back would take two more jobs.
+"""
 
 import os
 import re
@@ -35,9 +41,6 @@ from clwl_spark.store.protocol import MOST_KEPT, SMALL_ROWS, Transaction
 from clwl_spark.tables import Table
 from clwl_spark.tables.declare import to_arrow_schema
 
-# MERGED place:
-# How Spark addresses a lake's tables.
-
 
 class TableNames(Protocol):
     """The part of a `Lake` that locates its tables; see there for each member."""
@@ -51,31 +54,24 @@ class TableNames(Protocol):
         """Whether the lake is a `catalog.schema`."""
 
     def path(self, table: str) -> str:
-        """The table's folder."""
+        """Return the table's folder."""
 
     def sql_name(self, table: str) -> str:
-        """The table's name in SQL."""
+        """Return the table's quoted name in SQL."""
 
     def version(self, table: str) -> int:
-        """The table's newest version."""
+        """Return the table's newest version."""
 
 
 def name_in_catalog(schema: str, table: str) -> str:
-    """The name within SQL of a table of `catalog.schema`."""
+    """Return the quoted SQL name of a table in `catalog.schema`."""
     return ".".join(f"`{part}`" for part in (*schema.split("."), table))
 
 
 def name_of_folder(folder: str) -> str:
-    """The name within SQL of a table in a folder, or at a URI."""
+    """Return the quoted SQL name of the table in a folder or at a URI."""
     quoted = folder.replace("`", "``")
     return f"delta.`{quoted}`"
-
-
-# MERGED spark_reads:
-# Tables that Spark alone reads: in a catalog, a store, over Connect; small ones once a version.
-#
-# Each query of a Delta table takes Spark a job over its log, and a command asks dozens of times for
-# a dozen small tables. DESCRIBE DETAIL tells without one whether a table is what it was.
 
 
 _NOT_THERE: Final = (
@@ -91,7 +87,7 @@ _SMALL_FILES: Final = 128
 _SMALL_BYTES: Final = 2**21
 """A daily job adds a file a day to each table, and reading them all beats a query per question."""
 _COARSEST_SECONDS: Final = 1.1
-"""Some stores tell the second of a commit only: one that comes so much later has another moment."""
+"""Some stores time commits only to the second. A commit this much later has another time."""
 _NO_SUCH_VERSION: Final = 2**62
 _VERSIONS: Final = re.compile(r"Available versions: \[(\d+), (\d+)\]")
 _RECENT: Final = 16
@@ -99,7 +95,7 @@ _RECENT: Final = 16
 
 
 class _TableDetail(NamedTuple):
-    """Of DESCRIBE DETAIL: Delta's id, files, their bytes, and the last commit's milliseconds."""
+    """From DESCRIBE DETAIL: Delta's ID, the files, their bytes, and the last commit's time."""
 
     table_id: str
     files: int
@@ -113,13 +109,13 @@ class _TableDetail(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _CachedTable:
-    """A table as it was read.
+    """The cached result of a query of a table.
 
     Attributes:
-        state: what DESCRIBE DETAIL said before.
-        since: when it first said so, by `time.monotonic`.
-        rows: what was read; None = they are too many.
-        is_certain: no commit after the reading can leave the same state.
+        state: what DESCRIBE DETAIL returned before the query.
+        since: when it first returned that, by `time.monotonic`.
+        rows: None if there are too many.
+        is_certain: no later commit can leave the same state.
     """
 
     state: _TableDetail
@@ -128,22 +124,22 @@ class _CachedTable:
     is_certain: bool
 
 
-_READ: Final[WeakKeyDictionary[SparkSession, dict[str, _CachedTable]]] = WeakKeyDictionary()
-"""By session, whose rights may be other ones than another's, and the table's name."""
+_CACHE: Final[WeakKeyDictionary[SparkSession, dict[str, _CachedTable]]] = WeakKeyDictionary()
+"""By session, because sessions can have different rights, and then by table name."""
 
 
-def load_table(place: TableNames, table: str) -> DataFrame:
-    """All rows of a table, by Spark's own reader."""
-    if place.in_catalog:
-        return place.spark.read.table(place.sql_name(table))
-    return place.spark.read.format("delta").load(place.path(table))
+def load_table(lake: TableNames, table: str) -> DataFrame:
+    """Return a table's rows from Spark's own Delta reader."""
+    if lake.in_catalog:
+        return lake.spark.read.table(lake.sql_name(table))
+    return lake.spark.read.format("delta").load(lake.path(table))
 
 
-def load_if_there(place: TableNames, table: str) -> DataFrame | None:
-    """As `load_table`; None where there is no such table."""
+def load_if_there(lake: TableNames, table: str) -> DataFrame | None:
+    """As `load_table`, but return None if there is no such table."""
     try:
-        frame = load_table(place, table)
-        # With Spark Connect, this is what looks whether it is there.
+        frame = load_table(lake, table)
+        # With Spark Connect, this is the call that finds out whether the table exists.
         names = frame.columns
     except AnalysisException as error:
         if any(word in str(error.getCondition()) for word in _NOT_THERE):
@@ -153,49 +149,48 @@ def load_if_there(place: TableNames, table: str) -> DataFrame | None:
 
 
 def was_small(spark: SparkSession, name: str) -> bool:
-    """Whether `small_table` gave rows the last time; it need not be asked whether that is there."""
-    before = _READ.get(spark, {}).get(name)
+    """Return whether `read_small_table` last returned rows, which shows that the table exists."""
+    before = _CACHE.get(spark, {}).get(name)
     return before is not None and before.rows is not None
 
 
 def small_table(spark: SparkSession, name: str, load: Callable[[], DataFrame]) -> pa.Table | None:
-    """All rows of a table as it is now; None = it is not small, or no table of Delta's.
+    """Return the current rows of a small table, cached or from `load`; None if it is not small.
 
-    Args:
-        spark: the session.
-        name: within SQL, of a table or view that is there, or `was_small`.
-        load: gives its rows, as they are to be kept.
+    The table or view must exist, or be one that `was_small`.
     """
     with reading_logs(spark):
-        state = _state(spark, name)
+        state = _describe(spark, name)
         if state is None or not state.is_small:
-            _READ.get(spark, {}).pop(name, None)
+            _CACHE.get(spark, {}).pop(name, None)
             return None
-        return _kept(spark, name, state, lambda: _few_rows(load(), is_empty=not state.files)).rows
+        return _read_through_cache(
+            spark, name, state, lambda: _collect_if_small(load(), is_empty=not state.files)
+        ).rows
 
 
 def is_small_table(spark: SparkSession, name: str) -> bool:
     """Whether a table has few and small files. Its rows are not read."""
-    state = _state(spark, name)
+    state = _describe(spark, name)
     return state is not None and state.is_small
 
 
 def cached_version(spark: SparkSession, name: str) -> tuple[pa.Table, int] | None:
     """Return a table's cached rows and its version; None unless they are certainly current."""
-    cached = _READ.get(spark, {}).get(name)
+    cached = _CACHE.get(spark, {}).get(name)
     if cached is None or cached.rows is None or not cached.is_certain:
         return None
     version = _reported_version(spark, name)
-    is_current = version is not None and _state(spark, name) == cached.state
+    is_current = version is not None and _describe(spark, name) == cached.state
     return (cached.rows, version) if version is not None and is_current else None
 
 
 def keep_rows(spark: SparkSession, name: str, rows: pa.Table, version: int) -> None:
     """Cache the rows that a version of a table has, if it is still the newest."""
-    state = _state(spark, name) if rows.num_rows <= SMALL_ROWS else None
+    state = _describe(spark, name) if rows.num_rows <= SMALL_ROWS else None
     if state is not None and _reported_version(spark, name) == version:
-        _READ.get(spark, {}).pop(name, None)
-        _kept(spark, name, state, lambda: rows)
+        _CACHE.get(spark, {}).pop(name, None)
+        _read_through_cache(spark, name, state, lambda: rows)
 
 
 def table_version(spark: SparkSession, name: str) -> int:
@@ -205,6 +200,7 @@ def table_version(spark: SparkSession, name: str) -> int:
 
 
 def _reported_version(spark: SparkSession, name: str) -> int | None:
+    """Return a table's newest version without a job; None if Delta does not reveal it."""
     versions = _reported_versions(spark, name)
     return versions and versions[1]
 
@@ -219,19 +215,21 @@ def _reported_versions(spark: SparkSession, name: str) -> tuple[int, int] | None
     return None
 
 
-def table_history(spark: SparkSession, name: str, most: int) -> list[Row]:
+def table_history(spark: SparkSession, name: str, limit: int) -> list[Row]:
     """Return the newest rows of DESCRIBE HISTORY, which takes a job.
 
     Recent commits are cached with the log's oldest version, since a clean-up changes only that.
     """
     with reading_logs(spark):
-        versions = _reported_versions(spark, name) if most <= _RECENT else None
-        state = _state(spark, name) if versions or most == 1 else None
-        query = f"DESCRIBE HISTORY {name} LIMIT {_RECENT if versions else most:d}"
+        versions = _reported_versions(spark, name) if limit <= _RECENT else None
+        state = _describe(spark, name) if versions or limit == 1 else None
+        query = f"DESCRIBE HISTORY {name} LIMIT {_RECENT if versions else limit:d}"
         if state is None:
             return spark.sql(query).collect()
         key = f"{query} {versions and versions[0]}"
-        return [*_kept(spark, key, state, lambda: spark.sql(query).collect()).rows[:most]]
+        return [
+            *_read_through_cache(spark, key, state, lambda: spark.sql(query).collect()).rows[:limit]
+        ]
 
 
 def is_only_appended(spark: SparkSession, name: str) -> bool:
@@ -247,24 +245,25 @@ def table_detail(spark: SparkSession, name: str) -> Row:
         return spark.sql(f"DESCRIBE DETAIL {name}").collect()[0]  # to select from it takes a job
 
 
-def _kept(
+def _read_through_cache(
     spark: SparkSession, key: str, state: _TableDetail, read: Callable[[], object]
 ) -> _CachedTable:
     """Call `read`, unless the table certainly has not changed since the last call."""
-    known, since = _READ.setdefault(spark, {}), time.monotonic()
-    if (before := known.get(key)) is not None and before.state == state:
+    cache, since = _CACHE.setdefault(spark, {}), time.monotonic()
+    if (before := cache.get(key)) is not None and before.state == state:
         if before.is_certain:
             return before
         since = before.since
     is_certain = state.millis % 1000 != 0 or time.monotonic() - since > _COARSEST_SECONDS
     fresh = _CachedTable(state, since, read(), is_certain)
-    if len(known) >= MOST_KEPT:
-        known.clear()
-    known[key] = fresh
+    if len(cache) >= MOST_KEPT:
+        cache.clear()
+    cache[key] = fresh
     return fresh
 
 
-def _state(spark: SparkSession, name: str) -> _TableDetail | None:
+def _describe(spark: SparkSession, name: str) -> _TableDetail | None:
+    """Return a table's size and last commit time; None if DESCRIBE DETAIL does not give them."""
     try:
         x = table_detail(spark, name)
     except (PySparkException, Py4JJavaError):  # a view, or a table of which only rows are shared
@@ -275,19 +274,12 @@ def _state(spark: SparkSession, name: str) -> _TableDetail | None:
     return _TableDetail(*detail, round(x.lastModified.timestamp() * 1000))
 
 
-def _few_rows(frame: DataFrame, *, is_empty: bool) -> pa.Table | None:
+def _collect_if_small(frame: DataFrame, *, is_empty: bool) -> pa.Table | None:
+    """Collect a frame's rows; None if there are more than SMALL_ROWS."""
     if is_empty:
         return to_arrow_schema(frame.schema).empty_table()
     rows = frame.limit(SMALL_ROWS + 1).toArrow()
     return rows if rows.num_rows <= SMALL_ROWS else None
-
-
-# MERGED small_writes:
-# Keep the cached rows of a small table current after writing to it with Spark.
-#
-# Reading a table back takes two more jobs. The new rows are derived from the cached ones instead,
-# but
-# only if the table's version shows that this write was the only commit in between.
 
 
 Remaining = Callable[[pa.Table, pa.Table], pa.Table | None]
@@ -308,8 +300,6 @@ def writing_through(
     """Update the cache for a block that writes a frame to a table in exactly one commit.
 
     Args:
-        spark: the session.
-        name: the table's name in SQL.
         frame: the written rows. Nothing is cached unless they are in memory.
         remaining: what the write does to the old rows.
         may_be_skipped: the write has a transaction, so the next version may be a rival's.
@@ -337,28 +327,22 @@ def writing_through(
 
 
 def after_append(old: pa.Table, _new: pa.Table) -> pa.Table:
-    """An append keeps all rows."""
+    """Return the old rows that stay after an append: all of them."""
     return old
 
 
 def after_replace(column: str, values: Sequence[str], old: pa.Table, _new: pa.Table) -> pa.Table:
-    """A replacement keeps the rows that have none of the values in a column."""
+    """Return the old rows that stay after a replacement: those without any of the values."""
     return old.filter(pc.invert(pc.is_in(old[column], pa.array(values, pa.string()))))
 
 
 def after_merge(keys: Sequence[str], old: pa.Table, new: pa.Table) -> pa.Table | None:
-    """A merge keeps the rows of other keys. It would keep a repeated key repeated."""
+    """Return the old rows that stay after a merge; None if a key is repeated among them."""
     had, written = ([*zip(*(x[y].to_pylist() for y in keys), strict=True)] for x in (old, new))
     if len(set(had)) < len(had):
         return None
-    gone = set(written)
-    return old.filter(pa.array([x not in gone for x in had], pa.bool_()))
-
-
-# MERGED spark_writes:
-# Frames written to Delta tables by Spark: where delta-rs cannot, or there may be many rows.
-#
-# `delta.local_writes` has the same for rows in memory.
+    replaced = set(written)
+    return old.filter(pa.array([x not in replaced for x in had], pa.bool_()))
 
 
 _UNKNOWN: Final = "the table does not have this transaction: row "
@@ -367,33 +351,33 @@ _CONSTANT_SOURCE: Final = {"spark.databricks.delta.merge.materializeSource": "no
 
 
 def append_frame(
-    place: TableNames, table: Table, frame: DataFrame, transaction: Transaction | None
+    lake: TableNames, table: Table, frame: DataFrame, transaction: Transaction | None
 ) -> None:
-    """Append rows; with a transaction, once."""
-    writer = _writer(table, frame, "append").options(**_once(transaction))
-    name, is_once = place.sql_name(table.name), transaction is not None
-    through = writing_through(place.spark, name, frame, after_append, may_be_skipped=is_once)
+    """Append a frame with Spark, only once if there is a transaction."""
+    writer = _table_writer(table, frame, "append").options(**_transaction_options(transaction))
+    name, is_once = lake.sql_name(table.name), transaction is not None
+    through = writing_through(lake.spark, name, frame, after_append, may_be_skipped=is_once)
     with _writing(frame), through:
-        if place.in_catalog:
+        if lake.in_catalog:
             writer.saveAsTable(name)
         else:
-            writer.save(place.path(table.name))
+            writer.save(lake.path(table.name))
 
 
-def is_appended(place: TableNames, table: Table, transaction: Transaction) -> bool:
-    """Whether a table has a transaction, or a later one; it takes the right to write, and does not.
+def is_appended(lake: TableNames, table: Table, transaction: Transaction) -> bool:
+    """Return whether a table has a transaction or a later one. This needs the right to write.
 
-    Spark's SQL does not show transactions. But Delta passes over an append that it knows without
-    looking at its rows, and the one row of this append cannot be worked out.
+    Spark's SQL does not show transactions. But Delta skips an append that it knows without
+    evaluating its rows, and the one row of this append always fails.
 
     Source: Delta Lake's manual, "Idempotent writes".
     """
     cells = [F.lit(None).cast(x.type).alias(x.name) for x in table.columns]
     message = F.concat(F.lit(_UNKNOWN), F.col("id").cast("string"))  # not in the plan's own text
-    row = place.spark.range(0, 1, 1, 1).where(F.assert_true(F.col("id") < 0, message).isNull())
+    row = lake.spark.range(0, 1, 1, 1).where(F.assert_true(F.col("id") < 0, message).isNull())
     try:
-        with reading_logs(place.spark):
-            append_frame(place, table, row.select(*cells), transaction)
+        with reading_logs(lake.spark):
+            append_frame(lake, table, row.select(*cells), transaction)
     except (PySparkException, Py4JJavaError) as error:
         if f"{_UNKNOWN}0" not in str(error):
             raise
@@ -402,29 +386,31 @@ def is_appended(place: TableNames, table: Table, transaction: Transaction) -> bo
 
 
 def replace_frame(
-    place: TableNames,
+    lake: TableNames,
     table: Table,
     frame: DataFrame,
     condition: str,
     transaction: Transaction | None = None,
 ) -> None:
-    """Replace the rows for which a condition of Spark's SQL holds."""
+    """Replace the rows that meet a Spark SQL condition with those of a frame."""
     with _writing(frame):
-        if not place.in_catalog:
-            writer = _writer(table, frame, "overwrite").option("replaceWhere", condition)
-            writer.options(**_once(transaction)).save(place.path(table.name))
+        if not lake.in_catalog:
+            writer = _table_writer(table, frame, "overwrite").option("replaceWhere", condition)
+            writer.options(**_transaction_options(transaction)).save(lake.path(table.name))
             return
-        # By `saveAsTable` it would be REPLACE TABLE, which only who owns a table may do, and which
+        # `saveAsTable` would run REPLACE TABLE, which only the table's owner may do, and which
         # changes the catalog's entry.
-        rows = frame.select(*table.names).writeTo(place.sql_name(table.name))
-        rows.options(mergeSchema="true", **_once(transaction)).overwrite(F.expr(condition))
+        rows = frame.select(*table.names).writeTo(lake.sql_name(table.name))
+        rows.options(mergeSchema="true", **_transaction_options(transaction)).overwrite(
+            F.expr(condition)
+        )
 
 
-def merge_frame(place: TableNames, table: Table, frame: DataFrame) -> None:
-    """Update the rows whose key is there, insert the others."""
+def merge_frame(lake: TableNames, table: Table, frame: DataFrame) -> None:
+    """Update the rows whose key exists, and insert the others."""
     keys = " AND ".join(f"t.`{key}` <=> s.`{key}`" for key in table.keys)
-    name = place.sql_name(table.name)
-    through = writing_through(place.spark, name, frame, partial(after_merge, table.keys))
+    name = lake.sql_name(table.name)
+    through = writing_through(lake.spark, name, frame, partial(after_merge, table.keys))
     with _writing(frame, name), through, named_frame(frame) as source:
         frame.sparkSession.sql(
             f"MERGE INTO {name} t USING {source} s ON {keys} "
@@ -433,23 +419,18 @@ def merge_frame(place: TableNames, table: Table, frame: DataFrame) -> None:
 
 
 def change_frame(
-    place: TableNames, table: Table, frame: DataFrame, gone: str, condition: str
+    lake: TableNames, table: Table, frame: DataFrame, gone: str, condition: str
 ) -> None:
-    """Insert or replace rows by their key, delete those where the column `gone` is true.
+    """Insert or replace rows by key, and delete those whose column `gone` is true.
 
-    Args:
-        place: the lake's.
-        table: with keys, which are not null.
-        frame: its columns, and `gone`.
-        gone: name of a boolean column.
-        condition: in Spark's SQL, of all rows `t` that may change.
+    Keys must not be null. `condition` is true for all rows `t` that may change.
     """
     keys = " AND ".join(f"t.`{key}` = s.`{key}`" for key in table.keys)
     sets = ", ".join(f"t.`{name}` = s.`{name}`" for name in table.names)
     columns, values = (", ".join(f"{x}`{name}`" for name in table.names) for x in ("", "s."))
-    with _writing(frame, place.sql_name(table.name)), named_frame(frame) as source:
+    with _writing(frame, lake.sql_name(table.name)), named_frame(frame) as source:
         frame.sparkSession.sql(
-            f"MERGE INTO {place.sql_name(table.name)} t USING {source} s "  # noqa: S608 (our names)
+            f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s "  # noqa: S608 (our names)
             f"ON {keys} AND {condition} WHEN MATCHED AND s.`{gone}` THEN DELETE "
             f"WHEN MATCHED THEN UPDATE SET {sets} "
             f"WHEN NOT MATCHED AND NOT s.`{gone}` THEN INSERT ({columns}) VALUES ({values})"
@@ -457,28 +438,28 @@ def change_frame(
 
 
 def update_frame(
-    place: TableNames, table: Table, frame: DataFrame, on: str, values: Mapping[str, str]
+    lake: TableNames, table: Table, frame: DataFrame, on: str, values: Mapping[str, str]
 ) -> None:
     """Set values in the rows `t` that match one of the frame's rows `s`."""
     sets = ", ".join(f"t.{name} = {value}" for name, value in values.items())
-    with _writing(frame, place.sql_name(table.name)), named_frame(frame) as source:
+    with _writing(frame, lake.sql_name(table.name)), named_frame(frame) as source:
         frame.sparkSession.sql(
-            f"MERGE INTO {place.sql_name(table.name)} t USING {source} s ON {on} "
+            f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s ON {on} "
             f"WHEN MATCHED THEN UPDATE SET {sets}"
         )
 
 
-def delete_by_spark(place: TableNames, table: Table, condition: str) -> None:
-    """Delete the rows for which a condition of Spark's SQL holds."""
-    with write_settings(place.spark):
-        place.spark.sql(f"DELETE FROM {place.sql_name(table.name)} WHERE {condition}")  # noqa: S608
+def delete_by_spark(lake: TableNames, table: Table, condition: str) -> None:
+    """Delete the rows that meet a Spark SQL condition."""
+    with write_settings(lake.spark):
+        lake.spark.sql(f"DELETE FROM {lake.sql_name(table.name)} WHERE {condition}")  # noqa: S608
 
 
-def clear_by_spark(place: TableNames, table: Table, columns: Sequence[str], condition: str) -> None:
-    """Set columns to null in the rows for which a condition of Spark's SQL holds."""
-    name = place.sql_name(table.name)
+def clear_by_spark(lake: TableNames, table: Table, columns: Sequence[str], condition: str) -> None:
+    """Set columns to null in the rows that meet a Spark SQL condition."""
+    name = lake.sql_name(table.name)
     nulls = ", ".join(f"`{x}` = NULL" for x in columns)
-    place.spark.sql(f"UPDATE {name} SET {nulls} WHERE {condition}")  # noqa: S608
+    lake.spark.sql(f"UPDATE {name} SET {nulls} WHERE {condition}")  # noqa: S608
 
 
 def write_settings(spark: SparkSession) -> AbstractContextManager[None]:
@@ -502,27 +483,21 @@ def _writing(frame: DataFrame, joined_table: str = "") -> Iterator[None]:
             yield
 
 
-def _once(transaction: Transaction | None) -> dict[str, str]:
+def _transaction_options(transaction: Transaction | None) -> dict[str, str]:
     if transaction is None:
         return {}
     return {"txnAppId": transaction.application, "txnVersion": str(transaction.version)}
 
 
-def _writer(table: Table, frame: DataFrame, mode: str) -> DataFrameWriter:
-    """A writer of the table's columns."""
+def _table_writer(table: Table, frame: DataFrame, mode: str) -> DataFrameWriter:
+    """Return a Delta writer for the table's declared columns of a frame."""
     writer = frame.select(*table.names).write.format("delta").mode(mode)
     if any(column.optional for column in table.columns):
-        # A table of others may lack these; they become columns of it.
+        # A table that others created may lack these columns, so add them.
         writer = writer.option("mergeSchema", "true")
     if table.change_feed:
         writer = writer.option("compression", "zstd")
     return writer
-
-
-# MERGED catalogs:
-# A lake in a catalog: that the catalog keeps what it is given, and that the schema is there.
-#
-# Both are looked at before any work, which would be lost, or fail at its end.
 
 
 BUILT_IN: Final = "spark_catalog"
@@ -535,18 +510,11 @@ _HIVE: Final = ("spark.sql.catalogImplementation", "hive")
 
 
 def refuse_forgotten(schema: str, settings: Mapping[str, str]) -> None:
-    """Refuse a catalog that a session which is started here would not know, or forget.
+    """Fail if a session that we start would not know the catalog, or would lose its tables.
 
-    Spark's own one is in memory, with its tables' files in a folder that ends with the session,
-    unless the settings name a Hive metastore, and a folder. Nothing is refused where Spark has a
-    folder of settings of its own (`SPARK_CONF_DIR`).
-
-    Args:
-        schema: `catalog.schema`; '' = the lake is in no catalog.
-        settings: Spark's, by full name.
-
-    Raises:
-        UsageError: it is so; the sentence has the settings that it takes.
+    Spark's built-in catalog is in memory, with its files in a temporary folder, unless the settings
+    name a Hive metastore and a warehouse. Nothing is checked if `SPARK_CONF_DIR` is set, or if
+    `schema` is blank because the lake is not in a catalog.
     """
     if not schema or "SPARK_CONF_DIR" in os.environ:
         return
@@ -569,53 +537,44 @@ def refuse_forgotten(schema: str, settings: Mapping[str, str]) -> None:
 
 
 def require_schema(spark: SparkSession, schema: str, *, makes: bool) -> None:
-    """Look whether a schema is there, and make it if that is wanted.
-
-    Raises:
-        MissingSchemaError: it is not there, and it is not made.
-    """
+    """Raise `MissingSchemaError` unless a schema exists, or `makes` is set and creates it."""
     try:
         if spark.catalog.databaseExists(schema):
             return
     except PySparkException as error:
-        raise MissingSchemaError(schema, _first_line(error)) from error
+        raise MissingSchemaError(schema, _error_summary(error)) from error
     if not makes:
         raise MissingSchemaError(schema)
     try:
         spark.sql(create_schema(schema))
     except (PySparkException, Py4JJavaError) as error:
-        raise MissingSchemaError(schema, _first_line(error)) from error
+        raise MissingSchemaError(schema, _error_summary(error)) from error
 
 
 def create_schema(schema: str) -> str:
-    """SQL that makes a schema."""
     return f"CREATE SCHEMA IF NOT EXISTS {'.'.join(f'`{x}`' for x in schema.split('.'))}"
 
 
 @contextmanager
 def ddl_named(schema: str, table: str, name: str) -> Iterator[None]:
-    """Where a catalog refuses to make or change a table, say who can, and by which SQL.
+    """If a catalog rejects creating or changing a table, say who can do it, and with which SQL.
 
-    Args:
-        schema: `catalog.schema`.
-        table: the contract's name of it.
-        name: what it is called there; `clwl ddl` knows no tables of later hops.
-
-    Raises:
-        LakeStateError: it refused.
+    `name` is the stored name of `table`. They differ for later hops, which `clwl ddl` does not
+    list.
     """
     try:
         yield
     except (PySparkException, Py4JJavaError) as error:
         renamed = "" if name == table else f" for table {table}, with the name {name}"
         raise LakeStateError(
-            f"table {schema}.{name} cannot be created or changed ({_first_line(error)}). "
+            f"table {schema}.{name} cannot be created or changed ({_error_summary(error)}). "
             f"Ask an administrator to run the SQL that `clwl ddl --catalog {schema}` "
             f"prints{renamed}"
         ) from error
 
 
-def _first_line(error: Exception) -> str:
+def _error_summary(error: Exception) -> str:
+    """Return the first line of a Spark error that is not Py4J's preamble."""
     lines = [x.strip() for x in str(error).splitlines()]
     messages = [x for x in lines if x and not x.startswith("An error occurred while calling")]
     return messages[0].removeprefix(": ") if messages else type(error).__name__

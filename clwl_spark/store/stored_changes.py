@@ -1,8 +1,8 @@
-"""Snapshots of which only the changes are stored, as whole ones: every reader of a lake sees those.
+"""Rebuild whole snapshots from those that are stored as changes, for every reader of a lake.
 
-A snapshot of a timeline names its base, and `snapshot_changes` has the rows in which it differs
-from it. The base may be such a snapshot itself; the first one, the root, is stored whole. Each base
-has one snapshot of this kind at the most, so that all of a root's are a line.
+A snapshot of a timeline names its base, and `snapshot_changes` has the rows in which it differs.
+The base may be such a snapshot itself. The first one, the root, is stored whole. Each base has at
+most one such successor, so a root's snapshots form a line.
 """
 
 from collections import defaultdict
@@ -30,13 +30,7 @@ _NEVER: Final = 2**62
 
 @dataclass(frozen=True, slots=True)
 class StoredChange:
-    """A snapshot that is stored as changes.
-
-    Attributes:
-        snapshot_id: its name.
-        root: the whole snapshot that its line begins with.
-        place: in the line, from 1.
-    """
+    """A snapshot that is stored as changes. `place` is its position after `root`, from 1."""
 
     snapshot_id: str
     root: str
@@ -44,11 +38,7 @@ class StoredChange:
 
 
 def steps_among(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChange]:
-    """The snapshots that are stored as changes, by name, each behind its base.
-
-    Args:
-        snapshots: rows of `snapshots`.
-    """
+    """Return the snapshots that are stored as changes, by name, each after its base."""
     following = {x[c.BASE]: x[c.SNAPSHOT_ID] for x in snapshots if x[c.CHANGED_TABLES] is not None}
     later = set(following.values())
     steps: dict[str, StoredChange] = {}
@@ -63,31 +53,26 @@ def steps_among(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChang
 def with_steps(
     stored: DataFrame,
     table: Table,
-    wanted: Iterable[StoredChange],
+    selected: Iterable[StoredChange],
     changes: pa.Table,
     line: Iterable[StoredChange],
 ) -> DataFrame:
-    """The rows of a table with those of snapshots that are stored as changes.
+    """Add the rows of the `selected` snapshots, which are stored as changes, to a table's rows.
 
-    Args:
-        stored: the rows that are there.
-        table: which it is.
-        wanted: the snapshots of which rows are added.
-        changes: rows of `snapshot_changes` of `line`.
-        line: the snapshots up to the last of these.
+    `line` has the timeline up to the last of them, and `changes` its rows of `snapshot_changes`.
 
-    Grain: as the table, before and after.
+    Grain: that of the table, before and after.
     """
     spark = stored.sparkSession
-    step_rows = [(x.snapshot_id, x.root, x.place) for x in wanted]
+    step_rows = [(x.snapshot_id, x.root, x.place) for x in selected]
     steps = F.broadcast(frame_from_rows(spark, step_rows, _STEPS))
     roots = sorted({root for _, root, _ in step_rows})
     of_roots = stored.where(F.col(c.SNAPSHOT_ID).isin(roots))
     rows = of_roots.withColumnRenamed(c.SNAPSHOT_ID, _ROOT).join(steps, _ROOT)
-    own = _changed_rows(table, changes, line)
-    if own.num_rows:
+    edits = _changed_rows(table, changes, line)
+    if edits.num_rows:
         in_force = (F.col(_PLACE) >= F.col(_FIRST)) & (F.col(_PLACE) < F.col(_END))
-        changed = frame_from_arrow(spark, own).join(steps, _ROOT).where(in_force)
+        changed = frame_from_arrow(spark, edits).join(steps, _ROOT).where(in_force)
         rows = rows.join(changed.select(*table.keys), list(table.keys), "left_anti")
         upserts = changed.where(~F.col(_GONE))
         rows = rows.unionByName(upserts, allowMissingColumns=True)
@@ -95,7 +80,7 @@ def with_steps(
 
 
 def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange]) -> pa.Table:
-    """The changed rows of a table, with the places of the line at which each is so.
+    """Return a table's changed rows, each with the range of timeline positions in which it holds.
 
     Grain: one row per (root, key, change): the table's columns without snapshot_id, `_ROOT`,
     `_FIRST`, `_END` and `_GONE`.

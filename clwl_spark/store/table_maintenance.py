@@ -15,9 +15,9 @@ from clwl_spark.errors import InputError
 from clwl_spark.filesystem.files import refusal
 from clwl_spark.filesystem.locations import is_store
 from clwl_spark.spark.conf import with_settings
-from clwl_spark.store.creation import FILE_RETENTION, Retention, retention_of
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.maintenance import LOG_AT_RISK, Permission, TableUpkeep, maintain_folder
+from clwl_spark.store.retention import FILE_RETENTION, Retention, retention_of
 
 _OBEY_RETAIN: Final = {
     "spark.databricks.delta.retentionDurationCheck.enabled": "false",
@@ -32,21 +32,20 @@ _TASKS: Final = {
     "spark.sql.shuffle.partitions": 200,
     "spark.sql.sources.parallelPartitionDiscovery.parallelism": 10_000,
 }
-"""Spark's own numbers of tasks in which VACUUM looks for files: of however few, half a minute on
-two cores."""
-_CATALOG_S: Final = "DELTA_UNSUPPORTED_CATALOG_MANAGED_TABLE_OPERATION"
+"""Spark's default numbers of tasks for VACUUM, which take half a minute on two cores."""
+_MANAGED_BY_CATALOG: Final = "DELTA_UNSUPPORTED_CATALOG_MANAGED_TABLE_OPERATION"
 _FILES_A_TASK: Final = 1_000
 _IS_FILE: Final = r"path RLIKE '[.][a-z]+$'"
-"""VACUUM lists a folder of change data, too, all of whose files are to stay."""
+"""VACUUM also lists the folder of change data, even if all of its files stay."""
 
 
 def maintain_table(
     lake: Lake, table: str, allowed: Permission, keep: timedelta, *, dry_run: bool
 ) -> TableUpkeep:
-    """Maintain one table."""
+    """Compact and vacuum a table, or skip it with a note if it needs Spark and there is none."""
     folder, lacks = lake.path(table), lake.backend.unknown_features(table)
     if lake.backend.shows_files and not lacks:
-        with _faults_named(lake, folder):
+        with _explaining_damage(lake, folder):
             return maintain_folder(folder, allowed, keep, dry_run=dry_run)
     if lake.is_embedded:
         why = (
@@ -58,8 +57,8 @@ def maintain_table(
 
 
 @contextmanager
-def _faults_named(lake: Lake, folder: str) -> Iterator[None]:
-    """A store that refuses, and a table that is damaged, become errors with their remedies."""
+def _explaining_damage(lake: Lake, folder: str) -> Iterator[None]:
+    """Turn a store's rejection, or a damaged table, into an error with its remedy."""
     try:
         yield
     except (DeltaError, OSError) as error:
@@ -77,24 +76,17 @@ def _faults_named(lake: Lake, folder: str) -> Iterator[None]:
 def maintain_by_spark(
     lake: Lake, table: str, permission: Permission, keep: timedelta, *, dry_run: bool
 ) -> TableUpkeep:
-    """Compact a table and delete what no version of the last `keep` needs.
+    """Run OPTIMIZE and VACUUM on a table, unless its catalog manages it.
 
-    Checkpoints of the log and its clean-up are what Delta does with each tenth commit. Spark tells
-    neither what compaction would do nor the size of what it deletes.
-
-    Args:
-        lake: of the table.
-        table: its name.
-        permission: what may be done; nothing is deleted where the log has to stay, too.
-        keep: how long deleted files stay; longer if the table's properties say so.
-        dry_run: change nothing.
+    Delta itself checkpoints and cleans the log with every tenth commit. Spark reports neither what
+    compaction would do nor the size of what it deletes.
     """
     try:
         return _optimize_and_vacuum(lake, table, permission, keep, dry_run=dry_run)
     except PySparkException as error:
-        if _CATALOG_S not in str(error):
+        if _MANAGED_BY_CATALOG not in str(error):
             raise
-    files = _files(lake, lake.sql_name(table))
+    files = _count_files(lake, lake.sql_name(table))
     return TableUpkeep(
         table, files, files, note="skipped: its catalog does not allow clients to maintain it"
     )
@@ -103,16 +95,17 @@ def maintain_by_spark(
 def _optimize_and_vacuum(
     lake: Lake, table: str, permission: Permission, keep: timedelta, *, dry_run: bool
 ) -> TableUpkeep:
+    """Run OPTIMIZE and VACUUM as far as they are allowed, and report what they did."""
     name = lake.sql_name(table)
-    before = _files(lake, name)
+    before = _count_files(lake, name)
     retention = retention_of(lake.properties(table), keep)
     permission = _within_retention(lake, name, permission, retention)
     after: int | None = before
     if permission.compact:
-        after = None if dry_run else _optimized(lake, name)
+        after = None if dry_run else _optimize(lake, name)
     deleted: int | None = 0
     if permission.vacuum:
-        tasks = {x: str(min(1 + before // _FILES_A_TASK, most)) for x, most in _TASKS.items()}
+        tasks = {x: str(min(1 + before // _FILES_A_TASK, limit)) for x, limit in _TASKS.items()}
         vacuum = f"VACUUM {name}"
         if retention.files != retention.delta_files:
             vacuum += f" RETAIN {math.ceil(retention.files / timedelta(hours=1))} HOURS"
@@ -143,12 +136,11 @@ def _within_retention(
     return permission
 
 
-def _optimized(lake: Lake, name: str) -> int:
-    """Compact; the data files then."""
+def _optimize(lake: Lake, name: str) -> int:
+    """Run OPTIMIZE, and return the number of data files afterwards."""
     lake.spark.sql(f"OPTIMIZE {name}").collect()
-    return _files(lake, name)
+    return _count_files(lake, name)
 
 
-def _files(lake: Lake, name: str) -> int:
-    """Data files of the newest version."""
+def _count_files(lake: Lake, name: str) -> int:
     return int(lake.spark.sql(f"DESCRIBE DETAIL {name}").collect()[0]["numFiles"])

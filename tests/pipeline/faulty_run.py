@@ -28,7 +28,7 @@ from clwl_spark.store.lake import Lake
 def with_workers(happens: Callable[[int], None]) -> None:
     """Let workers do everything, and something happen to one of them before it has work."""
     embedded.HERE_ROWS = 0
-    started = Workers._started
+    started = Workers._running_pool
 
     def start(self: Workers) -> Any:
         pool = started(self)
@@ -41,7 +41,7 @@ def with_workers(happens: Callable[[int], None]) -> None:
                 happens(worker)
         return pool
 
-    Workers._started = start  # type: ignore[method-assign]
+    Workers._running_pool = start  # type: ignore[method-assign]
 
 
 def kill(worker: int) -> None:

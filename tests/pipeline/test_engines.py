@@ -186,7 +186,7 @@ def test_files_of_another_folder_are_left_to_spark(spark: SparkSession, tmp_path
     share_plans(lake, clone)
     for one in (lake, clone):
         settings = read_settings(None, [], {"lake": one.root})
-        asking = sessions._embedded(settings, ["queues"], "").why
+        asking = sessions._try_embedded(settings, ["queues"], "").why
         routing = unfit_here(one.path("messages"), one.path("outcomes"))
         assert ["shallow clone" in x for x in (asking, routing)] == [one is clone] * 2
     summary = _routed(clone)

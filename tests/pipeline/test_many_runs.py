@@ -107,7 +107,7 @@ def test_lists_that_begin_one_another_are_looked_at_once(
     ]
     asked: list[Any] = []
     monkeypatch.setattr(verify, "resets_among", lambda _, pairs: asked.append(pairs))
-    batches, used = verify._batches(lake, [{"batch_id": x} for x in (1, 2, 20)])
+    batches, used = verify._resets_by_batch(lake, [{"batch_id": x} for x in (1, 2, 20)])
     assert [x.snapshots for x in batches.values()] == [("h0", "h1"), ("h0", "h1", "h2"), (*others,)]
     assert (used, len(asked)) == ({*others, "h2"}, 2)
 
@@ -203,7 +203,7 @@ def test_deleted_runs_do_not_matter_after_a_run_that_lists_all_snapshots(hourly:
     used = _run(hourly, is_killed=True)
     _add_snapshots(hourly, [1.5])
     assert _run(hourly) == used
-    batches, _ = verify._batches(hourly, [{"batch_id": 3}])
+    batches, _ = verify._resets_by_batch(hourly, [{"batch_id": 3}])
     assert [*batches[3].snapshots] == used
 
 

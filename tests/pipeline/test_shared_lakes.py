@@ -16,7 +16,7 @@ from clwl_spark.pipeline.ledger.progress import losses
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.store.commits import unwritable
-from clwl_spark.store.creation import TRANSACTION_RETENTION
+from clwl_spark.store.retention import TRANSACTION_RETENTION
 from clwl_spark.tables import OUTCOMES
 
 

@@ -1,8 +1,8 @@
-"""A session's settings are changed for a block, and are as before after it."""
+"""A session's settings change for a block, and suit queries on few rows."""
 
 import pytest
 
-from clwl_spark.spark.conf import with_settings
+from clwl_spark.spark.conf import interpreting, with_settings
 
 SET = "spark.sql.session.timeZone"
 UNSET = "spark.sql.maxMetadataStringLength"
@@ -29,3 +29,23 @@ def test_hadoops_settings_are_sent_without_the_names_of_their_files(spark, tmp_p
     conf = spark._jsparkSession.sessionState().newHadoopConf()
     assert conf.get("fs.defaultFS") == "file:///"
     assert conf.getPropertySources("fs.defaultFS") is None
+
+
+PARTITIONS = "spark.sql.shuffle.partitions"
+
+
+@pytest.mark.spark
+@pytest.mark.parametrize(("given", "used"), [("200", "16"), ("3", "3")])
+def test_many_partitions_are_reduced_for_the_block(spark, given, used):
+    with with_settings(spark, {PARTITIONS: given}):
+        with interpreting(spark):
+            assert spark.conf.get(PARTITIONS) == used
+        assert spark.conf.get(PARTITIONS) == given
+
+
+@pytest.mark.spark
+def test_the_default_of_spark_is_reduced_too(spark):
+    with with_settings(spark, {PARTITIONS: "3"}):  # restores the session's own value
+        spark.conf.unset(PARTITIONS)
+        with interpreting(spark):
+            assert spark.conf.get(PARTITIONS) == "16"

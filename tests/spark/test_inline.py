@@ -21,7 +21,7 @@ def test_many_rows_reach_the_engine_however_often_a_plan_reads_them(spark):
 
 
 def test_few_rows_are_in_the_plan(spark, monkeypatch):
-    monkeypatch.setattr("clwl_spark.spark.frames._in_a_file", None)
+    monkeypatch.setattr("clwl_spark.spark.frames._frame_from_scratch_file", None)
     assert inline(spark.range(3)).count() == 3
 
 

@@ -65,7 +65,7 @@ def test_no_other_module_uses_them():
 
 
 def test_the_daemon_looks_up_its_worker_function_by_name():
-    """`pipeline.engines.python_workers` replaces it."""
+    """`spark.python_workers` replaces it."""
     assert callable(daemon.worker)
     assert "worker" in daemon.manager.__code__.co_names
 

@@ -11,6 +11,7 @@ import pytest
 
 from clwl_spark.spark import local as module
 from clwl_spark.spark.local import spark_session
+from clwl_spark.spark.machine import with_environment
 from clwl_spark.spark.runtime import cache_folder
 
 ROOT = Path(__file__).parents[2]
@@ -120,12 +121,12 @@ def test_a_running_session_is_used_as_it_is_and_left_running(spark):
 
 @pytest.mark.parametrize(("master", "cores"), [("local[3]", 3), ("local[2,4]", 2), ("local", 1)])
 def test_cores_are_read_from_the_master(master, cores):
-    assert module._cores(master) == cores
+    assert module._master_threads(master) == cores
 
 
 def test_every_core_is_counted_for_a_star(monkeypatch):
     monkeypatch.setattr(module, "machine_cores", lambda: 7)
-    assert module._cores("local[*]") == 7
+    assert module._master_threads("local[*]") == 7
 
 
 def test_memory_is_at_most_half_of_the_machines(monkeypatch):
@@ -161,7 +162,7 @@ def test_jars_add_up_where_the_workers_find_them(tmp_path, master, name, expecte
 def test_the_environment_is_put_back(monkeypatch):
     monkeypatch.setenv("CLWL_TEST_A", "before")
     monkeypatch.delenv("CLWL_TEST_B", raising=False)
-    with module._environment(CLWL_TEST_A="within", CLWL_TEST_B="within"):
+    with with_environment({"CLWL_TEST_A": "within", "CLWL_TEST_B": "within"}):
         assert os.environ["CLWL_TEST_B"] == "within"
     assert os.environ["CLWL_TEST_A"] == "before"
     assert "CLWL_TEST_B" not in os.environ
@@ -178,4 +179,4 @@ def test_the_environment_is_put_back(monkeypatch):
     ],
 )
 def test_java_names_files_in_utf8(variables, expected):
-    assert module._locale(variables) == expected
+    assert module._utf8_locale(variables) == expected

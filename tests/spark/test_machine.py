@@ -1,6 +1,9 @@
-"""A container's limits count, not the node that it runs on."""
+"""A container's limits count, not those of its node; long runs tune the allocators."""
 
 import os
+import platform
+import subprocess
+import sys
 
 import pytest
 
@@ -56,3 +59,25 @@ def test_a_system_that_is_not_linux_has_workers(tmp_path, monkeypatch):
     assert machine_cores(tmp_path) == os.cpu_count()
     with workers() as pool:
         assert pool.processes == machine_cores()
+
+
+THREAD_AND_STATISTICS = """
+import ctypes, threading
+from clwl_spark.spark.machine import prepare_long_run
+
+prepare_long_run()
+thread = threading.Thread(target=bytearray, args=(10_000,))
+thread.start()
+thread.join()
+ctypes.CDLL(None).malloc_stats()
+"""
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="counts glibc's arenas")
+@pytest.mark.parametrize(("setting", "arenas"), [(None, 1), ("4", 2)])
+def test_threads_share_one_arena_unless_the_user_chose(monkeypatch, setting, arenas):
+    monkeypatch.delenv("MALLOC_ARENA_MAX", raising=False)
+    if setting:
+        monkeypatch.setenv("MALLOC_ARENA_MAX", setting)
+    command = [sys.executable, "-c", THREAD_AND_STATISTICS]
+    assert subprocess.check_output(command, stderr=subprocess.STDOUT).count(b"Arena ") == arenas

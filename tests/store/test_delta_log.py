@@ -11,17 +11,17 @@ from deltalake import DeltaTable, write_deltalake
 
 from clwl_spark.store import creation
 from clwl_spark.store.commits import mark_transaction
-from clwl_spark.store.creation import (
+from clwl_spark.store.creation import create_in_folder
+from clwl_spark.store.delta_log import of_actions, of_history, transactions_of_files
+from clwl_spark.store.maintenance import Permission, maintain_folder
+from clwl_spark.store.protocol import as_of, newest_transaction, opened, rows_of, unread_features
+from clwl_spark.store.retention import (
     FILE_RETENTION,
     FOREVER,
     LOG_CLEANUP,
     TRANSACTION_RETENTION,
-    create_in_folder,
     retention_of,
 )
-from clwl_spark.store.delta_log import of_actions, of_history, transactions_of_files
-from clwl_spark.store.maintenance import Permission, maintain_folder
-from clwl_spark.store.protocol import as_of, newest_transaction, opened, rows_of, unread_features
 from clwl_spark.tables import SNAPSHOTS
 
 

@@ -1,4 +1,8 @@
-"""Choose the engine that routes a lake's messages."""
+"""Choose the engine that routes a lake's messages.
+
+Both engines use the same plans, routing state and choice, so a lake can switch between runs. Every
+command asks and most route nothing, so this module loads no engine.
+"""
 
 from dataclasses import dataclass
 from typing import Final
@@ -18,31 +22,25 @@ from clwl_spark.store.protocol import files_elsewhere, is_odd_place, odd_place, 
 from clwl_spark.store.sessions import is_left_to_spark
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 
-# MERGED fitness:
-# Whether a lake is routed without Spark, told before anything of an engine is loaded.
-#
-# Every command asks, and most route nothing.
-
-
 IN_CHECKPOINT: Final = (
     "the lake records its progress and routing state only in the Spark checkpoint"
 )
-_ASKED: Final = (MESSAGES, OUTCOMES, RUNS)
-_KNOWN_BY: Final = {DONE: "messages_version", RUNNING: "messages_from"}
-"""Columns of `runs` that say what is taken, by the status of the last run."""
+_INSPECTED: Final = (MESSAGES, OUTCOMES, RUNS)
+_PROGRESS_COLUMN: Final = {DONE: "messages_version", RUNNING: "messages_from"}
+"""The column of `runs` that says how far `messages` was read, by the last run's status."""
 
 
 HERE_ROWS: Final = 2_000_000
-"""Up to so many messages are routed within the process: workers take longer to start."""
+"""Up to this many messages are routed in this process, because workers take longer to start."""
 
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """What is known of a lake's messages before anything of an engine is loaded.
+    """The messages that wait in a lake, as known before any engine is loaded.
 
     Attributes:
-        only_spark: why Spark has to route them; '' = it need not.
-        messages: about how many are not routed yet; 0 where that is not known.
+        only_spark: why Spark has to route them; '' = either engine can.
+        messages: roughly how many are not routed yet; 0 if that is unknown.
     """
 
     only_spark: str = ""
@@ -50,40 +48,36 @@ class Workload:
 
     @property
     def is_for_workers(self) -> bool:
-        """Whether there are so many that worker processes route them."""
+        """Whether there are so many messages that worker processes route them."""
         return self.messages > HERE_ROWS
 
 
 def waiting_messages(settings: Settings) -> Workload:
-    """What waits in a lake; nothing is known of one that is left to Spark.
-
-    Args:
-        settings: say where the lake is, and `embedded_messages`.
-    """
+    """Estimate the waiting messages, and whether they need Spark. Spark's lakes report nothing."""
     if is_left_to_spark(settings):
         return Workload()
-    messages, outcomes, runs = (joined(settings.lake, x.name) for x in _ASKED)
+    messages, outcomes, runs = (joined(settings.lake, x.name) for x in _INSPECTED)
     if is_absent(messages):
         return Workload()
     last = greatest_rows(runs, "batch_id")
     row = last.to_pylist()[0] if last is not None and last.num_rows else None
-    if row is not None and row.get(_KNOWN_BY[row["status"]]) is None:
+    if row is not None and row.get(_PROGRESS_COLUMN[row["status"]]) is None:
         return Workload(IN_CHECKPOINT)
     count = count_waiting(messages, runs)
     if count > settings.embedded_messages:
-        most = f"embedded_messages = {settings.embedded_messages:,}"
-        return Workload(f"{count:,} messages are waiting to be routed, more than {most}", count)
+        limit = f"embedded_messages = {settings.embedded_messages:,}"
+        return Workload(f"{count:,} messages are waiting to be routed, more than {limit}", count)
     return Workload(unfit_here(messages, outcomes), count)
 
 
 def count_waiting(messages: str, runs: str) -> int:
-    """About how many messages are not routed yet, as Delta's log and the runs count them."""
+    """Estimate how many messages are not routed yet, from the folders of `messages` and `runs`."""
     table, done = opened(messages), opened(runs)
     if table is None:
         return 0
     last = greatest_rows(runs, "batch_id")
     row = last.to_pylist()[0] if last is not None and last.num_rows else {}
-    taken = row.get(_KNOWN_BY[row["status"]]) if row else None
+    taken = row.get(_PROGRESS_COLUMN[row["status"]]) if row else None
     # Retention and restatements make the runs' counts useless, so the log is asked first.
     is_logged = taken is not None and taken >= 0 and row["messages_id"] == table.metadata().id
     added = new_files(messages, taken or 0, table.version()) if is_logged else None
@@ -94,21 +88,15 @@ def count_waiting(messages: str, runs: str) -> int:
 
 
 def unfit_here(messages: str, outcomes: str) -> str:
-    """Why this process cannot read messages from one folder, or write outcomes to another."""
+    """Return why this process cannot read `messages` or write `outcomes` directly; '' if it can."""
     if is_odd_place(messages):
         return odd_place(messages)
     why = unreadable(messages, MESSAGES) or files_elsewhere(messages)
     return why or ("" if is_absent(outcomes) else unwritable(outcomes, OUTCOMES))
 
 
-# MERGED choose:
-# Which engine routes a lake's messages.
-#
-# Both engines use the same plans, routing state and choice, so a lake can switch between runs.
-
-
 EMBEDDED: Final = "embedded"
-_FAR: Final = "its tables are not in a local folder"
+_NOT_LOCAL: Final = "its tables are not in a local folder"
 
 
 def requires_embedded(lake: Lake, engine: str) -> bool:
@@ -116,23 +104,18 @@ def requires_embedded(lake: Lake, engine: str) -> bool:
     return lake.is_embedded or engine == EMBEDDED
 
 
-def routes_here(lake: Lake, run: Run, wanted: str) -> bool:
-    """Whether this process and its workers route a run's batch; else Spark does.
+def routes_here(lake: Lake, run: Run, engine: str) -> bool:
+    """Return whether the embedded engine routes a run's batch, and not Spark.
 
-    A batch that was killed is gone on with by those who began it, unless there is no Spark.
-
-    Args:
-        lake: which has `outcomes` already.
-        run: that has begun.
-        wanted: the `engine` setting.
+    A killed batch is resumed by the engine that began it, unless there is no Spark.
 
     Raises:
-        EngineError: "embedded" was asked for, or there is no Spark, and a table does not allow it.
+        EngineError: the embedded engine is required, and a table does not allow it.
     """
-    if run.restates is not None and not requires_embedded(lake, wanted):
+    if run.restates is not None and not requires_embedded(lake, engine):
         return False
-    is_begun_here = run.resumed and not run.checkpoint
-    if not (requires_embedded(lake, wanted) or is_begun_here):
+    was_begun_embedded = run.resumed and not run.checkpoint
+    if not (requires_embedded(lake, engine) or was_begun_embedded):
         return _is_beyond_streams(lake, run)
     why = unfit_embedded(lake)
     why = IN_CHECKPOINT if run.is_first_here and run.batch_id else why
@@ -144,12 +127,12 @@ def routes_here(lake: Lake, run: Run, wanted: str) -> bool:
 def unfit_embedded(lake: Lake) -> str:
     """Return why the embedded engine cannot route a lake; '' if it can."""
     if not lake.backend.shows_files:
-        return _FAR
+        return _NOT_LOCAL
     return unfit_here(lake.path(MESSAGES.name), lake.path(OUTCOMES.name))
 
 
 def _is_beyond_streams(lake: Lake, run: Run) -> bool:
-    """Whether no stream finds the batch's messages commit by commit, and this process does."""
+    """Return whether a stream cannot find the batch's messages, but the embedded engine can."""
     if not lake.backend.shows_files or run.is_first_here:
         return False
     is_beyond = has_lost_its_end(lake, run) or needs_keys(lake, run)

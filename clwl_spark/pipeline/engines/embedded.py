@@ -1,4 +1,7 @@
-"""The embedded engine, which routes a batch in worker processes without a JVM."""
+"""The embedded engine, which routes a batch in this process and its workers, without a JVM.
+
+It shares the intake, blocks, buckets, kernel and writers with the Spark engine.
+"""
 
 import shutil
 import time
@@ -44,6 +47,7 @@ from clwl_spark.pipeline.intake.by_arrow import (
     Split,
     as_written,
     duplicate_rows,
+    group_by_rows,
     without_views,
 )
 from clwl_spark.pipeline.intake.duplicates import routed_in_parts
@@ -73,26 +77,9 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import BALANCE_HISTORY, MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
-# MERGED portions:
-# How the work of a batch is shared out: splits and buckets in tasks for workers.
-
-
-def grouped(splits: Iterable[Split], rows: int) -> Iterator[tuple[Split, ...]]:
-    """Splits that follow one another, put together up to so many rows, or alone."""
-    group: list[Split] = []
-    group_rows = 0
-    for split in splits:
-        if group and group_rows + split.rows > rows:
-            yield tuple(group)
-            group, group_rows = [], 0
-        group.append(split)
-        group_rows += split.rows
-    if group:
-        yield tuple(group)
-
 
 def spread(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, ...]]:
-    """Buckets in parts that are about as heavy as one another, the heaviest first."""
+    """Divide buckets into parts with about equally many messages, the largest part first."""
     shares: list[list[BucketTask]] = [[] for _ in range(parts)]
     weights = [0] * parts
     for bucket in sorted(buckets, key=lambda x: (-x.messages, x.bucket)):
@@ -108,16 +95,11 @@ def bucket_tasks(
     buckets: int,
     packed: Sequence[PackResult],
     facts: Mapping[str, str],
-    memories: Mapping[str, bytes],
+    states: Mapping[str, bytes],
 ) -> list[BucketTask]:
-    """The buckets that have messages, each with what its queue managers know and remember.
+    """Return a task for each bucket that has messages, with its senders' facts and states.
 
-    Args:
-        run: whose batch it is.
-        buckets: how many there are.
-        packed: the messages.
-        facts: documents of `planning.facts` by queue manager.
-        memories: by queue manager; one that is new has none.
+    `facts` and `states` are by queue manager. A new sender has no state.
     """
     blocks: dict[str, list[WaitingBlock]] = defaultdict(list)
     for block in (x for one in packed for x in one.blocks):
@@ -130,38 +112,34 @@ def bucket_tasks(
             bucket,
             tuple(waiting),
             {x: facts[x] for x in qmgrs[bucket]},
-            {x: memories[x] for x in qmgrs[bucket] if x in memories},
+            {x: states[x] for x in qmgrs[bucket] if x in states},
             {} if run.rejects_duplicates else None,
         )
         for bucket, waiting in blocks.items()
     ]
 
 
-# MERGED batch_results:
-# What the parts of a batch come to together, wherever they were packed and routed.
-
-
 def memories_of(routed: Iterable[RouteResult]) -> dict[str, bytes]:
-    """What the queue managers that routed remember after it, by their names."""
-    return {qmgr: memory for one in routed for qmgr, memory in one.memories.items()}
+    """Return the routing state of each queue manager after the batch."""
+    return {qmgr: state for one in routed for qmgr, state in one.memories.items()}
 
 
 def rejected_of(
     packed: Iterable[PackResult], routed: Iterable[RouteResult], at: datetime, file: str
 ) -> Dataset:
-    """Rows of `rejected_messages`, in a temporary file: they may be all of a batch."""
-    wanted = REJECTED_MESSAGES.arrow(REJECTED_MESSAGES.names)
-    moment = pa.scalar(at, pa.timestamp("us", "UTC"))
-    unfit = (from_ipc(x.stored.read()[PAYLOAD]) for one in packed for x in one.rejected)
-    with pa.ipc.new_file(file, wanted, options=pa.ipc.IpcWriteOptions(compression="lz4")) as writer:
-        for rows in chain(unfit, _duplicates_of(routed)):
-            dated = rows.append_column(c.REJECTED_AT, pa.repeat(moment, rows.num_rows))
-            writer.write_table(dated.select(wanted.names).cast(wanted), BLOCK_ROWS)
+    """Write the rows for `rejected_messages` to a temporary file, as they may be a whole batch."""
+    schema = REJECTED_MESSAGES.arrow(REJECTED_MESSAGES.names)
+    timestamp = pa.scalar(at, pa.timestamp("us", "UTC"))
+    invalid = (from_ipc(x.stored.read()[PAYLOAD]) for one in packed for x in one.rejected)
+    with pa.ipc.new_file(file, schema, options=pa.ipc.IpcWriteOptions(compression="lz4")) as writer:
+        for rows in chain(invalid, _read_duplicates(routed)):
+            dated = rows.append_column(c.REJECTED_AT, pa.repeat(timestamp, rows.num_rows))
+            writer.write_table(dated.select(schema.names).cast(schema), BLOCK_ROWS)
     return dataset(file, format="ipc")
 
 
-def _duplicates_of(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
-    """(duplicates,) The messages that are set aside because they were routed before, by split."""
+def _read_duplicates(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
+    """Yield the messages that were rejected as duplicates, split by split."""
     rows: dict[str, list[pa.Table]] = defaultdict(list)
     for one in routed:
         for split, tables in one.duplicates.items():
@@ -171,44 +149,37 @@ def _duplicates_of(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
 
 
 def distinct_requests(packed: Iterable[PackResult]) -> dict[int, Request]:
-    """The distinct requests by plan_id.
-
-    Raises:
-        LakeStateError: two of them have one id.
-    """
+    """Return the packed messages' distinct requests by plan_id. Raise if two share an ID."""
     requests = by_plan_id(x for one in packed for x in one.requests)
     return dict(sorted(requests.items()))
 
 
-# MERGED input_compaction:
-# Small files of `messages`, as a stream leaves them, put together before they are routed.
-#
-# A block is of one split and one bucket, and costs milliseconds whatever is in it; a row group of
-# outcomes is of one split, too. The copies are temporary: the table stays as it is.
-
-
-_FEWEST: Final = 8
-"""Splits that are worth a copy, if together they have no more rows than are packed at a time."""
+_MIN_SPLITS_TO_COMBINE: Final = 8
+"""A group of fewer small splits is not worth a copy."""
 _COLUMNS: Final = MESSAGES.arrow(MESSAGES.names)
 
 
 def put_together(pending: PendingMessages, workers: Workers) -> PendingMessages:
-    """The same messages in the same order, until the next call."""
-    groups = [*grouped(pending.splits, GATHERED_ROWS)]
-    if all(len(x) < _FEWEST for x in groups):
+    """Copy runs of small message files into larger temporary ones, keeping their order.
+
+    A stream leaves many small files. Each block and each row group of outcomes comes from one
+    split, and costs milliseconds however small it is. The copies last until the next call.
+    """
+    groups = [*group_by_rows(pending.splits, GATHERED_ROWS)]
+    if all(len(x) < _MIN_SPLITS_TO_COMBINE for x in groups):
         return pending
     folder = workers.folder / "together"
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
     tasks = [(x, folder / f"{at}") for at, x in enumerate(groups)]
-    copied = workers.do(_copied, tasks, here=pending.rows <= HERE_ROWS)
+    copied = workers.do(_combine_splits, tasks, here=pending.rows <= HERE_ROWS)
     return replace(pending, splits=tuple(y for x in copied for y in x))
 
 
-def _copied(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
-    """Splits in files of that stem; cells are judged later, so other types begin another file."""
+def _combine_splits(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
+    """Copy splits into one file per run of equal schemas, since values are validated later."""
     splits, stem = task
-    if len(splits) < _FEWEST:
+    if len(splits) < _MIN_SPLITS_TO_COMBINE:
         return splits
     copies: list[Split] = []
     batches = (y for x in splits for y in as_written(x, _COLUMNS, GATHERED_ROWS))
@@ -222,16 +193,12 @@ def _copied(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
     return copies
 
 
-# MERGED missing_rows:
-# The rows of a batch that a table lacks, found by key where no transaction can be trusted.
-
-
 def missing_outcomes(lake: Lake, files: Sequence[DataFile], scratch: Path) -> list[DataFile]:
     """Replace uncommitted files of outcomes with files of the rows whose keys the table lacks."""
     folder = lake.path(OUTCOMES.name)
     written = [(joined(folder, x.name), x.statistics["numRecords"]) for x in files]
     missing = []
-    for path, _ in _with_new_keys(lake, OUTCOMES.name, written, scratch):
+    for path, _ in _files_with_new_keys(lake, OUTCOMES.name, written, scratch):
         file = Path(path).rename(Path(path).with_name(f"part-{uuid.uuid4()}.snappy.parquet"))
         copy_into(folder, file)
         missing.append(described(file))
@@ -246,12 +213,13 @@ def missing_rejects(lake: Lake, rows: Dataset, scratch: Path) -> Dataset | list[
     with pq.ParquetWriter(file, rows.schema) as writer:
         for batch in rows.to_batches():
             writer.write_batch(batch)
-    missing = _with_new_keys(lake, table, [(str(file), rows.count_rows())], scratch)
+    missing = _files_with_new_keys(lake, table, [(str(file), rows.count_rows())], scratch)
     # An empty list of files still commits the transaction, which an empty append does not.
     return dataset([path for path, _ in missing], rows.schema) if missing else []
 
 
-def _with_new_keys(lake: Lake, table: str, files: Files, scratch: Path) -> Files:
+def _files_with_new_keys(lake: Lake, table: str, files: Files, scratch: Path) -> Files:
+    """Return files with those rows of `files` whose keys a table lacks."""
     present = lake.dataset(table)
     if present is None:
         raise EngineError(
@@ -262,53 +230,39 @@ def _with_new_keys(lake: Lake, table: str, files: Files, scratch: Path) -> Files
     return unrouted(files, [], [present], scratch / "missing", rewritten=False)
 
 
-# MERGED embedded:
-# A batch routed by this process and its workers: files in, files out, and no Java.
-#
-# The parts are those of the other engines (intake, blocks, buckets, kernel, writers).
-
-
 _TASK_ROWS: Final = 1_000_000
-"""Rows of a task at the most, and of a file of outcomes."""
-_LEAST_ROWS: Final = 100_000
-"""Rows of a task at the least, if there are so many."""
+"""The maximum rows of a task, and of a file of outcomes."""
+_MIN_TASK_ROWS: Final = 100_000
 _INTERPRETED_ROWS: Final = INTERPRETED_STEPS // choose.STEPS_PER_MESSAGE
 """A batch with more messages than this is certain to need the compiled routing loop."""
 _TASKS_A_WORKER: Final = 4
-"""Tasks of buckets for each worker, so that none waits long for another one."""
+"""Several tasks per worker keep any of them from waiting long for another."""
 
 
 @dataclass(frozen=True, slots=True)
 class EmbeddedEngine:
-    """This process and its workers.
-
-    Attributes:
-        workers: of this machine.
-        facts_cache: holds the facts of the last batch.
-    """
+    """Routes batches in this process and its workers, reusing the last batch's facts."""
 
     workers: Workers
     facts_cache: FactsCache
     name: ClassVar[str] = "embedded"
 
     def route(
-        self, lake: Lake, run: Run, options: RouteOptions, ladder: RuleSet, on_progress: OnProgress
+        self,
+        lake: Lake,
+        run: Run,
+        options: RouteOptions,
+        rule_set: RuleSet,
+        on_progress: OnProgress,
     ) -> RunSummary:
-        """Route what no batch has taken, as the run's batch.
-
-        Args:
-            lake: in folders of this machine, its tables created.
-            run: that has begun; it is written down here.
-            options: how to route.
-            ladder: the rules.
-            on_progress: is told (stage, done, of).
+        """Claim, route and commit the waiting messages as the run's batch.
 
         Raises:
-            LakeStateError: files or memory are not what they have to be; another run is faster.
-            WorkerLostError: a worker was ended from outside.
+            LakeStateError: files or routing state are invalid, or another run claimed the batch.
+            WorkerLostError: a worker was killed.
         """
         started = time.time()
-        pending = self._pending(lake, run)
+        pending = self._find_pending(lake, run)
         if not pending.splits and not run.resumed and run.restates is None:
             return RunSummary(run.run_id, engine=self.name)
         run = replace(run, taken=pending.before, upto=pending.upto, checkpoint="")
@@ -318,7 +272,7 @@ class EmbeddedEngine:
             claim(lake, run)
         pending = put_together(pending, self.workers)
         batch = _EmbeddedBatch(self, lake, run, options, started)
-        result = batch.route(pending, ladder, on_progress)
+        result = batch.route(pending, rule_set, on_progress)
         figures = (x for one in result.routed for x in one.figures)
         run = with_put_times(run, figures)
         # By key, a resumed batch may have more messages than it had when it was killed.
@@ -326,26 +280,24 @@ class EmbeddedEngine:
         return commit_batch(lake, run, result, may_grow=may_grow)
 
     def route_again(
-        self, lake: Lake, run: Run, options: RouteOptions, ladder: RuleSet, on_progress: OnProgress
+        self,
+        lake: Lake,
+        run: Run,
+        options: RouteOptions,
+        rule_set: RuleSet,
+        on_progress: OnProgress,
     ) -> "EmbeddedResult":
-        """Route a batch that is done from the memory before it, and write nothing but its plans.
-
-        Args:
-            lake: in folders of this machine, its tables created.
-            run: of the batch, as its row of `runs` says.
-            options: how it was routed.
-            ladder: the rules.
-            on_progress: is told (stage, done, of).
+        """Route a finished batch again from its starting state, and write nothing but plans.
 
         Raises:
-            LakeStateError: which messages were routed, or the memory, is not known any more.
-            WorkerLostError: a worker was ended from outside.
+            LakeStateError: its messages or its starting state are no longer known.
         """
-        pending = put_together(self._pending(lake, run), self.workers)
+        pending = put_together(self._find_pending(lake, run), self.workers)
         batch = _EmbeddedBatch(self, lake, run, options, time.time())
-        return batch.route(pending, ladder, on_progress)
+        return batch.route(pending, rule_set, on_progress)
 
-    def _pending(self, lake: Lake, run: Run) -> PendingMessages:
+    def _find_pending(self, lake: Lake, run: Run) -> PendingMessages:
+        """Return the batch's messages, or raise if only Spark's checkpoint knows them."""
         pending = pending_messages(lake, run, self.workers.folder)
         if pending is None:
             raise LakeStateError(
@@ -402,8 +354,8 @@ class EmbeddedResult:
 
     def history(self) -> pa.Table:
         """Return the rows for `balance_history`."""
-        wanted = self.batch.lake.arrow_schema(BALANCE_HISTORY.name)
-        return pa.concat_tables(x.cast(wanted) for one in self.routed for x in one.history)
+        schema = self.batch.lake.arrow_schema(BALANCE_HISTORY.name)
+        return pa.concat_tables(x.cast(schema) for one in self.routed for x in one.history)
 
     def states(self) -> pa.Table:
         """Return the rows for `router_memory`."""
@@ -419,48 +371,52 @@ class _EmbeddedBatch:
     started: float
 
     def route(
-        self, pending: PendingMessages, ladder: RuleSet, on_progress: OnProgress
+        self, pending: PendingMessages, rule_set: RuleSet, on_progress: OnProgress
     ) -> EmbeddedResult:
-        """Pack, plan and route; of the lake's tables only those of plans are written."""
+        """Pack, plan and route the messages. Only the tables of plans are written."""
         on_progress("planning", 0, 1)
-        memories = starting_states(self.lake, self.run)
-        maker = PlanMaker(self.lake, self.run.pins, ladder)
+        states = starting_states(self.lake, self.run)
+        maker = PlanMaker(self.lake, self.run.pins, rule_set)
         if self.run.resumed:
             drop_candidates_without_plan(self.lake)
-        tasks, here = self._pack_tasks(pending), self._is_small(pending.rows)
-        # While workers load their libraries: the first messages tell most of the requests.
-        goes_ahead = not here and len(tasks) > 1 and self.engine.workers.start_loading()
+        tasks, in_process = self._pack_tasks(pending), self._fits_in_process(pending.rows)
+        # While the workers load, plan the first messages, which have most of the requests.
+        goes_ahead = not in_process and len(tasks) > 1 and self.engine.workers.start_loading()
         packed = [pack(tasks.pop(0))] if goes_ahead else []
         maker.make_in_parts(distinct_requests(packed))
-        packed += self.engine.workers.do(pack, tasks, here=here)
-        facts = self._facts(distinct_requests(packed), maker)
+        packed += self.engine.workers.do(pack, tasks, here=in_process)
+        facts = self._plan_and_gather_facts(distinct_requests(packed), maker)
         on_progress("routing", 0, 1)
-        routed = self._route(packed, facts, memories, pending.rows)
+        routed = self._route_with_duplicates(packed, facts, states, pending.rows)
         return EmbeddedResult(self, pending, packed, routed)
 
-    def _is_small(self, rows: int) -> bool:
+    def _fits_in_process(self, rows: int) -> bool:
         return rows <= HERE_ROWS
 
-    def _buckets(self, rows: int) -> int:
-        """How many buckets there are: one where so few rows are routed within this process."""
-        return 1 if self._is_small(rows) else self.run.buckets
+    def _bucket_count(self, rows: int) -> int:
+        """Return the number of buckets: one if the rows are routed in this process."""
+        return 1 if self._fits_in_process(rows) else self.run.buckets
 
     def _pack_tasks(self, pending: PendingMessages) -> list[PackTask]:
-        """What puts the messages into blocks."""
+        """Return the tasks that pack the messages into blocks."""
         run = self.run
-        how = (uuid.uuid4().hex, run.pins, self._buckets(pending.rows), self.lake.left_out)
+        how = (uuid.uuid4().hex, run.pins, self._bucket_count(pending.rows), self.lake.left_out)
         carried = carried_for(self.options.message_exit, rejects_duplicates=run.rejects_duplicates)
         return [
-            PackTask(splits, *how, self._file(f"pack-{at}"), carried)
-            for at, splits in enumerate(grouped(pending.splits, self._rows_a_task(pending.rows)))
+            PackTask(splits, *how, self._scratch_file(f"pack-{at}"), carried)
+            for at, splits in enumerate(
+                group_by_rows(pending.splits, self._rows_per_task(pending.rows))
+            )
         ]
 
-    def _rows_a_task(self, rows: int) -> int:
+    def _rows_per_task(self, rows: int) -> int:
         share = rows // (self.engine.workers.processes * _TASKS_A_WORKER)
-        return min(_TASK_ROWS, max(share, _LEAST_ROWS))
+        return min(_TASK_ROWS, max(share, _MIN_TASK_ROWS))
 
-    def _facts(self, requests: Mapping[int, Request], maker: PlanMaker) -> dict[str, str]:
-        """Plan what has no plan yet; documents of `planning.facts` by queue manager."""
+    def _plan_and_gather_facts(
+        self, requests: Mapping[int, Request], maker: PlanMaker
+    ) -> dict[str, str]:
+        """Plan the requests that have no plan yet, and return each queue manager's facts."""
         lake, run, facts_cache = self.lake, self.run, self.engine.facts_cache
         facts: Any = facts_cache.facts_for(lake, run, requests, pa.Table)
         if facts is None:
@@ -473,21 +429,21 @@ class _EmbeddedBatch:
             facts = gathered.facts
         return dict(zip(facts[c.QMGR].to_pylist(), facts[FACTS].to_pylist(), strict=True))
 
-    def _route(
+    def _route_with_duplicates(
         self,
         packed: Sequence[PackResult],
         facts: Mapping[str, str],
-        memories: Mapping[str, bytes],
+        states: Mapping[str, bytes],
         rows: int,
     ) -> list[RouteResult]:
-        """Route buckets; those that ask for duplicates once more, when it is known of them."""
-        buckets = bucket_tasks(self.run, self._buckets(rows), packed, facts, memories)
+        """Route all buckets. Those that suspect duplicates are routed again after a lookup."""
+        buckets = bucket_tasks(self.run, self._bucket_count(rows), packed, facts, states)
         routed = self._route_buckets(buckets, rows, "route")
         asking = {bucket for one in routed for bucket in one.suspects}
         if not asking:
             return routed
         keys = (x for one in routed for parts in one.suspects.values() for x in parts)
-        limits = (self.options.worker_memory_mib, self._file("routed-keys"))
+        limits = (self.options.worker_memory_mib, self._scratch_file("routed-keys"))
         earlier = routed_in_parts(self.lake, self.run, keys, *limits)
         again = [
             replace(x, earlier_keys={y: earlier[y] for y in x.facts if y in earlier})
@@ -499,7 +455,8 @@ class _EmbeddedBatch:
     def _route_buckets(
         self, buckets: Sequence[BucketTask], rows: int, name: str
     ) -> list[RouteResult]:
-        if self._is_small(rows) and rows > _INTERPRETED_ROWS:
+        """Route buckets in balanced tasks, in workers unless the batch is small."""
+        if self._fits_in_process(rows) and rows > _INTERPRETED_ROWS:
             choose.load()  # otherwise the loop is interpreted for half a second before it is loaded
         binding = binding_rules(self.options, self.run.semantics)
         how, exit_ = (
@@ -508,10 +465,10 @@ class _EmbeddedBatch:
         )
         shares = spread(buckets, self.engine.workers.processes * _TASKS_A_WORKER)
         tasks = [
-            RouteTask(share, *how, self._file(f"{name}-{at}"), exit_)
+            RouteTask(share, *how, self._scratch_file(f"{name}-{at}"), exit_)
             for at, share in enumerate(shares)
         ]
-        return [*self.engine.workers.do(route, tasks, here=self._is_small(rows))]
+        return [*self.engine.workers.do(route, tasks, here=self._fits_in_process(rows))]
 
     def write_files(
         self, pending: PendingMessages, routed: Iterable[RouteResult]
@@ -531,12 +488,12 @@ class _EmbeddedBatch:
                 f"part-{at:05}-{attempt}.snappy.parquet",
                 self.run.run_id,
             )
-            for at, splits in enumerate(grouped(routed_splits, _TASK_ROWS))
+            for at, splits in enumerate(group_by_rows(routed_splits, _TASK_ROWS))
         ]
-        return [*self.engine.workers.do(write, tasks, here=self._is_small(pending.rows))]
+        return [*self.engine.workers.do(write, tasks, here=self._fits_in_process(pending.rows))]
 
     def summary(self, packed: Sequence[PackResult], routed: Sequence[RouteResult]) -> RunSummary:
-        """What the batch comes to, as far as it is known by now."""
+        """Return the batch's counts, and its duration so far."""
         peaks = [*(x.peak_mib for x in packed), *(x.peak_mib for x in routed)]
         unfit = sum(x.messages for one in packed for x in one.rejected)
         duplicates = (x for one in routed for x in one.duplicates.values())
@@ -553,5 +510,5 @@ class _EmbeddedBatch:
             engine=self.engine.name,
         )
 
-    def _file(self, name: str) -> str:
+    def _scratch_file(self, name: str) -> str:
         return str(self.engine.workers.folder / name)

@@ -1,4 +1,10 @@
-"""Store the plans that a batch needs before it is routed."""
+"""Make and store the plans that a batch needs before it is routed.
+
+Spark's code generation costs about 2 s, and interpreting about 1 ms per request, so small sets of
+requests are interpreted.
+
+Source: SEMANTICS 2 to 4 (plans), C1 (resets).
+"""
 
 from collections.abc import Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext
@@ -39,17 +45,9 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-# MERGED facts_cache:
-# What a run leaves to the next one of the same process, so that a small batch costs little.
-#
-# Most of what comes while a process follows the messages asks for what was planned already. Then
-# neither the stream that plans nor the facts need to be worked out again: on 10,000 messages that
-# is most of the time.
-
-
 Form = TypeVar("Form")
 
-_FROM: Final = tuple(
+_FACT_SOURCES: Final = tuple(
     x.name
     for x in (
         SNAPSHOTS,
@@ -60,12 +58,12 @@ _FROM: Final = tuple(
         SNAPSHOT_RESETS,
     )
 )
-"""Tables that facts are worked out from."""
+"""The tables from which facts are derived."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Facts:
-    """Facts, the plans that are in them, and what they were worked out from."""
+    """Cached facts, the plans in them, and the snapshots and table versions that they came from."""
 
     facts: DataFrame | pa.Table
     plan_ids: frozenset[int]
@@ -74,79 +72,61 @@ class _Facts:
 
 
 class FactsCache:
-    """Holds the facts of the last run."""
+    """The routing facts of the last run in this process.
+
+    Most messages that `route --follow` sees use existing plans. Reusing the facts then avoids the
+    planning stream, which is most of the time for 10,000 messages.
+    """
 
     def __init__(self) -> None:
-        """Hold nothing yet."""
         self._kept: _Facts | None = None
 
     def plan_ids(self, run: Run) -> frozenset[int]:
-        """The plans of the last run, if this one may use them; its facts serve more batches so."""
+        """Return the IDs of the last run's plans, if it used the same snapshots as this run."""
         cached = self._kept
         return cached.plan_ids if cached is not None and cached.pins == run.pins else frozenset()
 
     def keep(self, lake: Lake, run: Run, gathered: PlanFacts) -> None:
-        """Keep a run's facts, where their tables' versions can be told."""
+        """Cache a run's facts, if the versions of their source tables are known."""
         self._kept = None
-        versions = versions_of(lake, _FROM)
+        versions = versions_of(lake, _FACT_SOURCES)
         if versions is not None:
             self._kept = _Facts(gathered.facts, gathered.plan_ids, run.pins, versions)
 
     def facts_for(
         self, lake: Lake, run: Run, plan_ids: Iterable[int], form: type[Form]
     ) -> Form | None:
-        """The facts, if a run needs no others.
+        """Return the cached facts if they are current and have all these plans; otherwise None.
 
-        That is so where nothing that they were worked out from has changed, and the messages that
-        are new ask for plans in them alone. Messages that come later than this may ask for more:
-        routing says so then.
-
-        Args:
-            lake: the lake.
-            run: which is to route.
-            plan_ids: of what its messages ask for.
-            form: in which its engine takes facts; the run before may have had another engine.
+        Messages that arrive later may need more plans, which routing then reports. The facts must
+        be of type `form`, because the previous run may have used the other engine.
         """
         cached = self._kept
-        if cached is None or cached.pins != run.pins or cached.versions != versions_of(lake, _FROM):
+        if (
+            cached is None
+            or cached.pins != run.pins
+            or cached.versions != versions_of(lake, _FACT_SOURCES)
+        ):
             return None
         serves = cached.plan_ids.issuperset(plan_ids)
         return cached.facts if serves and isinstance(cached.facts, form) else None
 
 
-# MERGED provide:
-# The plans that a batch needs, made before it is routed and kept in the lake.
-#
-# Source: SEMANTICS 2 to 4 (plans), C1 (resets).
-
-
-# Spark's code generation costs about 2 s and interpreting about 1 ms per request, so small sets of
-# requests are interpreted.
-
-
 class PlanProvider:
-    """Makes plans for one run and remembers which of them the run's messages use."""
+    """Makes the plans for one Spark run, and tracks which of them its messages use."""
 
     def __init__(
         self,
         lake: Lake,
         run: Run,
-        ladder: RuleSet,
+        rule_set: RuleSet,
         facts_cache: FactsCache | None = None,
     ) -> None:
-        """Plan for `run` into `lake`.
-
-        Args:
-            lake: the lake.
-            run: whose messages are planned for.
-            ladder: the rules.
-            facts_cache: holds what the run before this one in the same process has left.
-        """
         self._facts_cache = facts_cache or FactsCache()
         self._kept: DataFrame | None = None
         self._lake = lake
         self._run = run
-        self._maker = PlanMaker(lake, run.pins, ladder)
+        self._maker = PlanMaker(lake, run.pins, rule_set)
         self._requests = Note(lake, run, "asked", REQUESTS)
         self.missing = Note(lake, run, "missing", f"{c.PLAN_ID} bigint")
         self._used: frozenset[int] = frozenset()
@@ -155,10 +135,7 @@ class PlanProvider:
             drop_candidates_without_plan(lake)
 
     def plan_new_messages(self) -> None:
-        """Plan what the messages that no run has looked at yet ask for.
-
-        Unless the facts of the run before have their plans.
-        """
+        """Plan the requests of the new messages, unless the cached facts have their plans."""
         requests = self._new_requests()
         if not self._run.resumed:
             self._kept = self._facts_cache.facts_for(self._lake, self._run, requests, DataFrame)
@@ -166,80 +143,73 @@ class PlanProvider:
             self._plan(requests)
 
     def _new_requests(self) -> dict[int, Request]:
-        """The distinct requests of new messages, by plan_id."""
+        """Return the distinct requests of the new messages, by plan_id."""
         if self._run.restates is not None:
             messages = new_messages(self._lake, self._run)
             return requests_in(distinct_requests(messages, self._run.pins))
         requests = few_requests(self._lake, self._run)
         if requests is not None:
             return by_plan_id((spark_hash(x), x) for x in requests)
-        return self._of_stream()
+        return self._requests_from_stream()
 
-    def _of_stream(self) -> dict[int, Request]:
-        """The distinct requests that a stream finds.
-
-        After a kill some may be missing, because the stream has handed them out before.
-        """
+    def _requests_from_stream(self) -> dict[int, Request]:
+        """Find the new requests with a stream. After a kill, it skips those it saw before."""
         run = self._run
         messages = routable_requests(new_messages(self._lake, run), run.pins)
-        checkpoint_of = f"{self._lake.checkpoint_root}/plan-{run.planning_checkpoint}"
+        checkpoint = f"{self._lake.checkpoint_root}/plan-{run.planning_checkpoint}"
         if batches_run_here(self._lake.spark):
             found: dict[int, Request] = {}
-            run_batches(messages, partial(_add_requests, found), checkpoint_of)
+            run_batches(messages, partial(_add_requests, found), checkpoint)
             return found
-        run_batches(messages, partial(_write_requests, self._requests), checkpoint_of)
+        run_batches(messages, partial(_write_requests, self._requests), checkpoint)
         return requests_in(self._requests.read())
 
     def plan_missing(self) -> None:
-        """Plan requests of which only the plan's id is known; reads all messages to find them.
+        """Plan the requests that routing reported by plan_id, scanning all messages to find them.
 
-        Messages that come between planning and routing need it, and a run that goes on with a
-        killed one whose planning had seen them.
+        This is needed for messages that arrive between planning and routing, and after a kill.
         """
         requests = distinct_requests(self._lake.read("messages"), self._run.pins)
-        wanted = F.broadcast(self.missing.read())
-        self._plan(requests_in(requests.join(wanted, c.PLAN_ID, "left_semi")))
+        missing = F.broadcast(self.missing.read())
+        self._plan(requests_in(requests.join(missing, c.PLAN_ID, "left_semi")))
         if self._kept is not None:
-            # Which other plans the run uses was not worked out: all may be.
+            # The run's other plans were not determined, so it may use any.
             self._kept, self._used = None, frozenset()
 
     def _plan(self, requests: Mapping[int, Request]) -> None:
-        """Plan those requests that have no plan yet, and count all as used by this run.
-
-        What is about few requests is interpreted: compiling its queries would be most of it.
-        """
+        """Plan the requests that have no plan yet, and count all of them as used by this run."""
         if not requests:
             return
         self._is_quick = len(requests) <= INTERPRETED_REQUESTS
         self._used |= frozenset(requests)
-        with self._quickly():
+        with self._interpreting_if_few():
             self._maker.make(requests)
 
-    def _quickly(self) -> AbstractContextManager[None]:
-        """For the block, interpret what is about few plans; compiling it takes longer."""
+    def _interpreting_if_few(self) -> AbstractContextManager[None]:
+        """Turn off code generation for a block if the run has few requests."""
         return interpreting(self._lake.spark) if self._is_quick else nullcontext()
 
     def facts(self) -> DataFrame:
-        """What the run's queue managers need for routing.
+        """Return the routing facts of the run's queue managers.
 
         Grain: one row per queue manager, (qmgr, facts).
         """
         if self._kept is not None:
             return self._kept
-        with self._quickly():
-            return self._made_facts()
+        with self._interpreting_if_few():
+            return self._gather_and_cache_facts()
 
-    def _made_facts(self) -> DataFrame:
-        in_use = self._in_use()
-        gathered = gather_facts(_with_history(self._lake), in_use)
+    def _gather_and_cache_facts(self) -> DataFrame:
+        in_use = self._plan_scope()
+        gathered = gather_facts(_with_derived_history(self._lake), in_use)
         facts = frame_from_arrow(self._lake.spark, gathered.facts)
-        if in_use.plan_ids:  # among all plans are some whose resets this run has not judged
+        if in_use.plan_ids:  # otherwise they include plans whose resets this run has not checked
             self._facts_cache.keep(self._lake, self._run, replace(gathered, facts=facts))
         return facts
 
-    def _in_use(self) -> PlanScope:
-        """The plans that the run may use, and those of the run before: facts serve more so."""
-        snapshots = [pin.snapshot_id for pin in self._run.pins]
+    def _plan_scope(self) -> PlanScope:
+        """Return the plans to gather: this run's, and the last run's so that the cache lasts."""
+        snapshots = [snapshot.snapshot_id for snapshot in self._run.pins]
         used: frozenset[int] = frozenset()
         if self._used and not self._run.resumed:
             used = self._used | self._facts_cache.plan_ids(self._run)
@@ -255,17 +225,18 @@ def drop_candidates_without_plan(lake: Lake) -> None:
 
 
 def _write_requests(note: Note, asking: DataFrame, _: int) -> None:
-    """Leave the distinct requests of a batch."""
+    """Write a batch's distinct requests to a note, for a driver in another process."""
     with in_few_tasks(asking.sparkSession):
         note.write(each_once(asking))
 
 
 def _add_requests(found: dict[int, Request], asking: DataFrame, _: int) -> None:
+    """Add a batch's distinct requests to `found`."""
     with in_few_tasks(asking.sparkSession):
         found.update(requests_in(each_once(asking)))
 
 
-def _with_history(lake: Lake) -> TableSource:
+def _with_derived_history(lake: Lake) -> TableSource:
     """Derive `balance_history` from the states, if these are cached and it would take jobs."""
     states = lake.few_in_memory(ROUTER_MEMORY.name) if lake.backend.needs_jobs else None
     if states is None or not states.num_rows:

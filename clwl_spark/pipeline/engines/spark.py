@@ -1,4 +1,8 @@
-"""The Spark engine, which routes a micro-batch through `applyInPandasWithState`."""
+"""The Spark engine, which routes a micro-batch through a stateful streaming query.
+
+It works with any table that Spark can read and write. Each micro-batch is evaluated once, and then
+handed to `pipeline.commit`.
+"""
 
 import shutil
 import time
@@ -34,7 +38,7 @@ from clwl_spark.pipeline.state import (
     starting_states,
 )
 from clwl_spark.routing.blocks import KIND, KIND_REJECTS, MESSAGES, REJECT, carried_for
-from clwl_spark.routing.blocks import PAYLOAD as PAYLOAD__FROM_BLOCKS
+from clwl_spark.routing.blocks import PAYLOAD as BLOCK_PAYLOAD
 from clwl_spark.routing.history import MEMORY, from_state
 from clwl_spark.routing.intake import JSON_OPTIONS, for_blocks
 from clwl_spark.routing.options import RouteOptions
@@ -81,15 +85,11 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-# MERGED spark:
-# The spark engine, which works with any table that Spark can read and write.
-
-
 _STAGED: Final = "_staged-"
 """Delta's readers and VACUUM skip a folder whose name starts with an underscore."""
 
 
-def _staged_files(lake: Lake, blocks: DataFrame, run_id: str) -> list[DataFile]:
+def _write_outcome_files(lake: Lake, blocks: DataFrame, run_id: str) -> list[DataFile]:
     """Let the Python tasks write files into the table's local or shared folder.
 
     Arrow writes outcomes several times faster than Spark. The files go to a staging folder first,
@@ -114,12 +114,7 @@ def _staged_files(lake: Lake, blocks: DataFrame, run_id: str) -> list[DataFile]:
 
 @dataclass(frozen=True, slots=True)
 class SparkEngine:
-    """Rows travel through Spark; any table that Spark can read and write will do.
-
-    Attributes:
-        partitions: in which outcomes are written.
-        name: of the engine, for summaries.
-    """
+    """Turns routed blocks into rows of the result tables, in `partitions` tasks."""
 
     partitions: int
     name: ClassVar[str] = "spark"
@@ -129,31 +124,25 @@ class SparkEngine:
     ) -> DataFrame | list[DataFile]:
         """Return the outcomes of routed blocks: as uncommitted files, if the table takes those."""
         if lake.backend.takes_files(OUTCOMES.name):
-            return _staged_files(lake, self._spread(blocks), run_id)
+            return _write_outcome_files(lake, self._spread_blocks(blocks), run_id)
         return self.outcomes(blocks, run_id)
 
     def outcomes(self, blocks: DataFrame, run_id: str) -> DataFrame:
         """Unpack routed blocks into rows of `outcomes`."""
-        grouped = self._spread(blocks).mapInArrow(group_outcomes, GROUPED_SCHEMA)
+        grouped = self._spread_blocks(blocks).mapInArrow(group_outcomes, GROUPED_SCHEMA)
         return grouped.select("*", F.inline(GROUP), F.lit(run_id).alias(c.RUN_ID)).select(
             *OUTCOMES.names
         )
 
-    def _spread(self, blocks: DataFrame) -> DataFrame:
+    def _spread_blocks(self, blocks: DataFrame) -> DataFrame:
         """Spread the blocks evenly, so that all tasks write the outcomes of a busy sender."""
-        return blocks.select(DATA, ANSWERS, PAYLOAD__FROM_BLOCKS).repartition(self.partitions)
+        return blocks.select(DATA, ANSWERS, BLOCK_PAYLOAD).repartition(self.partitions)
 
     def rejected(self, blocks: DataFrame) -> DataFrame:
-        """Rejected messages of reject blocks, with all their columns but `rejected_at`."""
-        documents = blocks.select(PAYLOAD__FROM_BLOCKS).mapInArrow(
-            unpack_rejects, f"{REJECT} string"
-        )
+        """Unpack reject blocks into rows of `rejected_messages`, without `rejected_at`."""
+        documents = blocks.select(BLOCK_PAYLOAD).mapInArrow(unpack_rejects, f"{REJECT} string")
         parsed = F.from_json(REJECT, REJECTED_MESSAGES.schema, JSON_OPTIONS).alias("row")
         return documents.select(parsed).select("row.*")
-
-
-# MERGED batch:
-# One micro-batch of the stateful query: evaluated once, then handed to `pipeline.commit`.
 
 
 PLANNING_ATTEMPTS: Final = 5
@@ -164,31 +153,31 @@ _PARTITIONS: Final = "spark.sql.shuffle.partitions"
 
 
 class EarlierBatchError(ClwlError):
-    """The checkpoint is at the batch before: its run was killed when all was written but that."""
+    """The previous run was killed after writing its tables, but before Spark's checkpoint."""
 
 
 class CheckpointLostError(ClwlError):
-    """The checkpoint does not know the batches before, which the lake's tables have whole."""
+    """The checkpoint lacks earlier batches that the lake's tables have."""
 
 
 class LaterBatchError(ClwlError):
-    """The batch that was gone on with is routed; what follows belongs to another run."""
+    """The resumed batch is complete, and Spark has offered the next run's batch."""
 
 
 class PlansMissingError(ClwlError):
-    """Messages ask for plans that were not made yet; which ones is left in a note."""
+    """Messages need plans that do not exist yet. Their IDs are in a note."""
 
 
 class RowsHiddenError(ClwlError):
-    """The batch lacks rows that a MERGE or an overwrite brought; nothing of it is written."""
+    """The batch lacks rows that a MERGE or an overwrite added. Nothing of it is written."""
 
 
 class DuplicatesAskedError(ClwlError):
-    """Whether messages are duplicates has to be looked up; which ones is left in a note."""
+    """Some messages may be duplicates and must be looked up. Their keys are in a note."""
 
 
 def end_lost(lake: Lake, run: Run) -> LakeStateError:
-    """A killed batch cannot be given the messages that it had: a stream takes all there are."""
+    """Build the error for a killed batch whose end is lost: a new stream would read further."""
     return LakeStateError(
         f"an earlier `clwl route` on lake {lake.root} was interrupted in batch {run.batch_id}, "
         "and Spark cannot resume it: its streaming checkpoint is missing and more messages have "
@@ -198,18 +187,12 @@ def end_lost(lake: Lake, run: Run) -> LakeStateError:
 
 
 def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvider) -> RunSummary:
-    """Route the micro-batch of a run; where plans are missing, make them and route it again.
-
-    Args:
-        lake: the lake.
-        run: which is written down.
-        options: how to route.
-        provider: has the plans.
+    """Route a claimed run's micro-batch, and retry after making plans or looking up duplicates.
 
     Raises:
-        EarlierBatchError: the checkpoint has to route the batch before first.
-        CheckpointLostError: a new checkpoint has to be begun.
-        RowsHiddenError: one has to be begun by key.
+        EarlierBatchError: the checkpoint has to route the previous batch first.
+        CheckpointLostError: a new checkpoint is needed.
+        RowsHiddenError: a new checkpoint that finds messages by key is needed.
         LakeStateError: the checkpoint is ahead of the lake.
     """
     query = _Query(lake, run, options, provider, DuplicateNotes(lake, run), time.time())
@@ -233,16 +216,7 @@ def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvi
 
 @dataclass(frozen=True, slots=True)
 class _Query:
-    """The query that routes a run's batch, each time that it is tried.
-
-    Attributes:
-        lake: the lake.
-        run: which is written down.
-        options: how to route.
-        provider: has the plans.
-        duplicates: what is known of them.
-        started: when it began, in seconds since 1970.
-    """
+    """The query that routes a run's batch, on each attempt. `started` is in seconds since 1970."""
 
     lake: Lake
     run: Run
@@ -254,7 +228,7 @@ class _Query:
     def start(self) -> None:
         """Route the batch, write it, and finish its run."""
         lake, run, engine = self.lake, self.run, SparkEngine(self.options.state_partitions)
-        options, known = self.options, self.duplicates
+        options, duplicates = self.options, self.duplicates
         how = BucketOptions(
             run.pins,
             binding_rules(options, run.semantics),
@@ -266,9 +240,9 @@ class _Query:
             run.operator if run.restates is None else None,
         )
         carried = carried_for(options.message_exit, rejects_duplicates=run.rejects_duplicates)
-        messages = for_blocks(new_messages(lake, run), run.pins, known.set_aside, carried)
-        blocks = routed_blocks(messages, self._facts(), how)
-        notes = (self.provider.missing, known.note)
+        messages = for_blocks(new_messages(lake, run), run.pins, duplicates.set_aside, carried)
+        blocks = routed_blocks(messages, self._facts_with_state(), how)
+        notes = (self.provider.missing, duplicates.note)
         batch = _MicroBatch(lake, run, engine, *notes, self.started)
         if run.restates is not None:
             finish(lake, *batch.commit(blocks, run))
@@ -300,20 +274,21 @@ class _Query:
             if written:
                 finish(lake, *written[0], stream_stats)
 
-    def _facts(self) -> DataFrame:
-        """Facts, with all else that a bucket has to know.
+    def _facts_with_state(self) -> DataFrame:
+        """Return the facts, with the starting state and whether duplicates were looked up.
 
-        Grain: one row per queue manager, (qmgr, facts, memory), and (told) where duplicates are
+        Grain: one row per queue manager, (qmgr, facts, memory), and (told) if duplicates are
         rejected.
         """
-        facts = _with_memory(self.lake, self.run, self.provider)
+        facts = _with_starting_state(self.lake, self.run, self.provider)
         return self.duplicates.with_told(facts) if self.run.rejects_duplicates else facts
 
 
-def _with_memory(lake: Lake, run: Run, provider: PlanProvider) -> DataFrame:
-    """Facts, with the memory that Spark's state does not have where it begins with a later batch.
+def _with_starting_state(lake: Lake, run: Run, provider: PlanProvider) -> DataFrame:
+    """Add the stored routing state to the facts, if the checkpoint does not have it.
 
-    The first batch of all begins with a memory that was imported, if there is one.
+    That applies to a checkpoint that starts at a later batch, to restatements and to imported
+    state.
 
     Grain: one row per queue manager, (qmgr, facts, memory).
     """
@@ -324,23 +299,20 @@ def _with_memory(lake: Lake, run: Run, provider: PlanProvider) -> DataFrame:
         return facts.join(frame_from_arrow(lake.spark, saved), c.QMGR, "left")
     if not run.first_batch and (run.batch_id or not remembers_before(lake, run)):
         return facts.withColumn(MEMORY, F.lit(None).cast("binary"))
-    # One that is null is damaged, and not that of a queue manager which has none.
+    # A null payload is damaged, and must not look like a queue manager without state.
     payload = F.coalesce(F.col(PAYLOAD), F.lit(b""))
-    memory = memory_frame(lake, run).select(c.QMGR, payload.alias(MEMORY))
-    return facts.join(memory, c.QMGR, "left")
+    stored = memory_frame(lake, run).select(c.QMGR, payload.alias(MEMORY))
+    return facts.join(stored, c.QMGR, "left")
 
 
 @dataclass(frozen=True, slots=True)
 class _MicroBatch:
-    """The micro-batch of a run; with Spark Connect, in a process of the server's.
+    """Writes a run's micro-batch. With Spark Connect it runs in a process of the server.
 
     Attributes:
-        lake: where it is written.
-        run: whose it is.
-        engine: how blocks become outcomes.
-        missing: says which plans are not there.
-        suspects: says what has to be known of duplicates.
-        started: when it began, in seconds since 1970.
+        missing: receives the IDs of missing plans.
+        suspects: receives the keys of possible duplicates.
+        started: in seconds since 1970.
     """
 
     lake: Lake
@@ -360,9 +332,9 @@ class _MicroBatch:
         A batch whose transactions are known already must be evaluated all the same, else its
         state is never written and the query stays stuck.
         """
-        self._check(batch_id)
+        self._check_batch_id(batch_id)
         run = replace(self.run, upto=taken_by_batch(self.lake, self.run))
-        self._refuse_other_rows(run)
+        self._check_end(run)
         return self.commit(blocks, run)
 
     def commit(self, blocks: DataFrame, run: Run) -> tuple[Run, RunSummary]:
@@ -371,21 +343,21 @@ class _MicroBatch:
             is_brief = F.col(KIND).isin(*_STATE_KINDS) & (F.length(DATA) <= _BRIEF_BYTES)
             data = F.when((F.col(KIND) == KIND_MISSING) | is_brief, F.col(DATA)).alias(DATA)
             rows = cached.select(KIND, MESSAGES, FIGURES, data).collect()
-            _refuse_stranded(rows)
+            _check_none_stranded(rows)
             missing = (bytes(x[DATA]) for x in rows if x[KIND] == KIND_MISSING)
-            self._refuse_missing([x for ids in missing for x in missing_plan_ids(ids)])
+            self._report_missing_plans([x for ids in missing for x in missing_plan_ids(ids)])
             if any(x[KIND] == KIND_ASKED for x in rows):
-                raise self._asking(cached.where(F.col(KIND) == KIND_ASKED))
-            summary = _summary(self.run, rows)
+                raise self._report_suspects(cached.where(F.col(KIND) == KIND_ASKED))
+            summary = _summarize(self.run, rows)
             if self.run.written not in (None, summary.messages):
-                raise self._behind(run.batch_id)
+                raise self._checkpoint_behind_error(run.batch_id)
             if self.run.written is None and self.run.upto != run.upto:
                 write_end(self.lake, run)
             timed = with_put_times(run, (x[FIGURES] for x in rows))
             return write_batch(self.lake, timed, _SparkResult(self, cached, rows, summary))
 
-    def _check(self, batch_id: int) -> None:
-        """The checkpoint's batch must be the run's."""
+    def _check_batch_id(self, batch_id: int) -> None:
+        """Raise unless the checkpoint's batch is the run's batch."""
         run, batch = self.run, batch_id + self.run.first_batch
         if batch == run.batch_id:
             return
@@ -395,17 +367,17 @@ class _MicroBatch:
                 "a bug"
             )
         if batch > run.batch_id:
-            raise self._foreign_checkpoint(batch)
+            raise self._foreign_checkpoint_error(batch)
         is_there = batch_id > 0 or run.batch_id == 1
         if is_there and not run.resumed and batch == run.batch_id - 1:
             raise EarlierBatchError(
                 "internal error: the previous batch of messages was not committed. Please report "
                 "this as a bug"
             )
-        raise self._behind(batch)
+        raise self._checkpoint_behind_error(batch)
 
-    def _refuse_other_rows(self, run: Run) -> None:
-        """A MERGE may have come since the run began; what the batch ends with is certain now."""
+    def _check_end(self, run: Run) -> None:
+        """Raise if the batch now ends elsewhere than it claimed, or hides rows of a MERGE."""
         if run.written is not None or run.upto in (None, self.run.upto):
             return
         if self.run.upto is not None:
@@ -416,16 +388,16 @@ class _MicroBatch:
                 "report this as a bug"
             )
 
-    def _behind(self, batch: int) -> ClwlError:
-        """What to do with a checkpoint that does not have what the lake's runs took."""
+    def _checkpoint_behind_error(self, batch: int) -> ClwlError:
+        """Build the error for a checkpoint that lacks what the lake's runs have read."""
         if self.run.taken is None:
-            return self._foreign_checkpoint(batch)
+            return self._foreign_checkpoint_error(batch)
         return CheckpointLostError(
             "internal error: Spark's checkpoint is older than the lake's tables. Please report "
             "this as a bug"
         )
 
-    def _foreign_checkpoint(self, batch: int) -> LakeStateError:
+    def _foreign_checkpoint_error(self, batch: int) -> LakeStateError:
         return LakeStateError(
             f"Spark's streaming checkpoint in {self.lake.checkpoint_root} is at batch {batch}, "
             f"but the lake's log of routing runs (table runs) is at batch {self.run.batch_id}, so "
@@ -433,7 +405,8 @@ class _MicroBatch:
             "in a new lake"
         )
 
-    def _refuse_missing(self, plan_ids: Sequence[int]) -> None:
+    def _report_missing_plans(self, plan_ids: Sequence[int]) -> None:
+        """If plans are missing, write their IDs to the note and raise."""
         if plan_ids:
             rows = [(x,) for x in plan_ids]
             self.missing.write(frame_from_rows(self.lake.spark, rows, self.missing.schema))
@@ -442,7 +415,8 @@ class _MicroBatch:
                 "Please report this as a bug"
             )
 
-    def _asking(self, blocks: DataFrame) -> DuplicatesAskedError:
+    def _report_suspects(self, blocks: DataFrame) -> DuplicatesAskedError:
+        """Write the keys of possible duplicates to the note, and return the error to raise."""
         self.suspects.write(blocks.select(DATA).mapInArrow(unpack_rows, self.suspects.schema))
         return DuplicatesAskedError(
             "internal error: some messages were not checked for duplicates. Please report this "
@@ -450,7 +424,7 @@ class _MicroBatch:
         )
 
 
-def _refuse_stranded(headers: Sequence[Row]) -> None:
+def _check_none_stranded(headers: Sequence[Row]) -> None:
     """Check that every side group's messages reached their bucket."""
     if stranded := sum(x[MESSAGES] for x in headers if x[KIND] == KIND_HELD):
         raise EngineError(
@@ -478,89 +452,91 @@ class _SparkResult:
         return replace(self.counts, seconds=seconds, engine=self.batch.engine.name)
 
     def outcomes(self, *, missing_only: bool) -> Results:
+        """Return the outcomes, or only those whose keys the table lacks."""
         lake, engine, run_id = self.batch.lake, self.batch.engine, self.batch.run.run_id
-        routed = self._of_kind(KIND_OUTCOMES)
+        routed = self._blocks_of_kind(KIND_OUTCOMES)
         if missing_only:
             return with_new_keys(engine.outcomes(routed, run_id), lake.read(OUTCOMES.name))
         return engine.write_outcomes(lake, routed, run_id)
 
     def rejected(self, *, missing_only: bool) -> Results:
-        rows = self.batch.engine.rejected(self._of_kind(KIND_REJECTS))
+        """Return the rejected messages, or only those whose keys the table lacks."""
+        rows = self.batch.engine.rejected(self._blocks_of_kind(KIND_REJECTS))
         rows = rows.withColumn(c.REJECTED_AT, F.lit(self.batch.run.started_at))
         if missing_only:
             return with_new_keys(rows, self.batch.lake.read(REJECTED_MESSAGES.name))
         return rows
 
     def saved_states(self) -> DataFrame | pa.Table | None:
+        """Return the rows for `saved_states`; None if no sender started a new day."""
         kinds = Counter(x[KIND] for x in self.headers)
         if not kinds[KIND_SAVED]:
             return None
         is_one_day = kinds[KIND_SAVED] <= kinds[KIND_HISTORY]
-        return self._rows(KIND_SAVED, SAVED_STATES, is_small=is_one_day and self._is_small)
+        return self._unpack_state_rows(
+            KIND_SAVED, SAVED_STATES, is_small=is_one_day and self._fits_on_driver
+        )
 
     def history(self) -> DataFrame | pa.Table:
-        return self._rows(KIND_HISTORY, BALANCE_HISTORY, is_small=self._is_small)
+        """Return the rows for `balance_history`."""
+        return self._unpack_state_rows(KIND_HISTORY, BALANCE_HISTORY, is_small=self._fits_on_driver)
 
     def states(self) -> DataFrame | pa.Table:
+        """Return the rows for `router_memory`."""
         unpack = partial(memory_batches, self.batch.run.batch_id)
-        return self._rows(KIND_MEMORY, ROUTER_MEMORY, unpack, is_small=self._is_small)
+        return self._unpack_state_rows(
+            KIND_MEMORY, ROUTER_MEMORY, unpack, is_small=self._fits_on_driver
+        )
 
     @property
-    def _is_small(self) -> bool:
+    def _fits_on_driver(self) -> bool:
         buckets = (figures(x[FIGURES]) for x in self.headers if x[KIND] == KIND_HISTORY)
         return sum(int(x[CHANNELS]) for x in buckets) <= ROWS_HERE
 
-    def _rows(
+    def _unpack_state_rows(
         self, kind: str, table: Table, unpack: Callable[..., Any] = unpack_rows, *, is_small: bool
     ) -> DataFrame | pa.Table:
-        data = self._of_kind(kind).select(DATA)
+        """Unpack the blocks of a kind into a table's rows, on the driver if they are few."""
+        data = self._blocks_of_kind(kind).select(DATA)
         if not is_small:
             return data.mapInArrow(unpack, table.schema)
-        wanted = self.batch.lake.arrow_schema(table.name)
-        known = [x[DATA] for x in self.headers if x[KIND] == kind]
-        blocks = data.toArrow() if None in known else pa.table({DATA: pa.array(known, pa.binary())})
+        schema = self.batch.lake.arrow_schema(table.name)
+        collected = [x[DATA] for x in self.headers if x[KIND] == kind]
+        blocks = (
+            data.toArrow()
+            if None in collected
+            else pa.table({DATA: pa.array(collected, pa.binary())})
+        )
         batches = unpack(iter(blocks.to_batches()))
-        return pa.Table.from_batches([x.cast(wanted) for x in batches], wanted)
+        return pa.Table.from_batches([x.cast(schema) for x in batches], schema)
 
-    def _of_kind(self, kind: str) -> DataFrame:
+    def _blocks_of_kind(self, kind: str) -> DataFrame:
         return self.blocks.where(F.col(KIND) == kind)
 
 
-def _summary(run: Run, rows: Sequence[Any]) -> RunSummary:
-    """Add up what the blocks say of themselves."""
+def _summarize(run: Run, rows: Sequence[Any]) -> RunSummary:
+    """Sum the counts in the blocks' header rows."""
     summary = counted(run, [row[FIGURES] for row in rows])
     rejected = sum(row[MESSAGES] for row in rows if row[KIND] == KIND_REJECTS)
     messages = sum(row[MESSAGES] for row in rows)
     return replace(summary, messages=messages, rejected=rejected)
 
 
-# MERGED takeover:
-# Lakes of earlier versions of this package, whose memory was in Spark's checkpoint alone.
-
-
 def take_over(lake: Lake, run: Run) -> None:
-    """Write what the states of the run's checkpoint have into `router_memory`.
-
-    Args:
-        lake: the lake; its session is one of Apache Spark.
-        run: the first one of this version.
-
-    Raises:
-        LakeStateError: the states cannot be read.
-    """
-    place = f"{lake.checkpoint_root}/{run.checkpoint}"
-    # Asking for streams starts what gives states out.
+    """Copy the routing state of a format 1 lake from Spark's checkpoint into `router_memory`."""
+    folder = f"{lake.checkpoint_root}/{run.checkpoint}"
+    # Accessing the streams starts the state store's coordinator.
     _ = lake.spark.streams.active
     try:
-        states = lake.spark.read.format("statestore").load(without_patterns(place))
+        states = lake.spark.read.format("statestore").load(without_patterns(folder))
         key = F.col("key").getField(states.select("key.*").columns[0])
         state = F.col("value.groupState")
         rows = states.select(key, state.getField(VERSION), state.getField(PAYLOAD)).collect()
     except (AnalysisException, PySparkException) as error:
         raise LakeStateError(
-            f"cannot read the Spark checkpoint {place} ({error.getCondition()}), which routing "
+            f"cannot read the Spark checkpoint {folder} ({error.getCondition()}), which routing "
             f"needs to continue in lake {lake.root}. Restore it from a backup, or start again in "
             "a new lake"
         ) from error
-    memories = {x: y for row in rows for x, y in from_state(*row).items()}
-    lake.merge(ROUTER_MEMORY.name, memory_rows(lake, run.batch_id - 1, memories))
+    payloads = {x: y for row in rows for x, y in from_state(*row).items()}
+    lake.merge(ROUTER_MEMORY.name, memory_rows(lake, run.batch_id - 1, payloads))

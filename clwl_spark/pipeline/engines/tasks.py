@@ -1,7 +1,7 @@
-"""What worker processes of engine embedded do: pack messages, route buckets, write outcomes.
+"""The tasks of the embedded engine's workers: pack messages, route buckets, write outcomes.
 
-Between the steps blocks wait in files of the run's temporary folder; what goes from process to
-process says where. The blocks, the choice and the writer are shared with the Spark engine.
+Between the steps, blocks wait in files in the run's temporary folder, and processes exchange only
+their positions. The blocks, the choice and the writer are shared with the Spark engine.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -87,20 +87,14 @@ BY_SPLIT: Final = BlockForm((ROW, ANSWER, c.OUT_OF_ORDER), _passed_columns, _rej
 
 @dataclass(frozen=True, slots=True)
 class BytesFile:
-    """Bytes of several names, one behind the other in a file.
-
-    Attributes:
-        file: path.
-        at: byte where they begin.
-        sizes: of each name's, in order.
-    """
+    """Named byte strings that are stored one after another in a file, from offset `at`."""
 
     file: str
     at: int
     sizes: tuple[tuple[str, int], ...]
 
     def read(self) -> dict[str, bytes]:
-        """The bytes by name."""
+        """Read the byte strings, by name."""
         with Path(self.file).open("rb") as file:
             file.seek(self.at)
             return {name: file.read(size) for name, size in self.sizes}
@@ -108,7 +102,7 @@ class BytesFile:
 
 @dataclass(frozen=True, slots=True)
 class WaitingBlock:
-    """Messages of one bucket and split that wait for their turn."""
+    """A block of one bucket's messages from one split, stored until it is routed."""
 
     bucket: str
     split: str
@@ -118,16 +112,13 @@ class WaitingBlock:
 
 @dataclass(frozen=True, slots=True)
 class PackTask:
-    """Splits to pack.
+    """Splits of message files to pack into blocks.
 
     Attributes:
-        splits: of files of `messages`.
-        packing: name of what the task is a part of: a process says what it meets in it once.
-        pins: the run's snapshots.
-        buckets: that queue managers are in.
-        skipped: queue managers whose messages are left out.
-        file: where blocks wait; no other task has it.
-        carried: columns that blocks take along (`blocks.carried_for`).
+        packing: identifies the batch, within which a process reports each request only once.
+        skipped: the queue managers whose messages are left out.
+        file: receives the blocks; no other task uses it.
+        carried: the columns that blocks take along (`blocks.carried_for`).
     """
 
     splits: tuple[Split, ...]
@@ -141,13 +132,11 @@ class PackTask:
 
 @dataclass(slots=True)
 class PackResult:
-    """What a `PackTask` found.
+    """The blocks that a `PackTask` produced.
 
     Attributes:
-        blocks: of the messages that can be routed.
-        requests: with their plan_ids, those that the process has not met in this packing before.
-        rejected: blocks of the others, whose payloads have them with the reason.
-        peak_mib: of the process.
+        requests: (plan_id, request) of those that the process has not reported for this batch.
+        rejected: blocks of invalid messages, with their reasons.
     """
 
     blocks: list[WaitingBlock] = field(default_factory=list)
@@ -158,12 +147,11 @@ class PackResult:
 
 @dataclass(slots=True)
 class _PackCache:
-    """What this process has met in a packing.
+    """The requests that this process has seen in a batch, each validated only once.
 
     Attributes:
-        requests: judged once, however many tasks have them.
-        looked_at: so many of them were looked at.
-        unsaid: (unsaid,) the numbers of those among them that no message needed yet.
+        looked_at: how many of them `new` has considered.
+        unsaid: the numbers of those among them that no routable message has needed yet.
     """
 
     requests: Requests
@@ -171,50 +159,53 @@ class _PackCache:
     unsaid: NDArray[np.int64] = field(default_factory=lambda: np.empty(0, dtype=np.int64))
 
     def new(self, plan_ids: NDArray[np.int64]) -> list[tuple[int, Request]]:
-        """The requests of some plans that were not said before, with their plan_ids."""
-        known = self.requests
-        numbers = np.concatenate([self.unsaid, np.arange(self.looked_at, len(known.plan_ids))])
-        is_new = np.isin(known.plan_ids[numbers], plan_ids) & (known.errors[numbers] == NO_ERROR)
-        self.looked_at, self.unsaid = len(known.plan_ids), numbers[~is_new]
-        return known.with_ids(numbers[is_new])
+        """Return (plan_id, request) for those of the plans that were not reported before."""
+        requests = self.requests
+        numbers = np.concatenate([self.unsaid, np.arange(self.looked_at, len(requests.plan_ids))])
+        is_new = np.isin(requests.plan_ids[numbers], plan_ids) & (
+            requests.errors[numbers] == NO_ERROR
+        )
+        self.looked_at, self.unsaid = len(requests.plan_ids), numbers[~is_new]
+        return requests.with_ids(numbers[is_new])
 
 
 @lru_cache(maxsize=1)
 def _requests_seen(_packing: str, pins: tuple[SnapshotRef, ...]) -> _PackCache:
+    """Return this process's cache of requests for a batch."""
     return _PackCache(Requests.under(pins))
 
 
 def pack(task: PackTask) -> PackResult:
-    """Put the messages of splits into blocks."""
+    """Pack the messages of a task's splits into blocks, and store those in its file."""
     packed = PackResult()
-    known = _requests_seen(task.packing, task.pins)
+    cache = _requests_seen(task.packing, task.pins)
     seen_qmgrs: set[str] = set()
     payload = [SPLIT_ROW, *task.carried]
     with Path(task.file).open("wb") as file:
         for split in task.splits:
-            for table in gathered(_keys(split, known.requests, task), task.buckets):
+            for table in gathered(_read_keys(split, cache.requests, task), task.buckets):
                 routable, rejected = apart(table)
-                packed.requests += known.new(pc.unique(routable[c.PLAN_ID]).to_numpy())
+                packed.requests += cache.new(pc.unique(routable[c.PLAN_ID]).to_numpy())
                 rows = message_blocks(routable, task.buckets, seen_qmgrs, payload, split.name)
                 packed.blocks += (
-                    _waiting(x, file, task.file) for x in rows if x[KIND] == KIND_MESSAGES
+                    _store_block(x, file, task.file) for x in rows if x[KIND] == KIND_MESSAGES
                 )
                 if rejected.num_rows:
-                    rows_of = rejected[SPLIT_ROW].to_numpy()
-                    block = reject_block("", rejected_rows(split, rows_of, rejected[REJECT]))
-                    packed.rejected.append(_waiting(block, file, task.file))
+                    positions = rejected[SPLIT_ROW].to_numpy()
+                    block = reject_block("", rejected_rows(split, positions, rejected[REJECT]))
+                    packed.rejected.append(_store_block(block, file, task.file))
     packed.peak_mib = peak_mib()
     return packed
 
 
-def _waiting(block: Mapping[str, Any], file: BufferedWriter, name: str) -> WaitingBlock:
-    """Put a block aside."""
-    stored = _store(file, name, {x: block[x] for x in (KEYS, PAYLOAD)})
+def _store_block(block: Mapping[str, Any], file: BufferedWriter, name: str) -> WaitingBlock:
+    """Write a block to the task's file, and return where it is."""
+    stored = _store_bytes(file, name, {x: block[x] for x in (KEYS, PAYLOAD)})
     return WaitingBlock(block[BUCKET], block[SPLIT], block[MESSAGES], stored)
 
 
-def _keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.Table]:
-    """`keys_of` without the messages of the queue managers that are skipped."""
+def _read_keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.Table]:
+    """Yield a split's routing keys, without the messages of the skipped queue managers."""
     names = pa.array(sorted(task.skipped), pa.string())
     for table in keys_of(split, requests, task.carried):
         if task.skipped:
@@ -224,7 +215,8 @@ def _keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.Table
             yield table
 
 
-def _store(file: BufferedWriter, name: str, parts: Mapping[str, Any]) -> BytesFile:
+def _store_bytes(file: BufferedWriter, name: str, parts: Mapping[str, Any]) -> BytesFile:
+    """Append named byte strings to a file, and return where they are."""
     stored = BytesFile(name, file.tell(), tuple((x, len(y)) for x, y in parts.items()))
     file.writelines(parts.values())
     return stored
@@ -235,11 +227,9 @@ class BucketTask:
     """A bucket to route.
 
     Attributes:
-        bucket: its name.
-        blocks: of its messages.
-        facts: documents of `planning.facts`, by queue manager with messages.
-        memories: of its queue managers before the batch (`history.to_bytes`).
-        earlier_keys: what `duplicates.DuplicateFilter` is told; None = duplicates are kept.
+        facts: the documents of `planning.facts`, for each queue manager with messages.
+        memories: their routing states before the batch.
+        earlier_keys: the lookup results for `DuplicateFilter`; None = duplicates are kept.
     """
 
     bucket: str
@@ -250,7 +240,7 @@ class BucketTask:
 
     @property
     def messages(self) -> int:
-        """How many it has to route."""
+        """The number of messages to route."""
         return sum(x.messages for x in self.blocks)
 
 
@@ -259,12 +249,10 @@ class RouteTask:
     """Buckets to route.
 
     Attributes:
-        buckets: they.
         pins: all valid snapshots, in order.
-        binding: what messages are bound by.
-        memory_mib: what one bucket's messages may take.
-        file: where answers wait; no other task has it.
-        message_exit: `module:function` that is asked for each message; blank = none.
+        memory_mib: the limit for one bucket's messages.
+        file: receives the answers; no other task uses it.
+        message_exit: the `module:function` to call for each message; blank = none.
     """
 
     buckets: tuple[BucketTask, ...]
@@ -277,18 +265,16 @@ class RouteTask:
 
 @dataclass(slots=True)
 class RouteResult:
-    """What a `RouteTask` came to.
+    """The result of a `RouteTask`.
 
     Attributes:
-        blocks: answered, by split.
-        figures: of each block (`routed.Pieces.routed`).
-        history: of the buckets (`history.history_table`).
+        blocks: the routed blocks, by split.
+        figures: each block's counts, as JSON.
+        history: rows of `balance_history`.
         saved: rows of `saved_states`.
-        memories: after the batch, by queue manager that had messages.
-        duplicates: by split, rows of it (`split_row`) that are set aside.
-        suspects: keys (`duplicates.ASKED`) by bucket that cannot be routed without knowing of them;
-            nothing else is said of it.
-        peak_mib: of the process.
+        memories: the routing state of each sender after the batch.
+        duplicates: by split, the positions (`split_row`) of rejected duplicates.
+        suspects: by bucket, keys that must be looked up first. Such a bucket has no other result.
     """
 
     blocks: dict[str, list[BytesFile]] = field(default_factory=dict)
@@ -301,7 +287,7 @@ class RouteResult:
     peak_mib: float = 0.0
 
     def add(self, other: "RouteResult") -> None:
-        """Take over what another bucket came to."""
+        """Merge another bucket's result into this one."""
         for mine, its in ((self.blocks, other.blocks), (self.duplicates, other.duplicates)):
             for split, parts in its.items():
                 mine.setdefault(split, []).extend(parts)
@@ -312,11 +298,7 @@ class RouteResult:
 
 
 def route(task: RouteTask) -> RouteResult:
-    """Route buckets, each in the order of its queue managers' put_seq.
-
-    Raises:
-        LakeStateError: a plan is not there.
-    """
+    """Route a task's buckets, each in the order of its queue managers' put_seq."""
     routed = RouteResult()
     with Path(task.file).open("wb") as file:
         for bucket in task.buckets:
@@ -328,9 +310,10 @@ def route(task: RouteTask) -> RouteResult:
 def _route_bucket(
     one: BucketTask, task: RouteTask, routed: RouteResult, file: BufferedWriter
 ) -> None:
-    memories = dict(one.memories)
+    """Route one bucket, and add its results, or its suspected duplicates, to `routed`."""
+    states = dict(one.memories)
     how = (task.binding, task.memory_mib, BY_SPLIT, task.message_exit)
-    bucket = Bucket(memories, task.pins, *how)
+    bucket = Bucket(states, task.pins, *how)
     for waiting in one.blocks:
         parts = waiting.stored.read()
         bucket.add(parts[KEYS], parts[PAYLOAD], waiting.split)
@@ -346,19 +329,21 @@ def _route_bucket(
         if block.kind == KIND_ASKED:
             suspects.append(SpilledKeys.write(block.data, file))
         else:
-            _take(block, of_bucket, file, task.file)
+            _collect_block(block, of_bucket, file, task.file)
     if suspects:
         routed.suspects[one.bucket] = suspects
         return
-    of_bucket.memories = {x: memories[x] for x in bucket.routed}
+    of_bucket.memories = {x: states[x] for x in bucket.routed}
     routed.add(of_bucket)
 
 
-def _take(block: RoutedBlock, routed: RouteResult, file: BufferedWriter, name: str) -> None:
-    """Take what is said of a block, or of a bucket's history."""
+def _collect_block(
+    block: RoutedBlock, routed: RouteResult, file: BufferedWriter, name: str
+) -> None:
+    """Add a routed block to the result, storing large parts in the task's file."""
     if block.kind == KIND_OUTCOMES:
         parts = {DATA: block.data, ANSWERS: block.answers, PAYLOAD: block.payload}
-        routed.blocks.setdefault(block.split, []).append(_store(file, name, parts))
+        routed.blocks.setdefault(block.split, []).append(_store_bytes(file, name, parts))
         routed.figures.append(block.figures)
     elif block.kind == KIND_REJECTS:
         routed.duplicates.setdefault(block.split, []).append(from_ipc(block.payload))
@@ -366,19 +351,12 @@ def _take(block: RoutedBlock, routed: RouteResult, file: BufferedWriter, name: s
         routed.history.append(from_ipc(block.data))
         routed.figures.append(block.figures)
     elif block.kind == KIND_SAVED:
-        routed.saved.append(_store(file, name, {DATA: block.data}))
+        routed.saved.append(_store_bytes(file, name, {DATA: block.data}))
 
 
 @dataclass(frozen=True, slots=True)
 class WriteTask:
-    """A file of outcomes to write.
-
-    Attributes:
-        splits: whose outcomes it gets, with their blocks, in order.
-        folder: of table `outcomes`.
-        name: of the file.
-        run_id: the run that routed them.
-    """
+    """A file of outcomes to write, from the routed blocks of these splits, in order."""
 
     splits: tuple[tuple[str, tuple[BytesFile, ...]], ...]
     folder: str
@@ -387,7 +365,7 @@ class WriteTask:
 
 
 def write(task: WriteTask) -> DataFile:
-    """Write outcomes in the order of their splits, into a file that is not yet of the table."""
+    """Write outcomes in the order of their splits, to a file that is not committed yet."""
     parts: Iterable[tuple[Split, Sequence[BytesFile]]] = (
         (Split.named(name), blocks) for name, blocks in task.splits
     )

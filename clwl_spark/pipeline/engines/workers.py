@@ -1,8 +1,8 @@
-"""Worker processes of this machine, for work on files that are there for all of them.
+"""Worker processes on this machine, which exchange data through temporary files.
 
-They are forked from a clean process that has loaded what they need, never from this one, whose
-session has threads; and they know nothing of the program that runs here, so that a script without
-`if __name__ == "__main__"` is not run again in each of them.
+They are forked from a clean process that has loaded their libraries, and never from this one, whose
+session has threads. They do not load the main module, so a script without
+`if __name__ == "__main__"` does not run again in each of them.
 """
 
 import signal
@@ -31,44 +31,31 @@ _PRELOADED: Final = ("clwl_spark.pipeline.engines.preload",)
 
 
 class Workers:
-    """Processes that do tasks side by side, and a folder of temporary files for all of them.
-
-    Processes are started when they are first wanted, and kept until `close`.
-    """
+    """A pool of processes with a shared temporary folder. They start on first use."""
 
     def __init__(self, processes: int) -> None:
-        """Start nothing yet.
-
-        Args:
-            processes: how many, at the most.
-        """
         self.processes = processes
         self._temporary = TemporaryFolder("clwl-route-")
         self._pool: ProcessPoolExecutor | None = None
 
     @property
     def folder(self) -> Path:
-        """Of temporary files."""
+        """The shared temporary folder."""
         return self._temporary.path
 
     def do(
         self, function: Callable[[Task], Done], tasks: Iterable[Task], *, here: bool
     ) -> Iterator[Done]:
-        """What a function makes of tasks, in their order.
-
-        Args:
-            function: of a module, so that workers find it.
-            tasks: given to it.
-            here: within this process, one after the other.
+        """Map a module-level function over tasks, in order; in this process if `here`.
 
         Raises:
-            WorkerLostError: the system ended a worker.
+            WorkerLostError: a worker was killed.
         """
         if here:
             yield from map(function, tasks)
             return
         try:
-            yield from self._started().map(function, tasks)
+            yield from self._running_pool().map(function, tasks)
         except BrokenProcessPool:
             self._pool = None
             raise WorkerLostError(
@@ -78,13 +65,13 @@ class Workers:
             ) from None
 
     def start_loading(self) -> bool:
-        """Have the workers' libraries loaded meanwhile; False = the workers are there already."""
+        """Start loading the workers' libraries in the background; False if workers are running."""
         if self._pool is None:
             start_soon()
         return self._pool is None
 
     def close(self) -> None:
-        """End the processes, whatever they do, and take their files away."""
+        """Terminate the processes, even if they are busy, and delete their files."""
         if self._pool is not None:
             # There is no public way to stop busy workers (tests/spark/test_internals.py).
             for process in (self._pool._processes or {}).values():  # noqa: SLF001
@@ -93,13 +80,14 @@ class Workers:
         self._pool = None
         self._temporary.close()
 
-    def _started(self) -> ProcessPoolExecutor:
+    def _running_pool(self) -> ProcessPoolExecutor:
+        """Return the pool, and start its processes if they are not running."""
         if self._pool is None:
             start_soon()
             context = get_context("forkserver")
-            # Of the environment they have what it was when their parent process began.
-            given = (str(self.folder), access.in_use(), access.variables())
-            self._pool = ProcessPoolExecutor(self.processes, context, _begin, given)
+            # Workers inherit the environment from when the fork server started, which may be old.
+            arguments = (str(self.folder), access.in_use(), access.variables())
+            self._pool = ProcessPoolExecutor(self.processes, context, _init_worker, arguments)
             with without_program():
                 for _ in range(self.processes):
                     self._pool.submit(_nothing)
@@ -107,7 +95,7 @@ class Workers:
 
 
 def start_soon() -> None:
-    """Start the process that workers are forked from, which loads what they need meanwhile."""
+    """Start the process from which workers are forked, which loads their libraries meanwhile."""
     set_forkserver_preload([*_PRELOADED])
     resource_tracker.ensure_running()  # first, since it unblocks signals
     # It inherits this: Ctrl-C would print the stack of its imports.
@@ -120,11 +108,7 @@ def start_soon() -> None:
 
 @contextmanager
 def workers(processes: int = 0) -> Iterator[Workers]:
-    """Lend workers for the block.
-
-    Args:
-        processes: how many, at the most; 0 = as many as this process has cores.
-    """
+    """Yield a pool of workers for the block; 0 processes = one for each core."""
     pool = Workers(processes or machine_cores())
     try:
         yield pool
@@ -132,12 +116,12 @@ def workers(processes: int = 0) -> Iterator[Workers]:
         pool.close()
 
 
-def _begin(folder: str, storage: Storage, variables: dict[str, str]) -> None:
-    """In a worker: reach object stores as this process does, and end with it."""
+def _init_worker(folder: str, storage: Storage, variables: dict[str, str]) -> None:
+    """Give a worker its parent's access to object stores, and make it end with its parent."""
     access.take_variables(variables)
     access.use(storage)
     end_with_parent(folder)
 
 
 def _nothing() -> None:
-    """A task that makes a process start."""
+    """Do nothing. Submitting this task makes the pool start a process."""

@@ -1,4 +1,9 @@
-"""Follow stored outcomes to their final dispositions."""
+"""Follow stored outcomes to their final dispositions, and count those.
+
+The counts come from `hops` for each snapshot whose messages `route --hops` has followed completely.
+For the others, the first hop is the routed one and the later hops have their expected shares. The
+lake stores only the plans of first puts, so later hops are planned again when they are needed.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
@@ -40,10 +45,6 @@ from clwl_spark.tables import hops as j
 from clwl_spark.tables.hops import AT_QMGR, Disposition
 from clwl_spark.text.lists import listed
 
-# MERGED stored_outcomes:
-# Follow outcomes that a lake stores. Their messages' options are in another table.
-
-
 _BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
 _OWN_ID: Final = "own_id"
 
@@ -56,13 +57,10 @@ def follow_stored(
     keep: Materialize = as_it_is,
     reads_persistence: bool = True,
 ) -> Followed:
-    """Follow first-hop outcomes. Most messages have no options, and are not joined.
+    """Follow first-hop outcomes, joining only those few messages that have relevant options.
 
     Args:
-        lake: has their messages.
-        reader: of the first hop.
-        outcomes: to follow.
-        keep: stores the options, for a caller that reads the result several times.
+        keep: materializes the options, for a caller that reads the result several times.
         reads_persistence: False = do not join a message only because it is nonpersistent.
     """
     types = {x.name: x.type for x in MESSAGES.columns}
@@ -72,11 +70,11 @@ def follow_stored(
     (least,) = outcomes.agg(F.min(c.PUT_SEQ), F.unix_micros(F.min(c.PUT_TIME))).collect()
     since: AtLeast = {x: y or 0 for x, y in zip(_BOUNDS, least, strict=True)}
     messages = lake.read_from(MESSAGES.name, since).where(F.col(c.PUT_SEQ) >= since[c.PUT_SEQ])
-    is_wanted = F.col(c.GROUP_ID).isNotNull() | (F.col(c.BIND) != Bind.AS_Q_DEF.value)
+    has_options = F.col(c.GROUP_ID).isNotNull() | (F.col(c.BIND) != Bind.AS_Q_DEF.value)
     is_nonpersistent = ~F.col(c.PERSISTENT)
     if reads_persistence:
-        is_wanted |= is_nonpersistent
-    highest = messages.agg(F.max(is_wanted), F.max(c.MSG_LENGTH), F.max(is_nonpersistent))
+        has_options |= is_nonpersistent
+    highest = messages.agg(F.max(has_options), F.max(c.MSG_LENGTH), F.max(is_nonpersistent))
     ((has_any, longest, has_nonpersistent),) = highest.collect()
     assumes = bool(has_nonpersistent) and not reads_persistence
     limits = [x for x in reader.length_limits(outcomes) if x < longest] if longest else []
@@ -84,18 +82,16 @@ def follow_stored(
         return replace(reader.followed(plain), options=(), assumes_persistence=assumes)
     is_long = F.col(c.MSG_LENGTH) > limits[0] if limits else F.lit(False)
     # Messages can share a put_seq, but then their message IDs differ.
-    own_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail())
+    message_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail())
     options = keep(
-        messages.where(is_wanted | is_long)
-        .groupBy(c.QMGR, c.PUT_SEQ, own_id.alias(_OWN_ID))
+        messages.where(has_options | is_long)
+        .groupBy(c.QMGR, c.PUT_SEQ, message_id.alias(_OWN_ID))
         .agg(*(F.max(x).alias(x) for x in OPTIONS))
     )
-    rows = outcomes.withColumn(_OWN_ID, own_id).join(options, [c.QMGR, c.PUT_SEQ, _OWN_ID], "left")
+    rows = outcomes.withColumn(_OWN_ID, message_id).join(
+        options, [c.QMGR, c.PUT_SEQ, _OWN_ID], "left"
+    )
     return replace(reader.followed(rows, limits), assumes_persistence=assumes)
-
-
-# MERGED replanning:
-# Plan the later hops that `hops` records. The lake stores only the plans of first puts.
 
 
 PUT: Final = (c.SNAPSHOT_ID, AT_QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
@@ -104,36 +100,29 @@ PUT: Final = (c.SNAPSHOT_ID, AT_QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMG
 
 def recorded_request(row: Row, heads: Mapping[str, str]) -> Request:
     """Return the request of a later hop, in the snapshot that was in effect."""
-    own = Request(*(row[x] for x in PUT))
+    request = Request(*(row[x] for x in PUT))
     # `hops` does not record how a message arrived, but its plan ID is a hash of the whole request.
-    names = (own.snapshot_id, heads.get(own.snapshot_id, own.snapshot_id))
-    local = (own._replace(snapshot_id=x, via=Via.LOCAL.value) for x in names)
+    names = (request.snapshot_id, heads.get(request.snapshot_id, request.snapshot_id))
+    local = (request._replace(snapshot_id=x, via=Via.LOCAL.value) for x in names)
     is_local = row[c.PLAN_ID] in map(spark_hash, local)
-    return own._replace(via=(Via.LOCAL if is_local else Via.CLUSTER).value)
+    return request._replace(via=(Via.LOCAL if is_local else Via.CLUSTER).value)
 
 
-def replanned(lake: Lake, rows: Sequence[Row], ladder: RuleSet) -> list[PutPlan | None]:
+def replanned(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:
     """Return the plan of each later hop, or None if the lake no longer has its snapshot."""
     catalog = snapshot_catalog(lake)
     heads, stored = timeline_heads(catalog.pins), {x.snapshot_id for x in catalog.ordered}
     requests = [recorded_request(x, heads) for x in rows]
-    if not (wanted := [x for x in dict.fromkeys(requests) if x.snapshot_id in stored]):
+    if not (plannable := [x for x in dict.fromkeys(requests) if x.snapshot_id in stored]):
         return [None] * len(rows)
-    topology = read_topology(lake, sorted({x.snapshot_id for x in wanted}))
-    plans = planned(wanted, topology, replace(ladder, is_onward=True))
+    topology = read_topology(lake, sorted({x.snapshot_id for x in plannable}))
+    plans = planned(plannable, topology, replace(rule_set, is_onward=True))
     return [*map(plans.get, requests)]
-
-
-# MERGED dispositions:
-# Count the final dispositions of routed messages.
-#
-# They come from `hops` for each snapshot whose messages `route --hops` has followed completely. For
-# the others, the first hop is the routed one and the later hops have their expected shares.
 
 
 MOST_EXPECTED: Final = 10
 """Later hops are planned for this many of the newest snapshots. Older messages are `unknown`."""
-_MOST_FLOWS: Final = 50_000
+_MAX_FLOWS: Final = 50_000
 EXPECTED_NOTE: Final = (
     "Counts after the first hop are expected shares. `clwl route --hops N` routes every hop."
 )
@@ -143,10 +132,8 @@ class EndingCount(NamedTuple):
     """The messages, or copies, of one snapshot that end in one way.
 
     Attributes:
-        snapshot_id: the snapshot.
-        ending: how they end, or a doubt about their path.
         put: their first put; None for messages that arrive or were not routed.
-        messages: how many; 0 for a doubt.
+        messages: how many; 0 if `ending` is only a doubt about their path.
     """
 
     snapshot_id: str
@@ -227,6 +214,7 @@ class DispositionCounts:
             groups[x.is_harm, x.root_cause].append((x, messages))
 
         def size(group: list[tuple[Ending, float]]) -> tuple[bool, float]:
+            """Rank a cause by harm, and then by its messages or its observed backlog."""
             first = group[0][0]
             backlog = self.backlogs.get(first.channel or first.object, 0)
             return first.is_harm, max(backlog, sum(y for _, y in group))
@@ -263,39 +251,36 @@ def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> Disposi
     """Count how messages that were not routed are expected to end in one snapshot."""
     sums: dict[Ending, float] = defaultdict(float)
     puts = sorted(traffic, key=lambda x: (-traffic[x], x))
-    for flow in paths.each_flow(puts[:_MOST_FLOWS]):
+    for flow in paths.each_flow(puts[:_MAX_FLOWS]):
         assumed = (Ending(Disposition.UNKNOWN, x, cause=NO_STATUS) for x in flow.assumed)
         doubts = (x for x in (*flow.problems, *assumed) if x.is_unknown)
         for ending, share in {**dict.fromkeys(doubts, 0.0), **flow.endings}.items():
             sums[ending] += share * traffic[flow.put]
-    why = (f"only the {_MOST_FLOWS:,} busiest puts were followed", "run clwl route --hops 10")
-    for put in puts[_MOST_FLOWS:]:
+    why = (f"only the {_MAX_FLOWS:,} busiest puts were followed", "run clwl route --hops 10")
+    for put in puts[_MAX_FLOWS:]:
         sums[unknown(put.qmgr, "NOT_FOLLOWED", "", *why)] += traffic[put]
     counts = [EndingCount(paths.network.snapshot_id, x, None, y) for x, y in sums.items()]
     return DispositionCounts(counts, is_expected=True)
 
 
 def completed_tables(
-    lake: Lake, ladder: RuleSet, condition: Column | None = None, paths_of: PathsOf | None = None
+    lake: Lake, rule_set: RuleSet, condition: Column | None = None, paths_of: PathsOf | None = None
 ) -> tuple[DataFrame, DataFrame]:
     """Return `hops` and `hop_endings`, with expected endings for messages that were not followed.
 
     Args:
-        lake: with outcomes.
-        ladder: the rules for later hops.
-        condition: selects messages by qmgr, put_seq, message_id, put_time, snapshot_id or
-            first_plan_id.
+        condition: selects by qmgr, put_seq, message_id, put_time, snapshot_id or first_plan_id.
         paths_of: the snapshots, if the caller has them open.
     """
     outcomes, hops, endings = (lake.read_or_empty(x.name) for x in (OUTCOMES, HOPS, HOP_ENDINGS))
     if condition is not None:
         outcomes = outcomes.withColumn(j.FIRST_PLAN_ID, F.col(c.PLAN_ID))
         outcomes, hops = outcomes.where(condition), hops.where(condition)
-    missing = _not_followed(outcomes, hops)
+    missing = _unfollowed_snapshots(outcomes, hops)
     is_missing = F.coalesce(c.SNAPSHOT_ID, F.lit("")).isin(missing)
     if not missing:
         return hops, endings
-    paths_of = paths_of or paths_by_snapshot(lake, ladder)
+    paths_of = paths_of or paths_by_snapshot(lake, rule_set)
     reader = HopReader(lake, paths_of, expected=missing[-MOST_EXPECTED:])
     found = follow_stored(lake, reader, outcomes.where(is_missing))
     # Nothing follows these rows, so the endings of a cut-off count.
@@ -307,7 +292,7 @@ def completed_tables(
     )
 
 
-def _not_followed(outcomes: DataFrame, hops: DataFrame) -> list[str]:
+def _unfollowed_snapshots(outcomes: DataFrame, hops: DataFrame) -> list[str]:
     """Return the snapshots that have messages without a stored disposition, oldest first."""
     count = F.count(F.lit(1))
     routed = outcomes.groupBy(c.SNAPSHOT_ID).agg(count, F.unix_micros(F.max(c.PUT_TIME))).collect()
@@ -321,10 +306,10 @@ def _not_followed(outcomes: DataFrame, hops: DataFrame) -> list[str]:
 
 
 def count_dispositions(
-    lake: Lake, ladder: RuleSet, condition: Column | None = None, paths_of: PathsOf | None = None
+    lake: Lake, rule_set: RuleSet, condition: Column | None = None, paths_of: PathsOf | None = None
 ) -> DispositionCounts:
     """Count how the lake's routed messages end. The arguments are those of `completed_tables`."""
-    hops, endings = completed_tables(lake, ladder, condition, paths_of)
+    hops, endings = completed_tables(lake, rule_set, condition, paths_of)
     is_plain = F.col(j.DISPOSITION).isNull() | (F.col(j.DISPOSITION) == Disposition.DELIVERED.value)
     plan = F.when(~is_plain, F.col(j.FIRST_PLAN_ID)).alias(c.PLAN_ID)
     groups = hops.groupBy(c.SNAPSHOT_ID, j.ENDING_ID, j.ENDS, plan).count()

@@ -1,4 +1,8 @@
-"""Route a lake's outcomes over their later hops, exactly once."""
+"""Route a lake's outcomes over their later hops, exactly once.
+
+There is one way to change stored hops: route them again from the start of a day, and replace that
+period in one commit. It serves restatements, a higher --hops, and lost commits.
+"""
 
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
@@ -69,20 +73,6 @@ from clwl_spark.tables.hops import ENDS, HOP
 from clwl_spark.tables.runs import OLDEST_PUT_TIME, RESTATES
 from clwl_spark.tables.timestamps import DAY, FIRST, LAST, micros
 
-# MERGED staged_files:
-# Append many rows of the embedded engine by committing the Parquet files that it writes.
-#
-# `Lake.append` reads such files back so that delta-rs can check and write them again, which takes
-# three times as long.
-
-
-# MERGED following:
-# Follow a lake's outcomes over their later hops with the transformation, exactly once.
-#
-# There is one way to change hops that are stored: route them again from the start of a day, and
-# replace that period in one commit. It serves restatements, a higher --hops, and lost commits.
-
-
 HOP_TABLES: Final = (HOPS, HOP_ENDINGS, HOP_BATCHES, HOP_STATES, HOP_SAVED_STATES)
 _OUTCOMES: Final = "outcomes"
 _RUN_COLUMNS: Final = (c.RUN_ID, j.BATCH_ID, c.STATUS, _OUTCOMES, OLDEST_PUT_TIME, RESTATES)
@@ -90,59 +80,52 @@ _RUN_COLUMNS: Final = (c.RUN_ID, j.BATCH_ID, c.STATUS, _OUTCOMES, OLDEST_PUT_TIM
 
 @dataclass(slots=True)
 class HopFollower:
-    """Follows the outcomes of a lake. It keeps its plans while the snapshots stay the same.
-
-    Attributes:
-        lake: whose first hops are routed.
-        options: how they were routed. The semantics are the lake's.
-        progress: is told (stage, done, of).
-    """
+    """Routes the later hops of a lake, and keeps its plans while the snapshots stay the same."""
 
     lake: Lake
     options: RouteOptions
     progress: OnProgress = ignore_progress
     _known: tuple[pa.Table, Snapshots] | None = field(default=None, repr=False)
 
-    def follow(self, most_hops: int, again_from: int = LAST) -> None:
+    def follow(self, max_hops: int, again_from: int = LAST) -> None:
         """Follow the new outcomes, and paths that an earlier run cut off at a lower limit.
 
         Args:
-            most_hops: 1 to 64.
+            max_hops: 1 to 64.
             again_from: also replace the hops of all puts from this time on, in microseconds.
 
         Raises:
             LakeStateError: the tables of hops do not match, or another run is writing them.
             MissingSnapshotError: messages continue, and no snapshot is valid any more.
-            UsageError: the number of hops is out of range.
         """
-        check_hops(most_hops)
+        check_hops(max_hops)
         lake = self.lake
         with queries_released(lake.spark), faults_named(lake):
             lake.create([*HOP_TABLES, XMITQ_LINKS])
             if not lake.exists(RUNS.name):
                 return
             with one_runner(lake):
-                self._catch_up(most_hops)
+                self._catch_up(max_hops)
                 log = HopLog.of(lake)
-                if again_from == LAST and (batch := self._new_batch(log, most_hops)):
+                if again_from == LAST and (batch := self._new_batch(log, max_hops)):
                     self._route(batch)
                     log = HopLog.of(lake)
-                if (since := min(again_from, log.cut_off_from(most_hops))) < LAST:
-                    self._route_again(log, since, most_hops)
-        self.progress("hops", most_hops, most_hops)
+                if (since := min(again_from, log.cut_off_from(max_hops))) < LAST:
+                    self._route_again(log, since, max_hops)
+        self.progress("hops", max_hops, max_hops)
 
-    def _catch_up(self, most_hops: int) -> None:
+    def _catch_up(self, max_hops: int) -> None:
         """Migrate an older lake, finish a batch that was killed, and restore what tables lost."""
         lake, log = self.lake, HopLog.of(self.lake)
         if (last := log.last) is None:
             if log.depth:
-                self._migrate(log, most_hops)
+                self._migrate(log, max_hops)
             elif not lake.read(HOPS.name).isEmpty():
-                raise _unlogged(lake)
+                raise _unlogged_hops_error(lake)
             return
         finished, written = finished_batch(lake), written_upto(lake, last)
         if finished > last.batch_id:
-            raise _unlogged(lake)
+            raise _unlogged_hops_error(lake)
         if written == NO_TRANSACTION:  # Spark does not show transactions, and they can expire.
             is_lost = lake.backend.shows_transactions and not lake.count(HOPS.name)
             written = -1 if is_lost else finished
@@ -151,9 +134,10 @@ class HopFollower:
             self._route(last)
         elif lacking:
             since = FIRST if min(finished, written) < 0 else min(x.oldest for x in lacking)
-            self._route_again(log, since, most_hops)
+            self._route_again(log, since, max_hops)
 
-    def _migrate(self, log: HopLog, most_hops: int) -> None:
+    def _migrate(self, log: HopLog, max_hops: int) -> None:
+        """Continue from the per-hop tables of an earlier release, rerouting what they lack."""
         lake, earlier = self.lake, take_over_hops(self.lake)
         batch_id, query_id = log.next_ids(lake)
         batch = HopBatch(batch_id, query_id, log.limit, None, earlier.runs_upto)
@@ -161,36 +145,36 @@ class HopFollower:
             write_states(lake, batch_id - 1, earlier.states)
             stale = (x.stale_from for x in earlier.notes)
             since = min(since, earlier.cut_off_from, *stale)
-            self._route_again(log, since, most_hops, earlier.runs_upto)
+            self._route_again(log, since, max_hops, earlier.runs_upto)
             return
         write_states(lake, batch_id, earlier.states)
         lake.backend.mark(HOPS.name, batch.once(HOPS.name))
         oldest = FIRST if earlier.cut_off_from == LAST else earlier.cut_off_from
         claim(lake, replace(batch, oldest=oldest), earlier.notes)
 
-    def _new_batch(self, log: HopLog, most_hops: int) -> HopBatch | None:
+    def _new_batch(self, log: HopLog, max_hops: int) -> HopBatch | None:
         """Return the batch of the outcomes that are not followed yet, if there are any."""
         after = None if log.last is None else log.last.runs_upto
-        runs = self._runs()
-        if not (new := _new_runs(runs, after, _last_done(runs))).num_rows:
+        runs = self._read_runs()
+        if not (new := _new_runs(runs, after, _last_finished_batch(runs))).num_rows:
             return None
         ids = log.next_ids(self.lake)
-        return HopBatch(*ids, most_hops, after, _last_done(runs), _oldest(new))
+        return HopBatch(*ids, max_hops, after, _last_finished_batch(runs), _oldest_put_time(new))
 
     def _route_again(
-        self, log: HopLog, since: int, most_hops: int, runs_after: int | None = None
+        self, log: HopLog, since: int, max_hops: int, runs_after: int | None = None
     ) -> None:
         """Replace the hops from a time on, and from earlier if any are known to be incomplete."""
-        lake, runs, limit = self.lake, self._runs(), max(most_hops, log.limit)
+        lake, runs, limit = self.lake, self._read_runs(), max(max_hops, log.limit)
         after = runs_after if log.last is None else log.last.runs_upto
-        pending = _oldest(_new_runs(runs, after, _last_done(runs)))
+        pending = _oldest_put_time(_new_runs(runs, after, _last_finished_batch(runs)))
         late = (micros(x.since) for x in log.late_arrivals())
         since = min(since, pending, log.cut_off_from(limit), *late)
         start = _clean_start(lake, [*StateHistory(lake).chains.values()], since)
         ids = log.next_ids(lake)
-        self._route(HopBatch(*ids, limit, None, _last_done(runs), start, replaces=True))
+        self._route(HopBatch(*ids, limit, None, _last_finished_batch(runs), start, replaces=True))
 
-    def _runs(self) -> pa.Table:
+    def _read_runs(self) -> pa.Table:
         return self.lake.in_memory(RUNS.name, names=_RUN_COLUMNS)
 
     def _period(self, batch: HopBatch) -> Period:
@@ -201,26 +185,31 @@ class HopFollower:
         ahead = lake.read_period(OUTCOMES.name, Period(max(since, credible_until(lake))))
         if not (senders := sorted(x for (x,) in distinct_rows(ahead, c.QMGR))):
             return batch.period
-        known = chains(lake)
-        kept = ((x, known[x][last_before(known[x], since)].put_seq) for x in senders if x in known)
+        states = chains(lake)
+        kept = (
+            (x, states[x][last_before(states[x], since)].put_seq) for x in senders if x in states
+        )
         return Period(since, kept=tuple(x for x in kept if x[1] != NO_PUT_SEQ))
 
     def _outcomes(self, batch: HopBatch, period: Period) -> tuple[DataFrame, int]:
         """Return a batch's outcomes, and a number that they do not exceed."""
-        runs, run_id = self._runs(), F.col(c.RUN_ID)
+        runs, run_id = self._read_runs(), F.col(c.RUN_ID)
         rows = self.lake.read_period(OUTCOMES.name, period)
         if batch.runs_after is not None:
-            own = _new_runs(runs, batch.runs_after, batch.runs_upto)
-            return rows.where(run_id.isin(own[c.RUN_ID].to_pylist())), _total(own)
+            included = _new_runs(runs, batch.runs_after, batch.runs_upto)
+            return rows.where(run_id.isin(included[c.RUN_ID].to_pylist())), _total_outcomes(
+                included
+            )
         if later := runs.filter(pc.field(j.BATCH_ID) > batch.runs_upto)[c.RUN_ID].to_pylist():
             rows = rows.where(run_id.isNull() | ~run_id.isin(later))
-        return rows, _total(runs)
+        return rows, _total_outcomes(runs)
 
     def _router(self) -> Router:
-        lake, heads = self.lake, self.lake.in_memory(SNAPSHOTS.name)
-        if self._known is None or not self._known[0].equals(heads):
-            pins = usable_pins(lake, only_checked=self.options.only_checked)
-            self._known = heads, Snapshots(lake, pins, is_complete=True)
+        """Return a router over the valid snapshots, reusing their plans if they are unchanged."""
+        lake, rows = self.lake, self.lake.in_memory(SNAPSHOTS.name)
+        if self._known is None or not self._known[0].equals(rows):
+            snapshots = usable_pins(lake, only_checked=self.options.only_checked)
+            self._known = rows, Snapshots(lake, snapshots, is_complete=True)
         return Router(self._known[1], self.options, semantics_of(lake))
 
     def _route(self, batch: HopBatch) -> None:
@@ -231,13 +220,13 @@ class HopFollower:
         plans, resets = router.plans(2).tables, lake.in_memory(SNAPSHOT_RESETS.name)
         plans.tables[SNAPSHOT_RESETS.name] = resets.cast(lake.arrow_schema(SNAPSHOT_RESETS.name))
         period = self._period(batch)
-        outcomes, most = self._outcomes(batch, period)
+        outcomes, max_rows = self._outcomes(batch, period)
         lake.check_writable([x.name for x in HOP_TABLES])
         lake.check_deletable([HOPS.name, HOP_SAVED_STATES.name] if batch.replaces else [])
         with ExitStack() as stack:
             stack.enter_context(releasing())
-            stack.enter_context(in_one_task(lake.spark, when=most <= ONE_TASK_ROWS))
-            first, later, state = self._all_hops(router, outcomes, most, batch, start)
+            stack.enter_context(in_one_task(lake.spark, when=max_rows <= ONE_TASK_ROWS))
+            first, later, state = self._route_all_hops(router, outcomes, max_rows, batch, start)
             found = [first, *(x.found for x in later)]
             notes = [
                 HopNote(hop == limit and x.continues, state.stale_from.get(hop, LAST))
@@ -252,15 +241,15 @@ class HopFollower:
                 REJECTED_MESSAGES.name: partial(_write_rejected, lake, batch, later, state),
             }
             lake.side_by_side(lambda x: writes[x](), writes)
-            _write_hops(lake, batch, period, found, most)
+            _write_hops(lake, batch, period, found, max_rows)
             state.finish()
         lake.backend.compact_small_files(HOP_BATCHES.name)
 
-    def _all_hops(
+    def _route_all_hops(
         self,
         router: Router,
         outcomes: DataFrame,
-        most: int,
+        max_rows: int,
         batch: HopBatch,
         start: dict[Key, bytes],
     ) -> tuple[Followed, list[RoutedHop], BatchState]:
@@ -270,14 +259,14 @@ class HopFollower:
         A large batch is therefore routed without it first, and again only if it does matter.
         """
         lake, limit, paths_of = self.lake, batch.hop_limit, router.paths_of()
-        reader, is_large = HopReader(lake, paths_of, is_last=limit == 1), most > ONE_TASK_ROWS
+        reader, is_large = HopReader(lake, paths_of, is_last=limit == 1), max_rows > ONE_TASK_ROWS
         keep = checkpoint if is_large else as_it_is
         reads = not is_large or bool(self.options.message_exit)
         while True:
             self.progress("hops", 0, limit)
             first = follow_stored(lake, reader, outcomes, keep=keep, reads_persistence=reads)
             if first.continues and limit > 1 and not router.pins:
-                raise _no_snapshot(lake)
+                raise _no_snapshot_error(lake)
             state, later = BatchState(lake, batch, start), []
             for one in router.later_hops(first, limit, state, paths_of):
                 later.append(one)
@@ -289,24 +278,24 @@ class HopFollower:
             reads = True
 
 
-def _last_done(runs: pa.Table) -> int:
+def _last_finished_batch(runs: pa.Table) -> int:
     return max(runs.filter(pc.field(c.STATUS) == DONE)[j.BATCH_ID].to_pylist(), default=-1)
 
 
 def _new_runs(runs: pa.Table, after: int | None, upto: int) -> pa.Table:
     """Return the runs in a range that added outcomes. Hops are restated with their first hops."""
-    own = runs.filter((pc.field(j.BATCH_ID) <= upto) & (pc.field(_OUTCOMES) > 0))
+    routing = runs.filter((pc.field(j.BATCH_ID) <= upto) & (pc.field(_OUTCOMES) > 0))
     if after is None:
-        return own
-    return own.filter((pc.field(j.BATCH_ID) > after) & pc.field(RESTATES).is_null())
+        return routing
+    return routing.filter((pc.field(j.BATCH_ID) > after) & pc.field(RESTATES).is_null())
 
 
-def _oldest(runs: pa.Table) -> int:
+def _oldest_put_time(runs: pa.Table) -> int:
     times = (FIRST if x is None else micros(x) for x in runs[OLDEST_PUT_TIME].to_pylist())
     return min(times, default=LAST)
 
 
-def _total(runs: pa.Table) -> int:
+def _total_outcomes(runs: pa.Table) -> int:
     return pc.sum(runs[_OUTCOMES]).as_py() or 0
 
 
@@ -339,6 +328,7 @@ def _clean_start(lake: Lake, later: Sequence[Chain], time: int) -> int:
 
 
 def _write_endings(lake: Lake, found: Sequence[Followed]) -> None:
+    """Store the endings that `hop_endings` does not have yet."""
     table = HOP_ENDINGS.name
     stored = {*lake.in_memory(table, names=[j.ENDING_ID])[j.ENDING_ID].to_pylist()}
     rows: dict[Any, Any] = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in found for x in y.endings}
@@ -352,35 +342,35 @@ def _write_rejected(
     """Write the messages that no valid snapshot covers at a later hop."""
     table, key = REJECTED_MESSAGES.name, [c.QMGR, c.PUT_SEQ]
     for hop in range(2, HopLog.of(lake).depth + 1):
-        here = lake_at(lake, hop)
-        if batch.replaces and here.exists(table):
-            here.delete_period(table, batch.period)
+        hop_lake = lake_at(lake, hop)
+        if batch.replaces and hop_lake.exists(table):
+            hop_lake.delete_period(table, batch.period)
         if hop in state.rejecting:
             _, outcomes, messages = later[hop - 2]
             errors = outcomes.where(F.col(c.ERROR).isNotNull()).select(*key, c.ERROR)
             rows = messages.join(errors, key).withColumn(c.REJECTED_AT, F.lit(datetime.now(UTC)))
-            here.create([REJECTED_MESSAGES])
+            hop_lake.create([REJECTED_MESSAGES])
             once = None if batch.replaces else batch.once(table)
-            here.append(table, rows.select(*REJECTED_MESSAGES.names), once)
+            hop_lake.append(table, rows.select(*REJECTED_MESSAGES.names), once)
 
 
 def _write_hops(
-    lake: Lake, batch: HopBatch, period: Period, found: Sequence[Followed], most: int
+    lake: Lake, batch: HopBatch, period: Period, found: Sequence[Followed], max_rows: int
 ) -> None:
     """Write all hops in one commit, so that readers never see half of a path."""
     rows = reduce(DataFrame.union, (x.rows.select(*HOPS.names) for x in found))
     once = batch.once(HOPS.name)
     if batch.replaces:
         lake.replace_period(HOPS.name, rows, period, once)
-    elif most <= ONE_TASK_ROWS:
-        lake.append(HOPS.name, rows, once, most * len(found))
+    elif max_rows <= ONE_TASK_ROWS:
+        lake.append(HOPS.name, rows, once, max_rows * len(found))
     else:
         lake.append_staged(HOPS.name, rows, once, described)
     if not lake.has_transaction(HOPS.name, once):  # there were no rows
         lake.backend.mark(HOPS.name, once)
 
 
-def _unlogged(lake: Lake) -> LakeStateError:
+def _unlogged_hops_error(lake: Lake) -> LakeStateError:
     return LakeStateError(
         f"the tables that `clwl route --hops` writes in lake {lake.root} do not match: "
         f"{HOPS.name} has results that are missing from its progress log, {HOP_BATCHES.name}. "
@@ -388,7 +378,7 @@ def _unlogged(lake: Lake) -> LakeStateError:
     )
 
 
-def _no_snapshot(lake: Lake) -> MissingSnapshotError:
+def _no_snapshot_error(lake: Lake) -> MissingSnapshotError:
     return MissingSnapshotError(
         "cannot follow the messages to their next queue manager (hop 2), because "
         f"{lake.root} has no valid snapshot of the cluster's configuration. Run `clwl "
@@ -396,36 +386,32 @@ def _no_snapshot(lake: Lake) -> MissingSnapshotError:
     )
 
 
-# MERGED journeys:
-# Follow all routed messages of a lake hop by hop, and count how their paths end.
-
-
 GOES_ON: Final = "GOES_ON"
 REJECTED: Final = "REJECTED"
 
 
 def follow_messages(
-    lake: Lake, options: RouteOptions, most_hops: int, progress: OnProgress = ignore_progress
+    lake: Lake, options: RouteOptions, max_hops: int, progress: OnProgress = ignore_progress
 ) -> None:
-    """Call `HopFollower.follow` once."""
-    HopFollower(lake, options, progress).follow(most_hops)
+    """Route the later hops of a lake's new outcomes, up to `max_hops`."""
+    HopFollower(lake, options, progress).follow(max_hops)
 
 
 def hop_figures(lake: Lake) -> list[dict[str, Any]]:
-    """Count the messages that took each hop, by how their paths end there.
+    """Count the messages at each hop by how their paths end there, in one document per hop.
 
-    Returns:
-        One document per hop. GOES_ON counts the paths that continue. REJECTED counts messages that
-        were rejected at a later hop, where they have no row in `hops`.
+    GOES_ON counts the paths that continue. REJECTED counts messages that were rejected at a later
+    hop, where they have no row in `hops`.
     """
     ends = F.coalesce(ENDS, F.lit(GOES_ON)).alias(ENDS)
-    figures: dict[int, dict[str, int]] = {}
+    counts: dict[int, dict[str, int]] = {}
     for hop, end, count in sorted(lake.read(HOPS.name).groupBy(HOP, ends).count().collect()):
-        figures.setdefault(hop, {})[end] = count
-    for here in later_hops(lake):
-        if here.exists(REJECTED_MESSAGES.name) and (count := here.count(REJECTED_MESSAGES.name)):
-            figures.setdefault(here.hop, {})[REJECTED] = count
+        counts.setdefault(hop, {})[end] = count
+    for hop_lake in later_hops(lake):
+        if hop_lake.exists(REJECTED_MESSAGES.name) and (
+            count := hop_lake.count(REJECTED_MESSAGES.name)
+        ):
+            counts.setdefault(hop_lake.hop, {})[REJECTED] = count
     return [
-        {HOP: hop, "messages": sum(by_end.values()), ENDS: by_end}
-        for hop, by_end in figures.items()
+        {HOP: hop, "messages": sum(by_end.values()), ENDS: by_end} for hop, by_end in counts.items()
     ]

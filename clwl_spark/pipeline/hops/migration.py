@@ -1,4 +1,10 @@
-"""Continue lakes up to format 4, in which each later hop had its own tables."""
+"""Continue lakes up to format 4, in which each later hop had its own copy of the routing tables.
+
+Only `rejected_messages_hop2` and so on are still written, and maintenance keeps expiring the rest.
+The routing state is copied from `router_memory_hop2`, `saved_states_hop2` and so on, which stay as
+they are. Progress is derived from `hops` itself, because releases recorded it in different places.
+Until its first batch is claimed, a migration that was killed simply starts again.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -30,15 +36,7 @@ from clwl_spark.tables import hops as j
 from clwl_spark.tables.runs import RESTATES
 from clwl_spark.tables.timestamps import FIRST, LAST, micros
 
-# MERGED lakes:
-# The tables that have a copy for each later hop.
-#
-# Only `rejected_messages_hop2` and so on are still written. Lakes up to format 4 also have a copy
-# of
-# every other table of routing, which `migration` reads and maintenance keeps expiring.
-
-
-_OWN: Final = frozenset({MESSAGES.name, *(table.name for table in WRITTEN)})
+_PER_HOP: Final = frozenset({MESSAGES.name, *(table.name for table in WRITTEN)})
 
 
 @dataclass(frozen=True)
@@ -49,7 +47,7 @@ class HopLake(Lake):
 
     def name_of(self, table: str) -> str:
         """Return the stored name of a table."""
-        return f"{table}_hop{self.hop}" if table in _OWN else table
+        return f"{table}_hop{self.hop}" if table in _PER_HOP else table
 
 
 def lake_at(lake: Lake, hop: int) -> HopLake:
@@ -65,26 +63,14 @@ def later_hops(lake: Lake) -> Iterator[HopLake]:
         hop += 1
 
 
-# MERGED migration:
-# Continue the hops of a lake up to format 4, in which each later hop had its own tables.
-#
-# The routing state is copied from `router_memory_hop2`, `saved_states_hop2` and so on. The old
-# tables
-# stay as they are. Progress is derived from `hops` itself, because releases recorded it in
-# different
-# places. Until its first batch is claimed, a migration that was killed simply starts again.
-
-
 _MESSAGE: Final = [c.QMGR, c.PUT_SEQ, c.PUT_TIME]
 
 
 @dataclass(frozen=True, slots=True)
 class EarlierHops:
-    """How far an earlier release had come.
+    """How far an earlier release had routed the later hops.
 
     Attributes:
-        states: of the later hops.
-        notes: one for each hop.
         runs_upto: the last batch of `runs` whose outcomes it followed.
         cut_off_from: the earliest put_time of a path that was cut off; LAST = none.
         unfinished_from: the earliest put_time from which hops must be routed again; LAST = none.
@@ -102,12 +88,12 @@ def take_over_hops(lake: Lake) -> EarlierHops:
     states: dict[Key, bytes] = {}
     hops, saved = lake.read(HOPS.name), []
     notes, rejected = [HopNote()], 0
-    for here in later_hops(lake):
-        states |= {(here.hop, x): y for x, y in memories_in(current_rows(here)).items()}
-        saved.append(with_hop(here.in_memory(SAVED_STATES.name), here.hop))
-        stale = (micros(x.since) for x in late_arrivals(here))
+    for hop_lake in later_hops(lake):
+        states |= {(hop_lake.hop, x): y for x, y in memories_in(current_rows(hop_lake)).items()}
+        saved.append(with_hop(hop_lake.in_memory(SAVED_STATES.name), hop_lake.hop))
+        stale = (micros(x.since) for x in late_arrivals(hop_lake))
         notes.append(HopNote(stale_from=min(stale, default=LAST)))
-        rejected += here.count(REJECTED_MESSAGES.name)
+        rejected += hop_lake.count(REJECTED_MESSAGES.name)
     if saved:
         lake.append(HOP_SAVED_STATES.name, pa.concat_tables(saved))
     cut = F.when(F.col(j.ENDS).isin([x.value for x in j.CUT_OFF]), F.unix_micros(c.PUT_TIME))

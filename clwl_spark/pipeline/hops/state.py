@@ -1,4 +1,12 @@
-"""The batches and the routing state of later hops."""
+"""The batches and the routing state of later hops.
+
+A batch of `route --hops` takes the outcomes of a range of runs. It writes `hop_batches` first, then
+`hops` with its number as the transaction, and `hop_states` last. A batch that was killed is
+therefore routed again from the same state, and nothing is written twice.
+
+Each hop has its own history on a queue manager. Messages that pass through therefore never change
+the choices for messages that applications put there, whenever either is routed.
+"""
 
 import uuid
 from collections import defaultdict
@@ -45,15 +53,6 @@ from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, BATCH_ID, HOP
 from clwl_spark.tables.runs import OLDEST_PUT_TIME, STALE_FROM
 from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
 
-# MERGED hop_batches:
-# The table `hop_batches`: which outcomes each batch of `route --hops` follows.
-#
-# A batch takes the outcomes of a range of runs. It writes its rows here first, then `hops` with its
-# number as the transaction, and `hop_states` last. A batch that was killed is therefore routed
-# again
-# from the same state, and nothing is written twice.
-
-
 _CLAIMS: Final = "clwl-hop-claims"
 
 
@@ -62,9 +61,7 @@ class HopBatch:
     """A batch of first-hop outcomes that are followed together.
 
     Attributes:
-        batch_id: from 0.
         query_id: names the sequence of batches in Delta transactions.
-        hop_limit: the value of --hops.
         runs_after: the last batch of `runs` that was followed before; None = none.
         runs_upto: the last one that this batch includes.
         oldest: none of its puts is earlier, in microseconds.
@@ -110,7 +107,7 @@ class HopLog:
 
     @classmethod
     def of(cls, lake: Lake) -> Self:
-        """Read the table, if it exists."""
+        """Read `hop_batches`, which is empty if the table is missing."""
         return cls(lake.in_memory(HOP_BATCHES.name))
 
     @property
@@ -126,10 +123,10 @@ class HopLog:
     @property
     def last(self) -> HopBatch | None:
         """The newest batch; None if there is none, or the lake is not migrated yet."""
-        return next(iter(self.after(self._newest - 1)), None)
+        return next(iter(self.after(self._newest_batch_id - 1)), None)
 
     @property
-    def _newest(self) -> int:
+    def _newest_batch_id(self) -> int:
         newest = pc.max(self.rows[j.BATCH_ID]).as_py()
         return -1 if newest is None else int(newest)
 
@@ -137,11 +134,11 @@ class HopLog:
         """Return the batches after one, in order."""
         is_later = (pc.field(j.BATCH_ID) > batch_id) & pc.field(j.RUNS_UPTO).is_valid()
         rows = self.rows.filter(is_later & (pc.field(j.HOP) == 1)).sort_by(j.BATCH_ID)
-        return [*map(_batch, rows.to_pylist())]
+        return [*map(_batch_from_row, rows.to_pylist())]
 
     def next_ids(self, lake: Lake) -> tuple[int, str]:
         """Return the `batch_id` and `query_id` of the next batch."""
-        batch_id, last = self._newest + 1, self.last
+        batch_id, last = self._newest_batch_id + 1, self.last
         # Transactions outlive a RESTORE, and Delta would then skip the write.
         if last is None or written_upto(lake, last) >= batch_id:
             return batch_id, uuid.uuid4().hex
@@ -155,7 +152,7 @@ class HopLog:
             is_later = pc.field(j.BATCH_ID) > row[j.BATCH_ID]
             further = is_later & pc.field(j.REPLACES) & (pc.field(j.HOP_LIMIT) > row[j.HOP])
             if not rows.filter(further).num_rows:
-                oldest = min(oldest, _batch(row).oldest)
+                oldest = min(oldest, _batch_from_row(row).oldest)
         return oldest
 
     def late_arrivals(self) -> list[StaleCause]:
@@ -180,12 +177,8 @@ def written_upto(lake: Lake, batch: HopBatch) -> int:
 
 
 def claim(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> None:
-    """Write a batch's rows, with a note for each of its hops.
-
-    Raises:
-        LakeBusyError: another run has claimed the batch.
-    """
-    own = {
+    """Write a batch's rows to `hop_batches`, or raise if another run has claimed the batch."""
+    common = {
         j.BATCH_ID: batch.batch_id,
         j.QUERY_ID: batch.query_id,
         j.HOP_LIMIT: batch.hop_limit,
@@ -196,7 +189,7 @@ def claim(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> None:
     }
     rows = [
         {
-            **own,
+            **common,
             j.HOP: hop,
             j.IS_CUT_OFF: x.is_cut_off,
             STALE_FROM: None if x.stale_from == LAST else moment_at(x.stale_from),
@@ -213,17 +206,10 @@ def claim(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> None:
         raise routed_elsewhere(lake)
 
 
-def _batch(row: Mapping[str, Any]) -> HopBatch:
+def _batch_from_row(row: Mapping[str, Any]) -> HopBatch:
     names = (j.BATCH_ID, j.QUERY_ID, j.HOP_LIMIT, j.RUNS_AFTER, j.RUNS_UPTO)
     oldest = FIRST if row[OLDEST_PUT_TIME] is None else micros(row[OLDEST_PUT_TIME])
     return HopBatch(**{x: row[x] for x in names}, oldest=oldest, replaces=row[j.REPLACES])
-
-
-# MERGED hop_states:
-# The routing state of later hops: the tables `hop_states` and `hop_saved_states`.
-#
-# Each hop has its own history on a queue manager. Messages that pass through therefore never change
-# the choices for messages that applications put there, whenever either is routed.
 
 
 Key = tuple[int, str]
@@ -259,11 +245,9 @@ def with_hop(saved: pa.Table, hop: int) -> pa.Table:
 
 
 class StateHistory:
-    """The states from which later hops can be routed again.
+    """The saved states from which later hops can be routed again, by hop and queue manager.
 
-    Attributes:
-        chains: of each hop and queue manager.
-        latest: the last state of each chain.
+    `latest` has the last state of each of the `chains`.
     """
 
     def __init__(self, lake: Lake) -> None:
@@ -279,28 +263,29 @@ class StateHistory:
             key, put_seq = (row[HOP], row[c.QMGR]), row[f"{c.PUT_SEQ}_max"]
             if key not in self.latest or position_of(self.latest[key])[0] < put_seq:
                 newer[key] = put_seq
-        self.latest |= self._saved(newer)
+        self.latest |= self._read_saved(newer)
         self.chains: dict[Key, Chain] = {}
-        for hop, own in _by_hop(self.latest).items():
-            found = chains_of(saved.filter(pc.field(HOP) == hop), own)
+        for hop, states in _group_by_hop(self.latest).items():
+            found = chains_of(saved.filter(pc.field(HOP) == hop), states)
             self.chains |= {(hop, x): y for x, y in found.items()}
 
     def before(self, time: int) -> dict[Key, bytes]:
         """Return the last state of each hop and queue manager that has only earlier puts."""
         return self.at({x: last_before(y, time) for x, y in self.chains.items()})
 
-    def at(self, places: Mapping[Key, int]) -> dict[Key, bytes]:
+    def at(self, positions: Mapping[Key, int]) -> dict[Key, bytes]:
         """Return the states at these places of their chains. All others are empty."""
-        states, wanted = dict.fromkeys({*self._keys, *self.chains}, to_bytes(RoutingState())), {}
-        for key, at in places.items():
+        states, put_seqs = dict.fromkeys({*self._keys, *self.chains}, to_bytes(RoutingState())), {}
+        for key, at in positions.items():
             chain = self.chains[key]
             if at == len(chain) - 1:
                 states[key] = self.latest[key]
             elif at:
-                wanted[key] = chain[at].put_seq
-        return states | self._saved(wanted)
+                put_seqs[key] = chain[at].put_seq
+        return states | self._read_saved(put_seqs)
 
-    def _saved(self, put_seqs: Mapping[Key, int]) -> dict[Key, bytes]:
+    def _read_saved(self, put_seqs: Mapping[Key, int]) -> dict[Key, bytes]:
+        """Read the saved state with the given put_seq for each hop and queue manager."""
         if not put_seqs:
             return {}
         names, values = (HOP, c.QMGR, c.PUT_SEQ, PAYLOAD), sorted({*put_seqs.values()})
@@ -314,10 +299,7 @@ class BatchState:
     """The `HopState` of a lake's batch.
 
     Attributes:
-        lake: has the tables.
-        batch: the batch.
-        start: the states before it.
-        changed: the states that it has changed.
+        start: the states before the batch.
         saved: its rows for `hop_saved_states`.
         stale_from: by hop, the earliest put_time that arrived after a newer one.
         rejecting: the hops that have rejected messages.
@@ -333,31 +315,29 @@ class BatchState:
     is_used: ClassVar[bool] = True
 
     def last_arrival(self, hop: int) -> int:
-        """Continue from the arrivals that stay, or from a number above all earlier batches."""
+        """Return the number after which a hop's arrivals are counted: above all that remain."""
         if not self.batch.replaces:
             return self.batch.batch_id * PER_BATCH
-        kept = (position_of(x)[0] for x in _by_hop(self.start)[hop].values())
+        kept = (position_of(x)[0] for x in _group_by_hop(self.start)[hop].values())
         return max((x for x in kept if x != NO_PUT_SEQ), default=0)
 
     def sender_states(self, hop: int) -> DataFrame:
-        """Return (qmgr, memory) of a hop.
-
-        Raises:
-            DamagedMemoryError: a state is not as it was written.
-        """
-        own = _by_hop(self.start)[hop]
-        if damaged := sorted(x for x, y in own.items() if is_damaged(y)):
+        """Return (qmgr, memory) with a hop's starting states, or raise if one is damaged."""
+        states = _group_by_hop(self.start)[hop]
+        if damaged := sorted(x for x, y in states.items() if is_damaged(y)):
             raise DamagedMemoryError(
                 f"the saved routing state of {damaged[0]} at hop {hop} is damaged (table "
                 f"{HOP_STATES.name}). Run `clwl state repair` to recreate it. If the lake is in a "
                 "catalog, RESTORE that table to an intact version instead"
             )
-        return frame_from_rows(self.lake.spark, own.items(), f"{c.QMGR} string, {MEMORY} binary")
+        return frame_from_rows(self.lake.spark, states.items(), f"{c.QMGR} string, {MEMORY} binary")
 
     def update(self, hop: int, blocks: DataFrame) -> None:
         """Take the new states from the routed blocks of a hop."""
-        own = blocks.where(F.col(KIND).isin(KIND_MEMORY, KIND_SAVED, KIND_HISTORY, KIND_REJECTS))
-        for block in to_arrow(own.select(KIND, DATA, FIGURES)).to_pylist():
+        state_blocks = blocks.where(
+            F.col(KIND).isin(KIND_MEMORY, KIND_SAVED, KIND_HISTORY, KIND_REJECTS)
+        )
+        for block in to_arrow(state_blocks.select(KIND, DATA, FIGURES)).to_pylist():
             if block[KIND] == KIND_MEMORY:
                 self.changed |= {(hop, x): y for x, y in unpack_memories(block[DATA]).items()}
             elif block[KIND] == KIND_SAVED:
@@ -384,10 +364,9 @@ class BatchState:
 
 
 def state_faults(lake: Lake) -> Iterator[tuple[Key, str, int | None]]:
-    """Yield the states that are damaged, or lack the last arrival in `hops`.
+    """Yield the states that are damaged, or that lack the last arrival in `hops`.
 
-    Yields:
-        The hop and queue manager, what the state has, and the highest `at_seq` in `hops`.
+    Each comes as (hop and queue manager, what the state has, the highest `at_seq` in `hops`).
     """
     log, states = HopLog.of(lake), current_states(lake)
     if log.last is None or finished_batch(lake) == log.last.batch_id - 1:
@@ -403,7 +382,7 @@ def state_faults(lake: Lake) -> Iterator[tuple[Key, str, int | None]]:
             yield key, str(put_seq), last[key]
 
 
-def _by_hop(states: Mapping[Key, bytes]) -> dict[int, dict[str, bytes]]:
+def _group_by_hop(states: Mapping[Key, bytes]) -> dict[int, dict[str, bytes]]:
     by_hop: dict[int, dict[str, bytes]] = defaultdict(dict)
     for (hop, qmgr), state in states.items():
         by_hop[hop][qmgr] = state

@@ -1,9 +1,17 @@
-"""Read and validate messages with Arrow, for the embedded engine."""
+"""Read and validate messages with Arrow, for the embedded engine.
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+`routing.intake` does the same with DataFrames. A split is read only if it has exactly the number of
+rows that the Delta log or the footer gave. Each distinct request is validated once: rows get its
+number from their columns' dictionaries, and the numbers last from batch to batch.
+
+Source: SEMANTICS S1, P1.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 from threading import Lock
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import numpy as np
 import pandas as pd
@@ -23,26 +31,15 @@ from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.cells import in_type
 
-# MERGED splits:
-# Read parts of the Parquet files of `messages` with Arrow.
-#
-# A split is read only if it has exactly the number of rows that the Delta log or the footer gave.
-
-
+Item = TypeVar("Item")
 _BATCH_ROWS: Final = 200_000
 Judged = Mapping[str, NDArray[np.bool_]]
-"""For each column that has such: (rows,) which cells cannot be read."""
+"""For each column with unreadable values, a mask of their rows."""
 
 
 @dataclass(frozen=True, slots=True)
 class Split:
-    """A part of a Parquet file.
-
-    Attributes:
-        path: of the file.
-        start: byte at which the split starts; its row groups are those whose middle is in it.
-        rows: how many it has.
-    """
+    """Row groups of a Parquet file, from the first whose middle is at byte `start` or later."""
 
     path: str
     start: int
@@ -50,30 +47,42 @@ class Split:
 
     @property
     def name(self) -> str:
-        """All of it in one word."""
+        """The split encoded as one string, which `named` parses."""
         return f"{self.start}+{self.rows}@{self.path}"
 
     @classmethod
     def named(cls, name: str) -> "Split":
-        """The split of that name."""
+        """Parse the `name` of a split."""
         where, _, path = name.partition("@")
         start, _, rows = where.partition("+")
         return cls(path, int(start), int(rows))
 
 
+def group_by_rows(
+    items: Iterable[Item], limit: int, rows: Callable[[Item], int] = attrgetter("rows")
+) -> Iterator[tuple[Item, ...]]:
+    """Group consecutive items up to a number of rows. A larger item is a group by itself."""
+    group: list[Item] = []
+    total = 0
+    for item in items:
+        if group and total + rows(item) > limit:
+            yield tuple(group)
+            group, total = [], 0
+        group.append(item)
+        total += rows(item)
+    if group:
+        yield tuple(group)
+
+
 def read_split(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[pa.RecordBatch]:
-    """The rows of a split, in the order of the file.
+    """Yield a split's rows in file order, cast to `schema`. Missing columns are null.
 
-    Args:
-        split: what to read.
-        schema: the columns, and the types that they get; one that the file lacks is null.
-        batch_rows: rows of a batch at the most.
-        dictionaries: string columns that are read as dictionaries of their words.
+    The string columns in `dictionaries` are read dictionary-encoded.
 
     Raises:
-        SplitError: it has another number of rows, or a column of another kind.
+        SplitError: it has another number of rows, or a column of an unusable type.
     """
     for batch, _ in read_judged(split, schema, batch_rows, dictionaries):
         yield batch
@@ -82,13 +91,13 @@ def read_split(
 def read_judged(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[tuple[pa.RecordBatch, Judged]]:
-    """As `read_split`, with the cells that cannot be read: they are null, or have U+FFFD."""
+    """As `read_split`, with masks of the unreadable values, which are null or have U+FFFD."""
     for batch in as_written(split, schema, batch_rows, dictionaries):
-        yield _typed(batch, schema, dictionaries)
+        yield _cast_batch(batch, schema, dictionaries)
 
 
 def split_rows(split: Split, schema: pa.Schema, rows: NDArray[np.int32]) -> pa.Table:
-    """Some rows of a split, in the order of `rows`, with these columns."""
+    """Read the rows at some positions of a split, in the order of `rows`."""
     order = np.argsort(rows, kind="stable")
     batches = [*stream_rows(split, schema, rows[order])]
     back = np.empty(len(order), dtype=np.int64)
@@ -104,20 +113,20 @@ def stream_rows(
     for batch in as_written(split, schema, _BATCH_ROWS):
         low, high = np.searchsorted(rows, [first, first + batch.num_rows])
         taken = batch.cast(without_views(batch.schema)).take(pa.array(rows[low:high] - first))
-        yield _typed(taken, schema)[0]
+        yield _cast_batch(taken, schema)[0]
         first += batch.num_rows
         if high == len(rows):
             break
 
 
 def without_views(schema: pa.Schema) -> pa.Schema:
-    """The same columns; Arrow takes no rows from those of views, which delta-rs writes."""
+    """Replace the view types that delta-rs writes, because Arrow cannot `take` from them."""
     plain = {pa.string_view(): pa.string(), pa.binary_view(): pa.binary()}
     return pa.schema([x.with_type(plain.get(x.type, x.type)) for x in schema])
 
 
 def _row_groups(metadata: Any, split: Split) -> list[int]:  # noqa: ANN401  (not exported)
-    """The row groups of a split: from the first whose middle is in it, as many as make its rows."""
+    """Return the indexes of a split's row groups, or raise if they have another number of rows."""
     taken: list[int] = []
     rows = 0
     for at in range(metadata.num_row_groups):
@@ -134,7 +143,7 @@ def _row_groups(metadata: Any, split: Split) -> list[int]:  # noqa: ANN401  (not
 
 
 def middle_of(group: Any) -> int:  # noqa: ANN401  (not exported)
-    """The byte by which Parquet's own reader says which split a row group belongs to."""
+    """Return the byte offset by which Parquet's own reader assigns a row group to a split."""
     columns = [group.column(at) for at in range(group.num_columns)]
     first = columns[0]
     starts = [x for x in (first.dictionary_page_offset, first.data_page_offset) if x]
@@ -144,7 +153,7 @@ def middle_of(group: Any) -> int:  # noqa: ANN401  (not exported)
 def as_written(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[pa.RecordBatch]:
-    """The rows of a split, with those of the schema's columns that the file has."""
+    """Yield a split's rows with those of the schema's columns that the file has, as stored."""
     metadata = pq.read_metadata(parquet_source(split.path), memory_map=True)
     groups = _row_groups(metadata, split)
     in_file = {metadata.schema.column(at).path for at in range(metadata.num_columns)}
@@ -158,12 +167,12 @@ def as_written(
         yield from file.iter_batches(batch_rows, groups, columns, use_threads=False)
 
 
-def _typed(
+def _cast_batch(
     batch: pa.RecordBatch, schema: pa.Schema, dictionaries: Sequence[str] = ()
 ) -> tuple[pa.RecordBatch, Judged]:
-    """The batch's columns in the schema's types, null where absent, and what cannot be read."""
+    """Cast a batch to a schema, with nulls for missing columns, and mask the unreadable values."""
     columns: list[pa.Array] = []
-    judged: dict[str, NDArray[np.bool_]] = {}
+    masks: dict[str, NDArray[np.bool_]] = {}
     for field in schema:
         at = batch.schema.get_field_index(field.name)
         if at < 0:
@@ -181,21 +190,12 @@ def _typed(
             ) from error
         columns.append(cells)
         if unread is not None:
-            judged[field.name] = unread
-    return pa.record_batch(columns, names=schema.names), judged
-
-
-# MERGED requests:
-# The requests that messages make, each judged once, however many messages make it; no Spark.
-#
-# Rows get a number of their request by their columns' dictionaries. The numbers last from batch to
-# batch, so that a request is looked up once.
-#
-# Source: SEMANTICS S1, P1.
+            masks[field.name] = unread
+    return pa.record_batch(columns, names=schema.names), masks
 
 
 ASKED: Final = REQUEST[1:]
-"""The columns of messages that are a request's; its snapshot is that of the put's time."""
+"""The columns of a message that form its request. The snapshot follows from the put time."""
 
 NO_ERROR: Final = 0
 ERRORS: Final = tuple(RejectError)
@@ -204,20 +204,15 @@ _BITS: Final = 32
 
 
 class Requests:
-    """The requests that were met, by number; threads may share them.
+    """Numbers the distinct requests of messages, and validates each once. Threads may share it.
 
     Attributes:
-        plan_ids: (requests,) the id of each one's plan.
-        errors: (requests,) 0 = none, else its place in ERRORS, from 1 on.
+        plan_ids: (requests,) the ID of each one's plan.
+        errors: (requests,) 0 = valid, otherwise its position in ERRORS, from 1.
     """
 
     def __init__(self, snapshots: Sequence[str], valid_from: NDArray[np.int64]) -> None:
-        """None yet.
-
-        Args:
-            snapshots: ids of the valid snapshots, in order.
-            valid_from: (snapshots,) microsecond from which each is in force.
-        """
+        """Take the valid snapshots in order, and the microsecond from which each is in force."""
         self.plan_ids = np.empty(0, dtype=np.int64)
         self.errors = np.empty(0, dtype=np.int8)
         self._requests: list[Request] = []
@@ -228,63 +223,66 @@ class Requests:
         self._lock = Lock()
 
     @classmethod
-    def under(cls, pins: Sequence[SnapshotRef]) -> "Requests":
-        """None yet, with these valid snapshots: requests are made in the heads of their lines."""
-        heads = heads_of(pins)
+    def under(cls, snapshots: Sequence[SnapshotRef]) -> "Requests":
+        """Create an empty numbering. A timeline's requests belong to its first snapshot."""
+        heads = heads_of(snapshots)
         since = np.array([x.valid_from for x in heads], np.int64)
         return cls([x.snapshot_id for x in heads], since)
 
     def of(self, numbers: Iterable[int]) -> set[Request]:
-        """The requests of numbers; what differs in words may be the same after defaults."""
+        """Return the requests with these numbers. Some may be equal once defaults are applied."""
         return {self._requests[x] for x in numbers}
 
     def with_ids(self, numbers: NDArray[np.int64]) -> list[tuple[int, Request]]:
-        """(numbers,) the plan_id and the request of each."""
+        """Return (plan_id, request) for each of these numbers."""
         requests = (self._requests[x] for x in numbers.tolist())
         return [*zip(self.plan_ids[numbers].tolist(), requests, strict=True)]
 
     def numbers_of(self, batch: pa.RecordBatch) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
-        """The distinct requests of a batch of messages.
-
-        Returns:
-            (distinct,) number of each, and (rows,) which of these each row makes.
-        """
+        """Return the numbers of a batch's distinct requests, and each row's index into them."""
         columns = [coded(batch[name]) for name in ASKED]
         at = _snapshots_at(batch[c.PUT_TIME], self._valid_from)
-        of_row = _places([at + 1, *(codes for codes, _ in columns)])
+        of_row = _number_distinct_rows([at + 1, *(codes for codes, _ in columns)])
         first = np.empty(int(of_row.max(initial=-1)) + 1, dtype=np.int64)
         first[of_row[::-1]] = np.arange(len(of_row))[::-1]
-        words = [(codes[first], meaning) for codes, meaning in columns]
+        values = [(codes[first], dictionary) for codes, dictionary in columns]
         with self._lock:
-            return self._numbers(at[first], words), of_row
+            return self._assign_numbers(at[first], values), of_row
 
-    def _numbers(
-        self, at: NDArray[np.int64], words: Sequence[tuple[NDArray[np.int64], list[str | None]]]
+    def _assign_numbers(
+        self, at: NDArray[np.int64], values: Sequence[tuple[NDArray[np.int64], list[str | None]]]
     ) -> NDArray[np.int64]:
-        """(distinct,) the numbers of rows that differ from one another; new ones are judged."""
+        """Return the numbers of distinct rows, and add the requests that are new."""
         numbers = at + 1
-        for numbering, (codes, meaning) in zip(self._numberings, words, strict=True):
-            known = [self._words.setdefault(word, len(self._words)) for word in meaning]
-            pairs = numbers << _BITS | np.array(known, dtype=np.int64)[codes]
+        for numbering, (codes, dictionary) in zip(self._numberings, values, strict=True):
+            ids = [self._words.setdefault(value, len(self._words)) for value in dictionary]
+            pairs = numbers << _BITS | np.array(ids, dtype=np.int64)[codes]
             numbers = numbering.of(pairs)
         new = np.flatnonzero(numbers >= len(self._requests))
         if len(new):
-            # A file's dictionary may have a word twice.
+            # A file's dictionary may have a value twice.
             new = new[np.unique(numbers[new], return_index=True)[1]]
             # Pass only the snapshots that occur, because each is checked against the rules.
-            places, of_new = np.unique(at[new], return_inverse=True)
-            snapshots = (of_new, [self._snapshots[x] if x >= 0 else None for x in places.tolist()])
-            self._judge([snapshots, *((codes[new], meaning) for codes, meaning in words)])
+            positions, of_new = np.unique(at[new], return_inverse=True)
+            snapshots = (
+                of_new,
+                [self._snapshots[x] if x >= 0 else None for x in positions.tolist()],
+            )
+            self._add_requests(
+                [snapshots, *((codes[new], dictionary) for codes, dictionary in values)]
+            )
         return numbers
 
-    def _judge(self, columns: Sequence[tuple[NDArray[np.int64], list[str | None]]]) -> None:
-        """Add requests, by the codes of their columns, which are REQUEST, and what these mean."""
+    def _add_requests(self, columns: Sequence[tuple[NDArray[np.int64], list[str | None]]]) -> None:
+        """Validate and add requests, given the codes and the dictionary of each REQUEST column."""
         cells: list[list[str | None]] = []
         rules = np.full(len(columns[0][0]), len(_RULES))
-        for name, (codes, meaning) in zip(REQUEST, columns, strict=True):
-            words = [DEFAULTS.get(name) if word is None else word for word in meaning]
-            rules = np.minimum(rules, np.array([_rule_of(name, x) for x in words])[codes])
-            cells.append([words[x] for x in codes.tolist()])
+        for name, (codes, dictionary) in zip(REQUEST, columns, strict=True):
+            values = [DEFAULTS.get(name) if value is None else value for value in dictionary]
+            rules = np.minimum(
+                rules, np.array([_first_rejecting_rule(name, x) for x in values])[codes]
+            )
+            cells.append([values[x] for x in codes.tolist()])
         *before, scopes = cells
         effective = map(_effective_scope, before[REQUEST.index(c.OBJECT_TYPE)], scopes)
         requests = [*map(Request._make, zip(*before, effective, strict=True))]
@@ -295,26 +293,26 @@ class Requests:
 
 
 def _effective_scope(object_type: str | None, scope: str | None) -> str | None:
-    """The scope of a put that counts: only QMGR does, and of a publication."""
+    """Return a put's scope if it matters, which is only QMGR for a publication; otherwise None."""
     return scope if object_type == ObjectType.TOPIC and scope == Reach.QMGR else None
 
 
 def coded(column: pa.Array) -> tuple[NDArray[np.int64], list[str | None]]:
-    """(rows,) codes, and what each code means."""
+    """Return each row's dictionary code, and the dictionary, whose last entry is None."""
     if not pa.types.is_dictionary(column.type):
         column = column.dictionary_encode()
-    words = column.dictionary.to_pylist()
-    codes = column.indices.fill_null(len(words)).to_numpy().astype(np.int64)
-    return codes, [*words, None]
+    values = column.dictionary.to_pylist()
+    codes = column.indices.fill_null(len(values)).to_numpy().astype(np.int64)
+    return codes, [*values, None]
 
 
 def error_number(error: RejectError) -> int:
-    """Its place in ERRORS, from 1 on."""
+    """Return an error's position in ERRORS, from 1."""
     return ERRORS.index(error) + 1
 
 
-def _places(columns: Sequence[NDArray[np.int64]]) -> NDArray[np.int64]:
-    """(rows,) a number from 0 on for each distinct row of the columns, which are not negative."""
+def _number_distinct_rows(columns: Sequence[NDArray[np.int64]]) -> NDArray[np.int64]:
+    """Give each distinct row of some non-negative columns a number, from 0."""
     numbers, size = columns[0], int(columns[0].max(initial=0)) + 1
     for column in columns[1:]:
         sizes = int(column.max(initial=0)) + 1
@@ -327,16 +325,16 @@ def _places(columns: Sequence[NDArray[np.int64]]) -> NDArray[np.int64]:
 
 
 def _snapshots_at(put_time: pa.Array, valid_from: NDArray[np.int64]) -> NDArray[np.int64]:
-    """(rows,) the place of the snapshot in force, -1 = none."""
+    """Return for each put time the index of the snapshot in force; -1 if there is none."""
     micros = put_time.view(pa.int64()).fill_null(np.iinfo(np.int64).min).to_numpy()
-    places: NDArray[np.int64] = np.searchsorted(valid_from, micros, side="right") - 1
-    return places
+    indexes: NDArray[np.int64] = np.searchsorted(valid_from, micros, side="right") - 1
+    return indexes
 
 
-def _rule_of(column: str, word: str | None) -> int:
-    """The place of the first rule that rejects a word of a column; behind all = none does."""
+def _first_rejecting_rule(column: str, value: str | None) -> int:
+    """Return the index of the first rule that rejects a column's value, or len(_RULES)."""
     rules = ((at, x) for at, x in enumerate(_RULES) if column in x.columns)
-    return next((at for at, x in rules if x.rejects(word)), len(_RULES))
+    return next((at for at, x in rules if x.rejects(value)), len(_RULES))
 
 
 _RULES: Final = [
@@ -344,20 +342,14 @@ _RULES: Final = [
     for x in REJECT_RULES
     if x.condition is not Condition.UNREAD and not {*REQUEST}.isdisjoint(x.columns)
 ]
-"""The rules on what a request consists of, in the order in which they are looked for."""
+"""The rules for the columns of a request, in the order in which they apply."""
 _ERRORS: Final = np.array([*(error_number(x.error) for x in _RULES), NO_ERROR], dtype=np.int8)
-"""The reason of each rule, as its place in ERRORS; 0 = of none."""
-
-
-# MERGED by_arrow:
-# Messages as routing takes them, read by Arrow: `intake` once more, without Spark.
-#
-# Source: SEMANTICS S1, P1; `intake` has the same in Spark's words.
+"""The error number of each rule, and last that of no rule."""
 
 
 SPLIT_ROW: Final = "split_row"
-_WORDS: Final = (*ASKED, c.BIND)
-_REQUEST_NAMES: Final = (*_WORDS, c.PUT_SEQ, c.PUT_TIME)
+_DICTIONARY_COLUMNS: Final = (*ASKED, c.BIND)
+_REQUEST_NAMES: Final = (*_DICTIONARY_COLUMNS, c.PUT_SEQ, c.PUT_TIME)
 _REQUEST_COLUMNS: Final = MESSAGES.arrow(_REQUEST_NAMES)
 _KEY_NAMES: Final = (*_REQUEST_NAMES, c.OPEN_ID, c.GROUP_ID)
 _MESSAGE_COLUMNS: Final = MESSAGES.arrow(MESSAGES.names)
@@ -367,20 +359,19 @@ _ROW_RULES: Final = tuple(
     for x in REJECT_RULES
     if x.condition is Condition.UNREAD or not {c.SNAPSHOT_ID, *ASKED}.issuperset(x.columns)
 )
-"""The rules on a message's own cells; the others are `Requests`'."""
+"""The rules for a message's other columns. `Requests` applies the rest."""
 _REASONS: Final = pa.array([None, *(x.value for x in ERRORS)], pa.string())
 
 
 def keys_of(split: Split, requests: Requests, carried: Sequence[str] = ()) -> Iterator[pa.Table]:
-    """What the choice needs of a split's messages.
+    """Yield the columns of a split's messages that routing needs, about GATHERED_ROWS at a time.
 
-    Grain: one row per message, in the order of the file, some GATHERED_ROWS at a time: (qmgr,
-    put_seq, put_time in microseconds, plan_id, bind, open_id, group_id, split_row, reject), and the
-    columns `carried`.
+    Grain: one row per message, in file order: (qmgr, put_seq, put_time in microseconds, plan_id,
+    bind, open_id, group_id, split_row, reject), and the columns `carried`.
     """
     first, columns = 0, MESSAGES.arrow([*dict.fromkeys((*_KEY_NAMES, *carried))])
-    for batch, unread in read_judged(split, columns, GATHERED_ROWS, _WORDS):
-        distinct, of_row, errors = _judged(batch, unread, requests)
+    for batch, unread in read_judged(split, columns, GATHERED_ROWS, _DICTIONARY_COLUMNS):
+        distinct, of_row, errors = _validate_batch(batch, unread, requests)
         plan_ids = requests.plan_ids[distinct]
         yield pa.table(
             {
@@ -400,25 +391,22 @@ def keys_of(split: Split, requests: Requests, carried: Sequence[str] = ()) -> It
 
 
 def requests_of(splits: Iterable[Split], requests: Requests) -> set[int]:
-    """The numbers of the distinct requests of splits' messages that can be routed."""
+    """Return the numbers of the distinct requests of the splits' routable messages."""
     numbers: set[int] = set()
     for split in splits:
-        for batch, unread in read_judged(split, _REQUEST_COLUMNS, GATHERED_ROWS, _WORDS):
-            distinct, of_row, errors = _judged(batch, unread, requests)
+        for batch, unread in read_judged(
+            split, _REQUEST_COLUMNS, GATHERED_ROWS, _DICTIONARY_COLUMNS
+        ):
+            distinct, of_row, errors = _validate_batch(batch, unread, requests)
             routable = np.bincount(of_row[errors == NO_ERROR], minlength=len(distinct)) > 0
             numbers.update(distinct[routable].tolist())
     return numbers
 
 
 def rejected_rows(split: Split, rows: NDArray[np.int32], reasons: pa.ChunkedArray) -> pa.Table:
-    """Rejected messages of a split with all that the file says of them, and why.
+    """Read the rejected messages at some positions of a split, and add each one's `RejectError`.
 
-    A cell that cannot be read is null; a text that is not UTF-8 has U+FFFD for what is wrong.
-
-    Args:
-        split: where they are.
-        rows: (rejected,) their rows in it.
-        reasons: (rejected,) words of RejectError.
+    An unreadable value is null, and a string that is not UTF-8 has U+FFFD for its invalid bytes.
     """
     return split_rows(split, _MESSAGE_COLUMNS, rows).append_column(c.ERROR, reasons)
 
@@ -434,22 +422,22 @@ def duplicate_rows(split: Split, rows: pa.ChunkedArray) -> Iterator[pa.Table]:
             yield pa.Table.from_batches([batch]).append_column(c.ERROR, reasons)
 
 
-def _judged(
+def _validate_batch(
     batch: pa.RecordBatch, unread: Judged, requests: Requests
 ) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.int8]]:
-    """The batch's distinct requests, (rows,) which of them each row makes, (rows,) its error."""
+    """Return a batch's distinct request numbers, and each row's index into them and error."""
     distinct, of_row = requests.numbers_of(batch)
     errors = requests.errors[distinct][of_row]
     for rule in _ROW_RULES:
         for where in _rows_breaking(rule, batch, unread):
-            _note(errors, where, rule.error)
+            _set_error(errors, where, rule.error)
     return distinct, of_row, errors
 
 
 def _rows_breaking(
     rule: RejectRule, batch: pa.RecordBatch, unread: Judged
 ) -> Iterator[NDArray[np.bool_]]:
-    """(rows,) Which rows have what a rule looks for, column by column; left out where none may."""
+    """Yield a mask of the rows that break a rule, for each of its columns in which any may."""
     for name in rule.columns:
         if rule.condition is Condition.UNREAD:
             if name in unread:
@@ -459,22 +447,23 @@ def _rows_breaking(
                 absent = batch[name].is_null().to_numpy(zero_copy_only=False)
                 yield absent & ~unread.get(name, np.False_)
         else:
-            codes, words = coded(batch[name])
-            rejected = [rule.rejects(DEFAULTS.get(name) if x is None else x) for x in words]
+            codes, values = coded(batch[name])
+            rejected = [rule.rejects(DEFAULTS.get(name) if x is None else x) for x in values]
             if any(rejected):
                 yield np.array(rejected, dtype=np.bool_)[codes]
 
 
 def _bind_codes(column: pa.Array) -> NDArray[np.int8]:
-    """(rows,) the code of MQOO_BIND, _UNKNOWN_BIND for another word."""
-    codes, words = coded(column)
-    known = [
-        BIND_CODES.get(DEFAULTS[c.BIND] if word is None else word, _UNKNOWN_BIND) for word in words
+    """Return each row's MQOO_BIND code; _UNKNOWN_BIND for an invalid value."""
+    codes, values = coded(column)
+    by_code = [
+        BIND_CODES.get(DEFAULTS[c.BIND] if value is None else value, _UNKNOWN_BIND)
+        for value in values
     ]
-    return np.array(known, dtype=np.int8)[codes]
+    return np.array(by_code, dtype=np.int8)[codes]
 
 
-def _note(errors: NDArray[np.int8], where: NDArray[np.bool_], error: RejectError) -> None:
-    """Write an error down where there is none that comes before it."""
+def _set_error(errors: NDArray[np.int8], where: NDArray[np.bool_], error: RejectError) -> None:
+    """Set an error in the masked rows, unless they have one that takes precedence."""
     number = error_number(error)
     errors[where & ((errors == NO_ERROR) | (errors > number))] = number

@@ -1,9 +1,15 @@
-"""Find the messages that earlier batches have already routed."""
+"""Find the messages that earlier batches have already routed.
 
-from collections.abc import Callable, Iterable, Iterator
+They are looked up in `outcomes` as of the version that the batch began with, so that a killed
+batch's own rows do not count. Spark does not check keys in advance: buckets leave their suspects in
+a note, these are looked up, and the batch is routed again. Only duplicates and late messages cause
+that.
+"""
+
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -15,6 +21,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
+from clwl_spark.pipeline.intake.by_arrow import group_by_rows
 from clwl_spark.pipeline.ledger.run_record import Note, Run
 from clwl_spark.routing.blocks import WAS_ROUTED, from_ipc
 from clwl_spark.routing.duplicates import IS_TWICE, KEY, TOLD, SpilledKeys, by_qmgr
@@ -24,13 +31,6 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
 
-# MERGED routed_before:
-# Which of some messages earlier batches have routed: looked up in the lake's outcomes.
-#
-# They are read as of the version that the batch began with: what a killed batch has written of
-# itself was not routed before it.
-
-
 _KEYS: Final = pa.schema(
     [(c.QMGR, pa.string()), (c.PUT_SEQ, pa.int64()), (c.MESSAGE_ID, pa.binary())]
 )
@@ -38,61 +38,37 @@ _BYTES_PER_KEY: Final = 400
 """Working memory of a lookup: the keys, the outcomes that may match, and their hash tables."""
 _FEW_KEYS: Final = 2**16
 
-Item = TypeVar("Item")
-
 
 def routed_in_parts(
     lake: Lake, run: Run, suspects: Iterable[SpilledKeys], memory_mib: int, file: str
 ) -> dict[str, list[SpilledKeys]]:
-    """As `routed_before`, in limited memory. The result is spilled to a file, by queue manager.
-
-    Raises:
-        LakeStateError: the outcomes before the batch cannot be read any more.
-    """
+    """As `routed_before`, in limited memory. The result is spilled to a file, by queue manager."""
     earlier: dict[str, list[SpilledKeys]] = {}
-    most = memory_mib * 2**20 // _BYTES_PER_KEY
+    max_keys = memory_mib * 2**20 // _BYTES_PER_KEY
     with Path(file).open("wb") as spilled:
-        for parts in _grouped(sorted(suspects, key=lambda x: x.low), lambda x: x.rows, most):
+        for parts in group_by_rows(sorted(suspects, key=lambda x: x.low), max_keys):
             keys = pa.concat_tables(x.read() for x in parts)
             for qmgr, routed in by_qmgr(keys, routed_before(lake, run, keys)).items():
-                own = earlier.setdefault(qmgr, [])
+                spills = earlier.setdefault(qmgr, [])
                 if from_ipc(routed).num_rows:
-                    own.append(SpilledKeys.write(routed, spilled))
+                    spills.append(SpilledKeys.write(routed, spilled))
     return earlier
 
 
-def _grouped(items: Iterable[Item], rows: Callable[[Item], int], most: int) -> Iterator[list[Item]]:
-    """Group consecutive items up to a number of rows. A larger item is a group by itself."""
-    group: list[Item] = []
-    held = 0
-    for item in items:
-        if group and held + rows(item) > most:
-            yield group
-            group, held = [], 0
-        group.append(item)
-        held += rows(item)
-    if group:
-        yield group
-
-
 def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
-    """(KEY) The keys among those asked for that batches before the run's have routed, each once.
+    """Return the distinct suspect keys that earlier batches have routed.
 
-    Args:
-        lake: whose outcomes they are in.
-        run: that sets duplicates aside.
-        suspects: rows of `duplicates.ASKED`; those that are twice in the batch are not looked for.
-
-    Raises:
-        LakeStateError: the outcomes before the batch cannot be read any more.
+    Suspects that are repeated within the batch are not looked up.
     """
     keys = suspects.filter(pc.invert(suspects[IS_TWICE])).select(KEY).group_by([*KEY]).aggregate([])
     keys = keys.cast(_KEYS)
     if not keys.num_rows:
         return keys
-    here = lake.dataset(OUTCOMES.name, version=run.outcomes_version)
+    outcomes = lake.dataset(OUTCOMES.name, version=run.outcomes_version)
     with _reading_outcomes(lake, run):
-        routed = _by_spark(lake, run, keys) if here is None else _among(here, keys)
+        routed = (
+            _find_by_spark(lake, run, keys) if outcomes is None else _find_in_files(outcomes, keys)
+        )
     return keys.join(routed, [*KEY], join_type="left semi").select(KEY)
 
 
@@ -100,9 +76,6 @@ def duplicate_keys(lake: Lake, run: Run, suspects: DataFrame) -> DataFrame:
     """Return the suspects' keys that have a duplicate, without bringing any to the driver.
 
     Grain: one row per KEY, with WAS_ROUTED. That is false if the key repeats only within the batch.
-
-    Raises:
-        LakeStateError: the outcomes before the batch cannot be read any more.
     """
     keys = suspects.where(IS_TWICE).select(*KEY, F.lit(False).alias(WAS_ROUTED))
     late = suspects.where(~F.col(IS_TWICE))
@@ -118,6 +91,7 @@ def duplicate_keys(lake: Lake, run: Run, suspects: DataFrame) -> DataFrame:
 
 @contextmanager
 def _reading_outcomes(lake: Lake, run: Run) -> Iterator[None]:
+    """Turn a failure to read the earlier outcomes into a `LakeStateError` with its remedy."""
     try:
         yield
     except (
@@ -136,72 +110,62 @@ def _reading_outcomes(lake: Lake, run: Run) -> Iterator[None]:
         ) from error
 
 
-def _among(outcomes: Dataset, keys: pa.Table) -> pa.Table:
+def _find_in_files(outcomes: Dataset, keys: pa.Table) -> pa.Table:
     """Return the keys that are among the outcomes. Files are skipped by their put_seq."""
     span = pc.min_max(keys[c.PUT_SEQ])
     low, high = span["min"].as_py(), span["max"].as_py()
     seq = pc.field(c.PUT_SEQ)
-    wanted = (seq >= low) & (seq <= high)
-    # `coalesce`: as in `read_among`.
-    wanted &= pc.coalesce(pc.field(c.QMGR)).isin(pc.unique(keys[c.QMGR]))
+    condition = (seq >= low) & (seq <= high)
+    # `coalesce`: as in `read_selected`.
+    condition &= pc.coalesce(pc.field(c.QMGR)).isin(pc.unique(keys[c.QMGR]))
     if keys.num_rows <= _FEW_KEYS:
-        wanted &= seq.isin(pc.unique(keys[c.PUT_SEQ]))
+        condition &= seq.isin(pc.unique(keys[c.PUT_SEQ]))
     # A scan with threads reads ahead without limit.
     batches = outcomes.to_batches(
-        [*KEY], filter=wanted, batch_readahead=1, fragment_readahead=1, use_threads=False
+        [*KEY], filter=condition, batch_readahead=1, fragment_readahead=1, use_threads=False
     )
     found = [_KEYS.empty_table()]
-    for group in _grouped(batches, len, max(keys.num_rows, _FEW_KEYS)):
+    for group in group_by_rows(batches, max(keys.num_rows, _FEW_KEYS), len):
         routed = _comparable(pa.Table.from_batches(group))
         found.append(keys.join(routed, [*KEY], join_type="left semi", use_threads=False))
     return pa.concat_tables(found)
 
 
-def _by_spark(lake: Lake, run: Run, keys: pa.Table) -> pa.Table:
-    """As `_among`, of outcomes that only Spark can read."""
+def _find_by_spark(lake: Lake, run: Run, keys: pa.Table) -> pa.Table:
+    """Return the keys that are among outcomes that only Spark can read."""
     suspects = frame_from_arrow(lake.spark, keys).withColumn(IS_TWICE, F.lit(False))
     return _comparable(duplicate_keys(lake, run, suspects).toArrow())
 
 
 def _comparable(keys: pa.Table) -> pa.Table:
-    """Keys whose message ids can be compared: none is an empty one."""
+    """Cast keys to common types, and replace null message IDs so that they match in a join."""
     columns = {x: keys[x].cast(_KEYS.field(x).type) for x in KEY}
     return pa.table(columns | {c.MESSAGE_ID: pc.fill_null(columns[c.MESSAGE_ID], b"")})
 
 
-# MERGED duplicate_notes:
-# What a run of Spark's knows of duplicates: asked for by a batch, and told when it is tried again.
-#
-# The batch's keys are not looked at before it is routed: what buckets ask for (`duplicates`) is
-# left
-# in a note, looked up, and the batch is routed once more, which nothing but duplicates and messages
-# that come late make it do.
-
-
-_KEYS__from_duplicate_notes: Final = (
+_SUSPECT_SCHEMA: Final = (
     f"{c.QMGR} string, {c.PUT_SEQ} bigint, {c.MESSAGE_ID} binary, {IS_TWICE} boolean"
 )
 
 
 class DuplicateNotes:
-    """What is known of a batch's duplicates.
+    """The lookup of a Spark batch's duplicates.
 
     Attributes:
-        note: where the batch leaves what it asks for.
-        set_aside: the result of `duplicate_keys`; None until the batch has asked.
+        note: where the batch leaves its suspects.
+        set_aside: the result of `duplicate_keys`; None until they have been looked up.
     """
 
     def __init__(self, lake: Lake, run: Run) -> None:
-        """Nothing is known yet."""
-        self.note = Note(lake, run, "duplicates", _KEYS__from_duplicate_notes)
+        self.note = Note(lake, run, "duplicates", _SUSPECT_SCHEMA)
         self.set_aside: DataFrame | None = None
         self._lake = lake
         self._run = run
 
     def look_up(self) -> None:
-        """Find out what the batch has asked for."""
+        """Look up the suspects that the batch has left in the note."""
         self.set_aside = duplicate_keys(self._lake, self._run, self.note.read())
 
     def with_told(self, facts: DataFrame) -> DataFrame:
-        """Add whether the messages carry the result of the lookup."""
+        """Add a column that says whether the messages carry the result of the lookup."""
         return facts.withColumn(TOLD, F.lit(self.set_aside is not None))

@@ -1,11 +1,20 @@
-"""Find the messages that no batch has routed yet."""
+"""Find the messages that no batch has routed yet, from the Delta log and without Spark.
+
+Appended rows are taken from the files that added them. If a commit may mix old and new rows, or the
+log or a file is gone, new rows are found by their key: (qmgr, put_seq, message_id). Updating or
+deleting a message after it was routed changes nothing.
+
+A search by key may cover everything that a lake ever had. The keys therefore go to disk in parts,
+by put_seq. Only one part is in memory at a time, with a byte for each row of the searched files.
+
+Source: SEMANTICS C2, C3.
+"""
 
 import shutil
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from functools import partial
 from itertools import chain, takewhile
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -45,15 +54,6 @@ from clwl_spark.store.periods import Period
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
 
-# MERGED unrouted:
-# Rows of files of `messages` that no batch has taken, told by their keys; no Spark.
-#
-# Both sides may be all that a lake ever had. So their keys go to disk, in parts by put_seq, and one
-# part at a time is in memory, beside a byte for each row of the files.
-#
-# Source: SEMANTICS C2, C3.
-
-
 Files = Sequence[tuple[str, int]]
 """Paths, each with the number of its rows."""
 
@@ -61,7 +61,7 @@ _AT_ONCE: Final = 2_000_000
 _READ_ROWS: Final = 500_000
 _KEYS: Final = MESSAGES.arrow(MESSAGE_KEY)
 _ROW: Final = "row"
-"""Counted over all files that are searched; null = the key is of a message that is taken."""
+"""A row's number across all searched files; null for the key of a routed message."""
 _SPILLED: Final = _KEYS.append(pa.field(_ROW, pa.int64()))
 _FOR_NULL: Final = {c.QMGR: "", c.PUT_SEQ: -(2**63), c.MESSAGE_ID: b""}
 _SCATTERS: Final = np.uint64(0x9E3779B97F4A7C15)
@@ -71,14 +71,10 @@ _SCATTERS: Final = np.uint64(0x9E3779B97F4A7C15)
 def unrouted(
     among: Files, taken: Files, routed: Sequence[Dataset], folder: Path, *, rewritten: bool
 ) -> Files:
-    """The rows of files whose keys are new, in their order, as files of their own.
+    """Copy the rows of `among` whose keys are in neither `taken` nor `routed`, in order.
 
-    Args:
-        among: files with new rows and others.
-        taken: files whose keys are not new.
-        routed: tables whose keys are not new.
-        folder: for the result; what it holds is deleted.
-        rewritten: a later file may have the rows of an earlier one again; the first one counts.
+    The copies replace the contents of `folder`. With `rewritten`, a later file may repeat the rows
+    of an earlier one, and only the first counts.
     """
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
@@ -87,36 +83,40 @@ def unrouted(
     for keys in _keys_in_parts(among, taken, routed, folder):
         is_taken = pc.field(_ROW).is_null()
         new = keys.filter(~is_taken).join(keys.filter(is_taken), _KEYS.names, None, "left anti")
-        is_new[(_of_first_files(new, ends) if rewritten else new)[_ROW].to_numpy()] = True
+        is_new[(_in_first_file(new, ends) if rewritten else new)[_ROW].to_numpy()] = True
     return [
-        copy_rows(among[at][0], wanted, folder / f"{at}.parquet")
-        for at, wanted in enumerate(np.split(is_new, ends[:-1]))
-        if wanted.any()
+        copy_rows(among[at][0], mask, folder / f"{at}.parquet")
+        for at, mask in enumerate(np.split(is_new, ends[:-1]))
+        if mask.any()
     ]
 
 
 def _keys_in_parts(
     among: Files, taken: Files, routed: Sequence[Dataset], folder: Path
 ) -> Iterator[pa.Table]:
-    """(_SPILLED) Keys of both sides; equal ones are in one part."""
+    """Yield the keys of both sides in parts that fit in memory, with equal keys together."""
     near = _put_seq_filter(among)
     rows = sum(x for _, x in (*among, *taken)) + sum(x.count_rows(near) for x in routed)
-    known = chain(_read(taken, _KEYS), *(_scanned(x, near) for x in routed))
-    keys = chain(_numbered(among), (_comparable(x, pa.nulls(len(x), pa.int64())) for x in known))
+    existing = chain(_read_files(taken, _KEYS), *(_scan_keys(x, near) for x in routed))
+    keys = chain(
+        _numbered_keys(among), (_comparable(x, pa.nulls(len(x), pa.int64())) for x in existing)
+    )
     parts: list[list[int]] = [[] for _ in range(rows // _AT_ONCE + 1)]
     with TemporaryFile(dir=folder) as file:
         packed = pa.ipc.IpcWriteOptions(compression="lz4")
         with pa.ipc.new_file(file, _SPILLED, options=packed) as writer:
-            for at, (part, piece) in enumerate(_pieces(keys, len(parts))):
-                writer.write_batch(piece)
+            for at, (part, batch) in enumerate(_partition_keys(keys, len(parts))):
+                writer.write_batch(batch)
                 parts[part].append(at)
         reader = pa.ipc.open_file(file)
-        for pieces in parts:
-            yield pa.Table.from_batches(map(reader.get_batch, pieces), _SPILLED)
+        for batches in parts:
+            yield pa.Table.from_batches(map(reader.get_batch, batches), _SPILLED)
 
 
-def _pieces(keys: Iterable[pa.RecordBatch], parts: int) -> Iterator[tuple[int, pa.RecordBatch]]:
-    """Keys with the part that they belong to."""
+def _partition_keys(
+    keys: Iterable[pa.RecordBatch], parts: int
+) -> Iterator[tuple[int, pa.RecordBatch]]:
+    """Split batches of keys by a hash of put_seq, and yield (part, batch)."""
     for batch in keys:
         part = (batch[c.PUT_SEQ].to_numpy().view(np.uint64) * _SCATTERS >> 32) % parts
         ordered = batch.take(pc.sort_indices(pa.array(part)))
@@ -127,83 +127,69 @@ def _pieces(keys: Iterable[pa.RecordBatch], parts: int) -> Iterator[tuple[int, p
 
 
 def _put_seq_filter(files: Files) -> pc.Expression:
-    """True at least of the put_seqs of the files."""
-    spans = (pc.min_max(x[c.PUT_SEQ]).as_py() for x in _read(files, MESSAGES.arrow([c.PUT_SEQ])))
+    """Return a filter for the range of put_seq in the files, which also passes null."""
+    spans = (
+        pc.min_max(x[c.PUT_SEQ]).as_py() for x in _read_files(files, MESSAGES.arrow([c.PUT_SEQ]))
+    )
     ends = [y for x in spans for y in x.values() if y is not None]
     seq = pc.field(c.PUT_SEQ)
     return seq.is_null() | ((seq >= min(ends, default=0)) & (seq <= max(ends, default=0)))
 
 
-def _read(files: Files, columns: pa.Schema) -> Iterator[pa.RecordBatch]:
+def _read_files(files: Files, columns: pa.Schema) -> Iterator[pa.RecordBatch]:
     for path, rows in files:
         yield from read_split(Split(path, 0, rows), columns, _READ_ROWS)
 
 
-def _scanned(table: Dataset, wanted: pc.Expression) -> Iterator[pa.RecordBatch]:
-    """File by file: a scan of them all reads far ahead of who takes its rows."""
-    for file in table.get_fragments(wanted):
-        for batch in file.to_batches(table.schema, _KEYS.names, wanted, _READ_ROWS, 1):
+def _scan_keys(table: Dataset, condition: pc.Expression) -> Iterator[pa.RecordBatch]:
+    """Yield a dataset's keys file by file, because a scan of all files reads far ahead."""
+    for file in table.get_fragments(condition):
+        for batch in file.to_batches(table.schema, _KEYS.names, condition, _READ_ROWS, 1):
             yield batch.cast(_KEYS)
 
 
-def _numbered(files: Files) -> Iterator[pa.RecordBatch]:
+def _numbered_keys(files: Files) -> Iterator[pa.RecordBatch]:
+    """Yield the keys of the files' rows, each with its row number across all files."""
     start = 0
-    for batch in _read(files, _KEYS):
+    for batch in _read_files(files, _KEYS):
         yield _comparable(batch, pa.array(np.arange(start, start + len(batch))))
         start += len(batch)
 
 
 def _comparable(keys: pa.RecordBatch, rows: pa.Array) -> pa.RecordBatch:
-    """(_SPILLED) Keys without nulls, which would be equal to no other ones."""
+    """Replace nulls in keys, which would match nothing in a join, and add the row numbers."""
     filled = [pc.fill_null(keys[x], _FOR_NULL[x]) for x in _KEYS.names]
     return pa.record_batch([*filled, rows], schema=_SPILLED)
 
 
-def _of_first_files(keys: pa.Table, ends: NDArray[np.int64]) -> pa.Table:
-    """The keys in the first file that has them; `ends`: (files,) the row behind each."""
+def _in_first_file(keys: pa.Table, ends: NDArray[np.int64]) -> pa.Table:
+    """Keep each key only in the first file that has it. `ends` has the row after each file."""
     at = np.searchsorted(ends, keys[_ROW].to_numpy(), side="right")
     placed = keys.append_column("file", pa.array(at))
     first = placed.group_by(_KEYS.names).aggregate([("file", "min")])
     return placed.join(first, [*MESSAGE_KEY, "file"], [*MESSAGE_KEY, "file_min"], "left semi")
 
 
-def copy_rows(path: str, wanted: NDArray[np.bool_], to: Path) -> tuple[str, int]:
-    """Write some rows of a file as they are there; `wanted`: (rows,) which."""
+def copy_rows(path: str, mask: NDArray[np.bool_], to: Path) -> tuple[str, int]:
+    """Copy the rows of a Parquet file that a mask selects, and return (path, rows) of the copy."""
     start = 0
     with parquet_file(path, coerce_int96_timestamp_unit="us") as file:
         schema = without_views(file.schema_arrow)
         with pq.ParquetWriter(to, schema) as writer:
             for batch in file.iter_batches(_READ_ROWS):
-                if (own := wanted[start : start + len(batch)]).any():
-                    writer.write_batch(batch.cast(schema).filter(pa.array(own)))
+                if (selected := mask[start : start + len(batch)]).any():
+                    writer.write_batch(batch.cast(schema).filter(pa.array(selected)))
                 start += len(batch)
-    return str(to), int(wanted.sum())
-
-
-# MERGED pending_messages:
-# The messages that no batch has taken yet: which files have them, told from Delta's log.
-#
-# Rows that were appended are taken from the files that brought them. Where a commit may mix old and
-# new rows (`delta.commit_kinds`), or the log or a file is gone, new rows are found by
-# what identifies them: (qmgr, put_seq), and message_id. What was updated or deleted after it was
-# routed changes nothing.
-#
-# Source: SEMANTICS C2, C3.
+    return str(to), int(mask.sum())
 
 
 _SPLIT_ROWS: Final = 2_000_000
-"""Rows of a split at the most, in so far as a file has row groups of its own."""
+"""The maximum rows of a split, if the file's row groups allow it."""
 
 
 @dataclass(frozen=True, slots=True)
 class PendingMessages:
-    """What a run has to route.
-
-    Attributes:
-        splits: of files, in the order in which they came.
-        before: what was taken before.
-        upto: what is taken then.
-    """
+    """A batch's messages in arrival order, and how far `messages` is read before and after it."""
 
     splits: tuple[Split, ...]
     before: IntakeMark
@@ -211,28 +197,22 @@ class PendingMessages:
 
     @property
     def rows(self) -> int:
-        """How many messages there are."""
+        """The number of messages."""
         return sum(x.rows for x in self.splits)
 
 
 def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | None:
-    """The messages of a run's batch.
+    """Return the messages of a new or resumed run; None if only Spark can determine them.
 
-    Args:
-        lake: in folders of this machine.
-        run: that has begun, or that is gone on with.
-        scratch: folder for rows that have to be taken from among others, until the next call.
-
-    Returns:
-        They; None where only Spark can tell.
+    Rows that must be separated from others are copied to `scratch`, until the next call.
 
     Raises:
-        LakeStateError: the table `messages` has lost versions, or files.
+        LakeStateError: the table `messages` has lost versions or files.
     """
     if run.restates is not None and run.upto is not None:
         period = _period_files(lake, run.restates, run.upto.version, scratch / "period")
-        return PendingMessages(tuple(_splits(period)), run.upto, run.upto)
-    before, upto = taken_before(lake, run), _end(lake, run)
+        return PendingMessages(tuple(_to_splits(period)), run.upto, run.upto)
+    before, upto = taken_before(lake, run), _batch_end(lake, run)
     if before is None or upto is None:
         return None
     if before.version != NOTHING and before.table_id != upto.table_id:
@@ -240,7 +220,7 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | N
     source, now = _IntakeScope(lake, run, scratch), newest(lake) or upto
     can_grow = run.resumed and run.written is None and upto != now
     try:
-        files = _files(source, before, upto)
+        files = _new_message_files(source, before, upto)
     except LostMessagesError:
         if not can_grow:
             raise
@@ -248,8 +228,8 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | N
     if files is None and can_grow:
         # VACUUM or log clean-up has deleted the version that a killed batch ended with.
         before, upto = IntakeMark(now.table_id, UNKNOWN), now
-        files = _files(source, before, upto)
-    return None if files is None else PendingMessages(tuple(_splits(files)), before, upto)
+        files = _new_message_files(source, before, upto)
+    return None if files is None else PendingMessages(tuple(_to_splits(files)), before, upto)
 
 
 def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Files:
@@ -272,8 +252,8 @@ def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Fil
     return found
 
 
-def _end(lake: Lake, run: Run) -> IntakeMark | None:
-    """With what a batch ends: as it was begun, unless that is a version of a table that is gone."""
+def _batch_end(lake: Lake, run: Run) -> IntakeMark | None:
+    """Return the version of `messages` that a batch ends with: as claimed, or else the newest."""
     now = newest(lake)
     begun = run.upto or (taken_by_batch(lake, run) if run.resumed else None)
     if begun is None or now is None:
@@ -292,21 +272,15 @@ def _end(lake: Lake, run: Run) -> IntakeMark | None:
 
 @dataclass(frozen=True, slots=True)
 class _IntakeScope:
-    """Whose messages are asked for.
-
-    Attributes:
-        lake: the lake.
-        run: of the batch.
-        scratch: folder for rows that have to be taken from among others.
-    """
+    """The run whose messages are searched for, and a folder for copies of rows."""
 
     lake: Lake
     run: Run
     scratch: Path
 
 
-def _files(source: _IntakeScope, before: IntakeMark, upto: IntakeMark) -> Files | None:
-    """The files whose rows are new, the last ones of rows that were taken from others."""
+def _new_message_files(source: _IntakeScope, before: IntakeMark, upto: IntakeMark) -> Files | None:
+    """Return files with exactly the messages between two marks; None if the log cannot tell."""
     lake = source.lake
     folder = lake.path(MESSAGES.name)
     if before.version == NOTHING:
@@ -324,13 +298,16 @@ def _files(source: _IntakeScope, before: IntakeMark, upto: IntakeMark) -> Files 
         added = new_files(folder, before.version, upto.version)
     if added is None or first_missing([*added.appended, *added.changed]):
         return _unrouted_by_key(source, upto)
-    return [*added.appended, *_unrouted(source, added.changed, added.appended, rewritten=True)]
+    return [
+        *added.appended,
+        *_copy_unrouted_rows(source, added.changed, added.appended, rewritten=True),
+    ]
 
 
 def _unrouted_by_key(source: _IntakeScope, upto: IntakeMark) -> Files | None:
-    """The rows of a version of the table that were not routed, told from all that it has.
+    """Search a whole version of `messages` by key for the rows that were not routed.
 
-    Where the version's files were put together and deleted since, the rows are in newer ones.
+    If that version's files were compacted and deleted since, the newer files are searched.
 
     Raises:
         LostMessagesError: a file is gone, and its rows are nowhere else.
@@ -339,54 +316,56 @@ def _unrouted_by_key(source: _IntakeScope, upto: IntakeMark) -> Files | None:
     active = active_files(folder, upto.version)
     missing = first_missing(active or [])
     if active is None or missing is None:
-        return None if active is None else _unrouted(source, active, [])
+        return None if active is None else _copy_unrouted_rows(source, active, [])
     now = newest_version(folder) or upto.version
     later, newest_files = new_files(folder, upto.version, now), active_files(folder, now)
     if later is None or newest_files is None or later.changed:
         raise gone(lake, missing)
     if lost := first_missing([*newest_files, *later.appended]):
         raise gone(lake, lost)
-    return _unrouted(source, newest_files, later.appended)
+    return _copy_unrouted_rows(source, newest_files, later.appended)
 
 
-def _unrouted(
+def _copy_unrouted_rows(
     source: _IntakeScope, among: Files, taken: Files, *, rewritten: bool = False
 ) -> Files:
-    """The rows of files that no other batch has routed or rejected; arguments as of `unrouted`.
+    """As `copy_unrouted`, against the outcomes and rejected messages of all other batches.
 
-    A batch that was killed may have written some of them, and is routed again as a whole.
+    A killed batch may have written some of its rows, and is routed again as a whole.
     """
     if not among:
         return []
-    tables = (_before(source.lake, source.run, x.name) for x in (OUTCOMES, REJECTED_MESSAGES))
+    tables = (
+        _rows_before_batch(source.lake, source.run, x.name) for x in (OUTCOMES, REJECTED_MESSAGES)
+    )
     routed = [x for x in tables if x is not None]
     return unrouted(among, taken, routed, source.scratch / "unrouted", rewritten=rewritten)
 
 
-def _before(lake: Lake, run: Run, table: str) -> Dataset | None:
+def _rows_before_batch(lake: Lake, run: Run, table: str) -> Dataset | None:
     """Return a table's rows without those that an earlier attempt at the batch has written."""
     if not run.resumed:
         return lake.dataset(table)
     once = run.once(table)
     logged = logged_transactions(lake.path(table), once.application)
-    own = [
+    versions = [
         x for x, batch in takewhile(lambda x: x[1] >= once.version, logged) if batch == once.version
     ]
     # Leaving out the batch's files is not enough once somebody has compacted them with others.
-    older = lake.dataset(table, version=own[0] - 1) if own else None
+    older = lake.dataset(table, version=versions[0] - 1) if versions else None
     return lake.dataset(table, without=once) if older is None else older
 
 
-def _splits(files: Files) -> list[Split]:
-    """Files in parts that workers take."""
+def _to_splits(files: Files) -> list[Split]:
+    """Divide files into the splits that workers read."""
     splits: list[Split] = []
     for path, rows in files:
-        splits += [Split(path, 0, rows)] if rows <= _SPLIT_ROWS else _parts(path, rows)
+        splits += [Split(path, 0, rows)] if rows <= _SPLIT_ROWS else _split_large_file(path, rows)
     return splits
 
 
-def _parts(path: str, rows: int) -> list[Split]:
-    """The parts of a large file: row groups that follow one another."""
+def _split_large_file(path: str, rows: int) -> list[Split]:
+    """Divide a large file into splits of consecutive row groups."""
     with parquet_file(path) as file:
         groups = [file.metadata.row_group(x) for x in range(file.metadata.num_row_groups)]
     if sum(x.num_rows for x in groups) != rows:
@@ -401,28 +380,17 @@ def _parts(path: str, rows: int) -> list[Split]:
     return parts
 
 
-# MERGED pending_requests:
-# What new messages ask for, read within this process: no stream has to start for it.
-#
-# Most batches are read so before a stream would have seen their first message.
-
-
 FEW_MESSAGES: Final = 200_000
-"""So many are read here even if other machines could do it."""
+"""This process reads up to this many messages, even if a cluster could."""
 FEW_REQUESTS: Final = 100_000
-"""More distinct ones are left to Spark, whoever has found them."""
+"""More distinct requests than this are left to Spark."""
 
 
 def few_requests(lake: Lake, run: Run) -> list[Request] | None:
-    """The distinct requests of the messages that no batch before the run's has taken.
+    """Read the new messages' distinct requests in this process, so that no stream has to start.
 
-    Args:
-        lake: the lake.
-        run: a run that has begun.
-
-    Returns:
-        The requests in order; None where there are many, or messages for more cores than this
-        process has, or only a stream can tell.
+    The result is None if there are many requests, if a cluster should read the messages, or if only
+    a stream can find them.
     """
     is_plain = lake.backend.shows_files and not (run.resumed or run.is_by_key or lake.left_out)
     if not is_plain or unreadable(lake.path(MESSAGES.name), MESSAGES):
@@ -437,32 +405,24 @@ def few_requests(lake: Lake, run: Run) -> list[Request] | None:
         return None
     splits = [Split(path, 0, rows) for path, rows in files.appended]
     try:
-        return _distinct(splits, run.pins, cores(lake.spark))
+        return _read_distinct_requests(splits, run.pins, cores(lake.spark))
     except (SplitError, OSError):
         return None
 
 
-def _distinct(
-    splits: Sequence[Split], pins: Sequence[SnapshotRef], threads: int
+def _read_distinct_requests(
+    splits: Sequence[Split], snapshots: Sequence[SnapshotRef], threads: int
 ) -> list[Request] | None:
-    """The distinct requests of splits in order; None where they are many."""
-    requests = Requests.under(pins)
+    """Return the distinct requests of some splits in order; None if there are too many."""
+    requests = Requests.under(snapshots)
     numbers: set[int] = set()
     with ThreadPoolExecutor(threads) as pool:
-        for of_split in pool.map(partial(_requests, requests), splits):
+        for of_split in pool.map(lambda x: requests_of([x], requests), splits):
             numbers |= of_split
             if len(numbers) > FEW_REQUESTS:
                 pool.shutdown(cancel_futures=True)
                 return None
     return sorted(requests.of(numbers), key=lambda x: x.in_order)
-
-
-def _requests(requests: Requests, split: Split) -> set[int]:
-    return requests_of([split], requests)
-
-
-# MERGED backlog:
-# The number of messages that are waiting to be routed.
 
 
 def count_backlog(lake: Lake) -> int | None:
@@ -475,7 +435,7 @@ def count_backlog(lake: Lake) -> int | None:
         elif not lake.exists(ROUTER_MEMORY.name):
             count = _pending_in_format_1(lake)
         else:
-            count = _pending_here(lake) if lake.backend.shows_files else None
+            count = _pending_by_files(lake) if lake.backend.shows_files else None
             if count is None:  # with deletion vectors, for example, the files do not tell
                 count = _pending_by_history(lake)
     except InputError:
@@ -490,14 +450,14 @@ def _pending_in_format_1(lake: Lake) -> int:
     return max(0, lake.read(MESSAGES.name).count() - int(taken or 0))
 
 
-def _pending_here(lake: Lake) -> int | None:
+def _pending_by_files(lake: Lake) -> int | None:
     with tempfile.TemporaryDirectory(prefix="clwl-backlog-") as scratch:
         pending = pending_messages(lake, begin(lake), Path(scratch))
     return None if pending is None else pending.rows
 
 
 def _pending_by_history(lake: Lake) -> int | None:
-    """The rows that writers say they have added since the last run."""
+    """Sum the rows that the commits since the last run report as added; None if one does not."""
     taken = taken_before(lake, begin(lake))
     if taken is None:
         return None

@@ -1,4 +1,4 @@
-"""The Spark stream of new messages."""
+"""The Spark stream of new messages, and the errors for missing or damaged message files."""
 
 import re
 from collections.abc import Sequence
@@ -25,20 +25,14 @@ from clwl_spark.store.local_reads import active_files, newest_version
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
-# MERGED message_files:
-# Files of messages that Delta's log has and the disk has not, or not whole.
-
 
 def unreadable_messages(lake: Lake, *, reads: bool) -> LostMessagesError | None:
-    """The first file of messages that is gone or damaged, as an error; None = there is none.
+    """Return an error for the first missing or damaged file of messages; None if there is none.
 
-    Args:
-        lake: the lake.
-        reads: whether the rows of all files are read, where the files' ends tell nothing; there may
-            be terabytes of them.
+    Only footers are checked, unless `reads` is set. There may be terabytes of rows.
     """
-    data_files = _files(lake)
-    for why_unreadable in (_why_by_its_end, _why_by_its_rows) if reads else (_why_by_its_end,):
+    data_files = _message_files(lake)
+    for why_unreadable in (_check_footer, _check_all_rows) if reads else (_check_footer,):
         for path, rows in data_files:
             why = why_unreadable(path, rows)
             if why:
@@ -47,21 +41,12 @@ def unreadable_messages(lake: Lake, *, reads: bool) -> LostMessagesError | None:
 
 
 def first_missing(data_files: Sequence[tuple[str, int]]) -> str | None:
-    """The path of the first of files, (path, rows) each, that is not there; None = all are.
-
-    A table may have many files, and most are there.
-    """
+    """Return the path of the first (path, rows) that does not exist; None if all do."""
     return files.first_missing([path for path, _ in data_files])
 
 
 def gone(lake: Lake, path: str, why: str = "gone") -> LostMessagesError:
-    """A file of messages that the table has by its log cannot be read.
-
-    Args:
-        lake: the lake.
-        path: of the file.
-        why: gone or damaged.
-    """
+    """Build the error for a message file that is in the Delta log, but is gone or damaged."""
     name = name_of(path)
     return LostMessagesError(
         f"the data file {name} of the messages table in lake {lake.root} is {why}. Restore it "
@@ -70,8 +55,8 @@ def gone(lake: Lake, path: str, why: str = "gone") -> LostMessagesError:
     )
 
 
-def _why_by_its_end(path: str, rows: int) -> str:
-    """What is wrong with a file, as its end tells, which one that was cut has not; '' = nothing."""
+def _check_footer(path: str, rows: int) -> str:
+    """Return "gone" or "damaged" if a file's footer is missing or wrong; otherwise ''."""
     if not is_file(path):
         return "gone"
     with suppress(OSError, pa.ArrowException):
@@ -79,30 +64,26 @@ def _why_by_its_end(path: str, rows: int) -> str:
     return "damaged"
 
 
-def _why_by_its_rows(path: str, rows: int) -> str:
-    """The same, once all of it is read."""
+def _check_all_rows(path: str, rows: int) -> str:
+    """Read a whole file, and return "damaged" if that fails or rows are missing; otherwise ''."""
     with suppress(OSError, pa.ArrowException), parquet_file(path) as file:
         return "" if sum(x.num_rows for x in file.iter_batches()) == rows else "damaged"
     return "damaged"
 
 
-def _files(lake: Lake) -> Sequence[tuple[str, int]]:
-    """(path, rows) of the files of messages; none where the log does not say it."""
+def _message_files(lake: Lake) -> Sequence[tuple[str, int]]:
+    """Return the (path, rows) of the current message files; none if the log does not tell."""
     folder = lake.path(MESSAGES.name)
     version = newest_version(folder)
     return (None if version is None else active_files(folder, version)) or []
 
 
-# MERGED new_messages:
-# The stream of the messages that a run of Spark's takes, whatever commit brought them.
-
-
 ANY_AGE: Final = {
     "spark.databricks.delta.vacuum.enforceTimeTravelWithinDeletedFileRetentionDuration": "false"
 }
-"""The version before a batch may be weeks old, and has all of its files."""
+"""The version before a batch may be weeks old, and still have all of its files."""
 MESSAGE_KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
-"""By which every engine tells a new row from one that was routed."""
+"""The columns by which every engine distinguishes a new message from a routed one."""
 _GONE: Final = re.compile(r"FILE_NOT_EXIST\b|FILE_NOT_FOUND|DIFFERENT_DELTA_TABLE")
 _NEEDS_NEW_STREAM: Final = re.compile(
     "DELTA_STREAMING_INCOMPATIBLE_SCHEMA_CHANGE|DELTA_SCHEMA_CHANGED|DELTA_MISSING_FILES"
@@ -113,24 +94,20 @@ _ROUTED: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
 
 
 def needs_keys(lake: Lake, run: Run) -> bool:
-    """Whether a stream that goes on from what is taken would not find all new rows.
+    """Return whether a stream that continues from the last batch would miss new rows.
 
     That happens after a commit that may mix old and new rows (`Commit.hides_rows`), and when the
     table was recreated, its log has lost commits, or new files were compacted and vacuumed.
-    `is_mended_by_keys` handles the cases that only Spark can see.
-
-    Args:
-        lake: the lake.
-        run: commits up to its `upto` are looked at; all new ones where that is not known.
+    `is_fixed_by_keys` handles the cases that only Spark can see.
     """
     if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
         return False
     upto = run.upto or newest(lake)
-    return upto is not None and _is_other(lake, run.taken, upto)
+    return upto is not None and _is_more_than_appends(lake, run.taken, upto)
 
 
-def _is_other(lake: Lake, taken: IntakeMark, upto: IntakeMark) -> bool:
-    """Whether the table is something else than what was taken with appends after it."""
+def _is_more_than_appends(lake: Lake, taken: IntakeMark, upto: IntakeMark) -> bool:
+    """Return whether anything but readable appends lies between two versions of `messages`."""
     if taken.version == UNKNOWN or taken.table_id != upto.table_id:
         return True
     commits = commits_after(lake, MESSAGES.name, taken.version, upto.version)
@@ -143,13 +120,14 @@ def _is_other(lake: Lake, taken: IntakeMark, upto: IntakeMark) -> bool:
 
 
 def _may_be_vacuumed(commits: Sequence[Commit]) -> bool:
+    """Return whether a commit added no rows, as a compaction before a VACUUM does."""
     return any(x.new_rows == 0 for x in commits)
 
 
 def is_mended_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
-    """Whether a stream failed on missing commits or files, or on a change of the schema.
+    """Return whether a stream failed on missing commits or files, or on a change of the schema.
 
-    Not so where the batch has begun to write: it has to keep the messages that it had.
+    It is False once the batch has begun to write, because it then has to keep its messages.
     """
     if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
         return False
@@ -165,22 +143,22 @@ def is_mended_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
 
 
 def has_lost_its_end(lake: Lake, run: Run) -> bool:
-    """Whether a killed batch may have written rows, and a stream would take more than it did."""
+    """Return whether a killed batch may have written rows, and a stream would now take more."""
     return run.upto is not None and run.upto not in (taken_by_batch(lake, run), newest(lake))
 
 
 def by_key(lake: Lake, run: Run, operator: str) -> Run:
-    """A run that has written nothing, with a checkpoint that begins with the rows of new keys."""
+    """Give a run that has written nothing a new checkpoint, which finds new messages by key."""
     keyed = run.with_new_checkpoint(operator, tuple(map(lake.version, _ROUTED)))
     return replace(keyed, taken=replace(run.taken or IntakeMark(), version=UNKNOWN))
 
 
 def new_messages(lake: Lake, run: Run) -> DataFrame:
-    """A stream for the run's checkpoint. Grain: one row a message.
+    """Return the stream of messages for the run's checkpoint. Grain: one row per message.
 
-    By key, its first batch is the whole table without what batches before have routed or rejected:
-    the same rows whenever it is tried, whatever a killed run has written since. A restatement
-    reads its period instead, and not as a stream.
+    By key, its first batch is the whole table without what earlier batches have routed or rejected.
+    Those are the same rows on every attempt, whatever a killed run has written. A restatement reads
+    its period instead, and not as a stream.
     """
     if run.restates is not None and run.upto is not None:
         return lake.read_period(MESSAGES.name, run.restates, run.upto.version)
@@ -193,9 +171,9 @@ def new_messages(lake: Lake, run: Run) -> DataFrame:
     return with_new_keys(lake.stream(MESSAGES.name), routed.union(rejected))
 
 
-def with_new_keys(rows: DataFrame, known: DataFrame) -> DataFrame:
-    """Return the rows whose message key is not in `known`."""
-    keys = known.select(*(F.col(x).alias(f"routed_{x}") for x in MESSAGE_KEY))
+def with_new_keys(rows: DataFrame, existing: DataFrame) -> DataFrame:
+    """Return the rows whose message key is not in `existing`."""
+    keys = existing.select(*(F.col(x).alias(f"routed_{x}") for x in MESSAGE_KEY))
     key_columns = {x: F.col(x) for x in MESSAGE_KEY} | {c.QMGR: F.make_valid_utf8(c.QMGR)}
     is_same = [x.eqNullSafe(F.col(f"routed_{name}")) for name, x in key_columns.items()]
     return rows.join(keys, is_same, "left_anti")

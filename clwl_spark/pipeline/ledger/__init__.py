@@ -1,1 +1,1 @@
-"""Exactly once: what runs have taken, written and lost, and one run at a time."""
+"""Exactly-once routing: what runs have read, written and lost, and one run at a time."""

@@ -1,4 +1,13 @@
-"""Allow one run at a time on a lake."""
+"""Allow one run at a time on a lake.
+
+Delta's transactions (`runs.claim`) guarantee that no message is lost or doubled. This module only
+distinguishes a live run from a killed one. In a local folder it takes the system's lock on the
+folder of `runs`, which ends with the process.
+
+Object stores and catalogs have no locks, so there a run rewrites a small heartbeat file. Whoever
+finds one watches it: if it does not change, its run was killed. No two clocks are compared, and
+nobody has to delete the file by hand.
+"""
 
 import errno
 import fcntl
@@ -25,36 +34,29 @@ from clwl_spark.spark.signals import repeating
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import RUNS
 
-# MERGED heartbeat:
-# A run that lives says so, where there are no locks: a small file that it writes again and again.
-#
-# The file locks nothing. Who finds one watches it: if it changes, a run is alive; if it stays as it
-# is, its run was killed. No two clocks are compared, and nobody has to take a file away by hand.
-
-
 BEAT_SECONDS: Final = 2.0
-"""Between two beats; more than the second by which stores tell when a file was written."""
+"""The time between beats. Stores report a file's time only to the second."""
 SILENT_BEATS: Final = 5
-"""A run that misses so many is taken for killed."""
+"""A run that misses this many beats is considered killed."""
 _LOOKS_A_BEAT: Final = 4
 _FAULTS: Final = (OSError, StorageError, Py4JError)
 
 
 @dataclass(frozen=True, slots=True)
 class OwnPath:
-    """A file that this process reaches by itself, with the methods of a `HadoopPath`."""
+    """A file that this process reaches without Spark, with the methods of a `HadoopPath`."""
 
     file: str
 
     def fingerprint(self) -> tuple[object, ...] | None:
-        """What changes when it is written; None = there is none."""
+        """Return a value that changes when the file is written; None if it is missing."""
         return files.fingerprint(self.file)
 
     def write_new(self, text: str) -> bool:
-        """Write it unless it is there; False = it was."""
+        """Create the file; return False if it exists."""
         if is_store(self.file):
             return files.write_new(self.file, text)
-        try:  # not by a link, which a volume of a platform does not have
+        try:  # without a link, which a platform's volume does not support
             with Path(self.file).open("x", encoding="utf-8") as new:
                 new.write(text)
         except FileExistsError:
@@ -62,37 +64,39 @@ class OwnPath:
         return True
 
     def write_over(self, text: str) -> None:
-        """Write it anew."""
+        """Overwrite the file."""
         files.write_over(self.file, text)
 
     def delete(self) -> None:
-        """Take it away; it may be gone."""
+        """Delete the file if it exists."""
         files.delete_file(self.file)
 
 
 def is_another_alive(file: OwnPath | HadoopPath) -> bool:
-    """Whether another run beats; if none does, the file is this one's from now on.
+    """Return whether another run writes the heartbeat file, and take the file over if none does.
 
-    After a kill it takes `SILENT_BEATS` beats to know. A file that cannot be had tells of no run.
+    After a kill this takes `SILENT_BEATS` beats. An inaccessible file counts as no run.
     """
     try:
-        if file.write_new(_beat()):
+        if file.write_new(_beat_text()):
             return False
         before = file.fingerprint()
-        after = before and _watched(file, before)
+        after = before and _wait_for_beat(file, before)
         if after is None:  # its run has ended meanwhile; a third one may be faster
-            return not file.write_new(_beat())
+            return not file.write_new(_beat_text())
         if after != before:
             return True
         structlog.get_logger().info("heartbeat", silent_seconds=SILENT_BEATS * BEAT_SECONDS)
-        file.write_over(_beat())
+        file.write_over(_beat_text())
     except _FAULTS as error:
         structlog.get_logger().info("heartbeat", not_written=type(error).__name__)
     return False
 
 
-def _watched(file: OwnPath | HadoopPath, before: tuple[object, ...]) -> tuple[object, ...] | None:
-    """The file's fingerprint as soon as it is another one; the same after a silence."""
+def _wait_for_beat(
+    file: OwnPath | HadoopPath, before: tuple[object, ...]
+) -> tuple[object, ...] | None:
+    """Wait until the file's fingerprint changes, or the silence is over, and return it."""
     for _ in range(SILENT_BEATS * _LOOKS_A_BEAT):
         time.sleep(BEAT_SECONDS / _LOOKS_A_BEAT)
         if (now := file.fingerprint()) != before:
@@ -102,33 +106,23 @@ def _watched(file: OwnPath | HadoopPath, before: tuple[object, ...]) -> tuple[ob
 
 @contextmanager
 def beating(file: OwnPath | HadoopPath) -> Iterator[None]:
-    """For the block the file changes with each beat, then it goes; a beat that fails is missed."""
+    """Rewrite the heartbeat file during the block, ignoring failures, and then delete it."""
     try:
-        with repeating(lambda: file.write_over(_beat()), BEAT_SECONDS, _FAULTS):
+        with repeating(lambda: file.write_over(_beat_text()), BEAT_SECONDS, _FAULTS):
             yield
     finally:
         with suppress(*_FAULTS):
             file.delete()
 
 
-def _beat() -> str:
-    """A text that no beat had before, for who opens the file."""
+def _beat_text() -> str:
+    """Return a new, unique text for the heartbeat file, which explains it to a reader."""
     return f"clwl routes on {socket.gethostname()} while this file changes: {uuid.uuid4().hex}\n"
 
 
-# MERGED one_runner:
-# One run at a time on a lake.
-#
-# What makes it sure that no message is lost or doubled are Delta's transactions (`runs.claim`);
-# this
-# tells a run that is alive from one that was killed. In a folder of this machine it is the system's
-# lock on the folder of table `runs`: it is gone with the process, however that ends. Object stores
-# and catalogs have no locks: there it is a heartbeat.
-
-
 HEARTBEAT: Final = "_heartbeat"
-"""Delta's readers and its VACUUM pass over what begins with an underscore."""
-_HELD: Final = (errno.EWOULDBLOCK, errno.EACCES)
+"""Delta's readers and VACUUM skip names that start with an underscore."""
+_LOCK_IS_TAKEN: Final = (errno.EWOULDBLOCK, errno.EACCES)
 PATIENCE: Final = 60.0
 """Seconds that a restatement, unload or expiry waits for a batch of `route --follow` to end."""
 _RETRY_SECONDS: Final = 0.2
@@ -157,41 +151,36 @@ def exclusively(lake: Lake, patience: float = 0.0) -> Iterator[None]:
 
 @contextmanager
 def one_runner(lake: Lake) -> Iterator[None]:
-    """For the block, no other process routes the lake.
-
-    Raises:
-        LakeStateError: another one does.
-    """
+    """Keep other processes from routing the lake during the block, or raise `LakeBusyError`."""
     with ExitStack() as stack:
         is_owned = lake.path(RUNS.name) in _OWNED.get()
-        if not is_owned and not _locked(lake, stack) and (file := _heartbeat_of(lake)):
+        if not is_owned and not _lock_runs_folder(lake, stack) and (file := _heartbeat_file(lake)):
             if is_another_alive(file):
                 raise routed_elsewhere(lake)
             stack.enter_context(beating(file))
         yield
 
 
-def _locked(lake: Lake, stack: ExitStack) -> bool:
-    """Lock the folder of `runs`; False = it is none of this machine, or there are no locks."""
-    place = "" if lake.in_catalog else _folder_here(lake.path(RUNS.name))
-    if not place:
+def _lock_runs_folder(lake: Lake, stack: ExitStack) -> bool:
+    """Lock the folder of `runs`; return False if it is not local or cannot be locked."""
+    path = "" if lake.in_catalog else _local_folder(lake.path(RUNS.name))
+    if not path:
         return False
-    folder = os.open(place, os.O_RDONLY)
+    folder = os.open(path, os.O_RDONLY)
     stack.callback(os.close, folder)
     try:
         fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:
-        if error.errno in _HELD:
+        if error.errno in _LOCK_IS_TAKEN:
             raise routed_elsewhere(lake) from None
         return False
     return True
 
 
-def _heartbeat_of(lake: Lake) -> OwnPath | HadoopPath | None:
-    """The file: in the folder of `runs`, of a catalog's lake beside the checkpoints.
+def _heartbeat_file(lake: Lake) -> OwnPath | HadoopPath | None:
+    """Return the heartbeat file: in the folder of `runs`, or next to a catalog's checkpoints.
 
-    Returns:
-        None where a Connect server alone reaches it: its jobs would wait for those that route.
+    It is None if only a Connect server reaches it, whose jobs would wait for those that route.
     """
     if lake.in_catalog:
         folder, name = lake.checkpoints, f"{HEARTBEAT}-{lake.sql_name(RUNS.name).replace('`', '')}"
@@ -199,12 +188,12 @@ def _heartbeat_of(lake: Lake) -> OwnPath | HadoopPath | None:
         folder, name = lake.path(RUNS.name), HEARTBEAT
     if not folder:
         return None
-    if own := folder if lake.backend.shows_files else _folder_here(folder):
-        return OwnPath(joined(own, name))
+    if direct := folder if lake.backend.shows_files else _local_folder(folder):
+        return OwnPath(joined(direct, name))
     return hadoop_path(lake.spark, joined(folder, name))
 
 
-def _folder_here(place: str) -> str:
-    """The path of a folder that this machine has; '' = it has none there."""
-    path = place.removeprefix("file:")
+def _local_folder(location: str) -> str:
+    """Return the path of a location if it is a folder on this machine; otherwise ''."""
+    path = location.removeprefix("file:")
     return path if not is_uri(path) and Path(path).is_dir() else ""

@@ -1,4 +1,13 @@
-"""How far routing has read, and whether the tables still have what it wrote."""
+"""How far routing has read the messages, and whether the tables still have what it wrote.
+
+Users restore, copy and truncate tables by hand. A batch that is in `runs` but not in another table
+would never be routed again, and the next one would start from the wrong state. Each run therefore
+first compares the tables: the transactions of a batch's appends, the batch of `router_memory`, and
+the positions in `messages`. Batches of releases that wrote no `memory_version` are not compared.
+
+A transaction does not prove that its rows exist, nor the reverse: RESTORE removes the rows and
+leaves the transaction, and transactions can expire. Row counts and the log decide those cases.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -13,26 +22,18 @@ from clwl_spark.filesystem.locations import joined
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, Run
 from clwl_spark.pipeline.ledger.runs import DONE, after, run_of_batch
 from clwl_spark.spark.files import hadoop_path
-from clwl_spark.store.creation import transaction_lifetime
 from clwl_spark.store.delta_log import Offsets, undone_by_restore
 from clwl_spark.store.history import changes_after
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import NO_TRANSACTION
+from clwl_spark.store.retention import transaction_lifetime
 from clwl_spark.store.spark_tables import is_appended
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS, TABLES
 from clwl_spark.tables import columns as c
 
-# MERGED source_offsets:
-# How far the messages are taken: what a run's row says, or Spark's checkpoint.
-
 
 def all_taken(lake: Lake, run: Run) -> bool:
-    """Whether it is certain that there is nothing to route.
-
-    Args:
-        lake: the lake.
-        run: a run that has begun.
-    """
+    """Return whether it is certain that there is nothing new to route."""
     taken = taken_before(lake, run)
     if taken is None or taken.version < 0:
         return False
@@ -43,69 +44,55 @@ def all_taken(lake: Lake, run: Run) -> bool:
 
 
 def newest(lake: Lake) -> IntakeMark | None:
-    """The table `messages` as it is now; None where delta-rs, which is to tell it, cannot."""
+    """Return the ID and newest version of `messages`; None if its log is unreadable."""
     identity = lake.backend.identity(MESSAGES.name)
     return None if identity is None else IntakeMark(*identity)
 
 
 def taken_before(lake: Lake, run: Run) -> IntakeMark | None:
-    """What the batches before the run's have taken.
-
-    Returns:
-        It; None where only the stream can tell.
-    """
+    """Return how far the earlier batches have read `messages`; None if only the stream knows."""
     if run.taken is not None:
         return run.taken
     if not run.checkpoint:
         return None
-    offsets, before = _offsets(lake, run), run.batch_id - 1 - run.first_batch
-    return _taken(offsets, before) if offsets.is_last(before) else None
+    offsets, before = _checkpoint_offsets(lake, run), run.batch_id - 1 - run.first_batch
+    return _mark_after(offsets, before) if offsets.is_last(before) else None
 
 
 def taken_by_batch(lake: Lake, run: Run) -> IntakeMark | None:
-    """What is taken after the run's batch, as the checkpoint that it goes through says.
-
-    Returns:
-        It; None where the checkpoint does not have the batch.
-    """
+    """Return where the run's batch ends according to Spark's checkpoint; None if it lacks it."""
     if not run.checkpoint:
         return None
-    return _taken(_offsets(lake, run), run.batch_id - run.first_batch)
+    return _mark_after(_checkpoint_offsets(lake, run), run.batch_id - run.first_batch)
 
 
 def is_checkpoint_lost(lake: Lake, run: Run) -> bool:
-    """Whether it is certain that the run's checkpoint lacks the batch before, but needs it not.
-
-    Args:
-        lake: the lake.
-        run: that has begun.
-    """
+    """Return whether the checkpoint lacks the previous batch, and the tables can stand in."""
     if run.taken is None or run.batch_id == run.first_batch:
         return False
-    return not _offsets(lake, run).has_begun(run.batch_id - 1 - run.first_batch)
+    return not _checkpoint_offsets(lake, run).has_begun(run.batch_id - 1 - run.first_batch)
 
 
 def committed_batch(lake: Lake, run: Run) -> int | None:
-    """The newest batch that the checkpoint which a run goes through has done.
+    """Return the newest batch that the run's checkpoint has committed.
 
-    Returns:
-        None where it has done none; or where a server, which goes on with the batch of a client
-        that was killed, may do so at any moment.
+    The result is None if there is none, or if a server may still be finishing the batch of a killed
+    client.
     """
     if not run.checkpoint or (run.resumed and lake.backend.session_for(lake.checkpoint_root)):
         return None
-    done = _offsets(lake, run).done()
+    done = _checkpoint_offsets(lake, run).done()
     return done[-1] + run.first_batch if done else None
 
 
 def reopen_batch(lake: Lake, run: Run) -> None:
-    """Let the stream repeat a batch that it has committed, but whose run was not finished.
-
-    Raises:
-        LakeStateError: the session cannot reach the checkpoint's files.
-    """
-    offsets, batch = _offsets(lake, run), run.batch_id - run.first_batch
-    if run.upto is None or offsets.done()[-1:] != [batch] or _taken(offsets, batch) != run.upto:
+    """Let the stream repeat a batch that it has committed, but whose run was not finished."""
+    offsets, batch = _checkpoint_offsets(lake, run), run.batch_id - run.first_batch
+    if (
+        run.upto is None
+        or offsets.done()[-1:] != [batch]
+        or _mark_after(offsets, batch) != run.upto
+    ):
         return
     if run_of_batch(lake, run.batch_id).written is not None:  # a Connect server finished it since
         return
@@ -120,39 +107,26 @@ def reopen_batch(lake: Lake, run: Run) -> None:
         file.delete()
 
 
-def _taken(offsets: Offsets, batch: int) -> IntakeMark | None:
-    """What is taken after a batch of the checkpoint; None = its end is within a version."""
+def _mark_after(offsets: Offsets, batch: int) -> IntakeMark | None:
+    """Return how far a checkpoint's batch has read `messages`; None if it ends inside a version."""
     end = offsets.whole_end(batch)
     return None if end is None else IntakeMark(*end)
 
 
-def _offsets(lake: Lake, run: Run) -> Offsets:
+def _checkpoint_offsets(lake: Lake, run: Run) -> Offsets:
     return Offsets(
         joined(lake.checkpoint_root, run.checkpoint), lake.backend.session_for(lake.checkpoint_root)
     )
-
-
-# MERGED losses:
-# What a lake's tables have lost of the batches that `runs` says are done.
-#
-# Tables are restored, copied and cut off by hand. A batch that `runs` has and another table has not
-# would never be routed again, and the next one would begin with the wrong memory. So each run first
-# compares the tables by what is in them: the transactions of a batch's appends, the batch of
-# `router_memory`, the positions in `messages`. Batches of earlier versions of this package, whose
-# rows say no `memory_version`, are not compared.
-#
-# A transaction does not prove that its rows exist, nor the reverse: RESTORE removes the rows and
-# leaves the transaction, and transactions can expire. Row counts and the log decide those cases.
 
 
 BATCH: Final = "batch_id"
 NO_BATCH: Final = -1
 """Comes before the first batch."""
 _COUNTED: Final = {OUTCOMES.name: "outcomes", REJECTED_MESSAGES.name: "rejected"}
-"""Tables that a batch is appended to, and the column of `runs` that says with how many rows."""
+"""The tables to which a batch appends, and the column of `runs` that counts those rows."""
 _STARTED: Final = "started_at"
-_SINCE: Final = "memory_version"
-"""Is null in rows of versions of this package whose batches are not compared."""
+_MEMORY_VERSION: Final = "memory_version"
+"""Null in the rows of releases whose batches are not compared."""
 _RESTORE: Final = (
     "restore the folders of all the lake's tables from the same backup (Delta's RESTORE is not "
     "enough, because a restored table ignores writes that it has seen before), or start again in "
@@ -162,13 +136,7 @@ _RESTORE: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Losses:
-    """Batches that are done, of which tables have nothing.
-
-    Attributes:
-        outcomes: batches that `outcomes` has lost, ascending.
-        rejected: batches that `rejected_messages` has lost, ascending.
-        memory: batches after which `router_memory` is not as it was, ascending.
-    """
+    """The finished batches that `outcomes`, `rejected_messages` and `router_memory` have lost."""
 
     outcomes: tuple[int, ...] = ()
     rejected: tuple[int, ...] = ()
@@ -176,26 +144,18 @@ class Losses:
 
     @property
     def batches(self) -> list[int]:
-        """All of them, ascending."""
+        """All lost batches, in ascending order."""
         return sorted({*self.outcomes, *self.rejected, *self.memory})
 
     def by_table(self) -> dict[str, tuple[int, ...]]:
-        """The lost batches of each table that has lost some."""
+        """Return the lost batches of each table that has lost some."""
         tables = (OUTCOMES.name, REJECTED_MESSAGES.name, ROUTER_MEMORY.name)
         lost = zip(tables, (self.outcomes, self.rejected, self.memory), strict=True)
         return {table: batches for table, batches in lost if batches}
 
 
 def refuse_losses(lake: Lake, *, may_write: bool = False) -> None:
-    """Compare the tables with `runs`, before anything is routed.
-
-    Args:
-        lake: with all tables that routing writes.
-        may_write: the user has that right, without which Spark tells of `router_memory` alone.
-
-    Raises:
-        LakeStateError: a table has lost a batch, or they are not of one moment.
-    """
+    """Raise `LakeStateError` if a table has lost a batch that `runs` lists as finished."""
     repair = (
         "run `clwl state repair`, which routes those messages again and recreates the same rows"
     )
@@ -209,38 +169,46 @@ def refuse_losses(lake: Lake, *, may_write: bool = False) -> None:
 
 
 def losses(lake: Lake, *, may_write: bool = False) -> Losses:
-    """What the tables have lost; arguments are those of `refuse_losses`.
+    """Compare the tables with `runs`, and return the batches that they have lost.
+
+    Without `may_write`, Spark can only check `router_memory` (`probe_transaction`).
 
     Raises:
-        LakeStateError: the tables are not of one moment, and it cannot be told what was lost.
+        LakeStateError: `runs` or `messages` is older than the other tables.
     """
     rows = lake.greatest(RUNS.name, BATCH)
-    remembered = remembered_batch(lake)
+    state_batch = remembered_batch(lake)
     last = rows[0][BATCH] if rows else NO_BATCH
-    if remembered > last:
-        raise _behind(
-            lake, RUNS.name, f"table {ROUTER_MEMORY.name} already has batch {remembered}", last
+    if state_batch > last:
+        raise _table_behind_error(
+            lake, RUNS.name, f"table {ROUTER_MEMORY.name} already has batch {state_batch}", last
         )
     if not rows:
         return Losses()
-    _refuse_older_messages(lake, rows[0])
+    _require_routed_version(lake, rows[0])
     runs = lake.dataset(RUNS.name)
     if runs is None:
-        return _losses_by_spark(lake, after(rows[0]), remembered, may_write=may_write)
+        return _losses_by_spark(lake, after(rows[0]), state_batch, may_write=may_write)
     lost = {}
     for table, count in _COUNTED.items():
         application = after(rows[0]).once(table).application
-        known = lake.newest_transaction(table, application)
-        if known > last:
-            raise _behind(lake, RUNS.name, f"table {table} already has batch {known}", last)
-        batches = set() if known == NO_TRANSACTION else {*_batches(runs, known, count)}
+        transaction = lake.newest_transaction(table, application)
+        if transaction > last:
+            raise _table_behind_error(
+                lake, RUNS.name, f"table {table} already has batch {transaction}", last
+            )
+        batches = (
+            set()
+            if transaction == NO_TRANSACTION
+            else {*_finished_batches(runs, transaction, count)}
+        )
         if _lacks_rows(lake, table, runs):
-            if known == NO_TRANSACTION:
+            if transaction == NO_TRANSACTION:
                 batches = {*_not_expired(lake, table, runs)}
             if undone := undone_by_restore(lake.path(table), application):
-                batches |= undone.intersection(_batches(runs, NO_BATCH, count))
+                batches |= undone.intersection(_finished_batches(runs, NO_BATCH, count))
         lost[count] = tuple(sorted(batches))
-    lost["memory"] = _batches(runs, remembered, "outcomes")
+    lost["memory"] = _finished_batches(runs, state_batch, "outcomes")
     return Losses(**lost)
 
 
@@ -249,8 +217,8 @@ def may_have_expired(lake: Lake, run: Run, table: str) -> bool:
     if not run.resumed:
         return False
     if lake.backend.shows_transactions:
-        known = lake.newest_transaction(table, run.once(table).application)
-        return known == NO_TRANSACTION and lake.count(table) > 0
+        transaction = lake.newest_transaction(table, run.once(table).application)
+        return transaction == NO_TRANSACTION and lake.count(table) > 0
     return run.started_at <= _expired_before(lake, table)
 
 
@@ -266,25 +234,17 @@ def surplus_rows(lake: Lake) -> dict[str, tuple[int, int]]:
     """Return (rows written by all runs, rows held) of each table that holds more."""
     runs = _runs_in_memory(lake)
     counts = {x: (_rows_written(runs, x), lake.count(x)) for x in _COUNTED}
-    return {x: (written, held) for x, (written, held) in counts.items() if held > written}
+    return {x: (written, stored) for x, (written, stored) in counts.items() if stored > written}
 
 
 def done_after(lake: Lake, batch_id: int) -> tuple[int, ...]:
-    """The batches behind one that are done and routed messages; in folders of this machine."""
+    """Return the finished batches after one that have outcomes; none if only Spark reads `runs`."""
     runs = lake.dataset(RUNS.name)
-    return () if runs is None else _batches(runs, batch_id, "outcomes")
+    return () if runs is None else _finished_batches(runs, batch_id, "outcomes")
 
 
 def refuse_foreign_checkpoint(lake: Lake, run: Run) -> None:
-    """Compare Spark's checkpoint with `runs`, before it is gone on with.
-
-    Args:
-        lake: the lake.
-        run: that has begun.
-
-    Raises:
-        LakeStateError: it has batches that the lake has not, or has taken other messages.
-    """
+    """Raise if Spark's checkpoint has batches that `runs` lacks, or has read other messages."""
     committed = committed_batch(lake, run)
     if committed is None:
         return
@@ -301,35 +261,37 @@ def refuse_foreign_checkpoint(lake: Lake, run: Run) -> None:
 
 
 def remembered_batch(lake: Lake) -> int:
-    """The newest batch that `router_memory` is of; NO_BATCH = none."""
+    """Return the newest batch that has written to `router_memory`; NO_BATCH if none has."""
     greatest = pc.max(lake.in_memory(ROUTER_MEMORY.name, names=[BATCH])[BATCH]).as_py()
     return NO_BATCH if greatest is None else int(greatest)
 
 
-def _refuse_older_messages(lake: Lake, row: Mapping[str, Any]) -> None:
-    """What was taken of `messages` must be there still, where it is the same table."""
+def _require_routed_version(lake: Lake, row: Mapping[str, Any]) -> None:
+    """Raise if `messages` is the same table, but older than the version that was routed."""
     now, version = newest(lake), row.get("messages_version")
     version = row.get("messages_from") if version is None else version
     if now is None or version is None or now.table_id != row["messages_id"]:
         return
     if now.version < version:
-        raise _behind(lake, MESSAGES.name, f"its version {version} was already routed", now.version)
+        raise _table_behind_error(
+            lake, MESSAGES.name, f"its version {version} was already routed", now.version
+        )
 
 
-def _behind(lake: Lake, table: str, known: str, last: int) -> LakeStateError:
+def _table_behind_error(lake: Lake, table: str, evidence: str, last: int) -> LakeStateError:
     return LakeStateError(
         f"table {lake.name_of(table)} of lake {lake.root} is behind the other tables, as if it "
-        f"had been restored from an older backup: it ends at {last}, but {known}. To fix this, "
+        f"had been restored from an older backup: it ends at {last}, but {evidence}. To fix this, "
         f"{_RESTORE}"
     )
 
 
-def _losses_by_spark(lake: Lake, run: Run, remembered: int, *, may_write: bool) -> Losses:
-    """What the tables have lost where Spark alone reads them; of appends, the newest one only."""
+def _losses_by_spark(lake: Lake, run: Run, state_batch: int, *, may_write: bool) -> Losses:
+    """Find the losses of tables that only Spark reads. Only the newest append is checked."""
     runs = _runs_in_memory(lake)
-    lost = {"memory": _batches(runs, remembered, "outcomes")}
+    lost = {"memory": _finished_batches(runs, state_batch, "outcomes")}
     for table, count in _COUNTED.items() if may_write else ():
-        last = _batches(runs, NO_BATCH, count)[-1:]
+        last = _finished_batches(runs, NO_BATCH, count)[-1:]
         if not last or is_appended(lake, TABLES[table], replace(run, batch_id=last[0]).once(table)):
             continue
         if _lacks_rows(lake, table, runs) and last[0] in _not_expired(lake, table, runs):
@@ -338,7 +300,7 @@ def _losses_by_spark(lake: Lake, run: Run, remembered: int, *, may_write: bool) 
 
 
 def _runs_in_memory(lake: Lake) -> Dataset:
-    names = [BATCH, c.STATUS, _SINCE, _STARTED, *_COUNTED.values()]
+    names = [BATCH, c.STATUS, _MEMORY_VERSION, _STARTED, *_COUNTED.values()]
     return dataset(lake.in_memory(RUNS.name, names=names))
 
 
@@ -349,6 +311,7 @@ def _lacks_rows(lake: Lake, table: str, runs: Dataset) -> bool:
 
 
 def _rows_written(runs: Dataset, table: str, which: pc.Expression | None = None) -> int:
+    """Sum the rows that the selected runs have written to a table."""
     count = _COUNTED[table]
     return int(pc.sum(runs.to_table([count], filter=which)[count]).as_py() or 0)
 
@@ -358,21 +321,22 @@ def _not_expired(lake: Lake, table: str, runs: Dataset) -> tuple[int, ...]:
     started = runs.to_table([BATCH, _STARTED])
     expired = started.filter(pc.field(_STARTED) <= _expired_before(lake, table))
     newest = max(expired[BATCH].to_pylist(), default=NO_BATCH)
-    return _batches(runs, newest, _COUNTED[table])
+    return _finished_batches(runs, newest, _COUNTED[table])
 
 
 def _expired_before(lake: Lake, table: str) -> datetime:
+    """Return the time before which a table's transactions may have expired."""
     properties = lake.properties(table) if lake.exists(table) else {}
     return datetime.now(UTC) - transaction_lifetime(properties)
 
 
-def _batches(runs: Dataset, behind: int, count: str) -> tuple[int, ...]:
-    """Batches behind one that are done and wrote rows that a column of `runs` counts, ascending.
+def _finished_batches(runs: Dataset, after_batch: int, count: str) -> tuple[int, ...]:
+    """Return the finished batches after one whose `count` column is positive, in order.
 
-    A filter must not ask whether `memory_version` is null: delta-rs says of files without the
-    column that it is valid in all of their rows. Nor for a text (`local_tables.read_among`).
+    The scan must not filter on a null `memory_version`: delta-rs reports it as valid in files that
+    lack the column. Nor may it filter on a string (`local_reads.read_selected`).
     """
-    wanted = (pc.field(BATCH) > behind) & (pc.field(count) > 0)
-    rows = runs.to_table([BATCH, c.STATUS, _SINCE], filter=wanted)
+    condition = (pc.field(BATCH) > after_batch) & (pc.field(count) > 0)
+    rows = runs.to_table([BATCH, c.STATUS, _MEMORY_VERSION], filter=condition)
     rows = rows.filter(pc.field(c.STATUS) == DONE)
-    return tuple(sorted(rows.filter(rows[_SINCE].is_valid())[BATCH].to_pylist()))
+    return tuple(sorted(rows.filter(rows[_MEMORY_VERSION].is_valid())[BATCH].to_pylist()))

@@ -1,4 +1,4 @@
-"""The record of one run, and what its batches report to the driver."""
+"""The record of one run, and the notes that its batches leave for the driver."""
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -20,27 +20,23 @@ from clwl_spark.tables import RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import FIRST, LAST
 
-# MERGED run_record:
-# A run of the lake's routing, how far it has taken the messages, and what it did.
-
-
 _BY_KEY: Final = "-by-key-"
 _FROM: Final = "-from-"
 _TRANSFORMS: Final = "transform-"
-"""How the folder of a checkpoint begins whose state `TRANSFORM` keeps; no other one knows it."""
+"""The prefix of a checkpoint whose state `TRANSFORM` keeps. The other operator cannot read it."""
 NOTHING: Final = -1
-"""The version of `messages` up to which nothing was taken."""
+"""The version of `messages` before anything was read."""
 UNKNOWN: Final = -2
-"""Stands for the version where the table is not what was routed: keys tell what is new."""
+"""Replaces the version if the table is not the one that was routed. Keys then show what is new."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunSummary:
-    """What a run did.
+    """The counts of a run.
 
-    `messages` = outcomes (a DIRECT publication counted once) + `rejected`; `own_opens` = messages
-    put ON_OPEN without an open_id, each an open of its own (none where these share one); `batch_id`
-    is None where there was nothing to route.
+    `messages` is the outcomes, with a DIRECT publication counted once, plus `rejected`. `own_opens`
+    counts the ON_OPEN messages without an open_id that were each treated as an open. `batch_id` is
+    None if there was nothing to route.
     """
 
     run_id: str
@@ -57,17 +53,17 @@ class RunSummary:
     own_opens: int = 0
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl route --json` (CONTRACT)."""
+        """Return the document of `clwl route --json` (CONTRACT)."""
         return {name: getattr(self, name) for name in self.__slots__}
 
 
 @dataclass(frozen=True, slots=True)
 class IntakeMark:
-    """How far batches have taken the messages.
+    """How far batches have read `messages`.
 
     Attributes:
-        table_id: Delta's id of the table `messages`; '' = nothing was taken.
-        version: of it, up to which all was taken; NOTHING = none, UNKNOWN = only keys tell.
+        table_id: Delta's ID of the table; '' = nothing was read.
+        version: the last one that was read completely, or NOTHING, or UNKNOWN.
     """
 
     table_id: str = ""
@@ -79,34 +75,26 @@ class Run:
     """A run that has begun.
 
     Attributes:
-        run_id: the run.
-        batch_id: the micro-batch that it routes.
         pins: the valid snapshots that it uses, in order.
-        semantics: the lake's.
-        router_id: names what the lake's routing writes; first in it is the number of buckets.
-        started_at: when it began.
-        memory_version: the version of `router_memory` that the batch begins with.
-        taken: what the batches before took; None = only Spark's checkpoint knows.
-        upto: what is taken after it; None = not known yet.
+        router_id: names the lake's transactions and checkpoints; starts with the number of buckets.
+        memory_version: the version of `router_memory` that the batch starts from.
+        taken: how far earlier batches have read; None = only Spark's checkpoint knows.
+        upto: how far this batch reads; None = not known yet.
         expected: the `upto` that it has claimed in advance, which saves a write if it comes true.
-        checkpoint: folder of Spark's stateful query; '' = there is none that knows the batches
-            before.
-        outcomes_version: the version of `outcomes` that the batch begins with, whose messages are
-            not routed again; None = duplicates are kept.
-        runs_version: the version of `runs` that it was begun with.
-        is_first_here: the lake was routed by a version of this package that knew no
-            `router_memory`, and not yet by one that does.
-        resumed: a killed run of the same batch is gone on with.
-        written: messages of the batch where all its tables were written, else None.
-        exit_function: the cluster workload exit, at first that of the run before; None = not known.
-        binding_ttl: its setting, as text; None = not known.
-        message_exit: its setting; None = not known.
+        checkpoint: the folder of Spark's stateful query; '' = none has the earlier batches.
+        outcomes_version: the version of `outcomes` to check for duplicates; None = they are kept.
+        runs_version: the version of `runs` when it began.
+        is_first_here: so far, only releases without `router_memory` have routed the lake.
+        resumed: it continues a killed run of the same batch.
+        written: the batch's messages if all its tables were written, otherwise None.
+        exit_function: the cluster workload exit, at first that of the previous run; None = unknown.
+        binding_ttl: the setting as text; None = unknown, as for `message_exit`.
         omitted_snapshots: how many of the first pins its row of `runs` does not list.
         restates: the period that it routes again; None = it routes new messages.
         oldest_put_time: of its outcomes, once it has routed; LAST = none.
         newest_put_time: of its outcomes, once it has routed; FIRST = none.
         stale_from: the earliest put_time of its messages that arrived late; LAST = none did.
-        knows_times: the run before it is known to have recorded its `newest_put_time`.
+        knows_times: the previous run is known to have recorded its `newest_put_time`.
     """
 
     run_id: str
@@ -137,53 +125,53 @@ class Run:
 
     @property
     def buckets(self) -> int:
-        """In how many buckets queue managers are; 0 = each is one of its own, as it once was."""
+        """The number of buckets; 0 in old lakes, where each queue manager has its own."""
         number, dash, _ = self.router_id.partition("-")
         return int(number) if dash else 0
 
     @property
     def first_batch(self) -> int:
-        """The batch that the checkpoint begins with: it counts from there."""
+        """The batch with which the checkpoint begins, and which Spark numbers 0."""
         _, _, first = self.checkpoint.partition(_FROM)
         return int(first.partition(_BY_KEY)[0]) if first else 0
 
     @property
     def planning_checkpoint(self) -> str:
-        """What the checkpoint of the stream that plans is called; it begins with the other one."""
+        """The name of the planning stream's checkpoint, which begins at the same batch."""
         return self.router_id + "".join(self.checkpoint.partition(_FROM)[1:])
 
     @property
     def operator(self) -> str:
-        """Spark's operator that keeps the state of the checkpoint."""
+        """The Spark operator that keeps the checkpoint's state."""
         return TRANSFORM if self.checkpoint.startswith(_TRANSFORMS) else APPLY
 
     @property
     def begins_checkpoint(self) -> bool:
-        """Whether the checkpoint begins with the run's batch, and that is not the first of all."""
+        """Whether a new checkpoint begins with this batch, which is not the lake's first."""
         return bool(self.batch_id) and self.first_batch == self.batch_id
 
     @property
     def is_by_key(self) -> bool:
-        """Whether the run's batch begins a checkpoint with the rows whose keys are new."""
+        """Whether this batch begins a checkpoint that finds new messages by their keys."""
         return self.begins_checkpoint and _BY_KEY in self.checkpoint
 
     @property
     def keys_as_of(self) -> tuple[int, ...]:
-        """By key: the versions of `outcomes` and `rejected_messages` before the batch; else ()."""
+        """For a batch by key, the versions of `outcomes` and `rejected_messages` before it."""
         versions = self.checkpoint.partition(_BY_KEY)[2]
         return tuple(map(int, versions.split("-"))) if self.is_by_key else ()
 
     @property
     def rejects_duplicates(self) -> bool:
-        """Whether messages that batches before have routed are set aside."""
+        """Whether messages that earlier batches have routed are rejected."""
         return self.outcomes_version is not None
 
     def once(self, table: str) -> Transaction:
-        """What makes the batch's append to a table be done once."""
+        """Return the transaction that makes the batch's write to a table idempotent."""
         return Transaction(f"clwl-{self.router_id}-{table}", self.batch_id)
 
     def with_new_checkpoint(self, operator: str = APPLY, keys_as_of: tuple[int, ...] = ()) -> "Run":
-        """The run with a checkpoint of an operator's that begins with its batch."""
+        """Return the run with a new checkpoint for an operator, which begins with its batch."""
         first = first_checkpoint(self.router_id)
         if operator == TRANSFORM:
             first = f"{_TRANSFORMS}{self.router_id}"
@@ -193,22 +181,18 @@ class Run:
 
 
 def first_checkpoint(router_id: str) -> str:
-    """Folder of the first checkpoint, such that a package which knows no buckets has none."""
+    """Return the first checkpoint's folder, named so that releases without buckets miss it."""
     return f"{'buckets' if '-' in router_id else 'route'}-{router_id}"
 
 
-# MERGED own_opens:
-# What a reader may not expect of ON_OPEN, in a sentence.
-
-
 def own_opens(lake: Lake) -> int:
-    """Messages put ON_OPEN without an open_id that runs took as opens of their own."""
+    """Count the ON_OPEN messages without an open_id that runs treated as separate opens."""
     ((count,),) = lake.read_or_empty(RUNS.name).agg(F.sum("own_opens")).collect()
     return count or 0
 
 
 def own_opens_notes(count: int) -> list[str]:
-    """What they come to, and what to do where applications keep handles; [] = there are none."""
+    """Return the warning about ON_OPEN messages without an open_id; nothing if there are none."""
     if not count:
         return []
     warning = (
@@ -219,23 +203,11 @@ def own_opens_notes(count: int) -> list[str]:
     return [warning]
 
 
-# MERGED notes:
-# What a batch of a stream leaves for the process that has started the stream.
-#
-# With Spark Connect the two are processes of different machines: all that goes from one to the
-# other
-# is what is written where the lake's checkpoint is.
-
-
 @dataclass(frozen=True, slots=True)
 class Note:
-    """Rows of the last batch that left some, in a folder beside the checkpoint.
+    """Rows that a stream's batch leaves for the driver, in a folder next to the checkpoint.
 
-    Attributes:
-        lake: whose checkpoint it is.
-        run: whose batch it is; what another run's has left is not seen.
-        name: of the folder.
-        schema: of the rows.
+    With Spark Connect the two run on different machines, and share nothing else.
     """
 
     lake: Lake
@@ -244,18 +216,18 @@ class Note:
     schema: str
 
     def write(self, rows: DataFrame) -> None:
-        """Leave rows instead of those that are there."""
+        """Replace the note's rows."""
         of_run = rows.withColumn(c.RUN_ID, F.lit(self.run.run_id))
         of_run.write.mode("overwrite").parquet(self._folder)
 
     def read(self) -> DataFrame:
-        """What the run's batch has left; nothing, if there was none."""
+        """Return the rows that this run's batch has left; none if it left no note."""
         spark = self.lake.spark
         try:
             reader = spark.read.schema(f"{self.schema}, {c.RUN_ID} string")
             rows = reader.parquet(without_patterns(self._folder))
             of_run = rows.where(F.col(c.RUN_ID) == self.run.run_id).drop(c.RUN_ID)
-            # With Spark Connect, this is what looks whether the folder is there.
+            # With Spark Connect, this is the call that finds out whether the folder exists.
             return of_run.select(of_run.columns)
         except AnalysisException as error:
             if error.getCondition() != "PATH_NOT_FOUND":

@@ -1,4 +1,8 @@
-"""The table `runs`, which makes routing exactly-once."""
+"""The table `runs`, which makes routing exactly-once.
+
+A run records what it uses before it routes, and its counts afterwards. A killed run stays RUNNING.
+The next run then uses the same snapshots for the same batch, and so produces the same outcomes.
+"""
 
 import platform
 import uuid
@@ -52,42 +56,34 @@ from clwl_spark.tables.runs import MESSAGES_EXPECTED, NEWEST_PUT_TIME, OMITTED_S
 from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
 from clwl_spark.version import __version__
 
-# MERGED memory_imports:
-# Memories that were imported: which semantics they are of, and before which batch.
-
 
 def mark_imported(lake: Lake, semantics: Semantics, batch_id: int) -> None:
-    """Say that the memory before a batch was imported, and of which semantics it is."""
-    lake.backend.mark(ROUTER_MEMORY.name, Transaction(_imported(semantics), batch_id))
+    """Record that the routing state before a batch was imported, and with which semantics."""
+    lake.backend.mark(ROUTER_MEMORY.name, Transaction(_import_application(semantics), batch_id))
 
 
 def imported_before(lake: Lake) -> int:
-    """The last batch before which a memory was imported; 0 = none was since the first one."""
+    """Return the last batch before which routing state was imported; 0 if none, or the first."""
     table = ROUTER_MEMORY.name
-    return max(0, *(lake.newest_transaction(table, _imported(x)) for x in _ALL))
+    return max(0, *(lake.newest_transaction(table, _import_application(x)) for x in _ALL))
 
 
 def imported_semantics(lake: Lake) -> Semantics | None:
-    """The semantics that `mark_imported` has said; None = nothing was imported."""
+    """Return the semantics of the imported routing state; None if nothing was imported."""
     table = ROUTER_MEMORY.name
-    return next((x for x in _ALL if lake.newest_transaction(table, _imported(x)) >= 0), None)
+    return next(
+        (x for x in _ALL if lake.newest_transaction(table, _import_application(x)) >= 0), None
+    )
 
 
-def _imported(semantics: Semantics) -> str:
-    """The application of the transaction that an import of a memory is."""
+def _import_application(semantics: Semantics) -> str:
+    """Return the transaction's application ID that marks an import with these semantics."""
     edition = "" if semantics.edition == Edition.FIRST else f"-{semantics.edition.value}"
     opens = f"-{semantics.null_open_id.value}" if semantics.shares_null_opens else ""
     return f"clwl-imported-{semantics.algorithm.value}{edition}{opens}"
 
 
 _ALL: Final = tuple(Semantics(*x) for x in product(Algorithm, Edition, NullOpenId))
-
-
-# MERGED runs:
-# The `runs` table: what a run uses is written down before it routes, its counts afterwards.
-#
-# A run that was killed is found again as RUNNING; the next run then uses the same snapshots for the
-# same micro-batch, so that its outcomes are those that the killed one would have given.
 
 
 BUCKETS: Final = 256
@@ -103,18 +99,12 @@ _EXIT: Final = "exit_function"
 
 def begin(
     lake: Lake,
-    wanted: SemanticsOptions = ANY,
+    requested: SemanticsOptions = ANY,
     duplicates: Duplicates = Duplicates.KEEP,
     *,
     only_checked: bool = False,
 ) -> Run:
-    """Begin a run, or go on with the one that was killed, as it was begun; nothing is written.
-
-    Args:
-        lake: which has `outcomes` already.
-        wanted: the semantics that are asked for.
-        duplicates: what becomes of messages that were routed before.
-        only_checked: as for `usable_pins`.
+    """Begin a run, or resume the one that was killed, with its settings. Nothing is written.
 
     Raises:
         LakeStateError: the lake was routed with other semantics, or a snapshot is unchecked.
@@ -124,21 +114,21 @@ def begin(
     if last is None:
         imported = imported_semantics(lake)
         if imported is not None:
-            _refuse_other(lake, imported, wanted)
-        used = imported or wanted.or_those(NEWEST)
+            _require_same_semantics(lake, imported, requested)
+        used = imported or requested.or_those(NEWEST)
         router_id = f"{BUCKETS}-{uuid.uuid4().hex}"
         run = Run(uuid.uuid4().hex, 0, (), used, router_id, datetime.now(UTC))
     else:
-        _refuse_other(lake, semantics_in(last), wanted)
+        _require_same_semantics(lake, semantics_in(last), requested)
         if last[c.STATUS] == RUNNING:
-            run = _resumed(lake, last)
+            run = _run_from_row(lake, last)
             return replace(run, upto=run.upto or _reached_end(lake, run))
         run = next_run(lake, last)
-    pins = usable_pins(lake, only_checked=only_checked)
+    snapshots = usable_pins(lake, only_checked=only_checked)
     return replace(
         run,
-        pins=pins,
-        omitted_snapshots=0 if last is None else omissible(last, _names(pins)),
+        pins=snapshots,
+        omitted_snapshots=0 if last is None else omissible(last, _snapshot_ids(snapshots)),
         memory_version=lake.version(ROUTER_MEMORY.name),
         outcomes_version=lake.version(OUTCOMES.name) if duplicates == Duplicates.REJECT else None,
         runs_version=runs_version,
@@ -146,7 +136,7 @@ def begin(
 
 
 def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
-    """As `after`, with what is taken of the table `messages` that is there now."""
+    """As `run_after`, but notice if `messages` was replaced by an older copy since."""
     run = after(last)
     return replace(run, taken=still_taken(lake, run.taken, last["finished_at"]))
 
@@ -154,17 +144,9 @@ def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
 def still_taken(
     lake: Lake, taken: IntakeMark | None, finished_at: datetime | None
 ) -> IntakeMark | None:
-    """What was taken, unless `messages` is an older copy that was appended to again.
+    """Return a run's mark, with version UNKNOWN if `messages` is an older copy that grew again.
 
-    The commit that a version of a table is made by came before the run that took it ended.
-
-    Args:
-        lake: the lake.
-        taken: as the run's row says.
-        finished_at: when the run ended; None = it has not.
-
-    Returns:
-        With version UNKNOWN where the table is another one by now.
+    A version that a run has read must have been committed before the run finished.
     """
     if taken is None or taken.version < 0 or finished_at is None:
         return taken
@@ -173,7 +155,7 @@ def still_taken(
 
 
 def after(row: Mapping[str, Any]) -> Run:
-    """The run that comes after one that is done, as its row of `runs` says; it has no pins yet."""
+    """Return the run that follows a finished row of `runs`, without its snapshots yet."""
     return Run(
         uuid.uuid4().hex,
         row[_BATCH] + 1,
@@ -181,8 +163,8 @@ def after(row: Mapping[str, Any]) -> Run:
         semantics_in(row),
         row["router_id"],
         datetime.now(UTC),
-        taken=_upto(row),
-        checkpoint=_checkpoint_of(row),
+        taken=_end_mark(row),
+        checkpoint=_checkpoint_name(row),
         is_first_here=row.get("memory_version") is None,
         exit_function=row.get(_EXIT),
         knows_times=row.get(NEWEST_PUT_TIME) is not None,
@@ -190,43 +172,39 @@ def after(row: Mapping[str, Any]) -> Run:
 
 
 def without_checkpoint(lake: Lake, row: Mapping[str, Any]) -> None:
-    """Let the batch after one that is done begin with the lake's memory, not with Spark's.
+    """Make the batch after a finished run start from `router_memory`, and not Spark's checkpoint.
 
     Raises:
-        LakeStateError: which messages are routed is known to Spark's checkpoint alone.
+        LakeStateError: only Spark's checkpoint knows which messages are routed.
     """
-    if _upto(row) is None:
+    if _end_mark(row) is None:
         raise LakeStateError(
             f"cannot determine which messages of lake {lake.root} are already routed, because "
             "that is recorded only in the Spark checkpoint. Run `clwl route` once to record it "
             "in the lake, then retry"
         )
     if row[_CHECKPOINT] is not None:
-        _write(lake, {**row, _CHECKPOINT: None})
+        _write_row(lake, {**row, _CHECKPOINT: None})
 
 
-def _upto(row: Mapping[str, Any]) -> IntakeMark | None:
-    """What is taken after a run's batch, as its row says."""
+def _end_mark(row: Mapping[str, Any]) -> IntakeMark | None:
+    """Return how far a row of `runs` says that its batch has read; None if it does not say."""
     version = row.get("messages_version")
     return None if version is None else IntakeMark(row["messages_id"], version)
 
 
-def _checkpoint_of(row: Mapping[str, Any]) -> str:
-    """The checkpoint that knows a run's batch; '' = none does."""
+def _checkpoint_name(row: Mapping[str, Any]) -> str:
+    """Return the checkpoint that has the batch of a row of `runs`; '' if none does."""
     is_older = row.get("memory_version") is None
     return first_checkpoint(row["router_id"]) if is_older else row[_CHECKPOINT] or ""
 
 
 def claim(lake: Lake, run: Run) -> None:
-    """Write down what a run uses; one that is gone on with is there already.
-
-    Raises:
-        LakeStateError: another run has claimed the batch in the meantime.
-    """
+    """Write a new run's RUNNING row, or raise if another run has claimed the batch meanwhile."""
     if run.resumed:
         return
     once = Transaction(f"clwl-{RUNS.name}", run.runs_version)
-    lake.append(RUNS.name, _row(lake, run, RunSummary(run.run_id), RUNNING), once)
+    lake.append(RUNS.name, _build_row(lake, run, RunSummary(run.run_id), RUNNING), once)
     claimed = lake.in_memory(RUNS.name, _BATCH, [run.batch_id], names=[c.RUN_ID])[0].to_pylist()
     if claimed != [run.run_id]:
         if run.run_id in claimed:  # a third one's commit gave the two different transactions
@@ -235,12 +213,13 @@ def claim(lake: Lake, run: Run) -> None:
 
 
 def written_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """With what a run's batch ends, as its row says by now; None = it has written nothing."""
+    """Return where a run's batch ends, according to the lake; None if it has written nothing."""
     return _recorded_end(lake, run) or _reached_end(lake, run)
 
 
 def _recorded_end(lake: Lake, run: Run) -> IntakeMark | None:
-    return next(map(_upto, _rows_of(lake, run)), None)
+    """Return the end of a batch that its row of `runs` records, if it does."""
+    return next(map(_end_mark, _find_rows(lake, run)), None)
 
 
 def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
@@ -252,16 +231,16 @@ def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
     return None if outcomes.isEmpty() and rejected.isEmpty() else run.expected
 
 
-def _rows_of(lake: Lake, run: Run) -> list[dict[str, Any]]:
-    """A run's row, if it has one; looked for by its batch, as any file may have a random id."""
+def _find_rows(lake: Lake, run: Run) -> list[dict[str, Any]]:
+    """Return a run's row, if it has one. It is found by batch, since random IDs skip no files."""
     return [x for x in lake.rows(RUNS.name, _BATCH, [run.batch_id]) if x[c.RUN_ID] == run.run_id]
 
 
 def write_end(lake: Lake, run: Run) -> None:
-    """Write down with what a batch ends, before any of it: for a run without its checkpoint.
+    """Record where a batch ends before it writes anything, in case its checkpoint is lost.
 
     Raises:
-        LakeStateError: another run took this one for killed, and the batch has other messages.
+        LakeBusyError: another run took this one for killed, and gave the batch other messages.
     """
     end = _recorded_end(lake, run)
     if end not in (None, run.upto):
@@ -271,54 +250,46 @@ def write_end(lake: Lake, run: Run) -> None:
 
 
 def write_again(lake: Lake, run: Run) -> None:
-    """Write down what a run that has begun uses instead."""
-    _merge(lake, _row(lake, run, RunSummary(run.run_id), RUNNING))
+    """Rewrite the RUNNING row of a run whose checkpoint, end or starting state has changed."""
+    _merge_row(lake, _build_row(lake, run, RunSummary(run.run_id), RUNNING))
 
 
 def routed_elsewhere(lake: Lake) -> LakeBusyError:
-    """Another run routes the lake at this moment."""
+    """Build the error for a lake that another run is routing."""
     return LakeBusyError(
         f"lake {lake.root} is being routed by another run of `clwl route` or `clwl restate`. Wait "
         "for it to finish. If it was killed, run the command again to resume its work"
     )
 
 
-def _refuse_other(lake: Lake, first: Semantics, wanted: SemanticsOptions) -> None:
-    """Refuse semantics that are not the lake's."""
-    if wanted.or_those(first) != first:
+def _require_same_semantics(lake: Lake, first: Semantics, requested: SemanticsOptions) -> None:
+    """Raise if the requested semantics differ from those that the lake was first routed with."""
+    if requested.or_those(first) != first:
         raise LakeStateError(
-            f"lake {lake.root} was first routed with {first}, and cannot switch to {wanted}, "
+            f"lake {lake.root} was first routed with {first}, and cannot switch to {requested}, "
             "because new results would be inconsistent with the earlier ones. Use the original "
             "setting, or start again in a new lake"
         )
 
 
 def previous(lake: Lake, run: Run) -> Run:
-    """The run before this one: its batch was written, but the checkpoint does not know.
-
-    Raises:
-        LakeStateError: there is none.
-    """
+    """Return the run of the batch before this run's."""
     return run_of_batch(lake, run.batch_id - 1)
 
 
 def run_of_batch(lake: Lake, batch_id: int) -> Run:
-    """The run that has routed a batch, or has begun to, with the snapshots that it began with.
-
-    Raises:
-        LakeStateError: there is none.
-    """
+    """Return the run that began a batch, with its snapshots. Raise if `runs` has none."""
     rows = lake.rows(RUNS.name, _BATCH, [batch_id])
     if not rows:
         raise LakeStateError(
             f"the log of routing runs (table runs) has no row for batch {batch_id}, which other "
             "tables refer to. Restore the table from a backup"
         )
-    return _resumed(lake, rows[0])
+    return _run_from_row(lake, rows[0])
 
 
 def newest_run(lake: Lake) -> dict[str, Any] | None:
-    """The row of the newest batch; None = no run was ever written down."""
+    """Return the row of the newest batch; None if there was no run yet."""
     rows = lake.greatest(RUNS.name, _BATCH)
     return rows[0] if rows else None
 
@@ -330,23 +301,23 @@ def last_restatement(lake: Lake) -> int:
     return max((int(x[_BATCH]) for x in restating if x[c.STATUS] == DONE), default=0)
 
 
-def _resumed(lake: Lake, row: dict[str, Any]) -> Run:
-    """Go on with a run, with the snapshots that it began with."""
-    pins = snapshot_catalog(lake).pins_of(snapshots_of(lake, row))
-    omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _names(pins)) else None
-    before, upto = row["messages_from"], _upto(row)
+def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
+    """Rebuild a run from its row of `runs`, as a resumed one with its original snapshots."""
+    snapshots = snapshot_catalog(lake).pins_of(snapshots_of(lake, row))
+    omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _snapshot_ids(snapshots)) else None
+    before, upto = row["messages_from"], _end_mark(row)
     memory_version, expected = row["memory_version"], row.get(MESSAGES_EXPECTED)
     return Run(
         row[c.RUN_ID],
         row[_BATCH],
-        pins,
+        snapshots,
         semantics_in(row),
         row["router_id"],
         row["started_at"],
         lake.version(ROUTER_MEMORY.name) if memory_version is None else memory_version,
         None if before is None else IntakeMark(row["messages_id"], before),
         upto,
-        _checkpoint_of(row),
+        _checkpoint_name(row),
         row["outcomes_version"],
         is_first_here=memory_version is None,
         resumed=True,
@@ -360,56 +331,58 @@ def _resumed(lake: Lake, row: dict[str, Any]) -> Run:
     )
 
 
-def _names(pins: Iterable[SnapshotRef]) -> list[str]:
-    return [x.snapshot_id for x in pins]
+def _snapshot_ids(snapshots: Iterable[SnapshotRef]) -> list[str]:
+    return [x.snapshot_id for x in snapshots]
 
 
 def finish(
     lake: Lake, run: Run, summary: RunSummary, stream: Mapping[str, int] | None = None
 ) -> None:
-    """Write the run's counts and its stream's figures, once all tables of its batch are written."""
-    _merge(lake, _row(lake, run, summary, DONE, stream))
+    """Mark a run as DONE with its counts and stream metrics, once all its tables are written."""
+    _merge_row(lake, _build_row(lake, run, summary, DONE, stream))
 
 
-def write_stream(lake: Lake, run: Run, figures: Mapping[str, int]) -> None:
-    """Add what Spark says of the stream to a run that is done; it is told when its batch is over.
+def write_stream(lake: Lake, run: Run, metrics: Mapping[str, int]) -> None:
+    """Add Spark's stream metrics to a finished run. Spark reports them only after the batch.
 
-    A process that is killed in between leaves null, and nothing else.
+    A process that is killed in between only leaves them null.
     """
-    if figures:
-        (row,) = _rows_of(lake, run)
-        _write(lake, {**row, _STREAM: list(figures.items())})
+    if metrics:
+        (row,) = _find_rows(lake, run)
+        _write_row(lake, {**row, _STREAM: list(metrics.items())})
 
 
-def _write(lake: Lake, row: Mapping[str, Any]) -> None:
-    _merge(lake, lake.arrow_rows(RUNS.name, [[row.get(x) for x in RUNS.names]]))
+def _write_row(lake: Lake, row: Mapping[str, Any]) -> None:
+    """Replace a run's row with one that is given as a mapping."""
+    _merge_row(lake, lake.arrow_rows(RUNS.name, [[row.get(x) for x in RUNS.names]]))
 
 
-def _merge(lake: Lake, row: pa.Table) -> None:
+def _merge_row(lake: Lake, row: pa.Table) -> None:
     """Replace a run's row, without reading the files of earlier batches."""
     lake.merge(RUNS.name, row, None, _BATCH)
 
 
 def summary_of(lake: Lake, run: Run) -> RunSummary:
-    """What a run did, as `finish` has written it; nothing, if it did not."""
-    row = _rows_of(lake, run)[0]
+    """Read a run's counts from `runs`; they are zero if it has not finished."""
+    row = _find_rows(lake, run)[0]
     if row[c.STATUS] != DONE:
         return RunSummary(run.run_id)
-    own = {name: row[name] for name in RunSummary.__slots__ if row.get(name) is not None}
-    own |= {"by_reason": dict(sorted(own["by_reason"])), "snapshots": _names(run.pins)}
-    return RunSummary(**own)
+    fields = {name: row[name] for name in RunSummary.__slots__ if row.get(name) is not None}
+    fields |= {"by_reason": dict(sorted(fields["by_reason"])), "snapshots": _snapshot_ids(run.pins)}
+    return RunSummary(**fields)
 
 
 def abandon(lake: Lake, run: Run) -> None:
-    """Take back a run that found nothing to route."""
+    """Delete the row of a run that found nothing to route."""
     lake.delete(RUNS.name, "run_id", run.run_id)
 
 
-def _row(
+def _build_row(
     lake: Lake, run: Run, summary: RunSummary, status: str, stream: Mapping[str, int] | None = None
 ) -> pa.Table:
+    """Return a run's row for `runs`, with a status and its counts."""
     end = run.upto or run.taken
-    names, omitted = _names(run.pins), run.omitted_snapshots
+    names, omitted = _snapshot_ids(run.pins), run.omitted_snapshots
     row = (
         run.run_id,
         run.started_at,
@@ -427,7 +400,7 @@ def _row(
         run.semantics.algorithm.value,
         run.semantics.edition.value,
         run.router_id,
-        list(_versions().items()),
+        list(_library_versions().items()),
         summary.engine if status == DONE else None,
         end.table_id if end else None,
         run.taken.version if run.taken else None,
@@ -453,7 +426,7 @@ def _row(
 
 
 @cache
-def _versions() -> dict[str, str]:
+def _library_versions() -> dict[str, str]:
     versions = {
         "python": platform.python_version(),
         "clwl-spark": __version__,
@@ -467,20 +440,15 @@ def _versions() -> dict[str, str]:
     return versions
 
 
-# MERGED run_outcomes:
-# Find the outcomes that one run wrote.
-#
-# Outcomes name their run. Those of earlier releases do not, but each run appended them in one
-# commit,
-# which the table's history identifies.
-
-
 _CLOCK_SKEW: Final = 60_000_000
 """Microseconds by which a store's clock may differ from the driver's."""
 
 
 def outcomes_of_run(lake: Lake, run_id: str) -> DataFrame:
     """Return the rows that a run wrote to `outcomes`, unless they were restated or expired.
+
+    Outcomes name their run. Those of earlier releases do not, but each run appended them in one
+    commit, which the table's history identifies.
 
     Raises:
         UsageError: there is no such run.
@@ -501,7 +469,7 @@ def outcomes_of_run(lake: Lake, run_id: str) -> DataFrame:
     if run[NEWEST_PUT_TIME] is not None:
         return lake.read(OUTCOMES.name, c.RUN_ID, [run_id])
     has_plain_files = lake.dataset(OUTCOMES.name) is not None
-    frame = _from_log(lake, run) if has_plain_files else _from_history(lake, run)
+    frame = _outcomes_from_log(lake, run) if has_plain_files else _outcomes_from_history(lake, run)
     if frame is None:
         raise LakeStateError(
             f"cannot determine which rows run {run_id} wrote, because the Delta history of table "
@@ -510,7 +478,7 @@ def outcomes_of_run(lake: Lake, run_id: str) -> DataFrame:
     return frame
 
 
-def _from_log(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
+def _outcomes_from_log(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
     """Read the files of the commit that has the run's transaction."""
     folder, once = lake.path(OUTCOMES.name), run_of_batch(lake, run["batch_id"]).once(OUTCOMES.name)
     for version, batch_id in logged_transactions(folder, once.application):
@@ -521,7 +489,7 @@ def _from_log(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
     return None
 
 
-def _from_history(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
+def _outcomes_from_history(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
     """Find the commit by its size and time, because Spark's history shows no transactions."""
     at = F.unix_micros("timestamp")
     early, late = micros(run["started_at"]) - at, at - micros(run["finished_at"])
@@ -541,10 +509,6 @@ def _from_history(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
     return None
 
 
-# MERGED run_settings:
-# The settings that earlier runs routed with, which a restatement has to use again.
-
-
 _TTL: Final = "binding_ttl"
 _SETTINGS: Final = {_TTL: _TTL, "exit_function": "exit", "message_exit": "message_exit"}
 """The setting for each column of `runs`. `RouteOptions` uses the columns' names."""
@@ -557,11 +521,11 @@ def as_last_run(lake: Lake, options: RouteOptions) -> RouteOptions:
     Raises:
         LakeStateError: that run used an exit, and none was given.
     """
-    runs = _newest_first(lake)
+    runs = _settings_newest_first(lake)
     routing = next((x for x in runs if not x[RESTATES]), None)
     if routing and routing["outcomes_version"] is not None and "duplicates" not in options.given:
         options = replace(options, duplicates=Duplicates.REJECT)
-    return _as_in(runs[:1], options)
+    return _with_settings_of(runs[:1], options)
 
 
 def as_routed(lake: Lake, options: RouteOptions, period: Period) -> RouteOptions:
@@ -570,33 +534,35 @@ def as_routed(lake: Lake, options: RouteOptions, period: Period) -> RouteOptions
     Raises:
         LakeStateError: a setting was not given, and is an exit or differs between those runs.
     """
-    runs = _newest_first(lake)
+    runs = _settings_newest_first(lake)
     if any(x["outcomes_version"] is not None for x in runs):
         # Otherwise the duplicates that those runs rejected would now be routed.
         options = replace(options, duplicates=Duplicates.REJECT)
-    return _as_in([*_of_period(runs, period)] or runs[:1], options)
+    return _with_settings_of([*_runs_in_period(runs, period)] or runs[:1], options)
 
 
-def _newest_first(lake: Lake) -> list[Row]:
+def _settings_newest_first(lake: Lake) -> list[Row]:
+    """Return the rows of `runs` with their settings, newest first."""
     names = ("batch_id", "outcomes_version", NEWEST_PUT_TIME, RESTATES, *_SETTINGS)
     return [*lake.in_memory(RUNS.name, names=names).sort_by("batch_id").to_pylist()[::-1]]
 
 
-def _of_period(runs: Sequence[Row], period: Period) -> Iterator[Row]:
+def _runs_in_period(runs: Sequence[Row], period: Period) -> Iterator[Row]:
     """Yield the runs whose results in the period no restatement has replaced."""
-    start = _start(period)
+    start = _period_start(period)
     for run in runs:
         if run[NEWEST_PUT_TIME] and micros(run[NEWEST_PUT_TIME]) >= start:
             yield run
-        if run[RESTATES] and _start(Period.from_text(run[RESTATES])) <= start:
+        if run[RESTATES] and _period_start(Period.from_text(run[RESTATES])) <= start:
             return
 
 
-def _start(period: Period) -> int:
+def _period_start(period: Period) -> int:
     return FIRST if period.since is None else period.since
 
 
-def _as_in(runs: Sequence[Row], options: RouteOptions) -> RouteOptions:
+def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOptions:
+    """Adopt the runs' binding_ttl, warn about changed settings, and raise if one must be given."""
     for column, setting in _SETTINGS.items():
         value = getattr(options, column)
         now = duration_text(value) if isinstance(value, timedelta) else value

@@ -1,4 +1,12 @@
-"""Changes to past data, and the outcomes that they make stale."""
+"""Why a lake's outcomes differ from those of a fresh lake with the same inputs, and since when.
+
+Every `route` asks, so the answer comes from the small tables. Only runs of releases that recorded
+no put times need a scan of `outcomes`, and the next run stores its result. `data_changes` has the
+changes to past data that routing cannot see in the other tables.
+
+A put outside the credible times comes from a wrong clock. It is routed or rejected like any other,
+but it does not make other puts late or stale.
+"""
 
 import time
 import uuid
@@ -36,16 +44,11 @@ from clwl_spark.tables.timestamps import (
     moment_text,
 )
 
-# MERGED clocks:
-# The put times that a lake believes. A put outside of them comes from a wrong clock.
-#
-# Such a put is routed or rejected like any other, but it does not make other puts late or stale.
-
 
 def credible_from(lake: Lake, horizon: datetime | None) -> int:
     """Return the first day that a snapshot covers, unless that is long before the horizon."""
-    pins = snapshot_catalog(lake).pins if lake.exists(SNAPSHOTS.name) else ()
-    covered = pins[0].valid_from // DAY * DAY if pins else FIRST
+    snapshots = snapshot_catalog(lake).pins if lake.exists(SNAPSHOTS.name) else ()
+    covered = snapshots[0].valid_from // DAY * DAY if snapshots else FIRST
     return covered if horizon is None else max(covered, micros(horizon) - WRONG_CLOCK)
 
 
@@ -53,10 +56,6 @@ def credible_until(lake: Lake) -> int:
     """Return the time after which a put is far ahead of both today and all routed puts."""
     newest = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
     return max(int(time.time()) * SECOND, FIRST if newest is None else micros(newest)) + WRONG_CLOCK
-
-
-# MERGED changes:
-# The table `data_changes`: changes to past data that routing cannot see in the other tables.
 
 
 class Change(NamedTuple):
@@ -80,6 +79,7 @@ def recorded(lake: Lake, *kinds: ChangeKind) -> list[Change]:
 
 
 def _credible_from(lake: Lake, rows: Sequence[Change]) -> int:
+    """Return the first credible put time, given the expiries among some changes."""
     horizons = (x.put_time for x in rows if x.kind == ChangeKind.EXPIRED)
     return credible_from(lake, max(horizons, default=None))
 
@@ -90,15 +90,15 @@ def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
     marks = [(ChangeKind.EARLY, moment_at(x)) for x in times if x < since]
     if later := [x for x in times if x >= since]:
         marks.append((ChangeKind.STALE, moment_at(min(later))))
-    _append(lake, marks, reason)
+    _append_changes(lake, marks, reason)
 
 
 def record(lake: Lake, kind: ChangeKind, put_time: datetime, reason: str) -> None:
     """Record a change. Call this before making it, so that a kill cannot hide it."""
-    _append(lake, [(kind, put_time)], reason)
+    _append_changes(lake, [(kind, put_time)], reason)
 
 
-def _append(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], reason: str) -> None:
+def _append_changes(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], reason: str) -> None:
     lake.create([DATA_CHANGES])
     rows = [Change(uuid.uuid4().hex, x.value, y, reason, datetime.now(UTC)) for x, y in marks]
     lake.append(DATA_CHANGES.name, lake.arrow_rows(DATA_CHANGES.name, rows))
@@ -115,24 +115,13 @@ def changing_messages(lake: Lake, since: datetime, reason: str) -> Iterator[None
     """Keep routing out while the block deletes or updates messages, and mark the outcomes stale.
 
     Args:
-        lake: the lake.
         since: the earliest put_time that the block changes.
         reason: shown to the user, for example "bad.csv was unloaded".
-
-    Raises:
-        LakeBusyError: a routing run did not finish in time.
     """
     with exclusively(lake, PATIENCE):
         if lake.count(RUNS.name):
             record(lake, ChangeKind.STALE, since, reason)
         yield
-
-
-# MERGED staleness:
-# Why a lake's outcomes differ from those of a fresh lake with the same inputs, and since when.
-#
-# Every `route` asks, so the answer comes from the small tables. Only runs of releases that recorded
-# no put times need a scan of `outcomes`, and the next run stores its result.
 
 
 _COLUMNS: Final = (BATCH, c.STATUS, "outcomes", NEWEST_PUT_TIME, STALE_FROM, RESTATES)
@@ -156,7 +145,7 @@ def stale_causes(lake: Lake) -> list[StaleCause]:
     if runs := _answerable_runs(lake):
         if _need_audit(runs) and (since := _audit(lake, snapshot_catalog(lake).pins)[1]) < LAST:
             runs[-1][STALE_FROM] = moment_at(since)
-        late = _late(runs, "messages or snapshots arrived after later puts were routed")
+        late = _late_causes(runs, "messages or snapshots arrived after later puts were routed")
         causes.update(late, _changed_snapshots(lake, runs), _covered_rejects(lake))
     causes.update(_ingested_again(lake, {x.reason: x.put_time for x in marks}))
     return sorted(causes)
@@ -169,16 +158,16 @@ def dropped_reason(snapshot_id: str) -> str:
 
 def _ingested_again(lake: Lake, marks: Mapping[str, datetime]) -> Iterator[StaleCause]:
     """Yield the dropped snapshots that are back with an earlier start. Runs know only names."""
-    for pin in snapshot_catalog(lake).pins if marks else ():
-        since = marks.get(dropped_reason(pin.snapshot_id))
-        if since is not None and pin.valid_from < micros(since):
-            reason = f"snapshot {pin.snapshot_id} was ingested again with an earlier start"
-            yield StaleCause(moment_at(pin.valid_from), reason)
+    for snapshot in snapshot_catalog(lake).pins if marks else ():
+        since = marks.get(dropped_reason(snapshot.snapshot_id))
+        if since is not None and snapshot.valid_from < micros(since):
+            reason = f"snapshot {snapshot.snapshot_id} was ingested again with an earlier start"
+            yield StaleCause(moment_at(snapshot.valid_from), reason)
 
 
 def late_arrivals(lake: Lake) -> list[StaleCause]:
     """Return the cause that a later hop adds: it orders the messages of all senders by time."""
-    return _late(_answerable_runs(lake), "messages reached a later hop after newer ones")
+    return _late_causes(_answerable_runs(lake), "messages reached a later hop after newer ones")
 
 
 def with_earlier_releases(lake: Lake, run: Run) -> Run:
@@ -198,11 +187,12 @@ def _answerable_runs(lake: Lake) -> list[Row]:
 
 
 def _need_audit(runs: Sequence[Row]) -> bool:
+    """Return whether the last routing run comes from a release that recorded no put times."""
     routing = [x for x in runs if x["outcomes"] or x[NEWEST_PUT_TIME]]
     return bool(routing) and routing[-1][NEWEST_PUT_TIME] is None
 
 
-def _audit(lake: Lake, pins: Sequence[SnapshotRef]) -> tuple[int, int]:
+def _audit(lake: Lake, snapshots: Sequence[SnapshotRef]) -> tuple[int, int]:
     """Derive `newest_put_time` and `stale_from` from the outcomes that name no run."""
     time = F.unix_micros(c.PUT_TIME)
     outcomes = lake.read_or_empty(OUTCOMES.name).where(F.col(c.RUN_ID).isNull() & time.isNotNull())
@@ -212,15 +202,17 @@ def _audit(lake: Lake, pins: Sequence[SnapshotRef]) -> tuple[int, int]:
     newest, stale = 0, []
     for snapshot_id, first, last, late in spans.collect():
         newest = max(newest, last)
-        following = bisect_right(pins, first, key=lambda x: x.valid_from)
-        if not following or pins[following - 1].snapshot_id != snapshot_id:
+        following = bisect_right(snapshots, first, key=lambda x: x.valid_from)
+        if not following or snapshots[following - 1].snapshot_id != snapshot_id:
             stale.append(first)
-        stale += [x.valid_from for x in pins[following : following + 1] if x.valid_from <= last]
+        stale += [
+            x.valid_from for x in snapshots[following : following + 1] if x.valid_from <= last
+        ]
         stale += [] if late is None else [late]
     return newest, min(stale, default=LAST)
 
 
-def _late(runs: Sequence[Row], reason: str) -> list[StaleCause]:
+def _late_causes(runs: Sequence[Row], reason: str) -> list[StaleCause]:
     """Return one cause per day, because a cause before the horizon must not hide later ones."""
     times = sorted((x[STALE_FROM] for x in runs if x[STALE_FROM]), reverse=True)
     return [StaleCause(x, reason) for x in {x.date(): x for x in times}.values()]
@@ -230,16 +222,16 @@ def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
     """Yield the snapshots that became valid or invalid after a run routed puts of their time."""
     catalog = snapshot_catalog(lake)
     newest = {x[BATCH]: micros(x[NEWEST_PUT_TIME]) for x in runs if x[NEWEST_PUT_TIME]}
-    for known in known_snapshots(lake, runs[0][BATCH]):
+    for group in known_snapshots(lake, runs[0][BATCH]):
         # The newest put_time of the runs that knew exactly n, and at most n, of these snapshots.
-        exactly = [FIRST] * (len(known.names) + 1)
-        for batch, count in known.counts.items():
+        exactly = [FIRST] * (len(group.names) + 1)
+        for batch, count in group.counts.items():
             exactly[count] = max(exactly[count], newest.get(batch, FIRST))
-        at_most = [*accumulate(exactly, max)]
-        places = {name: at for at, name in enumerate(known.names)}
+        up_to = [*accumulate(exactly, max)]
+        positions = {name: at for at, name in enumerate(group.names)}
         for head in catalog.ordered:
-            at = places.get(head.snapshot_id, len(known.names))
-            reached = at_most[at] if head.is_valid else max(exactly[at + 1 :], default=FIRST)
+            at = positions.get(head.snapshot_id, len(group.names))
+            reached = up_to[at] if head.is_valid else max(exactly[at + 1 :], default=FIRST)
             if head.valid_from is not None and reached > FIRST and head.valid_from <= reached:
                 change = "arrived" if head.is_valid else "was withdrawn"
                 reason = f"snapshot {head.snapshot_id} {change} after later puts were routed"
@@ -247,10 +239,11 @@ def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
 
 
 def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:
-    pins = snapshot_catalog(lake).pins
-    if not pins or not any(lake.in_memory(RUNS.name, names=["rejected"])[0].to_pylist()):
+    """Yield a cause if a snapshot now covers messages that were rejected for lack of one."""
+    snapshots = snapshot_catalog(lake).pins
+    if not snapshots or not any(lake.in_memory(RUNS.name, names=["rejected"])[0].to_pylist()):
         return
-    time, start = F.unix_micros(c.PUT_TIME), pins[0].valid_from
+    time, start = F.unix_micros(c.PUT_TIME), snapshots[0].valid_from
     is_covered = (F.col(c.ERROR) == RejectError.NO_SNAPSHOT.value) & (time >= start)
     rejected = lake.read_from(REJECTED_MESSAGES.name, {c.PUT_TIME: start})
     if (covered := rejected.where(is_covered)).isEmpty():

@@ -1,1 +1,1 @@
-"""The lake's tables as files: made empty, compacted, and rid of what nobody needs any more."""
+"""Maintenance of a lake: create, compact, expire, restate, verify, repair and export."""

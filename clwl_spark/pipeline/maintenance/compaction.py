@@ -1,4 +1,7 @@
-"""Compact and vacuum a lake's tables while others read, append or route."""
+"""Compact and vacuum a lake's tables, and delete old checkpoints, while others use the lake.
+
+A stream that follows a table must still find every commit and file that it has not read.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -24,23 +27,17 @@ from clwl_spark.store.table_maintenance import maintain_table
 from clwl_spark.tables import MESSAGES, RUNS, TABLES
 from clwl_spark.tables import columns as c
 
-# MERGED followers:
-# How far the streams that follow a lake's tables have come, told from their checkpoints.
-
-
 BEFORE_ALL: Final = -1
 
 
 @dataclass(frozen=True, slots=True)
 class Follower:
-    """A stream over a table.
+    """A stream over a table, named after its checkpoint's folder.
 
     Attributes:
-        name: of its checkpoint's folder.
-        table_id: Delta's, of the table.
-        version: of the table, up to which it has taken all; None = that cannot be told.
-        reads_from: version of the first commit that it reads when it starts again: Spark lists
-            what the last batch took once more before it looks for new commits.
+        version: the last one that it has read completely; None = unknown.
+        reads_from: the first commit that it reads when it restarts. Spark lists the files of the
+            last batch again before it looks for new commits.
     """
 
     name: str
@@ -50,16 +47,16 @@ class Follower:
 
 
 def followers(lake: Lake) -> list[Follower]:
-    """The streams whose checkpoints are where the lake's own are, if this process reads there."""
+    """Return the streams in the lake's checkpoint folder, if this process can list it."""
     root = lake.checkpoint_root if lake.backend.shows_files else ""
     if not root or not lake.backend.can_list(root):
         return []
-    streams = map(_follower, folders_in(root))
+    streams = map(_read_follower, folders_in(root))
     return [x for x in streams if x is not None]
 
 
-def _follower(checkpoint: str) -> Follower | None:
-    """The stream of a checkpoint; None where it is none over a Delta table, or has not begun."""
+def _read_follower(checkpoint: str) -> Follower | None:
+    """Read a checkpoint's position; None if it has not begun, or is not over a Delta table."""
     offsets = Offsets(checkpoint)
     batches = offsets.batches()
     table_id = offsets.end(batches[-1]).get("reservoirId") if batches else None
@@ -74,10 +71,6 @@ def _follower(checkpoint: str) -> Follower | None:
     return Follower(name_of(checkpoint), table_id, version, before.get("reservoirVersion", 0))
 
 
-# MERGED checkpoints:
-# Checkpoints of routing that no run will use any more.
-
-
 _OF_ROUTER: Final = re.compile(
     r"(?:buckets|route|transform|plan|asked|missing)-(.+?)(?:-from-\d+(-by-key-.+)?)?"
 )
@@ -85,36 +78,31 @@ _OF_WHAT_IF: Final = re.compile(r"what-if-[0-9a-f]{32}")
 
 
 def old_checkpoints(lakes: Sequence[Lake], keep: timedelta) -> list[Path]:
-    """Folders beside the checkpoint that nothing has been written to for `keep`.
+    """Return the checkpoint folders that no run will use, and that are unchanged for `keep`.
 
-    Those of a router that no row of `runs` names, those that a batch by key began and the newest
-    run has not used, and what a killed what-if has left. They are looked for within the lake alone:
-    a folder that the setting `checkpoints` names may be shared.
-
-    Args:
-        lakes: the lake, and those of its hops.
-        keep: how long they stay.
+    These belong to a router that `runs` does not name, to an earlier batch by key, or to a killed
+    what-if. A folder that the setting `checkpoints` names is not searched, as it may be shared.
+    `lakes` is the lake followed by those of its hops.
     """
     lake = lakes[0]
     if not lake.backend.shows_files or lake.checkpoints:
         return []
-    routers = {x for here in lakes for x in _routers(here)}
-    used = {x for here in lakes for x in _in_use(here)}
-    unused = (x for x in _folders(lake) if x.name not in used and _is_nobodys(x.name, routers))
+    routers = {x for one in lakes for x in _router_ids(one)}
+    used = {x for one in lakes for x in _checkpoints_in_use(one)}
+    unused = (
+        x
+        for x in _local_checkpoint_folders(lake)
+        if x.name not in used and _is_orphan(x.name, routers)
+    )
     return sorted(x for x in unused if _is_old(x, keep))
 
 
 def idle_plan_streams(lake: Lake, streams: Iterable[Follower], keep: timedelta) -> Iterator[Path]:
-    """Checkpoints of the stream that plans, which was not needed for `keep` and is behind.
+    """Yield the planning stream's checkpoints that are behind and unchanged for `keep`.
 
-    All that it has not seen is routed. Where it is needed again, it begins anew.
-
-    Args:
-        lake: all of whose messages are routed.
-        streams: that follow its tables.
-        keep: how long they stay.
+    All messages must be routed. The stream starts again if it is needed later.
     """
-    names = {f"plan-{x}" for x in _routers(lake)}
+    names = {f"plan-{x}" for x in _router_ids(lake)}
     for stream in streams:
         folder = Path(lake.checkpoint_root, stream.name)
         if stream.name in names and _is_old(folder, keep) and _is_behind(lake, stream):
@@ -122,19 +110,20 @@ def idle_plan_streams(lake: Lake, streams: Iterable[Follower], keep: timedelta) 
 
 
 def _is_behind(lake: Lake, stream: Follower) -> bool:
+    """Return whether `messages` may have changed since a stream last read it."""
     if stream.version is None:
         return True
     return changes_after(lake, MESSAGES.name, stream.version) is not False
 
 
-def _routers(lake: Lake) -> set[str]:
-    """The routers that rows of `runs` name."""
+def _router_ids(lake: Lake) -> set[str]:
+    """Return the router IDs in `runs`."""
     rows = lake.read_or_empty(RUNS.name).select("router_id").distinct().collect()
     return {row[0] for row in rows if row[0] is not None}
 
 
-def _in_use(lake: Lake) -> set[str]:
-    """The checkpoints that the next run goes on with."""
+def _checkpoints_in_use(lake: Lake) -> set[str]:
+    """Return the names of the checkpoints from which the next run continues."""
     row = newest_run(lake) if lake.exists(RUNS.name) else None
     if row is None:
         return set()
@@ -142,14 +131,15 @@ def _in_use(lake: Lake) -> set[str]:
     return {run.checkpoint, f"plan-{run.planning_checkpoint}"}
 
 
-def _folders(lake: Lake) -> list[Path]:
+def _local_checkpoint_folders(lake: Lake) -> list[Path]:
     root = Path(lake.checkpoint_root)
     if is_uri(lake.checkpoint_root) or not root.is_dir():
         return []
     return [x for x in root.iterdir() if x.is_dir()]
 
 
-def _is_nobodys(name: str, routers: set[str]) -> bool:
+def _is_orphan(name: str, routers: set[str]) -> bool:
+    """Return whether a checkpoint folder is of an unknown router, a batch by key or a what-if."""
     router = _OF_ROUTER.fullmatch(name)
     if router is None:
         return _OF_WHAT_IF.fullmatch(name) is not None
@@ -157,7 +147,7 @@ def _is_nobodys(name: str, routers: set[str]) -> bool:
 
 
 def _is_old(folder: Path, keep: timedelta) -> bool:
-    """Whether nothing in a folder has changed for so long, nor changes now."""
+    """Return whether nothing in a folder has changed for `keep`, or is changing now."""
     try:
         newest = max(x.stat().st_mtime for x in (folder, *folder.rglob("*")))
     except FileNotFoundError:
@@ -165,12 +155,8 @@ def _is_old(folder: Path, keep: timedelta) -> bool:
     return datetime.fromtimestamp(newest, UTC) <= datetime.now(UTC) - keep
 
 
-# MERGED permissions:
-# What maintenance may do to a table, so that whoever follows it finds what is still to come.
-
-
 ROUTERS_OWN: Final = ("buckets-", "route-", "transform-", "plan-")
-"""Checkpoints of routing's own streams; `routed_until` says how far it has come."""
+"""The checkpoints of routing's own streams, whose progress `routed_until` reports."""
 OF_HOPS: Final = "hops-"
 """Checkpoints with which earlier releases followed outcomes. Nothing reads them any more."""
 _WRITTEN: Final = frozenset(x.name for x in WRITTEN)
@@ -179,34 +165,30 @@ _AFTERWARDS: Final = "run clwl route, then retry"
 
 
 def is_running(lake: Lake) -> bool:
-    """Whether a run of routing is in hand, or was killed and will be gone on with."""
+    """Return whether a routing run is in progress, or was killed and will be resumed."""
     return any(row[c.STATUS] == RUNNING for row in _newest_runs(lake))
 
 
 def permission(lake: Lake, table: str, streams: Sequence[Follower], *, running: bool) -> Permission:
-    """What may be done to a table.
+    """Decide what maintenance may do to a table, given its streams and whether routing runs.
 
-    A file that a commit brought must stay until everybody who follows the commits has read it, and
-    so must the commits. So a table that is followed is compacted and vacuumed only when all of its
-    rows are taken; its log is kept from where its last follower stands.
-
-    Args:
-        lake: of the table.
-        table: its name.
-        streams: that follow tables of the lake.
-        running: whether `is_running`.
+    A commit and its files must stay until every stream has read them. A table with streams is
+    therefore compacted and vacuumed only when all its rows are read, and its log is kept from the
+    position of the slowest stream.
     """
     if running:
-        return _beside_a_run(table)
-    own = [x for x in _streams_of(lake, table, streams) if not x.name.startswith(OF_HOPS)]
-    taken = _taken(lake, table, own)
+        return _permission_during_run(table)
+    following = [
+        x for x in _streams_following(lake, table, streams) if not x.name.startswith(OF_HOPS)
+    ]
+    taken = _versions_read(lake, table, following)
     if not taken:
         return Permission()
-    return _of_followed(lake, table, taken, [x.reads_from for x in own])
+    return _permission_with_streams(lake, table, taken, [x.reads_from for x in following])
 
 
-def _beside_a_run(table: str) -> Permission:
-    """A run's tables are left alone, so that no commit of it is contradicted; no file goes."""
+def _permission_during_run(table: str) -> Permission:
+    """Delete no files during a run, and leave its tables alone so that no commit conflicts."""
     if table in _WRITTEN:
         why = f"skipped: {_RUNS}; {_AFTERWARDS}"
         return Permission(compact=False, vacuum=False, checkpoint=False, why=why)
@@ -214,16 +196,16 @@ def _beside_a_run(table: str) -> Permission:
     return Permission(compact=table != MESSAGES.name, vacuum=False, why=why)
 
 
-def _of_followed(
+def _permission_with_streams(
     lake: Lake, table: str, taken: Sequence[int | None], reads_from: Sequence[int]
 ) -> Permission:
-    """What may be done to a table that is taken up to these versions, and read from these."""
-    known = [x for x in taken if x is not None]
-    if len(known) < len(taken):
+    """Decide for a table whose streams have read up to `taken`, and restart at `reads_from`."""
+    versions = [x for x in taken if x is not None]
+    if len(versions) < len(taken):
         return _only_checkpoint(
             "clwl cannot determine how much of the table `clwl route` has processed"
         )
-    changed = brings_rows(lake, table, min(known))
+    changed = brings_rows(lake, table, min(versions))
     if changed is None:
         return _only_checkpoint(
             "its Delta log has lost commits that `clwl route` has not processed yet"
@@ -235,15 +217,13 @@ def _of_followed(
             else "rows that are not processed"
         )
         return _only_checkpoint(f"it has {rows} yet")
-    return Permission(log_from=min([min(known) + 1, *reads_from]))
+    return Permission(log_from=min([min(versions) + 1, *reads_from]))
 
 
 def routed_until(lake: Lake) -> int | None:
-    """The version of `messages` up to which all are routed.
+    """Return the version of `messages` up to which all are routed.
 
-    Returns:
-        BEFORE_ALL where nothing ever was; UNKNOWN where only keys tell; None where that cannot be
-        told.
+    It is BEFORE_ALL if none are, UNKNOWN if only keys tell, and None if it cannot be determined.
     """
     rows = _newest_runs(lake)
     if not rows:
@@ -254,7 +234,7 @@ def routed_until(lake: Lake) -> int | None:
 
 
 def _newest_runs(lake: Lake) -> list[dict[str, Any]]:
-    """The rows of the newest batch; none where nothing was routed."""
+    """Return the rows of the newest batch; none if nothing was routed."""
     try:
         return lake.greatest(RUNS.name, "batch_id")
     except MissingLakeError:
@@ -262,45 +242,32 @@ def _newest_runs(lake: Lake) -> list[dict[str, Any]]:
 
 
 def _only_checkpoint(reason: str) -> Permission:
+    """Allow only a checkpoint of the log, for the given reason."""
     why = f"its files were left unchanged: {reason}; {_AFTERWARDS}"
     return Permission(compact=False, vacuum=False, why=why)
 
 
-def _streams_of(lake: Lake, table: str, streams: Sequence[Follower]) -> list[Follower]:
-    """Those of the streams that follow this table."""
+def _streams_following(lake: Lake, table: str, streams: Sequence[Follower]) -> list[Follower]:
+    """Return those of the streams that read this table."""
     versions = versions_of(lake, [table])
     table_id = versions[0][0] if versions and versions[0] else None
     return [x for x in streams if x.table_id == table_id]
 
 
-def _taken(lake: Lake, table: str, streams: Sequence[Follower]) -> list[int | None]:
-    """How far each one who follows a table has taken it; nothing where nobody does."""
+def _versions_read(lake: Lake, table: str, streams: Sequence[Follower]) -> list[int | None]:
+    """Return how far each reader of a table has come. For `messages`, routing is one of them."""
     taken = [x.version for x in streams if not x.name.startswith(ROUTERS_OWN)]
     if table == MESSAGES.name:
         taken.append(routed_until(lake))
     return taken
 
 
-# MERGED by_spark:
-# A table that only Spark can maintain: in a catalog, elsewhere, or with features of its own.
-
-
-# MERGED upkeep:
-# All tables of a lake maintained, beside whoever reads, appends or routes.
-
-
-_LEAST: Final = timedelta(hours=1)
+_MIN_KEEP: Final = timedelta(hours=1)
 
 
 @dataclass(frozen=True, slots=True)
 class Upkeep:
-    """What was done to a lake, or would be.
-
-    Attributes:
-        tables: what was done to each.
-        checkpoints: names of the folders of old checkpoints that were deleted.
-        checkpoint_bytes: that those had.
-    """
+    """What maintenance did to a lake, or would do, including the checkpoint folders it deleted."""
 
     tables: tuple[TableUpkeep, ...]
     checkpoints: tuple[str, ...]
@@ -308,15 +275,15 @@ class Upkeep:
 
     @property
     def bytes_freed(self) -> int:
-        """Bytes that were freed, as far as they are known."""
+        """The bytes that were freed, as far as they are known."""
         return self.checkpoint_bytes + sum(x.bytes_freed or 0 for x in self.tables)
 
     def total(self, name: str) -> int:
-        """The sum of a figure over the tables, as far as it is known."""
+        """Sum a field of `TableUpkeep` over the tables, as far as it is known."""
         return sum(getattr(x, name) or 0 for x in self.tables)
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl maintain --json`, but for its words."""
+        """Return the results in the document of `clwl maintain --json`."""
         summed = ("files_before", "files_after", "files_deleted", "orphans", "log_files_deleted")
         return {
             "tables": [asdict(x) for x in self.tables],
@@ -326,16 +293,12 @@ class Upkeep:
 
 
 def read_keep(text: str) -> timedelta:
-    """How long files stay that no table needs.
-
-    Raises:
-        UsageError: it is no duration, or less than an hour.
-    """
+    """Parse `--keep`, which must be a duration of at least an hour."""
     try:
         keep = duration(text)
     except UsageError as error:
         raise UsageError(f"--keep {error}") from error
-    if keep < _LEAST:
+    if keep < _MIN_KEEP:
         raise UsageError(
             f"--keep {text} is less than an hour, and active readers or writers may still "
             "need files that old. Use 1h or more, for example --keep 7d"
@@ -344,36 +307,29 @@ def read_keep(text: str) -> timedelta:
 
 
 def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgress) -> Upkeep:
-    """Compact every table of a lake, and delete what nobody needs any more.
+    """Compact every table of a lake and its hops, and delete what nobody needs any more.
 
-    What follows a table finds all that is still to come, and a run of routing that is in hand is
-    left alone (`permissions`): before each table it is asked whether there is one. Rows stay what
-    they are, and so do the versions of the last `keep`.
-
-    Args:
-        lake: whose tables they are; those of its hops are among them.
-        keep: how long files stay that the newest version does not have, at least.
-        dry_run: change nothing, and say what would be done.
-        on_progress: told (stage, done, total).
+    Rows do not change, and the versions within `keep` stay readable. Before each table it checks
+    whether a routing run has started (`table_permission`).
 
     Raises:
         MissingLakeError: there is no table at all.
         InputError: a table is damaged.
     """
     lakes = [lake, *later_hops(lake)]
-    tables = [(here, name) for here in lakes for name in _tables_of(here, lake)]
+    tables = [(owner, name) for owner in lakes for name in _existing_tables(owner, lake)]
     if not tables:
         raise MissingLakeError(MESSAGES.name, f"lake {lake.root}")
     reports: list[TableUpkeep] = []
     running = is_running(lake)
-    for done, (here, name) in enumerate(tables):
+    for done, (owner, name) in enumerate(tables):
         on_progress("tables", done, len(tables))
         if not dry_run:
             running = is_running(lake)
-        allowed = permission(here, name, followers(here), running=running)
-        reports.append(maintain_table(here, name, allowed, keep, dry_run=dry_run))
+        allowed = permission(owner, name, followers(owner), running=running)
+        reports.append(maintain_table(owner, name, allowed, keep, dry_run=dry_run))
     on_progress("tables", len(tables), len(tables))
-    folders = [] if is_running(lake) else _checkpoints(lakes, reports, keep)
+    folders = [] if is_running(lake) else _deletable_checkpoints(lakes, reports, keep)
     freed = sum(x.stat().st_size for y in folders for x in y.rglob("*") if x.is_file())
     if not dry_run:
         for folder in folders:
@@ -381,19 +337,18 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgr
     return Upkeep(tuple(reports), tuple(x.name for x in folders), freed)
 
 
-def _tables_of(here: Lake, lake: Lake) -> list[str]:
-    """The tables that a lake, or a hop, has of its own."""
-    own = (x for x in TABLES if here is lake or here.path(x) != lake.path(x))
-    return [x for x in own if here.backend.has_table(x)]
+def _existing_tables(owner: Lake, lake: Lake) -> list[str]:
+    """Return the existing tables of a lake, or those of which a hop has its own copy."""
+    names = (x for x in TABLES if owner is lake or owner.path(x) != lake.path(x))
+    return [x for x in names if owner.backend.has_table(x)]
 
 
-def _checkpoints(
+def _deletable_checkpoints(
     lakes: Sequence[Lake], reports: Sequence[TableUpkeep], keep: timedelta
 ) -> list[Path]:
-    """Folders of checkpoints that may go."""
     routed = {x.table for x in reports if not x.note}
-    here = [
+    maintained = [
         x for x in lakes if x.backend.shows_files and Path(x.path(MESSAGES.name)).name in routed
     ]
-    idle = (y for x in here for y in idle_plan_streams(x, followers(x), keep))
+    idle = (y for x in maintained for y in idle_plan_streams(x, followers(x), keep))
     return sorted({*old_checkpoints(lakes, keep), *idle})

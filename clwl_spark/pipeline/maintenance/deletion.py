@@ -1,4 +1,4 @@
-"""Drop a snapshot, or expire old messages."""
+"""Drop a snapshot, or expire the rows of old puts and keep what routing needs to continue."""
 
 from collections.abc import Iterator
 from contextlib import nullcontext
@@ -23,7 +23,7 @@ from clwl_spark.pipeline.ledger.staleness import (
 )
 from clwl_spark.pipeline.maintenance.compaction import is_running
 from clwl_spark.pipeline.maintenance.restate import all_stale_causes
-from clwl_spark.pipeline.snapshots.listing import snapshots_of
+from clwl_spark.pipeline.snapshots.listing import derived_snapshots, snapshots_of
 from clwl_spark.pipeline.snapshots.write import DROPPED, first_used, refuse_followed, withdraw
 from clwl_spark.settings import duration, moment
 from clwl_spark.snapshots.catalog import require_snapshots, snapshot_catalog
@@ -36,7 +36,6 @@ from clwl_spark.tables import (
     OUTCOMES,
     REJECTED_MESSAGES,
     RUNS,
-    SNAPSHOTS,
     TABLES,
     TOPIC_CONFLICTS,
     TOPIC_COSTS,
@@ -46,34 +45,22 @@ from clwl_spark.tables.hops import CUT_OFF, ENDS, HOP
 from clwl_spark.tables.runs import NEXT_PUT_TIME, ChangeKind
 from clwl_spark.tables.timestamps import DAY, micros, moment_at
 
-# MERGED dropping:
-# A snapshot taken out of the lake, with all its rows.
-
-
 DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, *OF_SNAPSHOTS)
 
 
 def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
-    """Delete a snapshot, and mark the outcomes that depend on it as stale. It can be retried.
+    """Delete a snapshot, mark its outcomes as stale, and return the snapshots based on it.
 
-    Its plans stay, because outcomes refer to them until they are restated.
-
-    Args:
-        lake: where it is.
-        snapshot_id: the snapshot.
-
-    Returns:
-        The snapshots that were made of it; they keep their rows.
+    Those keep their rows. Its plans stay too, because outcomes refer to them until they are
+    restated. An interrupted drop can be retried.
 
     Raises:
-        MissingSnapshotError: there is no such snapshot.
         LakeStateError: a timeline follows it, or an unfinished run is using it.
-        LakeBusyError: a routing run did not finish in time.
     """
     require_snapshots(lake, snapshot_id)
     refuse_followed(lake, snapshot_id)
     with exclusively(lake, PATIENCE):
-        _refuse_unfinished(lake, snapshot_id)
+        _reject_if_in_use(lake, snapshot_id)
         if (since := _stale_since(lake, snapshot_id)) is not None:
             record(lake, ChangeKind.STALE, since, dropped_reason(snapshot_id))
         existing = [TABLES[x] for x in DROPPED_FROM if lake.exists(x)]
@@ -81,8 +68,7 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
         withdraw(lake, frozenset({snapshot_id}), DROPPED)
         for table in existing:
             lake.delete(table.name, c.SNAPSHOT_ID, snapshot_id)
-    heads = lake.in_memory(SNAPSHOTS.name).to_pylist()
-    return sorted(x[c.SNAPSHOT_ID] for x in heads if x[c.BASE] == snapshot_id)
+    return [*derived_snapshots(lake, snapshot_id)]
 
 
 def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
@@ -103,17 +89,14 @@ def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
     return None if outcomes.isEmpty() else start
 
 
-def _refuse_unfinished(lake: Lake, snapshot_id: str) -> None:
+def _reject_if_in_use(lake: Lake, snapshot_id: str) -> None:
+    """Raise if an unfinished routing run uses the snapshot."""
     runs = lake.read_or_empty(RUNS.name).where(F.col("finished_at").isNull()).collect()
     if any(snapshot_id in snapshots_of(lake, x.asDict()) for x in runs):
         raise LakeStateError(
             f"an unfinished routing run in {lake.root} is using snapshot '{snapshot_id}'; "
             "nothing was deleted. Run `clwl route` to finish it first."
         )
-
-
-# MERGED expiry:
-# Retention: delete the rows of old puts, and keep what routing needs to continue.
 
 
 _EXPIRED_BY: Final = {
@@ -131,11 +114,7 @@ _EXPIRED_BY: Final = {
 
 
 def read_expiry(given: str) -> datetime:
-    """Return the start of the UTC day that a date, or an age such as 90d, falls on.
-
-    Raises:
-        UsageError: it is neither.
-    """
+    """Return the start of the UTC day that a date, or an age such as 90d, falls on."""
     try:
         if "-" in given:
             time = moment(given if ":" in given else f"{given}T00:00:00Z")
@@ -157,40 +136,43 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
         LakeStateError: later outcomes still depend on those puts.
     """
     with nullcontext() if dry_run else exclusively(lake, PATIENCE):
-        counts = {x: count for x in _tables(lake) if (count := _count_before(*x, before))}
+        counts = {
+            x: count for x in _expiring_tables(lake) if (count := _count_rows_before(*x, before))
+        }
         if counts:
-            _refuse_unsettled(lake, before)
+            _require_routed(lake, before)
         if counts and not dry_run:
-            for here, table in counts:
-                here.check_deletable([table])
+            for owner, table in counts:
+                owner.check_deletable([table])
             lake.check_writable([DATA_CHANGES.name], deletes=True)
             earlier = recorded(lake, ChangeKind.EXPIRED)
             if all(x.put_time < before for x in earlier):
                 record(lake, ChangeKind.EXPIRED, before, "clwl maintain --expire-before")
                 forget(lake, earlier)
             forget(lake, [x for x in recorded(lake, ChangeKind.EARLY) if x.put_time < before])
-            for here, table in counts:
-                here.delete_before(table, _EXPIRED_BY[table], micros(before))
-    return {here.name_of(table): count for (here, table), count in counts.items()}
+            for owner, table in counts:
+                owner.delete_before(table, _EXPIRED_BY[table], micros(before))
+    return {owner.name_of(table): count for (owner, table), count in counts.items()}
 
 
-def _tables(lake: Lake) -> Iterator[tuple[Lake, str]]:
+def _expiring_tables(lake: Lake) -> Iterator[tuple[Lake, str]]:
+    """Yield (lake or hop, table) for each existing table that expires, in deletion order."""
     lakes = [lake, *later_hops(lake)]
     for table in _EXPIRED_BY:
-        own = (x for x in lakes if x is lake or x.name_of(table) != table)
-        yield from ((x, table) for x in own if x.exists(table))
+        owners = (x for x in lakes if x is lake or x.name_of(table) != table)
+        yield from ((x, table) for x in owners if x.exists(table))
 
 
-def _count_before(lake: Lake, table: str, before: datetime) -> int:
-    return _before(lake, table, before).count()
+def _count_rows_before(lake: Lake, table: str, before: datetime) -> int:
+    return _rows_before(lake, table, before).count()
 
 
-def _before(lake: Lake, table: str, before: datetime) -> DataFrame:
+def _rows_before(lake: Lake, table: str, before: datetime) -> DataFrame:
     return lake.read(table).where(F.col(_EXPIRED_BY[table]) < F.lit(before))
 
 
-def _refuse_unsettled(lake: Lake, before: datetime) -> None:
-    """Every put moves the round robin, so none may expire before it has been routed correctly."""
+def _require_routed(lake: Lake, before: datetime) -> None:
+    """Raise unless the expiring puts are routed correctly, since each moves the round robin."""
     log = HopLog.of(lake)
     command = f"route --hops {log.limit}" if log.depth else "route"
     stale = [x for x in all_stale_causes(lake) if x.since < before]
@@ -208,19 +190,21 @@ def _refuse_unsettled(lake: Lake, before: datetime) -> None:
 
 
 def _has_unrouted(lake: Lake, before: datetime) -> bool:
+    """Return whether a message from before a time has neither an outcome nor a rejection."""
     if count_backlog(lake) == 0:
         return False
-    waiting = _before(lake, MESSAGES.name, before)
+    waiting = _rows_before(lake, MESSAGES.name, before)
     for table in (x.name for x in (OUTCOMES, REJECTED_MESSAGES) if lake.exists(x.name)):
-        waiting = with_new_keys(waiting, _before(lake, table, before))
+        waiting = with_new_keys(waiting, _rows_before(lake, table, before))
     return not waiting.isEmpty()
 
 
 def _has_unfollowed(lake: Lake, log: HopLog, before: datetime) -> bool:
+    """Return whether an outcome from before a time still lacks some of its later hops."""
     if any(x.oldest < micros(before) for x in log.after(finished_batch(lake))):
         return True
-    hops = _before(lake, HOPS.name, before)
+    hops = _rows_before(lake, HOPS.name, before)
     is_cut_off = (F.col(HOP) < log.limit) & F.col(ENDS).isin([x.value for x in CUT_OFF])
     if not hops.where(is_cut_off).isEmpty():
         return True
-    return hops.where(F.col(HOP) == 1).count() < _count_before(lake, OUTCOMES.name, before)
+    return hops.where(F.col(HOP) == 1).count() < _count_rows_before(lake, OUTCOMES.name, before)

@@ -1,10 +1,9 @@
-"""What tables have lost of batches that are done, routed again to the same rows.
+"""Route finished batches again, to recreate the rows that tables have lost.
 
-A batch is routed from the messages, the snapshots and the memory that its row of `runs` says, and
-compared with what is known of it before a row is written.
+A batch is routed from the messages, snapshots and routing state that its row of `runs` names. The
+result is compared with what is still known of it before any row is written.
 """
 
-from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
@@ -71,43 +70,26 @@ _RESTORE: Final = "restore the lake from a backup, or start again in a new lake"
 
 @dataclass(frozen=True, slots=True)
 class RepairedBatch:
-    """A batch that was routed again.
-
-    Attributes:
-        batch_id: the batch.
-        messages: that were routed.
-        tables: that had lost it.
-    """
+    """A batch that was routed again, and the tables that had lost it."""
 
     batch_id: int
     messages: int
     tables: tuple[str, ...]
 
     def to_json(self) -> dict[str, Any]:
-        """Its part of the document of `clwl state repair --json`."""
+        """Return its part of the document of `clwl state repair --json`."""
         return {**asdict(self), "tables": list(self.tables)}
 
 
 def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[RepairedBatch]:
-    """Route again what tables have lost of batches that are done, in order.
+    """Route the lost batches again in order, and bring `balance_history` in line with the state.
 
-    If the state of a later hop is lost or damaged, all hops are routed again.
-
-    The table `balance_history` is brought in line with the memory, too.
-
-    Args:
-        lake: whose tables they are.
-        options: how the batches were routed: nothing but their `binding_ttl` and exits is not
-            known any more.
-        on_progress: told (stage, done, of).
-
-    Returns:
-        What was routed again; nothing where nothing was lost.
+    If the state of a later hop is lost or damaged, all hops are routed again. `options` must have
+    the `binding_ttl` and the exits with which the batches were routed.
 
     Raises:
-        EngineError: the lake is not in folders of this machine, or needs Spark.
-        LakeStateError: what a batch was routed from is not there any more, or does not lead to
-            what is known of it.
+        EngineError: the lake needs Spark.
+        LakeStateError: a batch's inputs are gone, or now give another result.
     """
     repaired = _repair_first_hop(lake, options, on_progress)
     if any(state_faults(lake)):
@@ -120,22 +102,26 @@ def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[R
 def _repair_first_hop(
     lake: Lake, options: RouteOptions, on_progress: OnProgress
 ) -> list[RepairedBatch]:
+    """Repair the lost batches and the damaged states of the first hop."""
     lake.create(WRITTEN)
-    _refuse_elsewhere(lake)
+    if why := unfit_embedded(lake):
+        raise EngineError(f"lake {lake.root} cannot be repaired: {why}; {_RESTORE}")
     with one_runner(lake), workers() as pool:
         lost = losses(lake)
         engine = EmbeddedEngine(pool, FactsCache())
-        repaired = [_repair(lake, engine, lost, x, options, on_progress) for x in lost.batches]
+        repaired = [
+            _repair_batch(lake, engine, lost, x, options, on_progress) for x in lost.batches
+        ]
         for batch_id, qmgrs in damaged_memories(lake).items():
-            repaired.append(_mend(lake, engine, batch_id, qmgrs, (options, on_progress)))
+            repaired.append(_repair_states(lake, engine, batch_id, qmgrs, (options, on_progress)))
         _align_history(lake)
         if repaired:
-            _renew_run_in_hand(lake)
+            _update_killed_run(lake)
     return repaired
 
 
-def _renew_run_in_hand(lake: Lake) -> None:
-    """Let a batch that was killed before it wrote its memory begin with what was repaired."""
+def _update_killed_run(lake: Lake) -> None:
+    """Let a batch that was killed before it wrote its state start from the repaired one."""
     last = newest_run(lake)
     if last is None or last[c.STATUS] != RUNNING or last.get("memory_version") is None:
         return
@@ -144,18 +130,14 @@ def _renew_run_in_hand(lake: Lake) -> None:
         write_again(lake, replace(run, memory_version=lake.version(ROUTER_MEMORY.name)))
 
 
-def _mend(
+def _repair_states(
     lake: Lake,
     engine: EmbeddedEngine,
     batch_id: int,
     qmgrs: AbstractSet[str],
     how: tuple[RouteOptions, OnProgress],
 ) -> RepairedBatch:
-    """Route a batch again, and write what some queue managers remember after it.
-
-    Raises:
-        LakeStateError: no batch wrote it, or the batch cannot be routed again.
-    """
+    """Route a batch again, and rewrite the damaged states that it wrote for some queue managers."""
     if batch_id == NO_BATCH:
         raise LakeStateError(
             f"the routing state that was imported for {', '.join(sorted(qmgrs))} is damaged "
@@ -163,22 +145,17 @@ def _mend(
         )
     again, run = _reroute(lake, engine, batch_id, *how)
     written = (starting_states(lake, run) if run.restates else {}) | again.memories
-    memories = {x: written[x] for x in qmgrs if x in written}
-    if memories.keys() != qmgrs:
+    states = {x: written[x] for x in qmgrs if x in written}
+    if states.keys() != qmgrs:
         raise LakeStateError(
-            f"cannot repair the routing state of queue manager {min(qmgrs - memories.keys())}: "
+            f"cannot repair the routing state of queue manager {min(qmgrs - states.keys())}: "
             f"routing batch {run.batch_id} of the messages again did not recreate it; {_RESTORE}"
         )
-    lake.merge(ROUTER_MEMORY.name, memory_rows(lake, batch_id, memories))
+    lake.merge(ROUTER_MEMORY.name, memory_rows(lake, batch_id, states))
     return RepairedBatch(batch_id, again.summary.messages, (lake.name_of(ROUTER_MEMORY.name),))
 
 
-def _refuse_elsewhere(lake: Lake) -> None:
-    if why := unfit_embedded(lake):
-        raise EngineError(f"lake {lake.root} cannot be repaired: {why}; {_RESTORE}")
-
-
-def _repair(
+def _repair_batch(
     lake: Lake,
     engine: EmbeddedEngine,
     lost: Losses,
@@ -186,7 +163,7 @@ def _repair(
     options: RouteOptions,
     on_progress: OnProgress,
 ) -> RepairedBatch:
-    """Route one batch again, compare it, and write what is lost of it."""
+    """Route one batch again, check it, and write it to the tables that have lost it."""
     again, run = _reroute(lake, engine, batch_id, options, on_progress)
     lacking = [x for x, batches in lost.by_table().items() if batch_id in batches]
     commit_lost(lake, run, again, lacking)
@@ -201,59 +178,49 @@ def _reroute(
     options: RouteOptions,
     on_progress: OnProgress,
 ) -> tuple[EmbeddedResult, Run]:
-    """Route one batch again, and compare it with what is known of it.
-
-    Raises:
-        LakeStateError: what it was routed from is gone, or does not lead to what is known of it.
-    """
-    run = _with_outcomes(lake, _with_memory(lake, run_of_batch(lake, batch_id)))
-    _refuse_unknown_messages(lake, run)
-    ladder = RuleSet(run.semantics, load_exit(options.exit_function))
-    if ladder.exit_function is not None:
+    """Route one batch again, and raise if its inputs are gone or its result differs."""
+    run = _with_earlier_outcomes(lake, _with_starting_state(lake, run_of_batch(lake, batch_id)))
+    _require_known_messages(lake, run)
+    rule_set = RuleSet(run.semantics, load_exit(options.exit_function))
+    if rule_set.exit_function is not None:
         run = replace(run, pins=apart(run.pins))
     try:
-        again = engine.route_again(lake, run, options, ladder, on_progress)
+        again = engine.route_again(lake, run, options, rule_set, on_progress)
     except (LostMessagesError, OSError, pa.ArrowException) as error:
-        raise _refusal(run, "the data files that held its messages are missing") from error
-    _refuse_other(lake, run, again)
+        raise _cannot_reroute_error(
+            run, "the data files that held its messages are missing"
+        ) from error
+    _require_same_result(lake, run, again)
     return again, run
 
 
-def _refusal(run: Run, why: str) -> LakeStateError:
+def _cannot_reroute_error(run: Run, why: str) -> LakeStateError:
     return LakeStateError(
         f"the repair failed, because batch {run.batch_id} of the messages cannot be routed again: "
         f"{why}; {_RESTORE}"
     )
 
 
-def _refuse_unknown_messages(lake: Lake, run: Run) -> None:
-    """Refuse a batch of which it is not known which messages it took.
-
-    Raises:
-        LakeStateError: its row does not say it, or says it of another table.
-    """
+def _require_known_messages(lake: Lake, run: Run) -> None:
+    """Raise unless `runs` says which messages a batch had, in the current `messages` table."""
     now = newest(lake)
     if run.taken is None or run.upto is None:
-        raise _refusal(
+        raise _cannot_reroute_error(
             run, "the log of routing runs (table runs) does not record which messages were in it"
         )
     if now is None or now.table_id != run.upto.table_id:
-        raise _refusal(run, "the messages table has been replaced since")
+        raise _cannot_reroute_error(run, "the messages table has been replaced since")
 
 
-def _with_memory(lake: Lake, run: Run) -> Run:
-    """The run with the version of `router_memory` that is of the batch before it.
-
-    Raises:
-        LakeStateError: there is none any more.
-    """
+def _with_starting_state(lake: Lake, run: Run) -> Run:
+    """Return the run with the version of `router_memory` from just before its batch, or raise."""
     if remembered_batch(lake) < run.batch_id:
         # The batches before are there, or were repaired just now, in versions of their own.
         run = replace(run, memory_version=lake.version(ROUTER_MEMORY.name))
     try:
         table = rows_before(lake, run)
     except _GONE as error:
-        raise _refusal(
+        raise _cannot_reroute_error(
             run,
             "the files with the round-robin counters that it started from (table router_memory) "
             "are missing",
@@ -261,7 +228,7 @@ def _with_memory(lake: Lake, run: Run) -> Run:
     batch = max(table[BATCH].to_pylist(), default=NO_BATCH)
     between = [x for x in done_after(lake, batch) if x < run.batch_id]
     if batch >= run.batch_id or between:
-        raise _refusal(
+        raise _cannot_reroute_error(
             run,
             f"the round-robin counters that it started from (version {run.memory_version} of "
             "table router_memory) have been replaced",
@@ -269,10 +236,10 @@ def _with_memory(lake: Lake, run: Run) -> Run:
     return run
 
 
-def _with_outcomes(lake: Lake, run: Run) -> Run:
-    """The run with a version of `outcomes` that has the batches before it, and not itself.
+def _with_earlier_outcomes(lake: Lake, run: Run) -> Run:
+    """Return the run with a version of `outcomes` that has the earlier batches, but not its own.
 
-    Where the table has lost the batch, that is the one that it has now.
+    If the table has lost the batch, that is its current version.
     """
     newest = lake.newest_transaction(OUTCOMES.name, run.once(OUTCOMES.name).application)
     if (
@@ -284,18 +251,14 @@ def _with_outcomes(lake: Lake, run: Run) -> Run:
     return run
 
 
-def _refuse_other(lake: Lake, run: Run, again: EmbeddedResult) -> None:
-    """Refuse what does not lead to what is known of the batch.
-
-    Raises:
-        LakeStateError: to other counts, or to another memory.
-    """
-    was, now = (_counts(x) for x in (summary_of(lake, run), again.summary))
-    rows = [x for x in _rows_after(lake, run).to_pylist() if x[BATCH] == run.batch_id]
-    memories = {x[c.QMGR]: x[PAYLOAD] for x in rows if not is_damaged(x[PAYLOAD])}
-    both = memories.keys() & again.memories.keys()
-    differ = [name for name in _COMPARED if was[name] != now[name]]
-    if any(from_bytes(memories[x]) != from_bytes(again.memories[x]) for x in both):
+def _require_same_result(lake: Lake, run: Run, again: EmbeddedResult) -> None:
+    """Raise if a batch now gives other counts or another routing state than the first time."""
+    was, now = summary_of(lake, run), again.summary
+    rows = [x for x in _states_after(lake, run).to_pylist() if x[BATCH] == run.batch_id]
+    states = {x[c.QMGR]: x[PAYLOAD] for x in rows if not is_damaged(x[PAYLOAD])}
+    both = states.keys() & again.memories.keys()
+    differ = [name for name in _COMPARED if getattr(was, name) != getattr(now, name)]
+    if any(from_bytes(states[x]) != from_bytes(again.memories[x]) for x in both):
         differ.append(ROUTER_MEMORY.name)
     if differ:
         raise LakeStateError(
@@ -305,8 +268,8 @@ def _refuse_other(lake: Lake, run: Run, again: EmbeddedResult) -> None:
         )
 
 
-def _rows_after(lake: Lake, run: Run) -> pa.Table:
-    """Table `router_memory` before later batches replaced the run's rows; else as it is."""
+def _states_after(lake: Lake, run: Run) -> pa.Table:
+    """Return `router_memory` from just after a run's batch if possible, or else as it is now."""
     if imported_before(lake) <= run.batch_id < remembered_batch(lake):
         following = run_of_batch(lake, run.batch_id + 1)
         with suppress(*_GONE):
@@ -314,13 +277,9 @@ def _rows_after(lake: Lake, run: Run) -> pa.Table:
     return current_rows(lake)
 
 
-def _counts(summary: Any) -> Mapping[str, Any]:  # noqa: ANN401
-    return {name: getattr(summary, name) for name in _COMPARED}
-
-
 def _align_history(lake: Lake) -> None:
-    """Write the rows of `balance_history` that the memory has otherwise."""
-    wanted = history_of(lake, memories_in(current_rows(lake)))
+    """Rewrite the rows of `balance_history` that differ from the routing state."""
+    expected = history_of(lake, memories_in(current_rows(lake)))
     existing = lake.in_memory(BALANCE_HISTORY.name)
-    differ = wanted.join(existing, wanted.column_names, join_type="left anti")
-    lake.merge(BALANCE_HISTORY.name, differ.select(wanted.column_names).cast(wanted.schema))
+    differ = expected.join(existing, expected.column_names, join_type="left anti")
+    lake.merge(BALANCE_HISTORY.name, differ.select(expected.column_names).cast(expected.schema))

@@ -1,4 +1,14 @@
-"""Rebuild the routing state by replaying a lake's outcomes."""
+"""Rebuild the routing state by replaying the choices that a lake's outcomes record.
+
+Nothing is chosen again unless the outcome does not name its channel: a local outcome, or a put that
+failed on its route (R5). That channel is derived from the history at that point. Queue managers are
+independent, so they are replayed a few at a time.
+
+An outcome's batch follows from the commit that added its file. Compaction hides that, which matters
+only if messages came out of order, or runs disagree on the order of snapshots.
+
+Source: SEMANTICS 5, C1, C2, P21, P25.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
@@ -27,19 +37,6 @@ from clwl_spark.store.local_reads import read_among
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
 
-# MERGED replay:
-# The memory that a lake's outcomes lead to, by repeating the choices that they record.
-#
-# Nothing is chosen again unless the outcome does not name its channel: a local outcome, or a put
-# that
-# failed on its route (R5). That channel is derived from the history at that point.
-#
-# Which batch an outcome belongs to says the commit that brought its file. Compaction hides that; it
-# matters only where messages came out of order, or runs disagree on the snapshots before others.
-#
-# Source: SEMANTICS 5, C1, C2, P21, P25.
-
-
 ANSWER: Final = (
     c.QMGR,
     c.SNAPSHOT_ID,
@@ -52,10 +49,10 @@ ANSWER: Final = (
     c.IS_LOCAL,
     c.BOUND,
 )
-"""What of an outcome says whether and what was chosen, and after which resets."""
+"""The columns of an outcome that say whether and what was chosen, and after which resets."""
 ORDER: Final = (c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, c.OUT_OF_ORDER)
 NOT_KNOWN: Final = -1
-"""The batch of an outcome whose commit is not known any more."""
+"""The batch of an outcome whose commit is no longer known."""
 _NO_PLAN: Final = "some results refer to routes that are missing from table route_plans"
 _NO_ROUTE: Final = "some results use a route that is not among the stored routes of their put"
 _NO_COPY: Final = "the results do not show which copy of a publication failed on its route"
@@ -68,10 +65,10 @@ _NO_BATCH: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Resets:
-    """What a batch knows of the snapshots.
+    """The snapshots that a batch knew, and which of them reset a history.
 
     Attributes:
-        names: in order of validity. Batches share one list, which may go on after theirs.
+        names: in order of validity. Batches share one list, which may continue after theirs.
         of: by queue manager, those that reset its history; later ones may be among them.
         count: how many of the names its run used; None = all.
     """
@@ -88,12 +85,7 @@ class Resets:
 
 @dataclass
 class ReplayResult:
-    """What outcomes lead to.
-
-    Attributes:
-        memories: by queue manager, without bindings.
-        untold: by queue manager, why its memory cannot be told.
-    """
+    """By queue manager: its replayed state without bindings, or why it cannot be replayed."""
 
     memories: dict[str, RoutingState] = field(default_factory=dict)
     untold: dict[str, str] = field(default_factory=dict)
@@ -101,13 +93,12 @@ class ReplayResult:
 
 @dataclass(frozen=True, slots=True)
 class Outcomes:
-    """Outcomes as arrays, one entry each.
+    """Outcomes as arrays, with one entry each.
 
     Attributes:
-        answer: place of the answer in `answers`.
-        answers: distinct rows of ANSWER.
-        batch: NOT_KNOWN where it is not known.
-        order: columns of ORDER.
+        answer: an index into `answers`, the distinct rows of the ANSWER columns.
+        batch: NOT_KNOWN where it is unknown.
+        order: the ORDER columns.
     """
 
     answer: NDArray[np.int64]
@@ -117,11 +108,7 @@ class Outcomes:
 
 
 def outcomes_of(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
-    """Outcomes of files.
-
-    Args:
-        parts: of each file its batch, and its rows: ANSWER and ORDER.
-    """
+    """Combine the (batch, rows) of some files into arrays, and number their distinct answers."""
     batch = np.concatenate([np.full(x.num_rows, at, np.int64) for at, x in parts])
     rows = pa.concat_tables([x for _, x in parts])
     codes = np.zeros(rows.num_rows, np.int64)
@@ -143,14 +130,9 @@ def replayed(
     *,
     is_whole: bool = True,
 ) -> ReplayResult:
-    """Repeat the choices of all queue managers that have outcomes.
+    """Replay the choices of every queue manager that has outcomes, starting from `before`.
 
-    Args:
-        outcomes: all of them.
-        choices: what their answers say.
-        before: what they remember before the first batch.
-        batches: of each batch, in order, the snapshots it knows.
-        is_whole: no outcome is from before an imported state.
+    `is_whole` means that no outcome is from before an imported state.
     """
     plans = choices.plans
     rebuilt = ReplayResult(untold=dict(choices.untold))
@@ -169,53 +151,48 @@ def replayed(
         if not set(np.unique(batch).tolist()) <= batches.keys():
             rebuilt.untold[qmgr] = _NO_BATCH
             continue
-        rows = rows[_order(outcomes, choices, rows, batch)]
-        memory = before.get(qmgr, RoutingState())
-        own = _QmgrReplay(choices, at, memory)
-        rebuilt.memories[qmgr] = own.replay(outcomes, rows, np.sort(batch), batches)
+        rows = rows[_routing_order(outcomes, choices, rows, batch)]
+        state = before.get(qmgr, RoutingState())
+        replayer = _QmgrReplay(choices, at, state)
+        rebuilt.memories[qmgr] = replayer.replay(outcomes, rows, np.sort(batch), batches)
     return rebuilt
 
 
 def is_one_list(batches: Mapping[int, Resets]) -> bool:
-    """Whether the snapshots of each batch begin each later list."""
+    """Return whether each batch's snapshots are a prefix of the last batch's."""
     last = batches[max(batches)].snapshots if batches else ()
     return all(x == last[: len(x)] for x in (y.snapshots for y in batches.values()))
 
 
-def _order(
+def _routing_order(
     outcomes: Outcomes, choices: "AnswerChoices", rows: NDArray[np.int64], batch: NDArray[np.int64]
 ) -> NDArray[np.int64]:
-    """The order of batch and put_seq; equal ones by message id, then by what else differs (P25)."""
+    """Sort by batch and put_seq, then by message ID and whatever else differs (P25)."""
     put_seq = outcomes.order[c.PUT_SEQ].to_numpy()[rows]
     choice = choices.choice[outcomes.answer[rows]]
     order = np.lexsort((choice, put_seq, batch))
     if (np.diff(put_seq[order]) > 0).all():
         return order
-    own = outcomes.order.take(pa.array(rows))
-    put_time = own[c.PUT_TIME].cast(pa.int64()).to_numpy()
-    ids = message_order(own[c.MESSAGE_ID])
+    columns = outcomes.order.take(pa.array(rows))
+    put_time = columns[c.PUT_TIME].cast(pa.int64()).to_numpy()
+    ids = message_order(columns[c.MESSAGE_ID])
     plan_id = outcomes.answers[c.PLAN_ID].to_numpy()[outcomes.answer[rows]]
     return np.lexsort((choice, plan_id, put_time, ids, put_seq, batch))
 
 
 class AnswerChoices:
-    """What each distinct answer says of a choice.
+    """The choice that each distinct answer stands for, looked up in the plans.
 
     Attributes:
-        plans: that they are looked up in.
-        snapshots: whose places the plans have.
-        sender: (answers,) place of the queue manager, behind all others where it has no plans.
-        snapshot: (answers,) place of the snapshot in the plans' list.
-        channel: (answers,) number of the channel among all, NONE_MADE, LOCAL or FAILED.
-        choice: (answers,) place of the choice, the plan's first one where none was made.
-        step: (answers,) what the channel's factor grows by.
-        bind_default: (answers,) of the plan, as `BucketPlans` has it.
-        is_publication: (answers,) likewise.
-        untold: by queue manager, why its answers cannot be understood.
+        sender: (answers,) the queue manager's index; past the last one if it has no plans.
+        snapshot: (answers,) the index in `snapshots`.
+        channel: (answers,) the channel's number among all, or NONE_MADE, LOCAL or FAILED.
+        choice: (answers,) the choice's index; the plan's first one if none was made.
+        step: (answers,) how much the channel's factor grows.
+        untold: by queue manager, why its answers cannot be interpreted.
     """
 
     def __init__(self, answers: pa.Table, plans: BucketPlans, snapshots: Sequence[str]) -> None:
-        """Look the answers up in the plans."""
         self.plans = plans
         self.snapshots = snapshots
         self._routes = _routes_by_name(plans)
@@ -235,9 +212,10 @@ class AnswerChoices:
                 self._look_up(at, answer, plan)
 
     def _look_up(self, at: int, answer: Mapping[str, object], plan: int) -> None:
+        """Fill in the arrays at one index, from an answer and its plan."""
         plans = self.plans
         first = plans.first_choice[plan]
-        # Of a timeline, several snapshots share a plan: the outcome says which was in force.
+        # Several snapshots of a timeline share a plan, and the outcome says which was in force.
         in_force = self._places.get(str(answer[c.SNAPSHOT_ID]), int(plans.snapshot[plan]))
         self.sender[at], self.snapshot[at] = plans.sender[plan], in_force
         self.choice[at], self.bind_default[at] = first, plans.bind_default[plan]
@@ -269,29 +247,29 @@ class AnswerChoices:
 
 
 def _routes_by_name(plans: BucketPlans) -> dict[tuple[object, ...], int]:
-    """The remote routes of all plans, by plan, dest_qmgr, dest_object, channel and cluster."""
-    own = plans.routes.slice(0, len(plans.weight))
+    """Index all remote routes by plan, dest_qmgr, dest_object, channel and cluster."""
+    routes = plans.routes.slice(0, len(plans.weight))
     choice = np.repeat(np.arange(len(plans.first_route) - 1), np.diff(plans.first_route))
     plan = np.searchsorted(plans.first_choice, choice, side="right") - 1
-    names = (own[x].to_pylist() for x in own.column_names[:4])
+    names = (routes[x].to_pylist() for x in routes.column_names[:4])
     keys = zip(plan.tolist(), *names, strict=True)
     is_local = plans.is_local.tolist()
     return {key: at for at, key in enumerate(keys) if not is_local[at]}
 
 
 class _QmgrReplay:
-    """One queue manager whose choices are repeated."""
+    """Replays the choices of one queue manager."""
 
-    def __init__(self, choices: AnswerChoices, at: int, memory: RoutingState) -> None:
-        """Start with a memory, which stays as it is."""
+    def __init__(self, choices: AnswerChoices, at: int, state: RoutingState) -> None:
+        """Start from a copy of a routing state."""
         plans = self._plans = choices.plans
         self._by_answer = choices
         self._at = at
-        self._channels = list(dict.fromkeys([*plans.channels_of(at), *memory.balance]))
-        self._counter = np.array([memory.counter], np.int64)
-        self._balance = balance_array(memory, self._channels)
-        self._highest = memory.highest_put_seq
-        self._brought = set(memory.brought)
+        self._channels = list(dict.fromkeys([*plans.channels_of(at), *state.balance]))
+        self._counter = np.array([state.counter], np.int64)
+        self._balance = balance_array(state, self._channels)
+        self._highest = state.highest_put_seq
+        self._brought = set(state.brought)
 
     def replay(
         self,
@@ -300,22 +278,15 @@ class _QmgrReplay:
         batch: NDArray[np.int64],
         batches: Mapping[int, Resets],
     ) -> RoutingState:
-        """The memory after outcomes.
-
-        Args:
-            outcomes: all of them.
-            rows: places of the queue manager's, in order.
-            batch: of each of these.
-            batches: of each batch the snapshots it knows.
-        """
+        """Return the state after the outcomes at `rows`, which are in order and are of `batch`."""
         choices, plans, at = self._by_answer, self._plans, self._at
         answer = outcomes.answer[rows]
         first_choice = plans.first_choice[plans.first_plan[at]]
         channel = choices.channel[answer]
         channel = np.where(channel >= 0, channel - plans.first_channel[at], channel)
         taken = (channel, choices.choice[answer] - first_choice, choices.step[answer])
-        resets = self._resets(choices.snapshot[answer], batch, batches)
-        replay(taken, resets, self._choices(), self._counter, self._balance)
+        resets = self._mark_resets(choices.snapshot[answer], batch, batches)
+        replay(taken, resets, self._choices_for_kernel(), self._counter, self._balance)
         highest = outcomes.order[c.PUT_SEQ].to_numpy()[rows].max(initial=self._highest)
         values = map(tuple, self._balance.tolist())
         return RoutingState(
@@ -325,47 +296,38 @@ class _QmgrReplay:
             balance={x: y for x, y in zip(self._channels, values, strict=True) if y[0] > 0},
         )
 
-    def _choices(self) -> Choices:
-        """As of the plans, but CLWLMRUC of each choice."""
+    def _choices_for_kernel(self) -> Choices:
+        """Return the sender's choices, with CLWLMRUC repeated for each of a plan's choices."""
         choices = self._plans.choices_of(self._at)
         return choices._replace(mruc=np.repeat(choices.mruc, np.diff(choices.choice_start)))
 
-    def _resets(
+    def _mark_resets(
         self,
         snapshot: NDArray[np.int64],
         batch: NDArray[np.int64],
         batches: Mapping[int, Resets],
     ) -> NDArray[np.bool_]:
-        """(outcomes,) True where a reset comes before; what is brought is kept in mind (P21)."""
+        """Mark the outcomes that a history reset precedes, and note the snapshots passed (P21)."""
         resets = np.zeros(len(batch), np.bool_)
-        places = {name: at for at, name in enumerate(self._by_answer.snapshots)}
+        indexes = {name: at for at, name in enumerate(self._by_answer.snapshots)}
         for number in np.unique(batch).tolist():
             start, end = np.searchsorted(batch, [number, number + 1])
             reached = np.maximum.accumulate(snapshot[start:end])
-            known = [x for x in batches[number].snapshots if x in places]
-            brings = set(batches[number].of.get(self._plans.qmgrs[self._at], ())) - self._brought
-            for name in known:
-                place = start + np.searchsorted(reached, places[name])
-                if name in brings and place < end:
-                    resets[place] = True
-            self._brought.update(x for x in known if places[x] <= reached[-1])
+            names = [x for x in batches[number].snapshots if x in indexes]
+            resetting = set(batches[number].of.get(self._plans.qmgrs[self._at], ())) - self._brought
+            for name in names:
+                position = start + np.searchsorted(reached, indexes[name])
+                if name in resetting and position < end:
+                    resets[position] = True
+            self._brought.update(x for x in names if indexes[x] <= reached[-1])
         return resets
-
-
-# MERGED outcome_parts:
-# A lake's outcomes in memory, those of some queue managers at a time.
-#
-# Queue managers do not know of one another, so each part can be replayed by itself. The outcomes of
-# one queue manager are never parted, however many they are.
-#
-# Source: SEMANTICS 5.
 
 
 _COLUMNS: Final = (*ANSWER, *ORDER)
 
 
 class OutcomeParts:
-    """The files of `outcomes` that are of some batches, or of one that is not known any more."""
+    """The files of `outcomes` that belong to some batches, or whose batch is no longer known."""
 
     def __init__(
         self,
@@ -375,13 +337,10 @@ class OutcomeParts:
         restated: int,
         starts: Mapping[str, Position],
     ) -> None:
-        """Read no row yet; the transactions of `application` say which batch a file is of.
+        """List the files, and find each one's batch from the transactions of `application`.
 
         The batches up to `restated` count as that one. A sender's outcomes before its position in
         `starts` are left out.
-
-        Raises:
-            EngineError: the lake is elsewhere, or the table needs Spark.
         """
         outcomes = lake.dataset(OUTCOMES.name)
         if outcomes is None:
@@ -400,8 +359,8 @@ class OutcomeParts:
                 file = FileSystemDataset([x], outcomes.schema, x.format, x.filesystem)
                 self._files.append((batch if batch == NOT_KNOWN else max(batch, restated), file))
 
-    def senders(self, most: int) -> list[list[str]]:
-        """The queue managers of each part: they have at most so many outcomes, or it is one."""
+    def senders(self, max_rows: int) -> list[list[str]]:
+        """Divide the senders into groups of at most `max_rows` outcomes, or of one sender."""
         counts: Counter[str] = Counter()
         for _, file in self._files:
             for rows in file.to_batches([c.QMGR]):
@@ -412,21 +371,27 @@ class OutcomeParts:
         for qmgr, count in counts.items():
             if count > room:
                 parts.append([])
-                room = most
+                room = max_rows
             parts[-1].append(qmgr)
             room -= count
         return parts
 
     def of(self, qmgrs: Sequence[str]) -> Outcomes:
-        """The outcomes of these queue managers."""
-        wanted = (c.QMGR, pa.array(qmgrs, pa.string()))
+        """Read the outcomes of these queue managers."""
+        selection = (c.QMGR, pa.array(qmgrs, pa.string()))
         tables = [
-            (batch, self._kept(read_among(file, [*_COLUMNS], wanted).cast(self._none.schema)))
+            (
+                batch,
+                self._after_starts(
+                    read_among(file, [*_COLUMNS], selection).cast(self._none.schema)
+                ),
+            )
             for batch, file in self._files
         ]
         return outcomes_of([(NOT_KNOWN, self._none), *tables])
 
-    def _kept(self, rows: pa.Table) -> pa.Table:
+    def _after_starts(self, rows: pa.Table) -> pa.Table:
+        """Keep the outcomes that were routed after their sender's starting state."""
         if not self._starts:
             return rows
         at = pc.index_in(rows[c.QMGR], pa.array([*self._starts]))

@@ -48,9 +48,7 @@ class Restatement:
     """What was restated, or would be in a dry run.
 
     Attributes:
-        causes: why outcomes were stale.
         period: the puts that are routed again; None if nothing needs restating.
-        messages: their number.
         summary: the counts of the first hop; None if nothing was routed again.
         new_messages: messages that were waiting, and are routed first.
     """
@@ -73,7 +71,7 @@ def preview(lake: Lake, since: datetime | None = None) -> Restatement:
     """Return what `restate` would route again, and write nothing."""
     lake.expect(MESSAGES.name)
     causes = all_stale_causes(lake)
-    period = _plan(lake, causes, since)
+    period = _period_to_restate(lake, causes, since)
     count = 0 if period is None else lake.read_period(MESSAGES.name, period).count()
     return Restatement(causes, period, count, new_messages=count_backlog(lake) or 0)
 
@@ -104,10 +102,10 @@ def restate(
         if depth:
             follow_messages(lake, latest, limit, progress)
         causes = all_stale_causes(lake)
-        period = _plan(lake, causes, since)
+        period = _period_to_restate(lake, causes, since)
         if period is None:
             return Restatement(new_messages=waiting)
-        summary = _restate(lake, as_routed(lake, options, period), period, upto, progress)
+        summary = _restate_period(lake, as_routed(lake, options, period), period, upto, progress)
         forget(lake, recorded(lake, ChangeKind.STALE))
     return Restatement(causes, period, summary.messages, summary, waiting)
 
@@ -119,7 +117,7 @@ def finish_restatement(lake: Lake, options: RouteOptions, progress: OnProgress) 
     with exclusively(lake):
         for mark in recorded(lake, ChangeKind.RESTATING):
             resume(lake, options)
-            _restate_hops(lake, options, Period(_or_none(micros(mark.put_time))), progress)
+            _restate_hops(lake, options, Period(_none_if_first(micros(mark.put_time))), progress)
 
 
 def check_restatement(lake: Lake) -> None:
@@ -131,13 +129,14 @@ def check_restatement(lake: Lake) -> None:
         lake.check_deletable([HOPS.name, HOP_SAVED_STATES.name])
 
 
-def _restate(
+def _restate_period(
     lake: Lake,
     options: RouteOptions,
     period: Period,
     upto: IntakeMark | None,
     progress: OnProgress,
 ) -> RunSummary:
+    """Route a period again, and then its later hops if the lake has any."""
     has_hops = followed_hops(lake)[0] > 0
     check_restatement(lake)
     if has_hops:
@@ -150,12 +149,15 @@ def _restate(
 
 
 def _restate_hops(lake: Lake, options: RouteOptions, period: Period, progress: OnProgress) -> None:
+    """Route a period's later hops again, and clear the mark of the unfinished restatement."""
     since = FIRST if period.start is None else period.start
     HopFollower(lake, options, progress).follow(followed_hops(lake)[1], since)
     forget(lake, recorded(lake, ChangeKind.RESTATING))
 
 
-def _plan(lake: Lake, causes: Sequence[StaleCause], since: datetime | None) -> Period | None:
+def _period_to_restate(
+    lake: Lake, causes: Sequence[StaleCause], since: datetime | None
+) -> Period | None:
     """Return the period to restate, if there is one."""
     if (since is None and not causes) or not lake.count(RUNS.name):
         return None
@@ -166,11 +168,11 @@ def _plan(lake: Lake, causes: Sequence[StaleCause], since: datetime | None) -> P
     if since is not None:  # the user accepts that causes before the horizon cannot be corrected
         times = [micros(since), *(x for x in times if x >= first_day)]
     if oldest is not None and min(times) < first_day:
-        raise _before_horizon(min(times), oldest, causes[0].reason if since is None else "")
-    return _period(lake, states, min(times), oldest, is_forced=since is not None)
+        raise _before_horizon_error(min(times), oldest, causes[0].reason if since is None else "")
+    return _period_from(lake, states, min(times), oldest, is_forced=since is not None)
 
 
-def _period(
+def _period_from(
     lake: Lake,
     states: Mapping[str, Chain],
     time: int | None,
@@ -181,8 +183,6 @@ def _period(
     """Return the shortest period from a time on that starts at a saved state of every sender.
 
     Args:
-        lake: the lake.
-        states: its `chains`.
         time: in microseconds; None = the beginning.
         oldest: the horizon.
         is_forced: leave out stragglers from before the horizon's day, instead of failing.
@@ -190,8 +190,8 @@ def _period(
     # The first release kept its state only in Spark's checkpoint.
     if time is None or time < FIRST + DAY or not states:
         if oldest is not None and lake.count(OUTCOMES.name):
-            raise _before_horizon(time or FIRST, oldest, "there is no saved routing state")
-        return _whole(lake)
+            raise _before_horizon_error(time or FIRST, oldest, "there is no saved routing state")
+        return _whole_period(lake)
     since = time // DAY * DAY
     kept = FIRST if oldest is None else micros(oldest)
     first_day, (first_puts, first_ahead) = kept // DAY * DAY, _first_put_seqs(lake, since)
@@ -202,9 +202,11 @@ def _period(
         if oldest is not None and earliest < kept:
             is_straggler = FIRST < earliest < first_day <= chain[at + 1].span.newest
             if not (is_straggler and (is_forced or earliest < kept - WRONG_CLOCK)):
-                raise _before_horizon(time, oldest, f"{qmgr} has no later saved routing state")
+                raise _before_horizon_error(
+                    time, oldest, f"{qmgr} has no later saved routing state"
+                )
         if earliest == FIRST:
-            return _whole(lake)
+            return _whole_period(lake)
         if earliest < since:
             stragglers.append((qmgr, chain[at].put_seq))
             start = min(start, max(earliest, first_day))
@@ -228,7 +230,7 @@ def _first_put_seqs(lake: Lake, since: int) -> tuple[dict[str, int], dict[str, i
     return {x[0]: x[2] for x in rows if not x[1]}, {x[0]: x[2] for x in rows if x[1]}
 
 
-def _whole(lake: Lake) -> Period:
+def _whole_period(lake: Lake) -> Period:
     """Return the period of all puts, if the state before the first one is known."""
     try:
         initial_states(lake)
@@ -243,11 +245,11 @@ def _whole(lake: Lake) -> Period:
     return Period()
 
 
-def _or_none(time: int) -> int | None:
+def _none_if_first(time: int) -> int | None:
     return None if time == FIRST else time
 
 
-def _before_horizon(time: int, oldest: datetime, reason: str) -> LakeStateError:
+def _before_horizon_error(time: int, oldest: datetime, reason: str) -> LakeStateError:
     why = f" ({reason})" if reason else ""
     return LakeStateError(
         f"cannot restate from {moment_text(moment_at(time))}{why}: that needs messages from before "

@@ -1,4 +1,4 @@
-"""List, export and import the routing state."""
+"""List the routing state, and move it between lakes in a Parquet file."""
 
 import json
 from dataclasses import asdict, dataclass
@@ -38,28 +38,21 @@ from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, ROUTER_MEMORY, RUNS, SA
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import moment_at, moment_text
 
-# MERGED memory_listing:
-# What the queue managers of a lake remember at present, for people to read.
-
-
 _NEVER: Final = RoutingState().highest_put_seq
 
 
 @dataclass(frozen=True, slots=True)
 class QmgrMemory:
-    """What one queue manager remembers.
+    """A summary of one queue manager's routing state after a batch.
 
     Attributes:
-        qmgr: the queue manager.
-        batch_id: after which it is so.
-        choices: ever made.
-        channels: ever chosen.
-        bindings: opens and groups that are held on to; None = only Spark's checkpoint has them.
-        oldest: put_time of the binding that was used longest ago.
-        newest: put_time of the binding that was used last.
-        highest_put_seq: of all messages routed; None = there was none.
-        brought: snapshots whose resets were brought (SEMANTICS P21).
-        bytes: of its payload.
+        choices: how many it has ever made.
+        channels: how many it has ever chosen.
+        bindings: its bound opens and groups; None = only Spark's checkpoint has them.
+        oldest: the put_time of the binding that was used longest ago.
+        newest: the put_time of the binding that was used last.
+        brought: the snapshots whose resets were applied (SEMANTICS P21).
+        bytes: the size of its payload.
     """
 
     qmgr: str
@@ -74,31 +67,23 @@ class QmgrMemory:
     bytes: int
 
     def to_json(self) -> dict[str, Any]:
-        """Its part of the document of `clwl state --json`."""
+        """Return its part of the document of `clwl state --json`."""
         ends = {"oldest": self.oldest, "newest": self.newest}
-        moments = {x: at and moment_text(at) for x, at in ends.items()}
-        return {**asdict(self), **moments, "brought": list(self.brought)}
+        times = {x: at and moment_text(at) for x, at in ends.items()}
+        return {**asdict(self), **times, "brought": list(self.brought)}
 
 
 def list_memories(lake: Lake, qmgr: str | None = None) -> list[QmgrMemory]:
-    """What queue managers remember, by their names in order.
-
-    Args:
-        lake: the lake.
-        qmgr: only this one.
-
-    Raises:
-        LakeStateError: a row was written by a version of this package that is not known.
-    """
+    """Summarize the routing state of all queue managers, or of one, in order of name."""
     rows = current_rows(lake).to_pylist()
-    memories = [_remembered(x) for x in rows if qmgr in (None, x[c.QMGR])]
+    states = [_summarize_row(x) for x in rows if qmgr in (None, x[c.QMGR])]
     if not rows:
-        memories = [x for x in _in_checkpoint(lake) if qmgr in (None, x.qmgr)]
-    return sorted(memories, key=lambda x: x.qmgr)
+        states = [x for x in _summaries_of_format_1(lake) if qmgr in (None, x.qmgr)]
+    return sorted(states, key=lambda x: x.qmgr)
 
 
-def _in_checkpoint(lake: Lake) -> list[QmgrMemory]:
-    """The state of a lake of format 1, as far as its tables show it without Spark's checkpoint."""
+def _summaries_of_format_1(lake: Lake) -> list[QmgrMemory]:
+    """Summarize a format 1 lake's state, as far as its tables show it without the checkpoint."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None or last.get("memory_version") is not None:
         return []
@@ -114,26 +99,23 @@ def _in_checkpoint(lake: Lake) -> list[QmgrMemory]:
     ]
 
 
-def _remembered(row: dict[str, Any]) -> QmgrMemory:
-    memory = from_bytes(row[PAYLOAD], row[c.QMGR])
-    times = StoredBindings.of(memory.bindings).time_range()
-    highest = memory.highest_put_seq
+def _summarize_row(row: dict[str, Any]) -> QmgrMemory:
+    """Summarize a row of `router_memory`."""
+    state = from_bytes(row[PAYLOAD], row[c.QMGR])
+    times = StoredBindings.of(state.bindings).time_range()
+    highest = state.highest_put_seq
     return QmgrMemory(
         row[c.QMGR],
         row[BATCH],
-        memory.counter,
-        chosen_channels(memory).num_rows,
-        len(memory.bindings),
+        state.counter,
+        chosen_channels(state).num_rows,
+        len(state.bindings),
         moment_at(min(times)) if times else None,
         moment_at(max(times)) if times else None,
         None if highest == _NEVER else highest,
-        tuple(sorted(memory.brought)),
+        tuple(sorted(state.brought)),
         len(row[PAYLOAD]),
     )
-
-
-# MERGED memory_file:
-# The memory of a lake's queue managers in a Parquet file, on its way to another lake.
 
 
 _META: Final = b"clwl_state"
@@ -142,15 +124,11 @@ _FORMAT: Final = 1
 
 @dataclass(frozen=True, slots=True)
 class MemoryTransfer:
-    """What was exported or imported.
+    """The routing state that was exported or imported, and its semantics.
 
     Attributes:
-        file: path.
-        algorithm: that the memory is of.
-        edition: of SEMANTICS, the same.
-        queue_managers: in the file.
-        replaced: queue managers whose memory was given up; they may be in the file, too.
-        null_open_id: of the memory, too; None = own.
+        replaced: how many queue managers had a state that the import discarded.
+        null_open_id: None = own.
     """
 
     file: str
@@ -161,20 +139,15 @@ class MemoryTransfer:
     null_open_id: str | None = None
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl state export|import --json`, but for the lake."""
+        """Return the results in the document of `clwl state export|import --json`."""
         return {name: x for name, x in asdict(self).items() if x is not None}
 
 
 def export_memory(lake: Lake, file: Path) -> MemoryTransfer:
-    """Write the memory after the last routed batch to a file.
-
-    Args:
-        lake: that was routed.
-        file: is replaced if it is there.
+    """Write the routing state after the last batch to a file, replacing the file if it exists.
 
     Raises:
-        LakeStateError: nothing is remembered, tables have lost a batch, or a run is in hand.
-        UsageError: the file cannot be written.
+        LakeStateError: there is no state, tables have lost a batch, or a run is unfinished.
     """
     rows = current_rows(lake)
     last = newest_run(lake) if lake.exists(RUNS.name) else None
@@ -183,7 +156,7 @@ def export_memory(lake: Lake, file: Path) -> MemoryTransfer:
             f"lake {lake.root} has no routing state to export, because no messages were routed "
             "yet. Run clwl route first"
         )
-    _refuse_run_in_hand(lake, last)
+    _require_finished_run(lake, last)
     refuse_losses(lake)
     run = after(last)
     metadata = {"format": _FORMAT, **run.semantics.to_json(), "buckets": run.buckets}
@@ -199,64 +172,62 @@ def export_memory(lake: Lake, file: Path) -> MemoryTransfer:
 def import_memory(
     lake: Lake, file: Path, *, replace: bool, wanted: SemanticsOptions = ANY
 ) -> MemoryTransfer:
-    """Let the lake's next batch begin with the memory of a file.
+    """Make the lake's next batch start from the routing state in an exported file.
 
     Args:
-        lake: that was never routed, unless it is to be replaced.
-        file: that `export_memory` wrote.
-        replace: give up what the lake remembers.
-        wanted: what a lake that was never routed is going to be routed with.
+        replace: discard the lake's state. Otherwise it must never have been routed.
+        wanted: the semantics with which a lake that was never routed is going to be routed.
 
     Raises:
-        InputError: the file is none of `export_memory`, or of another version of the package.
-        LakeStateError: the lake remembers already, is of other semantics, or a run is in hand.
+        InputError: the file is not an export, or has another format version.
+        LakeStateError: the lake has state or other semantics, or a run is unfinished.
     """
-    table, metadata = _read(file)
-    memories = {x: _without_span(y, x) for x, y in memories_in(table).items()}
+    table, metadata = _read_export(file)
+    states = {x: _without_span(y, x) for x, y in memories_in(table).items()}
     lake.create(WRITTEN)
     with one_runner(lake):
-        given = semantics_in(metadata)
-        replaced = _import(lake, memories, given, wanted, replace=replace)
+        semantics = semantics_in(metadata)
+        replaced = _write_imported(lake, states, semantics, wanted, replace=replace)
     return MemoryTransfer(
-        str(file), **given.to_json(), queue_managers=len(memories), replaced=replaced
+        str(file), **semantics.to_json(), queue_managers=len(states), replaced=replaced
     )
 
 
 def _without_span(payload: bytes, qmgr: str) -> bytes:
     """Drop the part of a state that describes the other lake's messages."""
-    memory = from_bytes(payload, qmgr)
-    memory.span = Span()
-    return to_bytes(memory)
+    state = from_bytes(payload, qmgr)
+    state.span = Span()
+    return to_bytes(state)
 
 
-def _import(
+def _write_imported(
     lake: Lake,
-    memories: dict[str, bytes],
-    given: Semantics,
-    wanted: SemanticsOptions,
+    states: dict[str, bytes],
+    semantics: Semantics,
+    requested: SemanticsOptions,
     *,
     replace: bool,
 ) -> int:
-    """Write what queue managers remember, and return how many remembered something before."""
+    """Write the imported states, and return how many queue managers had one before."""
     last, before = newest_run(lake), memories_in(current_rows(lake))
-    _refuse_other_semantics(lake, last, given, wanted)
+    _require_same_semantics(lake, last, semantics, requested)
     if not replace:
-        _refuse_known(lake, last, before)
+        _require_never_routed(lake, last, before)
     batch_id = NO_BATCH
     if last is not None:
-        _refuse_run_in_hand(lake, last)
+        _require_finished_run(lake, last)
         refuse_losses(lake)
         batch_id = remembered_batch(lake)
         without_checkpoint(lake, last)
         lake.delete_period(SAVED_STATES.name, None)
-    _replace(lake, ROUTER_MEMORY.name, memory_rows(lake, batch_id, memories), before)
-    _replace(lake, BALANCE_HISTORY.name, history_of(lake, memories), before)
-    mark_imported(lake, given, batch_id + 1)
+    _replace_states(lake, ROUTER_MEMORY.name, memory_rows(lake, batch_id, states), before)
+    _replace_states(lake, BALANCE_HISTORY.name, history_of(lake, states), before)
+    mark_imported(lake, semantics, batch_id + 1)
     return len(before)
 
 
-def _replace(lake: Lake, table: str, rows: pa.Table, before: dict[str, bytes]) -> None:
-    """Give up what queue managers remembered, and write what they remember instead."""
+def _replace_states(lake: Lake, table: str, rows: pa.Table, before: dict[str, bytes]) -> None:
+    """Replace the rows of all earlier and all imported queue managers in a table."""
     qmgrs = {*before, *rows[c.QMGR].to_pylist()}
     if before:
         lake.replace(table, rows, c.QMGR, qmgrs)
@@ -264,46 +235,44 @@ def _replace(lake: Lake, table: str, rows: pa.Table, before: dict[str, bytes]) -
         lake.merge(table, rows)
 
 
-def _read(file: Path) -> tuple[pa.Table, dict[str, Any]]:
-    """The rows of a file, and what it says of them.
-
-    Raises:
-        InputError: it is none of `export_memory`, or of another version of the package.
-    """
+def _read_export(file: Path) -> tuple[pa.Table, dict[str, Any]]:
+    """Return the rows and the metadata of an exported file, or raise `InputError`."""
     try:
         table = pq.read_table(file.absolute())
         metadata = json.loads((table.schema.metadata or {})[_META])
     except (OSError, pa.ArrowException, KeyError, ValueError) as error:
-        raise _no_memory(file) from error
+        raise _not_an_export_error(file) from error
     if metadata.get("format") != _FORMAT:
         raise InputError(
             f"the exported routing state in {file} has format {metadata.get('format')}, but this "
             f"release of clwl reads format {_FORMAT}. Use the clwl release that exported it"
         )
     if table.num_rows == 0:
-        raise _no_memory(file)
+        raise _not_an_export_error(file)
     return table, metadata
 
 
-def _no_memory(file: Path) -> InputError:
+def _not_an_export_error(file: Path) -> InputError:
     return InputError(f"{file} is not a routing state file: create one with `clwl state export`")
 
 
-def _refuse_other_semantics(
-    lake: Lake, last: dict[str, Any] | None, given: Semantics, wanted: SemanticsOptions
+def _require_same_semantics(
+    lake: Lake, last: dict[str, Any] | None, imported: Semantics, requested: SemanticsOptions
 ) -> None:
-    known = semantics_in(last) if last is not None else imported_semantics(lake)
-    if known is None:
-        # What is imported is written down in folders alone: elsewhere the first run's words hold.
-        known = wanted.or_those(given if lake.backend.shows_transactions else NEWEST)
-    if known != given:
+    current = semantics_in(last) if last is not None else imported_semantics(lake)
+    if current is None:
+        # Only delta-rs can record the imported semantics. Elsewhere the first run decides them.
+        current = requested.or_those(imported if lake.backend.shows_transactions else NEWEST)
+    if current != imported:
         raise LakeStateError(
-            f"cannot import this routing state: it was created with {given}, but lake {lake.root} "
-            f"uses {known}. Import it into a new lake with matching settings"
+            f"cannot import this routing state: it was created with {imported}, but lake "
+            f"{lake.root} uses {current}. Import it into a new lake with matching settings"
         )
 
 
-def _refuse_known(lake: Lake, last: dict[str, Any] | None, before: dict[str, bytes]) -> None:
+def _require_never_routed(
+    lake: Lake, last: dict[str, Any] | None, before: dict[str, bytes]
+) -> None:
     if last is not None or before:
         raise LakeStateError(
             f"lake {lake.root} has routing state for {len(before)} queue managers "
@@ -312,7 +281,7 @@ def _refuse_known(lake: Lake, last: dict[str, Any] | None, before: dict[str, byt
         )
 
 
-def _refuse_run_in_hand(lake: Lake, last: dict[str, Any]) -> None:
+def _require_finished_run(lake: Lake, last: dict[str, Any]) -> None:
     if last[c.STATUS] == RUNNING:
         raise LakeStateError(
             f"cannot export or import while a routing run on lake {lake.root} is in progress or "

@@ -1,4 +1,11 @@
-"""Verify that a lake's outcomes and hops agree with its routing state."""
+"""Verify that a lake's outcomes and hops agree with its routing state.
+
+The outcomes are replayed and compared with the state. Each binding must have the route of the last
+message with its key, no message may have been routed more often than it was put, and the rows of
+`hops` must form whole paths.
+
+Source: SEMANTICS 6, P15, P16, P24.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -88,108 +95,103 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.timestamps import FIRST, micros
 
-# MERGED bound_routes:
-# Whether bindings hold on to the route that the last message of their key has taken.
-#
-# Source: SEMANTICS 6, P15, P16, P24.
-
-
-_MESSAGE__from_bound_routes: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
 _KEY: Final = "key"
 _ROW: Final = "row"
 _KIND: Final = "kind"
 _NAMES_NONE: Final = "names_none"
 Astray = tuple[str, str, str, str]
-"""(qmgr, which key, the remembered route, the last message's), in words."""
+"""(qmgr, the key, the stored route, the last message's route), as text."""
 
 
 def bindings_astray(
-    lake: Lake, memories: Mapping[str, RoutingState], outcomes: Outcomes, choices: AnswerChoices
+    lake: Lake, states: Mapping[str, RoutingState], outcomes: Outcomes, choices: AnswerChoices
 ) -> tuple[int, list[Astray]]:
-    """The bindings whose route is not that of the last outcome of their key.
+    """Compare each binding with the last outcome of its key.
 
-    Args:
-        lake: has the messages.
-        memories: by queue manager.
-        outcomes: all of these queue managers.
-        choices: what their answers say.
-
-    Returns:
-        How many were compared: those of which a message is in the lake; and those that differ.
+    Return how many had a message in the lake to compare with, and those that differ.
     """
-    bindings = [(x, *y) for x, memory in memories.items() for y in memory.bindings.items()]
+    bindings = [(x, *y) for x, state in states.items() for y in state.bindings.items()]
     if not bindings:
         return 0, []
-    messages = _messages(lake, [(qmgr, key) for qmgr, key, _ in bindings])
-    last = _last_of_keys(messages, outcomes, choices)
+    messages = _messages_with_keys(lake, [(qmgr, key) for qmgr, key, _ in bindings])
+    last = _last_answer_by_key(messages, outcomes, choices)
     answers = outcomes.answers.to_pylist()
     # A put that failed on its route (R5) does not name the route.
     last = {at: answer for at, answer in last.items() if answers[answer][c.REASON] == 0}
-    astray = []
+    wrong = []
     for at, answer in last.items():
         qmgr, key, (route, _) = bindings[at]
-        known, taken = _route_names(route), _end(answers[answer])
-        if known != taken:
-            astray.append((qmgr, _describe_key(key), str(known), str(taken)))
-    return len(last), astray
+        stored, taken = _route_names(route), _answer_route(answers[answer])
+        if stored != taken:
+            wrong.append((qmgr, _describe_key(key), str(stored), str(taken)))
+    return len(last), wrong
 
 
-def _messages(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
-    """The messages that may have one of the keys.
+def _messages_with_keys(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
+    """Return the messages that may have one of the binding keys.
 
-    Grain: one row per message: (qmgr, put_seq, message_id), `bind` in words, `key` its place, and
-    `kind` BY_OPEN or BY_GROUP.
+    Grain: one row per message: (qmgr, put_seq, message_id, bind), `key` as an index into `keys`,
+    and `kind` BY_OPEN or BY_GROUP.
     """
     rows = lake.dataset(MESSAGES.name)
-    columns = [*_MESSAGE__from_bound_routes, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND]
-    # Applications number their opens alike on all queue managers. `coalesce`: as in `read_among`.
+    columns = [*MESSAGE_KEY, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND]
+    # Open IDs repeat across queue managers. For `coalesce`, see `read_selected`.
     is_theirs = pc.coalesce(pc.field(c.QMGR)).isin(sorted({qmgr for qmgr, _ in keys}))
     tables = []
     for by_group, name in ((False, c.OPEN_ID), (True, c.GROUP_ID)):
-        own = [(at, x) for at, x in enumerate(keys) if x[1][0] is by_group]
-        if rows is None or not own:
+        of_kind = [(at, x) for at, x in enumerate(keys) if x[1][0] is by_group]
+        if rows is None or not of_kind:
             continue
-        ids = pa.array([x[1][1] for _, x in own], lake.arrow_schema(MESSAGES.name).field(name).type)
+        ids = pa.array(
+            [x[1][1] for _, x in of_kind], lake.arrow_schema(MESSAGES.name).field(name).type
+        )
         puts = read_among(rows.filter(is_theirs), [*columns, name], (name, ids))
         is_put = pc.not_equal(pc.fill_null(puts[c.OBJECT_TYPE], ""), ObjectType.TOPIC.value)
-        puts = _filled(puts.filter(is_put), c.OBJECT_QMGR, "")
-        puts = _filled(_joinable(puts, name), c.BIND, Bind.AS_Q_DEF.value)
+        puts = _fill_nulls(puts.filter(is_put), c.OBJECT_QMGR, "")
+        puts = _fill_nulls(_joinable(puts, name), c.BIND, Bind.AS_Q_DEF.value)
         key_rows = pa.table(
             {
-                c.QMGR: [x[0] for _, x in own],
+                c.QMGR: [x[0] for _, x in of_kind],
                 name: ids,
-                c.OBJECT_NAME: [x[1][2] for _, x in own],
-                c.OBJECT_QMGR: [x[1][3] for _, x in own],
-                _KEY: pa.array([at for at, _ in own], pa.int64()),
+                c.OBJECT_NAME: [x[1][2] for _, x in of_kind],
+                c.OBJECT_QMGR: [x[1][3] for _, x in of_kind],
+                _KEY: pa.array([at for at, _ in of_kind], pa.int64()),
             }
         )
         on = [c.QMGR, name, _NAMES_NONE, c.OBJECT_NAME, c.OBJECT_QMGR]
         joined = puts.join(_joinable(key_rows, name), on, join_type="inner")
         option = (Bind.ON_GROUP if by_group else Bind.ON_OPEN).value
         is_asked = pc.is_in(joined[c.BIND], pa.array([option, Bind.AS_Q_DEF.value]))
-        joined = joined.filter(is_asked).select([*_MESSAGE__from_bound_routes, c.BIND, _KEY])
+        joined = joined.filter(is_asked).select([*MESSAGE_KEY, c.BIND, _KEY])
         kind = np.full(joined.num_rows, BY_GROUP if by_group else BY_OPEN)
         tables.append(joined.append_column(_KIND, pa.array(kind)))
-    none = MESSAGES.arrow((*_MESSAGE__from_bound_routes, c.BIND)).empty_table()
+    none = MESSAGES.arrow((*MESSAGE_KEY, c.BIND)).empty_table()
     for name in (_KEY, _KIND):
         none = none.append_column(name, pa.array([], pa.int64()))
     return pa.concat_tables(tables or [none])
 
 
 def _joinable(table: pa.Table, name: str) -> pa.Table:
-    """A table whose ids can be joined by, since none is null, and whether they were."""
+    """Fill the nulls of an ID column so that it can be joined, and mark where they were."""
     is_null = pc.is_null(table[name])
     empty = 0 if pa.types.is_integer(table[name].type) else b""
-    return _filled(table, name, empty).append_column(_NAMES_NONE, is_null)
+    return _fill_nulls(table, name, empty).append_column(_NAMES_NONE, is_null)
 
 
-def _filled(table: pa.Table, name: str, value: Any) -> pa.Table:  # noqa: ANN401
+def _fill_nulls(table: pa.Table, name: str, value: Any) -> pa.Table:  # noqa: ANN401
     at = table.schema.get_field_index(name)
     return table.set_column(at, name, pc.fill_null(table[name], value))
 
 
-def _last_of_keys(messages: pa.Table, outcomes: Outcomes, choices: AnswerChoices) -> dict[int, int]:
-    """By key, the answer of the last outcome that followed it or chose for it."""
+def _with_comparable_ids(rows: pa.Table) -> pa.Table:
+    """Replace null message IDs, which would match nothing in a join."""
+    return _fill_nulls(rows, c.MESSAGE_ID, b"")
+
+
+def _last_answer_by_key(
+    messages: pa.Table, outcomes: Outcomes, choices: AnswerChoices
+) -> dict[int, int]:
+    """Return for each key the answer of the last outcome that used or set its binding."""
     qmgr = outcomes.answers[c.QMGR].take(pa.array(outcomes.answer))
     rows = pa.table(
         {
@@ -199,29 +201,29 @@ def _last_of_keys(messages: pa.Table, outcomes: Outcomes, choices: AnswerChoices
             _ROW: pa.array(np.arange(len(outcomes.answer))),
         }
     )
-    joined = _filled(messages, c.MESSAGE_ID, b"").join(
-        _filled(rows, c.MESSAGE_ID, b""), [*_MESSAGE__from_bound_routes], join_type="inner"
+    joined = _with_comparable_ids(messages).join(
+        _with_comparable_ids(rows), [*MESSAGE_KEY], join_type="inner"
     )
     row, key = (joined[x].to_numpy() for x in (_ROW, _KEY))
     answer = outcomes.answer[row]
     bound = outcomes.answers[c.BOUND].to_numpy(zero_copy_only=False)[answer]
     is_asked = pc.not_equal(joined[c.BIND], Bind.AS_Q_DEF.value).to_numpy()
     is_default = choices.bind_default[answer] == joined[_KIND].to_numpy()
-    wanted = (is_asked | is_default) & (bound | (choices.channel[answer] != NONE_MADE))
-    wanted &= ~choices.is_publication[answer]
+    is_relevant = (is_asked | is_default) & (bound | (choices.channel[answer] != NONE_MADE))
+    is_relevant &= ~choices.is_publication[answer]
     order = np.lexsort((joined[c.PUT_SEQ].to_numpy(), outcomes.batch[row]))
-    order = order[wanted[order]]
+    order = order[is_relevant[order]]
     return dict(zip(key[order].tolist(), answer[order].tolist(), strict=True))
 
 
 def _route_names(route: Route) -> tuple[Any, ...]:
-    """A route as outcomes have it (P24)."""
+    """Return a route as outcomes record it, without channel and cluster if it is local (P24)."""
     dest_qmgr, dest_object, channel, cluster, is_local = route
     ends = (None, None) if is_local else (channel, cluster)
     return (dest_qmgr, dest_object, *ends)
 
 
-def _end(answer: Mapping[str, Any]) -> tuple[Any, ...]:
+def _answer_route(answer: Mapping[str, Any]) -> tuple[Any, ...]:
     return tuple(answer[x] for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER))
 
 
@@ -237,10 +239,6 @@ def _describe_key(key: Key) -> str:
     return f"binding of {which} to {name}{at}"
 
 
-# MERGED doubles:
-# Messages that have more sets of outcomes than the table `messages` has copies of them.
-
-
 _ANSWER: Final = "answer"
 _SETS: Final = "sets"
 
@@ -253,17 +251,17 @@ def doubled_messages(lake: Lake, outcomes: Outcomes) -> Counter[str]:
     Raises:
         EngineError: some keys repeat, and only Spark can read `messages`.
     """
-    repeated = _repeated(outcomes)
+    repeated = _repeated_keys(outcomes)
     if not repeated.num_rows:
         return Counter()
     seqs = pc.unique(repeated[c.PUT_SEQ]).to_pylist()
-    put = _comparable(lake.in_memory(MESSAGES.name, c.PUT_SEQ, seqs, names=MESSAGE_KEY))
+    put = _with_comparable_ids(lake.in_memory(MESSAGES.name, c.PUT_SEQ, seqs, names=MESSAGE_KEY))
     copies = put.group_by([*MESSAGE_KEY]).aggregate([([], "count_all")])
     both = repeated.join(copies, [*MESSAGE_KEY], join_type="inner")
     return Counter(both.filter(pc.field(_SETS) > pc.field("count_all"))[c.QMGR].to_pylist())
 
 
-def _repeated(outcomes: Outcomes) -> pa.Table:
+def _repeated_keys(outcomes: Outcomes) -> pa.Table:
     """Return the keys that were routed more than once, with a lower bound of how often.
 
     A publication has several outcomes, all different. A second set either repeats one of them or,
@@ -274,29 +272,17 @@ def _repeated(outcomes: Outcomes) -> pa.Table:
     at = np.flatnonzero(puts.duplicated(keep=False))
     answer = pa.array(outcomes.answer[at])
     rows = outcomes.order.take(pa.array(at)).append_column(_ANSWER, answer)
-    rows = _comparable(rows.append_column(c.QMGR, outcomes.answers[c.QMGR].take(answer)))
+    rows = _with_comparable_ids(rows.append_column(c.QMGR, outcomes.answers[c.QMGR].take(answer)))
     by_order = [*MESSAGE_KEY, c.OUT_OF_ORDER]
     alike = rows.group_by([*by_order, _ANSWER]).aggregate([([], "count_all")])
-    most = alike.group_by(by_order).aggregate([("count_all", "max")])
-    sets = most.group_by([*MESSAGE_KEY]).aggregate([("count_all_max", "sum")])
+    largest = alike.group_by(by_order).aggregate([("count_all", "max")])
+    sets = largest.group_by([*MESSAGE_KEY]).aggregate([("count_all_max", "sum")])
     return sets.rename_columns({"count_all_max_sum": _SETS}).filter(pc.field(_SETS) > 1)
-
-
-def _comparable(rows: pa.Table) -> pa.Table:
-    """Replace null message ids, which would match nothing in a join."""
-    at = rows.schema.get_field_index(c.MESSAGE_ID)
-    return rows.set_column(at, c.MESSAGE_ID, pc.fill_null(rows[c.MESSAGE_ID], b""))
-
-
-# MERGED later_hops:
-# Verify `hops`: replay the choices of later hops, and check that its rows form whole paths.
 
 
 _MESSAGE: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME)
 _COPIED: Final = [x for x in HOPS.names if x in OUTCOMES.names and x != c.BOUND]
-_EXPIRED__from_later_hops: Final = (
-    "its older hops were deleted, and it has no later saved routing state"
-)
+_HOPS_EXPIRED: Final = "its older hops were deleted, and it has no later saved routing state"
 _EARLIER: Final = "an earlier version of clwl did not record which of its messages were bound"
 
 
@@ -307,7 +293,7 @@ def has_whole_hops(lake: Lake) -> bool:
 
 
 class HopReplay:
-    """Repeats the choices that `hops` records, as `replayed` does those of `outcomes`."""
+    """Replays the choices that `hops` records, as `replay_outcomes` does those of `outcomes`."""
 
     def __init__(self, lake: Lake) -> None:
         """Read the saved states. If old hops were deleted, start from a later one."""
@@ -338,41 +324,46 @@ class HopReplay:
         self, hop: int, qmgrs: Sequence[str]
     ) -> tuple[dict[str, RoutingState], ReplayResult]:
         """Return the stored states of some queue managers at a hop, and the replayed ones."""
-        history, known, before, starts, untold = self._history, {}, {}, [], {}
+        history, stored, before, starts, untold = self._history, {}, {}, [], {}
         states = history.at({(hop, x): self._starts[hop, x] for x in qmgrs})
         for qmgr in qmgrs:
             chain, at = history.chains[hop, qmgr], self._starts[hop, qmgr]
-            known[qmgr] = from_bytes(history.latest[hop, qmgr], qmgr)
+            stored[qmgr] = from_bytes(history.latest[hop, qmgr], qmgr)
             before[qmgr] = from_bytes(states[hop, qmgr], qmgr)
             starts.append((qmgr, chain[at].put_seq, earliest_after(chain, at)))
             if at and at == len(chain) - 1:
-                untold[qmgr] = _EXPIRED__from_later_hops
-        rows = self._rows(hop, starts)
+                untold[qmgr] = _HOPS_EXPIRED
+        rows = self._read_outcomes(hop, starts)
         unmarked = rows.filter(rows[c.BOUND].is_null())[c.QMGR].unique().to_pylist()
         result = ReplayResult(before, untold | dict.fromkeys(unmarked, _EARLIER))
         if rows.num_rows:
             outcomes = outcomes_of([(0, rows)])
             names = tuple(x.snapshot_id for x in self._pins)
             resets = {0: Resets(names, resets_among(self._lake, neighbours(names)))}
-            found = replayed(outcomes, self._choices(rows, outcomes), before, resets)
+            found = replayed(outcomes, self._plan_choices(rows, outcomes), before, resets)
             result = ReplayResult(before | found.memories, found.untold | result.untold)
         # Which snapshots a state has seen depends on when its hops were routed.
         result.memories = {
-            x: replace(y, brought=known[x].brought) for x, y in result.memories.items()
+            x: replace(y, brought=stored[x].brought) for x, y in result.memories.items()
         }
-        return known, result
+        return stored, result
 
-    def _rows(self, hop: int, starts: Sequence[tuple[str, int, int]]) -> pa.Table:
+    def _read_outcomes(self, hop: int, starts: Sequence[tuple[str, int, int]]) -> pa.Table:
         """Return the rows that were routed after the starting states, as outcomes."""
         types = f"{j.AT_QMGR} string, after_seq bigint, since bigint"
-        wanted = F.broadcast(frame_from_rows(self._lake.spark, starts, types))
+        bounds = F.broadcast(frame_from_rows(self._lake.spark, starts, types))
         is_later = F.col(j.AT_SEQ) > F.col("after_seq")
         is_later &= F.unix_micros(c.PUT_TIME) >= F.col("since")
-        rows = self._hops.where(F.col(j.HOP) == hop).join(wanted, j.AT_QMGR).where(is_later)
-        own = {c.QMGR: F.col(j.AT_QMGR), c.PUT_SEQ: F.col(j.AT_SEQ), c.OUT_OF_ORDER: F.lit(False)}
-        return to_arrow(rows.withColumns(own).select(*dict.fromkeys((*ANSWER, *ORDER, *PUT))))
+        rows = self._hops.where(F.col(j.HOP) == hop).join(bounds, j.AT_QMGR).where(is_later)
+        renamed = {
+            c.QMGR: F.col(j.AT_QMGR),
+            c.PUT_SEQ: F.col(j.AT_SEQ),
+            c.OUT_OF_ORDER: F.lit(False),
+        }
+        return to_arrow(rows.withColumns(renamed).select(*dict.fromkeys((*ANSWER, *ORDER, *PUT))))
 
-    def _choices(self, rows: pa.Table, outcomes: Outcomes) -> AnswerChoices:
+    def _plan_choices(self, rows: pa.Table, outcomes: Outcomes) -> AnswerChoices:
+        """Plan the hops' requests again, and look up their answers in those plans."""
         heads = timeline_heads(self._pins)
         puts = rows.group_by([c.PLAN_ID, *PUT]).aggregate([]).to_pylist()
         recorded = (recorded_request(x, heads) for x in puts if x[c.SNAPSHOT_ID] in heads)
@@ -420,8 +411,8 @@ def _with_rejected(lake: Lake, later: DataFrame) -> DataFrame:
     names = [*_MESSAGE, j.HOP, j.AT_QMGR]
     parts = [later.select(*names)]
     for hop in range(2, HopLog.of(lake).depth + 1):
-        if (here := lake_at(lake, hop)).exists(REJECTED_MESSAGES.name):
-            rows = here.read(REJECTED_MESSAGES.name)
+        if (hop_lake := lake_at(lake, hop)).exists(REJECTED_MESSAGES.name):
+            rows = hop_lake.read(REJECTED_MESSAGES.name)
             rows = rows.withColumns({j.AT_QMGR: F.col(c.QMGR), j.HOP: F.lit(hop)})
             parts.append(rows.withColumns(unpacked(F.col(c.MESSAGE_ID), hop)).select(*names))
     return reduce(DataFrame.union, parts)
@@ -436,19 +427,17 @@ def _surplus(
         return F.coalesce(F.col(name), no_trail()) if name == c.MESSAGE_ID else F.col(name)
 
     key = F.xxhash64(*map(cell, names)).alias("key")
-    own = rows.groupBy(c.QMGR, key).count()
+    counted = rows.groupBy(c.QMGR, key).count()
     other = others.groupBy(key).agg(F.count(F.lit(1)).alias("others"))
     needed = F.col("count") if once else F.lit(1)
-    return own.join(other, "key", "left").where(F.coalesce("others", F.lit(0)) < needed)
-
-
-# MERGED verify:
-# Whether a lake's outcomes lead to what its queue managers remember.
+    return counted.join(other, "key", "left").where(F.coalesce("others", F.lit(0)) < needed)
 
 
 _AT_ONCE: Final = 8_000_000
 _NOTHING: Final = "nothing"
-_GONE: Final = "clean-up has deleted the imported routing state that its outcomes start from"
+_IMPORT_DELETED: Final = (
+    "clean-up has deleted the imported routing state that its outcomes start from"
+)
 _EXPIRED: Final = "its older outcomes were deleted, and it has no later saved routing state"
 _NOT_ROUTED: Final = "nothing was routed since its routing state was imported"
 _UNREAD: Final = "use --engine spark to check whether repeated keys were put more than once"
@@ -456,19 +445,14 @@ _EXIT: Final = "exit_function"
 _EXIT_USED: Final = "the choices of later hops cannot be replayed without the workload exit"
 _UNFINISHED: Final = "run clwl route --hops first, to finish or migrate the later hops"
 _REORDERED: Final = "snapshots arrived out of order, so it is unknown when its history was reset"
-_FAR: Final = "an earlier version of clwl stored its routing state only in the Spark checkpoint"
+_ONLY_IN_CHECKPOINT: Final = (
+    "an earlier version of clwl stored its routing state only in the Spark checkpoint"
+)
 
 
 @dataclass(frozen=True, slots=True)
 class MemoryMismatch:
-    """What a queue manager remembers otherwise than its outcomes lead to.
-
-    Attributes:
-        qmgr: the queue manager; '' = not of one.
-        what: is remembered.
-        remembered: in words.
-        replayed: what the outcomes lead to, in words.
-    """
+    """A value that differs between the stored state and the replayed one. `qmgr` may be blank."""
 
     qmgr: str
     what: str
@@ -478,14 +462,9 @@ class MemoryMismatch:
 
 @dataclass
 class Verification:
-    """What verifying a lake's memory has come to.
+    """The result of verifying a lake, with counts of what was compared.
 
-    Attributes:
-        queue_managers: that were compared.
-        outcomes: that were replayed.
-        bindings: that were compared with the last message of their key.
-        differences: by queue manager, in order.
-        untold: by queue manager, why it could not be compared.
+    `untold` says, by queue manager, why it could not be compared.
     """
 
     queue_managers: int = 0
@@ -495,30 +474,25 @@ class Verification:
     untold: dict[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl state verify --json`, but for the lake."""
+        """Return the results in the document of `clwl state verify --json`."""
         return asdict(self)
 
 
 def verify(
     lake: Lake, on_progress: OnProgress = ignore_progress, at_once: int = _AT_ONCE
 ) -> Verification:
-    """Replay the outcomes, and compare what they lead to with the memory.
+    """Replay the outcomes and the later hops, and compare the result with the stored state.
 
-    The rows of `hops` are compared with the states of later hops in the same way.
-
-    Args:
-        lake: in folders of this machine.
-        on_progress: hears how many queue managers are replayed.
-        at_once: outcomes that are in memory together, unless one queue manager has more.
+    At most `at_once` outcomes are in memory together, unless one queue manager has more.
 
     Raises:
-        EngineError: the lake is elsewhere, or its tables need Spark.
-        LakeStateError: a run is in hand, or tables are not of one moment.
+        EngineError: the lake's tables need Spark.
+        LakeStateError: a run is unfinished, or the tables are from different times.
     """
     verdict, faults = _verify_first_hop(lake, on_progress, at_once), [*state_faults(lake)]
     verdict.differences += [
-        MemoryMismatch(qmgr, f"hop {hop}: last arrival", found, str(wanted or _NOTHING))
-        for (hop, qmgr), found, wanted in faults
+        MemoryMismatch(qmgr, f"hop {hop}: last arrival", found, str(expected or _NOTHING))
+        for (hop, qmgr), found, expected in faults
     ]
     if has_whole_hops(lake):
         verdict.differences += [MemoryMismatch(x, y, "0", str(z)) for x, y, z in broken_paths(lake)]
@@ -531,14 +505,18 @@ def verify(
 def _verify_later_hops(
     lake: Lake, verdict: Verification, faulty: Collection[tuple[int, str]], at_once: int
 ) -> None:
+    """Replay the later hops, except the `faulty` states, and add the differences to `verdict`."""
     if any(lake.in_memory(RUNS.name, names=[_EXIT])[_EXIT].to_pylist()):
         verdict.untold[HOPS.name] = _EXIT_USED
         return
-    replay, is_ambiguous = HopReplay(lake), not is_one_list(_batches(lake, _runs_since(lake, 0))[0])
+    replay, is_ambiguous = (
+        HopReplay(lake),
+        not is_one_list(_resets_by_batch(lake, _runs_since(lake, 0))[0]),
+    )
     for hop, qmgrs in replay.parts(at_once):
-        known, rebuilt = replay.replay(hop, qmgrs)
+        stored, rebuilt = replay.replay(hop, qmgrs)
         for qmgr in (x for x in qmgrs if (hop, x) not in faulty):
-            differ = [*_differences(known[qmgr], rebuilt.memories[qmgr])]
+            differ = [*_differences(stored[qmgr], rebuilt.memories[qmgr])]
             if why := rebuilt.untold.get(qmgr, _REORDERED if differ and is_ambiguous else ""):
                 verdict.untold[f"{qmgr} at hop {hop}"] = why
             else:
@@ -547,6 +525,7 @@ def _verify_later_hops(
 
 
 def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Verification:
+    """Replay `outcomes`, and compare the result with `router_memory` and `balance_history`."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None:
         return Verification()
@@ -555,13 +534,13 @@ def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Veri
             f"cannot verify lake {lake.root} while a routing run is in progress or was killed. "
             "Wait for it, or run clwl route to finish it, then retry"
         )
-    verdict = Verification(differences=[*_lost(lake)])
+    verdict = Verification(differences=[*_lost_or_surplus(lake)])
     runs = _runs_since(lake, imported_before(lake))
-    known = {x: from_bytes(y, x) for x, y in memories_in(current_rows(lake)).items()}
-    before = _initial_memories(lake, runs)
+    stored = {x: from_bytes(y, x) for x, y in memories_in(current_rows(lake)).items()}
+    before = _states_before(lake, runs)
     if before is None:
-        verdict.untold = dict.fromkeys(sorted(known), _GONE if runs else _NOT_ROUTED)
-        _compare_history(lake, verdict, known)
+        verdict.untold = dict.fromkeys(sorted(stored), _IMPORT_DELETED if runs else _NOT_ROUTED)
+        _compare_history(lake, verdict, stored)
         return verdict
     starts = _kept_from(lake, horizon(lake))
     saved = states_at(lake, ((x, y.put_seq) for x, y in starts.items()))
@@ -569,16 +548,18 @@ def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Veri
     application, restated = after(last).once(OUTCOMES.name).application, last_restatement(lake)
     parts = OutcomeParts(lake, application, {x[BATCH] for x in runs}, restated, starts)
     runs = [x for x in runs if x[BATCH] >= restated]
-    replay = _Replay(lake, known, before, *_batches(lake, runs), not imported_before(lake))
-    unsaved = (x for x, y in starts.items() if y.put_seq == known[x].highest_put_seq)
+    replay = _Replay(lake, stored, before, *_resets_by_batch(lake, runs), not imported_before(lake))
+    unsaved = (x for x, y in starts.items() if y.put_seq == stored[x].highest_put_seq)
     replay.result.untold |= dict.fromkeys(unsaved, _EXPIRED)
-    for qmgrs in _reporting(parts.senders(at_once), "queue managers", on_progress):
+    for qmgrs in _with_progress(parts.senders(at_once), "queue managers", on_progress):
         replay.add(qmgrs, parts.of(qmgrs), verdict)
     rebuilt = replay.result
     if any(x["memory_version"] is None for x in runs):
-        rebuilt.untold |= dict.fromkeys(rebuilt.memories.keys() - known.keys(), _FAR)
-    _compare(verdict, known, rebuilt, before)
-    _compare_history(lake, verdict, known)
+        rebuilt.untold |= dict.fromkeys(
+            rebuilt.memories.keys() - stored.keys(), _ONLY_IN_CHECKPOINT
+        )
+    _compare_states(verdict, stored, rebuilt, before)
+    _compare_history(lake, verdict, stored)
     verdict.differences += replay.astray
     verdict.differences.sort(key=lambda x: x.qmgr)
     return verdict
@@ -598,9 +579,10 @@ def _kept_from(lake: Lake, oldest: datetime | None) -> dict[str, Position]:
     return {qmgr: x for qmgr, x in starts.items() if x != ORIGIN}
 
 
-def _reporting(
+def _with_progress(
     parts: Sequence[list[str]], stage: str, on_progress: OnProgress
 ) -> Iterator[list[str]]:
+    """Yield the parts, and report how many of their items are done."""
     done, total = 0, sum(map(len, parts))
     for part in parts:
         on_progress(stage, done, total)
@@ -611,7 +593,7 @@ def _reporting(
 
 @dataclass
 class _Replay:
-    """What the parts of the outcomes have led to so far, and the bindings that differ."""
+    """The states that the outcomes have led to so far, and the bindings that differ."""
 
     lake: Lake
     known: Mapping[str, RoutingState]
@@ -628,14 +610,15 @@ class _Replay:
         rebuilt = replayed(outcomes, choices, self.before, self.batches, is_whole=self.is_whole)
         self.result.memories |= rebuilt.memories
         self.result.untold |= rebuilt.untold
-        memories = {x: self.known[x] for x in qmgrs if x in self.known and x not in rebuilt.untold}
-        bindings, astray = bindings_astray(self.lake, memories, outcomes, choices)
+        states = {x: self.known[x] for x in qmgrs if x in self.known and x not in rebuilt.untold}
+        bindings, astray = bindings_astray(self.lake, states, outcomes, choices)
         self.astray += [MemoryMismatch(*x) for x in astray]
         self._add_doubles(outcomes)
         verdict.outcomes += len(outcomes.answer)
         verdict.bindings += bindings
 
     def _add_doubles(self, outcomes: Outcomes) -> None:
+        """Add a mismatch for each queue manager with messages that were routed twice."""
         try:
             doubled = doubled_messages(self.lake, outcomes)
         except EngineError:
@@ -645,24 +628,27 @@ class _Replay:
             self.astray.append(MemoryMismatch(qmgr, "messages routed twice", "0", str(count)))
 
 
-def _lost(lake: Lake) -> Iterator[MemoryMismatch]:
+def _lost_or_surplus(lake: Lake) -> Iterator[MemoryMismatch]:
+    """Yield a mismatch for each table that has lost batches or has too many rows."""
     for table, batches in losses(lake).by_table().items():
-        words = ", ".join(map(str, batches))
-        yield MemoryMismatch("", f"batches of {table}", _NOTHING, f"{words}: run clwl state repair")
-    for table, (written, held) in surplus_rows(lake).items():
-        yield MemoryMismatch("", f"rows of {table}", str(written), str(held))
+        listed = ", ".join(map(str, batches))
+        yield MemoryMismatch(
+            "", f"batches of {table}", _NOTHING, f"{listed}: run clwl state repair"
+        )
+    for table, (written, stored) in surplus_rows(lake).items():
+        yield MemoryMismatch("", f"rows of {table}", str(written), str(stored))
 
 
 def _runs_since(lake: Lake, batch_id: int) -> list[dict[str, Any]]:
-    """The rows of `runs` from a batch on, in order; of few columns."""
+    """Return a few columns of the finished runs from a batch on, in order."""
     runs = lake.in_memory(RUNS.name, names=[BATCH, c.STATUS, "memory_version"]).to_pylist()
     rows = [x for x in runs if x[BATCH] >= batch_id and x[c.STATUS] == DONE]
     return sorted(rows, key=lambda x: int(x[BATCH]))
 
 
 def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoices:
-    """What the outcomes' answers say, by the plans that the lake has of the snapshots used."""
-    order = [x for x in _by_validity(lake) if x in used]
+    """Look up the outcomes' answers in the stored plans of the snapshots that were used."""
+    order = [x for x in _snapshots_by_validity(lake) if x in used]
     snapshots = [*order, *sorted(used.difference(order))]
     ids = frozenset(outcomes.answers[c.PLAN_ID].to_pylist())
     gathered = gather_facts(lake, PlanScope(snapshots, ids, semantics_of(lake).by_factor))
@@ -672,99 +658,100 @@ def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoic
     return AnswerChoices(outcomes.answers, read_facts(documents, snapshots), snapshots)
 
 
-def _by_validity(lake: Lake) -> list[str]:
-    """All snapshots in the order of C1."""
+def _snapshots_by_validity(lake: Lake) -> list[str]:
+    """Return the names of all snapshots in the order of C1."""
     return [x.snapshot_id for x in snapshot_catalog(lake).ordered if x.valid_from is not None]
 
 
 def first_memories(lake: Lake) -> dict[str, RoutingState]:
-    """What was imported before the lake's first batch; nothing once clean-up has deleted it."""
+    """Return the states imported before the first batch; none once clean-up has deleted them."""
     if imported_semantics(lake) is None:
         return {}
-    return _initial_memories(lake, _runs_since(lake, 0)) or {}
+    return _states_before(lake, _runs_since(lake, 0)) or {}
 
 
-def _initial_memories(
-    lake: Lake, runs: Sequence[Mapping[str, Any]]
-) -> dict[str, RoutingState] | None:
-    """What was remembered before the first of the batches: nothing, unless it was imported.
+def _states_before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, RoutingState] | None:
+    """Return the states before the first of these runs, which are empty unless imported.
 
-    Returns:
-        None where no batch came after the import, or what was imported is not there any more.
+    The result is None if no batch followed the import, or the imported state was deleted.
     """
     if imported_semantics(lake) is None:
         return {}
     if not runs:
         return None
     try:
-        memories = memories_before(lake, run_of_batch(lake, runs[0][BATCH]))
+        states = memories_before(lake, run_of_batch(lake, runs[0][BATCH]))
     except (EngineError, DeltaError, OSError, pa.ArrowException):
         return None
-    return {x: from_bytes(y, x) for x, y in memories.items()}
+    return {x: from_bytes(y, x) for x, y in states.items()}
 
 
-def _batches(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> tuple[dict[int, Resets], set[str]]:
-    """What each batch knew of the snapshots, in order; and those that any one knew."""
-    wanted = {x[BATCH] for x in runs}
+def _resets_by_batch(
+    lake: Lake, runs: Sequence[Mapping[str, Any]]
+) -> tuple[dict[int, Resets], set[str]]:
+    """Return the snapshots and resets that each batch knew, and all snapshots that any used."""
+    batch_ids = {x[BATCH] for x in runs}
     by_batch: dict[int, Resets] = {}
     used: set[str] = set()
-    for known in known_snapshots(lake, min(wanted, default=0)):
-        if counts := {x: y for x, y in known.counts.items() if x in wanted}:
-            resets = resets_among(lake, neighbours(known.names))
-            by_batch |= {x: Resets(known.names, resets, y) for x, y in counts.items()}
-            used.update(known.names[: max(counts.values())])
+    for group in known_snapshots(lake, min(batch_ids, default=0)):
+        if counts := {x: y for x, y in group.counts.items() if x in batch_ids}:
+            resets = resets_among(lake, neighbours(group.names))
+            by_batch |= {x: Resets(group.names, resets, y) for x, y in counts.items()}
+            used.update(group.names[: max(counts.values())])
     return dict(sorted(by_batch.items())), used
 
 
-def _compare(
+def _compare_states(
     verdict: Verification,
-    known: Mapping[str, RoutingState],
+    stored: Mapping[str, RoutingState],
     rebuilt: ReplayResult,
     before: Mapping[str, RoutingState],
 ) -> None:
-    """Add what memories differ in, but for bindings."""
+    """Add the differences between stored and replayed states, except bindings, to `verdict`."""
     verdict.untold = dict(sorted(rebuilt.untold.items()))
-    for qmgr in sorted((known.keys() | rebuilt.memories.keys()) - rebuilt.untold.keys()):
+    for qmgr in sorted((stored.keys() | rebuilt.memories.keys()) - rebuilt.untold.keys()):
         verdict.queue_managers += 1
-        memory = rebuilt.memories.get(qmgr, before.get(qmgr, RoutingState()))
-        differ = _differences(known.get(qmgr, RoutingState()), memory)
+        state = rebuilt.memories.get(qmgr, before.get(qmgr, RoutingState()))
+        differ = _differences(stored.get(qmgr, RoutingState()), state)
         verdict.differences += [MemoryMismatch(qmgr, *x) for x in differ]
 
 
-def _differences(known: RoutingState, rebuilt: RoutingState) -> Iterator[tuple[str, str, str]]:
-    """What two memories of a queue manager differ in, but for bindings."""
+def _differences(stored: RoutingState, rebuilt: RoutingState) -> Iterator[tuple[str, str, str]]:
+    """Yield (what, stored, replayed) for each difference between two states, except bindings."""
     for name in ("counter", "highest_put_seq"):
-        yield from _unequal(name, getattr(known, name), getattr(rebuilt, name))
-    for name in sorted(known.brought ^ rebuilt.brought):
-        words = ("brought", _NOTHING)
-        yield (f"reset of {name}", *(words if name in known.brought else words[::-1]))
-    yield from _of_balance("", known.balance, rebuilt.balance)
+        yield from _difference_if_any(name, getattr(stored, name), getattr(rebuilt, name))
+    for name in sorted(stored.brought ^ rebuilt.brought):
+        texts = ("brought", _NOTHING)
+        yield (f"reset of {name}", *(texts if name in stored.brought else texts[::-1]))
+    yield from _balance_differences("", stored.balance, rebuilt.balance)
 
 
 Balance = Mapping[tuple[str, str], tuple[int, int]]
 
 
-def _of_balance(lead: str, known: Balance, rebuilt: Balance) -> Iterator[tuple[str, str, str]]:
-    """The channels that two histories differ in."""
-    for channel in sorted(known.keys() | rebuilt.keys()):
-        ends = [x.get(channel, (0, 0)) for x in (known, rebuilt)]
-        if ends[0] != ends[1]:
-            words = (f"number {number}, factor {factor}" for number, factor in ends)
-            yield (f"{lead}channel {channel[1]} to {channel[0]}", *words)  # type: ignore[misc]
+def _balance_differences(
+    lead: str, stored: Balance, rebuilt: Balance
+) -> Iterator[tuple[str, str, str]]:
+    """Yield (what, stored, replayed) for each channel in which two histories differ."""
+    for channel in sorted(stored.keys() | rebuilt.keys()):
+        values = [x.get(channel, (0, 0)) for x in (stored, rebuilt)]
+        if values[0] != values[1]:
+            texts = (f"number {number}, factor {factor}" for number, factor in values)
+            yield (f"{lead}channel {channel[1]} to {channel[0]}", *texts)  # type: ignore[misc]
 
 
-def _unequal(what: str, known: int, rebuilt: int) -> Iterator[tuple[str, str, str]]:
-    if known != rebuilt:
-        yield what, str(known), str(rebuilt)
+def _difference_if_any(what: str, stored: int, rebuilt: int) -> Iterator[tuple[str, str, str]]:
+    if stored != rebuilt:
+        yield what, str(stored), str(rebuilt)
 
 
-def _compare_history(lake: Lake, verdict: Verification, known: Mapping[str, RoutingState]) -> None:
-    """Add what `balance_history` has otherwise than the memory."""
+def _compare_history(lake: Lake, verdict: Verification, stored: Mapping[str, RoutingState]) -> None:
+    """Add the differences between `balance_history` and the stored states to `verdict`."""
     rows: dict[str, dict[tuple[str, str], tuple[int, int]]] = {}
     for row in lake.read_or_empty(BALANCE_HISTORY.name).toArrow().to_pylist():
         qmgr, to, channel, number, factor = (row[x] for x in BALANCE_HISTORY.names)
         rows.setdefault(qmgr, {})[to, channel] = (number, factor)
-    for qmgr, memory in known.items():
-        chosen = {x: y for x, y in memory.balance.items() if y[0] > 0}
-        differ = _of_balance(f"{BALANCE_HISTORY.name}: ", rows.get(qmgr, {}), chosen)
+    for qmgr, state in stored.items():
+        chosen = {x: y for x, y in state.balance.items() if y[0] > 0}
+        differ = _balance_differences(f"{BALANCE_HISTORY.name}: ", rows.get(qmgr, {}), chosen)
         verdict.differences += [MemoryMismatch(qmgr, *x) for x in differ]

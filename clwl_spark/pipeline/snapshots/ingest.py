@@ -1,4 +1,7 @@
-"""Ingest MQ configuration files into a stored snapshot."""
+"""Ingest the files that MQ's tools wrote into the topology tables of one snapshot.
+
+Source: CONTRACT, "What MQ's texts become", 1, 8 and 9.
+"""
 
 import hashlib
 from collections import Counter
@@ -20,7 +23,7 @@ from clwl_spark.mq.attributes import Role, columns_of, default_of
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import CHLAUTH, SnapshotStatus
-from clwl_spark.pipeline.snapshots.listing import is_stale
+from clwl_spark.pipeline.snapshots.listing import derived_snapshots, is_stale
 from clwl_spark.pipeline.snapshots.write import (
     DROPPED,
     Snapshot,
@@ -64,13 +67,6 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.version import __version__
 
-# MERGED earlier_release:
-# Recognise an ingest that only repeats one made by an earlier release.
-#
-# Each release stores more of the same files. A snapshot that routing has used cannot take the
-# additions, but repeating its ingest must still succeed.
-
-
 _INFORMATIVE: Final[tuple[str, ...]] = (
     c.QUEUES_COMPLETE, c.DEADQ, c.TRIGGERED, c.UNIFORM_CLUSTER, c.CLWLEXIT, c.CHADEXIT, c.PSMODE,
     c.PSCLUS, c.PARENT, c.MSGEXIT, c.USEDLQ, c.QGET, c.QSCOPE, c.MCAST,
@@ -86,7 +82,8 @@ _AFTER_1_1: Final = tuple(
 def as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> Inspection | None:
     """Return an inspection without changes, if the ingest only adds what is newly stored.
 
-    The result is None unless the snapshot is from an earlier release and routing has used it.
+    Each release stores more of the same files. A snapshot that routing has used cannot take the
+    additions, but repeating its ingest must still succeed. For other snapshots the result is None.
     """
     if not inspection.changed_content or not first_used(lake, frozenset([snapshot_id])):
         return None
@@ -108,10 +105,12 @@ def as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> Inspectio
 
 
 def _as_in_1_1(table: str, frame: DataFrame) -> DataFrame:
+    """Drop the columns that release 1.1 did not store."""
     return frame.drop(*added) if (added := columns_of(table, Role.DELIVERY)) else frame
 
 
 def _as_in_1_0(table: str, frame: DataFrame) -> DataFrame:
+    """Reduce a table to the rows and columns that release 1.0 stored."""
     if table == APPLICATION_STATUS.name:
         return frame.limit(0)
     if table == MESSAGE_CHANNELS.name:
@@ -121,12 +120,11 @@ def _as_in_1_0(table: str, frame: DataFrame) -> DataFrame:
     return (frame.withColumns(columns) if columns else frame).drop(*_INFORMATIVE)
 
 
-# MERGED unchanged_files:
-# Skip the queue managers whose files have not changed since the snapshot's last ingest.
-
-
 class FileDigests:
-    """The digests of an ingest's files. Small inputs have none, and are always read in full."""
+    """Digests of an ingest's files, to skip the queue managers whose files have not changed.
+
+    Small inputs have none, and are always read in full.
+    """
 
     def __init__(self, lake: Lake, snapshot_id: str, sources: Sources) -> None:
         """Hash the files. Do this before reading them, in case one changes meanwhile."""
@@ -140,7 +138,7 @@ class FileDigests:
         self, read: Callable[[Sources], SnapshotContent], stored: Tables
     ) -> SnapshotContent:
         """Return the result of merging all files into `stored`, reading as few as possible."""
-        if unchanged := self._unchanged():
+        if unchanged := self._unchanged_qmgrs():
             skipped = {file for x in unchanged.values() for file in x.files}
             rest = tuple(x for x in self._sources.files if str(x) not in skipped)
             with suppress(IngestError):  # A file may need the others to name its queue manager.
@@ -164,9 +162,9 @@ class FileDigests:
 
     def record(self, content: SnapshotContent) -> None:
         """Store the digests, after the snapshot is written. Any later change invalidates them."""
-        if not self._files or self._unchanged() == content.repeatable:
+        if not self._files or self._unchanged_qmgrs() == content.repeatable:
             return
-        state = self._state()
+        state = self._context_text()
         rows = (
             {c.SNAPSHOT_ID: self._snapshot_id, c.QMGR: qmgr, "digest": self._digest(x.files, state)}
             | {"files": x.files, "row_counts": [*x.given.items()]}
@@ -176,59 +174,56 @@ class FileDigests:
         table = as_table(INGESTED_FILES.name, rows)
         self._lake.replace(INGESTED_FILES.name, table, c.SNAPSHOT_ID, [self._snapshot_id])
 
-    def _unchanged(self) -> Mapping[str, OwnFiles]:
-        rows = self._rows(INGESTED_FILES.name) if self._files else []
-        state = self._state() if rows else ""
+    def _unchanged_qmgrs(self) -> Mapping[str, OwnFiles]:
+        """Return the queue managers whose files still have the stored digest."""
+        rows = self._snapshot_rows(INGESTED_FILES.name) if self._files else []
+        state = self._context_text() if rows else ""
         return {
             x[c.QMGR]: OwnFiles(x["files"], dict(x["row_counts"]))
             for x in rows
             if x["digest"] and x["digest"] == self._digest(x["files"], state)
         }
 
-    def _state(self) -> str:
+    def _context_text(self) -> str:
         """Describe everything other than the files that the result depends on."""
-        heads = [(str(x[c.LOADED_AT]), x[c.BEING_WRITTEN]) for x in self._rows(SNAPSHOTS.name)]
+        heads = [
+            (str(x[c.LOADED_AT]), x[c.BEING_WRITTEN]) for x in self._snapshot_rows(SNAPSHOTS.name)
+        ]
         sources = self._sources
         # Entries match by path, so a file that is only renamed can be read differently.
         projects = [(x, sources.files) for x in sources.projects if x.entries]
         return repr((__version__, sources.observer, sources.encoding, heads, *projects))
 
     def _digest(self, files: Sequence[str], state: str) -> str:
+        """Hash a queue manager's files with the context; '' if one of them was not hashed."""
         if not all(x in self._files for x in files):  # Also for the members of an archive.
             return ""
         in_order = [digest for _, digest in sorted(self._files[x] for x in files)]
         return hashlib.sha256(repr((state, in_order)).encode()).hexdigest()
 
-    def _rows(self, table: str) -> list[dict[str, Any]]:
+    def _snapshot_rows(self, table: str) -> list[dict[str, Any]]:
         return [*self._lake.in_memory(table, c.SNAPSHOT_ID, [self._snapshot_id]).to_pylist()]
 
 
-# MERGED ingest:
-# Files that MQ's tools wrote, into the topology tables of one snapshot.
-#
-# Source: CONTRACT, "What MQ's texts become", 1, 8 and 9.
-
-
 STEM: Final = "{stem}"
-"""Observer that stands for each file's name without its suffix: QM1 for scripts/QM1.mqsc."""
+"""The observer that stands for each file's name without its suffix: QM1 for scripts/QM1.mqsc."""
 
-_SHOWN_REJECTS: Final = 3
+_REJECTS_IN_ERROR: Final = 3
 _BETWEEN_SOURCES: Final = "; "
 
 
 @dataclass(frozen=True, slots=True)
 class IngestOptions:
-    """How files are read.
+    """How files are ingested.
 
     Attributes:
-        valid_from: in force from then on; None = now for a new snapshot, as it was for one that
-            is there.
-        observer: the queue manager of texts that name none; `{stem}` and `{folder}` stand for
+        valid_from: None = now for a new snapshot, and unchanged for an existing one.
+        observer: the queue manager of files that name none; `{stem}` and `{folder}` stand for
             parts of the file's path.
-        base: the snapshot that the files are a change to; None = they are the whole, or are
-            merged into the snapshot that is there.
-        encoding: the texts' character set; None = seen by their bytes.
-        strict: refuse all if any piece cannot be used.
+        base: the snapshot that the files change; None = they are complete, or are merged into the
+            existing snapshot.
+        encoding: None = detect it.
+        strict: write nothing if any record is rejected.
         members: members of a uniform cluster, each as `QM3` or `QM3=host(1414)`.
     """
 
@@ -242,22 +237,17 @@ class IngestOptions:
 
 @dataclass(frozen=True, slots=True)
 class IngestSummary:
-    """What one ingest did.
+    """What one ingest did. Row counts are by table.
 
     Attributes:
-        snapshot_id: the snapshot.
-        files: files read.
-        rows: rows that the files gave or changed, by table.
-        replaced: rows that the snapshot had with other values, by table.
-        rejects: the pieces that could not be used.
-        passed: the files of which nothing was taken, the commands that are not carried out, and
-            unknown attributes.
-        written: false where there was nothing to make the snapshot of.
-        changes: rows added, changed and removed, by table, against the base or what the snapshot
-            had; empty where there was neither.
-        rebuilt: the base has changed, so the snapshot was made of it anew.
-        stale: the snapshots that were made of this one as it was before.
-        for_everybody: everybody's rows that come of what full repositories show, by table.
+        rows: those that the files gave or changed.
+        replaced: those that the snapshot had with other values.
+        passed: skipped files, commands that are not applied, and unknown attributes.
+        written: false if there was nothing to make a snapshot of.
+        changes: rows added, changed and removed, against the base or the earlier content, if any.
+        rebuilt: the base has changed, so the snapshot was created from it again.
+        stale: the snapshots that are based on this one's earlier content.
+        for_everybody: rows of the default view that come from what full repositories show.
         disagreements: what full repositories show differently.
         notes: how the files were applied, and what was assumed.
     """
@@ -277,7 +267,7 @@ class IngestSummary:
     notes: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """The document of `clwl ingest --json`."""
+        """Return the document of `clwl ingest --json`."""
         commands = (x for x in self.passed if x.line and x.why != UNKNOWN_ATTRIBUTE)
         return {
             "snapshot_id": self.snapshot_id,
@@ -305,32 +295,25 @@ def ingest(
     options: IngestOptions = IngestOptions(),
     on_progress: OnProgress | None = None,
 ) -> IngestSummary:
-    """Read files and folders into a snapshot; what it has already is merged with them.
+    """Read files, folders and `-` (standard input) into a snapshot, merged with its content.
 
-    A row that the files tell anew is replaced, or where they tell it in part changed in what they
-    tell; of two states of which MQ tells when they were altered, the newer one stays.
-
-    Args:
-        lake: where to.
-        paths: files, folders that are read with their subfolders, less hidden files, and `-` for
-            standard input.
-        snapshot_id: the snapshot, which may be there.
-        options: how they are read.
-        on_progress: told (stage, done, total) as work goes on.
+    Folders are read recursively, without hidden files. A row that the files give again is replaced,
+    or updated in the attributes that they give. If MQ reports when two states were altered, the
+    newer one stays.
 
     Raises:
-        IngestError: no file, nothing that can be used, a text of which the queue manager is not
-            known, or `strict` and a reject; the lake is as it was.
-        InputError: there is no snapshot `base`, or it is half written.
-        LakeStateError: routing has used the snapshot, and it would change; it is not made of
-            `base`; or `base` has changed, and the snapshot is made of other files, too.
+        IngestError: nothing is usable, a file's queue manager is unknown, or `strict` is set and a
+            record was rejected. The lake is unchanged.
+        InputError: the snapshot `base` is missing or half written.
+        LakeStateError: routing has used the snapshot and it would change; it has another base; or
+            its base has changed and it also has other files.
     """
     sources = definitions_in(paths, options.observer, options.encoding)
     sources = replace(sources, members=parse_members(options.members))
-    if lake.in_catalog:  # which may refuse to make tables: better now than when all is read
+    if lake.in_catalog:  # it may reject new tables, so find out before reading all files
         lake.create([SNAPSHOTS])
-    old = _known(lake, snapshot_id)
-    base = None if options.base is None else _base(lake, options.base, old)
+    old = _find_snapshot(lake, snapshot_id)
+    base = None if options.base is None else _find_base(lake, options.base, old)
     work = _IngestContext(
         lake,
         sources,
@@ -340,17 +323,17 @@ def ingest(
         FileDigests(lake, snapshot_id, sources),
     )
     earlier = options.base or (snapshot_id if old else None)
-    outcome, inspection, rebuilt = _inspected(work, earlier, old, base)
+    outcome, inspection, rebuilt = _read_and_inspect(work, earlier, old, base)
     if old and (repeat := as_repeat(lake, snapshot_id, inspection)):
         note = (
             f"snapshot '{snapshot_id}' was left unchanged, because routing has used it. To get the "
             "attributes that earlier releases did not store, ingest the files as a new snapshot"
         )
         outcome, inspection = replace(outcome, notes=(*outcome.notes, note), repeatable={}), repeat
-    written = earlier is not None or _gives_state(outcome)
+    written = earlier is not None or _describes_cluster(outcome)
     if written:
         changed = bool(inspection.changed_content)
-        head = _head((old, base), work, options, changed=changed, rebuilt=rebuilt)
+        head = _new_snapshot_row((old, base), work, options, changed=changed, rebuilt=rebuilt)
         work.on_progress("writing", 0, 1)
         commit(lake, inspection, snapshot_row(lake, head))
         if old is not None:
@@ -367,7 +350,7 @@ def ingest(
         written=written,
         changes=outcome.changes,
         rebuilt=rebuilt,
-        stale=_derived_snapshots(lake, snapshot_id) if inspection.changed_content and old else (),
+        stale=derived_snapshots(lake, snapshot_id) if inspection.changed_content and old else (),
         for_everybody=outcome.shown,
         disagreements=outcome.disagreements,
         notes=(*outcome.notes, *_replacement_notes(lake, snapshot_id)),
@@ -375,6 +358,7 @@ def ingest(
 
 
 def _replacement_notes(lake: Lake, snapshot_id: str) -> list[str]:
+    """Return a note if the snapshot replaces others that have the same start."""
     if not lake.exists(SNAPSHOT_REPLACEMENTS.name):
         return []
     if not (replaced := snapshot_catalog(lake).replaced_by(snapshot_id)):
@@ -382,13 +366,13 @@ def _replacement_notes(lake: Lake, snapshot_id: str) -> list[str]:
     return [f"this snapshot replaces {first_names(replaced)}, because it has the same start"]
 
 
-def _inspected(
+def _read_and_inspect(
     work: "_IngestContext",
     earlier: str | None,
-    old: "_KnownSnapshot | None",
-    base: "_KnownSnapshot | None",
+    old: "_StoredSnapshot | None",
+    base: "_StoredSnapshot | None",
 ) -> tuple[SnapshotContent, Inspection, bool]:
-    """What the files make of the earlier snapshot, and whether it is made of its base anew."""
+    """Return the new content, its inspection, and whether it is rebuilt from its base."""
     outcome, inspection = work.inspected(earlier)
     if old is None or earlier == work.snapshot_id:
         return outcome, inspection, False
@@ -396,13 +380,13 @@ def _inspected(
         return outcome, inspection, base is not None and old.is_behind(base)
     if _is_to_be_rebuilt(work, old, base):
         return outcome, inspection, True
-    # Other files than those that made it of its base: they are merged into it.
+    # These are not the files that created it from its base, so merge them into it.
     return *work.inspected(work.snapshot_id), False
 
 
 @dataclass(frozen=True, slots=True)
-class _KnownSnapshot:
-    """A snapshot that is there."""
+class _StoredSnapshot:
+    """The row of an existing snapshot."""
 
     snapshot_id: str
     valid_from: datetime
@@ -413,15 +397,15 @@ class _KnownSnapshot:
     loaded_at: datetime | None
     base_loaded_at: datetime | None
 
-    def is_behind(self, base: "_KnownSnapshot") -> bool:
-        """Whether it was made of a snapshot that has changed since."""
+    def is_behind(self, base: "_StoredSnapshot") -> bool:
+        """Return whether `base` is its base, and has changed since it was created."""
         is_of_it = self.base == base.snapshot_id
         return is_of_it and is_stale(self.loaded_at, self.base_loaded_at, base.loaded_at)
 
 
 @dataclass(frozen=True, slots=True)
 class _IngestContext:
-    """What an ingest works with."""
+    """The inputs of one ingest."""
 
     lake: Lake
     sources: Sources
@@ -431,7 +415,7 @@ class _IngestContext:
     digests: FileDigests
 
     def inspected(self, earlier_id: str | None) -> tuple[SnapshotContent, Inspection]:
-        """What the files make of a snapshot's rows, checked and compared with the lake's."""
+        """Apply the files to a snapshot's rows, check them, and compare them with the lake's."""
         merging = earlier_id == self.snapshot_id
         base = None if earlier_id is None else snapshot_tables(self.lake, earlier_id)
         read = partial(
@@ -443,7 +427,7 @@ class _IngestContext:
         )
         outcome = self.digests.read_changed(read, base) if merging and base else read(self.sources)
         outcome = _with_empty_captures(outcome, self.sources)
-        _refuse_unusable(outcome, self.sources, earlier_id, strict=self.strict)
+        _require_usable(outcome, self.sources, earlier_id, strict=self.strict)
         rejects = outcome.rejects
         if merging and base:
             rejects = (
@@ -474,40 +458,41 @@ def _with_empty_captures(outcome: SnapshotContent, sources: Sources) -> Snapshot
     )
 
 
-def _refuse_unusable(
+def _require_usable(
     outcome: SnapshotContent, sources: Sources, earlier_id: str | None, *, strict: bool
 ) -> None:
+    """Raise if the files have nothing usable, or `strict` is set and a record was rejected."""
     rejects = [f"{x.file}:{x.line}: {x.reason}" for x in outcome.rejects]
-    shown = "; ".join(rejects[:_SHOWN_REJECTS]) or "no MQ objects found"
-    # A DELETE alone gives no row, but where there are rows it can be all that is to be said.
-    used = outcome.used if earlier_id is not None else _gives_state(outcome)
+    examples = "; ".join(rejects[:_REJECTS_IN_ERROR]) or "no MQ objects found"
+    # A DELETE alone gives no row, but it is a valid change to an existing snapshot.
+    used = outcome.used if earlier_id is not None else _describes_cluster(outcome)
     if not used and not any(not x.line for x in outcome.passed):
         raise IngestError(
-            f"nothing in {sources.count} file(s) can be used ({shown}). Provide MQSC scripts, "
+            f"nothing in {sources.count} file(s) can be used ({examples}). Provide MQSC scripts, "
             "dmpmqcfg dumps or output of DISPLAY commands"
         )
     if strict and rejects:
         raise IngestError(
-            f"{len(rejects)} record(s) were rejected ({shown}); nothing was written. "
+            f"{len(rejects)} record(s) were rejected ({examples}); nothing was written. "
             "Correct them, or ingest without --strict."
         )
 
 
-def _gives_state(outcome: SnapshotContent) -> bool:
-    """Whether texts say anything of a cluster; an action or a refused DISPLAY does not."""
+def _describes_cluster(outcome: SnapshotContent) -> bool:
+    """Return whether the files describe a cluster. An action or a failed DISPLAY does not."""
     return any(n for name, n in outcome.given.items() if name not in (ACTIONS.name, VIEWS.name))
 
 
-def _head(
-    known: tuple[_KnownSnapshot | None, _KnownSnapshot | None],
+def _new_snapshot_row(
+    stored: tuple[_StoredSnapshot | None, _StoredSnapshot | None],
     work: _IngestContext,
     options: IngestOptions,
     *,
     changed: bool,
     rebuilt: bool,
 ) -> Snapshot:
-    """The snapshot's row; known are the one that is there, and the base."""
-    old, base_head = known
+    """Build the snapshot's row, given the stored rows of the snapshot and of its base."""
+    old, base_head = stored
     snapshot_id, sources = work.snapshot_id, work.sources
     loaded = base_head.loaded_at if base_head else None
     valid = SnapshotStatus.VALID.value
@@ -517,17 +502,17 @@ def _head(
         return Snapshot(snapshot_id, start, sources.named, valid, base, loaded)
     then = loaded if rebuilt else old.base_loaded_at
     if changed or old.being_written:
-        # Whatever a gate said of the old content: the new has to pass the gates anew.
-        source = _joined(old.source, sources.named)
+        # The new content has to pass the gates again, whatever they said of the old.
+        source = _merge_sources(old.source, sources.named)
         return Snapshot(snapshot_id, start, source, valid, old.base or base, then)
     return Snapshot(snapshot_id, start, old.source, old.status, old.base, then)
 
 
-def _known(lake: Lake, snapshot_id: str) -> _KnownSnapshot | None:
-    """The snapshot's row, if it is there and not half dropped."""
+def _find_snapshot(lake: Lake, snapshot_id: str) -> _StoredSnapshot | None:
+    """Return a snapshot's row; None if it is missing or half dropped."""
     rows = lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     for row in (x for x in rows if x[c.SOURCE] != DROPPED):
-        return _KnownSnapshot(
+        return _StoredSnapshot(
             snapshot_id=snapshot_id,
             valid_from=row[c.VALID_FROM],
             source=row[c.SOURCE] or "",
@@ -540,21 +525,20 @@ def _known(lake: Lake, snapshot_id: str) -> _KnownSnapshot | None:
     return None
 
 
-def _base(lake: Lake, base: str, old: _KnownSnapshot | None) -> _KnownSnapshot | None:
-    """The row of a base, which is whole; unless it is the snapshot that is there itself."""
+def _find_base(lake: Lake, base: str, old: _StoredSnapshot | None) -> _StoredSnapshot | None:
+    """Return the row of the base, which must be complete unless it is the snapshot itself."""
     if old is not None and old.snapshot_id == base:
         return old
-    return _known(lake, snapshot_catalog(lake).whole(base).snapshot_id)
+    return _find_snapshot(lake, snapshot_catalog(lake).whole(base).snapshot_id)
 
 
 def _is_to_be_rebuilt(
-    work: _IngestContext, old: _KnownSnapshot, base: _KnownSnapshot | None
+    work: _IngestContext, old: _StoredSnapshot, base: _StoredSnapshot | None
 ) -> bool:
-    """Whether a snapshot that is there has to be made of its base anew.
+    """Return whether an existing snapshot has to be created again from its changed base.
 
     Raises:
-        LakeStateError: it is not made of that base, or its base has changed and it is made of
-            other files, too.
+        LakeStateError: it has another base, or the base has changed and it also has other files.
     """
     if base is None:
         return False
@@ -577,13 +561,7 @@ def _is_to_be_rebuilt(
     return True
 
 
-def _derived_snapshots(lake: Lake, snapshot_id: str) -> tuple[str, ...]:
-    """The snapshots that were made of one."""
-    heads = lake.in_memory(SNAPSHOTS.name).to_pylist()
-    return tuple(sorted(x[c.SNAPSHOT_ID] for x in heads if x[c.BASE] == snapshot_id))
-
-
-def _joined(before: str, added: str) -> str:
-    """Where a snapshot comes from after a merge, each source once."""
+def _merge_sources(before: str, added: str) -> str:
+    """Join two lists of a snapshot's sources, keeping each source once."""
     parts = [*before.split(_BETWEEN_SOURCES), *added.split(_BETWEEN_SOURCES)]
     return _BETWEEN_SOURCES.join(dict.fromkeys(part for part in parts if part))

@@ -31,14 +31,14 @@ _Key = tuple[object, ...]
 def keep_last_known(lake: Lake, snapshot_id: str, replies: Replies) -> list[str]:
     """Write each gap's definitions in a snapshot to the folder, and return whose were found."""
     files = {x.qmgr: Path(x.file).stem for x in replies.gaps}
-    clusters, shown = _repository_views(replies)
+    clusters, advertised = _repository_views(replies)
     earlier: dict[str, list[tuple[str, dict[str, Any]]]] = {}
-    wanted = F.col(TEXT_OF).isin(*files) & F.col(OF).isin(*DEFINING_TABLES)
-    for qmgr, table, row in owned_rows(lake, snapshot_id).where(wanted).collect():
+    condition = F.col(TEXT_OF).isin(*files) & F.col(OF).isin(*DEFINING_TABLES)
+    for qmgr, table, row in owned_rows(lake, snapshot_id).where(condition).collect():
         earlier.setdefault(qmgr, []).append((table, json.loads(row)))
     kept = []
     for qmgr, rows in earlier.items():
-        if current := list(_still_true(rows, clusters, shown)):
+        if current := list(_still_true(rows, clusters, advertised)):
             kept.append(qmgr)
             head = f"{LAST_KNOWN} {json.dumps(snapshot_id)}.\n"
             for number, text in enumerate(texts_of(qmgr, by_table(current))[0], 1):
@@ -51,25 +51,28 @@ def _repository_views(replies: Replies) -> tuple[set[object], dict[_Key, _Values
     """Return the clusters whose full repository answered, and what it shows of the gaps."""
     gaps = {x.qmgr for x in replies.gaps}
     clusters: set[object] = set()
-    shown: dict[_Key, _Values] = {}
+    advertised: dict[_Key, _Values] = {}
     for result in (x for x in replies.answered if x.repository_for):
         clusters.update(result.repository_for)
         for row in rows_in(replies.folder / result.file):
             values = row.values
-            is_wanted = (
+            is_of_gap = (
                 values.get(c.QMGR) in gaps and values.get(c.CLUSTER) in result.repository_for
             )
-            if is_wanted and row.table in _ADVERTISED:
+            if is_of_gap and row.table in _ADVERTISED:
                 # A cluster display has no RNAME; the reader fills in a placeholder.
-                known = {x: y for x, y in values.items() if y is not None and row.knows(x)}
-                kept = {x: y for x, y in known.items() if x not in (c.OBSERVER, c.RNAME)}
-                shown[_key(row.table, values)] = kept
-    return clusters, shown
+                present = {x: y for x, y in values.items() if y is not None and row.knows(x)}
+                kept = {x: y for x, y in present.items() if x not in (c.OBSERVER, c.RNAME)}
+                advertised[_object_key(row.table, values)] = kept
+    return clusters, advertised
 
 
 def _still_true(
-    rows: Sequence[tuple[str, dict[str, Any]]], clusters: set[object], shown: Mapping[_Key, _Values]
+    rows: Sequence[tuple[str, dict[str, Any]]],
+    clusters: set[object],
+    advertised: Mapping[_Key, _Values],
 ) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield the earlier rows that no full repository contradicts, updated with what it shows."""
     for table, row in rows:
         if row.get(c.OBSERVER, EVERYBODY) != EVERYBODY:
             continue
@@ -77,9 +80,9 @@ def _still_true(
             yield table, {**row, c.STATUS: None}
         elif table not in _ADVERTISED or row[c.CLUSTER] not in clusters:
             yield table, row
-        elif _key(table, row) in shown and not is_shown(row.get(c.SOURCE)):
-            yield table, {**row, **shown[_key(table, row)]}
+        elif _object_key(table, row) in advertised and not is_shown(row.get(c.SOURCE)):
+            yield table, {**row, **advertised[_object_key(table, row)]}
 
 
-def _key(table: str, row: _Values) -> _Key:
+def _object_key(table: str, row: _Values) -> _Key:
     return table, row[c.QMGR], row[_ADVERTISED[table]], row[c.CLUSTER]

@@ -1,4 +1,9 @@
-"""List a lake's snapshots: their sizes, their gate results, and the runs that used them."""
+"""List a lake's snapshots: their sizes, their gate results, and the runs that used them.
+
+A row of `runs` lists the newest snapshots, and all that differ from the previous run's list. It
+omits the older ones, and stores their number and a hash of their names. The hash lets a run check
+its own list against the previous row without reading any earlier row.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
@@ -26,28 +31,18 @@ from clwl_spark.tables.runs import OMITTED_HASH, OMITTED_SNAPSHOTS
 from clwl_spark.tables.timestamps import moment_text
 from clwl_spark.tables.topology import ADDED, CHANGE, REMOVED
 
-# MERGED listing:
-# The list of a lake's snapshots, with their sizes.
-
-
 _MORE: Final = {ADDED: 1, REMOVED: -1}
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotEntry:
-    """One snapshot, as `clwl snapshots` lists it.
+    """One snapshot, as `clwl snapshots` lists it. Times are in UTC.
 
     Attributes:
-        snapshot_id: its name.
-        valid_from: in force from this moment, UTC.
         status: VALID or QUARANTINED.
-        being_written: withdrawn because its rows are being replaced, or that was interrupted.
-        source: where it was read from.
-        base: the snapshot that it was made from, None = none.
-        base_changed: whether that one has changed since, so that this one is not what the texts
-            would make of it now.
-        loaded_at: when it was written, UTC; None = not known.
-        rows: rows by table; `ingest_rejects` counts the pieces that could not be used.
+        being_written: it is withdrawn because its rows are being replaced, or that was interrupted.
+        base_changed: its base has changed since, so the same files would now give another result.
+        rows: counts by table; `ingest_rejects` counts the rejected records.
         replaced_by: a later snapshot with the same start, which routing uses instead.
     """
 
@@ -63,7 +58,7 @@ class SnapshotEntry:
     replaced_by: str | None = None
 
     def to_json(self) -> dict[str, Any]:
-        """Its part of the document of `clwl snapshots --json`."""
+        """Return its part of the document of `clwl snapshots --json`."""
         return {
             "snapshot_id": self.snapshot_id,
             "valid_from": self.valid_from and moment_text(self.valid_from),
@@ -79,8 +74,8 @@ class SnapshotEntry:
 
 
 def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
-    """All snapshots, in the order in which they come into force."""
-    counts = _counts(lake)
+    """Return all snapshots, in the order in which they come into force."""
+    counts = _count_rows(lake)
     rows = {x[c.SNAPSHOT_ID]: x for x in lake.in_memory(SNAPSHOTS.name).to_pylist()}
     ordered = snapshot_catalog(lake).ordered if rows else ()
     replaced_by = {x.snapshot_id: x.replaced_by for x in ordered}
@@ -105,15 +100,21 @@ def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
     ]
 
 
+def derived_snapshots(lake: Lake, snapshot_id: str) -> tuple[str, ...]:
+    """Return the names of the snapshots that have this one as their base, in order."""
+    rows = lake.in_memory(SNAPSHOTS.name).to_pylist()
+    return tuple(sorted(x[c.SNAPSHOT_ID] for x in rows if x[c.BASE] == snapshot_id))
+
+
 def is_stale(
     made_at: datetime | None, base_then: datetime | None, base_now: datetime | None
 ) -> bool:
-    """Whether the base of a snapshot has changed since the snapshot was made of it.
+    """Return whether a snapshot's base has changed since the snapshot was created from it.
 
     Args:
-        made_at: `loaded_at` of the snapshot.
-        base_then: its `base_loaded_at`; None = not known.
-        base_now: `loaded_at` of its base; None = it is not there.
+        made_at: the snapshot's `loaded_at`.
+        base_then: its `base_loaded_at`; None = unknown.
+        base_now: its base's `loaded_at`; None = the base is missing.
     """
     if base_now is None:
         return False
@@ -122,8 +123,8 @@ def is_stale(
     return made_at is not None and base_now > made_at
 
 
-def _counts(lake: Lake) -> dict[tuple[str, str], int]:
-    """Rows by (snapshot, table); those of a timeline are counted by their changes."""
+def _count_rows(lake: Lake) -> dict[tuple[str, str], int]:
+    """Count rows by (snapshot, table). A timeline's counts are derived from its changes."""
     frames = [
         lake.stored(name).groupBy(c.SNAPSHOT_ID).count().select(F.lit(name).alias("of"), "*")
         for name in WRITABLE
@@ -145,10 +146,6 @@ def _counts(lake: Lake) -> dict[tuple[str, str], int]:
             counts[name, table] = counts[base, table] + more[name, table]
         before[step.root] = name
     return counts
-
-
-# MERGED checked:
-# Which snapshots the quality gates have checked, according to `gate_results`.
 
 
 class UncheckedSnapshotError(LakeStateError):
@@ -220,14 +217,6 @@ def unchecked_snapshots(lake: TableSource) -> list[str]:
     return unchecked_among(snapshot_catalog(lake), checked_snapshots(lake))
 
 
-# MERGED run_snapshots:
-# The valid snapshots that each run knew, stored without repeating the history in every row.
-#
-# A row of `runs` lists the newest snapshots, and all that differ from the previous run's list. It
-# omits the older ones, and stores their number and a hash of their names. The hash lets a run check
-# its own list against the previous row without reading any earlier row.
-
-
 ALWAYS_LISTED: Final = 10
 _BATCH: Final = "batch_id"
 _LISTED: Final = "snapshots"
@@ -237,9 +226,7 @@ _LISTED: Final = "snapshots"
 class KnownSnapshots:
     """The snapshots of consecutive runs, between which snapshots were only added at the end.
 
-    Attributes:
-        names: the last run's snapshots, in order of validity.
-        counts: by batch, how many of the first names its run knew.
+    `names` are the last run's, in order. `counts` says by batch how many of them its run knew.
     """
 
     names: tuple[str, ...]
@@ -274,8 +261,8 @@ def snapshots_of(lake: Lake, row: Mapping[str, Any]) -> Sequence[str]:
     """
     omitted = _omitted_by_catalog(lake, row)
     if omitted is None:
-        known = next(x for x in known_snapshots(lake, row[_BATCH]) if row[_BATCH] in x.counts)
-        omitted = known.names[: row[OMITTED_SNAPSHOTS]]
+        group = next(x for x in known_snapshots(lake, row[_BATCH]) if row[_BATCH] in x.counts)
+        omitted = group.names[: row[OMITTED_SNAPSHOTS]]
     return [*omitted, *(row[_LISTED] or ())]
 
 
@@ -292,9 +279,9 @@ def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
     counts: dict[int, int] = {}
     # A row that omits nothing needs no earlier row, so gaps before it do not matter.
     heads = rows.select([_BATCH, OMITTED_SNAPSHOTS]).to_pylist()
-    whole = (at for at, x in enumerate(heads) if x[_BATCH] <= first and not x[OMITTED_SNAPSHOTS])
+    complete = (at for at, x in enumerate(heads) if x[_BATCH] <= first and not x[OMITTED_SNAPSHOTS])
     # A few rows at a time, because each row of an earlier release lists the whole history.
-    parts = rows.slice(max(whole, default=0)).to_batches(max_chunksize=32)
+    parts = rows.slice(max(complete, default=0)).to_batches(max_chunksize=32)
     for row in (x for part in parts for x in part.to_pylist()):
         omitted, listed = row[OMITTED_SNAPSHOTS] or 0, row[_LISTED] or []
         if omitted and row[_BATCH] - 1 not in counts and not omits_start_of(row, names):

@@ -1,4 +1,10 @@
-"""Write snapshots to the lake, whole or as changes to a base."""
+"""Write snapshots to the lake, whole or as a timeline of changes to a base.
+
+Everything is checked first, and rows that exist are not written again. A snapshot's row in
+`snapshots` comes last, so that a half-written snapshot is never VALID.
+
+Source: CONTRACT, "Topology"; "What MQ's texts become", 9.
+"""
 
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -25,7 +31,6 @@ from clwl_spark.spark.conf import ONE_TASK_ROWS, in_one_task
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import SMALL_ROWS
-from clwl_spark.store.stored_changes import StoredChange
 from clwl_spark.tables import (
     HOPS,
     ROUTE_CANDIDATES,
@@ -40,24 +45,17 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import require
 from clwl_spark.tables.topology import REMOVED
 
-# MERGED timeline:
-# Snapshots that follow one another in time, of which only the changes are stored.
-#
-# Their rows in `snapshots` come last, so that one written by half is not there.
-
-
 _BETWEEN: Final = ","
 
 
 @dataclass(frozen=True, slots=True)
 class RowChange:
-    """A row in which a snapshot differs from the one before.
+    """A row in which a snapshot differs from the previous one.
 
     Attributes:
-        table: of the topology.
-        row: its columns without snapshot_id; of a row that was removed, its key.
+        row: its columns without snapshot_id; only its key if it was removed.
         change: ADDED, CHANGED or REMOVED.
-        source: where the record of it is from.
+        source: the file and line that reported it.
     """
 
     table: str
@@ -67,20 +65,14 @@ class RowChange:
 
     @property
     def key(self) -> str:
-        """The row's key as `snapshot_changes` has it."""
+        """The row's key, as `snapshot_changes` stores it."""
         keys = (x for x in TABLES[self.table].keys if x != c.SNAPSHOT_ID)
         return json.dumps([self.row[x] for x in keys], ensure_ascii=False)
 
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """A snapshot of a timeline.
-
-    Attributes:
-        snapshot_id: its name.
-        valid_from: in force from then on, UTC.
-        changes: against the one before; one at the least, each row once.
-    """
+    """A snapshot of a timeline. It has at least one change, and at most one for each row."""
 
     snapshot_id: str
     valid_from: datetime
@@ -89,14 +81,12 @@ class Moment:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotLine:
-    """A whole snapshot, and those that follow it as changes.
+    """A whole snapshot, and the timeline that follows it as changes.
 
     Attributes:
-        root: the whole one.
-        last: the last of them; the root where none follows.
-        last_from: since when that one is in force.
-        successor: the first valid whole snapshot that comes into force after the root, from which
-            on the line does not grow; None = there is none.
+        last: the timeline's last snapshot; the root if none follows.
+        last_from: when that one comes into force.
+        successor: the next valid whole snapshot, at which the timeline must end; None = none.
     """
 
     root: SnapshotHead
@@ -106,13 +96,7 @@ class SnapshotLine:
 
 
 def line_of(lake: Lake, base: str) -> SnapshotLine:
-    """The line that begins with a snapshot.
-
-    Raises:
-        MissingSnapshotError: there is no such snapshot.
-        InputError: it is half written.
-        UsageError: it is not the first of its line.
-    """
+    """Return the timeline that starts at a snapshot, which must be complete and stored whole."""
     catalog = snapshot_catalog(lake)
     root = catalog.whole(base)
     steps = lake.steps()
@@ -122,7 +106,7 @@ def line_of(lake: Lake, base: str) -> SnapshotLine:
             "--timeline generated it. Specify the snapshot that that timeline starts from, "
             f"'{steps[base].root}'"
         )
-    last = max((x for x in steps.values() if x.root == base), key=_place, default=None)
+    last = max((x for x in steps.values() if x.root == base), key=lambda x: x.place, default=None)
     name = base if last is None else last.snapshot_id
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])
     since = root.valid_from or 0
@@ -130,18 +114,10 @@ def line_of(lake: Lake, base: str) -> SnapshotLine:
     return SnapshotLine(root, name, rows[0][c.VALID_FROM], next(later, None))
 
 
-def _place(step: StoredChange) -> int:
-    return step.place
-
-
-def refuse_taken(lake: Lake, moments: Iterable[Moment]) -> None:
-    """Refuse names that snapshots have already: their rows would be there twice.
-
-    Raises:
-        LakeStateError: one has.
-    """
+def refuse_taken(lake: Lake, steps: Iterable[Moment]) -> None:
+    """Raise if a snapshot already has one of the steps' names, which would double its rows."""
     existing = {x.snapshot_id for x in snapshot_catalog(lake).ordered}
-    for x in moments:
+    for x in steps:
         if x.snapshot_id in existing:
             raise LakeStateError(
                 f"--timeline needs to create a snapshot named '{x.snapshot_id}', but that already "
@@ -150,40 +126,41 @@ def refuse_taken(lake: Lake, moments: Iterable[Moment]) -> None:
             )
 
 
-def write_moments(lake: Lake, line: SnapshotLine, moments: Sequence[Moment]) -> None:
-    """Write the snapshots that follow a line, in order; those of a killed run are written anew."""
-    if not moments:
+def write_moments(lake: Lake, line: SnapshotLine, steps: Sequence[Moment]) -> None:
+    """Append snapshots to a timeline, replacing any changes that a killed run left for them."""
+    if not steps:
         return
     lake.create([SNAPSHOTS, SNAPSHOT_CHANGES])
-    names = [x.snapshot_id for x in moments]
+    names = [x.snapshot_id for x in steps]
     left = lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, names, names=[c.SNAPSHOT_ID])
     if left.num_rows:
         lake.delete(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, *names)
-    rows = [row for x in moments for row in _change_rows(x)]
+    rows = [row for x in steps for row in _change_rows(x)]
     lake.append(SNAPSHOT_CHANGES.name, lake.arrow_rows(SNAPSHOT_CHANGES.name, rows))
     base_loaded = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [line.last])[0][c.LOADED_AT]
-    heads = [*_heads(line.last, base_loaded, moments)]
+    heads = [*_snapshot_rows(line.last, base_loaded, steps)]
     lake.append(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, heads))
 
 
-def _change_rows(moment: Moment) -> Iterable[tuple[Any, ...]]:
-    for x in moment.changes:
+def _change_rows(step: Moment) -> Iterable[tuple[Any, ...]]:
+    """Yield a step's rows for `snapshot_changes`."""
+    for x in step.changes:
         non_null = {name: value for name, value in x.row.items() if value is not None}
         values = None if x.change == REMOVED else json.dumps(non_null, ensure_ascii=False)
-        yield moment.snapshot_id, x.table, x.key, x.change, values, x.source
+        yield step.snapshot_id, x.table, x.key, x.change, values, x.source
 
 
-def _heads(
-    before: str, base_loaded: datetime | None, moments: Sequence[Moment]
+def _snapshot_rows(
+    before: str, base_loaded: datetime | None, steps: Sequence[Moment]
 ) -> Iterable[tuple[Any, ...]]:
-    """Rows of `snapshots`."""
+    """Yield the steps' rows for `snapshots`, each based on the previous one."""
     now = datetime.now(UTC)
-    for x in moments:
+    for x in steps:
         row = {
             c.SNAPSHOT_ID: x.snapshot_id,
             c.VALID_FROM: x.valid_from,
             c.STATUS: SnapshotStatus.VALID.value,
-            c.SOURCE: _source(x),
+            c.SOURCE: _source_files(x),
             c.LOADED_AT: now,
             c.BASE: before,
             c.BASE_LOADED_AT: base_loaded,
@@ -193,18 +170,14 @@ def _heads(
         before, base_loaded = x.snapshot_id, now
 
 
-def _source(moment: Moment) -> str:
-    """Where a snapshot comes from: the files of its records."""
-    files = dict.fromkeys(x.source.rpartition(":")[0] or x.source for x in moment.changes)
+def _source_files(step: Moment) -> str:
+    """Return the files that reported a step's changes, as its `source`."""
+    files = dict.fromkeys(x.source.rpartition(":")[0] or x.source for x in step.changes)
     return "; ".join(files)
 
 
 def refuse_steps(lake: Lake, snapshot_ids: Iterable[str]) -> None:
-    """Refuse to change what is stored as changes, or what others are changes to.
-
-    Raises:
-        LakeStateError: it is one of these.
-    """
+    """Raise if one of the snapshots is part of a timeline, or the root of one."""
     names = sorted(snapshot_ids)
     steps = lake.steps() if names else {}
     roots = {x.root for x in steps.values()}
@@ -218,35 +191,24 @@ def refuse_steps(lake: Lake, snapshot_ids: Iterable[str]) -> None:
 
 
 def refuse_followed(lake: Lake, snapshot_id: str) -> None:
-    """Refuse to drop what a snapshot of a timeline follows.
-
-    Raises:
-        LakeStateError: one does.
-    """
+    """Raise if later snapshots of a timeline are built on this one."""
     steps = lake.steps()
     if not steps:
         return
-    place, root = 0, snapshot_id
+    position, root = 0, snapshot_id
     if snapshot_id in steps:
-        place, root = steps[snapshot_id].place, steps[snapshot_id].root
-    later = [x for x in steps.values() if x.root == root and x.place > place]
+        position, root = steps[snapshot_id].place, steps[snapshot_id].root
+    later = [x for x in steps.values() if x.root == root and x.place > position]
     if later:
         raise LakeStateError(
             f"cannot drop snapshot '{snapshot_id}' in {lake.root}, because {len(later)} later "
             "snapshot(s) were built on it by `clwl load --timeline`. Drop those first, starting "
-            f"with the last, '{max(later, key=_place).snapshot_id}'; nothing was deleted"
+            f"with the last, '{max(later, key=lambda x: x.place).snapshot_id}'; nothing was deleted"
         )
 
 
-# MERGED write:
-# Snapshots into the lake: all is checked first, and what is there already is not written again.
-#
-# A snapshot's row in `snapshots` comes last, so that a snapshot written by half is never VALID.
-# Source: CONTRACT, "Topology"; "What MQ's texts become", 9.
-
-
 DROPPED: Final = "(being dropped)"
-"""`source` of a snapshot whose rows are being deleted: what is left of them is nobody's."""
+"""The `source` of a snapshot whose rows are being deleted. Any that remain are ignored."""
 
 _ROWS_PER_FILE: Final = 1_000_000
 """At 3 to 6 bytes a row, as measured: a file of a few megabytes."""
@@ -260,7 +222,7 @@ _ALSO_USED_IN: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """A snapshot's row in `snapshots`; a `valid_from` without a zone is UTC."""
+    """A snapshot's row in `snapshots`. A `valid_from` without a zone is in UTC."""
 
     snapshot_id: str
     valid_from: datetime
@@ -276,18 +238,13 @@ class Snapshot:
 
 
 def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int]:
-    """Make snapshots consist of exactly these rows; the same rows again change nothing.
+    """Make snapshots consist of exactly these rows, and return their counts by table.
 
-    Args:
-        lake: where to.
-        tables: frames by name; `snapshots` names all snapshots that the others have rows of.
-
-    Returns:
-        Rows by table.
+    Writing the same rows again changes nothing. `tables["snapshots"]` must name every snapshot that
+    the other frames have rows of.
 
     Raises:
         TopologyError: an invalid value, a null or duplicate key, or a snapshot not in `snapshots`.
-        MissingColumnsError: a frame lacks columns.
         LakeStateError: routing has used a snapshot whose content would change.
     """
     if SNAPSHOTS.name not in tables:
@@ -304,7 +261,7 @@ def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int
 
 
 def snapshot_row(lake: Lake, snapshot: Snapshot) -> DataFrame:
-    """The snapshot's row, `loaded_at` not yet known."""
+    """Return a snapshot's row as a frame, without its `loaded_at` yet."""
     start = snapshot.valid_from
     aware = start if start.tzinfo else start.replace(tzinfo=UTC)
     row = {
@@ -320,16 +277,17 @@ def snapshot_row(lake: Lake, snapshot: Snapshot) -> DataFrame:
 
 
 def commit(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str, int]:
-    """Write what an inspection found changed, and the rows of `snapshots` after it.
+    """Write the tables that an inspection found changed, and then the rows of `snapshots`.
 
     Raises:
         LakeStateError: routing has used a snapshot that changes.
     """
     with in_one_task(lake.spark, when=sum(inspection.rows.values()) <= ONE_TASK_ROWS):
-        return _commit(lake, inspection, snapshots)
+        return _write_changes(lake, inspection, snapshots)
 
 
-def _commit(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str, int]:
+def _write_changes(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str, int]:
+    """As `commit_snapshots`, with the session's settings as they are."""
     given = rows_at_hand(snapshots)
     given = to_arrow(snapshots) if given is None else given
     heads = {x[c.SNAPSHOT_ID]: x for x in given.select(SNAPSHOTS.names).to_pylist()}
@@ -338,11 +296,11 @@ def _commit(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[st
     differing = stored_values(SNAPSHOTS.name).differing
     changed = new | {x for x in heads.keys() - new if differing(stored[x], heads[x])}
     moved = {x for x in changed if x in new or stored[x][c.VALID_FROM] != heads[x][c.VALID_FROM]}
-    _refuse_used(lake, frozenset((inspection.changed_content | changed) - new))
+    _require_unused(lake, frozenset((inspection.changed_content | changed) - new))
     lake.create([SNAPSHOTS, *(TABLES[name] for name in inspection.frames)])
     _forget_plans(lake, new)
     changed |= withdraw(lake, inspection.changed_content.intersection(stored))
-    lake.side_by_side(lambda name: _write(lake, name, inspection), inspection.frames)
+    lake.side_by_side(lambda name: _write_table(lake, name, inspection), inspection.frames)
     _record_replacements(lake, {x: heads[x][c.VALID_FROM] for x in moved}, stored)
     if changed:
         now = datetime.now(UTC)
@@ -372,6 +330,7 @@ def _forget_plans(lake: Lake, snapshot_ids: Collection[str]) -> None:
 def _delete_rows_naming(
     lake: Lake, table: str, columns: Sequence[str], snapshot_ids: Sequence[str]
 ) -> None:
+    """Delete the rows that name one of the snapshots in any of these columns."""
     for column in columns:
         if lake.in_memory(table, column, snapshot_ids, names=[column]).num_rows:
             lake.delete(table, column, *snapshot_ids)
@@ -399,15 +358,15 @@ def _record_replacements(
 
 
 def renew_base(lake: Lake, snapshot: Snapshot) -> None:
-    """Write down of which state of its base a snapshot is, where nothing else of it changed."""
+    """Record which state of its base a snapshot comes from, if nothing else of it changed."""
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot.snapshot_id])
     now = {c.BASE_LOADED_AT: snapshot.base_loaded_at}
     if given := [[*(row | now).values()] for row in rows if row | now != row]:
         lake.merge(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, given))
 
 
-def _refuse_used(lake: Lake, snapshot_ids: frozenset[str]) -> None:
-    """Refuse to change what outcomes were derived from."""
+def _require_unused(lake: Lake, snapshot_ids: frozenset[str]) -> None:
+    """Raise if routing or a timeline has used one of the snapshots."""
     if not snapshot_ids:
         return
     refuse_steps(lake, snapshot_ids)
@@ -421,30 +380,26 @@ def _refuse_used(lake: Lake, snapshot_ids: frozenset[str]) -> None:
 
 
 def first_used(lake: Lake, snapshot_ids: frozenset[str]) -> str | None:
-    """One of the snapshots that routing has used; None = none.
+    """Return one of the snapshots that routing has used; None if it has used none.
 
-    It has plans, or a later hop was routed with it, or messages passed it by: whether it resets a
-    history is written down (P21).
+    A snapshot is used if it has plans or later hops, or if its history resets are recorded (P21).
     """
     ids = sorted(snapshot_ids)
-    places = [(ROUTE_PLANS.name, c.SNAPSHOT_ID)]
+    references = [(ROUTE_PLANS.name, c.SNAPSHOT_ID)]
     others = [(name, column) for name, column in _ALSO_USED_IN if lake.exists(name)]
     # Table hops is large: it is not read for snapshots that are new.
     if others and lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, ids):
-        places += others
-    for table, column in places:
+        references += others
+    for table, column in references:
         if used := lake.read_or_empty(table, column, ids).select(column).limit(1).collect():
             return str(used[0][0])
     return None
 
 
 def withdraw(lake: Lake, snapshot_ids: frozenset[str], source: str | None = None) -> frozenset[str]:
-    """Quarantine snapshots while their content is being replaced; give their names.
+    """Quarantine those of the snapshots that exist while their content changes, and return them.
 
-    Args:
-        lake: where they are.
-        snapshot_ids: the snapshots, which need not be there.
-        source: what their rows in `snapshots` are to say of it; None = what they do.
+    If `source` is given, it replaces the one in their rows.
     """
     if not snapshot_ids:
         return frozenset()
@@ -458,15 +413,15 @@ def withdraw(lake: Lake, snapshot_ids: frozenset[str], source: str | None = None
             c.SOURCE: F.col(c.SOURCE) if source is None else F.lit(source),
         }
     )
-    _replace(lake, SNAPSHOTS.name, quarantined, ids, len(ids))
+    _replace_snapshots(lake, SNAPSHOTS.name, quarantined, ids, len(ids))
     return ids
 
 
-def _write(lake: Lake, table: str, inspection: Inspection) -> None:
-    """Make the snapshots of one table that changed consist of the inspected rows.
+def _write_table(lake: Lake, table: str, inspection: Inspection) -> None:
+    """Make one table's changed snapshots consist of the inspected rows.
 
-    Where most rows stay, only the others are written. Measured on 20,000 queues of which one
-    changes: replacing all writes 65 KB and 399 KB into the change data feed, this 78 and 7 KB.
+    If most rows stay, only the others are written. Measured on 20,000 queues of which one changes:
+    replacing all writes 65 KB, and 399 KB to the change data feed; this writes 78 and 7 KB.
     """
     changed, rows = inspection.changed[table], inspection.rows[table]
     frame = inspection.frames[table]
@@ -480,20 +435,20 @@ def _write(lake: Lake, table: str, inspection: Inspection) -> None:
     files = 1 + rows // _ROWS_PER_FILE
     # In the order of the keys, rows of one queue manager are together: measured on 20,000 queues,
     # 106 KB a snapshot with zstd; with Spark's own snappy, 330 KB.
-    if changed and rows <= SMALL_ROWS and (held := rows_at_hand(frame)) is not None:
+    if changed and rows <= SMALL_ROWS and (small := rows_at_hand(frame)) is not None:
         # Spark then needs no job to sort the rows, and none to read a small table back.
-        held = select_rows(held, c.SNAPSHOT_ID, sorted(changed)).select(TABLES[table].names)
-        held = held.sort_by([(x, "ascending") for x in keys]).cast(lake.arrow_schema(table))
-        lake.replace(table, held, c.SNAPSHOT_ID, changed)
+        small = select_rows(small, c.SNAPSHOT_ID, sorted(changed)).select(TABLES[table].names)
+        small = small.sort_by([(x, "ascending") for x in keys]).cast(lake.arrow_schema(table))
+        lake.replace(table, small, c.SNAPSHOT_ID, changed)
         return
     in_order = frame.repartitionByRange(files, *keys).sortWithinPartitions(*keys)
-    _replace(lake, table, in_order, changed, rows)
+    _replace_snapshots(lake, table, in_order, changed, rows)
 
 
-def _replace(
+def _replace_snapshots(
     lake: Lake, table: str, frame: DataFrame, snapshot_ids: frozenset[str], rows: int
 ) -> None:
-    """Replace the rows of these snapshots, if any, by at most so many."""
+    """Replace the rows of these snapshots with theirs in a frame that has at most `rows`."""
     if snapshot_ids:
         of_these = F.col(c.SNAPSHOT_ID).isin(sorted(snapshot_ids))
         lake.replace(table, frame.where(of_these), c.SNAPSHOT_ID, snapshot_ids, rows)

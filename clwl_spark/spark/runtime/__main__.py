@@ -1,4 +1,4 @@
-"""`python -m clwl_spark.spark.runtime`: brings what Spark needs into the cache, ahead of use."""
+"""`python -m clwl_spark.spark.runtime`: fill the cache with what Spark needs, ahead of use."""
 
 import os
 import sys
@@ -11,7 +11,7 @@ from clwl_spark.spark.runtime.java import java_home
 
 
 def main() -> int:
-    """Find Java, fetch the Delta JARs and keep Java's classes."""
+    """Find Java, download the Delta JARs and create the class archive."""
     cache = cache_folder(os.environ)
     try:
         java = java_home(cache, os.environ)

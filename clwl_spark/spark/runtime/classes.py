@@ -1,8 +1,8 @@
-"""Classes as one Java has loaded them, kept for the next: Spark starts and answers sooner.
+"""An archive of loaded Java classes (class-data sharing), which makes Spark start sooner.
 
-Java reads, checks and links some 20,000 classes before Spark's first answer. An archive of them
-(class-data sharing) takes 190 MB of disk and saves much of a short session's processor time. A Java
-that an archive does not fit goes without it.
+The JVM reads, checks and links about 20,000 classes before Spark's first answer. The archive takes
+190 MB of disk and saves much of a short session's processor time. A JVM ignores one that does not
+fit it.
 """
 
 import hashlib
@@ -19,9 +19,9 @@ from clwl_spark.spark.runtime.jars import DELTA_JARS, jars_folder
 from clwl_spark.spark.runtime.java import JavaHome
 
 ARCHIVE_VARIABLE: Final = "CLWL_CLASS_ARCHIVE"
-"""In the environment of the session that an archive is made of: the file to be made."""
+"""Names the file to create, in the environment of the session that is archived."""
 _QUIET: Final = "-Xlog:cds*=off -Xlog:class+path=off"
-"""What Java says of an archive would stand among what commands print."""
+"""The JVM's messages about an archive would otherwise appear in a command's output."""
 _SESSION: Final = """
 import sys
 from clwl_spark.spark.local import spark_session
@@ -37,23 +37,19 @@ _SECONDS: Final = 600
 
 
 def archive(cache: Path, java: JavaHome) -> Path | None:
-    """The archive of a Java and its JARs; None = there is none that is whole.
+    """Return the complete archive for a Java and its JARs; None if there is none.
 
-    Java checks whether it fits, but comes down where a part of it is gone.
-
-    Args:
-        cache: the project's cache.
-        java: whose classes they are.
+    The size is part of its name, because the JVM crashes on a truncated archive.
     """
-    stem = _stem(cache, java)
+    stem = _archive_stem(cache, java)
     candidates = stem.parent.glob(f"{stem.name}.*.jsa")
     return next(
         (x for x in candidates if x.name == _archive_path(stem, x.stat().st_size).name), None
     )
 
 
-def _stem(cache: Path, java: JavaHome) -> Path:
-    """Its path, less the size."""
+def _archive_stem(cache: Path, java: JavaHome) -> Path:
+    """Return the archive's path without its size, as a hash of the Java and the JARs."""
     home = Path(pyspark.__file__).parent
     stats = [(x.name, x.stat()) for x in sorted((home / "jars").glob("*.jar"))]
     jars = [(name, is_.st_size, is_.st_mtime_ns) for name, is_ in stats]
@@ -67,7 +63,7 @@ def _archive_path(stem: Path, size: int) -> Path:
 
 
 def archive_options(cache: Path, java: JavaHome) -> str:
-    """Options of Java's to use the archive, or to make it; '' = there is none."""
+    """Return the JVM options that use or create the archive; '' if there is none."""
     if target := os.environ.get(ARCHIVE_VARIABLE):
         return f'-XX:ArchiveClassesAtExit="{target}" {_QUIET}'
     existing = archive(cache, java)
@@ -75,14 +71,10 @@ def archive_options(cache: Path, java: JavaHome) -> str:
 
 
 def make_archive(cache: Path, java: JavaHome) -> bool:
-    """Make the archive unless it is there, in the place of an older one.
-
-    Returns:
-        Whether there is one; without it everything works as well, and later.
-    """
+    """Create the archive if it is missing, replacing older ones. Return whether there is one."""
     if archive(cache, java):
         return True
-    stem = _stem(cache, java)
+    stem = _archive_stem(cache, java)
     try:
         stem.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix="making-", dir=stem.parent) as work:

@@ -1,4 +1,8 @@
-"""Download the Delta JARs once, and verify them on each use."""
+"""Download the two Delta JARs into the cache once, and verify them on each use.
+
+Spark's own resolver fetches them, with the proxies and certificate authorities that Python knows.
+It takes nothing else: Delta's other dependencies come with pyspark, some in newer versions.
+"""
 
 import hashlib
 import ssl
@@ -19,10 +23,6 @@ from clwl_spark.errors import SetupError
 from clwl_spark.spark.libraries import install_command
 from clwl_spark.spark.runtime.java import JavaHome
 
-# MERGED network:
-# Tells Java what Python already knows of the network: proxies, and whom this machine trusts.
-
-
 CERTIFICATE_VARIABLES: Final = ("SSL_CERT_FILE", "PIP_CERT", "REQUESTS_CA_BUNDLE")
 
 _PORTS: Final = {"https": 443}
@@ -35,11 +35,11 @@ def proxy_options(env: Mapping[str, str]) -> tuple[str, ...]:
     """Return Java options for the proxies that `https_proxy`, `http_proxy` and `no_proxy` name."""
     options = []
     for scheme in ("https", "http"):
-        address = urlsplit(_variable(env, f"{scheme}_proxy"))
+        address = urlsplit(_variable_in_any_case(env, f"{scheme}_proxy"))
         if address.hostname:
             port = address.port or _PORTS.get(address.scheme, 80)
             options += [f"-D{scheme}.proxyHost={address.hostname}", f"-D{scheme}.proxyPort={port}"]
-    direct = _variable(env, "no_proxy")
+    direct = _variable_in_any_case(env, "no_proxy")
     if options and direct:
         hosts = (host.strip() for host in direct.split(","))
         wild = (f"*{host}" if host.startswith(".") else host for host in hosts)
@@ -50,15 +50,8 @@ def proxy_options(env: Mapping[str, str]) -> tuple[str, ...]:
 def trust_options(folder: Path, env: Mapping[str, str]) -> tuple[str, ...]:
     """Write this machine's certificate authorities as a Java store; return the options to use it.
 
-    A Java that came as a Python package knows only the public authorities, not those that a
-    company adds to its machines.
-
-    Args:
-        folder: where the store is written.
-        env: may name further bundles, in any of `CERTIFICATE_VARIABLES`.
-
-    Returns:
-        No option where Python knows no authorities either.
+    A Java from a Python package knows only the public authorities, not those that a company adds.
+    `env` may name more bundles, in any of `CERTIFICATE_VARIABLES`.
     """
     certificates = _authorities(env)
     if not certificates:
@@ -72,13 +65,12 @@ def trust_options(folder: Path, env: Mapping[str, str]) -> tuple[str, ...]:
     )
 
 
-def _variable(env: Mapping[str, str], name: str) -> str:
-    """The value of a variable, in small letters or in capitals."""
+def _variable_in_any_case(env: Mapping[str, str], name: str) -> str:
     return env.get(name) or env.get(name.upper()) or ""
 
 
 def _authorities(env: Mapping[str, str]) -> tuple[bytes, ...]:
-    """Every authority that Python trusts on this machine, in DER."""
+    """Return every certificate authority that Python trusts on this machine, in DER."""
     context = ssl.create_default_context()
     for variable in CERTIFICATE_VARIABLES:
         bundle = env.get(variable)
@@ -88,25 +80,20 @@ def _authorities(env: Mapping[str, str]) -> tuple[bytes, ...]:
 
 
 def _java_store(certificates: tuple[bytes, ...]) -> bytes:
-    """The certificates as a Java key store (JKS, version 2), sealed with the usual password."""
+    """Encode certificates as a Java key store (JKS, version 2) with the usual password."""
     body = _STORE_HEADER + struct.pack(">I", len(certificates))
     for number, certificate in enumerate(certificates):
-        body += struct.pack(">I", _TRUSTED) + _text(f"authority-{number}") + struct.pack(">Q", 0)
-        body += _text("X.509") + struct.pack(">I", len(certificate)) + certificate
+        body += (
+            struct.pack(">I", _TRUSTED) + _java_utf(f"authority-{number}") + struct.pack(">Q", 0)
+        )
+        body += _java_utf("X.509") + struct.pack(">I", len(certificate)) + certificate
     seal = _STORE_SEAL.encode("utf-16-be") + b"Mighty Aphrodite" + body
     return body + hashlib.sha1(seal, usedforsecurity=False).digest()
 
 
-def _text(word: str) -> bytes:
-    """An ASCII word as Java's `writeUTF` writes it."""
+def _java_utf(word: str) -> bytes:
+    """Encode an ASCII string as Java's `writeUTF` does."""
     return struct.pack(">H", len(word)) + word.encode("ascii")
-
-
-# MERGED jars:
-# Keeps the two Delta JARs in the project's cache: fetched once, checked at each use.
-#
-# Spark's own resolver fetches them, told to take nothing else: the other libraries that Delta asks
-# for come with pyspark already, some of them newer.
 
 
 ATTEMPTS: Final = 4
@@ -123,12 +110,12 @@ RESOLVER: Final = (
     '<ibiblio name="central" m2compatible="true" usepoms="true"/></resolvers></ivysettings>'
 )
 
-_TELLING: Final = ("Server access error", " not found. url=", "rror", "xception")
+_ERROR_MARKERS: Final = ("Server access error", " not found. url=", "rror", "xception")
 
 
 @dataclass(frozen=True, slots=True)
 class Jar:
-    """One JAR of one release, known by its content."""
+    """One JAR of one release, identified by its size and hash."""
 
     artifact: str
     version: str
@@ -137,16 +124,15 @@ class Jar:
 
     @property
     def file_name(self) -> str:
-        """Name of the file in the cache."""
         return f"{self.artifact}-{self.version}.jar"
 
     @property
     def coordinates(self) -> str:
-        """Group, artifact and version, as the resolver wants them."""
+        """The Maven coordinates: group, artifact and version."""
         return f"io.delta:{self.artifact}:{self.version}"
 
     def fault(self, file: Path) -> str:
-        """Say what is wrong with `file` as a copy of this JAR; `''` if nothing is."""
+        """Return what is wrong with `file` as a copy of this JAR; '' if nothing is."""
         try:
             size = file.stat().st_size
             if size != self.size:
@@ -168,7 +154,7 @@ _FOR_SPARK: Final[Mapping[str, tuple[int, str]]] = {
 
 
 def jars_for(pyspark_version: str) -> tuple[Jar, ...]:
-    """The JARs that go with a PySpark; none for one whose Spark Delta has none for."""
+    """Return the Delta JARs for a PySpark version; none if Delta does not support it."""
     spark = ".".join(pyspark_version.split(".")[:2])
     if spark not in _FOR_SPARK:
         return ()
@@ -183,7 +169,7 @@ DELTA_JARS: Final = jars_for(pyspark.__version__)
 
 
 def pyspark_fault() -> str:
-    """Say what is wrong with the PySpark that is installed; `''` if nothing is."""
+    """Return why Delta has no JAR for the installed PySpark; '' if it has one."""
     if DELTA_JARS:
         return ""
     return (
@@ -196,7 +182,7 @@ class JarsMissing(SetupError):
     """The Delta JARs are not in the cache and could not be fetched."""
 
     def __init__(self, folder: Path, reason: str) -> None:
-        """Say why, and the two ways out."""
+        """Build a message with the reason and the two remedies."""
         self.folder = folder
         self.reason = reason
         names = " and ".join(jar.file_name for jar in DELTA_JARS)
@@ -225,16 +211,10 @@ def jar_faults(cache: Path) -> tuple[str, ...]:
 
 
 def delta_jars(cache: Path, java: JavaHome, env: Mapping[str, str]) -> tuple[Path, ...]:
-    """Return the paths of the Delta JARs, fetching them if the cache has no sound copy.
-
-    Args:
-        cache: the project's cache.
-        java: runs the resolver.
-        env: the environment, for proxies and certificates.
+    """Return the paths of the Delta JARs, and download them if the cache has no intact copy.
 
     Raises:
-        SetupError: there are none for the PySpark that is installed.
-        JarsMissing: no sound copy, and the resolver did not bring one.
+        SetupError: there are none for the installed PySpark, or the download failed.
     """
     if fault := pyspark_fault():
         raise SetupError(fault)
@@ -244,7 +224,7 @@ def delta_jars(cache: Path, java: JavaHome, env: Mapping[str, str]) -> tuple[Pat
 
 
 def _fetch(folder: Path, java: JavaHome, env: Mapping[str, str]) -> None:
-    """Bring the JARs into `folder`; each appears there whole and checked, or not at all."""
+    """Download the JARs into `folder`, with retries. Each appears complete and checked, or not."""
     reason = ""
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -253,7 +233,7 @@ def _fetch(folder: Path, java: JavaHome, env: Mapping[str, str]) -> None:
             with tempfile.TemporaryDirectory(prefix="fetch-", dir=folder) as work:
                 trust = trust_options(Path(work), env) if attempt % 2 else ()
                 reason = _resolve(Path(work), java, env, trust)
-                reason = _take(Path(work).rglob("*.jar"), folder) or reason
+                reason = _keep_intact(Path(work).rglob("*.jar"), folder) or reason
             if not jar_faults(folder.parent.parent):
                 return
     except OSError as error:
@@ -262,7 +242,7 @@ def _fetch(folder: Path, java: JavaHome, env: Mapping[str, str]) -> None:
 
 
 def _resolve(work: Path, java: JavaHome, env: Mapping[str, str], trust: Iterable[str]) -> str:
-    """Let Spark's resolver fetch the JARs below `work`; return its complaint, or `''`."""
+    """Let Spark's resolver fetch the Delta JARs below `work`; return its error, or ''."""
     packages = [jar.coordinates for jar in DELTA_JARS]
     return resolve(packages, _COMES_WITH_PYSPARK, work, java, (env, trust))
 
@@ -272,21 +252,16 @@ def resolve(
     excluded: str,
     work: Path,
     java: JavaHome,
-    reached: tuple[Mapping[str, str], Iterable[str]],
+    network: tuple[Mapping[str, str], Iterable[str]],
 ) -> str:
-    """Let Spark's resolver fetch packages of Maven Central, and what they need, below a folder.
+    """Let Spark's resolver fetch Maven packages into `work/ivy/jars`; return its error, or ''.
 
     Args:
         packages: `group:artifact:version` of each.
-        excluded: `group:artifact` of what is not fetched, with `*`, between commas.
-        work: the folder; the JARs are in `ivy/jars` of it then.
-        java: runs the resolver.
-        reached: the environment, for proxies, and Java options for certificates.
-
-    Returns:
-        The resolver's complaint, or `''`.
+        excluded: comma-separated `group:artifact` patterns of dependencies to skip.
+        network: the environment, for proxies, and Java options for certificates.
     """
-    env, trust = reached
+    env, trust = network
     settings, program = work / "ivysettings.xml", work / "nothing.py"
     settings.write_text(RESOLVER)
     program.write_text("")
@@ -324,17 +299,17 @@ def resolve(
 
 
 def _complaint(output: str) -> str:
-    """The line of the resolver's output that says most."""
+    """Return the most informative line of the resolver's error output."""
     lines = [line.strip() for line in output.splitlines() if line.strip()]
-    for word in _TELLING:
+    for word in _ERROR_MARKERS:
         for line in lines:
             if word in line:
                 return line
     return lines[-1] if lines else "the resolver gave no output"
 
 
-def _take(downloads: Iterable[Path], folder: Path) -> str:
-    """Move the sound copies among `downloads` to `folder`; return what was wrong with the rest."""
+def _keep_intact(downloads: Iterable[Path], folder: Path) -> str:
+    """Move the intact JARs among `downloads` to `folder`; return what was wrong with the rest."""
     faults = []
     for file in downloads:
         for jar in DELTA_JARS:

@@ -87,8 +87,10 @@ def readings(here, monkeypatch):
     """Gets an entry for each reading of table `snapshots`, which has a row."""
     here.create([SNAPSHOTS])
     put_rows(here, "snapshots", [{"snapshot_id": "A", "status": "VALID"}])
-    found, read = [], spark_tables._few_rows
-    monkeypatch.setattr(spark_tables, "_few_rows", lambda x, **y: found.append(x) or read(x, **y))
+    found, read = [], spark_tables._collect_if_small
+    monkeypatch.setattr(
+        spark_tables, "_collect_if_small", lambda x, **y: found.append(x) or read(x, **y)
+    )
     return found
 
 

@@ -50,7 +50,7 @@ def test_another_catalog_has_to_be_known(monkeypatch):
 
 
 def test_a_table_of_a_later_hop_that_cannot_be_made_is_told_by_its_own_name(spark, monkeypatch):
-    monkeypatch.setattr(Lake, "_created", Mock(side_effect=PySparkException("no right")))
+    monkeypatch.setattr(Lake, "_create_or_upgrade", Mock(side_effect=PySparkException("no right")))
     lake = Lake(spark, "main.mq", in_catalog=True)
     with pytest.raises(LakeStateError, match=r"main\.mq\.messages cannot .* prints$"):
         lake.create([MESSAGES])

@@ -8,8 +8,9 @@ import pytest
 from deltalake import DeltaTable
 
 from clwl_spark.store import local_writes
-from clwl_spark.store.creation import LOG, LOG_RETENTION, create_in_folder
+from clwl_spark.store.creation import LOG, create_in_folder
 from clwl_spark.store.local_writes import append_rows
+from clwl_spark.store.retention import LOG_RETENTION
 from clwl_spark.tables import BALANCE_HISTORY as TABLE
 
 ROW = {"qmgr": "QM", "dest_qmgr": "A", "channel": "TO.A"}

@@ -1,0 +1,40 @@
+"""Record which tables this process reads and writes, for lineage. Others may write them too."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Final
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class TableAccess:
+    """The paths of the tables that were read, and of those written without Apache Spark."""
+
+    read: set[str] = field(default_factory=set)
+    written: set[str] = field(default_factory=set)
+
+
+_RECORDINGS: Final[list[TableAccess]] = []
+
+
+@contextmanager
+def noted() -> Iterator[TableAccess]:
+    """Record the tables that any thread reads or writes during the block."""
+    used = TableAccess()
+    _RECORDINGS.append(used)
+    try:
+        yield used
+    finally:
+        _RECORDINGS.remove(used)
+
+
+def note_read(path: str) -> None:
+    """Record that a table's rows are being read."""
+    for used in _RECORDINGS:
+        used.read.add(path)
+
+
+def note_written(path: str) -> None:
+    """Record that a commit to a table is being attempted."""
+    for used in _RECORDINGS:
+        used.written.add(path)
