@@ -54,7 +54,7 @@ def at_revision(path: Path, revision: str, within: Path | None = None) -> Iterat
         outer = within.resolve() if within else real
         scope = outer if real.is_relative_to(outer) and outer.is_relative_to(top) else real
         files = git(top, "ls-files", "-z", "--", str(scope.relative_to(top)))
-        git(top, "checkout-index", f"--prefix={copy}/", "-z", "--stdin", given=files)
+        git(top, "checkout-index", f"--prefix={copy}/", "-z", "--stdin", stdin=files)
         yield copy / relative
 
 
