@@ -22,7 +22,7 @@ from clwl_spark.errors import SetupError
 from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.embedded import (
     embedded_session,
-    port_of,
+    server_port,
     why_not_here,
 )
 from clwl_spark.spark.libraries import REQUIREMENTS, SAIL, install_command
@@ -187,7 +187,7 @@ def check_embedded() -> Check:
     try:
         with embedded_session() as session:
             rows = session.range(TRIAL_ROWS).count()
-            is_closed = is_private(port_of(session))
+            is_closed = is_private(server_port(session))
     except (PySparkException, OSError, RuntimeError) as error:
         remedy = f"pip install --force-reinstall {REQUIREMENTS['pysail']}"
         return Check("engine embedded", ok=False, found=_first_line(error), remedy=remedy)

@@ -151,7 +151,7 @@ def missing_jvm_hint(spark: SparkSession) -> str:
     )
 
 
-def port_of(spark: SparkSession) -> int:
+def server_port(spark: SparkSession) -> int:
     """Return the loopback port of an embedded session's server."""
     return int(getattr(spark, _PORT))
 

@@ -15,15 +15,15 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="socket filters 
 SESSION = """
 import os, socket, time
 from contextlib import suppress
-from clwl_spark.spark.embedded import embedded_session, port_of
+from clwl_spark.spark.embedded import embedded_session, server_port
 from clwl_spark.spark.private_port import is_private
 
 with embedded_session() as spark:
-    assert is_private(port_of(spark))
+    assert is_private(server_port(spark))
     dropped = 0
     for descriptor in map(int, os.listdir("/proc/self/fd")):
         with suppress(OSError), socket.fromfd(descriptor, socket.AF_INET6, socket.SOCK_STREAM) as x:
-            if x.getpeername()[1:2] == (port_of(spark),):
+            if x.getpeername()[1:2] == (server_port(spark),):
                 x.shutdown(socket.SHUT_RDWR)
                 dropped += 1
     assert dropped
