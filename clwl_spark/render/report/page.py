@@ -205,13 +205,13 @@ def _channel_down_finding(item: ChannelStory) -> Finding:
 
 def _avoided_channel_finding(item: ChannelStory) -> Finding:
     """Build the finding that a status, suspension or PUT(DISABLED) kept puts off a channel."""
-    channel, dest = named(item.channel), named(item.dest_qmgr)
+    channel, dest, status = named(item.channel), named(item.dest_qmgr), named(item.status)
     because = {
         PUT_ENABLED: f"the instance on {dest} is put-disabled (rule 5)",
         RESUMED: f"{dest} is suspended (rule 7)",
     }.get(
         item.rule or 0,
-        f"it is {named(item.status)} and another channel has a better status (rule {item.rule})",
+        f"it is {status} and another channel has a better status (rule {item.rule})",
     )
     return _surprise(
         SurpriseKind.AVOIDED,
