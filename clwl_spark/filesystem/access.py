@@ -126,6 +126,7 @@ def _address_options(storage: Storage, kind: str) -> dict[str, str]:
 
 
 def _first_variable(names: tuple[str, ...]) -> str:
+    """Return the value of the first of these environment variables that is set, or ''."""
     return next((os.environ[x] for x in names if os.environ.get(x)), "")
 
 
@@ -156,6 +157,7 @@ def object_store(root: str) -> Any:  # noqa: ANN401  (obstore's stores have no c
 
 
 def _total_timeout(storage: Storage) -> timedelta:
+    """Return the time that a request may take with all of its retries."""
     return timedelta(seconds=storage.timeout_seconds * (storage.retries + 1))
 
 

@@ -74,7 +74,7 @@ class SourceLinks:
         """Return the URL, or a blank if no page shows the line."""
         base = self._base if is_removed else None
         anchor = f"#L{line}" if line else ""
-        if self._blobs and (commit := self._commit(base or "HEAD")):
+        if self._blobs and (commit := self._resolve_commit(base or "HEAD")):
             # A file that the job has generated is in no commit.
             path = self._git("ls-tree", "-z", "--full-name", "--name-only", commit, "--", file)
             url = f"{quote(self._blobs, safe=':/')}/{commit}/{quote(os.fsencode(path))}{anchor}"
@@ -84,7 +84,7 @@ class SourceLinks:
             return ""
         return quote(os.fsencode(Path(os.path.relpath(file)).as_posix())) + anchor
 
-    def _commit(self, revision: str) -> str:
+    def _resolve_commit(self, revision: str) -> str:
         return self._git("rev-parse", "--verify", "--end-of-options", f"{revision}^{{commit}}")
 
 

@@ -155,6 +155,7 @@ def map_in_processes(function: Callable[[Task], Done], tasks: Sequence[Task]) ->
 
 
 def _init_worker() -> None:
+    """Make a worker collect garbage less often, and end with its parent."""
     gc.set_threshold(50_000)
     end_with_parent()
 

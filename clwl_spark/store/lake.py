@@ -669,6 +669,7 @@ class Lake(WritableSource):
         return Creation(table.name, is_new=False, added=tuple(x.name for x in absent))
 
     def _create_by_spark(self, table: Table) -> None:
+        """Create a table with Spark's SQL, or raise if there is no Spark."""
         if self.uses_delta_rs:
             self._require_writable_root()
         self._require_spark(table.name)
@@ -758,13 +759,14 @@ class Lake(WritableSource):
 
     def delete_period(self, table: str, period: Period | None) -> None:
         """Delete the rows of a period, or all rows."""
-        self._delete(table, (lambda _: "true") if period is None else period.sql)
+        self._delete_where(table, (lambda _: "true") if period is None else period.sql)
 
     def delete_before(self, table: str, column: str, time: int) -> None:
         """Delete the rows with an earlier timestamp than `time`, in microseconds."""
-        self._delete(table, lambda _: f"{column} < {time_literal(time)}")
+        self._delete_where(table, lambda _: f"{column} < {time_literal(time)}")
 
-    def _delete(self, table: str, condition: Callable[[OneOf], str]) -> None:
+    def _delete_where(self, table: str, condition: Callable[[OneOf], str]) -> None:
+        """Delete the rows that meet a condition, which is built in the writer's SQL dialect."""
         if not self._try_delta_rs(table, lambda x: expire_rows(x, condition(one_of))):
             delete_by_spark(self, TABLES[table], condition(spark_one_of))
 

@@ -398,6 +398,7 @@ class _MicroBatch:
         )
 
     def _foreign_checkpoint_error(self, batch: int) -> LakeStateError:
+        """Build the error for a checkpoint that is at another batch than `runs`."""
         return LakeStateError(
             f"Spark's streaming checkpoint in {self.lake.checkpoint_root} is at batch {batch}, "
             f"but the lake's log of routing runs (table runs) is at batch {self.run.batch_id}, so "

@@ -123,9 +123,6 @@ def replanned(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPla
 MOST_EXPECTED: Final = 10
 """Later hops are planned for this many of the newest snapshots. Older messages are `unknown`."""
 _MAX_FLOWS: Final = 50_000
-EXPECTED_NOTE: Final = (
-    "Counts after the first hop are expected shares. `clwl route --hops N` routes every hop."
-)
 
 
 class EndingCount(NamedTuple):

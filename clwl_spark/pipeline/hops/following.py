@@ -371,6 +371,7 @@ def _write_hops(
 
 
 def _unlogged_hops_error(lake: Lake) -> LakeStateError:
+    """Build the error for a lake whose `hops` has results that `hop_batches` lacks."""
     return LakeStateError(
         f"the tables that `clwl route --hops` writes in lake {lake.root} do not match: "
         f"{HOPS.name} has results that are missing from its progress log, {HOP_BATCHES.name}. "

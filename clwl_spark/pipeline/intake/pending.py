@@ -451,6 +451,7 @@ def _pending_in_format_1(lake: Lake) -> int:
 
 
 def _pending_by_files(lake: Lake) -> int | None:
+    """Count the waiting messages from the table's files; None if that needs Spark."""
     with tempfile.TemporaryDirectory(prefix="clwl-backlog-") as scratch:
         pending = pending_messages(lake, begin(lake), Path(scratch))
     return None if pending is None else pending.rows

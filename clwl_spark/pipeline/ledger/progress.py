@@ -279,6 +279,7 @@ def _require_routed_version(lake: Lake, row: Mapping[str, Any]) -> None:
 
 
 def _table_behind_error(lake: Lake, table: str, evidence: str, last: int) -> LakeStateError:
+    """Build the error for a table that is older than the lake's other tables."""
     return LakeStateError(
         f"table {lake.name_of(table)} of lake {lake.root} is behind the other tables, as if it "
         f"had been restored from an older backup: it ends at {last}, but {evidence}. To fix this, "

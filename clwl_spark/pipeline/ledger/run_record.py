@@ -236,4 +236,5 @@ class Note:
 
     @property
     def _folder(self) -> str:
+        """The note's folder, next to the checkpoint."""
         return f"{self.lake.checkpoint_root}/{self.name}-{self.run.router_id}"

@@ -250,6 +250,7 @@ def _none_if_first(time: int) -> int | None:
 
 
 def _before_horizon_error(time: int, oldest: datetime, reason: str) -> LakeStateError:
+    """Build the error for a restatement that needs messages which were deleted."""
     why = f" ({reason})" if reason else ""
     return LakeStateError(
         f"cannot restate from {moment_text(moment_at(time))}{why}: that needs messages from before "
