@@ -29,9 +29,9 @@ from deltalake import DeltaTable, write_deltalake
 from processes import TREE, watched
 
 from clwl_spark import tables
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.route_lake import follow_lake
 from clwl_spark.pipeline.snapshots.listing import hash_of, omissible
-from clwl_spark.services.context import Context
-from clwl_spark.services.route import follow
 from clwl_spark.settings import read_settings
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.machine import prepare_long_run
@@ -122,7 +122,9 @@ def _follow_on_request(lake_folder: Path, hops: int, pipe: Connection) -> None:
     structlog.configure(logger_factory=structlog.ReturnLoggerFactory())
     settings = read_settings().model_copy(update={"poll": timedelta(milliseconds=1)})
     with embedded_session() as spark:
-        runs = follow(Context(Lake(spark, str(lake_folder)), settings), lambda: False, hops or None)
+        runs = follow_lake(
+            Context(Lake(spark, str(lake_folder)), settings), lambda: False, hops or None
+        )
         while pipe.recv():
             started = time.process_time()
             next(runs)

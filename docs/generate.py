@@ -20,8 +20,8 @@ import typer
 from clwl_spark import settings
 from clwl_spark.checks.gates.results import Scope
 from clwl_spark.checks.gates.suites import Gates, load_gates
-from clwl_spark.cli.entry import PANELS, app
-from clwl_spark.cli.options import Common
+from clwl_spark.cli.parser import PANELS, build_app
+from clwl_spark.commands.base.runner import Common
 from clwl_spark.filesystem.access import Storage
 from clwl_spark.mq import vocabulary
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, ORDER
@@ -32,7 +32,7 @@ from clwl_spark.tables.declare import FOR_ANALYSTS, Column
 
 COMMON: Final = frozenset(x.name for x in fields(Common))
 SOURCES: Final = {
-    "clwl_spark/cli/commands": "reference/commands.md",
+    "clwl_spark/commands": "reference/commands.md",
     "conf/default.toml": "reference/settings.md",
     "clwl_spark/tables": "reference/tables.md",
     "clwl_spark/render/questions": "reference/views.md",
@@ -145,13 +145,12 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 def commands() -> str:
     """Every command: what it does, its options and examples, as `--help` has them."""
-    known = typer.main.get_command(app).commands  # type: ignore[attr-defined]
+    known = typer.main.get_command(build_app()).commands  # type: ignore[attr-defined]
     parts = [
         "# Commands",
         _COMMANDS.format(len(known)),
     ]
-    for panel, members in PANELS.items():
-        names = [x.__name__.strip("_").replace("_", "-") for x in members]
+    for panel, names in PANELS.items():
         parts.append(f"## {panel}")
         parts += [x for name in names for x in _command(name, known[name])]
     shared = [x for x in _options(known["route"], "route") if x.name in COMMON]

@@ -31,7 +31,7 @@ def test_no_module_imports_itself_by_way_of_others():
 
 # The front ends start the session, so they know its engine. `TableSource` only forwards.
 MAY_ASK = ("store", "spark", "pipeline.engines.choose", "snapshots.table_source")
-FRONT_ENDS = ("api", "cli", "commands", "services", "web")
+FRONT_ENDS = ("api", "cli", "commands", "web")
 
 
 def test_only_the_store_and_the_choice_of_engine_ask_which_back_end_runs():

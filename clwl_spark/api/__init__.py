@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     from clwl_spark.api.diagnosis import diagnose
     from clwl_spark.api.document import CheckResult, Result
-    from clwl_spark.api.explorer import RunningExplorer
     from clwl_spark.api.functions import (
         collect_files,
         collect_script,
@@ -32,12 +31,13 @@ if TYPE_CHECKING:
     from clwl_spark.api.results import (
         ExplainResult,
         IncidentResult,
+        RunningExplorer,
         TraceResult,
         TrafficShares,
+        ValidationResult,
         WhatIfResult,
     )
     from clwl_spark.api.transformation import Topology, check, route, topology
-    from clwl_spark.api.validation import ValidationResult
 
 __all__ = [
     "CheckResult",
@@ -75,9 +75,7 @@ _MODULES: Final = (
     "document",
     "diagnosis",
     "functions",
-    "validation",
     "results",
-    "explorer",
     "open_lake",
     "opening",
     "transformation",

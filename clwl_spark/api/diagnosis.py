@@ -5,9 +5,8 @@ from typing import Unpack
 from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.api.arguments import EvidenceOptions, Paths, as_paths, checked, settings_for
 from clwl_spark.api.document import Result
+from clwl_spark.commands.diagnose import DiagnoseOptions, run_without_lake, show
 from clwl_spark.logs import start_library_logs
-from clwl_spark.render import diagnose as diagnose_text
-from clwl_spark.services import diagnose as diagnose_service
 
 
 @checked
@@ -21,8 +20,8 @@ def diagnose(paths: Paths = (), **options: Unpack[EvidenceOptions]) -> Result[Di
     Returns:
         The `verdict`, and the `causes` with the most important first.
     """
-    wanted = diagnose_service.DiagnoseOptions(as_paths(paths), **options)
+    command = DiagnoseOptions(as_paths(paths), **options)
     settings = settings_for("", "")
     start_library_logs(settings.log, with_spark=False)
-    result = diagnose_service.diagnose_files(settings, wanted)
-    return Result(result, diagnose_text.render(result))
+    result = run_without_lake(settings, command)
+    return Result(result, [*show(None, command, result)])

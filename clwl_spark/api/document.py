@@ -3,10 +3,11 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Generic, Protocol, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from rich.console import RenderableType
 
+from clwl_spark.commands.base.options import HasJson
 from clwl_spark.errors import ClwlError, GateError, UsageError, did_you_mean
 from clwl_spark.render.notebook import as_json, frame_of, preformatted, text_of
 from clwl_spark.render.terminal import document_parts, entries_of
@@ -25,9 +26,9 @@ class _LazyModule:
 if TYPE_CHECKING:
     import pandas as pd
 
-    from clwl_spark.services import skipped
+    from clwl_spark.pipeline import skipped
 else:  # The diagnosis of a log needs neither pandas nor PySpark.
-    pd, skipped = _LazyModule("pandas"), _LazyModule("clwl_spark.services.skipped")
+    pd, skipped = _LazyModule("pandas"), _LazyModule("clwl_spark.pipeline.skipped")
 
 
 class LakeAnswer:
@@ -47,11 +48,7 @@ class LakeAnswer:
         return [x | extra for x in plain] if isinstance(plain, list) else plain | extra
 
 
-class _HasJson(Protocol):
-    def to_json(self) -> object: ...
-
-
-_Value = TypeVar("_Value", bound=_HasJson)
+_Value = TypeVar("_Value", bound=HasJson)
 
 
 @dataclass(frozen=True, repr=False)

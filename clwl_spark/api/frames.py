@@ -4,18 +4,18 @@ from typing import Final
 
 import pandas as pd
 
+from clwl_spark.analyses.lake_shares import SharesResult
 from clwl_spark.analyses.separation import Separation
 from clwl_spark.analyses.shares.expected import MESSAGES_OF, SHARE
 from clwl_spark.analyses.sweep import SweepResult
 from clwl_spark.api.results import ROUTE
+from clwl_spark.commands.assert_ import AssertResult
+from clwl_spark.commands.snapshots import SnapshotList
+from clwl_spark.commands.where import WhereResult
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.render.assertions import headline
 from clwl_spark.render.notebook import frame_of
-from clwl_spark.services.ask import Answer
-from clwl_spark.services.assert_ import AssertResult
-from clwl_spark.services.shares import SharesResult
-from clwl_spark.services.snapshots import SnapshotList
-from clwl_spark.services.where import WhereResult
+from clwl_spark.render.questions.asking import Answer
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import columns as c
 
@@ -38,19 +38,19 @@ _CASE: Final = (
 )  # fmt: skip
 
 
-def of_snapshots(result: SnapshotList) -> pd.DataFrame:
+def snapshots_frame(result: SnapshotList) -> pd.DataFrame:
     """Return one row per snapshot, with a column for each table's row count."""
     rows = [{**{x: getattr(one, x) for x in _SNAPSHOT}, **one.rows} for one in result.snapshots]
     return frame_of(rows, (*_SNAPSHOT, *WRITABLE))
 
 
-def of_assertions(result: AssertResult) -> pd.DataFrame:
+def assertions_frame(result: AssertResult) -> pd.DataFrame:
     """Return one row per assertion."""
     frame = frame_of([x.to_json() for x in result.report.results], _ASSERTION)
     return _with_attrs(frame, summary=headline(result.report))
 
 
-def of_shares(result: SharesResult) -> pd.DataFrame:
+def shares_frame(result: SharesResult) -> pd.DataFrame:
     """Return one row per object and route."""
     rows = [
         {**{x: request[x] for x in _OBJECT}, **route}
@@ -60,7 +60,7 @@ def of_shares(result: SharesResult) -> pd.DataFrame:
     return frame_of(rows, (*_OBJECT, *_ROUTE))
 
 
-def of_sweep(result: SweepResult) -> pd.DataFrame:
+def sweep_frame(result: SweepResult) -> pd.DataFrame:
     """Return one row per failure."""
     rows = [
         case.to_json() | {"case": str(x), "part": str(x.part), "name": x.name, "to": x.to}
@@ -71,7 +71,7 @@ def of_sweep(result: SweepResult) -> pd.DataFrame:
     return _with_attrs(frame_of(rows, _CASE), **totals)
 
 
-def of_answer(answer: Answer) -> pd.DataFrame:
+def answer_frame(answer: Answer) -> pd.DataFrame:
     """Return the rows of a built-in query."""
     result, question = answer.result, answer.result.question
     frame = frame_of(
@@ -86,13 +86,13 @@ def of_answer(answer: Answer) -> pd.DataFrame:
     )
 
 
-def of_where(result: WhereResult) -> pd.DataFrame:
+def where_frame(result: WhereResult) -> pd.DataFrame:
     """Return one row per hop of each message."""
     hops = ({**hop, c.MESSAGE_ID: x[c.MESSAGE_ID]} for x in result.messages for hop in x["hops"])
     return _with_attrs(frame_of(hops, _HOP), summary=[x["summary"] for x in result.messages])
 
 
-def of_separation(result: Separation) -> pd.DataFrame:
+def separation_frame(result: Separation) -> pd.DataFrame:
     """Return one row per channel and transmission queue."""
     frame = pd.DataFrame(result.lines)
     return _with_attrs(frame, lines=result.lines_total, queues=list(result.queues))

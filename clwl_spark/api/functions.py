@@ -22,20 +22,19 @@ from clwl_spark.api.arguments import (
     settings_for,
 )
 from clwl_spark.api.document import CheckResult, Result
+from clwl_spark.commands import ask, collect, lint, repository
+from clwl_spark.commands import ddl as ddl_command
+from clwl_spark.commands import doctor as doctor_command
+from clwl_spark.commands import review as review_command
+from clwl_spark.commands import share_queue as sharing
+from clwl_spark.commands.base.session import without_lake
 from clwl_spark.errors import SetupError
 from clwl_spark.logs import start_library_logs
-from clwl_spark.render import shared_queue as sharing_text
 from clwl_spark.render.gates import rule_list
+from clwl_spark.render.questions.asking import QuestionList, ViewList
 from clwl_spark.render.repository import render_costs, render_story
 from clwl_spark.render.review import review_lines
 from clwl_spark.render.terminal import Listing
-from clwl_spark.services import ask, collect, lint, repository
-from clwl_spark.services import ddl as ddl_service
-from clwl_spark.services import doctor as doctor_service
-from clwl_spark.services import review as review_service
-from clwl_spark.services import share_queue as sharing
-from clwl_spark.services.context import Context
-from clwl_spark.services.files import without_lake
 from clwl_spark.snapshots.collect.client import script
 from clwl_spark.spark.doctor import doctor_report
 from clwl_spark.time_options import Moment
@@ -47,9 +46,9 @@ def doctor(
     engine: str | None = None,
     config: str | Path | None = None,
     settings: Mapping[str, object] | None = None,
-) -> CheckResult[doctor_service.Diagnosis]:
+) -> CheckResult[doctor_command.DoctorResult]:
     """Check the libraries, Java and both engines. The arguments are those of `lake`."""
-    result = doctor_service.doctor(settings_for("", "", engine, config, settings))
+    result = doctor_command.run(settings_for("", "", engine, config, settings))
     return CheckResult(
         result, [doctor_report(result.checks)], failed=result.failed, _error=SetupError
     )
@@ -70,17 +69,22 @@ def review(
     settings = settings_for("", "")
     start_library_logs(settings.log)
     with without_lake(settings, "clwl review") as context:
-        return review_result(context, {**options, "before": before, "after": after})
+        command = review_options({**options, "before": before, "after": after})
+        using = context.using(exit_function=options.get("exit_function"))
+        return review_result(review_command.run(using, command))
 
 
-def review_result(context: Context, options: Mapping[str, Any]) -> CheckResult[Review]:
-    """Run the review for `review` and `OpenLake.review`."""
-    values = {**options}
+def review_options(options: Mapping[str, Any]) -> review_command.ReviewOptions:
+    """Convert the arguments of `review` and `OpenLake.review`."""
+    values = {x: y for x, y in options.items() if x != "exit_function"}
     values |= {x: as_paths(options.get(x, ())) for x in ("script", "assertions", "traffic")}
     values |= {x: optional_path(options.get(x)) for x in ("back_out", "accept_file", "junit")}
     values |= {x: [options[x]] for x in ("accept", "member") if isinstance(options.get(x), str)}
-    context = context.using(exit_function=values.pop("exit_function", None))
-    result = review_service.review(context, review_service.ReviewOptions(**values))
+    return review_command.ReviewOptions(**values)
+
+
+def review_result(result: Review) -> CheckResult[Review]:
+    """Wrap a review with its text."""
     return CheckResult(result, [*review_lines(result)], failed=result.failed)
 
 
@@ -91,7 +95,7 @@ def ddl(
     catalog: str = "",
     clustered: bool = False,
     tags: Mapping[str, str] | None = None,
-) -> Result[ddl_service.DdlScript]:
+) -> Result[ddl_command.DdlScript]:
     """Generate the SQL that creates a lake's tables. The result's `sql` has all statements.
 
     Args:
@@ -101,7 +105,7 @@ def ddl(
         tags: Tags for each table. They require `catalog`.
     """
     pairs = [f"{x}={y}" for x, y in as_dict("tags", tags or {}, "{'team': 'mq'}").items()]
-    result = ddl_service.ddl(settings_for(place, catalog), ddl_service.DdlOptions(clustered, pairs))
+    result = ddl_command.run(settings_for(place, catalog), ddl_command.DdlOptions(clustered, pairs))
     return Result(result, [result.sql])
 
 
@@ -116,7 +120,7 @@ def collect_files(
     Returns:
         The `folder` of replies. It has `failed` if a queue manager did not answer.
     """
-    result = collect.collect(collect_options(inventory, options))
+    result = collect.run(collect_options(inventory, options))
     return CheckResult(result, failed=result.failed)
 
 
@@ -128,18 +132,18 @@ def collect_script() -> str:
 @checked
 def lint_rules(gates: Paths = ()) -> Result[lint.LintRules]:
     """List the built-in lint rules, and your own in the files or folders `gates`."""
-    result = lint.lint_rules(lint.LintOptions(gates=as_paths(gates)))
+    result = lint.LintRules(lint.LintOptions(gates=as_paths(gates)).suites.rules)
     return Result(result, [rule_list(result.rules)])
 
 
-def questions() -> Result[ask.QuestionList]:
+def questions() -> Result[QuestionList]:
     """List the built-in queries that `OpenLake.ask` runs."""
     result = ask.list_questions()
     rows = [(x.name, x.question) for x in result.questions]
     return Result(result, [Listing(("name", "question"), rows)])
 
 
-def views() -> Result[ask.ViewList]:
+def views() -> Result[ViewList]:
     """List the built-in SQL views and their columns."""
     return Result(ask.list_views())
 
@@ -160,7 +164,7 @@ def simulate_repository(
         at: When to stop, as a timestamp or as a `timedelta` since the start.
         object_name: Only report on this object.
     """
-    result = repository.simulate_repository(as_path(events), qmgr, at, object_name)
+    result = repository.simulate_events(as_path(events), qmgr, at, object_name)
     return Result(result, [render_story(result.cluster, result.knowledge)])
 
 
@@ -178,7 +182,7 @@ def refresh_cost(
     counts = [sizes] if isinstance(sizes, int) else list(sizes)
     for count in counts:
         check_type("sizes", count, int)
-    result = repository.refresh_cost(counts, full, queues)
+    result = repository.estimate_refresh(counts, full, queues)
     return Result(result, [render_costs(result.refresh, full, queues)])
 
 
@@ -188,15 +192,16 @@ def share_queue(**options: Unpack[SharingOptions]) -> Result[SharingResult]:
 
     >>> cw.share_queue(get={"QM1": 2, "QM2": 2}, put={"QM1": 100})
     """
-    return sharing_result(None, options)
+    command = sharing_options(options)
+    result = sharing.run(None, command)
+    return Result(result, [*sharing.show(None, command, result)])
 
 
-def sharing_result(context: Context | None, options: Mapping[str, Any]) -> Result[SharingResult]:
-    """Run the simulation for `share_queue` and `OpenLake.share_queue`."""
+def sharing_options(options: Mapping[str, Any]) -> sharing.ShareQueueOptions:
+    """Convert the arguments of `share_queue` and `OpenLake.share_queue`."""
     values = {**options, "scenario": optional_path(options.get("scenario"))}
     values |= {x: as_dict(x, options[x], "{'QM1': 1}") for x in ("get", "busy") if x in options}
-    result = sharing.share_queue(context, sharing.ShareQueueOptions(**values))
-    return Result(result, [sharing_text.render(result)])
+    return sharing.ShareQueueOptions(**values)
 
 
 def collect_options(inventory: str | Path, options: CollectOptions) -> collect.CollectOptions:

@@ -1,23 +1,24 @@
-"""The `OpenLake` class. Each method converts arguments, calls a service and wraps the result."""
-
+"""The `OpenLake` class. Each method converts its arguments, runs a command and wraps the result."""
 # A method has a keyword for each option of its command.
 # ruff: noqa: PLR0913
 
 import os
 import webbrowser
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from contextvars import copy_context
 from dataclasses import replace
 from datetime import date
+from numbers import Integral
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Self, TypeVar, Unpack
+from typing import Any, Final, Self, TypeVar, Unpack
 
 import pandas as pd
 import structlog
 from prometheus_client import CollectorRegistry
 from pyspark.sql import DataFrame
+from rich.console import RenderableType
 
 from clwl_spark.analyses.conform.conform import LOOKED_INTO
 from clwl_spark.analyses.conform.model import Conformity
@@ -27,7 +28,9 @@ from clwl_spark.analyses.repository.view import RepositoryView
 from clwl_spark.analyses.review.result import Review
 from clwl_spark.analyses.shared_queue.simulation import SharingResult
 from clwl_spark.analyses.shares.advice import Advice
+from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.analyses.topics import TopicDesign
+from clwl_spark.analyses.topologies import lake_snapshots
 from clwl_spark.api import frames
 from clwl_spark.api.arguments import (
     CollectOptions,
@@ -50,44 +53,28 @@ from clwl_spark.api.arguments import (
     optional_path,
 )
 from clwl_spark.api.document import CheckResult, Result
-from clwl_spark.api.explorer import RunningExplorer
-from clwl_spark.api.functions import collect_options, review_result, sharing_result
-from clwl_spark.api.puts import as_puts
+from clwl_spark.api.functions import collect_options, review_options, review_result, sharing_options
 from clwl_spark.api.results import (
     ConformityResult,
     ExplainResult,
     IncidentResult,
+    RunningExplorer,
     TraceResult,
     TrafficShares,
+    ValidationResult,
     WhatIfResult,
+    validation_result,
 )
-from clwl_spark.api.sessions import configured
-from clwl_spark.api.skipped import reports_skipped
+from clwl_spark.api.sessions import reports_skipped, with_overrides
 from clwl_spark.api.transformation import Topology
-from clwl_spark.api.validation import ValidationResult, validation_result
-from clwl_spark.errors import GateError, InputError, UsageError
-from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
-from clwl_spark.paths.model import MOST_HOPS
-from clwl_spark.pipeline.ledger.run_record import RunSummary
-from clwl_spark.pipeline.snapshots.ingest import IngestSummary
-from clwl_spark.render import assertions as assertions_text
-from clwl_spark.render import diagnose as diagnose_text
-from clwl_spark.render import shares as insights_text
-from clwl_spark.render import topics as topics_text
-from clwl_spark.render import transmission as reallocate_text
-from clwl_spark.render import transmission as xmitq_text
-from clwl_spark.render import what_if as advise_text
-from clwl_spark.render.metrics import registry_of
-from clwl_spark.render.repository import render_view
-from clwl_spark.render.terminal import SHOWN_ROWS
-from clwl_spark.services import (
+from clwl_spark.commands import (
     advise,
     ask,
     assert_,
     collect,
     conform,
-    dataframes,
-    diagnose_estate,
+    demo,
+    diagnose,
     diff,
     explain,
     explain_reallocation,
@@ -105,6 +92,7 @@ from clwl_spark.services import (
     report,
     repository,
     restate,
+    review,
     route,
     separation,
     share_queue,
@@ -112,46 +100,68 @@ from clwl_spark.services import (
     snapshots,
     state,
     topics,
-    topologies,
     trace,
     unload,
     upgrade,
+    validate,
     what_if,
     where,
     xmitq,
 )
-from clwl_spark.services import diagnose as diagnose_service
-from clwl_spark.services import review as review_service
-from clwl_spark.services.ask import AnswerPage
-from clwl_spark.services.assert_ import AssertResult
-from clwl_spark.services.collect import Collection
-from clwl_spark.services.context import Context, TableAccess
-from clwl_spark.services.dataframes import Frame, FrameIngestResult, FrameLoadResult
-from clwl_spark.services.explain_reallocation import ReallocationExplanation
-from clwl_spark.services.export import ExportResult
-from clwl_spark.services.generate import GenerateResult
-from clwl_spark.services.init import InitResult
-from clwl_spark.services.insights import InsightsResult
-from clwl_spark.services.maintain import MaintainResult
-from clwl_spark.services.metrics import Metrics
-from clwl_spark.services.reallocate import ReallocationResult
-from clwl_spark.services.restate import RestateResult
-from clwl_spark.services.session import use_case
-from clwl_spark.services.snapshots import SnapshotList
-from clwl_spark.services.state import StateList, StateRepair, StateTransfer, StateVerification
-from clwl_spark.services.upgrade import UpgradeResult
-from clwl_spark.services.xmitq import Interruption, SwitchResult, TransmissionQueues
+from clwl_spark.commands.assert_ import AssertResult
+from clwl_spark.commands.base.options import HasJson, Options, TableAccess
+from clwl_spark.commands.base.session import command_scope
+from clwl_spark.commands.collect import Collection
+from clwl_spark.commands.explain_reallocation import ReallocationExplanation
+from clwl_spark.commands.export import ExportResult
+from clwl_spark.commands.generate import GenerateResult
+from clwl_spark.commands.init import InitResult
+from clwl_spark.commands.insights import InsightsResult
+from clwl_spark.commands.maintain import MaintainResult
+from clwl_spark.commands.metrics import Metrics
+from clwl_spark.commands.reallocate import ReallocationResult
+from clwl_spark.commands.restate import RestateResult
+from clwl_spark.commands.snapshots import SnapshotList
+from clwl_spark.commands.state import (
+    StateAction,
+    StateList,
+    StateRepair,
+    StateTransfer,
+    StateVerification,
+)
+from clwl_spark.commands.upgrade import UpgradeResult
+from clwl_spark.commands.xmitq import Interruption, SwitchResult, TransmissionQueues
+from clwl_spark.errors import GateError, InputError, UsageError
+from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
+from clwl_spark.paths.model import MOST_HOPS
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.route_lake import follow_lake
+from clwl_spark.pipeline.snapshots.ingest import IngestSummary
+from clwl_spark.render import shares as insights_text
+from clwl_spark.render.metrics import registry_of
+from clwl_spark.render.questions import running
+from clwl_spark.render.questions.asking import AnswerPage, open_view
+from clwl_spark.render.repository import render_view
+from clwl_spark.render.terminal import SHOWN_ROWS
 from clwl_spark.settings import Settings
+from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
 from clwl_spark.snapshots.diff import SnapshotDiff
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import LOADS, MESSAGES, REPEATED_PUTS, TABLES
 from clwl_spark.time_options import Moment, moment_of
+from clwl_spark.traffic import dataframes
+from clwl_spark.traffic.dataframes import Frame, FrameIngestResult, FrameLoadResult
 from clwl_spark.traffic.summary import LoadSummary
 from clwl_spark.traffic.tabular.mapping import read_maps
 from clwl_spark.traffic.unload import UnloadSummary
 
 _Item = TypeVar("_Item")
+_Options = TypeVar("_Options", bound=Options)
+_Value = TypeVar("_Value")
+_Json = TypeVar("_Json", bound=HasJson)
+_PAIRS: Final = "{('QM1', 'ORDERS'): 3}"
 
 
 @reports_skipped
@@ -228,9 +238,9 @@ class OpenLake:
         Returns:
             The result. It has `failed` if a queue manager did not answer; `gaps` has the reasons.
         """
-        wanted = replace(collect_options(inventory, options), snapshot=snapshot, always=always)
-        result = collect.collect(wanted)
-        with self._use("collect", result.footprint()) as context:
+        command = replace(collect_options(inventory, options), snapshot=snapshot, always=always)
+        result = collect.run(command)
+        with self._use("collect", collect.ingest_access(result)) as context:
             result = collect.ingest_collection(context, result)
         return CheckResult(result, failed=result.failed)
 
@@ -269,8 +279,7 @@ class OpenLake:
             as_paths(paths), snapshot, valid_from=valid_from, observer=observer, base=base,
             encoding=encoding, strict=strict, member=as_names("member", member),
         )  # fmt: skip
-        with self._use("ingest", options.footprint()) as context:
-            summary = ingest.ingest(context, options)
+        summary = self._run(ingest.run, options)
         _warn_of_rejects("ingest_rejects", len(summary.rejects))
         return Result(summary)
 
@@ -301,20 +310,18 @@ class OpenLake:
                 "invalid tables: expected a dict of DataFrames by table name, such as "
                 "{'queues': DataFrame}"
             )
-        with self._use("ingest", dataframes.INGEST_FOOTPRINT) as context:
-            return Result(dataframes.ingest_frames(context, tables, snapshot, valid_from))
+        with self._use("ingest", TableAccess(writes=OF_SNAPSHOTS, is_much=True)) as context:
+            return Result(dataframes.ingest_frames(context.lake, tables, snapshot, valid_from))
 
     @checked
     def snapshots(self) -> pd.DataFrame:
         """List the snapshots in the order they take effect, with each table's row count."""
-        with self._use("snapshots", snapshots.footprint()) as context:
-            return frames.of_snapshots(snapshots.snapshots(context))
+        return frames.snapshots_frame(self._run(snapshots.run, snapshots.SnapshotsOptions()))
 
     @checked
     def drop_snapshot(self, snapshot: str) -> Result[SnapshotList]:
         """Delete a snapshot, as `clwl snapshots --drop` does, and list the remaining ones."""
-        with self._use("snapshots", snapshots.footprint(snapshot)) as context:
-            return Result(snapshots.snapshots(context, snapshot))
+        return Result(self._run(snapshots.run, snapshots.SnapshotsOptions(drop=snapshot)))
 
     @checked
     def diff(self, before: str, after: str) -> Result[SnapshotDiff]:
@@ -322,8 +329,7 @@ class OpenLake:
 
         >>> lake.diff("monday", "tuesday").frame("changes")
         """
-        with self._use("diff", diff.FOOTPRINT) as context:
-            return Result(diff.diff(context, before, after))
+        return Result(self._run(diff.run, diff.DiffOptions(before, after)))
 
     @checked
     def export(
@@ -346,8 +352,7 @@ class OpenLake:
             The `files` that were written. `left_out` lists the rows that MQSC cannot express.
         """
         options = export.ExportOptions(snapshot, optional_path(out), qmgr, format)
-        with self._use("export", export.FOOTPRINT) as context:
-            return Result(export.export(context, options))
+        return Result(self._run(export.run, options))
 
     @checked
     def validate(
@@ -385,16 +390,12 @@ class OpenLake:
         Returns:
             Whether a gate `failed`, and the `findings`.
         """
-        # Great Expectations takes seconds to import.
-        from clwl_spark.services import validate  # noqa: PLC0415
-
         options = validate.ValidateOptions(
             snapshot, outcomes=outcomes, observed=observed, gates=as_paths(gates),
             html=optional_path(html), data_docs=optional_path(data_docs), on_failure=on_failure,
             suite_table=suite_table, since=since, until=until,
         )  # fmt: skip
-        with self._use("validate", options.footprint()) as context:
-            result = validate.validate(context, options)
+        result = self._run(validate.run, options)
         return validation_result(result, failed=result.failed)
 
     @checked
@@ -417,12 +418,8 @@ class OpenLake:
         Returns:
             The `verdict`, and the `causes` with the most important first.
         """
-        wanted = diagnose_service.DiagnoseOptions(
-            as_paths(paths), snapshot=snapshot, at=at, **options
-        )
-        with self._use("diagnose", diagnose_estate.FOOTPRINT) as context:
-            result = diagnose_service.diagnose(context, wanted)
-        return Result(result, diagnose_text.render(result))
+        command = diagnose.DiagnoseOptions(as_paths(paths), snapshot=snapshot, at=at, **options)
+        return self._run_with_text(diagnose.run, diagnose.show, command)
 
     @checked
     def review(
@@ -437,8 +434,10 @@ class OpenLake:
 
         >>> lake.review(script="change").raise_if_failed()
         """
-        with self._use("review", review_service.FOOTPRINT) as context:
-            return review_result(context, {**options, "before": before, "after": after})
+        command = review_options({**options, "before": before, "after": after})
+        return review_result(
+            self._run(review.run, command, exit_function=options.get("exit_function"))
+        )
 
     @checked
     def lint(
@@ -461,8 +460,7 @@ class OpenLake:
             Whether a rule `failed`, and the `findings`.
         """
         options = lint.LintOptions(snapshot, as_paths(gates), optional_path(html), strict)
-        with self._use("lint", lint.FOOTPRINT) as context:
-            result = lint.lint(context, options)
+        result = self._run(lint.run, options)
         return validation_result(result.report, failed=result.failed)
 
     @checked
@@ -485,12 +483,10 @@ class OpenLake:
             AssertionFilesError: A file is missing or invalid.
         """
         options = assert_.AssertOptions(as_paths(paths), optional_path(junit), snapshot, at)
-        with self._use("assert", assert_.FOOTPRINT, exit_function) as context:
-            result = assert_.assert_(context, options)  # noqa: PT009  (not unittest)
-        text = [assertions_text.report_table(result.report)]
+        result = self._run(assert_.run, options, exit_function=exit_function)
         return CheckResult(
             result,
-            [*text, *assertions_text.explained(result.report)],
+            [*assert_.show(self._context, options, result)],
             failed=result.failed or result.broken,
             _error=InputError if result.broken else GateError,
         )
@@ -513,7 +509,7 @@ class OpenLake:
         """
         check = self.assert_
         result = check(paths, snapshot=snapshot, at=at, exit_function=exit_function)
-        return frames.of_assertions(result.value)
+        return frames.assertions_frame(result.value)
 
     @checked
     def repository(
@@ -527,8 +523,7 @@ class OpenLake:
             object_name: Only show this object.
         """
         options = repository.RepositoryOptions(qmgr, at, object_name)
-        with self._use("repository", repository.FOOTPRINT) as context:
-            view = repository.repository(context, options)
+        view = self._run(repository.run, options)
         return Result(view, [render_view(view)])
 
     @checked
@@ -552,9 +547,7 @@ class OpenLake:
         """
         sizes = [size] if isinstance(size, int) else list(size)
         options = topics.TopicsOptions(snapshot, topic, qmgr, sizes, save)
-        with self._use("topics", options.footprint()) as context:
-            design = topics.topics(context, options)
-        return Result(design, [topics_text.render(design)])
+        return self._run_with_text(topics.run, topics.show, options)
 
     # Routing and analysis
 
@@ -621,8 +614,7 @@ class OpenLake:
             dry_run=dry_run, strict=strict, keep_repeated=keep_repeated,
             table=as_names("table", table),
         )  # fmt: skip
-        with self._use("load", options.footprint()) as context:
-            result = load.load(context, options)
+        result = self._run(load.run, options)
         if result.save_map_error:
             why = f"the load finished, but no save_map file was written: {result.save_map_error}"
             structlog.get_logger().warning("save_map not written", why=why)
@@ -645,8 +637,9 @@ class OpenLake:
         Raises:
             InputError: A column is missing, or a timestamp or number is invalid.
         """
-        with self._use("load", dataframes.LOAD_FOOTPRINT) as context:
-            return Result(dataframes.load_frame(context, messages, keep_repeated=keep_repeated))
+        writes = (MESSAGES.name, REPEATED_PUTS.name, LOADS.name)
+        with self._use("load", TableAccess(writes=writes, is_much=True, scans_messages=True)):
+            return Result(dataframes.load_frame(self.tables, messages, keep_repeated=keep_repeated))
 
     @checked
     def unload(self, *loads: Paths, dry_run: bool = False) -> Result[UnloadSummary]:
@@ -663,8 +656,7 @@ class OpenLake:
             LakeStateError: An earlier release made the load, so its rows cannot be identified.
         """
         options = unload.UnloadOptions([str(x) for y in loads for x in as_paths(y)], dry_run)
-        with self._use("unload", options.footprint()) as context:
-            return Result(unload.unload(context, options))
+        return Result(self._run(unload.run, options))
 
     @checked
     def route(
@@ -691,9 +683,8 @@ class OpenLake:
         Raises:
             LakeStateError: The lake was already routed with a different algorithm.
         """
-        uses = route.footprint(hops or None)
-        with self._use("route", uses, exit_function, algorithm, options) as context:
-            return route.route(context, hops or None).summary
+        settings = {"exit_function": exit_function, "algorithm": algorithm, **options}
+        return self._run(route.run, route.RouteRunOptions(hops=hops or None), **settings).summary
 
     @checked
     def topology(self, *, since: Moment | None = None) -> Topology:
@@ -705,7 +696,7 @@ class OpenLake:
             since: Leave out the snapshots that ended before this time, which saves planning.
         """
         start = None if since is None else moment_of("since", since)
-        return Topology(self._context, topologies.of_lake(self._context.source, start))
+        return Topology(self._context, lake_snapshots(self._context.source, start))
 
     @checked
     def restate(
@@ -727,9 +718,8 @@ class OpenLake:
         Raises:
             LakeStateError: The period starts before messages that were expired or deleted.
         """
-        wanted = restate.RestateOptions(since, dry_run)
-        with self._use("restate", restate.FOOTPRINT, exit_function, None, options) as context:
-            return Result(restate.restate(context, wanted))
+        command = restate.RestateOptions(since, dry_run)
+        return Result(self._run(restate.run, command, exit_function=exit_function, **options))
 
     @checked
     def follow(
@@ -756,13 +746,15 @@ class OpenLake:
             exit_function: As for `route`.
             options: As for `route`.
         """
-        uses = route.footprint(hops or None, follows=True)
-        context = self._configured(exit_function, algorithm, {**options, "poll": poll})
+        tables = route.RouteRunOptions(follow=True, hops=hops or None).table_access()
+        context = with_overrides(
+            self._context, exit_function=exit_function, algorithm=algorithm, **options, poll=poll
+        )
 
         def runs() -> Generator[RunSummary, None, None]:
             with (
-                use_case(context, "route", uses),
-                closing(route.follow(context, stop or (lambda: False), hops or None)) as results,
+                command_scope(context, "route", tables),
+                closing(follow_lake(context, stop or (lambda: False), hops or None)) as results,
             ):
                 yield from (x.summary for x in results)
 
@@ -785,8 +777,8 @@ class OpenLake:
         if not isinstance(run, RunSummary | str | None):
             raise UsageError("invalid run: pass the result of lake.route(), or its run_id")
         # Not within `_use`, which would delete temporary files that the lazy DataFrame reads.
-        found = dataframes.outcomes(self._context, run)
-        return found if load_id is None else dataframes.of_load(self.tables, found, load_id)
+        found = dataframes.read_outcomes(self.tables, run)
+        return found if load_id is None else dataframes.filter_by_load(self.tables, found, load_id)
 
     @checked
     def explain(
@@ -839,9 +831,8 @@ class OpenLake:
             via=str(via), bind=str(bind), scope=str(scope), empty_history=empty_history,
             length=length,
         )  # fmt: skip
-        own = {"edition": edition}
-        with self._use("explain", explain.FOOTPRINT, exit_function, algorithm, own) as context:
-            return ExplainResult(explain.explain(context, options))
+        settings = {"exit_function": exit_function, "algorithm": algorithm, "edition": edition}
+        return ExplainResult(self._run(explain.run, options, **settings))
 
     @checked
     def trace(
@@ -884,8 +875,9 @@ class OpenLake:
             reply_to=reply_to, reply_to_qmgr=reply_to_qmgr,
             links=as_dict("links", links or {}, "{('QM1', 'TO.GATE'): 'GATE1'}"),
         )  # fmt: skip
-        with self._use("trace", trace.FOOTPRINT, exit_function, algorithm) as context:
-            return TraceResult(trace.trace(context, options))
+        return TraceResult(
+            self._run(trace.run, options, exit_function=exit_function, algorithm=algorithm)
+        )
 
     @checked
     def incident(
@@ -915,8 +907,7 @@ class OpenLake:
             The changed routes, waiting messages, topology changes and advice.
         """
         options = incident.IncidentOptions(object_name, since, until, qmgr, object_type)
-        with self._use("incident", incident.FOOTPRINT, exit_function) as context:
-            return IncidentResult(incident.incident(context, options))
+        return IncidentResult(self._run(incident.run, options, exit_function=exit_function))
 
     @checked
     def conform(
@@ -949,12 +940,17 @@ class OpenLake:
         Raises:
             InputError: No MQ records have been loaded, or no messages have been routed.
         """
-        options = conform.ConformOptions(object_name, qmgr, since, until, explain, fail_under)
-        page = optional_path(html)
-        with self._use("conform", conform.FOOTPRINT) as context:
-            result = conform.conform(context, options)
-        if page is not None:
-            result.write_html(page)
+        options = conform.ConformOptions(
+            object_name,
+            qmgr,
+            since,
+            until,
+            explain=explain,
+            fail_under=fail_under,
+            html=optional_path(html),
+        )
+        result = self._run(conform.run, options)
+        conform.write_html(options, result)
         if result.failed:
             raise GateError(
                 f"{result.conformity.agree:,} of {result.conformity.compared:,} messages went "
@@ -991,9 +987,13 @@ class OpenLake:
         """
         counts = {puts: 1} if isinstance(puts, str) else as_dict("puts", puts, "{'ORDERS': 3}")
         as_names("queue name", list(counts))
-        options = shares.SharesOptions(qmgr, counts, snapshot, at)
-        with self._use("shares", shares.FOOTPRINT, exit_function) as context:
-            return frames.of_shares(shares.shares(context, options))
+        if not counts:
+            raise UsageError(
+                "the `puts` argument is empty. Specify a queue, such as 'ORDERS', or queues with "
+                "relative volumes, such as {'ORDERS': 3, 'INVOICES': 1}"
+            )
+        options = shares.SharesOptions(qmgr, counts, snapshot=snapshot, at=at)
+        return frames.shares_frame(self._run(shares.run, options, exit_function=exit_function))
 
     @checked
     def traffic_shares(
@@ -1007,8 +1007,8 @@ class OpenLake:
 
         >>> lake.traffic_shares().by_channel
         """
-        with self._use("shares", shares.TRAFFIC_FOOTPRINT, exit_function) as context:
-            return TrafficShares(shares.traffic_shares(context, snapshot, at))
+        options = shares.SharesOptions(traffic=True, snapshot=snapshot, at=at)
+        return TrafficShares(self._run(shares.run_traffic, options, exit_function=exit_function))
 
     @checked
     def advise(
@@ -1030,13 +1030,11 @@ class OpenLake:
         Raises:
             NotAdvisableError: Weights cannot give these shares.
         """
-        wanted = None if want is None else as_dict("want", want, "{'QM2': 2, 'QM3': 1}")
+        ratio = None if want is None else as_dict("want", want, "{'QM2': 2, 'QM3': 1}")
         options = advise.AdviseOptions(
-            qmgr, object_name, wanted, add_host, object_qmgr, snapshot, at
+            qmgr, object_name, ratio, add_host, object_qmgr, snapshot, at
         )
-        with self._use("advise", advise.FOOTPRINT, exit_function) as context:
-            result = advise.advise(context, options)
-        return Result(result, [*advise_text.render(result)])
+        return self._run_with_text(advise.run, advise.show, options, exit_function=exit_function)
 
     @checked
     def what_if(
@@ -1074,12 +1072,15 @@ class OpenLake:
             UnknownChangeError: A command is not recognised.
             NothingHitError: A command names an unknown object, or changes nothing.
         """
+        files, volumes = as_paths(scripts), _as_puts(puts)
+        if bool(changes or files) == (to is not None):
+            raise UsageError(
+                "specify either MQSC commands or scripts, or to=SNAPSHOT, but not both"
+            )
         options = what_if.WhatIfOptions(
-            changes, as_paths(scripts), to, puts=as_puts(puts), method=method, snapshot=snapshot,
-            at=at,
-        )  # fmt: skip
-        with self._use("what-if", options.footprint(), exit_function) as context:
-            return WhatIfResult(what_if.what_if(context, options))
+            changes, files, to, puts=volumes, method=method, snapshot=snapshot, at=at
+        )
+        return WhatIfResult(self._run(what_if.run, options, exit_function=exit_function))
 
     @checked
     def sweep(
@@ -1101,9 +1102,12 @@ class OpenLake:
             One row per failure, worst first. Message counts are expected values, out of the total
             in `attrs["messages"]`.
         """
-        options = what_if.SweepOptions(swept or ("channels",), as_puts(puts), snapshot, at)
-        with self._use("what-if", options.footprint(), exit_function) as context:
-            return frames.of_sweep(what_if.sweep(context, options))
+        options = what_if.WhatIfOptions(
+            sweep=swept or ("channels",), puts=_as_puts(puts), snapshot=snapshot, at=at
+        )
+        return frames.sweep_frame(
+            self._run(what_if.run_sweep, options, exit_function=exit_function)
+        )
 
     @checked
     def insights(
@@ -1114,8 +1118,9 @@ class OpenLake:
         exit_function: str | None = None,
     ) -> Result[InsightsResult]:
         """Find the rules that decide routing, the attributes with no effect, and failing puts."""
-        with self._use("insights", insights.FOOTPRINT, exit_function) as context:
-            x = insights.insights(context, snapshot, at)
+        x = self._run(
+            insights.run, insights.InsightsOptions(snapshot, at), exit_function=exit_function
+        )
         text = insights_text.parts(x.findings, x.snapshot_id, x.algorithm, SHOWN_ROWS)
         return Result(x, [*text, *insights_text.failing(x.findings, SHOWN_ROWS)])
 
@@ -1141,7 +1146,7 @@ class OpenLake:
 
         >>> lake.view("puts").where("put_time >= '2026-03-02T00:00:00Z'").groupBy("disposition")
         """
-        return ask.view(self._context, name, self._opened)
+        return open_view(self._context, name, self._opened)
 
     @checked
     def ask(
@@ -1174,15 +1179,13 @@ class OpenLake:
             UnknownQuestionError: No query has this name.
             UsageError: The query does not accept one of the arguments.
         """
-        options = ask.AskOptions(name, limit, object_name, since, until)
-        with self._use("ask", options.footprint()) as context:
-            return frames.of_answer(ask.ask(context, options))
+        options = ask.AskOptions(name, limit, object_name=object_name, since=since, until=until)
+        return frames.answer_frame(self._run(ask.run, options))
 
     @checked
     def ask_all(self, page: str | Path, limit: int = 50) -> Result[AnswerPage]:
         """Run all built-in queries, and write `limit` rows of each to the HTML file `page`."""
-        with self._use("ask", ask.page_footprint()) as context:
-            return Result(ask.ask_all(context, as_path(page), limit))
+        return Result(self._run(ask.write_page, ask.AskOptions(page=as_path(page), limit=limit)))
 
     @checked
     def sql_script(
@@ -1194,21 +1197,20 @@ class OpenLake:
         until: Moment | None = None,
     ) -> str:
         """Return a DuckDB script that runs a query of `ask`, or else defines all views."""
-        if name is not None:
-            options = ask.AskOptions(name, object_name=object_name, since=since, until=until)
-            return ask.sql_script(self.settings, options)
-        if (object_name, since, until) != (None, None, None):
+        if name is None and (object_name, since, until) != (None, None, None):
             raise UsageError(
                 "the arguments object_name, since and until apply only to a built-in query. Pass "
                 "its name too"
             )
-        return ask.sql_script(self.settings)
+        options = ask.AskOptions(name, sql=True, object_name=object_name, since=since, until=until)
+        return ask.sql_script(self.settings, options)
 
     @checked
     def create_views(self) -> list[str]:
         """Create the built-in views in the lake's catalog, and return their names."""
-        with self._use("ask", ask.views_footprint(self.settings)) as context:
-            return ask.create_views(context)
+        ask.require_catalog(self.settings)
+        with self._use("ask", ask.AskOptions(create_views=True).table_access()):
+            return running.create_views(self.tables)
 
     @checked
     def report(self, out: str | Path) -> Path:
@@ -1218,8 +1220,7 @@ class OpenLake:
             NothingRoutedError: No messages have been routed yet.
         """
         options = report.ReportOptions(as_path(out))
-        with self._use("report", report.FOOTPRINT) as context:
-            return report.report(context, options).file
+        return self._run(report.run, options).file
 
     @checked
     def serve(
@@ -1288,8 +1289,7 @@ class OpenLake:
             message.
         """
         options = where.WhereOptions(message, qmgr, at, since, backlog)
-        with self._use("where", where.FOOTPRINT) as context:
-            return frames.of_where(where.where(context, options))
+        return frames.where_frame(self._run(where.run, options))
 
     @checked
     def xmitq(
@@ -1332,11 +1332,7 @@ class OpenLake:
             interrupt=interrupt, moves_per_second=moves_per_second,
             balanced_per_second=balanced_per_second, batch=batch, since=since, backlog=backlog,
         )  # fmt: skip
-        with self._use("xmitq", options.footprint()) as context:
-            x = xmitq.xmitq(context, options)
-        if isinstance(x, SwitchResult):
-            return Result(x, xmitq_text.render_switch(x.summary, x.steps))
-        return Result(x, xmitq_text.render_channels(x.qmgr, x.snapshot_id, x.channels))
+        return self._run_with_text(xmitq.run, xmitq.show, options)
 
     @checked
     def reallocate(
@@ -1367,10 +1363,9 @@ class OpenLake:
         """
         table = None if events is None else str(events)
         options = reallocate.ReallocateOptions(qmgr, channel, status, at, table, since, backlog)
-        with self._use("reallocate", reallocate.FOOTPRINT, exit_function) as context:
-            result = reallocate.reallocate(context, options)
-        notes = [*reallocate_text.notes(result.summary), *result.notes]
-        return Result(result, [reallocate_text.events_table(result.summary), *notes])
+        return self._run_with_text(
+            reallocate.run, reallocate.show, options, exit_function=exit_function
+        )
 
     @checked
     def explain_reallocation(
@@ -1386,10 +1381,12 @@ class OpenLake:
         text = message_id.hex() if isinstance(message_id, bytes | bytearray) else message_id
         check_type("message_id", text, str)
         options = explain_reallocation.ExplainReallocationOptions(text, qmgr)
-        uses = explain_reallocation.FOOTPRINT
-        with self._use("explain-reallocation", uses, exit_function) as context:
-            result = explain_reallocation.explain_reallocation(context, options)
-        return Result(result, [*map(reallocate_text.render_message, result.messages)])
+        return self._run_with_text(
+            explain_reallocation.run,
+            explain_reallocation.show,
+            options,
+            exit_function=exit_function,
+        )
 
     @checked
     def separation(
@@ -1420,8 +1417,7 @@ class OpenLake:
         """
         names = as_names("objects", objects)
         options = separation.SeparationOptions(qmgr, names, snapshot, at, limit)
-        with self._use("separation", separation.FOOTPRINT) as context:
-            return frames.of_separation(separation.separation(context, options))
+        return frames.separation_frame(self._run(separation.run, options))
 
     @checked
     def share_queue(
@@ -1431,16 +1427,15 @@ class OpenLake:
 
         The options, or the `scenario` file, must name the `group` and the `queue`.
         """
-        with self._use("share-queue", share_queue.FOOTPRINT) as context:
-            return sharing_result(context, {**options, "snapshot": snapshot})
+        command = sharing_options({**options, "snapshot": snapshot})
+        return self._run_with_text(share_queue.run, share_queue.show, command)
 
     # Lake maintenance
 
     @checked
     def init(self) -> Result[InitResult]:
         """Create the tables that do not exist yet. Existing tables keep their rows."""
-        with self._use("init", init.FOOTPRINT) as context:
-            return Result(init.init(context))
+        return Result(self._run(init.run, init.InitOptions()))
 
     @checked
     def generate(self, **options: Unpack[GenerateOptions]) -> Result[GenerateResult]:
@@ -1454,9 +1449,7 @@ class OpenLake:
         values: dict[str, Any] = {**options}
         if "start" in options:
             values["start"] = moment_of("start", options["start"])
-        spec = generate.generate_spec(values)
-        with self._use("generate", generate.footprint(spec)) as context:
-            return Result(generate.generate(context, spec))
+        return Result(self._run(generate.run, generate.GenerateOptions(**values)))
 
     @checked
     def demo(self, *, two_days: bool = False) -> Result[Any]:
@@ -1467,10 +1460,7 @@ class OpenLake:
         Raises:
             LakeStateError: The lake has other snapshots than the demo's.
         """
-        from clwl_spark.services import demo  # noqa: PLC0415  (as in `validate`)
-
-        with self._use("demo", demo.FOOTPRINT) as context:
-            result = demo.demo(context, two_days=two_days)
+        result = self._run(demo.run, demo.DemoOptions(two_days))
         text = [f"Routed {result.route.messages:,} messages in lake {result.lake}."]
         return Result(result, [*text, *([f"Report: {result.report}"] if result.report else [])])
 
@@ -1492,45 +1482,41 @@ class OpenLake:
         """
         before = None if expire_before is None else as_text(expire_before)
         options = maintain.MaintainOptions(as_text(keep), dry_run, before)
-        with self._use("maintain", options.footprint()) as context:
-            return Result(maintain.maintain(context, options))
+        return Result(self._run(maintain.run, options))
 
     @checked
     def upgrade(self, *, dry_run: bool = False) -> Result[UpgradeResult]:
         """Add this version's columns and constraints to an older lake, unless `dry_run`."""
-        with self._use("upgrade", upgrade.FOOTPRINT) as context:
-            return Result(upgrade.upgrade(context, dry_run=dry_run))
+        return Result(self._run(upgrade.run, upgrade.UpgradeOptions(dry_run)))
 
     @checked
     def state(self, qmgr: str | None = None) -> Result[StateList]:
         """Summarise the routing state of one queue manager, or of all."""
-        with self._use("state", state.FOOTPRINT) as context:
-            return Result(state.list_state(context, qmgr))
+        return Result(self._run(state.run, state.StateOptions(qmgr=qmgr)))
 
     @checked
     def verify_state(self) -> CheckResult[StateVerification]:
         """Replay the outcomes, and check that the result matches the stored routing state."""
-        with self._use("state", state.FOOTPRINT) as context:
-            result = state.verify_state(context)
+        result = self._run(state.verify_state, state.StateOptions(StateAction.VERIFY))
         return CheckResult(result, failed=result.failed)
 
     @checked
     def repair_state(self, *, exit_function: str | None = None) -> Result[StateRepair]:
         """Route again the batches whose rows are missing from the lake."""
-        with self._use("state", state.WRITING_FOOTPRINT, exit_function) as context:
-            return Result(state.repair_state(context))
+        options = state.StateOptions(StateAction.REPAIR)
+        return Result(self._run(state.repair_state, options, exit_function=exit_function))
 
     @checked
     def export_state(self, file: str | Path) -> Result[StateTransfer]:
         """Write the routing state to a Parquet file."""
-        with self._use("state", state.FOOTPRINT) as context:
-            return Result(state.export_state(context, as_path(file)))
+        options = state.StateOptions(StateAction.EXPORT, as_path(file))
+        return Result(self._run(state.transfer_state, options))
 
     @checked
     def import_state(self, file: str | Path, *, replace: bool = False) -> Result[StateTransfer]:
         """Read routing state from a file. `replace` allows it to overwrite the lake's own state."""
-        with self._use("state", state.WRITING_FOOTPRINT) as context:
-            return Result(state.import_state(context, as_path(file), replace=replace))
+        options = state.StateOptions(StateAction.IMPORT, as_path(file), replace=replace)
+        return Result(self._run(state.transfer_state, options))
 
     @checked
     def metrics(
@@ -1546,8 +1532,7 @@ class OpenLake:
             out: Also write that text to this file.
         """
         options = metrics.MetricsOptions(format, optional_path(out))
-        with self._use("metrics", metrics.FOOTPRINT) as context:
-            return Result(metrics.metrics(context, options))
+        return Result(self._run(metrics.run, options))
 
     @checked
     def metrics_registry(self) -> CollectorRegistry:
@@ -1559,27 +1544,45 @@ class OpenLake:
         """
         return registry_of(lambda: self.metrics().value.figures)
 
-    @contextmanager
-    def _use(
+    def _run(
+        self, run: Callable[[Context, _Options], _Value], options: _Options, **settings: object
+    ) -> _Value:
+        """Run a command on this lake, with any settings overridden. None keeps a setting."""
+        with self._use(options.command, options.table_access(), **settings) as context:
+            return run(context, options)
+
+    def _run_with_text(
         self,
-        command: str,
-        uses: TableAccess,
-        exit_function: str | None = None,
-        algorithm: str | None = None,
-        settings: Mapping[str, object] | None = None,
-    ) -> Iterator[Context]:
-        """Scope one use case, and yield its context."""
-        context = self._configured(exit_function, algorithm, settings or {})
-        with queries_released(context.source.spark), use_case(context, command, uses):
+        run: Callable[[Context, _Options], _Json],
+        show: Callable[[Context, _Options, _Json], Iterable[RenderableType]],
+        options: _Options,
+        **settings: object,
+    ) -> Result[_Json]:
+        """Run a command, and return a result that prints as the command does."""
+        value = self._run(run, options, **settings)
+        return Result(value, [*show(self._context, options, value)])
+
+    @contextmanager
+    def _use(self, command: str, tables: TableAccess, **settings: object) -> Iterator[Context]:
+        """Scope one command, and yield its context."""
+        context = with_overrides(self._context, **settings)
+        with queries_released(context.source.spark), command_scope(context, command, tables):
             yield context
 
-    def _configured(
-        self, exit_function: str | None, algorithm: str | None, settings: Mapping[str, object]
-    ) -> Context:
-        """Return the context with these settings overridden. None keeps a setting."""
-        return configured(
-            self._context, exit_function=exit_function, algorithm=algorithm, **settings
-        )
+
+def _as_puts(puts: Mapping[tuple[str, str], int] | None) -> list[PutVolume]:
+    """Convert message counts by (queue manager, object)."""
+    volumes = []
+    for key, count in as_dict("puts", puts or {}, _PAIRS).items():
+        match key:
+            case (str(qmgr), str(name)) if name and isinstance(count, Integral) and int(count) > 0:
+                volumes.append(PutVolume(qmgr, name, messages=float(count)))
+            case _:
+                raise UsageError(
+                    f"invalid puts {puts!r}: expected a dict that maps (queue manager, queue) "
+                    f"pairs to positive message counts, as in {_PAIRS}"
+                )
+    return volumes
 
 
 def _warn_of_rejects(table: str, count: int) -> None:
@@ -1592,7 +1595,7 @@ def _warn_of_rejects(table: str, count: int) -> None:
 
 
 def _isolated(generator: Generator[_Item, None, None]) -> Generator[_Item, None, None]:
-    """Run a generator with its own context variables, so `use_case` does not scope the caller."""
+    """Give a generator its own context variables, so `command_scope` does not reach the caller."""
     variables = copy_context()
     try:
         while (item := variables.run(next, generator, None)) is not None:

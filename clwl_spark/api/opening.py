@@ -10,8 +10,8 @@ from pyspark.sql import SparkSession
 from clwl_spark.api.arguments import Paths, as_paths, checked, settings_for
 from clwl_spark.api.document import Result
 from clwl_spark.api.open_lake import OpenLake
-from clwl_spark.api.sessions import opened, opened_files
-from clwl_spark.services.files import Files
+from clwl_spark.api.sessions import open_files_context, open_lake_context
+from clwl_spark.pipeline.files import Files
 
 
 @checked
@@ -56,7 +56,7 @@ def lake(  # noqa: PLR0913
         SetupError: Java or the Delta JARs are missing.
     """
     effective = settings_for(place, catalog, engine, config, settings)
-    result = OpenLake(*opened(effective, spark, may_be_new=create))
+    result = OpenLake(*open_lake_context(effective, spark, may_be_new=create))
     if create:
         with ExitStack() as on_error:
             on_error.callback(result.close)
@@ -80,7 +80,7 @@ def files(
     >>> cw.files("exports").trace("SHOP1", "PARCEL.IN")
     """
     members = [member] if isinstance(member, str) else member
-    return OpenLake(*opened_files(Files(as_paths(paths), observer, encoding, members)))
+    return OpenLake(*open_files_context(Files(as_paths(paths), observer, encoding, members)))
 
 
 @checked
@@ -88,5 +88,5 @@ def demo(
     place: str | Path = "clwl-demo", *, two_days: bool = False, spark: SparkSession | None = None
 ) -> Result[Any]:
     """Create the demo lake in the folder `place`. See `OpenLake.demo`."""
-    with OpenLake(*opened(settings_for(place, ""), spark, may_be_new=True)) as new:
+    with OpenLake(*open_lake_context(settings_for(place, ""), spark, may_be_new=True)) as new:
         return new.demo(two_days=two_days)

@@ -1,41 +1,51 @@
-"""Results that have named pandas DataFrames. All other results are a `Result`."""
+"""Results with members of their own, such as named pandas DataFrames. The others are a `Result`."""
 
+import socket
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, fields
-from typing import Any, Final
+from threading import Thread
+from typing import TYPE_CHECKING, Any, Final, Self
 
 import pandas as pd
 
+from clwl_spark.analyses import replay
 from clwl_spark.analyses.conform.model import Conformity
 from clwl_spark.analyses.explain.explain import Explanation
 from clwl_spark.analyses.explain.wording import verdict_text
 from clwl_spark.analyses.incident.model import BoundMessages, Incident, IncidentWay, WaitingMessages
+from clwl_spark.analyses.lake_shares import TrafficSharesResult
 from clwl_spark.analyses.shares.expected import SHARE
 from clwl_spark.analyses.trace import Trace
 from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
 from clwl_spark.analyses.what_if.result import WhatIf
-from clwl_spark.api.document import LakeAnswer
+from clwl_spark.api.document import CheckResult, LakeAnswer
+from clwl_spark.checks.gates.evaluate import refuse_broken
+from clwl_spark.checks.gates.results import ValidationReport, Verdict, ordered
 from clwl_spark.paths.causes import Cause
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.paths.queues import Subscription
 from clwl_spark.render import incident as incident_text
-from clwl_spark.render import trace as of_traces
+from clwl_spark.render import trace as trace_text
 from clwl_spark.render.explain import cause_lines, headline, render, share_text
+from clwl_spark.render.gates import explained
 from clwl_spark.render.notebook import HtmlTable, fragment, frame_of, preformatted, text_of
 from clwl_spark.render.shares import render_traffic
 from clwl_spark.render.what_if import what_if_parts
-from clwl_spark.services import shares
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
+
+_FINDING: Final = ("gate", "severity", "verdict", "failing", "title", "remedy", "error", "rows")
+if TYPE_CHECKING:
+    import uvicorn
 
 ROUTE: Final = (
     c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.IS_LOCAL, c.CLWLWGHT,
     EXPECTED_SHARE,
 )  # fmt: skip
 _PUT: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
-_PLACE: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+_TARGET: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
 _CAUSE: Final = tuple(x.name for x in fields(Cause))
-_SHOWN: Final = 15
+_SHOWN_ROWS: Final = 15
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -105,27 +115,29 @@ class ExplainResult(LakeAnswer):
         """For notebooks: candidates with their verdicts, and routes."""
         plan, explanation = self.explanation.plan, self.explanation
         path = plan[c.RESOLUTION_PATH] or []
-        way = f", name resolution: {' > '.join(path)}" if len(path) > 1 else ""
+        resolution = f", name resolution: {' > '.join(path)}" if len(path) > 1 else ""
         notes = [
             *filter(None, [explanation.assessment.assumption]),
             headline(explanation),
             *cause_lines(explanation),
-            f"snapshot {plan[c.SNAPSHOT_ID]}{way}",
+            f"snapshot {plan[c.SNAPSHOT_ID]}{resolution}",
             *self.notes,
             *self.warnings,
         ]
         return fragment(
-            explanation.assessment.sentence, notes, [_candidates(explanation), _routes(explanation)]
+            explanation.assessment.sentence,
+            notes,
+            [_candidates_table(explanation), _routes_table(explanation)],
         )
 
 
-def _candidates(explanation: Explanation) -> HtmlTable:
+def _candidates_table(explanation: Explanation) -> HtmlTable:
     headings = (
         "destination", "channel", "cluster", "rank", "prty", "netprty", "status", "verdict",
     )  # fmt: skip
     rows = [
         (
-            _destination(row),
+            _destination_label(row),
             str(row[c.CHANNEL]),
             " / ".join(dict.fromkeys((row[c.INSTANCE_CLUSTER], row[c.CHANNEL_CLUSTER]))),
             f"{row[c.CHANNEL_RANK]}/{row[c.QUEUE_RANK]}",
@@ -140,12 +152,12 @@ def _candidates(explanation: Explanation) -> HtmlTable:
     return HtmlTable("candidates", headings, rows, ("rank", "prty", "netprty"), strong)
 
 
-def _routes(explanation: Explanation) -> HtmlTable:
+def _routes_table(explanation: Explanation) -> HtmlTable:
     headings = ("share", "destination", "channel", "cluster", "transmission queue", "weight")
     rows = [
         (
             share_text(row),
-            _destination(row),
+            _destination_label(row),
             str(row[c.CHANNEL]),
             str(row[c.CLUSTER]),
             row[c.XMITQ] or "-",
@@ -156,7 +168,7 @@ def _routes(explanation: Explanation) -> HtmlTable:
     return HtmlTable("routes", headings, rows, ("share", "weight"))
 
 
-def _destination(row: Mapping[str, Any]) -> str:
+def _destination_label(row: Mapping[str, Any]) -> str:
     if row[c.IS_LOCAL]:
         return f"{row[c.DEST_QMGR]} (local)"
     return f"{row[c.DEST_QMGR]} (alias)" if row.get(c.IS_ALIAS) else str(row[c.DEST_QMGR])
@@ -246,24 +258,23 @@ class WhatIfResult(LakeAnswer):
         return dict(self._json(self.answer.to_json()))
 
     def __repr__(self) -> str:
-        return text_of(*what_if_parts(self.answer, _SHOWN))
+        return text_of(*what_if_parts(self.answer, _SHOWN_ROWS))
 
     def _repr_html_(self) -> str:
         """For notebooks: the counts that changed."""
-        if (
-            self.answer.plans is not None
-        ):  # The text explains what the expected counts are based on.
+        if self.answer.plans is not None:  # Only the text says what the counts are based on.
             return preformatted(repr(self))
         tables = []
-        for name, part in self._changed():
+        for name, part in self._changed_rows():
             rows = [
-                [_cell(value) for value in row] for row in part.itertuples(index=False, name=None)
+                [_format_cell(value) for value in row]
+                for row in part.itertuples(index=False, name=None)
             ]
             tables.append(HtmlTable(name, list(part.columns), rows, (BEFORE, AFTER, c.REASON)))
         return fragment(self.summary, [], tables)
 
-    def _changed(self) -> list[tuple[str, pd.DataFrame]]:
-        """The first rows of each table that has a change."""
+    def _changed_rows(self) -> list[tuple[str, pd.DataFrame]]:
+        """Return the first changed rows of each table that has any, with the table's title."""
         tables = {
             "by queue manager": self.by_queue_manager,
             "by channel": self.by_channel,
@@ -273,11 +284,11 @@ class WhatIfResult(LakeAnswer):
         }
         moved = [(name, part[part[BEFORE] != part[AFTER]]) for name, part in tables.items()]
         moved.append(("stranded", self.stranded.drop(columns=c.OBJECT_TYPE)))
-        return [(name, part.head(_SHOWN)) for name, part in moved if len(part)]
+        return [(name, part.head(_SHOWN_ROWS)) for name, part in moved if len(part)]
 
 
-def _cell(value: object) -> str:
-    """A cell as text; a missing channel is that of messages that stay."""
+def _format_cell(value: object) -> str:
+    """Format a cell. A null channel means local delivery."""
     if value is None:
         return "(local)"
     return f"{value:,}" if isinstance(value, int) else str(value)
@@ -315,14 +326,14 @@ class TraceResult(LakeAnswer):
         `visits` is the average number of times a message reaches the hop. `next_qmgr` is null if
         messages go no further.
         """
-        own = ("hop", *_PLACE, "via", "object_type", "kind", "reason", "visits")
+        columns = ("hop", *_TARGET, "via", "object_type", "kind", "reason", "visits")
         onward = ("next_qmgr", "next_object_name", "next_object_qmgr", "share")
         rows = []
         for hop in self.trace.to_json()["hops"]:
-            for after in hop["next"] or [dict.fromkeys((*_PLACE, "share"))]:
-                ways = {"share": after["share"], **{f"next_{x}": after[x] for x in _PLACE}}
-                rows.append({**{x: hop[x] for x in own}, **ways})
-        return frame_of(rows, (*own, *onward))
+            for after in hop["next"] or [dict.fromkeys((*_TARGET, "share"))]:
+                ways = {"share": after["share"], **{f"next_{x}": after[x] for x in _TARGET}}
+                rows.append({**{x: hop[x] for x in columns}, **ways})
+        return frame_of(rows, (*columns, *onward))
 
     @property
     def ends(self) -> pd.DataFrame:
@@ -332,14 +343,14 @@ class TraceResult(LakeAnswer):
     @property
     def dead_ends(self) -> pd.DataFrame:
         """One row per place where messages stop without reaching a final queue."""
-        names = (*_PLACE, "end", "reason", "xmitq", "share", "dead_letter_queue")
+        names = (*_TARGET, "end", "reason", "xmitq", "share", "dead_letter_queue")
         return frame_of(self.trace.to_json()["dead_ends"], names)
 
     @property
     def causes(self) -> pd.DataFrame:
         """One row per put that fails on the path, with the `text` of its cause and the `fix`."""
         ends = self.trace.to_json()["dead_ends"]
-        return frame_of(({**end, **x} for end in ends for x in end["causes"]), (*_PLACE, *_CAUSE))
+        return frame_of(({**end, **x} for end in ends for x in end["causes"]), (*_TARGET, *_CAUSE))
 
     @property
     def subscriptions(self) -> pd.DataFrame:
@@ -367,21 +378,21 @@ class TraceResult(LakeAnswer):
         return dict(self._json(self.trace.to_json()))
 
     def __repr__(self) -> str:
-        return text_of(of_traces.render(self.trace))
+        return text_of(trace_text.render(self.trace))
 
     def _repr_html_(self) -> str:
         """For notebooks: the hops, and the final queues."""
         tables = []
         for name, part in (("hops", self.hops), ("ends", self.ends), ("dead ends", self.dead_ends)):
             shares = part["share"].map(lambda x: "" if pd.isna(x) else f"{x:.1%}")
-            shown = part.assign(share=shares).astype(object).where(part.notna(), "")
-            rows = [[str(x) for x in row] for row in shown.itertuples(index=False, name=None)]
+            cells = part.assign(share=shares).astype(object).where(part.notna(), "")
+            rows = [[str(x) for x in row] for row in cells.itertuples(index=False, name=None)]
             tables.append(HtmlTable(name, list(part.columns), rows, ("share", "visits", "hop")))
-        notes = [*of_traces.cause_lines(self.trace), *self.notes, *self.warnings]
+        notes = [*trace_text.cause_lines(self.trace), *self.notes, *self.warnings]
         verdict = self.trace.assessment
-        first = filter(None, (verdict.assumption, of_traces.headline(self.trace)))
-        own = fragment(verdict.sentence, [*first, *notes], tables)
-        return own + "".join(x._repr_html_() for x in (*self.copies, *self.replies))
+        first = filter(None, (verdict.assumption, trace_text.headline(self.trace)))
+        html = fragment(verdict.sentence, [*first, *notes], tables)
+        return html + "".join(x._repr_html_() for x in (*self.copies, *self.replies))
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -406,23 +417,23 @@ class IncidentResult(LakeAnswer):
         Shares range from 0 to 1. `verdict_after` explains why a route is no longer used, and is
         empty if it still is.
         """
-        named = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
+        put_columns = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
         rows = [
-            {**{x: getattr(put, x) for x in named}, **asdict(way)}
+            {**{x: getattr(put, x) for x in put_columns}, **asdict(way)}
             for put in self.incident.puts
             for way in put.ways
         ]
-        return frame_of(rows, (*named, *_names(IncidentWay)))
+        return frame_of(rows, (*put_columns, *_field_names(IncidentWay)))
 
     @property
     def waiting(self) -> pd.DataFrame:
         """One row per channel that is down and has messages waiting."""
-        return frame_of(map(asdict, self.incident.waiting), _names(WaitingMessages))
+        return frame_of(map(asdict, self.incident.waiting), _field_names(WaitingMessages))
 
     @property
     def bound(self) -> pd.DataFrame:
         """One row per put and lost route that messages are still bound to."""
-        return frame_of(map(asdict, self.incident.bound), _names(BoundMessages))
+        return frame_of(map(asdict, self.incident.bound), _field_names(BoundMessages))
 
     @property
     def changes(self) -> pd.DataFrame:
@@ -441,13 +452,13 @@ class IncidentResult(LakeAnswer):
 
     def __repr__(self) -> str:
         diff = f"lake.diff({self.incident.before!r}, {self.incident.after!r})"
-        return text_of(*incident_text.render(self.incident, _SHOWN, diff))
+        return text_of(*incident_text.render(self.incident, _SHOWN_ROWS, diff))
 
     def _repr_html_(self) -> str:
         return preformatted(repr(self))
 
 
-def _names(record_type: type) -> list[str]:
+def _field_names(record_type: type) -> list[str]:
     return [x.name for x in fields(record_type)]
 
 
@@ -461,7 +472,7 @@ class TrafficShares(LakeAnswer):
         value: The underlying result that the properties are built from.
     """
 
-    value: shares.TrafficSharesResult
+    value: TrafficSharesResult
 
     @property
     def messages(self) -> float:
@@ -471,17 +482,17 @@ class TrafficShares(LakeAnswer):
     @property
     def by_queue_manager(self) -> pd.DataFrame:
         """One row per dest_qmgr, with its `share` of the messages that have a destination."""
-        return frame_of(self.value.queue_managers, (c.DEST_QMGR, shares.EXPECTED, SHARE))
+        return frame_of(self.value.queue_managers, (c.DEST_QMGR, replay.EXPECTED, SHARE))
 
     @property
     def by_channel(self) -> pd.DataFrame:
         """One row per dest_qmgr and channel, with its `share` of the messages sent over one."""
-        return frame_of(self.value.channels, (c.DEST_QMGR, c.CHANNEL, shares.EXPECTED, SHARE))
+        return frame_of(self.value.channels, (c.DEST_QMGR, c.CHANNEL, replay.EXPECTED, SHARE))
 
     @property
     def by_request(self) -> pd.DataFrame:
         """One row per qmgr, object_name, object_qmgr, reason, dest_qmgr and channel."""
-        return frame_of(self.value.requests, (*shares.REQUEST, shares.EXPECTED, SHARE))
+        return frame_of(self.value.requests, (*replay.ROUTE, replay.EXPECTED, SHARE))
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl shares --traffic --json`."""
@@ -506,3 +517,63 @@ class ConformityResult(Conformity, LakeAnswer):
     def to_json(self) -> Any:  # noqa: ANN401
         """Return the document of `clwl conform --json`."""
         return self._json(super().to_json())
+
+
+@dataclass(frozen=True, repr=False, kw_only=True)
+class ValidationResult(CheckResult[ValidationReport]):
+    """The result of `OpenLake.validate` and `OpenLake.lint`."""
+
+    @property
+    def findings(self) -> pd.DataFrame:
+        """One row per gate that did not pass, worst first. `rows` lists its failing rows."""
+        gates = (x for x in ordered(self.value.results) if x.verdict != Verdict.PASSED)
+        return frame_of((x.to_json() for x in gates), _FINDING)
+
+    def raise_if_failed(self) -> Self:
+        """Raise `GateError` if a gate failed, or `InputError` if one could not be evaluated."""
+        if not self.value.failed:
+            refuse_broken(self.value.results)
+        return super().raise_if_failed()
+
+
+def validation_result(report: ValidationReport, *, failed: bool) -> ValidationResult:
+    """Wrap a report. A gate that could not be evaluated counts as a failure."""
+    return ValidationResult(report, explained(report), failed=failed or bool(report.broken))
+
+
+class RunningExplorer:
+    """The result of `OpenLake.serve`. It runs until you close it, or close the lake.
+
+    Attributes:
+        url: The address to open in a browser, with the token if one is required.
+    """
+
+    def __init__(self, url: str, server: "uvicorn.Server", listener: socket.socket) -> None:
+        self.url, self._server, self._listener = url, server, listener
+        self._thread = Thread(target=server.run, args=([listener],), daemon=True)
+        self._thread.start()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        if self._thread.is_alive():
+            return f"The explorer is at {self.url}"
+        return "The explorer has stopped"
+
+    def to_json(self) -> dict[str, str]:
+        """Return the document of `clwl serve --json`."""
+        return {"url": self.url}
+
+    def wait(self) -> None:
+        """Block until the explorer is closed, or the program is interrupted."""
+        self._thread.join()
+
+    def close(self) -> None:
+        """Stop the explorer and release its port."""
+        self._server.should_exit = True
+        self._thread.join()
+        self._listener.close()

@@ -8,23 +8,23 @@ from typing import Literal, Self, Unpack, overload
 
 from pyspark.sql import DataFrame, SparkSession
 
+from clwl_spark.analyses import topologies
 from clwl_spark.api.arguments import Paths, RoutingOptions, as_paths, checked, settings_for
-from clwl_spark.api.sessions import configured, opened_session
-from clwl_spark.api.validation import ValidationResult, validation_result
+from clwl_spark.api.results import ValidationResult, validation_result
+from clwl_spark.api.sessions import open_empty_context, with_overrides
 from clwl_spark.errors import UsageError
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.files import Files
 from clwl_spark.routing.hops import check_hops
 from clwl_spark.routing.intake import UserFrame
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.router import Router, Snapshots
 from clwl_spark.routing.state_frames import StateFrame
-from clwl_spark.services import topologies
-from clwl_spark.services.context import Context
-from clwl_spark.services.dataframes import Frame
-from clwl_spark.services.files import Files
-from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.store.sessions import Engine, session_engine
 from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES
 from clwl_spark.time_options import Moment, moment_of
+from clwl_spark.traffic.dataframes import Frame
 
 
 class Topology:
@@ -70,7 +70,7 @@ class Topology:
 
     def snapshots(self) -> DataFrame:
         """Return each `snapshot_id`, with its period from `valid_from` to `valid_until`."""
-        return topologies.periods(self._snapshots)
+        return topologies.snapshot_periods(self._snapshots)
 
     @checked
     def validate(
@@ -88,7 +88,9 @@ class Topology:
         Returns:
             The result of the first snapshot that fails, or else of the newest.
         """
-        report = topologies.validate(self._snapshots, snapshot, as_paths(gates), suite_table)
+        report = topologies.validate_snapshots(
+            self._snapshots, snapshot, as_paths(gates), suite_table
+        )
         return validation_result(report, failed=report.failed)
 
     @checked
@@ -101,7 +103,7 @@ class Topology:
             outcomes: Stored outcomes or hops of these snapshots, to plan for again. Without them,
                 you get the plans made so far or, before any routing, of every possible put.
         """
-        return topologies.plans(self._router(), outcomes)
+        return topologies.plans_frame(self._router(), outcomes)
 
     @checked
     def candidates(self, outcomes: DataFrame | None = None) -> DataFrame:
@@ -112,7 +114,7 @@ class Topology:
         Args:
             outcomes: As for `plans`.
         """
-        return topologies.candidates(self._router(), outcomes)
+        return topologies.candidates_frame(self._router(), outcomes)
 
     def endings(self) -> DataFrame:
         """Return the details and fixes for each `ending_id` of the hops routed so far.
@@ -125,7 +127,7 @@ class Topology:
         """Return a router with these options; without any, the latest one."""
         if self._latest is not None and not options:
             return self._latest
-        context = configured(self._context, **options)
+        context = with_overrides(self._context, **options)
         return Router(self._snapshots, route_options(context.settings), context.semantics())
 
 
@@ -174,12 +176,12 @@ def topology(  # noqa: PLR0913
     else:
         members = [member] if isinstance(member, str) else member
         given = Files(as_paths(source), observer, encoding, members)
-    earlier = None if after is None else _checked_topology(after)._snapshots  # noqa: SLF001
+    earlier = None if after is None else _require_topology(after)._snapshots  # noqa: SLF001
     spark = spark or (None if after is None else after.spark)
-    context, close = opened_session(settings_for("", "", None, config, settings), spark)
+    context, close = open_empty_context(settings_for("", "", None, config, settings), spark)
     with ExitStack() as on_error:
         on_error.callback(close)
-        snapshots = topologies.read(context.source.spark, given, name, start, earlier)
+        snapshots = topologies.read_snapshots(context.source.spark, given, name, start, earlier)
         on_error.pop_all()
     return Topology(Context(snapshots.source, context.settings), snapshots, close)
 
@@ -263,7 +265,7 @@ def route(  # noqa: PLR0913
     if hops:
         check_hops(hops)
     given = UserFrame.of(messages, HOPS if hops else OUTCOMES)
-    _check_session(messages, _checked_topology(topology))
+    _check_same_engine(messages, _require_topology(topology))
     router = topology._router(algorithm=algorithm, exit_function=exit_function, **options)  # noqa: SLF001
     is_live, rejects = messages.isStreaming, router.options.duplicates == "reject"
     if is_live and (return_state or earlier is not None):
@@ -318,29 +320,30 @@ def check(  # noqa: PLR0913
     Returns:
         Whether a gate `failed`, and the `findings`.
     """
-    named = {"algorithm": algorithm, "exit_function": exit_function, **options}
-    given = {x: y for x, y in named.items() if y is not None}
-    router = _checked_topology(topology)._router(**given)  # noqa: SLF001
+    overrides = {"algorithm": algorithm, "exit_function": exit_function, **options}
+    given = {x: y for x, y in overrides.items() if y is not None}
+    router = _require_topology(topology)._router(**given)  # noqa: SLF001
     is_first = topology._latest is not None and not topology._has_continued  # noqa: SLF001
     files = as_paths(gates)
-    report = topologies.check(
+    report = topologies.check_outcomes(
         router, outcomes, messages, files, suite_table, is_first_batch=is_first
     )
     return validation_result(report, failed=report.failed)
 
 
-def _checked_topology(value: object) -> Topology:
+def _require_topology(value: object) -> Topology:
     if not isinstance(value, Topology):
         kind = type(value).__name__
         raise UsageError(f"expected a Topology, got {kind}. Use cw.topology() or lake.topology()")
     return value
 
 
-def _check_session(messages: DataFrame, topology: Topology) -> None:
-    if is_embedded(messages.sparkSession) != is_embedded(topology.spark):
+def _check_same_engine(messages: DataFrame, topology: Topology) -> None:
+    engine = session_engine(topology.spark)
+    if session_engine(messages.sparkSession) is not engine:
         raise UsageError(
             "the messages and the topology belong to different engines. Pass your session to "
             "cw.topology(..., spark=spark)"
         )
-    if messages.isStreaming and is_embedded(topology.spark):
+    if messages.isStreaming and engine is Engine.EMBEDDED:
         raise UsageError("the embedded engine routes only batches; use Apache Spark for a stream")

@@ -1,5 +1,17 @@
-"""The commands of `clwl`; `commands` declares them, so that `--help` starts no Spark."""
+"""The `clwl` program. `clwl_spark.commands` declares its commands."""
 
-from clwl_spark.cli.entry import app, job, main, program, task
+import typer
+
+from clwl_spark.cli.entry import job, main, program, task
+from clwl_spark.cli.parser import build_app
+
+app: typer.Typer
+"""The application with all commands. It is built on first use, since a run needs only one."""
 
 __all__ = ["app", "job", "main", "program", "task"]
+
+
+def __getattr__(name: str) -> typer.Typer:
+    if name != "app":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return build_app()

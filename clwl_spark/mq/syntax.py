@@ -53,9 +53,14 @@ def cook_list(value: str) -> list[str]:
     return list(dict.fromkeys(name for name in names if name))
 
 
+def conname_addresses(conname: str | None) -> list[str]:
+    """Return the addresses in a CONNAME, in order and as written."""
+    return [x.strip() for x in (conname or "").split(",") if x.strip()]
+
+
 def split_conname(conname: str | None) -> list[str]:
     """Return the addresses in a CONNAME for comparison: in order, in lower case, without blanks."""
-    return [x for x in (conname or "").lower().replace(" ", "").split(",") if x]
+    return [x.lower().replace(" ", "") for x in conname_addresses(conname)]
 
 
 @dataclass(frozen=True, slots=True)

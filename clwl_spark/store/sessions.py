@@ -75,6 +75,11 @@ def running_session() -> SparkSession | None:
     return SparkSession.getActiveSession()
 
 
+def session_engine(spark: SparkSession) -> Engine:
+    """Return the engine that a session runs on."""
+    return Engine.EMBEDDED if is_embedded(spark) else Engine.SPARK
+
+
 def is_given() -> bool:
     """Return whether a session is running, or spark-submit or a Connect server has prepared one."""
     return not os.environ.keys().isdisjoint(_LAUNCHED) or running_session() is not None

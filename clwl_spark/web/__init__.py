@@ -1,1 +1,1 @@
-"""The explorer: a read-only JSON API over `services`, and the page that uses it."""
+"""The explorer: a read-only JSON API over `commands`, and the page that uses it."""

@@ -1,49 +1,88 @@
-"""The JSON API. Each endpoint calls one service in a worker thread and returns its document."""
+"""The JSON API. Each endpoint runs one command or query in a worker thread."""
 
 import asyncio
 import json
+import re
 import tempfile
 from collections.abc import AsyncIterator, Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from http import HTTPStatus
-from typing import Annotated, Any, Final, Protocol
+from threading import BoundedSemaphore
+from typing import Annotated, Any, Final, TypeVar
 
 import structlog
 from fastapi import APIRouter, Depends, HTTPException, Query, Request
 from fastapi.responses import Response, StreamingResponse
+from pyspark.sql import SparkSession
 
+from clwl_spark.analyses.diagnose.diagnose import Symptom, check_recognized, diagnose_evidence
+from clwl_spark.analyses.diagnose.estate import diagnose_snapshot, examine_estate
+from clwl_spark.analyses.diagnose.files import evidence_files
+from clwl_spark.analyses.diagnose.result import Diagnosis
+from clwl_spark.analyses.review.inputs import review_snapshots, review_text
+from clwl_spark.commands import diff, explain, trace, what_if, where
+from clwl_spark.commands.base.options import HasJson
 from clwl_spark.errors import ClwlError, InputError, UsageError
 from clwl_spark.filesystem.locations import without_secrets
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
-from clwl_spark.services import inventory
-from clwl_spark.services.actions import ActionOptions, actions
-from clwl_spark.services.cluster_map import MapOptions, cluster_map
-from clwl_spark.services.context import Context
-from clwl_spark.services.dependents import dependents
-from clwl_spark.services.diagnose import DiagnoseOptions, diagnose, diagnose_uploads
-from clwl_spark.services.diff import diff
-from clwl_spark.services.estate import channel, estate
-from clwl_spark.services.explain import explain
-from clwl_spark.services.findings import findings
-from clwl_spark.services.flow_map import selected_flows
-from clwl_spark.services.path import put_path
-from clwl_spark.services.review import review_snapshots, review_text
-from clwl_spark.services.search import explain_code, search
-from clwl_spark.services.skipped import skipped_json, watching_skipped
-from clwl_spark.services.trace import trace
-from clwl_spark.services.traffic import whole_paths
-from clwl_spark.services.what_if import explain_change, trace_change, what_if
-from clwl_spark.services.where import WhereOptions, where
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.skipped import skipped_json, watching_skipped
+from clwl_spark.render.report.traffic import whole_path_traffic
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.web import objects
 from clwl_spark.web import queries as q
+from clwl_spark.web.actions import suggest_actions
+from clwl_spark.web.cluster_map import cluster_map
+from clwl_spark.web.flows import draw_flows, explain_change, find_dependents, put_path, trace_change
 from clwl_spark.web.schemas import responses
-from clwl_spark.web.workers import Workers
+from clwl_spark.web.search import explain_code, search
 
 _HEARTBEAT_SECONDS: Final = 0.25
+_Result = TypeVar("_Result")
 
 
-class _Result(Protocol):
-    def to_json(self) -> Any: ...  # noqa: ANN401  (any JSON document)
+class Workers:
+    """Threads with a bounded queue and a time limit, so that a slow request blocks no others."""
+
+    def __init__(self, spark: SparkSession, threads: int, queue: int, seconds: float) -> None:
+        self._spark = spark
+        self._pool = ThreadPoolExecutor(threads, "explorer")
+        self._slots = BoundedSemaphore(threads + queue)
+        self._seconds = seconds
+
+    def submit(self, work: Callable[[], _Result]) -> "asyncio.Task[_Result]":
+        """Queue the work, or fail with status 503 if the queue is full.
+
+        The task fails with status 504 at the time limit. Work that has not started is then
+        dropped. A thread cannot be killed, so work that has started keeps its slot until it ends.
+        """
+        if not self._slots.acquire(blocking=False):
+            message = "the server is busy; try again in a moment"
+            raise HTTPException(HTTPStatus.SERVICE_UNAVAILABLE, message, {"Retry-After": "2"})
+        future = self._pool.submit(self._run, work)
+        future.add_done_callback(lambda _: self._slots.release())
+        return asyncio.create_task(self._limited(asyncio.wrap_future(future)))
+
+    def _run(self, work: Callable[[], _Result]) -> _Result:
+        with queries_released(self._spark), releasing():
+            return work()
+
+    async def _limited(self, future: "asyncio.Future[_Result]") -> _Result:
+        try:
+            return await asyncio.wait_for(future, self._seconds)
+        except TimeoutError:
+            message = (
+                f"no answer within {self._seconds:g} seconds; try again, run the clwl command "
+                "instead, or restart clwl serve with a larger --timeout"
+            )
+            raise HTTPException(HTTPStatus.GATEWAY_TIMEOUT, message) from None
+
+    def close(self) -> None:
+        """Drop the queued work, without waiting for the work that is running."""
+        self._pool.shutdown(wait=False, cancel_futures=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,28 +91,26 @@ class Explorer:
 
     Attributes:
         context: the lake, long-lived.
-        engine: the engine's name, which every `--json` document includes.
         arguments: the options that make a `clwl` command use the same lake.
         workers: run the requests.
         replays: run the exact replays, which would otherwise starve the requests.
     """
 
     context: Context
-    engine: str
     arguments: Sequence[str]
     workers: Workers
     replays: Workers
 
-    async def answer(self, service: Callable[[Context], _Result], **extra: object) -> Response:
-        """Return the service's document, or the error document."""
-        text = await self.workers.submit(lambda: self.run(service, self.context, **extra))
+    async def answer(self, query: Callable[[Context], HasJson], **extra: object) -> Response:
+        """Return the query's document, or the error document."""
+        text = await self.workers.submit(lambda: self.run(query, self.context, **extra))
         return Response(text, media_type="application/json")
 
-    def run(self, service: Callable[[Context], _Result], context: Context, **extra: object) -> str:
-        """Call the service and serialise its result. Any failure becomes an `HTTPException`."""
+    def run(self, query: Callable[[Context], HasJson], context: Context, **extra: object) -> str:
+        """Run the query and serialise its result. Any failure becomes an `HTTPException`."""
         try:
             with watching_skipped(context) as skipped:
-                document = service(context).to_json()
+                document = query(context).to_json()
             extra |= skipped_json(skipped())
         except (UsageError, InputError) as error:
             raise HTTPException(HTTPStatus.BAD_REQUEST, without_secrets(str(error))) from error
@@ -81,10 +118,10 @@ class Explorer:
             raise
         except Exception as error:
             structlog.get_logger().exception("request failed")
-            known = without_secrets(str(error)) if isinstance(error, ClwlError) else ""
-            message = known or f"unexpected {type(error).__name__}; see the output of clwl serve"
+            detail = without_secrets(str(error)) if isinstance(error, ClwlError) else ""
+            message = detail or f"unexpected {type(error).__name__}; see the output of clwl serve"
             raise HTTPException(HTTPStatus.INTERNAL_SERVER_ERROR, message) from error
-        extra["engine"] = self.engine
+        extra["engine"] = str(context.engine)
         marked = [x | extra for x in document] if isinstance(document, list) else document | extra
         return json.dumps(marked, default=str)
 
@@ -113,7 +150,7 @@ router = APIRouter(
 async def get_lake(app: _App) -> Response:
     """List the snapshots, reason names and status tiers. `version` changes with the lake."""
     return await app.answer(
-        inventory.lake_contents,
+        objects.lake_contents,
         arguments=app.arguments,
         reasons=REASON_TEXTS,
         tiers=STATUS_TIERS,
@@ -124,27 +161,54 @@ async def get_lake(app: _App) -> Response:
 @router.get("/overview", responses=responses("overview"))
 async def get_overview(app: _App, query: Annotated[q.InSnapshot, Query()]) -> Response:
     """List the clusters, the unhealthy channels, and the unavailable members and instances."""
-    return await app.answer(lambda x: inventory.overview(x, query.snapshot))
+    return await app.answer(lambda x: objects.snapshot_overview(x, query.snapshot))
 
 
 @router.get("/diagnose", responses=responses("diagnose"))
 async def get_diagnosis(app: _App, query: Annotated[q.InSnapshot, Query()]) -> Response:
     """Return the document of `clwl diagnose --json`."""
-    return await app.answer(lambda x: diagnose(x, DiagnoseOptions(snapshot=query.snapshot)))
+    return await app.answer(lambda x: diagnose_snapshot(x, query.snapshot))
 
 
 @router.post("/diagnose", responses=responses("diagnose"))
 async def post_diagnosis(app: _App, evidence: q.Evidence) -> Response:
     """Diagnose the snapshot with further evidence. `in_upload` marks the causes that it shows."""
-    files = [(x.name, x.content) for x in evidence.files]
-    options = DiagnoseOptions(snapshot=evidence.snapshot, observer=evidence.qmgr or None)
-    return await app.answer(lambda x: diagnose_uploads(x, files, options))
+    return await app.answer(lambda x: _diagnose_uploads(x, evidence))
+
+
+@dataclass(frozen=True, slots=True)
+class _UploadDiagnosis:
+    """A diagnosis of a lake together with the uploaded files that have these names."""
+
+    diagnosis: Diagnosis
+    names: tuple[str, ...]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the diagnosis, with `in_upload` on each cause that the files have evidence of."""
+        document = self.diagnosis.to_json()
+        # A member of an archive has the archive's name and a separator before its own.
+        uploaded = re.compile(rf"(?:{'|'.join(map(re.escape, self.names))})(?![\w.-])")
+        for row, cause in zip(document["causes"], self.diagnosis.causes, strict=True):
+            row["in_upload"] = any(uploaded.match(x.file) for x in cause.evidence)
+        return document
+
+
+def _diagnose_uploads(context: Context, evidence: q.Evidence) -> _UploadDiagnosis:
+    """Diagnose a lake's snapshot and traffic together with uploaded files."""
+    snapshot_id, observer = context.snapshot(evidence.snapshot), evidence.qmgr or None
+    uploads = [(x.name, x.content) for x in evidence.files]
+    with evidence_files((), observer, uploads=uploads) as files:
+        estate = examine_estate(context, snapshot_id, files, observer)
+        # Otherwise the snapshot's own verdict would pass for one on the evidence.
+        check_recognized(files, estate)
+        diagnosis = diagnose_evidence(estate, snapshot_id, files, Symptom())
+    return _UploadDiagnosis(diagnosis, tuple(x.name for x in evidence.files))
 
 
 @router.get("/flows", responses=responses("flows"))
 async def get_flows(app: _App, query: Annotated[q.Flows, Query()]) -> Response:
     """Return flows as senders, queues and hosts, with the amount and disposition of each link."""
-    return await app.answer(lambda x: selected_flows(x, **query.model_dump()))
+    return await app.answer(lambda x: draw_flows(x, **query.model_dump()))
 
 
 @router.get("/code", responses=responses("code"))
@@ -156,19 +220,19 @@ async def get_code(app: _App, query: Annotated[q.Code, Query()]) -> Response:
 @router.get("/estate", responses=responses("estate"))
 async def get_estate(app: _App, query: Annotated[q.InSnapshot, Query()]) -> Response:
     """Return all queue managers in groups, with their health and the channels between them."""
-    return await app.answer(lambda x: estate(x, query.snapshot))
+    return await app.answer(lambda x: objects.estate_map(x, query.snapshot))
 
 
 @router.get("/channel", responses=responses("channel"))
 async def get_channel(app: _App, query: Annotated[q.Named, Query()]) -> Response:
     """List a channel's definitions, and its status on each sender."""
-    return await app.answer(lambda x: channel(x, query.name, query.snapshot))
+    return await app.answer(lambda x: objects.describe_channel(x, query.name, query.snapshot))
 
 
 @router.get("/dependents", responses=responses("dependents"))
 async def get_dependents(app: _App, query: Annotated[q.Used, Query()]) -> Response:
     """List the flows that use an object at any hop, and what its outage would do to each."""
-    return await app.answer(lambda x: dependents(x, **query.model_dump()))
+    return await app.answer(lambda x: find_dependents(x, **query.model_dump()))
 
 
 @router.get("/path", responses=responses("path"))
@@ -180,7 +244,7 @@ async def get_path(app: _App, query: Annotated[q.RoundTrip, Query()]) -> Respons
 @router.get("/actions", responses=responses("actions"))
 async def get_actions(app: _App, query: Annotated[q.Changeable, Query()]) -> Response:
     """Suggest values for the `change` parameter."""
-    return await app.answer(lambda x: actions(x, ActionOptions(**query.model_dump())))
+    return await app.answer(lambda x: suggest_actions(x, query))
 
 
 @router.post("/review", responses=responses("review"))
@@ -193,8 +257,7 @@ async def post_review(app: _App, script: q.Script) -> Response:
 @router.get("/map", responses=responses("map"))
 async def get_map(app: _App, query: Annotated[q.MapArea, Query()]) -> Response:
     """Return queue managers, cluster outlines and channels; in a large snapshot, only some."""
-    options = MapOptions(query.snapshot, tuple(query.around), query.cluster)
-    return await app.answer(lambda x: cluster_map(x, options))
+    return await app.answer(lambda x: cluster_map(x, **query.model_dump()))
 
 
 @router.get("/search", responses=responses("search"))
@@ -206,43 +269,47 @@ async def get_search(app: _App, query: Annotated[q.Search, Query()]) -> Response
 @router.get("/queue-manager", responses=responses("queue-manager"))
 async def get_queue_manager(app: _App, query: Annotated[q.Named, Query()]) -> Response:
     """List a queue manager's channels, queues and topics."""
-    return await app.answer(lambda x: inventory.queue_manager(x, query.name, query.snapshot))
+    return await app.answer(lambda x: objects.describe_qmgr(x, query.name, query.snapshot))
 
 
 @router.get("/instances", responses=responses("instances"))
 async def get_instances(app: _App, query: Annotated[q.Named, Query()]) -> Response:
     """List the definitions of a queue or topic string, and its likely senders."""
-    return await app.answer(lambda x: inventory.instances(x, query.name, query.snapshot))
+    return await app.answer(lambda x: objects.describe_object(x, query.name, query.snapshot))
 
 
 @router.get("/explain", responses=responses("explain"))
 async def get_explain(app: _App, query: Annotated[q.PutQuery, Query()]) -> Response:
     """Return the document of `clwl explain --json`."""
-    return await app.answer(lambda x: explain(x, query.for_explain()))
+    return await app.answer(lambda x: explain.run(x, query.for_explain()))
 
 
 @router.get("/trace", responses=responses("trace"))
 async def get_trace(app: _App, query: Annotated[q.PutQuery, Query()]) -> Response:
     """Return the document of `clwl trace --json`."""
-    return await app.answer(lambda x: trace(x, query.for_trace()))
+    return await app.answer(lambda x: trace.run(x, query.for_trace()))
 
 
 @router.get("/what-if", responses=responses("what-if"))
 async def get_what_if(app: _App, query: Annotated[q.Changes, Query()]) -> Response:
     """Return the document of `clwl what-if --method plans --json`."""
-    return await app.answer(lambda x: what_if(x, query.for_what_if()))
+    return await app.answer(lambda x: what_if.run(x, query.for_what_if()))
 
 
 @router.get("/what-if/explain", responses=responses("what-if/explain"))
 async def get_changed_explain(app: _App, query: Annotated[q.ChangedPut, Query()]) -> Response:
     """Return the document of `clwl explain --json` twice, as `before` and `after`."""
-    return await app.answer(lambda x: explain_change(x, query.for_what_if(), query.for_explain()))
+    return await app.answer(
+        lambda x: explain_change(x, query.for_what_if().proposal(), query.for_explain())
+    )
 
 
 @router.get("/what-if/trace", responses=responses("what-if/trace"))
 async def get_changed_trace(app: _App, query: Annotated[q.ChangedPut, Query()]) -> Response:
     """Return the document of `clwl trace --json` twice, as `before` and `after`."""
-    return await app.answer(lambda x: trace_change(x, query.for_what_if(), query.for_trace()))
+    return await app.answer(
+        lambda x: trace_change(x, query.for_what_if().proposal(), query.for_trace())
+    )
 
 
 @router.post(
@@ -268,7 +335,7 @@ async def post_replay(app: _App, query: Annotated[q.Changes, Query()]) -> Respon
         with tempfile.TemporaryDirectory(prefix="clwl-replay-") as folder:
             lake = replace(app.context.lake, checkpoints=app.context.settings.checkpoints or folder)
             context = replace(app.context, source=lake, progress=on_progress)
-            return app.run(lambda x: what_if(x, query.for_what_if("replay")), context)
+            return app.run(lambda x: what_if.run(x, query.for_what_if("replay")), context)
 
     async def lines() -> AsyncIterator[str]:
         try:
@@ -288,13 +355,13 @@ async def post_replay(app: _App, query: Annotated[q.Changes, Query()]) -> Respon
 @router.get("/findings", responses=responses("findings"))
 async def get_findings(app: _App, query: Annotated[q.InSnapshot, Query()]) -> Response:
     """List the lint findings and the gate failures of the latest validation, by object."""
-    return await app.answer(lambda x: findings(x, query.snapshot))
+    return await app.answer(lambda x: objects.gate_findings(x, query.snapshot))
 
 
 @router.get("/diff", responses=responses("diff"))
 async def get_diff(app: _App, query: Annotated[q.SnapshotPair, Query()]) -> Response:
     """Return the document of `clwl diff --json`."""
-    return await app.answer(lambda x: diff(x, query.before, query.after))
+    return await app.answer(lambda x: diff.run(x, diff.DiffOptions(query.before, query.after)))
 
 
 @router.get("/diff/review", responses=responses("diff/review"))
@@ -306,10 +373,10 @@ async def get_diff_review(app: _App, query: Annotated[q.SnapshotPair, Query()]) 
 @router.get("/traffic", responses=responses("traffic"))
 async def get_traffic(app: _App) -> Response:
     """Summarise the routed messages: how they end, over time, by put and by failure."""
-    return await app.answer(whole_paths)
+    return await app.answer(whole_path_traffic)
 
 
 @router.get("/where", responses=responses("where"))
 async def get_where(app: _App, query: Annotated[q.Message, Query()]) -> Response:
     """Return the document of `clwl where --json`."""
-    return await app.answer(lambda x: where(x, WhereOptions(query.message)))
+    return await app.answer(lambda x: where.run(x, where.WhereOptions(query.message)))

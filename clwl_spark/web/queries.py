@@ -4,10 +4,10 @@ from typing import Literal
 
 from pydantic import Base64Bytes, BaseModel, ConfigDict, Field
 
+from clwl_spark.commands.explain import ExplainOptions
+from clwl_spark.commands.trace import TraceOptions
+from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.mq import vocabulary as v
-from clwl_spark.services.explain import ExplainOptions
-from clwl_spark.services.trace import TraceOptions
-from clwl_spark.services.what_if import WhatIfOptions
 
 
 class _Query(BaseModel):

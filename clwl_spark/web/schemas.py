@@ -9,7 +9,7 @@ from typing import Any, Final
 from clwl_spark.analyses.review.result import Kind
 from clwl_spark.checks.findings import Impact
 from clwl_spark.paths.verdicts import Verdict
-from clwl_spark.services.estate import STATES
+from clwl_spark.render.estate import STATES
 from clwl_spark.tables.hops import Disposition
 
 _Shape = dict[str, Any]
@@ -23,6 +23,7 @@ _TYPES: Final[dict[object, str]] = {
 
 
 def _all(shape: object, names: str) -> _Shape:
+    """Give each of the space-separated key names the same shape."""
     return dict.fromkeys(names.split(), shape)
 
 
@@ -311,21 +312,21 @@ _RESPONSES: Final[_Shape] = {
 
 def responses(name: str, media_type: str = "application/json") -> dict[int | str, _Shape]:
     """Return the `responses` argument of the endpoint /api/NAME."""
-    return {200: {"content": {media_type: {"schema": _schema(_RESPONSES[name])}}}}
+    return {200: {"content": {media_type: {"schema": _json_schema(_RESPONSES[name])}}}}
 
 
-def _schema(shape: object) -> _Shape:
+def _json_schema(shape: object) -> _Shape:
     if isinstance(shape, list):
-        return {"type": "array", "items": _schema(shape[0])}
+        return {"type": "array", "items": _json_schema(shape[0])}
     if isinstance(shape, set):
         return {"type": "string", "enum": sorted(map(str, shape))}
     if not isinstance(shape, dict):
         return {"type": _TYPES[shape]}
     if "*" in shape:
-        return {"type": "object", "additionalProperties": _schema(shape["*"])}
-    required = {x: _schema(y) for x, y in shape.items() if not x.endswith("?")}
+        return {"type": "object", "additionalProperties": _json_schema(shape["*"])}
+    required = {x: _json_schema(y) for x, y in shape.items() if not x.endswith("?")}
     optional = {
-        x[:-1]: {"anyOf": [_schema(y), {"type": "null"}]}
+        x[:-1]: {"anyOf": [_json_schema(y), {"type": "null"}]}
         for x, y in shape.items()
         if x not in required
     }

@@ -17,27 +17,22 @@ from fastapi.responses import Response
 from fastapi.staticfiles import StaticFiles
 from starlette.exceptions import HTTPException
 
+from clwl_spark.analyses.diagnose.recorded import recorded_puts
+from clwl_spark.analyses.lake_paths import snapshot_paths
+from clwl_spark.commands import explain, what_if
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import without_secrets
 from clwl_spark.mq.syntax import named
-from clwl_spark.services.cached import recorded_puts
-from clwl_spark.services.context import Context
-from clwl_spark.services.estate import estate
-from clwl_spark.services.explain import ExplainOptions, explain
-from clwl_spark.services.flow_map import selected_flows
-from clwl_spark.services.inventory import inventory
-from clwl_spark.services.path import paths_in
-from clwl_spark.services.what_if import WhatIfOptions, what_if
-from clwl_spark.spark.embedded import is_embedded
-from clwl_spark.store.sessions import Engine
+from clwl_spark.pipeline.context import Context
 from clwl_spark.version import __version__
-from clwl_spark.web.api import Explorer, router
+from clwl_spark.web.api import Explorer, Workers, router
+from clwl_spark.web.flows import draw_flows
 from clwl_spark.web.guard import MOST_URL_BYTES, Access, Guard, error_response
-from clwl_spark.web.workers import Workers
+from clwl_spark.web.objects import estate_map, snapshot_inventory
 
 DEFAULT_PORT: Final = 8414
 _REPLAY_TIME_FACTOR: Final = 10
-_MOST_CONNECTIONS: Final = 512
+_MAX_CONNECTIONS: Final = 512
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +48,6 @@ def create_app(
     context: Context, access: Access, limits: Limits, config: str | Path | None = None
 ) -> Guard:
     """Build the ASGI application. `config` is the settings file for the commands that it shows."""
-    engine = Engine.EMBEDDED if is_embedded(context.source.spark) else Engine.SPARK
     # The commands leave out --set, which may hold secrets.
     arguments = [without_secrets(x) for x in context.arguments]
     arguments += ["--config", str(config)] if config else []
@@ -78,10 +72,13 @@ def create_app(
         docs_url=None,  # FastAPI's documentation pages load their scripts from a CDN
         redoc_url=None,
         lifespan=lifespan,
-        exception_handlers={HTTPException: _failed, RequestValidationError: _invalid},
+        exception_handlers={
+            HTTPException: _http_error_response,
+            RequestValidationError: _invalid_request_response,
+        },
     )
     context = replace(context, is_long_lived=True)
-    app.state.explorer = Explorer(context, str(engine), arguments, workers, replays)
+    app.state.explorer = Explorer(context, arguments, workers, replays)
     app.include_router(router)
     app.mount("/", StaticFiles(directory=Path(__file__).parent / "static", html=True))
     return Guard(app, access)
@@ -90,22 +87,24 @@ def create_app(
 def _warm_up(context: Context) -> None:
     """Diagnose and plan the latest snapshot ahead of the first requests."""
     with suppress(Exception):  # a request that meets the same problem reports it
-        estate(context)
+        estate_map(context)
         if recorded_puts(context, by_persistence=True):
-            selected_flows(context)
-        paths_in(context, None).explore(recorded_puts(context))
-        qmgr = next(iter(inventory(context, None).receivers))
-        explain(context, ExplainOptions(qmgr, "SYSTEM.DEFAULT.LOCAL.QUEUE"))
-        what_if(context, WhatIfOptions(change=[f"ENDMQM {named(qmgr)}"], method="plans"))
+            draw_flows(context)
+        snapshot_paths(context, None).explore(recorded_puts(context))
+        qmgr = next(iter(snapshot_inventory(context, None).receivers))
+        explain.run(context, explain.ExplainOptions(qmgr, "SYSTEM.DEFAULT.LOCAL.QUEUE"))
+        what_if.run(
+            context, what_if.WhatIfOptions(change=[f"ENDMQM {named(qmgr)}"], method="plans")
+        )
 
 
-async def _failed(_request: Request, error: HTTPException) -> Response:
+async def _http_error_response(_request: Request, error: HTTPException) -> Response:
     response = error_response(error.status_code, error.detail)
     response.headers.update(error.headers or {})
     return response
 
 
-async def _invalid(_request: Request, error: RequestValidationError) -> Response:
+async def _invalid_request_response(_request: Request, error: RequestValidationError) -> Response:
     problems = (f"invalid parameter {x['loc'][-1]}: {x['msg']}" for x in error.errors())
     return error_response(HTTPStatus.BAD_REQUEST, "; ".join(problems))
 
@@ -150,7 +149,7 @@ def server_for(app: Guard) -> uvicorn.Server:
         log_config=None,
         access_log=False,
         server_header=False,
-        limit_concurrency=_MOST_CONNECTIONS,
+        limit_concurrency=_MAX_CONNECTIONS,
         h11_max_incomplete_event_size=2 * MOST_URL_BYTES,
         timeout_graceful_shutdown=2,
     )

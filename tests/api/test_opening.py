@@ -9,8 +9,8 @@ import pytest
 from pyspark.sql import SparkSession
 
 import clwl_spark as cw
+from clwl_spark.commands.base import session
 from clwl_spark.errors import MissingLakeError, UsageError
-from clwl_spark.services import session
 
 
 def test_settings_are_those_of_the_commands(sessions, tmp_path):

@@ -15,7 +15,7 @@ from clwl_spark.cli import main
 from clwl_spark.pipeline import run as routing
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.render.route import summary_table
-from clwl_spark.services import doctor
+from clwl_spark.spark import doctor
 from clwl_spark.spark.doctor import Check
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS, TABLES
@@ -88,14 +88,15 @@ def test_following_configures_allocators_before_their_libraries_load():
     program = """
 import os, sys
 from clwl_spark.cli import main
-from clwl_spark.cli.commands import route
+from clwl_spark.commands import route
 
 def handler(*_):
     assert not {"pyarrow", "deltalake", "pysail"} & sys.modules.keys()
     import pyarrow
     print(pyarrow.default_memory_pool().backend_name, os.environ["MIMALLOC_PURGE_DELAY"])
+    sys.exit()
 
-route.run_command = handler
+route.open_lake = handler
 main(["route", "--follow"])
 """
     own = {x: y for x, y in os.environ.items() if not x.startswith("ARROW_")}

@@ -8,7 +8,7 @@ from py4j.protocol import Py4JJavaError, Py4JNetworkError
 from pyspark.errors import AnalysisException, PySparkException, StreamingQueryException
 
 from clwl_spark.cli import main
-from clwl_spark.cli.failures import failure
+from clwl_spark.commands.base.failures import describe_failure
 from clwl_spark.errors import (
     MAKERS,
     CannotWriteError,
@@ -24,8 +24,8 @@ from clwl_spark.tables import SNAPSHOTS, TABLES
 
 
 def test_our_own_errors_keep_their_words():
-    assert failure(InputError("words")) == ("words", 2)
-    assert failure(SetupError("words")) == ("words", 3)
+    assert describe_failure(InputError("words")) == ("words", 2)
+    assert describe_failure(SetupError("words")) == ("words", 3)
 
 
 def test_a_name_that_no_folder_can_have_is_bad_input(tmp_path, capsys):
@@ -46,7 +46,10 @@ def test_our_own_error_is_found_in_what_a_worker_or_java_made_of_it():
         "Traceback (most recent call last):\n  File ...\n"
         "clwl_spark.errors.ExitFunctionError: the exit returned 3: return a list\n\n"
     )
-    assert failure(StreamingQueryException(text)) == ("the exit returned 3: return a list", 2)
+    assert describe_failure(StreamingQueryException(text)) == (
+        "the exit returned 3: return a list",
+        2,
+    )
 
 
 @pytest.mark.parametrize(
@@ -74,7 +77,7 @@ def test_our_own_error_is_found_in_what_a_worker_or_java_made_of_it():
     ],
 )
 def test_sparks_errors_are_one_line_with_advice(text, sentence, exit_code):
-    said, code = failure(AnalysisException(text))
+    said, code = describe_failure(AnalysisException(text))
     assert sentence in said
     assert "\n" not in said
     assert "SQLSTATE" not in said
@@ -93,7 +96,7 @@ def test_sparks_errors_are_one_line_with_advice(text, sentence, exit_code):
     ],
 )
 def test_a_disk_that_takes_nothing_is_told_with_what_to_do(error, sentence):
-    said, code = failure(error)
+    said, code = describe_failure(error)
     assert sentence in said
     assert "--verbose" not in said
     assert code == 3
@@ -135,7 +138,7 @@ def test_a_lake_of_a_newer_version_is_told():
 
 def test_a_failed_worker_is_told_by_the_last_line_of_its_traceback():
     text = "Job aborted\nTraceback (most recent call last):\n  File x\nZeroDivisionError: by zero\n"
-    said, code = failure(PySparkException(text))
+    said, code = describe_failure(PySparkException(text))
     assert said.startswith("a Python worker failed: ZeroDivisionError: by zero")
     assert code == 3
 
@@ -145,23 +148,25 @@ def test_a_call_that_broke_off_says_how():
         "<_InactiveRpcError of RPC that terminated with:\n\tstatus = StatusCode.INTERNAL\n"
         '\tdetails = "lock poisoned"\n\tdebug_error_string = "{grpc_status:13}"\n>'
     )
-    assert failure(PySparkException(text))[0].startswith("INTERNAL: lock poisoned; ")
-    assert failure(PySparkException(text.replace("lock poisoned", "")))[0].startswith("INTERNAL; ")
+    assert describe_failure(PySparkException(text))[0].startswith("INTERNAL: lock poisoned; ")
+    assert describe_failure(PySparkException(text.replace("lock poisoned", "")))[0].startswith(
+        "INTERNAL; "
+    )
 
 
 def test_executors_that_lack_a_library_have_a_remedy():
     text = "Job aborted\nTraceback:\n  File x\nModuleNotFoundError: No module named 'pyarrow'\n"
-    said, code = failure(PySparkException(text))
+    said, code = describe_failure(PySparkException(text))
     assert said.startswith("ModuleNotFoundError: No module named 'pyarrow': ")
     assert "PYSPARK_PYTHON" in said
     assert code == 3
 
 
 def test_java_that_is_gone_and_a_library_that_is_missing_have_a_remedy():
-    assert "JVM exited" in failure(Py4JNetworkError("gone"))[0]
-    assert "clwl doctor" in failure(ImportError("No module named 'numba'"))[0]
+    assert "JVM exited" in describe_failure(Py4JNetworkError("gone"))[0]
+    assert "clwl doctor" in describe_failure(ImportError("No module named 'numba'"))[0]
     lacking = ImportError("No module named 'pyarrow'", name="pyarrow.compute")
-    assert failure(lacking)[0].endswith("not installed; run: pip install 'pyarrow>=18'")
+    assert describe_failure(lacking)[0].endswith("not installed; run: pip install 'pyarrow>=18'")
 
 
 def test_a_row_that_a_constraint_refuses_is_bad_input(spark, tmp_path):
@@ -170,7 +175,7 @@ def test_a_row_that_a_constraint_refuses_is_bad_input(spark, tmp_path):
     row = ("S1", None, "PERHAPS", *[None] * (len(SNAPSHOTS.names) - 3))
     with pytest.raises((PySparkException, Py4JJavaError, InputError)) as caught:
         lake.append("snapshots", spark.createDataFrame([row], SNAPSHOTS.schema))
-    said, code = failure(caught.value)
+    said, code = describe_failure(caught.value)
     assert "status" in said
     assert "a row breaks a CHECK constraint" in said
     assert said.endswith("; correct the row")
@@ -180,6 +185,6 @@ def test_a_row_that_a_constraint_refuses_is_bad_input(spark, tmp_path):
 def test_a_name_that_was_typed_in_another_encoding_is_bad_input():
     with pytest.raises(UnicodeEncodeError) as raised:
         "gr\udcfcn".encode()
-    sentence, code = failure(raised.value)
+    sentence, code = describe_failure(raised.value)
     assert code == 2
     assert "not valid UTF-8" in sentence

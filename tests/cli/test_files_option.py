@@ -9,7 +9,7 @@ from served_lakes import Client
 
 import clwl_spark as cw
 from clwl_spark import cli
-from clwl_spark.cli.handlers import serve
+from clwl_spark.web import server
 
 pytestmark = pytest.mark.usefixtures("spark")
 
@@ -61,7 +61,7 @@ def test_the_answer_is_that_of_a_lake(folder, lake, words, capsys, monkeypatch):
 
 
 def test_the_explorer_serves_files(folder, monkeypatch):
-    found, real = {}, serve.server_for
+    found, real = {}, server.server_for
 
     class OneVisit:
         def __init__(self, app):
@@ -78,7 +78,7 @@ def test_the_explorer_serves_files(folder, monkeypatch):
                 self.server.should_exit = True
                 thread.join()
 
-    monkeypatch.setattr(serve, "server_for", OneVisit)
+    monkeypatch.setattr(server, "server_for", OneVisit)
     assert cli.main(["serve", "--files", str(folder / "in"), "--port", "0", "--no-browser"]) == 0
     assert "--files" in json.dumps(found["lake"])
     assert "Z1S2" in json.dumps(found["trace"])

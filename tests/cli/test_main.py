@@ -1,22 +1,17 @@
-import inspect
 import os
 import re
 import signal
 import subprocess
 import sys
-from dataclasses import asdict, fields
-from importlib.util import find_spec
-from types import SimpleNamespace
+from dataclasses import fields
 
 import pytest
 
 from clwl_spark import __version__, cli
-from clwl_spark.cli import options
-from clwl_spark.cli.commands.generate import GenerateWords
-from clwl_spark.cli.entry import PANELS
-from clwl_spark.cli.handlers import doctor
+from clwl_spark.cli.parser import PANELS
+from clwl_spark.commands import doctor
+from clwl_spark.commands.generate import GenerateOptions
 from clwl_spark.errors import GateError
-from clwl_spark.services.generate import generate_spec
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 COMMANDS = [command.name for command in cli.app.registered_commands]
@@ -34,7 +29,7 @@ def complaint(capsys, words, exit_code=2):
 
 
 def end_with(monkeypatch, error):
-    def run(_common):
+    def run(_settings):
         raise error
 
     monkeypatch.setattr(doctor, "run", run)
@@ -67,7 +62,8 @@ def test_help_shows_every_command_in_its_panel(capsys):
 def test_help_starts_nothing_heavy():
     program = (
         "import sys; from clwl_spark.cli import main; main(['--help']);"
-        "sys.exit(' '.join({'pyspark', 'pandas', 'numba', 'structlog'} & set(sys.modules)))"
+        "heavy = {'pyspark', 'pandas', 'pyarrow', 'numba', 'pydantic', 'structlog'};"
+        "sys.exit(' '.join(heavy & set(sys.modules)))"
     )
     done = subprocess.run(
         [sys.executable, "-c", program], capture_output=True, text=True, check=False
@@ -182,8 +178,8 @@ def test_generating_what_cannot_be_is_wrong_usage(capsys):
 
 
 def test_the_options_of_generate_are_those_of_its_spec():
-    assert [x.name for x in fields(GenerateWords)] == [x.name for x in fields(GenerateSpec)]
-    assert generate_spec(asdict(GenerateWords())) == GenerateSpec()
+    assert [x.name for x in fields(GenerateOptions)] == [x.name for x in fields(GenerateSpec)]
+    assert GenerateOptions().spec() == GenerateSpec()
 
 
 def test_errors_end_with_their_own_code(capsys, monkeypatch):
@@ -205,7 +201,7 @@ def test_ctrl_c_and_sigterm_end_with_the_shells_codes(monkeypatch):
     end_with(monkeypatch, KeyboardInterrupt())
     assert cli.main(["doctor"]) == 130
 
-    def run(_common):
+    def run(_settings):
         os.kill(os.getpid(), signal.SIGTERM)
 
     before = signal.getsignal(signal.SIGTERM)
@@ -214,21 +210,13 @@ def test_ctrl_c_and_sigterm_end_with_the_shells_codes(monkeypatch):
     assert signal.getsignal(signal.SIGTERM) is before
 
 
-@pytest.mark.parametrize("command", [x for commands in PANELS.values() for x in commands])
-def test_a_command_runs_the_module_of_its_name(command, monkeypatch):
-    called = []
-
-    def loaded(name):
-        assert find_spec(name) is not None
-        called.append(name.rpartition(".")[2])
-        return SimpleNamespace(run=lambda *_: 0)
-
-    monkeypatch.setattr(options, "import_module", loaded)
-    given = [SimpleNamespace(follow=False)] * len(inspect.signature(command).parameters)
-    assert command(*given) == 0
-    assert called == [command.__name__]
-
-
-def test_explain_does_not_import_the_mqsc_parser():
-    code = "import sys, clwl_spark.cli.handlers.explain; sys.exit('lark' in sys.modules)"
-    assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
+def test_explain_imports_neither_the_mqsc_parser_nor_other_analyses(tmp_path):
+    code = (
+        "import sys; from clwl_spark.cli import main;"
+        "from clwl_spark.commands.base import session;"
+        "import clwl_spark.analyses.explain.explain, clwl_spark.render.explain;"
+        "import clwl_spark.pipeline.skipped;"
+        f"main({[*EXPLAIN, '--lake', str(tmp_path / 'none')]});"
+        "print({'lark', 'clwl_spark.analyses.diagnose'} & sys.modules.keys())"
+    )
+    assert subprocess.check_output([sys.executable, "-c", code]) == b"set()\n"

@@ -1,12 +1,13 @@
 """What the options of `load`, `where` and `share-queue` come to, before any lake is opened."""
 
+from collections import defaultdict
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from clwl_spark.analyses.where import wanted_of
-from clwl_spark.cli.commands.share_queue import ShareQueueWords
-from clwl_spark.cli.handlers.share_queue import parse_options
+from clwl_spark.cli.parser import _build_options
+from clwl_spark.commands.share_queue import ShareQueueOptions
 from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.traffic.options import bounds_of, timeline_of, zone_named
 
@@ -79,6 +80,12 @@ def test_since_excludes_even_a_backlog_of_nothing():
         wanted_of("QM1:17", None, NOON, NOON, 0)
 
 
+def parse_options(scenario=None, **flags):
+    """Build the options of `share-queue` from the values that the command line reads."""
+    values = defaultdict(lambda: None, scenario=scenario, get=[], put=[], busy=[])
+    return _build_options(ShareQueueOptions, values | flags)
+
+
 @pytest.fixture
 def scenario(tmp_path):
     path = tmp_path / "group.toml"
@@ -87,9 +94,7 @@ def scenario(tmp_path):
 
 
 def test_whoever_gets_or_puts_is_a_member_once():
-    entries = parse_options(
-        ShareQueueWords(get=["A=2", "B=1"], put=["B=10", "C=0.5", "C=2"])
-    ).entries
+    entries = parse_options(get=["A=2", "B=1"], put=["B=10", "C=0.5", "C=2"]).entries
     members = [{"name": "A", "getters": 2}, {"name": "B", "getters": 1}, {"name": "C"}]
     assert entries["queue_managers"] == members
     putters = [(x["queue_manager"], x["rate"]) for x in entries["putters"]]
@@ -97,9 +102,7 @@ def test_whoever_gets_or_puts_is_a_member_once():
 
 
 def test_an_option_goes_before_the_file_even_where_it_is_0(scenario):
-    entries = parse_options(
-        ShareQueueWords(scenario, group="G", get=["A=0"], seed=0, persistent=0)
-    ).entries
+    entries = parse_options(scenario, group="G", get=["A=0"], seed=0, persistent=0).entries
     assert [entries[x] for x in ("name", "queue", "seed", "runs")] == ["G", "ORDERS", 0, 30]
     assert entries["queue_managers"] == [
         {"name": "A", "getters": 0, "service_ms": 5},
@@ -109,19 +112,19 @@ def test_an_option_goes_before_the_file_even_where_it_is_0(scenario):
 
 
 def test_putters_of_the_options_replace_those_of_the_file(scenario):
-    entries = parse_options(ShareQueueWords(scenario, put=["B=7"])).entries
+    entries = parse_options(scenario, put=["B=7"]).entries
     assert entries["putters"] == [{"queue_manager": "B", "rate": 7}]
 
 
 def test_a_time_of_service_is_for_all_members_and_being_busy_for_one(scenario):
-    entries = parse_options(ShareQueueWords(scenario, busy=["B=0.25"], service_ms=9)).entries
+    entries = parse_options(scenario, busy=["B=0.25"], service_ms=9).entries
     found = [(x["service_ms"], x.get("busy")) for x in entries["queue_managers"]]
     assert found == [(9, None), (9, 0.25)]
 
 
 def test_a_member_that_the_file_has_twice_stays_twice_so_that_it_is_refused_later(scenario):
     scenario.write_text(GROUP.replace('name = "B"', 'name = "A"'), "utf-8")
-    entries = parse_options(ShareQueueWords(scenario)).entries
+    entries = parse_options(scenario).entries
     assert [x["name"] for x in entries["queue_managers"]] == ["A", "A"]
 
 
@@ -139,11 +142,11 @@ def test_a_member_that_the_file_has_twice_stays_twice_so_that_it_is_refused_late
 )
 def test_an_option_of_a_group_that_cannot_be_used_is_named(words, said):
     with pytest.raises(UsageError, match=said):
-        parse_options(ShareQueueWords(**{"get": ["A=1"], "put": ["A=1"], **words}))
+        parse_options(**{"get": ["A=1"], "put": ["A=1"], **words})
 
 
 @pytest.mark.parametrize("text", ['[putters]\nqueue_manager = "A"', 'putters = ["A"]'])
 def test_putters_that_are_no_list_of_tables_are_refused_with_how_to_write_them(scenario, text):
     scenario.write_text(text, "utf-8")
     with pytest.raises(ClwlError, match=r"write each entry under \[\[putters\]\]"):
-        parse_options(ShareQueueWords(scenario))
+        parse_options(scenario)

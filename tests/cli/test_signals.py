@@ -24,10 +24,10 @@ pytestmark = pytest.mark.fault(26)
 PROGRAM = """
 import signal, time
 signal.signal(signal.SIGINT, signal.default_int_handler)
-from clwl_spark.pipeline.engines import choose
+from clwl_spark.pipeline.engines import choose, workers
 choose.HERE_ROWS = 0
-from clwl_spark.cli import program, work
-work.start_soon = lambda start=work.start_soon: (start(), time.sleep(120))
+from clwl_spark.cli import program
+workers.start_soon = lambda start=workers.start_soon: (start(), time.sleep(120))
 program()
 """
 

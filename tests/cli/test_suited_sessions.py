@@ -5,10 +5,10 @@ import pytest
 from deltalake import DeltaTable, TableFeatures, write_deltalake
 
 from clwl_spark.cli import main
+from clwl_spark.commands.base import session
+from clwl_spark.commands.base.options import TableAccess
+from clwl_spark.commands.base.session import _session_settings
 from clwl_spark.errors import UsageError
-from clwl_spark.services import session
-from clwl_spark.services.context import TableAccess
-from clwl_spark.services.session import _session_settings
 from clwl_spark.spark.conf import ROWS_BEYOND_JAVA, SMALL_WORK
 from clwl_spark.store import sessions
 from clwl_spark.store.sessions import Engine, EngineChoice

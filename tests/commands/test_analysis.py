@@ -1,4 +1,4 @@
-"""The analysis services, called with Python values instead of through the command line."""
+"""Commands, called with Python values instead of through the command line."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -8,19 +8,20 @@ from analyses.trace.way_files import lake_of
 from small_worlds import qmgr, queue, rcvr, remote, tables
 
 from clwl_spark.analyses.conform.model import Conformity
+from clwl_spark.commands import advise, shares, trace, validate
+from clwl_spark.commands.advise import AdviseOptions
+from clwl_spark.commands.assert_ import AssertOptions
+from clwl_spark.commands.conform import ConformOptions, ConformResult
+from clwl_spark.commands.incident import IncidentOptions
+from clwl_spark.commands.reallocate import ReallocateOptions
+from clwl_spark.commands.separation import SeparationOptions
+from clwl_spark.commands.share_queue import ShareQueueOptions
+from clwl_spark.commands.shares import SharesOptions
+from clwl_spark.commands.trace import TraceOptions
+from clwl_spark.commands.validate import ValidateOptions
+from clwl_spark.commands.xmitq import XmitqOptions
 from clwl_spark.errors import UsageError
-from clwl_spark.services.advise import AdviseOptions, advise
-from clwl_spark.services.assert_ import AssertOptions
-from clwl_spark.services.conform import ConformOptions, ConformResult
-from clwl_spark.services.context import Context
-from clwl_spark.services.incident import IncidentOptions
-from clwl_spark.services.reallocate import ReallocateOptions
-from clwl_spark.services.separation import SeparationOptions
-from clwl_spark.services.share_queue import ShareQueueOptions
-from clwl_spark.services.shares import SharesOptions, shares
-from clwl_spark.services.trace import TraceOptions, trace
-from clwl_spark.services.validate import ValidateOptions, validate
-from clwl_spark.services.xmitq import XmitqOptions
+from clwl_spark.pipeline.context import Context
 from clwl_spark.settings import read_settings
 from clwl_spark.tables import XMITQ_LINKS
 
@@ -54,26 +55,26 @@ def test_cached_traces_equal_fresh_ones_and_follow_changes_to_the_lake(context):
         edge,
     ]
     for put in puts:
-        expected = trace(context, put).to_json()
-        assert [trace(cached, put).to_json() for _ in range(2)] == [expected, expected]
-    assert [x.place.qmgr for x in trace(cached, edge).hops] == ["EDGE", "QMB"]
+        expected = trace.run(context, put).to_json()
+        assert [trace.run(cached, put).to_json() for _ in range(2)] == [expected, expected]
+    assert [x.place.qmgr for x in trace.run(cached, edge).hops] == ["EDGE", "QMB"]
     lake, name = context.lake, XMITQ_LINKS.name
     lake.create([XMITQ_LINKS])
     lake.append(name, lake.arrow_rows(name, [("EDGE", "TO.GATE", "QMA")]))
-    assert [x.place.qmgr for x in trace(cached, edge).hops] == ["EDGE", "QMA", "QMB"]
+    assert [x.place.qmgr for x in trace.run(cached, edge).hops] == ["EDGE", "QMA", "QMB"]
 
 
 def test_shares_and_advice_take_mappings(context):
-    result = shares(context, SharesOptions("QMA", {"Q": 3})).to_json()
+    result = shares.run(context, SharesOptions("QMA", {"Q": 3})).to_json()
     found = {x["dest_qmgr"]: x["share"] for x in result["queue_managers"]}
     assert (result["snapshot_id"], found) == ("two", {"QMB": 0.5, "QMC": 0.5})
-    advice = advise(context, AdviseOptions("QMA", "Q", want={"QMB": 3, "QMC": 1}))
+    advice = advise.run(context, AdviseOptions("QMA", "Q", want={"QMB": 3, "QMC": 1}))
     assert [x["after"] for x in advice.shares] == pytest.approx([0.75, 0.25])
 
 
 def test_validate_writes_its_page(context, tmp_path):
     page = tmp_path / "gates.html"
-    report = validate(context, ValidateOptions("two", html=page))
+    report = validate.run(context, ValidateOptions("two", html=page))
     assert report.results
     assert "<html" in page.read_text("utf-8")
 
@@ -98,7 +99,7 @@ def test_putting_applications_can_be_a_mapping_or_pairs():
     [
         (lambda: TraceOptions("QMA", "Q", via="NOWHERE"), "invalid via"),
         (lambda: IncidentOptions("Q", NOON, object_type="PIPE"), "invalid object_type"),
-        (lambda: SharesOptions("QMA", {}), "empty"),
+        (lambda: SharesOptions("QMA", {}), "specify which puts"),
         (lambda: SharesOptions("QMA", {"Q": 1.5}), "integer count"),
         (lambda: AdviseOptions("QMA", "Q"), "exactly one"),
         (lambda: AdviseOptions("QMA", "Q", want={"QMB": 0}), "positive whole number"),

@@ -14,11 +14,11 @@ from clwl_spark.errors import (
     TopologyError,
     UsageError,
 )
-from clwl_spark.services.context import Context
-from clwl_spark.services.dataframes import ingest_frames, load_frame, outcomes
-from clwl_spark.services.route import route
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.route_lake import route_lake
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
+from clwl_spark.traffic.dataframes import ingest_frames, load_frame, read_outcomes
 
 START = "2026-01-01T00:00:00Z"
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
@@ -60,27 +60,27 @@ def run_job(context):
     """Ingest, load and route twice, check each run's outcomes, and return the runs."""
     spark, tables = context.lake.spark, cluster(clwlrank=[None, 1, None])
     tables["queues"] = spark.createDataFrame(tables["queues"])
-    assert ingest_frames(context, tables, "monday", START).rows["cluster_channels"] == 3
-    assert load_frame(context, puts(spark, 1, 4)).messages == 4
-    first = route(context).summary
-    assert load_frame(context, puts(spark, 1, 4).orderBy(F.desc("put_seq"))).already_loaded
-    overlapping = load_frame(context, puts(spark, 4, 7))
+    assert ingest_frames(context.lake, tables, "monday", START).rows["cluster_channels"] == 3
+    assert load_frame(context.lake, puts(spark, 1, 4)).messages == 4
+    first = route_lake(context).summary
+    assert load_frame(context.lake, puts(spark, 1, 4).orderBy(F.desc("put_seq"))).already_loaded
+    overlapping = load_frame(context.lake, puts(spark, 4, 7))
     assert (overlapping.messages, overlapping.reused) == (4, 1)
-    second = route(context).summary
-    assert put_seqs(outcomes(context, first)) == [1, 2, 3, 4]
-    assert put_seqs(outcomes(context, second.run_id)) == [4, 5, 6, 7]
-    assert [x.dest_qmgr for x in outcomes(context).collect()] == ["QM1"] * 8
+    second = route_lake(context).summary
+    assert put_seqs(read_outcomes(context.lake, first)) == [1, 2, 3, 4]
+    assert put_seqs(read_outcomes(context.lake, second.run_id)) == [4, 5, 6, 7]
+    assert [x.dest_qmgr for x in read_outcomes(context.lake).collect()] == ["QM1"] * 8
     return first, second
 
 
 @pytest.mark.core
 def test_a_job_routes_its_own_dataframes(context):
     run_job(context)
-    assert outcomes(context, route(context).summary).count() == 0
+    assert read_outcomes(context.lake, route_lake(context).summary).count() == 0
     with pytest.raises(UsageError, match="no run 'other'"):
-        outcomes(context, "other")
+        read_outcomes(context.lake, "other")
     with pytest.raises(LakeStateError, match="already routed with it"):
-        ingest_frames(context, cluster(), "monday")
+        ingest_frames(context.lake, cluster(), "monday")
 
 
 @pytest.mark.spark
@@ -88,7 +88,7 @@ def test_a_job_routes_its_own_dataframes_on_apache_spark(context, spark):
     _, second = run_job(context)
     # Only Spark reads a lake that is given as a URI, as it does one in a catalog.
     by_uri = replace(context, source=Lake(spark, f"file://{context.lake.root}"))
-    assert put_seqs(outcomes(by_uri, second)) == [4, 5, 6, 7]
+    assert put_seqs(read_outcomes(by_uri, second)) == [4, 5, 6, 7]
 
 
 @pytest.mark.parametrize(
@@ -108,20 +108,20 @@ def test_a_job_routes_its_own_dataframes_on_apache_spark(context, spark):
 )
 def test_an_invalid_topology_writes_nothing(context, tables, error, named):
     with pytest.raises(error, match=named):
-        ingest_frames(context, tables, "monday")
+        ingest_frames(context.lake, tables, "monday")
     assert not any(map(context.lake.exists, ["snapshots", "queue_managers", "cluster_channels"]))
 
 
 def test_only_a_changed_snapshot_leaves_quarantine(context):
     lake = context.lake
-    ingest_frames(context, cluster(), "monday", NOON)
+    ingest_frames(context.lake, cluster(), "monday", NOON)
     (row,) = lake.rows("snapshots")
     lake.merge(
         "snapshots", lake.arrow_rows("snapshots", [(row | {"status": "QUARANTINED"}).values()])
     )
-    assert not ingest_frames(context, cluster(), "monday").changed
+    assert not ingest_frames(context.lake, cluster(), "monday").changed
     assert [x["status"] for x in lake.rows("snapshots")] == ["QUARANTINED"]
-    assert ingest_frames(context, cluster(clwlwght=10), "monday").changed
+    assert ingest_frames(context.lake, cluster(clwlwght=10), "monday").changed
     assert [(x["status"], x["valid_from"]) for x in lake.rows("snapshots")] == [("VALID", NOON)]
 
 
@@ -136,18 +136,18 @@ def test_pandas_and_spark_dataframes_with_the_same_rows_are_loaded_once(context,
             "payload": [{}, 3],
         }
     )
-    result = load_frame(context, frame)
+    result = load_frame(context.lake, frame)
     assert (result.messages, result.unused) == (2, ("payload",))
-    assert load_frame(context, puts(spark, 1, 2)).already_loaded
-    assert load_frame(context, frame[:0]).messages == 0
+    assert load_frame(context.lake, puts(spark, 1, 2)).already_loaded
+    assert load_frame(context.lake, frame[:0]).messages == 0
     assert [x["put_time"] for x in context.lake.rows("messages")] == [NOON, NOON]
 
 
 def test_messages_that_cannot_be_stored_are_not_loaded(context, spark):
     frame = puts(spark, 1, 2)
     with pytest.raises(MissingColumnsError, match="put_seq"):
-        load_frame(context, frame.drop("put_seq"))
+        load_frame(context.lake, frame.drop("put_seq"))
     bad_time = F.when(F.col("put_seq") == 2, "noon").otherwise(F.col("put_time"))
     with pytest.raises(InputError, match=r"put_seq=2 .*put_time"):
-        load_frame(context, frame.withColumn("put_time", bad_time))
+        load_frame(context.lake, frame.withColumn("put_time", bad_time))
     assert not context.lake.exists("messages")

@@ -1,16 +1,16 @@
-"""Each command has a service and a Python method, and both front ends give the same result."""
+"""Each command has a Python method, and both front ends give the same result."""
 
 import inspect
 import json
 import shutil
 from collections.abc import Callable
 from contextlib import ExitStack
-from dataclasses import fields
+from dataclasses import MISSING, fields
 from datetime import UTC, datetime, timedelta
-from importlib import import_module
+from enum import StrEnum
 from pathlib import Path
 from shlex import split
-from typing import NamedTuple
+from typing import Literal, NamedTuple, get_args, get_origin, get_type_hints
 
 import pandas as pd
 import pytest
@@ -25,8 +25,10 @@ import clwl_spark as cw
 from clwl_spark import api, cli
 from clwl_spark.api import OpenLake
 from clwl_spark.api.arguments import parameter_types
-from clwl_spark.cli.options import Common
-from clwl_spark.services import doctor
+from clwl_spark.cli.parser import command_module
+from clwl_spark.commands.base.options import command_name, declared_flags
+from clwl_spark.commands.base.runner import Common
+from clwl_spark.spark import doctor
 from clwl_spark.spark.doctor import check_embedded
 from clwl_spark.traffic.samples import samples_folder
 
@@ -52,12 +54,9 @@ MODES = {
 }
 """Options that select another method or function."""
 RENAMED = {
-    "conform": {"explained": "explain"},
     "load": {"map": "fields", "synthesize": "seed"},
     "shares": {"objects": "puts"},
-    "trace": {"link": "links"},
     "what-if": {"change": "changes", "script": "scripts"},
-    "xmitq": {"moves": "moves_per_second", "looks": "balanced_per_second"},
 }
 ONLY_DISPLAY = {
     "conform": {"limit"},
@@ -69,6 +68,7 @@ ONLY_DISPLAY = {
     "what-if": {"limit"},
 }
 """Options that only shorten or extend the command's text."""
+OTHER_DEFAULTS = {"ask": {"limit"}, "serve": {"browser"}}
 
 
 def python_name(command):
@@ -79,20 +79,39 @@ def api_function(name):
     return getattr(OpenLake, name, None) or getattr(api, name)
 
 
+def options_class(command):
+    return get_type_hints(command_module(command).main)["options"]
+
+
 @pytest.mark.parametrize("command", COMMANDS)
-def test_a_command_has_a_service_that_both_front_ends_call(command):
-    name = python_name(command)
-    # The explorer is itself a front end over the services, so it is in the layer above them.
-    package, module = ("web", "server") if command == "serve" else ("services", name)
-    service = import_module(f"clwl_spark.{package}.{module}")
-    assert service.__name__ in {
-        getattr(inspect.getmodule(x), "__name__", "")
-        for x in vars(import_module(f"clwl_spark.cli.handlers.{name}")).values()
-    }
-    function = inspect.unwrap(api_function(name))
+def test_a_command_is_named_after_its_module(command):
+    assert command_name(options_class(command).__module__) == command
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_the_command_line_reads_each_flag_as_the_type_of_its_field(command):
+    options = options_class(command)
+    annotations = {x.name: str(x.type) for x in fields(options)}
+    for name, flag in declared_flags(options).items():
+        item = get_args(flag.kind)[0] if get_origin(flag.kind) is list else flag.kind
+        is_choice = get_origin(item) is Literal or issubclass(item, StrEnum)
+        assert flag.parse or ("str" if is_choice else item.__name__) in annotations[name], name
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_python_has_the_defaults_of_the_command_line(command):
+    function = api_function(python_name(command))
     assert function.__doc__
-    used = [function.__globals__.get(x) for x in function.__code__.co_names]
-    assert service in used or {f"clwl_spark.{package}", module} <= {*function.__code__.co_names}
+    parameters = inspect.signature(function).parameters
+    defaults = {x.name: x.default for x in fields(options_class(command))}
+    different = {
+        name
+        for name in parameters.keys() & defaults.keys()
+        if defaults[name] is not MISSING
+        and parameters[name].default is not inspect.Parameter.empty
+        and (parameters[name].default or None) != (defaults[name] or None)
+    }
+    assert different == OTHER_DEFAULTS.get(command, set())
 
 
 @pytest.mark.parametrize("command", COMMANDS)

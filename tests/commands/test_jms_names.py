@@ -4,14 +4,14 @@ import pytest
 
 from clwl_spark.analyses.assertions.parse import FactError, parse
 from clwl_spark.analyses.shares.expected import PutVolume
+from clwl_spark.commands.advise import AdviseOptions
+from clwl_spark.commands.ask import AskOptions
+from clwl_spark.commands.conform import ConformOptions
+from clwl_spark.commands.explain import ExplainOptions
+from clwl_spark.commands.incident import IncidentOptions
+from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
-from clwl_spark.services.advise import AdviseOptions
-from clwl_spark.services.ask import AskOptions
-from clwl_spark.services.conform import ConformOptions
-from clwl_spark.services.explain import ExplainOptions
-from clwl_spark.services.incident import IncidentOptions
-from clwl_spark.services.trace import TraceOptions
 
 
 @pytest.mark.parametrize("put", [ExplainOptions, TraceOptions, PutVolume])
@@ -28,7 +28,7 @@ def test_filters_and_advice_take_the_name():
     uri = "queue:///Q?priority=4"
     options = IncidentOptions(uri, "1d"), ConformOptions(uri), AdviseOptions("A", uri, {"B": 1})
     assert {x.object_name for x in options} == {"Q"}
-    assert len({AskOptions("shares-per-hour", 9, x).question() for x in (uri, "Q")}) == 1
+    assert len({AskOptions("shares-per-hour", object_name=x).question() for x in (uri, "Q")}) == 1
     with pytest.raises(UsageError):
         jms.queue_name("queue://B/Q")
 

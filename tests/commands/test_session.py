@@ -1,11 +1,10 @@
-"""Opening a lake for many use cases."""
+"""Opening a lake for many commands."""
 
 import pytest
 
+from clwl_spark.commands import init, snapshots
+from clwl_spark.commands.base.session import NEW_LAKE, command_scope, open_context
 from clwl_spark.errors import UsageError
-from clwl_spark.services import init
-from clwl_spark.services.session import NEW_LAKE, open_context, use_case
-from clwl_spark.services.snapshots import snapshots
 from clwl_spark.settings import read_settings
 
 
@@ -13,9 +12,9 @@ def test_a_new_lake_is_created_in_the_given_session_which_keeps_running(spark, t
     settings = read_settings(None, [], {"lake": str(tmp_path / "new")})
     with open_context(settings, NEW_LAKE, spark) as context:
         assert context.is_long_lived
-        with use_case(context, "init", init.FOOTPRINT):
-            assert all(x.is_new for x in init.init(context).tables)
-        assert snapshots(context).to_json() == {"snapshots": []}
+        with command_scope(context, "init", init.InitOptions().table_access()):
+            assert all(x.is_new for x in init.run(context, init.InitOptions()).tables)
+        assert snapshots.run(context, snapshots.SnapshotsOptions()).to_json() == {"snapshots": []}
     assert spark.range(2).count() == 2
 
 

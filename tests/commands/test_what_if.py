@@ -9,15 +9,18 @@ from random_clusters import START
 from worlds import put_rows
 
 from clwl_spark.analyses.what_if import on_plans
+from clwl_spark.analyses.what_if.simulate import Proposal
+from clwl_spark.commands import explain, what_if
+from clwl_spark.commands.explain import ExplainOptions
+from clwl_spark.commands.trace import TraceOptions
+from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.errors import InputError, MissingLakeError, UsageError
+from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.services.context import Context
-from clwl_spark.services.explain import ExplainOptions, explain
-from clwl_spark.services.trace import TraceOptions
-from clwl_spark.services.what_if import WhatIfOptions, explain_change, trace_change, what_if
 from clwl_spark.settings import read_settings
 from clwl_spark.snapshots import snapshot as held_snapshot
 from clwl_spark.spark.materialize import releasing
+from clwl_spark.web.flows import explain_change, trace_change
 
 DEFINITIONS = {
     "GATE": ["DEFINE QALIAS(IN) TARGET(ORDERS)"],
@@ -47,7 +50,7 @@ def context(spark, tmp_path_factory):
 
 def tried(context, *changes, puts=PUTS):
     with releasing():
-        return what_if(context, WhatIfOptions(changes, puts=puts, method="plans")).to_json()
+        return what_if.run(context, WhatIfOptions(changes, puts=puts, method="plans")).to_json()
 
 
 def after(result):
@@ -83,14 +86,14 @@ def test_changes_stack_and_only_touched_requests_are_planned_again(context):
 
 def test_a_lake_without_messages_uses_the_possible_puts(context):
     changes = ["DELETE QLOCAL(AUDIT)", "DEFINE QLOCAL(NEW) CLUSTER(K) ON QM2"]
-    result = what_if(context, WhatIfOptions(changes)).to_json()
+    result = what_if.run(context, WhatIfOptions(changes)).to_json()
     assert (result["method"], result["basis"]) == ("plans", "possible puts")
     assert {(x["qmgr"], x["object_name"]) for x in result["stranded"]} == {
         (qmgr, "AUDIT") for qmgr in DEFINITIONS
     }
     assert result["failed"] == {"before": 3, "after": 3}
     with pytest.raises(MissingLakeError):
-        what_if(context, WhatIfOptions(changes, method="replay"))
+        what_if.run(context, WhatIfOptions(changes, method="replay"))
 
 
 def test_of_too_many_possible_puts_only_the_touched_ones_count(context, monkeypatch):
@@ -169,10 +172,10 @@ def test_consumers_of_an_unclear_queue_are_rejected(context, change, problem):
 
 
 def test_one_put_is_explained_and_traced_on_both_sides(context):
-    change = WhatIfOptions(["ALTER QLOCAL(ORDERS) PUT(DISABLED) ON QM1"])
+    change = Proposal(["ALTER QLOCAL(ORDERS) PUT(DISABLED) ON QM1"])
     put = ExplainOptions("GATE", "IN")
     both = explain_change(context, change, put)
-    assert both.before.to_json() == explain(context, put).to_json()
+    assert both.before.to_json() == explain.run(context, put).to_json()
     assert {x["dest_qmgr"]: x["eliminated_by"] for x in both.after.candidates} == {
         "QM1": 5,
         "QM2": None,
@@ -184,7 +187,7 @@ def test_one_put_is_explained_and_traced_on_both_sides(context):
 
 
 def test_an_untouched_put_is_explained_with_the_changed_readers(context):
-    change = WhatIfOptions(["STOP CONSUMERS(ORDERS) ON QM1"])
+    change = Proposal(["STOP CONSUMERS(ORDERS) ON QM1"])
     both = explain_change(context, change, ExplainOptions("GATE", "IN"))
     assert both.after.routes == both.before.routes
     assert (both.before.unread_share, both.after.unread_share) == (None, 0.5)
@@ -203,14 +206,14 @@ def test_only_the_messages_that_exceed_a_new_maxmsgl_are_harmed(spark, tmp_path,
     lake = new_lake(spark, tmp_path)
     context = Context(lake, read_settings())
     change = ["ALTER QLOCAL(AUDIT) MAXMSGL(1000)"]
-    unaided = what_if(context, WhatIfOptions(change))
+    unaided = what_if.run(context, WhatIfOptions(change))
     assert unaided.assessment.verdict == "unknown"
     assert "MAXMSGL(1000)" in unaided.not_simulated[0]
     lake_with(spark, lake.root, ["messages"])
     put = {"qmgr": "GATE", "object_name": "AUDIT", "put_time": START}
     lengths = enumerate([None, 10, 1000, 1001, 5000])
     put_rows(lake, "messages", [{**put, "put_seq": at, "msg_length": x} for at, x in lengths])
-    result = what_if(context, WhatIfOptions(change, method=method)).to_json()
+    result = what_if.run(context, WhatIfOptions(change, method=method)).to_json()
     assert (result["verdict"], result["not_simulated"]) == ("harm", [])
     assert [(x["qmgr"], x["reason"], x["messages"]) for x in result["new_harm"]] == [
         ("QM1", 2030, 2)

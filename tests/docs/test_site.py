@@ -10,7 +10,7 @@ import pytest
 
 from clwl_spark.checks.gates.results import Scope
 from clwl_spark.checks.gates.suites import load_gates
-from clwl_spark.cli.entry import PANELS
+from clwl_spark.cli.parser import COMMANDS
 from clwl_spark.mq.algorithm.rules import EXIT, LADDER, ORDER
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm, RejectError
 from clwl_spark.render.questions.sql import all_questions, all_views
@@ -20,7 +20,6 @@ from clwl_spark.tables import TABLES
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
 WRITTEN = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted(DOCS.rglob("*.md"))]
-COMMANDS = [x.__name__.strip("_").replace("_", "-") for panel in PANELS.values() for x in panel]
 
 
 @pytest.fixture(scope="module")

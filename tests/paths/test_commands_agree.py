@@ -14,12 +14,11 @@ from estates import CAPTURED, Estate
 from seed import SEED
 
 import clwl_spark
+from clwl_spark.analyses.review.inputs import review_snapshots
 from clwl_spark.cli import main
-from clwl_spark.services.context import Context
-from clwl_spark.services.dependents import dependents
-from clwl_spark.services.path import put_path
-from clwl_spark.services.review import review_snapshots
-from clwl_spark.services.trace import TraceOptions
+from clwl_spark.commands.trace import TraceOptions
+from clwl_spark.pipeline.context import Context
+from clwl_spark.web.flows import find_dependents, put_path
 
 PUT = ("qmgr", "object_type", "object_name", "object_qmgr")
 CHANGED = CAPTURED + timedelta(hours=12)
@@ -145,7 +144,7 @@ def test_the_explorer_agrees_with_routing(case):
         answer = put_path(context, options, changes).to_json()
         assert faults(answer["dispositions"]) == routed[put]
         assert answer["verdict"] == verdict(routed[put])
-    states = {key(x): x["state"] for x in dependents(context, "qmgr", worst[0]).flows}
+    states = {key(x): x["state"] for x in find_dependents(context, "qmgr", worst[0]).flows}
     assert states == {x: verdict(routed[x]) for x in (worst, *states)}
     findings = review_snapshots(context, "before", "after").to_json()["findings"]
     stopped = {key(y) for x in findings if x["kind"] == "stopped" for y in x["flows"]}

@@ -9,13 +9,15 @@ from post_office import FAULTS, channel, depth, sender, texts, with_faults, writ
 from seed import SEED
 
 import clwl_spark as cw
-from clwl_spark.services.assert_ import AssertOptions, assert_
-from clwl_spark.services.diagnose import diagnose
-from clwl_spark.services.explain import ExplainOptions, explain
-from clwl_spark.services.files import Files, with_files, without_lake
-from clwl_spark.services.path import put_path
-from clwl_spark.services.trace import TraceOptions, trace
+from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
+from clwl_spark.commands import assert_, explain, trace
+from clwl_spark.commands.assert_ import AssertOptions
+from clwl_spark.commands.base.session import without_lake
+from clwl_spark.commands.explain import ExplainOptions
+from clwl_spark.commands.trace import TraceOptions
+from clwl_spark.pipeline.files import Files
 from clwl_spark.settings import read_settings
+from clwl_spark.web.flows import put_path
 
 CASES = int(os.environ.get("CLWL_CASES", "30"))
 ORDER = ["ok", "unknown", "harm"]
@@ -27,7 +29,7 @@ def opened(spark, tmp_path):  # noqa: ARG001 - the context uses the running sess
 
         def open_files(files):
             folder = write(tmp_path / str(len([*tmp_path.iterdir()])), files)
-            context, rejects = with_files(empty, Files([folder]))
+            context, rejects = open_files(empty, Files([folder]))
             assert not rejects
             return context
 
@@ -37,11 +39,11 @@ def opened(spark, tmp_path):  # noqa: ARG001 - the context uses the running sess
 def agreed_verdict(context, folder, qmgr="SHOP", name="SEND"):
     """Return the flow's verdict and that of the whole diagnosis."""
     answers = (
-        trace(context, TraceOptions(qmgr, name)),
-        explain(context, ExplainOptions(qmgr, name)),
+        trace.run(context, TraceOptions(qmgr, name)),
+        explain.run(context, ExplainOptions(qmgr, name)),
         put_path(context, TraceOptions(qmgr, name)),
     )
-    diagnosis = diagnose(context)
+    diagnosis = diagnose_snapshot(context)
     own = (x for x in diagnosis.findings if any(y[:3] == (qmgr, name, "") for y in x.flows))
     verdicts = [x.to_json()["verdict"] for x in answers]
     verdicts.append(max((x.verdict for x in own), key=ORDER.index, default="ok"))
@@ -49,7 +51,7 @@ def agreed_verdict(context, folder, qmgr="SHOP", name="SEND"):
     (rules := folder / "rules.yml").write_text(
         json.dumps({"assertions": [f"reachable({name} from {qmgr})"]})
     )
-    (result,) = assert_(context, AssertOptions([rules])).to_json()["results"]
+    (result,) = assert_.run(context, AssertOptions([rules])).to_json()["results"]
     assert (result["verdict"] == "PASSED") == (verdicts[0] == "ok")
     return verdicts[0], diagnosis.assessment.verdict
 
@@ -81,7 +83,11 @@ def test_a_fuller_dead_letter_queue_is_no_better(opened):
     name = "SYSTEM.DEAD.LETTER.QUEUE"  # No flow ends on it, unlike a queue of the user's own.
     script = [("GATE", f"DEFINE QLOCAL({name})\nALTER QMGR DEADQ({name})")]
     contexts = (opened(texts(script, [("GATE", depth(name, x, 0))])) for x in (0, 4999, 5000))
-    assert [diagnose(x).assessment.verdict for x in contexts] == ["ok", "unknown", "unknown"]
+    assert [diagnose_snapshot(x).assessment.verdict for x in contexts] == [
+        "ok",
+        "unknown",
+        "unknown",
+    ]
 
 
 @pytest.mark.core
@@ -92,7 +98,7 @@ def test_a_stray_queue_without_a_reader_is_harm_everywhere(opened, tmp_path):
 
 def test_a_remote_queue_that_names_no_other_queue_manager_is_delivered_with_a_doubt(opened):
     context = opened(texts([("GATE", "DEFINE QREMOTE(NEAR) RNAME(ORDERS)")]))
-    answer = trace(context, TraceOptions("GATE", "NEAR")).to_json()
+    answer = trace.run(context, TraceOptions("GATE", "NEAR")).to_json()
     assert [x["disposition"] for x in answer["dispositions"]] == ["delivered"]
     assert (answer["verdict"], [x["object"] for x in answer["doubts"]]) == ("unknown", ["NEAR"])
 

@@ -10,13 +10,13 @@ import pytest
 from pyspark.sql import SparkSession
 
 from clwl_spark.mq.vocabulary import Duplicates
+from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.hops.following import follow_messages
 from clwl_spark.pipeline.intake import duplicates as routed_before
+from clwl_spark.pipeline.route_lake import follow_lake
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.routing import bindings, duplicates, history, window
 from clwl_spark.routing.history import RoutingState, from_bytes, to_bytes
-from clwl_spark.services.context import Context
-from clwl_spark.services.route import follow
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
@@ -148,6 +148,6 @@ def test_routing_and_hops_leave_no_query_in_the_engine(spark: SparkSession, tmp_
         lake, "messages", [x | {"put_time": START - timedelta(1)} for x in _messages(range(4, 5))]
     )
     spark.interruptAll()
-    with closing(follow(Context(lake, read_settings()), lambda: False)) as runs:
+    with closing(follow_lake(Context(lake, read_settings()), lambda: False)) as runs:
         assert next(runs).summary.rejected == 1
     assert spark.interruptAll() == []

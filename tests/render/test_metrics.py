@@ -22,7 +22,7 @@ from waiting_worlds import routed_lake
 from worlds import put_rows
 
 from clwl_spark.cli import main
-from clwl_spark.cli.handlers.metrics import address_of
+from clwl_spark.commands.metrics import parse_address
 from clwl_spark.errors import UsageError
 from clwl_spark.render.metrics import read_figures
 from clwl_spark.render.questions.running import prepared
@@ -148,12 +148,12 @@ def _line(server, word):
 
 
 def test_addresses(lake, capsys):
-    assert address_of("9464") == ("127.0.0.1", 9464)
-    assert address_of("0.0.0.0:80") == ("0.0.0.0", 80)  # noqa: S104
-    assert address_of("[::1]:80") == ("::1", 80)
+    assert parse_address("9464") == ("127.0.0.1", 9464)
+    assert parse_address("0.0.0.0:80") == ("0.0.0.0", 80)  # noqa: S104
+    assert parse_address("[::1]:80") == ("::1", 80)
     for text in ("", "x", "h:", "h:0", "70000"):
         with pytest.raises(UsageError, match="invalid --serve"):
-            address_of(text)
+            parse_address(text)
     assert main(["metrics", "--lake", lake.root, "--serve", "1", "--format", "otlp"]) == 2
     assert "cannot be combined with --out or --format" in capsys.readouterr().err
 

@@ -6,11 +6,11 @@ import pytest
 from mq.read.mqsc_texts import HEADER
 
 from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_by
+from clwl_spark.checks.gates.lint import lint_snapshot
 from clwl_spark.checks.gates.results import Scope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.services.lint import advice
 from clwl_spark.snapshots.diff import compare
 from clwl_spark.store.lake import Lake
 
@@ -98,7 +98,7 @@ def test_what_no_application_puts_has_no_such_note(lake):
 
 def test_lint_says_who_may_put_anywhere_and_which_record_has_no_effect(lake):
     gates = load_gates(Scope.TOPOLOGY).only_lint()
-    found = {x.gate: x.found.rows for x in advice(lake, "S1", gates).results}
+    found = {x.gate: x.found.rows for x in lint_snapshot(lake, "S1", gates).results}
     (everywhere,) = found["put-to-every-cluster-object"]
     assert (everywhere["entity"], everywhere["detail"]) == (
         "ops",

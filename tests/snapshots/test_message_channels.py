@@ -5,12 +5,12 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import HEADER
 
+from clwl_spark.checks.gates.lint import lint_snapshot
 from clwl_spark.checks.gates.results import Scope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.paths.changes.apply import changed_by_words
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.services.lint import advice
 from clwl_spark.snapshots.diff import compare
 from clwl_spark.store.lake import Lake
 
@@ -112,7 +112,7 @@ def test_export_says_them_and_ingest_reads_them_back(lake, tmp_path, capsys):
 
 def test_lint_says_who_is_on_whose_queue(lake):
     gates = load_gates(Scope.TOPOLOGY).only_lint()
-    found = {x.gate: x.found.rows for x in advice(lake, "S1", gates).results}
+    found = {x.gate: x.found.rows for x in lint_snapshot(lake, "S1", gates).results}
     (beside,) = found["sender-beside-cluster-senders"]
     (shared,) = found["senders-share-xmitq"]
     assert (beside["qmgr"], beside["channel"]) == ("QM1", "BESIDE")

@@ -6,12 +6,12 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import HEADER, session, two_columns
 
+from clwl_spark.checks.gates.lint import lint_snapshot
 from clwl_spark.checks.gates.results import Scope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.paths.changes.apply import NothingHitError, changed_to
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.services.lint import advice
 from clwl_spark.snapshots.diff import diff
 from clwl_spark.store.lake import Lake
 
@@ -44,7 +44,7 @@ def at(hour):
 
 
 def failing(lake, snapshot_id):
-    report = advice(lake, snapshot_id, LINT)
+    report = lint_snapshot(lake, snapshot_id, LINT)
     return {x.gate: [row["detail"] for row in x.found.rows] for x in report.results if x.found.rows}
 
 

@@ -22,7 +22,7 @@ from pyspark.errors import PySparkException
 from pyspark.sql.connect.client.retries import Retrying
 from worlds import put_rows
 
-from clwl_spark.cli.failures import failure, refusals_named
+from clwl_spark.commands.base.failures import describe_failure, explaining_engine_errors
 from clwl_spark.errors import EngineError, MissingLakeError, PlanRefusedError
 from clwl_spark.settings import read_settings
 from clwl_spark.spark import embedded
@@ -110,7 +110,7 @@ def test_a_table_with_features_that_are_not_known_leads_to_spark(folder, feature
     assert TABLE in choice.why
     with pytest.raises(EngineError, match=TABLE) as caught:
         choose_engine(settings(folder, "engine=embedded"), [TABLE])
-    assert failure(caught.value)[1] == 2
+    assert describe_failure(caught.value)[1] == 2
 
 
 TOUCHED = {
@@ -171,9 +171,9 @@ def test_what_spark_alone_does_says_so(folder):
 
 
 def test_a_plan_that_sail_refuses_is_one_sentence_with_the_remedy(spark):
-    with pytest.raises(PlanRefusedError) as caught, refusals_named("explain"):
+    with pytest.raises(PlanRefusedError) as caught, explaining_engine_errors("explain"):
         spark.sql("SELECT no_such_function(1)").collect()
-    said, code = failure(caught.value)
+    said, code = describe_failure(caught.value)
     assert "clwl explain" in said
     assert said.endswith("--engine spark")
     assert "\n" not in said

@@ -113,7 +113,7 @@ def test_under_spark_submit_standard_error_goes_to_javas_for_the_block_and_outpu
 SERVER_GOES = """
 import os
 from pysail.spark import SparkConnectServer
-from clwl_spark.cli.failures import failure
+from clwl_spark.commands.base.failures import describe_failure
 from clwl_spark.spark import local, remote
 
 remote._GONE_SECONDS = 1
@@ -126,7 +126,7 @@ try:
         server.stop()
         session.range(3).count()
 except Exception as error:
-    print(*failure(error))
+    print(*describe_failure(error))
 """
 
 

@@ -6,7 +6,7 @@ from collections import Counter
 
 from rich.console import Console, Group
 
-from clwl_spark.cli.screen import Screen
+from clwl_spark.render.screen import Screen
 from clwl_spark.render.terminal import SafeRenderable
 
 WIDTHS = (60, 80, 120)

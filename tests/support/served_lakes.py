@@ -8,7 +8,7 @@ import requests
 from estates import Estate
 
 from clwl_spark import cli
-from clwl_spark.services.session import open_context
+from clwl_spark.commands.base.session import open_context
 from clwl_spark.settings import read_settings
 from clwl_spark.web.guard import Access
 from clwl_spark.web.server import Limits, create_app, listen, server_for, url_of

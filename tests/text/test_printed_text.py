@@ -6,8 +6,8 @@ import pytest
 from rich.console import Group
 from rich.text import Text
 
-from clwl_spark.cli.screen import Screen
 from clwl_spark.filesystem.locations import without_secrets
+from clwl_spark.render.screen import Screen
 
 COMMAND = "clwl repository --lake 'my lake' --qmgr QM1 --object A.VERY.LONG.QUEUE.NAME"
 LINES = f"{'word ' * 20}\nsee: {COMMAND}"

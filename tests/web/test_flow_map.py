@@ -11,7 +11,7 @@ from estates import Estate
 from evidence_texts import amqsbcg, attempt, header
 
 from clwl_spark.mq.evidence.catalog import codes
-from clwl_spark.services.search import explain_code
+from clwl_spark.web.search import explain_code
 
 
 def column(flows, at):

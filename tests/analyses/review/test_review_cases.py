@@ -15,8 +15,9 @@ from markdown_it import MarkdownIt
 
 import clwl_spark as cw
 from clwl_spark import cli
-from clwl_spark.services.files import Files, with_files, without_lake
-from clwl_spark.services.review import review_text
+from clwl_spark.analyses.review.inputs import review_text
+from clwl_spark.commands.base.session import without_lake
+from clwl_spark.pipeline.files import Files, open_files
 from clwl_spark.settings import read_settings
 
 EXAMPLES = Path(__file__).parents[3] / "conf" / "platforms"
@@ -124,7 +125,7 @@ def test_a_script(qmgr, script, expected):
 def test_replace_resets_attributes_and_the_back_out_restores_them():
     scripts = {"SRV.mqsc": "DEFINE QLOCAL(ORDERS.V1) MAXDEPTH(99999) REPLACE\nCLEAR QLOCAL(OLD)"}
     with without_lake(read_settings(None, [], {}), "test") as empty:
-        review = review_text(with_files(empty, Files([Path("mq")]))[0], scripts)
+        review = review_text(open_files(empty, Files([Path("mq")]))[0], scripts)
     (reset,) = (x.summary for x in review.concerns if x.kind == "reset")
     assert [x in reset for x in ("DEFPSIST(YES)", "MAXDEPTH", "DEFPRTY")] == [True, False, False]
     for attribute in ("DEFPSIST(YES)", "MAXDEPTH(9000)", "DESCR('It''s ours')"):

@@ -8,12 +8,14 @@ import pytest
 from seed import SEED
 
 import clwl_spark as cw
+from clwl_spark.analyses.review.inputs import review_text
+from clwl_spark.commands import review, what_if
+from clwl_spark.commands.review import ReviewOptions
+from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.errors import InputError
 from clwl_spark.mq.attributes import Risk, command_declaration, declaration_of
 from clwl_spark.mq.read.keywords import DEFINED, OTHER_OBJECTS, OTHER_VERBS
-from clwl_spark.services.context import Context
-from clwl_spark.services.review import ReviewOptions, review, review_text
-from clwl_spark.services.what_if import WhatIfOptions, what_if
+from clwl_spark.pipeline.context import Context
 
 CASES = int(os.environ.get("CLWL_CASES", "30"))
 TLS = "SSLCIPH(ANY_TLS12_OR_HIGHER)"
@@ -316,7 +318,7 @@ def test_accepting_one_name_leaves_the_others(context):
 )
 def test_two_versions_of_the_files(context, tmp_path, old, new, verdict):
     after = write(tmp_path / "b", {x: text.replace(old, new) for x, text in ESTATE.items()})
-    result = review(context, ReviewOptions(write(tmp_path / "a", ESTATE), after))
+    result = review.run(context, ReviewOptions(write(tmp_path / "a", ESTATE), after))
     assert result.assessment.verdict == verdict, result.assessment
 
 
@@ -325,20 +327,20 @@ def test_a_script_that_repeats_the_files(context, tmp_path, program, verdict):
     text = f"DEFINE PROCESS(STAMPER) APPLICID('/opt/{program}') REPLACE\n"
     text += "DEFINE TOPIC(RATES) TOPICSTR('rates') TYPE(LOCAL) REPLACE"
     script = [write(tmp_path / "change", {"DESK": text})]
-    result = review(context, ReviewOptions(write(tmp_path / "a", ESTATE), script=script))
+    result = review.run(context, ReviewOptions(write(tmp_path / "a", ESTATE), script=script))
     assert result.assessment.verdict == verdict, result.assessment
 
 
 def test_what_if_takes_the_queue_manager_from_the_name_of_a_script(context, tmp_path):
     (tmp_path / "DESK.mqsc").write_text("STOP LISTENER(TCP)\n")
-    answer = what_if(context, WhatIfOptions(script=[tmp_path / "DESK.mqsc"])).to_json()
+    answer = what_if.run(context, WhatIfOptions(script=[tmp_path / "DESK.mqsc"])).to_json()
     assert (answer["verdict"], answer["findings"][0]["qmgr"]) == ("unknown", "DESK")
 
 
 def test_with_given_puts_only_changes_on_their_path_count(context):
     for queue, verdict in (("STAMPS", "unknown"), ("STARTER", "ok")):
         options = WhatIfOptions([f"ALTER QLOCAL({queue}) MAXDEPTH(10)"], puts=["DESK:STAMPS"])
-        assert what_if(context, options).assessment.verdict == verdict
+        assert what_if.run(context, options).assessment.verdict == verdict
 
 
 def test_a_result_that_validate_would_quarantine_never_passes(context, tmp_path):
@@ -350,10 +352,10 @@ def test_a_result_that_validate_would_quarantine_never_passes(context, tmp_path)
     assert (gate.verdict, gate.object, gate.causes[0].line) == ("harm", "POST.DESK", 1)
     script = [write(tmp_path / "change", {"DESK": "DEFINE QLOCAL(NEW)"})]
     for accept, verdict in (([], "unknown"), (["POST.DESK"], "ok")):
-        result = review(context, ReviewOptions(faulty, script=script, accept=accept))
+        result = review.run(context, ReviewOptions(faulty, script=script, accept=accept))
         assert result.assessment.verdict == verdict
     (faulty / ".clwl-accept").write_text("POST.DESK\n")
-    assert not review(context, ReviewOptions(faulty, script=script)).failed
+    assert not review.run(context, ReviewOptions(faulty, script=script)).failed
     for command in ("DEFINE QLOCAL('a b')", f"DEFINE CHANNEL({'C' * 21}) CHLTYPE(RCVR)"):
         assert reviewed(context, f"DESK {command}").failed
 
@@ -364,7 +366,7 @@ def test_a_failed_expectation_fails_the_review(context, tmp_path):
         "Starting MQSC for queue manager DESK.\nAMQ8417I: Display Channel Status details.\n"
         f"   CHANNEL(POST.SORT1) CHLTYPE(CLUSSDR)\n   RQMNAME({'R' * 49}) STATUS(RUNNING)\n"
     )
-    result = review(context, ReviewOptions(write(tmp_path / "a", ESTATE), after))
+    result = review.run(context, ReviewOptions(write(tmp_path / "a", ESTATE), after))
     assert [(x.kind, x.verdict) for x in result.concerns] == [("gate", "harm")]
 
 
@@ -382,7 +384,7 @@ def test_traffic_excuses_only_a_cluster_channel_that_no_reply_needs(
     puts = "".join(f"{x},2026-01-01T00:00:00Z,LETTERS\n" for x in senders)
     (tmp_path / "puts.csv").write_text(f"qmgr,put_time,object_name\n{puts}")
     script = [write(tmp_path / "change", scripts_of(line))]
-    result = review(context, ReviewOptions(script=script, traffic=[tmp_path / "puts.csv"]))
+    result = review.run(context, ReviewOptions(script=script, traffic=[tmp_path / "puts.csv"]))
     probes = {x.verdict for x in result.concerns if any(y.object_qmgr for y in x.flows)}
     assert probes == {verdict}, result.concerns
 
@@ -402,7 +404,9 @@ def test_a_server_that_no_longer_calls_its_requester(context, tmp_path, command,
         "DESK": ESTATE["DESK"].replace("(RCVR) MCAUSER", "(RQSTR) CONNAME('KIOSK(1414)') MCAUSER"),
     }
     script = [write(tmp_path / "change", {"KIOSK": command})]
-    result = review(context, ReviewOptions(write(tmp_path / "a", ESTATE | files), script=script))
+    result = review.run(
+        context, ReviewOptions(write(tmp_path / "a", ESTATE | files), script=script)
+    )
     assert result.assessment.verdict == verdict, result.assessment
 
 
@@ -416,7 +420,7 @@ def test_what_if_and_review_give_the_same_verdict(context, with_messages, tmp_pa
     given = random.choice(({"change": typed}, {"script": [write(tmp_path / "change", scripts)]}))
     expected = reviewed(lake, *lines)
     try:
-        answer = what_if(lake, WhatIfOptions(**given, method="plans"))
+        answer = what_if.run(lake, WhatIfOptions(**given, method="plans"))
     except InputError:
         # Two random lines can define the same object, which what-if refuses to simulate.
         assert any(x.kind == "rejected" for x in expected.concerns), (SEED, lines)
@@ -433,7 +437,7 @@ def test_what_if_and_review_give_the_same_verdict(context, with_messages, tmp_pa
 )
 def test_what_if_judges_a_change_that_no_snapshot_shows(context, line):
     qmgr, command = line.split(maxsplit=1)
-    answer = what_if(context, WhatIfOptions(change=[f"{command} ON {qmgr}"], method="plans"))
+    answer = what_if.run(context, WhatIfOptions(change=[f"{command} ON {qmgr}"], method="plans"))
     assert answer.assessment.verdict == reviewed(context, line).assessment.verdict
 
 

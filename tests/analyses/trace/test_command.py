@@ -8,7 +8,7 @@ from analyses.trace.way_files import definitions, lake_of
 from small_worlds import qmgr, queue, rcvr, remote, tables, topic
 
 from clwl_spark.cli import main
-from clwl_spark.cli.handlers.trace import read_links
+from clwl_spark.commands.trace import parse_links
 from clwl_spark.errors import UsageError
 from clwl_spark.tables import XMITQ_LINKS
 
@@ -124,10 +124,10 @@ def test_bad_words_end_with_2_and_one_sentence(capsys, lake, words, said):
 
 
 def test_links_are_read():
-    assert read_links(["A:X.Y=B", "A:Z=C"]) == {("A", "X.Y"): "B", ("A", "Z"): "C"}
+    assert parse_links(["A:X.Y=B", "A:Z=C"]) == {("A", "X.Y"): "B", ("A", "Z"): "C"}
     for text in ("A", "A:X", "A=B", ":X=B", "A:X="):
         with pytest.raises(UsageError, match="expected QM:XMITQ=QM2"):
-            read_links([text])
+            parse_links([text])
 
 
 def test_routing_follows_messages_on_when_it_is_told_to(capsys, spark, tmp_path):

@@ -13,15 +13,17 @@ from random_clusters import START, merged_tables
 from seed import SEED
 from worlds import put_rows, random_cases
 
+from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
+from clwl_spark.commands import what_if
+from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.errors import InputError
 from clwl_spark.mq.syntax import named
 from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.paths.changes.scope import changed_rows, scope_of
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import planned, with_statuses
+from clwl_spark.pipeline.context import Context
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.services.context import Context
-from clwl_spark.services.what_if import WhatIfOptions, changed_snapshot, what_if
 from clwl_spark.settings import read_settings
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.views import read_topology
@@ -80,7 +82,7 @@ def commands(lake, cases):
     for case in cases:
         with suppress(InputError, IndexError):
             command = random_change(case, rng)
-            changed_snapshot(context, WhatIfOptions([command], snapshot="S1"))
+            apply_proposal(context, Proposal([command], snapshot="S1"))
             accepted.append(command)
     return accepted
 
@@ -94,7 +96,7 @@ def test_both_methods_agree_on_routes_and_on_shares_of_long_unbound_traffic(lake
     context = Context(lake, read_settings())
     change = {"change": commands} if kind == "commands" else {"to": "S2"}
     replay, plans = (
-        what_if(context, WhatIfOptions(**change, snapshot="S1", method=x)).moves
+        what_if.run(context, WhatIfOptions(**change, snapshot="S1", method=x)).moves
         for x in ("replay", "plans")
     )
     assert plans.by_object

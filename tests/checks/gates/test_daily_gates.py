@@ -8,8 +8,8 @@ from deltalake import DeltaTable
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.pipeline import route_lake
 from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
-from clwl_spark.services import route
 
 DAYS = {"monday": 14, "tuesday": 15, "wednesday": 16}
 
@@ -95,10 +95,10 @@ def test_a_snapshot_that_arrives_during_a_run_is_rejected(
         original(*arguments)
 
     lake.validate()
-    original, settings = getattr(route, step), {"unchecked_snapshots": "reject"}
+    original, settings = getattr(route_lake, step), {"unchecked_snapshots": "reject"}
     with cw.lake(tmp_path / "lake", spark=spark, settings=settings) as strict:
         with monkeypatch.context() as patch:
-            patch.setattr(route, step, after_an_ingest)
+            patch.setattr(route_lake, step, after_an_ingest)
             with pytest.raises(LakeStateError, match="tuesday"):
                 strict.route(hops=3)
         assert (lake.tables.count("outcomes"), lake.tables.count("hops")) == (routed, 0)

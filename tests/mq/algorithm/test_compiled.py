@@ -14,7 +14,12 @@ from clwl_spark.mq.algorithm.compiled import compile_now, interpreted
 
 IMPORTING = """
 import sys
-from clwl_spark.cli.handlers import insights, report, route, shares, validate, xmitq
+from clwl_spark.analyses import insights, lake_shares
+from clwl_spark.analyses.xmitq import switch
+from clwl_spark.checks.gates import validate
+from clwl_spark.commands.base import session
+from clwl_spark.pipeline import route_lake
+from clwl_spark.render.report import write
 assert "numba" not in sys.modules
 from clwl_spark.mq.algorithm import choose
 choose.load()

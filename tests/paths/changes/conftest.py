@@ -3,10 +3,11 @@
 import pytest
 from estates import Estate
 
+from clwl_spark.commands import ingest
+from clwl_spark.commands.ingest import IngestOptions
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import network_of
-from clwl_spark.services.context import Context
-from clwl_spark.services.ingest import IngestOptions, ingest
+from clwl_spark.pipeline.context import Context
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
 
@@ -20,7 +21,7 @@ def estate():
 def context(spark, estate, tmp_path_factory):
     folder = tmp_path_factory.mktemp("estate")
     context = Context(Lake(spark, str(folder / "lake")), read_settings(), is_long_lived=True)
-    ingest(context, IngestOptions([estate.write(folder / "in")], snapshot="S"))
+    ingest.run(context, IngestOptions([estate.write(folder / "in")], snapshot="S"))
     return context
 
 

@@ -6,13 +6,14 @@ import pytest
 from estates import HARMFUL, HARMLESS
 from seed import SEED
 
+from clwl_spark.commands import what_if
+from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.paths.changes.apply import changed_by_words
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.parser import understood
 from clwl_spark.paths.compare import compare
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import Network, entry_points
-from clwl_spark.services.what_if import WhatIfOptions, what_if
 from clwl_spark.tables.hops import Disposition
 
 FAILS_NO_PUT = ("description", "local_queue_shadows", "cipher_mismatch")
@@ -96,4 +97,7 @@ def test_a_change_that_may_break_a_connection_is_not_ok(context, gateway):
         ("DELETE LISTENER(TCP) ON Z1S1", ["Z1A1:Z1.SERVICE1"], "unknown"),
         ("DELETE LISTENER(TCP) ON HUBS1", ["Z1A1:Z1.SERVICE1"], "ok"),
     ):
-        assert what_if(context, WhatIfOptions([command], puts=puts)).to_json()["verdict"] == verdict
+        assert (
+            what_if.run(context, WhatIfOptions([command], puts=puts)).to_json()["verdict"]
+            == verdict
+        )

@@ -8,6 +8,12 @@ from clwl_spark.analyses.assertions.answering import SnapshotAnswers
 from clwl_spark.analyses.assertions.evaluate import judge
 from clwl_spark.analyses.assertions.model import statement_words
 from clwl_spark.analyses.assertions.parse import parse
+from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
+from clwl_spark.commands import ingest, what_if
+from clwl_spark.commands.explain import ExplainOptions
+from clwl_spark.commands.ingest import IngestOptions
+from clwl_spark.commands.trace import TraceOptions
+from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.paths.changes.outages import (
     Outage,
     OutageKind,
@@ -20,22 +26,10 @@ from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, entry_points, network_of
-from clwl_spark.services.context import Context
-from clwl_spark.services.explain import ExplainOptions
-from clwl_spark.services.ingest import IngestOptions, ingest
-from clwl_spark.services.path import put_path
-from clwl_spark.services.trace import TraceOptions
-from clwl_spark.services.what_if import (
-    SweepOptions,
-    WhatIfOptions,
-    changed_snapshot,
-    explain_change,
-    sweep,
-    trace_change,
-    what_if,
-)
+from clwl_spark.pipeline.context import Context
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
+from clwl_spark.web.flows import explain_change, put_path, trace_change
 
 
 @pytest.fixture(scope="module")
@@ -45,7 +39,7 @@ def names(estate, gateway):
 
 
 def changed(context, *commands):
-    sides = changed_snapshot(context, WhatIfOptions(commands))
+    sides, _ = apply_proposal(context, Proposal(commands))
     return Network(sides.changed)
 
 
@@ -89,11 +83,11 @@ def test_single_points_of_failure(before, gateway, names):
 def test_the_sweep_and_what_if_agree_on_a_sender_channel(context, gateway, names, monkeypatch):
     monkeypatch.setattr(end_to_end, "_PUTS_AT_ONCE", 1)
     puts, channel = [f"Z1B1:{names['remote']}=10", f"Z1A1:{names['alias']}=4"], f"Z1B1.{gateway}"
-    result = sweep(context, SweepOptions(["all"], puts))
+    result = what_if.run_sweep(context, WhatIfOptions(sweep=["all"], puts=puts))
     cases = {x.survival.case[0].name: x.to_json() for x in result.cases}
     harmed = {name: x["messages_harmed"] for name, x in cases.items() if x["verdict"] != "ok"}
     assert harmed == {"HUB": 14, gateway: 10, channel: 10, "Z1": 4, "Z1A1": 0, "Z1B1": 0}
-    stopped = what_if(context, WhatIfOptions([f"STOP CHANNEL({channel})"], puts=puts)).to_json()
+    stopped = what_if.run(context, WhatIfOptions([f"STOP CHANNEL({channel})"], puts=puts)).to_json()
     assert stopped["new_harm"] == cases[channel]["new_harm"]
     assert stopped["waiting"]["after"] == cases[channel]["messages_waiting"] == 10
     assert len(stopped["stranded"]) == cases[channel]["requests_stranded"] == 1
@@ -101,12 +95,12 @@ def test_the_sweep_and_what_if_agree_on_a_sender_channel(context, gateway, names
 
 @pytest.mark.parametrize("ended", ["sender", "gateway"])
 def test_every_answer_about_one_put_sees_an_ended_queue_manager(context, names, ended):
-    change = WhatIfOptions([f"ENDMQM {names.get(ended, 'Z1B1')}"])
+    change = Proposal([f"ENDMQM {names.get(ended, 'Z1B1')}"])
     for name in (names["remote"], "REPLIES"):
         answers = [
             explain_change(context, change, ExplainOptions("Z1B1", name)).to_json()["after"],
             trace_change(context, change, TraceOptions("Z1B1", name)).to_json()["after"],
-            put_path(context, TraceOptions("Z1B1", name), change.change).to_json(),
+            put_path(context, TraceOptions("Z1B1", name), change.commands).to_json(),
         ]
         expected = ("ok", "") if (ended, name) == ("gateway", "REPLIES") else ("harm", "QMGR_DOWN")
         assert {(x["verdict"], x["dispositions"][0]["cause"]) for x in answers} == {expected}
@@ -136,11 +130,11 @@ def test_all_commands_agree_when_a_full_repository_fails(spark, tmp_path, full, 
             "   CLUSTER(K) CLUSQMGR(SRV)\n"
         )
     context = Context(Lake(spark, str(tmp_path / "lake")), read_settings(), is_long_lived=True)
-    ingest(context, IngestOptions([folder], snapshot="S"))
-    swept = sweep(context, SweepOptions(["all"], ["APP:Q"]))
+    ingest.run(context, IngestOptions([folder], snapshot="S"))
+    swept = what_if.run_sweep(context, WhatIfOptions(sweep=["all"], puts=["APP:Q"]))
     cases = {x.survival.case[0].name: x.to_json() for x in swept.cases}
     for name, command in (("FR", "ENDMQM FR"), ("TO.FR", "STOP CHANNEL(TO.FR)")):
-        answer = what_if(context, WhatIfOptions([command], puts=["APP:Q"])).to_json()
+        answer = what_if.run(context, WhatIfOptions([command], puts=["APP:Q"])).to_json()
         assert answer["verdict"] == cases[name]["verdict"] == verdict
         assert all(answer[x] == cases[name][x] for x in ("new_harm", "unknowns"))
     # A simulated status says nothing about the sender's other channels.

@@ -5,18 +5,14 @@ import json
 import pytest
 import typer
 
-from clwl_spark.cli.commands.ask import ask
-from clwl_spark.cli.options import with_options
+from clwl_spark.cli.parser import build_app
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.render.questions.running import FolderLakeError
 from clwl_spark.render.questions.sql import UnknownQuestionError, all_questions, all_views
 
-APP = typer.Typer()
-APP.command("ask")(with_options(ask))
-
 
 def clwl_ask(*words):
-    return APP(list(words), standalone_mode=False)
+    return build_app("ask")(["ask", *words], standalone_mode=False)
 
 
 def document(capsys, *words):

@@ -5,9 +5,8 @@ import json
 import pytest
 from render.questions.asking import EVIL, all_rows, comparable, rows_of, select_all
 
-from clwl_spark.cli.commands.ask import AskWords
-from clwl_spark.cli.handlers.ask import run
-from clwl_spark.cli.options import Common
+from clwl_spark.commands.ask import AskOptions, main
+from clwl_spark.commands.base.runner import Common
 from clwl_spark.errors import MissingLakeError
 from clwl_spark.mq.algorithm.rules import LADDER
 from clwl_spark.render.questions.running import ask, create_views, prepared
@@ -49,19 +48,19 @@ def test_the_callers_session_is_left_as_it_is(spark, lake):
 
 def test_the_command_answers_and_says_that_there_is_more(capsys, lake, answered):
     common = Common(lake=lake.root, as_json=True)
-    assert run(common, AskWords("busiest-channels", limit=2)) == 0
+    assert main(common, AskOptions("busiest-channels", limit=2)) == 0
     document = json.loads(capsys.readouterr().out)
     assert document["more"] is True
     expected = [x["channel"] for x in answered["busiest-channels"][:2]]
     assert [x["channel"] for x in document["rows"]] == expected
     assert document["rows"][0]["busiest_hour"].endswith(":00:00Z")
-    assert run(Common(lake=lake.root), AskWords("failures")) == 0
+    assert main(Common(lake=lake.root), AskOptions("failures")) == 0
     assert "MQRC_UNKNOWN_OBJECT_NAME" in capsys.readouterr().out
 
 
 def test_all_answers_are_on_one_page_and_names_are_text(lake, tmp_path):
     file = tmp_path / "new" / "answers.html"
-    assert run(Common(lake=lake.root, quiet=True), AskWords(page=file)) == 0
+    assert main(Common(lake=lake.root, quiet=True), AskOptions(page=file)) == 0
     html = file.read_text()
     assert EVIL not in html
     assert "&lt;script&gt;" in html
@@ -95,6 +94,6 @@ def test_a_folder_that_is_no_lake_is_told_of(spark, tmp_path):
     question = all_questions()["runs"]
     with prepared(empty, [question]) as named:
         assert ask(named, question, 1).rows == ()
-    for words in (AskWords("runs"), AskWords(page=tmp_path / "answers.html")):
+    for words in (AskOptions("runs"), AskOptions(page=tmp_path / "answers.html")):
         with pytest.raises(MissingLakeError, match="no table 'outcomes'"):
-            run(Common(lake=str(tmp_path)), words)
+            main(Common(lake=str(tmp_path)), words)

@@ -8,12 +8,12 @@ from rich.console import Console
 from rich.text import Text
 
 from clwl_spark.cli.entry import main
-from clwl_spark.cli.exit_codes import WRONG_USAGE
-from clwl_spark.cli.screen import Screen, note
+from clwl_spark.commands.base.exit_codes import WRONG_USAGE
 from clwl_spark.render.notebook import text_of
 from clwl_spark.render.questions.answers import answer_document, answer_table, cell, page
 from clwl_spark.render.questions.running import QueryResult
 from clwl_spark.render.questions.sql import Question, all_views
+from clwl_spark.render.screen import Screen, note
 from clwl_spark.render.terminal import Listing, SafeRenderable
 
 AT = datetime(2026, 9, 14, 6, tzinfo=UTC)

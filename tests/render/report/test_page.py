@@ -17,8 +17,8 @@ from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount
 from clwl_spark.render.report.aggregate import bucket_width
 from clwl_spark.render.report.data import Funnel
 from clwl_spark.render.report.page import conformity_section, first_hop_document, page, surprises
+from clwl_spark.render.report.traffic import Traffic, WholePaths
 from clwl_spark.render.wording import counted, named, percent
-from clwl_spark.services.traffic import Traffic, WholePaths
 from clwl_spark.tables.hops import Disposition
 
 

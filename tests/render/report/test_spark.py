@@ -16,9 +16,6 @@ from waiting_worlds import routed_lake
 from worlds import put_rows
 
 from clwl_spark.cli import main
-from clwl_spark.cli.commands.report import ReportWords
-from clwl_spark.cli.handlers.report import run
-from clwl_spark.cli.options import Common
 from clwl_spark.errors import InputError, MissingLakeError
 from clwl_spark.render.report import reading
 from clwl_spark.render.report.page import SurpriseKind, surprises
@@ -192,7 +189,7 @@ def test_a_lake_whose_snapshots_are_gone_or_not_valid_has_a_report(routed, tmp_p
 
 def test_the_command_writes_the_page_and_says_where(routed, tmp_path, capsys):
     folder = tmp_path / "out"
-    assert run(Common(lake=routed[0].root, as_json=True, quiet=True), ReportWords(folder)) == 0
+    assert main(["report", "--lake", routed[0].root, "--out", str(folder), "--json", "-q"]) == 0
     document = json.loads(capsys.readouterr().out)
     assert document["report"] == str(folder / "report.html")
     assert document["outcomes"] == 72

@@ -6,7 +6,7 @@ import pytest
 from spark.runtime.java import fake_java
 from structlog.testing import capture_logs
 
-from clwl_spark.cli.failures import failure
+from clwl_spark.commands.base.failures import describe_failure
 from clwl_spark.errors import SetupError
 from clwl_spark.spark import doctor
 from clwl_spark.spark.doctor import (
@@ -175,5 +175,5 @@ def test_an_untested_spark_4_gets_one_warning():
 
 def test_spark_3_is_named_as_the_cause_of_a_failed_import(monkeypatch):
     monkeypatch.setattr("pyspark.__version__", "3.5.7")
-    message, code = failure(ImportError(name="pyspark.logger"))
+    message, code = describe_failure(ImportError(name="pyspark.logger"))
     assert ("3.5.7" in message, "Spark 4" in message, code) == (True, True, 3)

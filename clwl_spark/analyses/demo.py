@@ -1,0 +1,95 @@
+"""Fill a lake with the sample cluster, a day of its traffic, and a change that has a mistake."""
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Final
+
+from pyspark.sql import functions as F
+
+from clwl_spark.checks.gates.results import ValidationReport
+from clwl_spark.checks.gates.validate import validate_snapshot
+from clwl_spark.errors import LakeStateError
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.route_lake import route_lake
+from clwl_spark.pipeline.snapshots.ingest import IngestOptions, IngestSummary, ingest
+from clwl_spark.pipeline.snapshots.listing import unchecked_snapshots
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.protocol import Transaction
+from clwl_spark.tables import MESSAGES, SNAPSHOTS
+from clwl_spark.tables import columns as c
+from clwl_spark.traffic.samples import sample_messages, samples_folder
+
+PUTTER: Final = "SHOP1"
+QUEUE: Final = "PARCEL.IN"
+NIGHT: Final = "night"
+NIGHT_SCRIPT: Final = "night.mqsc"
+NIGHT_QMGR: Final = "SHOP3"
+SNAPSHOT: Final = "demo"
+_NEXT_DAY: Final = "next-day"
+_VALID_FROM: Final = datetime(2026, 9, 14, 6, tzinfo=UTC)
+_NIGHT_FROM: Final = datetime(2026, 9, 14, 22, tzinfo=UTC)
+"""After the first day's last message."""
+_STATE_PARTITIONS: Final = 2
+"""Nine queue managers need no more, and fewer partitions finish sooner."""
+
+
+def build_demo_lake(
+    context: Context, *, two_days: bool = False
+) -> tuple[IngestSummary, RunSummary, ValidationReport | None]:
+    """Ingest and route the samples, and validate the faulty change. Return the result of each.
+
+    Running it again on the same lake adds nothing. With `two_days`, a channel weight changes
+    overnight and the same messages are put again.
+
+    Raises:
+        LakeStateError: the lake has other snapshots than the demo's.
+    """
+    lake, progress = context.lake, context.progress
+    samples = samples_folder()
+    _check_is_demo(lake)
+    progress("ingest", 0, 1)
+    ingested = ingest(lake, [samples / "topology"], SNAPSHOT, IngestOptions(_VALID_FROM))
+    progress("ingest", 1, 1)
+    _append_messages(lake, samples / "messages.csv", day=0)
+    if two_days:
+        next_day = IngestOptions(_VALID_FROM + timedelta(days=1), base=SNAPSHOT)
+        ingest(lake, [samples / "change" / f"{_NEXT_DAY}.mqsc"], _NEXT_DAY, next_day)
+        _append_messages(lake, samples / "messages.csv", day=1)
+    for name in unchecked_snapshots(lake):
+        validate_snapshot(lake, name)
+    settings = context.settings.model_copy(update={"state_partitions": _STATE_PARTITIONS})
+    routed = route_lake(replace(context, settings=settings))
+    progress("gates", 0, 1)
+    night = _check_night(lake, samples / "change" / NIGHT_SCRIPT)
+    progress("gates", 1, 1)
+    return ingested, routed.summary, night
+
+
+def _check_is_demo(lake: Lake) -> None:
+    snapshots = lake.read_or_empty(SNAPSHOTS.name)
+    if not snapshots.where(~F.col(c.SNAPSHOT_ID).isin(SNAPSHOT, NIGHT, _NEXT_DAY)).isEmpty():
+        raise LakeStateError(
+            f"lake {lake.root} contains data that was not created by the demo, and the demo will "
+            "not overwrite it. Specify a new folder with --lake"
+        )
+
+
+def _append_messages(lake: Lake, path: Path, day: int) -> None:
+    """Append one day's sample messages, once per lake."""
+    lake.create([MESSAGES])
+    frame = frame_from_rows(lake.spark, sample_messages(path, day), MESSAGES.schema)
+    lake.append(MESSAGES.name, frame, Transaction("clwl-demo", 1 + day))
+
+
+def _check_night(lake: Lake, script: Path) -> ValidationReport | None:
+    """Ingest and validate the faulty change, unless it is already quarantined."""
+    statuses = {x.snapshot_id: x.status for x in snapshot_catalog(lake).ordered}
+    if statuses.get(NIGHT) == SnapshotStatus.QUARANTINED.value:
+        return None
+    ingest(lake, [script], NIGHT, IngestOptions(_NIGHT_FROM, NIGHT_QMGR, SNAPSHOT))
+    return validate_snapshot(lake, NIGHT)

@@ -1,0 +1,119 @@
+"""Combine all evidence into one diagnosis. Logs, dead letters and reason codes need no engine."""
+
+from dataclasses import dataclass, replace
+
+from clwl_spark.analyses.diagnose.failures import (
+    Failure,
+    browsed_failures,
+    call_findings,
+    failure_findings,
+    reason_finding,
+)
+from clwl_spark.analyses.diagnose.files import EvidenceFiles
+from clwl_spark.analyses.diagnose.logs import log_findings
+from clwl_spark.analyses.diagnose.result import Diagnosis
+from clwl_spark.analyses.diagnose.sources import Estate, PutDiagnosis
+from clwl_spark.checks.findings import ranked
+from clwl_spark.errors import InputError, UsageError
+from clwl_spark.mq.evidence.catalog import parse_reason
+from clwl_spark.mq.evidence.failed_calls import Call
+from clwl_spark.mq.evidence.passages import Evidence
+from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.paths.model import Put
+
+
+@dataclass(frozen=True, slots=True)
+class Symptom:
+    """What the user reports: a reason code, a put, or parts of both. Blank names are not given."""
+
+    reason: int | str | None = None
+    qmgr: str = ""
+    object_name: str = ""
+    object_qmgr: str = ""
+    object_type: str = ObjectType.QUEUE
+
+    @property
+    def _is_whole_put(self) -> bool:
+        return bool(self.qmgr.strip() and self.object_name.strip())
+
+    @property
+    def put_to_explain(self) -> Put | None:
+        """The put whose split is to be explained: one that is given without a reason code."""
+        return self._put() if self.reason is None and self._is_whole_put else None
+
+    def _put(self) -> Put:
+        kind = str(self.object_type).upper()
+        if kind not in tuple(ObjectType):
+            raise UsageError(f"unknown object type {self.object_type!r}; use QUEUE or TOPIC")
+        return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=kind)
+
+    def calls(self) -> list[Call]:
+        """Return the failed call that a reason code describes, if it is not a complete put."""
+        if self.reason is None or self._is_whole_put:
+            return []
+        is_topic = str(self.object_type).upper() == ObjectType.TOPIC
+        names = (self.object_name.strip(), self.qmgr.strip(), self.object_qmgr)
+        return [Call(parse_reason(self.reason), "", *names, is_topic)]
+
+    def failures(self) -> list[Failure]:
+        """Return the failed put that the reason code and the names describe, if any."""
+        if self.reason is None or self.calls():
+            return []
+        code, put = parse_reason(self.reason), self._put()
+        return [Failure(put, code, 1, Evidence("", 0, f"reason {code}, as you specified"))]
+
+
+def check_recognized(files: EvidenceFiles, estate: Estate) -> None:
+    """Raise `InputError` if the files contain no evidence of any kind."""
+    if not (files.recognized or files.readings or estate.has_traffic):
+        why = "; ".join(map(str, [*files.damage.listed, *files.skipped.listed][:3]))
+        raise InputError(
+            f"nothing can be diagnosed ({why or 'the input is empty'}). Provide error logs, "
+            "amqsbcg or dmpmqmsg output, definitions or DISPLAY output"
+        )
+
+
+def diagnose_evidence(
+    estate: Estate, snapshot_id: str | None, files: EvidenceFiles, symptom: Symptom
+) -> Diagnosis:
+    """Rank the findings of the definitions, traffic, logs, dead letters and reported symptom."""
+    if (put := symptom.put_to_explain) and not estate.split:
+        raise UsageError(
+            f"definitions are needed to explain where puts to {put.target} go. Pass the output of "
+            f"dmpmqcfg -a from {put.qmgr} and from the queue's hosts, or --lake DIR. If the put "
+            "failed, add its --reason"
+        )
+    if not (snapshot_id or symptom.reason):
+        check_recognized(files, estate)
+    found, paths = estate.found, estate.paths
+    failed_puts = [*symptom.failures(), *estate.failures]
+    failed = failure_findings([*failed_puts, *browsed_failures(files.browsed)], paths)
+    seen = {x.reason for x in files.calls.groups}
+    called = [
+        *call_findings(files.calls, paths),
+        *(reason_finding(x, paths) for x in symptom.calls() if x.name or x.reason not in seen),
+    ]
+    findings = [
+        *found.findings,
+        *log_findings(files.logs, estate.status_of),
+        *(estate.guesses.applied_to(x) if x.retry else x for x in called),
+        *estate.events,
+        *(estate.guesses.applied_to(x) if x.retry or x.established else x for x in failed),
+    ]
+    examined = replace(
+        found.examined,
+        files=files.count,
+        log_entries=files.logs.ids.total(),
+        browsed_messages=files.browsed.count,
+        failed_puts=sum(x.messages for x in failed_puts),
+        failed_calls=files.calls.count + len(symptom.calls()),
+        message_ids=dict(sorted(files.logs.ids.items())),
+    )
+    merged = ranked(findings)
+    rest = (examined, files.damage, snapshot_id, found.assumption, files.skipped)
+    if split := estate.split:
+        merged.sort(key=lambda x: not x.concerns(split.put))
+        return PutDiagnosis(merged, *rest, split=split)
+    if symptom.reason is None and (name := symptom.qmgr or symptom.object_name):
+        merged.sort(key=lambda x: (x.impact, name not in (x.qmgr, x.object)))
+    return Diagnosis(merged, *rest)

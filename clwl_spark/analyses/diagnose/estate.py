@@ -1,0 +1,159 @@
+"""The part of a diagnosis that needs an engine: definitions, status and traffic."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from clwl_spark.analyses.diagnose.diagnose import Symptom, diagnose_evidence
+from clwl_spark.analyses.diagnose.files import EvidenceFiles, evidence_files
+from clwl_spark.analyses.diagnose.logs import StatusOf
+from clwl_spark.analyses.diagnose.recorded import recorded_puts
+from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
+from clwl_spark.analyses.diagnose.sources import Estate
+from clwl_spark.analyses.diagnose.split import split_findings, split_of
+from clwl_spark.analyses.diagnose.traffic import event_findings, failed_puts, puts_in_files
+from clwl_spark.checks.channels import channel_status
+from clwl_spark.checks.findings import ranked
+from clwl_spark.checks.gates.evaluate import risk_findings
+from clwl_spark.checks.snapshot import snapshot_findings, usage_of
+from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.mq.read.owners import unconfirmed_names
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Network, network_of
+from clwl_spark.paths.verdicts import assumption_of
+from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
+from clwl_spark.pipeline.files import FILES_SNAPSHOT_ID
+from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
+from clwl_spark.snapshots.reading import read_snapshot
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import SNAPSHOTS, XMITQ_LINKS
+from clwl_spark.tables import columns as c
+from clwl_spark.traffic.load import read_files
+from clwl_spark.traffic.model import FileOptions, LoadFile
+from clwl_spark.traffic.options import reading_of
+from clwl_spark.traffic.tabular.containers import PlainFile
+
+
+def diagnose_snapshot(context: Context, snapshot: str | None = None) -> Diagnosis:
+    """Diagnose a lake's snapshot and traffic. The result is cached until either changes."""
+    snapshot_id = context.snapshot(snapshot)
+
+    def compute() -> Diagnosis:
+        with evidence_files(()) as files:
+            estate = examine_estate(context, snapshot_id, files, None)
+            return diagnose_evidence(estate, snapshot_id, files, Symptom())
+
+    key = ("diagnose", snapshot_id, context.settings.exit, context.settings.algorithm)
+    return context.cached(key, TRAFFIC_TABLES, compute)
+
+
+def examine_estate(
+    context: Context,
+    snapshot_id: str | None,
+    files: EvidenceFiles,
+    observer: str | None,
+    put_to_explain: Put | None = None,
+) -> Estate:
+    """Follow the puts of the lake and the files through the definitions of both."""
+    loaded = _read_traffic(context, files, observer) if files.traffic else []
+    recorded = recorded_puts(context, by_persistence=True)
+    traffic = recorded + puts_in_files(context.source.spark, loaded)
+    estate = Estate(
+        Diagnosis((), Examined(messages=traffic.total())),
+        events=[*event_findings(loaded)],
+        failures=[*failed_puts(loaded)],
+        has_traffic=bool(loaded),
+    )
+    if not (snapshot_id or files.readings):
+        return estate
+    rule_set = context.rule_set()
+    paths = Paths(network := _open_network(context, snapshot_id, files), rule_set)
+    if put_to_explain and put_to_explain.qmgr not in network.defined:
+        hint = "; use --observer NAME for files that name none" if files.guessed else ""
+        raise UsageError(
+            f"there are no definitions of queue manager {put_to_explain.qmgr!r}: "
+            f"{did_you_mean(put_to_explain.qmgr, network.defined)}{hint}"
+        )
+    guesses = Guesses(files.guessed, () if observer else unconfirmed_names(files.readings))
+    found = _diagnose_unranked(paths, traffic, put_to_explain)
+    return replace(
+        estate,
+        found=replace(found, findings=[*map(guesses.applied_to, found.findings)]),
+        paths=paths,
+        status_of=_current_status(context, network, files),
+        guesses=guesses,
+        split=split_of(network, paths.flow(put_to_explain), rule_set.algorithm)
+        if put_to_explain
+        else None,
+    )
+
+
+def diagnose_paths(paths: Paths, traffic: Mapping[Put, float]) -> Diagnosis:
+    """Diagnose a snapshot for a caller that has its own engine and its own selection of traffic."""
+    found = _diagnose_unranked(paths, traffic)
+    return replace(found, findings=ranked(found.findings))
+
+
+def _diagnose_unranked(
+    paths: Paths, traffic: Mapping[Put, float], put_to_explain: Put | None = None
+) -> Diagnosis:
+    usage, network = usage_of(paths, traffic, put_to_explain), paths.network
+    findings = [*snapshot_findings(usage), *risk_findings(network.snapshot)]
+    examined = Examined(
+        qmgrs=len(network.defined),
+        qmgrs_with_status=sum(map(network.has_status, network.defined)),
+        flows=len(usage.flows),
+        messages=round(sum(traffic.values())),
+    )
+    return Diagnosis(
+        [*findings, *(split_findings(usage, put_to_explain, findings) if put_to_explain else ())],
+        examined,
+        snapshot_id=network.snapshot_id,
+        assumption=assumption_of(usage.flows[x] for x in usage.traffic or usage.flows),
+    )
+
+
+def _read_traffic(context: Context, files: EvidenceFiles, observer: str | None) -> list[LoadFile]:
+    """Read the files that no other reader recognized, and return those that are traffic."""
+    observer = None if "{" in (observer or "") else observer
+    # Times do not matter here, so those without a zone need not be rejected.
+    file_options = FileOptions(reading=reading_of(observer, "UTC", None))
+    plain = [PlainFile(*x) for x in files.traffic]
+    loaded = read_files(Lake.of(MemoryTables(context.source.spark, {})), plain, file_options)
+    for file in loaded:
+        if not file.is_of_use:
+            # The reader's reason can quote the file, which may be a message body.
+            files.not_recognized(file.name, "; if it is traffic, clwl load --dry-run shows why")
+        for x in file.rejects if file.is_of_use else ():
+            files.damage.add(x.file, x.line, x.reason)
+    return [x for x in loaded if x.is_of_use]
+
+
+def _open_network(context: Context, snapshot_id: str | None, files: EvidenceFiles) -> Network:
+    """Open the lake's snapshot, with the files applied to it in memory."""
+    lake, name = context.lake, snapshot_id or FILES_SNAPSHOT_ID
+    if not files.readings:
+        return network_of(lake, name)
+    base = snapshot_tables(lake, name) if snapshot_id else None
+    content = read_snapshot(files.readings, name, base)
+    for x in content.rejects:
+        files.damage.add(x.file, x.line, x.reason)
+    tables = {**content.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
+    return network_of(MemoryTables(lake.spark, tables=tables), name)
+
+
+def _current_status(context: Context, network: Network, files: EvidenceFiles) -> StatusOf:
+    """Return channel statuses, except stored ones that may be older than the logs."""
+    heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [network.snapshot_id])
+    log_end = max(files.logs.latest.values(), default="9999")
+    is_recent = all(x and x.isoformat() > log_end for x in heads[c.VALID_FROM].to_pylist())
+    sources = tuple(f"{x.source}:" for x in files.readings)
+
+    def status_of(qmgr: str, channel: str) -> str | None:
+        status = channel_status(network, qmgr, channel, "" if is_recent else sources)
+        # A status whose queue manager was guessed may be that of the channel's other end.
+        is_guess = qmgr in files.guessed or (files.guessed and not qmgr)
+        return "" if status and is_guess else status
+
+    return status_of

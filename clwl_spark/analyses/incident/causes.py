@@ -1,0 +1,28 @@
+"""The causes of an incident, as `clwl diagnose` finds them."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from clwl_spark.analyses.incident.model import WaitingMessages
+from clwl_spark.checks.findings import Finding, Impact, ranked
+from clwl_spark.checks.snapshot import snapshot_findings
+from clwl_spark.checks.usage import Usage
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+
+
+def diagnose_incident(
+    paths: Paths, traffic: Mapping[Put, float], waiting: Sequence[WaitingMessages]
+) -> list[Finding]:
+    """Return the causes that `clwl diagnose` finds on these flows, in its order."""
+    # Bound messages can wait for a channel that no new put would choose.
+    stuck: dict[tuple[str, ...], int] = {
+        ("status", x.qmgr, x.channel): x.of_object for x in waiting if x.is_down
+    }
+
+    def waiting_for(finding: Finding) -> int:
+        return sum(stuck.get(x, 0) for x in finding.subjects)
+
+    found = snapshot_findings(Usage(paths.network, paths.flows(traffic), traffic))
+    found = ranked(replace(x, impact=Impact.HARM) if waiting_for(x) else x for x in found)
+    return [x for x in found if (x.flows or waiting_for(x)) and x.impact.is_cause]

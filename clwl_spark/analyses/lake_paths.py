@@ -1,0 +1,71 @@
+"""The path engine of a lake's snapshot, kept warm between requests, and the flows of an object."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from clwl_spark.analyses.explain.explain import PlanCache, kept_paths
+from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
+from clwl_spark.paths.changes.scope import scope_through
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow, Step, flow_of
+from clwl_spark.paths.model import MOST_HOPS, Put
+from clwl_spark.paths.network import Network, entry_points, network_of
+from clwl_spark.pipeline.context import Context
+from clwl_spark.tables import columns as c
+
+_MAX_PUTS: Final = 20_000
+
+
+def snapshot_paths(context: Context, snapshot: str | None, changes: Sequence[str] = ()) -> Paths:
+    """Return the path engine of a snapshot, after any changes in the syntax of `clwl what-if`."""
+    lake, rule_set = context.source, context.rule_set()
+    if changes:
+        sides, _ = apply_proposal(context, Proposal(changes, snapshot=snapshot))
+        links = snapshot_paths(context, snapshot).network.stated
+        return Paths(Network(sides.changed, links), rule_set)
+    version = context.cache(PlanCache).current(lake)
+    # An exit may answer differently each time, so its plans are not kept.
+    if version is None or rule_set.exit_function:
+        return Paths(network_of(lake, context.snapshot(snapshot)), rule_set)
+    return kept_paths(version.snapshot(lake, snapshot), rule_set.semantics)
+
+
+def flows_through(
+    paths: Paths, recorded: Iterable[Put], kind: str, name: str, *, possible: bool = False
+) -> tuple[dict[Put, Flow], bool, int]:
+    """Return an object's flows, whether possible puts were followed, and how many were not."""
+    scope = scope_through(paths.network, kind, name)
+
+    def users(puts: Sequence[Put]) -> dict[Put, Flow]:
+        return {
+            x: y for x, y in paths.flows(puts).items() if (kind, name) in _objects_used(paths, y)
+        }
+
+    flows, others = users([x for x in recorded if x in scope]), []
+    if possible := possible or not flows:
+        followed = {x.request("") for x in flows}
+        points = entry_points(paths.network, select=scope.senders_to)
+        others = [x for x in points if x.request("") not in followed]
+        flows |= users(others[:_MAX_PUTS])
+    return flows, possible, len(others[_MAX_PUTS:])
+
+
+def eventual_steps(paths: Paths, flow: Flow) -> Sequence[Step]:
+    """Return a flow's steps, including those beyond a channel that is down."""
+    if flow.eventual is flow.endings:
+        return flow.steps
+    return flow_of(flow.put, paths.steps, paths.network, MOST_HOPS, waits=False).steps
+
+
+def _objects_used(paths: Paths, flow: Flow) -> Iterator[tuple[str, str]]:
+    """Yield what a flow and its STREAMQ copies use."""
+    for one in (flow, *paths.flows(x for x, _ in paths.streams(flow)).values()):
+        yield from ((c.QUEUE, x.queue) for x in one.eventual)
+        for step in eventual_steps(paths, one):
+            put, plan = step.hop.place, step.hop.plan
+            names = (put.object_name, put.object_qmgr, *(plan[c.RESOLUTION_PATH] or ()))
+            yield from ((c.QUEUE, x) for x in (*names, plan[c.RESOLVED_OBJECT]))
+            yield c.QMGR, put.qmgr
+            for link in (x.crossing.link for x in step.transfers if x.crossing):
+                yield from ((c.QUEUE, link.xmitq), (c.CHANNEL, link.channel))
+                yield from ((c.QMGR, link.qmgr), (c.QMGR, link.dest))

@@ -1,0 +1,417 @@
+"""Read the two sides of a change from files, a git revision, snapshots or scripts."""
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import NamedTuple
+
+from clwl_spark.analyses.diagnose.recorded import recorded_puts
+from clwl_spark.analyses.diagnose.traffic import puts_in_files
+from clwl_spark.analyses.explain.explain import PlanCache
+from clwl_spark.analyses.review.repository import (
+    Tree,
+    Version,
+    changed_statements,
+    environments,
+    hidden_mqsc,
+    is_foreign,
+    new_qmgrs,
+    unreadable_changes,
+    with_views_of_files,
+)
+from clwl_spark.analyses.review.result import ACCEPT_FILE, Acceptance, Review, combined, patterns_in
+from clwl_spark.analyses.review.review import Change, Criteria, review_change
+from clwl_spark.analyses.review.scripts import (
+    ScriptRun,
+    Scripts,
+    UnknownTargetError,
+    run_scripts,
+    with_rejections,
+)
+from clwl_spark.analyses.review.unread import hidden_changes, unread_changes
+from clwl_spark.checks.findings import rank
+from clwl_spark.errors import InputError, UsageError, first_names
+from clwl_spark.filesystem.git import at_revision
+from clwl_spark.logs import ignore_progress
+from clwl_spark.mq.read.owners import observer_notes
+from clwl_spark.mq.read.records import Reject
+from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.read.uniform import parse_members
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.paths.changes.apply import with_current_views
+from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Network, network_of
+from clwl_spark.pipeline.context import SNAPSHOT_TABLES, Context
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.input_files import definitions_in, read_files, sources_of
+from clwl_spark.snapshots.project import absolute, environments_of, find_project, project_of
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
+from clwl_spark.tables import columns as c
+from clwl_spark.text.lists import listed
+from clwl_spark.traffic.load import read_files as read_traffic
+from clwl_spark.traffic.model import FileOptions
+from clwl_spark.traffic.options import reading_of
+from clwl_spark.traffic.tabular.containers import PlainFile
+
+
+@dataclass(frozen=True, slots=True)
+class ReviewInputs:
+    """Where the definitions and the change are, and how to read their files.
+
+    Attributes:
+        before: a path or a snapshot's name; None for the lake's latest valid snapshot.
+        after: a path or a snapshot's name; None with `scripts` or `base`.
+        base: the git revision at which `before` has the earlier definitions.
+    """
+
+    before: str | Path | None
+    after: str | Path | None
+    scripts: Sequence[Path]
+    base: str | None
+    observer: str | None
+    encoding: str | None
+    member: Sequence[str]
+
+
+class _Side(NamedTuple):
+    network: Network
+    rejects: Sequence[Reject]
+    files: Version | None = None
+    accepted: Sequence[str] = ()
+    is_quarantined: bool = False
+
+
+def review_inputs(
+    context: Context, inputs: ReviewInputs, criteria: Criteria, accept: Sequence[str]
+) -> Review:
+    """Review the change in each environment, and combine the results.
+
+    `accept` and the .clwl-accept files among the inputs replace the acceptance of `criteria`.
+    """
+    accepted = [*accept]
+    texts = read_script_files(inputs.scripts, inputs.encoding)
+    sides = _read_sides(context, inputs)
+    if inputs.scripts:
+        accepted += (y for x in inputs.scripts for y in _read_accept_file(x))
+        changes = _scripted_changes(sides, texts, inputs.observer)
+    else:
+        changes = {name: _change_between(*pair) for name, pair in sides.items()}
+    before, *later = next(iter(sides.values()))
+    inherited = (later[0] if later else before).accepted
+    accepted += (x for x in inherited if x not in before.accepted)
+    criteria = replace(criteria, acceptance=Acceptance(accepted, inherited))
+    result = combined({name: review_change(x, criteria) for name, x in changes.items()})
+    if later and before.files and later[0].files:
+        concerns, notes = unread_changes(before.files.part.tree, later[0].files.part.tree)
+        concerns = sorted([*result.concerns, *concerns], key=rank)
+        result = replace(result, concerns=concerns, notes=[*notes, *result.notes])
+    return result
+
+
+def review_text(
+    context: Context,
+    scripts: Mapping[str, str],
+    snapshot: str | None = None,
+    *,
+    qmgr: str | None = None,
+    accept: Sequence[str] = (),
+) -> Review:
+    """Review MQSC against a snapshot, and build its back-out. No file is read or written.
+
+    Args:
+        scripts: a name such as QM1.mqsc -> its text.
+        snapshot: by default, the latest valid one.
+        qmgr: where the scripts run, unless their text names a queue manager.
+        accept: as for --accept.
+    """
+    if not any(x.strip() for x in scripts.values()):
+        raise InputError("the script is empty; enter at least one MQSC command")
+    try:
+        change = _scripted_change(_side_from_snapshot(context, snapshot), scripts, qmgr)
+    except UnknownTargetError as error:  # Its advice is about files and options.
+        file, name, hint = error.args
+        if name == Path(file).stem:
+            raise InputError("specify the queue manager that the script runs on") from error
+        raise InputError(f"there is no queue manager {name}; {hint}") from error
+    criteria = Criteria(
+        context.rule_set(), count_traffic(context), Acceptance(accept), wants_back_out=True
+    )
+    return review_change(change, criteria)
+
+
+def review_snapshots(context: Context, before: str, after: str) -> Review:
+    """Review the difference between two snapshots. The names are never taken as paths."""
+
+    def compute() -> Review:
+        change = _change_between(
+            _side_from_snapshot(context, before), _side_from_snapshot(context, after)
+        )
+        return review_change(change, Criteria(context.rule_set(), count_traffic(context)))
+
+    key = ("review", before, after, context.settings.exit, context.semantics())
+    return context.cached(key, (*SNAPSHOT_TABLES, MESSAGES.name, XMITQ_LINKS.name), compute)
+
+
+def _read_sides(context: Context, inputs: ReviewInputs) -> dict[str, list[_Side]]:
+    """Return the earlier and, unless there is a script, the later side of each environment."""
+    snapshots = context.source.in_memory(SNAPSHOTS.name)[c.SNAPSHOT_ID].to_pylist()
+    if inputs.before is None and not snapshots:
+        raise UsageError("--script needs the current definitions: specify their folder, or --lake")
+    names = [inputs.before, *([] if inputs.scripts else [inputs.after or inputs.before])]
+    stored: dict[int, _Side] = {}
+    trees: list[Tree] = []
+    accepted = []
+    for at, name in enumerate(names):
+        if name is None or (
+            snapshots and not inputs.base and (name in snapshots or not Path(name).exists())
+        ):
+            stored[at] = _side_from_snapshot(context, None if name is None else str(name))
+        else:
+            tree, patterns = _read_tree(
+                inputs, Path(name), trees[0] if trees else None, is_before=not at
+            )
+            trees.append(tree)
+            accepted.append(patterns)
+    found = environments(trees) if trees else {"": []}
+    if stored and len(found) > 1:
+        raise InputError(
+            f"{trees[0].root} has the environments {listed(found)}, but a snapshot has only one. "
+            "Specify the folder of one environment"
+        )
+    sides = {}
+    for environment, parts in found.items():
+        versions: list[Version] = []
+        for part in parts:
+            versions.append(Version(part, "after" if versions else "before"))
+            versions[-1].build(versions[0] if versions[1:] else None)
+        of_files = (
+            _side_from_files(context, x, y) for x, y in zip(versions, accepted, strict=True)
+        )
+        sides[environment] = [stored.get(at) or next(of_files) for at in range(len(names))]
+    for at, tree in enumerate(trees):
+        is_used = any(x.states or x.error for x in tree.readings)
+        is_used |= any(x.states for y in found.values() for x in y[at].owners.readings)
+        if not is_used and tree.actual == tree.root:
+            rejects = [*(y for x in tree.readings for y in x.rejects), *tree.unreadable]
+            why = next((f" ({x.file}:{x.line}: {x.reason})" for x in rejects), "")
+            folder = tree.root if tree.root.name else absolute(tree.root)
+            raise InputError(
+                f"no queue manager's definitions were found in {folder}{why}. Provide MQSC "
+                "scripts, dmpmqcfg dumps or DISPLAY output, with --observer if they name no queue "
+                "manager"
+            )
+    return sides
+
+
+def _read_tree(
+    inputs: ReviewInputs, path: Path, earlier: Tree | None, *, is_before: bool
+) -> tuple[Tree, list[str]]:
+    """Read one side's files, and its accepted names."""
+    revision = inputs.base if is_before else None
+    latest = Path(inputs.after or path) if is_before else path
+    project = find_project(latest if latest.exists() else path)
+    within = project.root if project.entries else None
+    with at_revision(path, revision, within) if revision else nullcontext(path) as actual:
+        tree, current = Tree(path, actual), None if revision else find_project(path)
+        if not current or (project.entries and current.root != project.root):
+            depth = len(absolute(latest).parts) - len(project.root.parts)
+            project = project.for_earlier_version(absolute(actual.joinpath(*[".."] * depth)))
+        elif not project.entries:
+            project = current
+        if actual.exists() or not revision:
+            hidden = hidden_mqsc(actual)
+            sources = definitions_in([actual], inputs.observer, inputs.encoding, project, hidden)
+            tree.read(replace(sources, members=parse_members(inputs.member)), earlier)
+        return tree, _read_accept_file(actual)
+
+
+def _side_from_files(context: Context, version: Version, accepted: Sequence[str]) -> _Side:
+    lake = context.source
+    tables = {**version.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
+    network = network_of(MemoryTables(lake.spark, tables=tables), version.snapshot_id)
+    return _Side(network, version.rejects, version, accepted)
+
+
+def _side_from_snapshot(context: Context, name: str | None) -> _Side:
+    snapshot_id = context.snapshot(name)
+    version = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
+    source = version.snapshot(context.source, snapshot_id) if version else context.source
+    return _side_from_network(context, network_of(source, snapshot_id))
+
+
+def _side_from_network(context: Context, network: Network) -> _Side:
+    def rows(table: str) -> list[Row]:
+        return [*context.source.in_memory(table, c.SNAPSHOT_ID, [network.snapshot_id]).to_pylist()]
+
+    rejects = [
+        Reject(x["file"], x["line"], x["text"] or "", x["reason"])
+        for x in rows(INGEST_REJECTS.name)
+    ]
+    is_quarantined = any(x[c.STATUS] == SnapshotStatus.QUARANTINED for x in rows(SNAPSHOTS.name))
+    return _Side(network, rejects, is_quarantined=is_quarantined)
+
+
+def simulated_change(context: Context, effect: Effect, run: ScriptRun | None) -> Change:
+    """Describe a what-if for review. Without `run`, it compares two stored snapshots."""
+    before = _side_from_network(context, effect.before.network)
+    after = before if run else _side_from_network(context, effect.changed)
+    return Change(
+        before.network,
+        effect.changed,
+        run.statements if run else (),
+        run.concerns if run else unreadable_changes(before.rejects, after.rejects, ()),
+        is_scripted=run is not None,
+        rejects=(before.rejects, after.rejects),
+        is_quarantined=not run and after.is_quarantined,
+    )
+
+
+def _change_between(before: _Side, after: _Side) -> Change:
+    """Describe the difference between two complete sets of definitions."""
+    changed, current = [], after.network.snapshot
+    if before.files and after.files:
+        changed = changed_statements(before.files, after.files)
+        current = with_views_of_files(before.network.snapshot, current, (before.files, after.files))
+    else:
+        current = with_current_views(before.network.snapshot, current)
+    concerns = unreadable_changes(before.rejects, after.rejects, changed)
+    concerns = with_rejections(concerns, before.network, after.network, changed)
+    notes = _input_notes(before.rejects, after.files)
+    new: set[str] = set()
+    if before.files and after.files:
+        new = new_qmgrs(before.files, after.files)
+        concerns += hidden_changes(before.files.part, after.files.part)
+    if before.files and not before.files.states():
+        notes.append("The earlier version has none of these definitions, so all are new.")
+    return Change(
+        before.network,
+        Network(current, after.network.stated),
+        changed,
+        concerns,
+        notes=notes,
+        rejects=(before.rejects, after.rejects),
+        is_quarantined=after.is_quarantined,
+        new_qmgrs=frozenset(new),
+    )
+
+
+def _scripted_changes(
+    sides: Mapping[str, Sequence[_Side]], scripts: Scripts, observer: str | None
+) -> dict[str, Change]:
+    """Run each script in its own environment, or else in all that have its queue manager."""
+    name_parts = {x: {*Path(x).parent.parts, *re.split(r"[-_.]", Path(x).name)} for x in scripts}
+    environment_of = environments_of(scripts)
+    environment_of |= {
+        x: min(matching) for x in scripts if (matching := name_parts[x] & sides.keys() - {""})
+    }
+    environment_of |= {x: y.environment for x, y in scripts.entries.items() if y.environment}
+    if "" in sides and len({*environment_of.values()}) > 1:
+        raise InputError(
+            f"the scripts are for the environments {listed(environment_of.values())}. "
+            "Review those of one"
+        )
+    changes, errors, unused = {}, [], {*scripts}
+    for name, (before,) in sides.items():
+        names = [x for x in scripts if not name or environment_of.get(x, name) == name]
+        try:
+            if names:
+                changes[name] = _scripted_change(before, scripts.only(names), observer)
+                unused -= {*names}
+        except UnknownTargetError as error:
+            errors.append(error)
+    for file in sorted(unused):
+        raise (
+            errors[0] if errors else InputError(f"{file} is for an environment without definitions")
+        )
+    return changes
+
+
+def _scripted_change(before: _Side, texts: Mapping[str, str], observer: str | None) -> Change:
+    """Run scripts on the earlier definitions, and describe the change that they make."""
+    run = run_scripts(before.network, texts, observer)
+    notes = _input_notes(before.rejects, before.files)
+    notes += _skipped_file_notes(texts.skipped) if isinstance(texts, Scripts) else ()
+    if len(texts) > 1:
+        notes.append(f"The scripts were checked in this order: {first_names([*texts])}.")
+    after = Network(run.snapshot, before.network.stated)
+    omitted = {
+        x.key for x in run.statements if not x.is_stored and x.words[0] in ("DEFINE", "ALTER")
+    }
+    return Change(
+        before.network,
+        after,
+        run.statements,
+        run.concerns,
+        is_scripted=True,
+        notes=notes,
+        rejects=(before.rejects, before.rejects),
+        existing=before.files.definitions(omitted) if before.files else {},
+    )
+
+
+def _input_notes(old_rejects: Sequence[Reject], files: Version | None) -> list[str]:
+    """Return notes on what was inferred, skipped or already unreadable in the input."""
+    notes = []
+    if files:
+        tree, owners = files.part
+        inferred = (*owners.notes, *observer_notes(owners.readings, tree.sources.observer))
+        notes = [*(f"{x[0].upper()}{x[1:]}." for x in inferred), *_skipped_file_notes(tree.skipped)]
+    if lines := [f"{x.file}:{x.line}" for x in old_rejects]:
+        notes.append(f"Already unreadable before the change: {first_names(lines)}.")
+    return notes
+
+
+def _skipped_file_notes(reasons: Mapping[str, str]) -> list[str]:
+    files = {why: [x for x in reasons if reasons[x] == why] for why in reasons.values()}
+    return [f"Skipped ({why}): {first_names(names)}." for why, names in files.items()]
+
+
+def read_script_files(scripts: Sequence[Path], encoding: str | None = None) -> Scripts:
+    """Read the scripts in some files and folders, by file name."""
+    texts = Scripts()
+
+    def keep(text: str, name: str, _observer: str | None) -> FileReading:
+        if Path(name) in scripts or not is_foreign(text, read_states(text, name, "QM")):
+            texts[name], texts.entries[name] = text, project_of(sources.projects, name).entry(name)
+        elif text.strip():
+            texts.skipped[name] = "not MQSC"
+        return FileReading(name, (), ())
+
+    if scripts:
+        sources = replace(definitions_in(scripts, None, encoding), parse=keep)
+        texts.skipped |= {x.file: x.why for x in sources.skipped}
+        unread = [
+            (y.file, y.reason) for x in read_files(sources, ignore_progress) for y in x.rejects
+        ]
+        for file, why in (*unread, *((x.file, x.why) for x in sources.passed)):
+            raise InputError(f"the script {file} is {why}")
+        if not any(x.strip() for x in texts.values()):
+            raise InputError(f"--script {sources.named} contains no MQSC")
+    return texts
+
+
+def _read_accept_file(path: Path) -> list[str]:
+    file = (path.parent if path.is_file() else path) / ACCEPT_FILE
+    return patterns_in(file) if file.exists() else []
+
+
+def count_traffic(context: Context, paths: Sequence[Path] = ()) -> Mapping[Put, float]:
+    """Count the messages of the lake and of these files by put. They rank a review's findings."""
+    lake = context.source
+    stored = recorded_puts(context)
+    if not paths:
+        return stored
+    # Times do not matter here, so those without a zone need not be rejected.
+    file_options = FileOptions(reading=reading_of(None, "UTC", None))
+    files = [PlainFile(str(x), x) for x in sources_of(paths).files]
+    loaded = puts_in_files(
+        lake.spark, read_traffic(Lake.of(MemoryTables(lake.spark, {})), files, file_options)
+    )
+    if not loaded:
+        raise InputError("--traffic contains no messages; clwl load --dry-run shows why")
+    return {x: stored.get(x, 0) + loaded[x] for x in (*stored, *loaded)}

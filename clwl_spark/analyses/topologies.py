@@ -1,0 +1,257 @@
+"""What the API's `Topology` does besides routing: read snapshots, list plans and run the gates."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from itertools import product, zip_longest
+from pathlib import Path
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+import structlog
+import xxhash
+from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import functions as F
+
+from clwl_spark.checks.gates.results import ValidationReport
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.algorithm.rules import BY_NUMBER
+from clwl_spark.mq.vocabulary import Reach, SnapshotStatus, Via
+from clwl_spark.pipeline.files import Files, check_snapshot_name, read_snapshot_tables
+from clwl_spark.planning.plan_ids import spark_hash
+from clwl_spark.routing.router import Router, Snapshots
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
+from clwl_spark.snapshots.snapshot import MOST_HELD
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
+from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOTS, TABLES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.hops import AT_QMGR, HOP
+from clwl_spark.tables.require import refuse_wrong
+from clwl_spark.tables.timestamps import micros, moment_at, moment_text
+from clwl_spark.traffic.dataframes import Frame, checked_frames
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_UNNAMED: Final = "unnamed"
+_ROOT: Final = "this topology"
+Tables = dict[str, pa.Table | DataFrame]
+
+
+def read_snapshots(
+    spark: SparkSession,
+    inputs: Files | Mapping[str, Frame],
+    name: str | None,
+    valid_from: datetime | None,
+    earlier: Snapshots | None,
+) -> Snapshots:
+    """Read one snapshot, which follows the `earlier` ones if there are any."""
+    empty, tables = MemoryTables(spark, {}, root=_ROOT), Tables()
+    if isinstance(inputs, Files):
+        parsed, rejects = read_snapshot_tables(inputs, _UNNAMED)
+        tables |= parsed
+        for x in rejects:
+            structlog.get_logger().warning("skipped", file=x.file, line=x.line, why=x.reason)
+    else:
+        inspection = checked_frames(empty, inputs, _UNNAMED)
+        for table, frame in inspection.frames.items():
+            rows = rows_at_hand(frame)
+            if rows is None and inspection.rows[table] <= MOST_HELD:
+                rows = to_arrow(frame)
+            tables[table] = frame if rows is None else rows.cast(empty.arrow_schema(table))
+    name = _content_hash(tables) if name is None else name
+    check_snapshot_name(name)
+    head = {
+        c.SNAPSHOT_ID: name,
+        c.VALID_FROM: valid_from or _EPOCH,
+        c.STATUS: SnapshotStatus.VALID.value,
+        c.LOADED_AT: datetime.now(UTC),
+    }
+    tables = {x: _with_snapshot_id(y, name) for x, y in tables.items()}
+    tables[SNAPSHOTS.name] = pa.Table.from_pylist([head], empty.arrow_schema(SNAPSHOTS.name))
+    if earlier is not None:
+        tables = _append_to_earlier(earlier, tables, name, valid_from)
+    source = replace(empty, tables=tables)
+    return Snapshots(source, snapshot_catalog(source).pins)
+
+
+def lake_snapshots(lake: TableSource, since: datetime | None) -> Snapshots:
+    """Return a lake's valid snapshots, from the one that is in force at `since`."""
+    catalog = snapshot_catalog(lake)
+    catalog.chosen(None)
+    pins, first = catalog.pins, None if since is None else catalog.in_force(micros(since))
+    catalog.note_skipped(pins[0].valid_from if since is None else micros(since))
+    names = [x.snapshot_id for x in pins]
+    return Snapshots(lake, catalog.pins_of(names[names.index(first) if first else 0 :]))
+
+
+def _content_hash(tables: Tables) -> str:
+    """Return a name that stays the same wherever the same configuration is read from."""
+    digest = xxhash.xxh64()
+    for name in (x for x in CONTENT if x in tables):
+        rows, columns = tables[name], [x for x in TABLES[name].names if x != c.SOURCE]
+        if isinstance(rows, DataFrame):
+            digest.update(str(rows.agg(F.bit_xor(F.xxhash64(*columns))).collect()[0][0]).encode())
+        elif rows.num_rows:
+            cells = (rows[x].cast(pa.string()) for x in columns if not rows[x].type.num_fields)
+            lines = pc.binary_join_element_wise(*cells, "\0", null_handling="replace").sort()
+            digest.update("\n".join([name, *lines.to_pylist()]).encode())
+    return digest.hexdigest()[:12]
+
+
+def _with_snapshot_id(rows: pa.Table | DataFrame, name: str) -> pa.Table | DataFrame:
+    if isinstance(rows, DataFrame):
+        return rows.withColumn(c.SNAPSHOT_ID, F.lit(name))
+    at = rows.column_names.index(c.SNAPSHOT_ID)
+    return rows.set_column(at, rows.field(at), pa.repeat(name, rows.num_rows))
+
+
+def _append_to_earlier(
+    earlier: Snapshots, tables: Tables, name: str, valid_from: datetime | None
+) -> Tables:
+    source, names = earlier.source, [x.snapshot_id for x in earlier.pins]
+    if valid_from is None or micros(valid_from) <= earlier.pins[-1].valid_from:
+        last = moment_text(moment_at(earlier.pins[-1].valid_from))
+        raise UsageError(f"with `after`, specify a valid_from later than {last}")
+    if name in names:
+        raise UsageError(f"the earlier topology has a snapshot {name!r}; specify another name")
+    both = Tables()
+    for table in (*WRITABLE, SNAPSHOTS.name):
+        new = tables.get(table, source.arrow_schema(table).empty_table())
+        old = source.few_in_memory(table, c.SNAPSHOT_ID, names, MOST_HELD)
+        if table == SNAPSHOTS.name:  # Their rows are whole here, even if a lake stores changes.
+            old = source.in_memory(table, c.SNAPSHOT_ID, names)
+            at = old.column_names.index(c.CHANGED_TABLES)
+            old = old.set_column(at, old.field(at), pa.nulls(old.num_rows, old.field(at).type))
+        if old is None or isinstance(new, DataFrame):
+            frame = new if isinstance(new, DataFrame) else frame_from_arrow(source.spark, new)
+            both[table] = source.read_or_empty(table, c.SNAPSHOT_ID, names).unionByName(frame)
+        else:
+            both[table] = pa.concat_tables([old, new], promote_options="permissive")
+    return both
+
+
+def snapshot_periods(snapshots: Snapshots) -> DataFrame:
+    """Return each snapshot with its period. The newest one has no end."""
+    starts = [moment_at(x.valid_from) for x in snapshots.pins]
+    rows = zip_longest((x.snapshot_id for x in snapshots.pins), starts, starts[1:])
+    schema = f"{c.SNAPSHOT_ID} string, {c.VALID_FROM} timestamp, valid_until timestamp"
+    return frame_from_rows(snapshots.source.spark, rows, schema)
+
+
+def plans_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
+    """Return rows of `route_plans`; see `Topology.plans`."""
+    return frame_from_arrow(
+        router.snapshots.source.spark, _plan_rows(router, outcomes, ROUTE_PLANS.name)
+    )
+
+
+def candidates_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
+    """Return rows of `route_candidates`, with the name of the `rule` that eliminated each."""
+    rows = _plan_rows(router, outcomes, ROUTE_CANDIDATES.name)
+    at = pc.index_in(rows[c.ELIMINATED_BY], pa.array([*BY_NUMBER], pa.int32()))
+    names = pa.array([x.name for x in BY_NUMBER.values()]).take(at)
+    return frame_from_arrow(router.snapshots.source.spark, rows.append_column("rule", names))
+
+
+def _plan_rows(router: Router, outcomes: DataFrame | None, table: str) -> pa.Table:
+    """Return a table's rows for first puts and for later hops, planning what is missing."""
+    first, onward = router.plans(), router.plans(hop=2)
+    if outcomes is not None:
+        _plan_again(router, outcomes)
+    elif not first.tables.in_memory(ROUTE_PLANS.name).num_rows:
+        first.make(router.requests_ahead({c.OBJECT_TYPE}, ()), router.pins)
+    ids = first.tables.in_memory(ROUTE_PLANS.name)[c.PLAN_ID].combine_chunks()
+    later = onward.tables.in_memory(table).filter(~pc.field(c.PLAN_ID).isin(ids))
+    return pa.concat_tables([first.tables.in_memory(table), later])
+
+
+def _plan_again(router: Router, outcomes: DataFrame) -> None:
+    """Make the plans that outcomes or hops refer to. Only the plan's ID shows `via` and `scope`."""
+    is_hops = AT_QMGR in outcomes.columns
+    names = [c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR]
+    if missing := [
+        x for x in (c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, *names) if x not in outcomes.columns
+    ]:
+        raise UsageError(f"the outcomes have no column {missing[0]!r}; pass what route() returned")
+    if outcomes.isStreaming:
+        raise UsageError("the outcomes are a stream; pass a batch, such as the stream's sink table")
+    heads, head = {}, ""
+    for pin in router.pins:
+        head = heads[pin.snapshot_id] = head if pin.continues else pin.snapshot_id
+    hop = F.least(F.col(HOP), F.lit(2)) if is_hops else F.lit(1)
+    columns = (hop, c.PLAN_ID, c.SNAPSHOT_ID, AT_QMGR if is_hops else c.QMGR, *names)
+    used = outcomes.where(F.col(c.SNAPSHOT_ID).isin(*heads)).select(*columns).distinct()
+    requests: dict[int, dict[int, Request]] = {1: {}, 2: {}}
+    for number, plan_id, snapshot, *put in used.collect():
+        options = [*product([x.value for x in Via], (None, Reach.QMGR.value))]
+        possible = [
+            Request._make((x, *put, *y)) for x in (snapshot, heads[snapshot]) for y in options
+        ]
+        # Along a timeline, a plan of an earlier step comes from planning its head's request.
+        is_step = heads[snapshot] != snapshot
+        exact = [x for x in possible if spark_hash(x) == plan_id]
+        matching = exact or (possible[len(options) :] if is_step else [])
+        requests[number] |= {spark_hash(x): x for x in matching}
+    for number, hop_requests in requests.items():
+        router.plans(number).make(hop_requests, router.pins)
+
+
+def validate_snapshots(
+    snapshots: Snapshots, name: str | None, gates: Sequence[Path], suite_table: str | None
+) -> ValidationReport:
+    """Run the gates on one snapshot or on all. Return the first failure, or the newest result."""
+    # Great Expectations takes seconds to import.
+    from clwl_spark.checks.gates import validate as checks  # noqa: PLC0415
+
+    options = checks.ValidateOptions(tuple(gates), suite_table=suite_table)
+    *earlier, newest = [name] if name is not None else [x.snapshot_id for x in snapshots.pins]
+    judge = releasing()(checks.judge_snapshot)
+    reports = (judge(snapshots.source, x, options) for x in earlier)
+    failure = next((x for x in reports if x.failed or x.broken), None)
+    return _log_notes(failure or judge(snapshots.source, newest, options))
+
+
+def check_outcomes(
+    router: Router,
+    outcomes: object,
+    messages: DataFrame | None,
+    gates: Sequence[Path],
+    suite_table: str | None,
+    *,
+    is_first_batch: bool,
+) -> ValidationReport:
+    """Run the outcome gates on a DataFrame."""
+    from clwl_spark.checks.gates import validate as checks  # noqa: PLC0415
+
+    if not isinstance(outcomes, DataFrame) or outcomes.isStreaming or AT_QMGR in outcomes.columns:
+        raise UsageError(
+            "check() takes a batch of outcomes, as route() returns them without hops. For a "
+            "stream, read its sink table"
+        )
+    refuse_wrong(dict(outcomes.dtypes), OUTCOMES)
+    if messages is not None:
+        refuse_wrong(dict(messages.dtypes), MESSAGES)
+    options = checks.ValidateOptions(tuple(gates), suite_table=suite_table)
+    with releasing():
+        # The gates read the outcomes several times, and each read would route them again.
+        rows = checkpoint(outcomes)
+        _plan_again(router, rows)
+        report = checks.judge_frames(
+            router.plans().tables,
+            rows,
+            messages,
+            router.semantics,
+            options,
+            is_first_batch=is_first_batch,
+        )
+    return _log_notes(report)
+
+
+def _log_notes(report: ValidationReport) -> ValidationReport:
+    for note in report.notes:
+        structlog.get_logger().info("gates not evaluated", why=note)
+    return report

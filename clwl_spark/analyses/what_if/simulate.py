@@ -1,0 +1,256 @@
+"""Apply a proposed change to a lake's snapshot, and compare the flows before and after it."""
+
+import time
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from clwl_spark.analyses.explain.explain import LakeVersion, PlanCache
+from clwl_spark.analyses.options import Method
+from clwl_spark.analyses.review.inputs import read_script_files, simulated_change
+from clwl_spark.analyses.review.result import Kind, Review
+from clwl_spark.analyses.review.review import Criteria, review_change
+from clwl_spark.analyses.review.scripts import read_scripts, run_statements
+from clwl_spark.analyses.review.statements import Statement
+from clwl_spark.analyses.shares.expected import PutVolume
+from clwl_spark.analyses.what_if.comparison import replay
+from clwl_spark.analyses.what_if.on_plans import (
+    Basis,
+    Workload,
+    compare_plans,
+    lake_puts,
+    length_limits,
+    possible_workload,
+)
+from clwl_spark.analyses.what_if.result import WhatIf, hosts_added
+from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.paths.changes.apply import Sides, changed_by_words, changed_to
+from clwl_spark.paths.changes.effect import Effect
+from clwl_spark.paths.changes.parser import DefinitionChange, understood
+from clwl_spark.paths.compare import Comparison
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import Network, network_of
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline.context import Context
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.routing.options import of_lake, route_options
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.snapshot import Memo, Snapshot
+from clwl_spark.snapshots.views import check_qmgr
+from clwl_spark.store.history import states_of
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
+from clwl_spark.text.lists import listed
+from clwl_spark.time_options import Moment
+
+_MAX_PLANS: Final = 100_000
+_MAX_CHANGES: Final = 8
+"""Changed snapshots that a long-lived context keeps for each snapshot."""
+
+
+@dataclass(frozen=True, slots=True)
+class Proposal:
+    """A change, and the snapshot to apply it to.
+
+    Attributes:
+        commands: MQSC commands, which are applied in order after the `scripts`.
+        to: a stored snapshot that is the changed configuration, instead of commands and scripts.
+    """
+
+    commands: Sequence[str] = ()
+    scripts: Sequence[str | Path] = ()
+    to: str | None = None
+    snapshot: str | None = None
+    at: Moment | None = None
+
+    def __post_init__(self) -> None:
+        # Report typing errors before an engine is started.
+        for command in self.commands:
+            understood(command)
+
+
+def simulate_change(
+    context: Context, proposal: Proposal, puts: Sequence[PutVolume], method: str
+) -> WhatIf:
+    """Compare whole flows before and after a change. The lake is not changed.
+
+    The first-hop figures come from a replay of the lake's messages by default. If puts are given
+    or the lake has no messages, they come from long-run shares.
+
+    Raises:
+        NothingHitError: a command names an unknown object, or changes nothing.
+        UnknownQueueManagerError: a put names a queue manager that the snapshot does not define.
+        MissingLakeError: a replay is requested, and the lake has no messages table.
+    """
+    started, lake = time.monotonic(), context.lake
+    sides, effect = apply_proposal(context, proposal)
+    snapshot_id = sides.original.snapshot_id
+    described = (*map(str, proposal.scripts), *map(without_passwords, proposal.commands))
+    if proposal.to is not None:
+        described = (f"snapshot {proposal.to}",)
+    if method == Method.REPLAY:
+        lake.expect(MESSAGES.name)
+    context.progress("planning", 0, 1)
+    workload = traffic_workload(lake, effect.before, puts, sides.changed) or possible_workload(
+        effect
+    )
+    # That a stopped queue manager puts nothing is harm only if it is known to have traffic.
+    silent = () if workload.basis.is_traffic else sides.down
+    messages = {x: count for x, count in workload.messages.items() if x.qmgr not in silent}
+    compare = partial(effect.comparison, messages, all_matter=bool(puts), known=workload.flows)
+    # A review cannot end a queue manager, so that is judged as the sweep judges it.
+    only = compare() if puts or sides.down else None
+    review = _review_proposal(context, proposal, sides, effect, workload, only)
+    flows = only or compare()  # The review has planned these puts among all the others.
+    findings = [x for x in review.concerns if x.verdict != Verdict.OK or x.kind == Kind.STOPPED]
+    unchecked = [x.summary for x in findings if x.kind == Kind.NOT_CHECKED]
+    if sides.down and not workload.basis.is_traffic:
+        unchecked.append(f"replies addressed to {listed(sides.down)}, as no messages are loaded")
+    context.progress("planning", 1, 1)
+    may_replay = method == Method.AUTO and workload.basis == Basis.MESSAGES
+    if method == Method.REPLAY or may_replay:
+        routing = of_lake(route_options(context.settings), lake)
+        moves, details = replay(lake, sides, flows.changes, routing, context.progress), None
+    else:
+        moves, details = compare_plans(effect, workload, flows.changes)
+    return WhatIf(
+        snapshot_id,
+        described,
+        moves,
+        hosts_added(lake, snapshot_id, sides, moves.by_object, effect.before.ladder),
+        round(time.monotonic() - started, 3),
+        sides.down,
+        sides.commands,
+        details,
+        flows,
+        _assessment(review, flows, counts_flows=only is not None),
+        findings,
+        unchecked,
+    )
+
+
+def _review_proposal(
+    context: Context,
+    proposal: Proposal,
+    sides: Sides,
+    effect: Effect,
+    workload: Workload,
+    only: Comparison | None,
+) -> Review:
+    """Judge the change as `clwl review` does, reusing the plans that the what-if has made."""
+    network, run = effect.before.network, None
+    if proposal.to is None:
+        scripts = read_script_files([*map(Path, proposal.scripts)])
+        statements, rejects = read_scripts(network, scripts, None)
+        statements += (
+            Statement(qmgr, text, f"--change for {qmgr}", number)
+            for qmgr, commands in sides.commands.items()
+            for number, text in enumerate(commands if proposal.commands else (), 1)
+            if not text.startswith("*")
+        )
+        run = run_statements(network, statements, rejects, sides.changed)
+    criteria = Criteria(
+        effect.before.ladder,
+        workload.messages if workload.basis.is_traffic else {},
+        only_verdict=True,
+        checks_order=bool(proposal.scripts or proposal.commands[1:]),
+    )
+    return review_change(simulated_change(context, effect, run), criteria, effect, only)
+
+
+def _assessment(review: Review, flows: Comparison, *, counts_flows: bool) -> Assessment:
+    """Return the review's verdict, worded as the compared flows' verdict if the two agree."""
+    compared, reviewed = flows.assessment, review.assessment
+    order = [*Verdict].index
+    if counts_flows and order(compared.verdict) <= order(reviewed.verdict):
+        return compared
+    return compared if compared.verdict == reviewed.verdict else reviewed
+
+
+def lake_version(context: Context) -> LakeVersion:
+    """Return the lake's current snapshots, from the cache if the context is long-lived."""
+    cached = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
+    return cached or LakeVersion(snapshot_catalog(context.source))
+
+
+def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]:
+    """Return the snapshot before and after a change, and the change's effect on flows.
+
+    A long-lived context keeps the results of recent changes.
+    """
+    version = lake_version(context)
+    name = context.snapshot(proposal.snapshot, proposal.at) if proposal.at else proposal.snapshot
+    snapshot = version.snapshot(context.source, name)
+    paths, cache = _unchanged_paths(snapshot, context.rule_set())
+
+    def apply() -> tuple[Sides, Effect]:
+        if proposal.to is not None:
+            sides = changed_to(snapshot, snapshot.snapshot_id, version.catalog.chosen(proposal.to))
+            sides.changed.check()
+        else:
+            changes, scripts = [*map(understood, proposal.commands)], [*map(Path, proposal.scripts)]
+            statements, _ = read_scripts(paths.network, read_script_files(scripts), None)
+            acts = any(not x.is_stored and x.words != ("START", "CHANNEL") for x in statements)
+            # Snapshots hold neither secrets nor client channels, so no row would differ.
+            texts = (*proposal.commands, *(x.text for x in statements))
+            acts |= any(without_passwords(x) != x for x in texts)
+            definitions = (x for x in changes if isinstance(x, DefinitionChange))
+            acts |= any(not Statement(x.on, x.text, "", 0).is_stored for x in definitions)
+            qmgrs = {x.file: x.qmgr for x in statements if x.qmgr in paths.network.defined}
+            sides = changed_by_words(
+                snapshot, snapshot.snapshot_id, changes, scripts, qmgrs=qmgrs, acts=acts
+            )
+        return sides, Effect(paths, Network(sides.changed, paths.network.stated))
+
+    # A script may have been edited.
+    return (
+        apply() if proposal.scripts else cache.get((tuple(proposal.commands), proposal.to), apply)
+    )
+
+
+def _unchanged_paths(snapshot: Snapshot, rule_set: RuleSet) -> tuple[Paths, Memo]:
+    """Return the paths before any change, and the cache for what is derived from them."""
+    network = network_of(snapshot, snapshot.snapshot_id)
+    fresh = Paths(network, rule_set), Memo(_MAX_CHANGES)
+    # An exit may answer differently each time.
+    if rule_set.exit_function is not None:
+        return fresh
+    latest = snapshot.memo.get("what-if", lambda: Memo(1))
+    paths, cache = latest.get((rule_set, *network.stated.items()), lambda: fresh)
+    # Another key evicts paths that have grown too large.
+    return (paths, cache) if len(paths.plans) < _MAX_PLANS else latest.get(object(), lambda: fresh)
+
+
+def _has_messages(lake: Lake) -> bool:
+    return lake.exists(MESSAGES.name) and lake.count(MESSAGES.name) > 0
+
+
+def traffic_workload(
+    lake: Lake, paths: Paths, puts: Sequence[PutVolume], changed: Snapshot
+) -> Workload | None:
+    """Return the given puts, else the lake's messages if it has any."""
+    snapshot, name = paths.network.snapshot, paths.network.snapshot_id
+    counts: dict[Put, float] = defaultdict(float)
+    for put in puts:
+        check_qmgr(put.qmgr, snapshot.qmgrs() | changed.qmgrs(), name)
+        counts[Put.of(put.request(name))] += put.messages
+    if counts:
+        return Workload(Basis.PUTS, counts, paths)
+    limits = length_limits(snapshot, changed)
+
+    def read() -> Workload | None:
+        messages = _has_messages(lake) and lake_puts(lake, name, limits)
+        return Workload(Basis.MESSAGES, messages, paths) if messages else None
+
+    versions = states_of(lake, [MESSAGES.name, REJECTED_MESSAGES.name])
+    latest = snapshot.memo.get("traffic", lambda: Memo(1))
+    found = read() if versions is None else latest.get((versions, limits, id(paths)), read)
+    if found is None or all(x.is_persistent for x in found.messages):
+        return found
+    merged = paths.merged_by_persistence(found.messages, Network(changed))
+    apart = frozenset(x for x in merged if not x.is_persistent)
+    return found.memo.get(("merged", apart), lambda: Workload(found.basis, merged, paths))

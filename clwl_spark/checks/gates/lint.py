@@ -1,0 +1,35 @@
+"""Apply the lint rules to a snapshot, without storing the results."""
+
+import time
+import uuid
+from datetime import UTC, datetime
+
+from clwl_spark.checks.gates.evaluate import IN_MEMORY_ROWS, causes_of, run_rules, snapshot_judged
+from clwl_spark.checks.gates.results import Scope, ValidationReport
+from clwl_spark.checks.gates.suites import Gates
+from clwl_spark.checks.gates.views import read_rows
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.store.lake import Lake
+
+
+def lint_snapshot(lake: Lake, snapshot_id: str | None, gates: Gates) -> ValidationReport:
+    """Evaluate the SQL rules of `gates` on a snapshot, by default the newest."""
+    started = time.monotonic()
+    head = snapshot_catalog(lake).whole(snapshot_id)
+    rows = read_rows(lake, head.snapshot_id, IN_MEMORY_ROWS)
+    judged = snapshot_judged(lake, rows)
+    try:
+        results = run_rules(gates.rules, judged)
+    finally:
+        judged.close()
+    now, seconds = datetime.now(UTC), round(time.monotonic() - started, 3)
+    return ValidationReport(
+        uuid.uuid4().hex,
+        Scope.TOPOLOGY,
+        head.snapshot_id,
+        now,
+        tuple(results),
+        seconds=seconds,
+        causes=causes_of(rows, gates.rules, results),
+        notes=gates.notes,
+    )

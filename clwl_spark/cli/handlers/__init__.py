@@ -1,1 +1,0 @@
-"""The body of each command: it calls a service and prints the result."""

@@ -1,0 +1,186 @@
+"""Build the typer application from the commands' options classes."""
+
+import inspect
+import sys
+from collections.abc import Callable, Mapping
+from dataclasses import MISSING, Field, fields
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+from types import ModuleType
+from typing import Annotated, Any, Final, get_type_hints
+
+import typer
+from typer.core import TyperCommand, TyperGroup, TyperOption
+
+from clwl_spark.commands.base.exit_codes import WRONG_USAGE
+from clwl_spark.commands.base.options import Flag, declared_flags
+from clwl_spark.commands.base.runner import collector_paused
+from clwl_spark.filesystem.locations import path_of
+from clwl_spark.version import __version__
+
+PANELS: Final = {
+    "Main tasks": ("route", "explain", "review", "diagnose", "serve"),
+    "Getting started": ("doctor", "demo", "generate"),
+    "Cluster configuration": (
+        "collect", "ingest", "snapshots", "diff", "export", "validate", "lint", "assert",
+        "repository", "topics",
+    ),
+    "Routing and analysis": (
+        "load", "unload", "restate", "trace", "incident", "conform", "shares", "advise", "what-if",
+        "insights",
+    ),
+    "Queries and reports": ("ask", "report"),
+    "Transmission queues and shared queues": (
+        "where", "xmitq", "reallocate", "explain-reallocation", "separation", "share-queue",
+    ),
+    "Lake maintenance": ("init", "ddl", "maintain", "upgrade", "state", "metrics"),
+}  # fmt: skip
+"""The commands under each heading of `clwl --help`."""
+COMMANDS: Final = {name: panel for panel, names in PANELS.items() for name in names}
+_OTHER_MODULES: Final = {"assert": "clwl_spark.commands.assert_", "serve": "clwl_spark.web.serve"}
+_PLACEHOLDERS: Final[Mapping[str, str]] = {
+    "<bool>": "",
+    "<int>": "N",
+    "<float>": "X",
+    "<str>": "TEXT",
+}
+
+
+def command_module(name: str) -> ModuleType:
+    """Import the module that declares a command."""
+    return import_module(_OTHER_MODULES.get(name, f"clwl_spark.commands.{name.replace('-', '_')}"))
+
+
+@cache
+def build_app(*names: str, with_flags: bool = True) -> typer.Typer:
+    """Return the application with these commands, by default all.
+
+    Typer takes a tenth of a second to prepare the flags of all commands, and the list of commands
+    in `clwl --help` needs none.
+    """
+    app = typer.Typer(
+        name="clwl",
+        cls=_Group,
+        rich_markup_mode="rich",
+        pretty_exceptions_enable=False,
+        context_settings={"help_option_names": ["-h", "--help"]},
+    )
+    app.callback(invoke_without_command=True)(_clwl)
+    for name in names or COMMANDS:
+        main = command_module(name).main
+        text = _unwrap_paragraphs(main.__doc__ or "")
+        add = app.command(name, cls=_Command, help=text, rich_help_panel=COMMANDS[name])
+        add(_typer_function(main) if with_flags else lambda: None)
+    return app
+
+
+def _clwl(
+    context: typer.Context,
+    *,
+    version: Annotated[bool, typer.Option("--version", help="Show the version.")] = False,
+) -> None:
+    """Predict where each message goes in an IBM MQ cluster, and explain why.
+
+    [bold]Start with[/bold]
+
+    clwl doctor [dim]# check this machine[/dim]
+
+    clwl demo [dim]# route the messages of a sample cluster[/dim]
+    """
+    if version:
+        sys.stdout.write(f"clwl {__version__}\n")
+        raise typer.Exit
+    if context.invoked_subcommand is None:
+        sys.stdout.write(context.get_help())
+        raise typer.Exit(WRONG_USAGE)
+
+
+def _typer_function(main: Callable[..., int]) -> Callable[..., int]:
+    """Wrap a command's `main` in a function that has a parameter for each flag."""
+    hints = get_type_hints(main)
+    common, options = hints["common"], hints["options"]
+
+    def call(**values: object) -> int:
+        values = {name: _check_paths(value) for name, value in values.items()}
+        with collector_paused():  # Validation may import the analysis.
+            arguments = _build_options(common, values), _build_options(options, values)
+        return main(*arguments)
+
+    parameters = [_typer_parameter(x) for x in (*fields(options), *fields(common)) if x.init]
+    call.__annotations__ = {x.name: x.annotation for x in parameters}
+    call.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
+    return call
+
+
+def _build_options(options_class: type, values: Mapping[str, object]) -> object:
+    """Create an instance of an options class from the values that typer has read."""
+    return options_class(
+        **{
+            name: x.parse(values[name]) if x.parse and values[name] is not None else values[name]
+            for name, x in declared_flags(options_class).items()
+        }
+    )
+
+
+def _typer_parameter(option: Field[Any]) -> inspect.Parameter:
+    """Convert a field that `flag` declared to a keyword parameter with typer's annotation."""
+    declared: Flag = option.metadata[Flag]
+    names = [x for x in declared.usage.split() if x.startswith("-")]
+    info = (typer.Option if names else typer.Argument)(
+        *names,
+        metavar=next((x for x in declared.usage.split() if x not in names), None),
+        help=declared.help,
+        rich_help_panel=declared.panel,
+        callback=_reject_blank if declared.not_blank else None,
+        **declared.typer_keywords,
+    )
+    kind, default = declared.kind, option.default
+    if default == () or option.default_factory is not MISSING:
+        default = []
+    elif default is MISSING:
+        default = inspect.Parameter.empty
+    elif default is None:
+        kind |= None
+    return inspect.Parameter(
+        option.name,
+        inspect.Parameter.KEYWORD_ONLY,
+        default=default,
+        annotation=Annotated[kind, info],
+    )
+
+
+def _reject_blank(value: str | None) -> str | None:
+    if value is not None and not value.strip():
+        raise typer.BadParameter("the value is blank. Specify a name")
+    return value
+
+
+def _check_paths(value: object) -> object:
+    """Return a flag's value, after rejecting any path in it that is a URI."""
+    if isinstance(value, list):
+        return [_check_paths(x) for x in value]
+    return path_of(value) if isinstance(value, Path) else value
+
+
+def _unwrap_paragraphs(text: str) -> str:
+    """Put each paragraph on one line, so that the help is wrapped only to the terminal's width."""
+    return "\n\n".join(" ".join(x.split()) for x in inspect.cleandoc(text).split("\n\n"))
+
+
+class _Command(TyperCommand):
+    def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401  (typer does not export the type)
+        return _with_placeholders(super().get_params(ctx), ctx)
+
+
+class _Group(TyperGroup):
+    def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401
+        return _with_placeholders(super().get_params(ctx), ctx)
+
+
+def _with_placeholders(params: list[Any], ctx: Any) -> list[Any]:  # noqa: ANN401
+    """Give each flag without a placeholder that of its type, as MQ's manuals write it."""
+    for param in params:
+        if isinstance(param, TyperOption) and param.metavar is None:
+            param.metavar = _PLACEHOLDERS.get(param.display_type(ctx))
+    return params

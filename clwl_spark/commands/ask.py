@@ -1,0 +1,238 @@
+"""`clwl ask`: built-in queries on the routed messages, and the views that they use."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, execute, load_settings, open_lake, open_screen
+from clwl_spark.errors import UsageError
+from clwl_spark.mq import jms
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.render.questions.asking import Answer, AnswerPage, QuestionList, ViewList
+    from clwl_spark.render.questions.sql import Question
+    from clwl_spark.render.screen import Screen
+    from clwl_spark.settings import Settings
+
+
+@dataclass(frozen=True)
+class AskOptions(Options):
+    name: str | None = flag(
+        "NAME",
+        "Name of the built-in query (question) to run, such as failures. Omit it to list them all.",
+    )
+    limit: int = flag(
+        "--limit N", "Maximum number of rows to show for each query.", default=50, min=1
+    )
+    sql: bool = switch(
+        "--sql",
+        "Print the query NAME as SQL that you can run in DuckDB, instead of running it. Without "
+        "NAME, print the SQL views that all queries use.",
+    )
+    views: bool = switch(
+        "--views", "List the SQL views that clwl provides for your own queries, with their columns."
+    )
+    create_views: bool = switch(
+        "--create-views",
+        "Create clwl's SQL views permanently in the --catalog schema, so that other tools can "
+        "query them.",
+    )
+    page: Path | None = flag(
+        "--page FILE",
+        "Run all built-in queries and write their results to this HTML file.",
+        kind=Path,
+    )
+    object_name: str | None = flag(
+        "--object NAME",
+        "With the queries puts, message-hops and shares-per-hour: include only messages put to "
+        "this queue or topic string.",
+    )
+    since: str | datetime | None = flag(
+        "--since TIME",
+        "With the queries puts, message-hops, shares-per-hour and changes-per-day: include only "
+        "the puts, hours or days that start at or after this time (ISO 8601).",
+    )
+    until: str | datetime | None = flag(
+        "--until TIME",
+        "With the queries puts, message-hops, shares-per-hour and changes-per-day: include only "
+        "the puts, hours or days that start before this time (ISO 8601).",
+    )
+
+    def __post_init__(self) -> None:
+        modes = {
+            "NAME": self.name is not None,
+            "--views": self.views,
+            "--create-views": self.create_views,
+            "--page": self.page is not None,
+            "--sql": self.sql and self.name is None,
+        }
+        if len(given := [x for x in modes if modes[x]]) > 1:
+            raise UsageError(f"{' and '.join(given)} cannot be combined; specify only one")
+        if self.name is None and (self.since, self.until, self.object_name) != (None, None, None):
+            raise UsageError(
+                "--object, --since and --until apply only to a named query, as in `clwl ask "
+                "shares-per-hour`. Run `clwl ask` to list the names"
+            )
+
+    def question(self) -> Question:
+        """Return the named query with its parameters applied."""
+        from clwl_spark.render.questions.sql import question_named, with_parameters
+        from clwl_spark.time_options import span_of
+
+        name = self.object_name and jms.destination(self.object_name).object_name
+        return with_parameters(
+            question_named(str(self.name)), name, *span_of(self.since, self.until)
+        )
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.render.questions.sql import all_questions, tables_of
+        from clwl_spark.tables import OUTCOMES
+
+        if self.create_views:
+            return TableAccess(needs=OUTCOMES.name)
+        questions = all_questions().values() if self.name is None else [self.question()]
+        return TableAccess(tables_of(*(x.sql for x in questions)), needs=OUTCOMES.name)
+
+
+def run(context: Context, options: AskOptions) -> Answer:
+    """Run the named query."""
+    from clwl_spark.render.questions.asking import Answer, run_questions
+    from clwl_spark.snapshots.catalog import snapshot_catalog
+    from clwl_spark.tables import SNAPSHOTS
+    from clwl_spark.time_options import span_of
+
+    span = span_of(options.since, options.until)
+    (result,) = run_questions(context, [options.question()], options.limit, span)
+    if SNAPSHOTS.name in options.table_access().reads and context.source.exists(SNAPSHOTS.name):
+        snapshot_catalog(context.source).note_skipped()
+    return Answer(result)
+
+
+def show(_context: Context, _options: AskOptions, answer: Answer) -> Iterator[RenderableType]:
+    from clwl_spark.render.questions.answers import answer_table
+
+    yield from answer_table(answer.result)
+
+
+def write_page(context: Context, options: AskOptions) -> AnswerPage:
+    """Run all queries, and write their results to the HTML file `page`."""
+    from clwl_spark.render.output_files import write_whole
+    from clwl_spark.render.questions.answers import page
+    from clwl_spark.render.questions.asking import AnswerPage, run_questions
+    from clwl_spark.render.questions.sql import all_views
+
+    file = Path(options.page or "")
+    results = run_questions(context, list_questions().questions, options.limit)
+    text = page(context.source.root, results, all_views().values(), datetime.now(UTC))
+    write_whole(file, text, "--page")
+    return AnswerPage(file, results)
+
+
+def _show_page(_context: Context, _options: AskOptions, written: AnswerPage) -> Iterator[str]:
+    yield f"Wrote {len(written.results)} answers to {written.file}"
+
+
+def require_catalog(settings: Settings) -> None:
+    """Raise `FolderLakeError` unless the lake is in a catalog, which permanent views need."""
+    from clwl_spark.render.questions.running import FolderLakeError
+
+    if not settings.catalog:
+        raise FolderLakeError(settings.lake)
+
+
+def list_questions() -> QuestionList:
+    """List the built-in queries."""
+    from clwl_spark.render.questions.asking import QuestionList
+    from clwl_spark.render.questions.sql import all_questions
+
+    return QuestionList(list(all_questions().values()))
+
+
+def list_views() -> ViewList:
+    """List the views and their columns."""
+    from clwl_spark.render.questions.asking import ViewList
+    from clwl_spark.render.questions.sql import all_views
+
+    return ViewList(all_views())
+
+
+def sql_script(settings: Settings, options: AskOptions) -> str:
+    """Return a DuckDB script that runs the named query, or without a name defines all views."""
+    from clwl_spark.render.questions.sql import question_script, views_script
+
+    if options.name is None:
+        return views_script(settings.lake)
+    return question_script(options.question(), settings.lake)
+
+
+def main(common: Common, options: AskOptions) -> int:
+    """Run a built-in query on routed messages, such as failures or unbalanced queues.
+
+    Omit NAME to list the questions. Each question is a SQL query over documented views of the
+    lake's tables, and runs in both Spark and DuckDB.
+
+    [bold]Examples[/bold]
+
+    clwl ask
+
+    clwl ask unbalanced --lake build/lake
+
+    clwl ask shares-per-hour --lake build/lake --object ORDERS --since 2026-09-15T00:00Z
+
+    clwl ask failures --lake build/lake --sql | duckdb
+
+    clwl ask --lake build/lake --page build/answers.html
+
+    clwl ask --catalog main.mq --create-views
+    """
+    if options.sql:
+        script = sql_script(load_settings(common), options)
+        screen = open_screen(common, options)
+        screen.document({"sql": script})
+        if not screen.as_json:
+            screen.out.write(script)  # Unformatted, so that it can be piped.
+    elif options.create_views:
+        _create_views(common, options)
+    elif options.page is not None:
+        return execute(common, options, write_page, _show_page, progress="asking")
+    elif options.name is not None:
+        return execute(common, options, run, show)
+    else:
+        _print_list(open_screen(common, options), options)
+    return 0
+
+
+def _create_views(common: Common, options: AskOptions) -> None:
+    from clwl_spark.render.questions import running
+
+    require_catalog(load_settings(common))
+    with open_lake(common, options) as (context, screen):
+        names = running.create_views(context.lake)
+        screen.document({"views": names})
+        screen.show(*names)
+
+
+def _print_list(screen: Screen, options: AskOptions) -> None:
+    """Print the views with --views, or else the names of the queries."""
+    from clwl_spark.render.questions.answers import view_parts
+    from clwl_spark.render.terminal import Listing
+
+    if options.views:
+        views = list_views()
+        screen.document(views.to_json())
+        screen.show(*(part for view in views.views.values() for part in view_parts(view)))
+        return
+    questions = list_questions()
+    screen.document(questions.to_json())
+    rows = [[x.name, x.question] for x in questions.questions]
+    screen.show(
+        Listing(["name", "question"], rows), "\nTo answer a question, run: clwl ask NAME --lake DIR"
+    )

@@ -1,0 +1,136 @@
+"""`clwl assert`: check the user's assertions about a snapshot."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.exit_codes import BAD_INPUT
+from clwl_spark.commands.base.options import REQUIRED, Options, flag
+from clwl_spark.commands.base.runner import LakeOrFiles, execute
+from clwl_spark.errors import UsageError
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.analyses.assertions.model import Assertion
+    from clwl_spark.analyses.assertions.results import AssertionReport
+    from clwl_spark.pipeline.context import Context
+
+
+@dataclass(frozen=True)
+class AssertOptions(Options):
+    paths: Sequence[Path] = flag(
+        "PATH",
+        "YAML files of assertions about routing, such as reachable(ORDERS from APP1), or folders "
+        "of such files.",
+        default=REQUIRED,
+        kind=list[Path],
+    )
+    junit: Path | None = flag(
+        "--junit FILE", "Also write the results to this file as JUnit XML.", kind=Path
+    )
+    snapshot: str | None = flags.snapshot_name()
+    at: str | datetime | None = flags.snapshot_time()
+    exit: str | None = flags.exit_function()
+    assertions: Sequence[Assertion] = field(init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        from clwl_spark.analyses.assertions.files import load_assertions
+
+        if not self.paths:
+            raise UsageError(
+                "no assertion files were specified. Pass a YAML file of assertions, or a folder "
+                "of them"
+            )
+        object.__setattr__(self, "assertions", load_assertions(self.paths))
+
+
+@dataclass(frozen=True, slots=True)
+class AssertResult:
+    """The verdicts, with the snapshot that they apply to."""
+
+    snapshot_id: str
+    report: AssertionReport
+
+    @property
+    def failed(self) -> bool:
+        """Whether an assertion does not hold."""
+        return self.report.failed
+
+    @property
+    def broken(self) -> bool:
+        """Whether an assertion could not be evaluated."""
+        return self.report.broken
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl assert --json`."""
+        return {"snapshot_id": self.snapshot_id, **self.report.to_json()}
+
+
+def run(context: Context, options: AssertOptions) -> AssertResult:
+    """Evaluate each assertion, and write the JUnit file if one is named."""
+    from clwl_spark.analyses.assertions.answering import SnapshotAnswers
+    from clwl_spark.analyses.assertions.evaluate import judge
+    from clwl_spark.analyses.assertions.results import junit_xml
+    from clwl_spark.paths.network import network_of
+    from clwl_spark.render.output_files import write_whole
+
+    snapshot_id = context.snapshot(options.snapshot, options.at)
+    rule_set = context.rule_set()
+    network = network_of(context.source, snapshot_id)
+    total = len(options.assertions)
+    context.progress("assertions", 0, total)
+    report = judge(options.assertions, SnapshotAnswers(network, rule_set))
+    context.progress("assertions", total, total)
+    if options.junit is not None:
+        write_whole(options.junit, junit_xml(report), "--junit")
+    return AssertResult(snapshot_id, report)
+
+
+def show(
+    _context: Context, _options: AssertOptions, result: AssertResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.assertions import explained, report_table
+
+    yield report_table(result.report)
+    yield from explained(result.report)
+
+
+def main(common: LakeOrFiles, options: AssertOptions) -> int:
+    """Check your own routing assertions against a snapshot, including simulated outages.
+
+    Each file is YAML, with an `assertions` list of entries like these:
+
+    share(ORDERS from APP1 to QM1) <= 40% when QM2 down
+
+    reachable(ORDERS from APP1) when any channel down
+
+    never crosses cluster PUBLIC (AUDIT from APP1)
+
+    destinations(ORDERS from APP1) >= 2, hops(ORDERS from APP1) <= 1, reason(OLD from APP1) = 2085
+
+    Exits with code 1 if an assertion fails, or 2 if one refers to something that does not exist.
+
+    [bold]Examples[/bold]
+
+    clwl assert facts.yml --lake build/lake
+
+    clwl assert facts/ --lake build/lake --snapshot tuesday --junit build/facts.xml
+    """
+
+    def exit_code(_options: AssertOptions, result: AssertResult) -> int:
+        from clwl_spark.analyses.assertions.results import AssertionVerdict
+        from clwl_spark.render.screen import note
+
+        # With --quiet, nothing else would explain exit code 2.
+        for broken in result.report.having(AssertionVerdict.ERROR) if common.quiet else ():
+            assertion = broken.assertion
+            note(f"{assertion.file}:{assertion.line}: {assertion.name}: {broken.said}")
+        return BAD_INPUT if result.broken else int(result.failed)
+
+    return execute(common, options, run, show, progress="assert", exit_code=exit_code)

@@ -1,0 +1,1 @@
+"""What all commands share: how options are declared, how a lake is opened, and the runner."""

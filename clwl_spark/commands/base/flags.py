@@ -1,0 +1,155 @@
+"""Flags that several commands have. Call one to declare a field, as in `flags.limit()`."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+from typing import Final, Literal
+
+from clwl_spark.commands.base.options import REQUIRED, Options, flag
+from clwl_spark.mq import vocabulary as v
+
+FILES_PANEL: Final = "Reading files"
+_WAITING: Final = "Which messages are waiting"
+
+snapshot_name = partial(
+    flag,
+    "--snapshot ID",
+    "Name of the snapshot (stored cluster configuration) to use. Default: the latest one that is "
+    "valid.",
+)
+snapshot_time = partial(
+    flag,
+    "--at T",
+    "Use the cluster configuration that applied at this time (ISO 8601 with Z or an offset), "
+    "instead of naming a --snapshot.",
+)
+exit_function = partial(
+    flag,
+    "--exit MODULE:FUNCTION",
+    "Python function that stands in for MQ's cluster workload exit. It can remove destinations "
+    "before one is chosen. Default: no exit.",
+    is_setting=True,
+)
+algorithm = partial(
+    flag,
+    "--algorithm v9|v7",
+    "Version of MQ's cluster workload algorithm to simulate: v9, or v7 for older queue managers. "
+    "Default: the version that this lake's messages were routed with, or v9 for a new lake.",
+    kind=v.Algorithm,
+    is_setting=True,
+)
+edition = partial(
+    flag,
+    "--edition 1|2",
+    "Version of clwl's own routing rules, not of MQ. You rarely need to set it: 2 is current, and "
+    "1 keeps the results of lakes that early releases routed. Default: the one that this lake was "
+    f"routed with, or {v.NEWEST_EDITION.value} for a new lake.",
+    kind=Literal["1", "2"],
+    is_setting=True,
+)
+length = partial(
+    flag,
+    "--length BYTES",
+    "Message length, to check against each MAXMSGL on the path. 0 skips the check.",
+    default=0,
+    min=0,
+)
+limit = partial(
+    flag, "--limit N", "Maximum number of rows to show in each table.", default=15, min=1
+)
+put_qmgr = partial(
+    flag,
+    "--from QM",
+    "Queue manager where the application puts the message.",
+    default=REQUIRED,
+    not_blank=True,
+)
+put_object = partial(
+    flag,
+    "--object O",
+    "Name of the queue that the application puts to. With --object-type TOPIC, the topic string "
+    "that it publishes to.",
+    default=REQUIRED,
+    not_blank=True,
+)
+put_object_qmgr = partial(
+    flag,
+    "--object-qmgr R",
+    "Queue manager name that the application specifies on MQOPEN (ObjectQMgrName).",
+    default="",
+)
+put_object_type = partial(
+    flag,
+    "--object-type QUEUE|TOPIC",
+    "Whether --object is a queue or a topic.",
+    default=v.ObjectType.QUEUE,
+    case_sensitive=False,
+)
+gates = partial(
+    flag,
+    "--gates PATH",
+    "YAML file or folder of your own data quality checks (gates). May be repeated.",
+    default=(),
+    kind=list[Path],
+)
+gates_html = partial(
+    flag,
+    "--html FILE",
+    "Also write the results of the checks to this file, as an HTML page.",
+    kind=Path,
+)
+waiting_since = partial(
+    flag,
+    "--since S",
+    "Assume that messages put after this timestamp are still waiting on the transmission queue "
+    "(ISO 8601 with Z or an offset).",
+    panel=_WAITING,
+)
+backlog = partial(
+    flag,
+    "--backlog N",
+    "Assume that the last N messages put are still waiting on the transmission queue.",
+    kind=int,
+    panel=_WAITING,
+    min=0,
+)
+observer = partial(
+    flag,
+    "--observer QM",
+    "Queue manager of the files that do not name one. Write {stem} for each file's name without "
+    "its extension, or {folder} for the name of its folder.",
+    panel=FILES_PANEL,
+)
+encoding = partial(
+    flag,
+    "--encoding NAME",
+    "Character encoding of the files, such as cp1047 for z/OS. Detected by default.",
+    panel=FILES_PANEL,
+)
+member = partial(
+    flag,
+    "--member QM[=CONNAME]",
+    "Member of a uniform cluster to apply the shared scripts to. May be repeated.",
+    default=(),
+    panel=FILES_PANEL,
+)
+
+
+@dataclass(frozen=True)
+class PutOptions(Options):
+    """One put, and the snapshot to examine it in: the first options of `explain` and `trace`."""
+
+    qmgr: str = put_qmgr()
+    object_name: str = put_object()
+    object_qmgr: str = put_object_qmgr()
+    object_type: str = put_object_type()
+    snapshot: str | None = snapshot_name()
+    at: str | datetime | None = snapshot_time()
+    via: str = flag(
+        "--via LOCAL|CLUSTER",
+        "How the message reaches the queue manager: LOCAL from an application, or CLUSTER over a "
+        "cluster channel.",
+        default=v.Via.LOCAL,
+        case_sensitive=False,
+    )

@@ -1,0 +1,132 @@
+"""Declare a command's options. Each field of an `Options` dataclass is one flag or argument."""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import MISSING, dataclass, field, fields
+from typing import Any, Final, Protocol
+
+REQUIRED: Final = MISSING
+
+
+@dataclass(frozen=True, slots=True)
+class Flag:
+    """How the command line supplies a field of an options class.
+
+    Attributes:
+        usage: the flag and its placeholder, as in `--from QM`. Only a placeholder, such as `PATH`,
+            declares a positional argument.
+        kind: the type that the command line reads, such as `int` or `list[Path]`.
+        panel: the title of its section in the help.
+        parse: converts what was read to the field's value, if Python callers pass another type.
+        not_blank: reject a blank value, which is what an unset shell variable expands to.
+        is_setting: it overrides the setting of the same name, so `run` finds it in the context.
+        typer_keywords: further arguments of `typer.Option`, such as `min`.
+    """
+
+    usage: str
+    help: str
+    kind: Any
+    panel: str | None
+    parse: Callable[[Any], object] | None
+    not_blank: bool
+    is_setting: bool
+    typer_keywords: Mapping[str, Any]
+
+
+def flag(  # noqa: PLR0913
+    usage: str,
+    help_text: str,
+    *,
+    default: object = None,
+    kind: object = None,
+    panel: str | None = None,
+    parse: Callable[[Any], object] | None = None,
+    not_blank: bool = False,
+    is_setting: bool = False,
+    **typer_keywords: object,
+) -> Any:  # noqa: ANN401  (like `dataclasses.field`, it stands for a value of any type)
+    """Declare a dataclass field that the command line supplies. `Flag` describes the arguments.
+
+    `kind` defaults to the type of `default`, or to `str` if there is none. A default of `()` or
+    `{}` declares a string that may be repeated.
+    """
+    if kind is None and isinstance(default, tuple | dict):
+        kind = list[str]
+    elif kind is None:
+        kind = str if default in (None, REQUIRED) else type(default)
+    metadata = {
+        Flag: Flag(usage, help_text, kind, panel, parse, not_blank, is_setting, typer_keywords)
+    }
+    if isinstance(default, dict):
+        return field(default_factory=dict, metadata=metadata)
+    return field(default=default, metadata=metadata)
+
+
+def switch(usage: str, help_text: str, *, panel: str | None = None) -> Any:  # noqa: ANN401
+    """Declare a boolean field that is true if the flag is given."""
+    return flag(usage, help_text, default=False, panel=panel)
+
+
+def declared_flags(options_class: type) -> dict[str, Flag]:
+    """Return the flags of an options class, by field name."""
+    return {x.name: x.metadata[Flag] for x in fields(options_class) if Flag in x.metadata}
+
+
+def command_name(module: str) -> str:
+    """Return the name of the command that a module declares, such as `what-if`."""
+    return module.rpartition(".")[2].strip("_").replace("_", "-")
+
+
+def _topology_tables() -> Collection[str]:
+    from clwl_spark.tables import TOPOLOGY_TABLES
+
+    return TOPOLOGY_TABLES
+
+
+@dataclass(frozen=True, slots=True)
+class TableAccess:
+    """The tables that a command reads and may write. They decide which engine runs it.
+
+    Attributes:
+        reads: tables whose rows it reads; by default, those of the topology.
+        routes: it routes messages.
+        is_much: it may handle many rows that no table contains yet, such as those of large files.
+        scans_messages: it aggregates all of `messages`, which any engine can do at any size.
+        needs: a table without which it has nothing to do. None if it creates what it needs,
+            including a catalog's schema.
+    """
+
+    reads: Collection[str] = field(default_factory=_topology_tables)
+    writes: Sequence[str] = ()
+    routes: bool = False
+    is_much: bool = False
+    scans_messages: bool = False
+    needs: str | None = None
+
+
+class HasJson(Protocol):
+    """A command's result."""
+
+    def to_json(self) -> Any:  # noqa: ANN401  (an object or a list)
+        """Return the command's `--json` document."""
+
+
+class Options:
+    """The base of each command's options.
+
+    A subclass rejects invalid values in `__post_init__`, so that they fail before a session starts.
+    """
+
+    @property
+    def command(self) -> str:
+        """The name of the command that these options belong to."""
+        return command_name(type(self).__module__)
+
+    def table_access(self) -> TableAccess:
+        """Return the tables that the command uses. By default it only reads a snapshot."""
+        from clwl_spark.tables import SNAPSHOTS
+
+        return TableAccess(needs=SNAPSHOTS.name)
+
+    def setting_overrides(self) -> dict[str, str | None]:
+        """Return the values of the flags that override settings; None if a flag is not given."""
+        return {x: getattr(self, x) for x, y in declared_flags(type(self)).items() if y.is_setting}

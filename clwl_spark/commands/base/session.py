@@ -1,0 +1,210 @@
+"""Open a lake: choose the engine, start or reuse a session, and scope each command.
+
+The command line plans its session for one command. The Python API and the explorer call
+`open_context` once, and then run each command within `command_scope`.
+"""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, nullcontext
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final
+
+import structlog
+from pyspark.sql import SparkSession
+
+from clwl_spark.commands.base.options import TableAccess
+from clwl_spark.errors import MissingLakeError, UsageError
+from clwl_spark.filesystem import access, locations
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.engines.choose import Workload, waiting_messages
+from clwl_spark.render.lineage import lineage_of
+from clwl_spark.settings import Settings
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.spark.conf import ROWS_BEYOND_JAVA, SMALL_WORK
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.store.sessions import (
+    Engine,
+    EngineChoice,
+    choose_engine,
+    is_given,
+    lake_of,
+    reads_little,
+    rows_in,
+    running_session,
+    session_for,
+)
+from clwl_spark.store.spark_tables import require_schema
+from clwl_spark.tables import (
+    INGEST_REJECTS,
+    MESSAGES,
+    OUTCOMES,
+    ROUTED,
+    SNAPSHOT_CONTENT,
+    SNAPSHOTS,
+)
+
+ANY_USE: Final = TableAccess(ROUTED, routes=True, needs=SNAPSHOTS.name)
+"""The table access of a caller that may run any command on an existing lake."""
+NEW_LAKE: Final = replace(ANY_USE, needs=None)
+"""The same for a lake that may not exist yet."""
+
+_FEW_OUTCOMES: Final = 20_000_000
+"""Queries on up to this many rows finish before the JVM's C2 compiler pays off."""
+_SNAPSHOT_TABLES: Final = frozenset(x.name for x in (*SNAPSHOT_CONTENT, INGEST_REJECTS))
+
+
+@dataclass(frozen=True, slots=True)
+class SessionPlan:
+    """The engine chosen for a command, before any session has started.
+
+    Attributes:
+        needs_workers: the embedded engine is going to route with worker processes.
+    """
+
+    settings: Settings
+    tables: TableAccess
+    choice: EngineChoice
+    needs_workers: bool
+
+    @contextmanager
+    def open(self, app_name: str) -> Iterator[Context]:
+        """Yield the lake's context. A session that is started here stops when the block ends."""
+        _log_engine_choice(self.choice)
+        tuning = _session_settings(
+            _count_traffic_rows(self.choice, self.settings, self.tables), self.tables
+        )
+        with session_for(self.choice, self.settings, app_name, tuning) as spark:
+            has_lake = self.settings.lake or self.settings.catalog
+            lake = lake_of(spark, self.settings) if has_lake else MemoryTables(spark, tables={})
+            yield Context(lake, self.settings)
+
+
+def plan_without_lake(settings: Settings) -> SessionPlan:
+    """Choose the engine for work in memory. A lake that the settings name is ignored."""
+    settings = settings.model_copy(update={"lake": "", "catalog": "", "lineage": False})
+    choice = choose_engine(settings, ())
+    return SessionPlan(settings, TableAccess(needs=SNAPSHOTS.name), choice, needs_workers=False)
+
+
+def plan_session(settings: Settings, tables: TableAccess) -> SessionPlan:
+    """Choose the engine for a command that uses these tables.
+
+    Raises:
+        UsageError: the settings name no lake.
+        MissingLakeError: the command needs a table, and the lake's folder does not exist.
+        EngineError: the requested engine cannot do the work.
+    """
+    check_lake_location(settings, tables.needs)
+    waiting = waiting_messages(settings) if tables.routes else Workload()
+    scans = [MESSAGES.name] if tables.scans_messages else []
+    choice = choose_engine(settings, tables.reads, waiting.only_spark, tables.writes, scans)
+    needs_workers = choice.engine is Engine.EMBEDDED and waiting.is_for_workers
+    return SessionPlan(settings, tables, choice, needs_workers)
+
+
+@contextmanager
+def open_context(
+    settings: Settings, tables: TableAccess = ANY_USE, spark: SparkSession | None = None
+) -> Iterator[Context]:
+    """Open a lake for many commands, and yield its long-lived context.
+
+    Args:
+        tables: everything that the caller may read and write; `NEW_LAKE` to create the lake.
+        spark: the session to use. Defaults to the active one. If there is none, one is started
+            and stops when the block ends; only then are the errors of `plan_session` raised.
+    """
+    access.use(settings.storage)
+    if (session := spark or running_session()) is not None:
+        check_lake_location(settings)
+        yield Context(lake_of(session, settings), settings, is_long_lived=True)
+        return
+    with plan_session(settings, tables).open("clwl") as context:
+        yield replace(context, is_long_lived=True)
+
+
+@contextmanager
+def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[None]:
+    """Scope one command: check the catalog's schema, report lineage, and release cached rows.
+
+    Raises:
+        MissingSchemaError: the catalog's schema does not exist and was not created.
+    """
+    lake, settings = context.lake, context.settings
+    reads = (*tables.reads, *([tables.needs] if tables.needs else ()))
+    with releasing():
+        if settings.catalog:
+            require_schema(lake.spark, settings.catalog, makes=tables.needs is None)
+        with lineage_of(name, lake, reads) if settings.lineage else nullcontext():
+            yield
+
+
+def check_lake_location(settings: Settings, needs: str | None = None) -> None:
+    """Check where the lake is, as far as that is possible without a session.
+
+    Raises:
+        UsageError: the settings name no lake.
+        MissingLakeError: the table `needs` is required, and the lake's folder does not exist.
+    """
+    if not settings.lake and not settings.catalog:
+        raise UsageError(
+            "no lake specified; use --lake DIR or --catalog CATALOG.SCHEMA, or set lake or "
+            "catalog in the --config file"
+        )
+    if needs and _is_local_folder(settings.lake) and not Path(settings.lake).is_dir():
+        raise MissingLakeError(needs, f"lake {settings.lake}")
+
+
+def _is_local_folder(lake: str) -> bool:
+    """Return whether the lake must be a local folder: it is no URI, and no session is supplied."""
+    return bool(lake) and not locations.is_uri(lake) and not is_given()
+
+
+def _log_engine_choice(choice: EngineChoice) -> None:
+    """Log the choice, as a warning if the embedded engine is not installed properly."""
+    logger = structlog.get_logger()
+    if choice.is_lacking:
+        why = (
+            f"clwl uses Apache Spark instead of its embedded engine: {choice.why}. Run "
+            "`clwl doctor` to check the installation"
+        )
+        logger.warning("engine", engine=str(choice.engine), why=why)
+    else:
+        logger.debug("engine", engine=str(choice.engine), why=choice.why, rows=choice.rows)
+
+
+def _count_traffic_rows(
+    choice: EngineChoice, settings: Settings, tables: TableAccess
+) -> EngineChoice:
+    """Return the choice with a count of all the rows that Spark may handle.
+
+    Routing, maintenance and scans process traffic in parts, so their `reads` omits it.
+    """
+    meets_traffic = not tables.reads or tables.routes or tables.scans_messages
+    if choice.engine is Engine.EMBEDDED or choice.rows is None or not meets_traffic:
+        return choice
+    return replace(choice, rows=rows_in(settings, ROUTED))
+
+
+def _session_settings(choice: EngineChoice, tables: TableAccess) -> Mapping[str, str]:
+    """Return the Spark settings that suit the work.
+
+    Rows in a catalog or an object store are not counted. A query on snapshots is mostly planning
+    there too, but keeps the memory and generated code that many rows would need.
+    """
+    if reads_little(choice) and not tables.is_much:
+        return SMALL_WORK
+    queries_outcomes = tables.needs == OUTCOMES.name and not tables.writes
+    if queries_outcomes and choice.rows is not None and choice.rows <= _FEW_OUTCOMES:
+        return ROWS_BEYOND_JAVA
+    queries_snapshots = (
+        tables.needs == SNAPSHOTS.name and tables.reads and {*tables.reads} <= _SNAPSHOT_TABLES
+    )
+    return ROWS_BEYOND_JAVA if choice.rows is None and queries_snapshots else {}
+
+
+@contextmanager
+def without_lake(settings: Settings, app_name: str) -> Iterator[Context]:
+    """Yield a context with a session and no tables, for one command."""
+    with plan_without_lake(settings).open(app_name) as context, releasing():
+        yield context

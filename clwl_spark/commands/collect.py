@@ -1,0 +1,343 @@
+"""`clwl collect`: save the DISPLAY output of running queue managers, and ingest it as a snapshot.
+
+Collecting needs no lake, and works where PySpark is not installed. Only ingesting imports it.
+"""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from clwl_spark.commands import ingest
+from clwl_spark.commands.base.exit_codes import ANYTHING_ELSE
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, open_lake, open_screen, showing_progress
+from clwl_spark.errors import GateError, UsageError
+
+if TYPE_CHECKING:
+    from clwl_spark.logs import OnProgress
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.snapshots.ingest import IngestSummary
+    from clwl_spark.snapshots.collect.client import Limits
+    from clwl_spark.snapshots.collect.run import Replies
+
+_MAX_CONCURRENT: Final = 200
+_LONGEST_SECONDS: Final = 24 * 3600
+
+
+@dataclass(frozen=True)
+class CollectOptions(Options):
+    inventory: Path | None = flag(
+        "INVENTORY",
+        "YAML file that lists the queue managers, their URLs and where the credentials are.",
+        kind=Path,
+    )
+    script: bool = switch(
+        "--script",
+        "Do not connect to MQ. Print the DISPLAY commands that collect would run, as a script "
+        "that you can run yourself with runmqsc.",
+    )
+    out: Path = flag(
+        "--out DIR",
+        "Folder for the queue managers' replies. Each run saves them in a new subfolder named "
+        "after its date and time.",
+        default=Path("collected"),
+        kind=Path,
+    )
+    snapshot: str | None = flag(
+        "--snapshot ID",
+        "Store the collected configuration in the lake as a snapshot with this name, even if "
+        "nothing has changed. Default name: the date and time of the run.",
+    )
+    always: bool = switch(
+        "--always",
+        "Store the collected configuration in the lake even if it is the same as last time, to "
+        "record the current queue depths.",
+    )
+    allow_gaps: bool = switch(
+        "--allow-gaps",
+        "Exit with code 0 even if some queue managers do not answer, as long as at least one does.",
+    )
+    concurrency: int = flag(
+        "--concurrency N", "Number of queue managers to query at the same time.", default=8
+    )
+    timeout: str = flag(
+        "--timeout DURATION",
+        "Time limit for one DISPLAY command and its whole reply, such as 40s or 2m.",
+        default="40s",
+    )
+    retries: int = flag(
+        "--retries N",
+        "How many times to repeat a DISPLAY command after a timeout, network error or server "
+        "error.",
+        default=2,
+    )
+    deadline: str = flag(
+        "--deadline DURATION",
+        "Time limit for the whole collection, such as 10m. Queue managers that have not answered "
+        "by then are reported as not collected.",
+        default="10m",
+    )
+    max_reply_mb: int = flag(
+        "--max-reply-mb N", "Size limit for the reply to one DISPLAY command, in MiB.", default=64
+    )
+    keep: str | None = flag(
+        "--keep DURATION",
+        "Delete the replies in --out that are older than this, such as 30d. Only files that "
+        "collect wrote are deleted. Default: keep all.",
+    )
+
+    def __post_init__(self) -> None:
+        if self.script:
+            return
+        if self.inventory is None:
+            raise UsageError(
+                "no inventory was specified. Pass the YAML file that lists your queue managers, or "
+                "use --script to print the DISPLAY commands"
+            )
+        if self.snapshot is not None and not self.snapshot.strip():
+            raise UsageError("the snapshot name is blank; specify a name, or omit --snapshot")
+        self.limits()
+        self.retention()
+
+    def retention(self) -> timedelta | None:
+        """Return how long replies are kept; None = always."""
+        from clwl_spark.settings import duration
+
+        try:
+            return None if self.keep is None else duration(self.keep)
+        except (UsageError, OverflowError):
+            raise UsageError(f"--keep must be a duration such as 30d, not {self.keep!r}") from None
+
+    def limits(self) -> Limits:
+        """Return the parsed limits."""
+        from clwl_spark.snapshots.collect.client import Limits
+        from clwl_spark.text.limits import DUMP_BYTES
+
+        return Limits(
+            _check_range("--concurrency", self.concurrency, 1, _MAX_CONCURRENT),
+            _parse_seconds("--timeout", self.timeout),
+            _check_range("--retries", self.retries, 0, 100),
+            _parse_seconds("--deadline", self.deadline),
+            _check_range("--max-reply-mb", self.max_reply_mb, 1, DUMP_BYTES >> 20) << 20,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Collection:
+    """The saved replies, and the snapshot that has them.
+
+    Attributes:
+        replies: the folder, and the result of each queue manager.
+        snapshot_id: the new snapshot, or the latest one if nothing changed; None = not ingested.
+        ingest: the summary of the new snapshot; None = none was created.
+        last_known: the gaps whose definitions were kept from the previous snapshot.
+        deleted_files: the number of files of earlier runs that `keep` deleted.
+    """
+
+    options: CollectOptions
+    replies: Replies
+    snapshot_id: str | None = None
+    ingest: IngestSummary | None = None
+    last_known: tuple[str, ...] = ()
+    deleted_files: int = 0
+
+    @property
+    def is_unchanged(self) -> bool:
+        """Whether the snapshot was skipped because the latest one has the same state."""
+        return self.snapshot_id is not None and self.ingest is None
+
+    @property
+    def failed(self) -> bool:
+        """Whether no queue manager answered, or some did not and gaps are not allowed."""
+        return not self.replies.answered or bool(self.replies.gaps and not self.options.allow_gaps)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl collect --json`."""
+        replies = self.replies
+        return {
+            "folder": str(replies.folder),
+            "started": replies.started.isoformat().replace("+00:00", "Z"),
+            "collected": [x.qmgr for x in replies.answered],
+            "gaps": [
+                {"qmgr": x.qmgr, "reason": x.gap, "last_known": x.qmgr in self.last_known}
+                for x in replies.gaps
+            ],
+            "warnings": [{"qmgr": x.qmgr, "reason": y} for x in replies.qmgrs for y in x.refused],
+            "snapshot_id": self.snapshot_id,
+            "deleted_files": self.deleted_files,
+            "unchanged": self.is_unchanged,
+            "ingest": self.ingest.to_json() if self.ingest else None,
+        }
+
+
+def run(options: CollectOptions, progress: OnProgress | None = None) -> Collection:
+    """Ask every queue manager in the inventory, and save the replies in a new dated folder.
+
+    Raises:
+        InputError: the inventory is invalid. No queue manager has been contacted.
+        UsageError: the folder cannot be created.
+    """
+    from clwl_spark.logs import ignore_progress
+    from clwl_spark.snapshots.collect.inventory import read_inventory
+    from clwl_spark.snapshots.collect.run import collect_replies, delete_expired
+
+    targets = read_inventory(Path(options.inventory or ""))
+    replies = collect_replies(targets, options.out, options.limits(), progress or ignore_progress)
+    keep = options.retention()
+    if keep is None or not replies.answered:  # An outage must not delete the last good replies.
+        return Collection(options, replies)
+    deleted = delete_expired(options.out, replies.started, keep)
+    return Collection(options, replies, deleted_files=deleted)
+
+
+def ingest_access(collection: Collection) -> TableAccess:
+    """Return the tables that `ingest_collection` uses."""
+    folder = collection.replies.folder
+    return ingest.IngestOptions([folder], folder.name).table_access()
+
+
+def ingest_collection(context: Context, collection: Collection) -> Collection:
+    """Create a snapshot from the replies, unless nobody answered or nothing has changed.
+
+    Raises:
+        UsageError: the lake already has a snapshot of that name.
+    """
+    from clwl_spark.pipeline.snapshots.last_known import keep_last_known
+    from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+    from clwl_spark.tables import SNAPSHOTS
+    from clwl_spark.tables import columns as c
+
+    options, replies, lake = collection.options, collection.replies, context.lake
+    if not replies.answered:
+        return collection
+    has_snapshots = lake.exists(SNAPSHOTS.name)
+    catalog = snapshot_catalog(lake) if has_snapshots else SnapshotCatalog(lake.root, ())
+    latest = catalog.valid[-1] if catalog.valid else None
+    may_skip = not (replies.gaps or options.always or options.snapshot)
+    if may_skip and latest and latest is catalog.ordered[-1]:
+        # A snapshot's source is its folder, whose name ends with the digest of its state.
+        sources = {x[c.SNAPSHOT_ID]: x[c.SOURCE] or "" for x in lake.rows(SNAPSHOTS.name)}
+        if sources[latest.snapshot_id].endswith(f"Z-{replies.digest}"):
+            return replace(collection, snapshot_id=latest.snapshot_id)
+    name = options.snapshot or replies.folder.name
+    if any(x.snapshot_id == name for x in catalog.ordered):
+        # Merging into it would keep the objects that have been deleted since.
+        raise UsageError(
+            f"snapshot '{name}' already exists. The collected replies are saved in "
+            f"{replies.folder}; store them under a new name with `clwl ingest`"
+        )
+    kept = keep_last_known(lake, latest.snapshot_id, replies) if latest and replies.gaps else []
+    summary = ingest.run(context, ingest.IngestOptions([replies.folder], name, replies.started))
+    return replace(collection, snapshot_id=name, ingest=summary, last_known=tuple(kept))
+
+
+def _check_range(option: str, value: int, minimum: int, maximum: int) -> int:
+    if not minimum <= value <= maximum:
+        raise UsageError(f"{option} must be between {minimum} and {maximum}, not {value}")
+    return value
+
+
+def _parse_seconds(option: str, text: str) -> float:
+    from clwl_spark.settings import duration
+
+    try:
+        seconds = duration(text).total_seconds()
+    except (UsageError, OverflowError):
+        seconds = 0
+    if not 0 < seconds <= _LONGEST_SECONDS:
+        raise UsageError(f"{option} must be a duration up to 24h, such as 40s or 10m, not {text!r}")
+    return seconds
+
+
+def main(common: Common, options: CollectOptions) -> int:
+    """Collect the cluster's state from running queue managers, through MQ's REST API.
+
+    Sends only DISPLAY commands, and saves the replies in a dated folder. With --lake or --catalog,
+    it also creates a snapshot, unless nothing has changed. Exits with code 1 if some queue
+    managers did not answer, and with code 3 if none did.
+
+    [bold]Examples[/bold]
+
+    clwl collect inventory.yml --out exports
+
+    clwl collect inventory.yml --lake build/lake --allow-gaps
+
+    clwl collect --script > display.mqsc
+    """
+    from clwl_spark.render.screen import Screen
+    from clwl_spark.settings import read_settings
+    from clwl_spark.snapshots.collect.client import script
+
+    screen = Screen(sys.stdout, as_json=common.as_json, quiet=common.quiet)
+    if options.script:
+        screen.document({"script": script()})
+        screen.write("" if common.as_json else script())
+        return 0
+    overrides = {"lake": common.lake, "catalog": common.catalog, "log": common.log}
+    settings = read_settings(common.config, common.assignments, overrides)
+    has_lake = bool(settings.lake or settings.catalog)
+    if not has_lake and (options.snapshot or options.always):
+        raise UsageError(
+            "--snapshot and --always store the collected configuration in a lake, but none was "
+            "specified. Add --lake or --catalog"
+        )
+    screen = open_screen(common, options, settings, with_spark=False)
+    with screen.progress("collecting") as progress:
+        collection = run(options, progress)
+    screen.note(*_gap_notes(collection.replies))
+    if has_lake and collection.replies.answered:
+        _ingest_and_print(common, collection)
+    else:
+        screen.document(collection.to_json())
+        screen.show(*_summary_lines(collection))
+    if not collection.replies.answered:
+        return ANYTHING_ELSE
+    return GateError.exit_code if collection.failed else 0
+
+
+def _gap_notes(replies: Replies) -> Iterator[str]:
+    """Yield a line for each queue manager that did not answer, and for each rejected command."""
+    for result in replies.qmgrs:
+        if result.gap:
+            yield f"{result.qmgr} was not collected: {result.gap}"
+        yield from (f"warning: {result.qmgr}: {x}" for x in result.refused)
+
+
+def _ingest_and_print(common: Common, collection: Collection) -> None:
+    from clwl_spark.render.snapshots import ingest_table
+
+    tables = ingest_access(collection)
+    with open_lake(common, collection.options, tables=tables) as (context, screen):
+        with showing_progress(context, screen, "ingesting") as reporting:
+            collection = ingest_collection(reporting, collection)
+        screen.document(collection.to_json())
+        screen.show(*_summary_lines(collection))
+        if collection.ingest:
+            summary = collection.ingest.to_json()
+            gaps = {str(collection.replies.folder / x.file) for x in collection.replies.gaps}
+            rejects = [x for x in summary["rejects"] if x["file"] not in gaps]
+            screen.note(*ingest.problem_notes({**summary, "rejects": rejects}))
+            screen.show(ingest_table(summary))
+
+
+def _summary_lines(collection: Collection) -> Iterator[str]:
+    replies = collection.replies
+    count = f"{len(replies.answered):,} of {len(replies.qmgrs):,} queue manager(s)"
+    yield f"Collected {count} into {replies.folder}"
+    if replies.gaps:
+        yield f"Not collected, so their view is unknown: {', '.join(x.qmgr for x in replies.gaps)}"
+    if collection.last_known:
+        yield f"Definitions kept from the previous snapshot: {', '.join(collection.last_known)}"
+    if collection.deleted_files:
+        yield f"Deleted {collection.deleted_files:,} file(s) older than {collection.options.keep}"
+    if collection.is_unchanged:
+        yield f"Nothing changed since snapshot {collection.snapshot_id}, so none was created."
+    elif replies.answered and not collection.ingest:
+        arguments = ["clwl", "ingest", str(replies.folder), "--snapshot", replies.folder.name]
+        yield f"To create a snapshot: {shlex.join(arguments)} --lake LAKE"

@@ -1,0 +1,168 @@
+"""`clwl conform`: compare predicted destinations with the ones MQ recorded."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.runner import Common, open_lake, showing_progress
+from clwl_spark.errors import UsageError
+from clwl_spark.mq import jms
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.analyses.conform.match import RecordFilter
+    from clwl_spark.analyses.conform.model import Conformity
+    from clwl_spark.pipeline.context import Context
+
+
+@dataclass(frozen=True)
+class ConformOptions(Options):
+    object_name: str | None = flag(
+        "--object O", "Compare only messages put to this queue or topic."
+    )
+    qmgr: str | None = flag("--from QM", "Compare only messages put on this queue manager.")
+    since: str | datetime | None = flag(
+        "--since T",
+        "Compare only messages put from this timestamp on (ISO 8601 with Z or an offset).",
+    )
+    until: str | datetime | None = flag(
+        "--until T",
+        "Compare only messages put up to this timestamp (ISO 8601 with Z or an offset).",
+    )
+    limit: int = flags.limit(default=20)
+    explain: int = flag(
+        "--explain N",
+        "Explain why the first wrong prediction on a queue manager was wrong. N is the maximum "
+        "number of queue managers to do this for.",
+        default=20,
+        min=0,
+    )
+    fail_under: float | None = flag(
+        "--fail-under SHARE",
+        "Exit with code 1 if less than this fraction (0 to 1) of the compared messages went where "
+        "predicted, or if none could be compared.",
+        kind=float,
+        min=0,
+        max=1,
+    )
+    html: Path | None = flag(
+        "--html FILE",
+        "Also write the comparison of predicted and actual destinations to this file, as an HTML "
+        "report.",
+        kind=Path,
+    )
+
+    def __post_init__(self) -> None:
+        jms.expand_uri(self)
+        self.records()
+        if self.fail_under is not None and not 0 <= self.fail_under <= 1:
+            raise UsageError(f"--fail-under must be between 0 and 1, got {self.fail_under}")
+
+    def records(self) -> RecordFilter:
+        """Return the filter that selects the puts to compare."""
+        from clwl_spark.analyses.conform.match import RecordFilter
+        from clwl_spark.time_options import micros_if
+
+        since, until = micros_if("--since", self.since), micros_if("--until", self.until)
+        return RecordFilter(self.object_name, self.qmgr, since, until)
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.tables import OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS
+
+        return TableAccess((OUTCOMES.name, OBSERVED_ROUTES.name), needs=SNAPSHOTS.name)
+
+
+@dataclass(frozen=True, slots=True)
+class ConformResult:
+    """The comparison, and the share of messages that has to agree."""
+
+    conformity: Conformity
+    fail_under: float | None = None
+
+    @property
+    def failed(self) -> bool:
+        """Whether `fail_under` is set, and fewer messages agree or none could be compared."""
+        agree, compared = self.conformity.agree, self.conformity.compared
+        return self.fail_under is not None and (not compared or agree / compared < self.fail_under)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl conform --json`."""
+        return self.conformity.to_json()
+
+
+def run(context: Context, options: ConformOptions) -> ConformResult:
+    """Count the records that agree, and diagnose each queue manager's first disagreement."""
+    from clwl_spark.analyses.conform.conform import conform
+    from clwl_spark.snapshots.catalog import snapshot_catalog
+    from clwl_spark.tables import SNAPSHOTS
+
+    context.progress("records", 0, 1)
+    conformity = conform(
+        context.lake, options.records(), options.explain, context.settings.binding_ttl
+    )
+    if context.lake.exists(SNAPSHOTS.name):
+        snapshot_catalog(context.lake).note_skipped()
+    context.progress("records", 1, 1)
+    return ConformResult(conformity, options.fail_under)
+
+
+def write_html(options: ConformOptions, result: ConformResult) -> None:
+    """Write the comparison to the file `html`, if one is named."""
+    from clwl_spark.render.conform import page
+    from clwl_spark.render.output_files import write_whole
+
+    if options.html is not None:
+        write_whole(options.html, page(result.conformity), "--html")
+
+
+def show(
+    _context: Context, options: ConformOptions, result: ConformResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.conform import render
+
+    yield from render(result.conformity, options.limit)
+
+
+def main(common: Common, options: ConformOptions) -> int:
+    """Compare predicted destinations with the ones MQ recorded.
+
+    Load MQ's records into observed_routes with `clwl load` first. They are matched with outcomes by
+    queue manager and put_seq, or by message_id. Only the fields that a record has are compared.
+
+    For each queue manager, the command diagnoses the first message that went elsewhere. It replays
+    the choices under several hypotheses: a delayed channel status, puts before the trace began,
+    other applications, a different weight, a partial view of the cluster, a workload exit or
+    another MQ version. It reports the simplest one that fits best, and how to confirm it.
+
+    [bold]Examples[/bold]
+
+    clwl conform --lake build/lake
+
+    clwl conform --lake build/lake --from APP1 --object ORDERS --json
+
+    clwl conform --lake build/lake --fail-under 0.99
+
+    clwl conform --lake build/lake --since 2026-09-14T08:00:00Z --html build/conform.html
+    """
+    with open_lake(common, options) as (context, screen):
+        with showing_progress(context, screen, "conforming") as reporting:
+            result = run(reporting, options)
+        screen.document(result.to_json())
+        screen.show(*show(context, options, result))
+        write_html(options, result)  # Last, so that the result is seen even if this fails.
+    if result.failed:
+        agree, compared = result.conformity.agree, result.conformity.compared
+        share = (
+            f"{agree:,} of {compared:,} messages went where predicted"
+            if compared
+            else "no messages could be compared"
+        )
+        screen.note(f"clwl: --fail-under {options.fail_under:g}: {share}")
+    return int(result.failed)

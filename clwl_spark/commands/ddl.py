@@ -1,0 +1,122 @@
+"""`clwl ddl`: the SQL that creates a lake's tables. It needs no session."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base.options import Options, flag, switch
+from clwl_spark.commands.base.runner import Common, load_settings, open_screen
+from clwl_spark.errors import UsageError
+from clwl_spark.filesystem.locations import absolute
+
+if TYPE_CHECKING:
+    from clwl_spark.settings import Settings
+
+
+@dataclass(frozen=True)
+class DdlOptions(Options):
+    clustered: bool = switch(
+        "--clustered",
+        "Add Delta liquid clustering by put_time and qmgr to the two largest tables, messages and "
+        "outcomes. Use it for billions of rows. `clwl route` then requires Apache Spark.",
+    )
+    tags: Sequence[str] | None = flag(
+        "--tag KEY=VALUE",
+        "Add this tag to every table, using Databricks SQL. Requires --catalog. May be repeated.",
+        kind=list[str],
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class DdlScript:
+    """SQL statements for a lake.
+
+    Attributes:
+        lake: its folder, or its `catalog.schema`.
+        ddl: the CREATE statement of each table.
+        alter: statements for clustering and tags, which also apply to existing tables.
+        schema: the statement that creates the schema; "" for a folder.
+        views: the CREATE statement of each view; empty for a folder.
+    """
+
+    lake: str
+    ddl: Mapping[str, str]
+    alter: Sequence[str]
+    schema: str = ""
+    views: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def sql(self) -> str:
+        """All statements, in the order to run them."""
+        from clwl_spark.store.spark_tables import name_in_catalog
+
+        use = [self.schema, f"USE {name_in_catalog(*self.lake.split('.'))}"] if self.schema else []
+        statements = (*use, *self.ddl.values(), *self.alter, *self.views.values())
+        return "".join(f"{x};\n\n" for x in statements)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl ddl --json`."""
+        of_catalog = {"schema": self.schema, "views": self.views} if self.schema else {}
+        return {"lake": self.lake, "ddl": self.ddl, "alter": self.alter, **of_catalog}
+
+
+def run(settings: Settings, options: DdlOptions) -> DdlScript:
+    """Return the statements for the lake that the settings name."""
+    from clwl_spark.commands.base.session import check_lake_location
+    from clwl_spark.pipeline.maintenance.creation import create_statements
+    from clwl_spark.render.questions.running import view_statements
+    from clwl_spark.store.spark_tables import create_schema
+
+    check_lake_location(settings)
+    location, in_catalog = settings.catalog or absolute(settings.lake), bool(settings.catalog)
+    creates = create_statements(location, in_catalog=in_catalog)
+    alters = _alter_statements(location, options, in_catalog=in_catalog)
+    if in_catalog:
+        return DdlScript(
+            location, creates, alters, create_schema(location), view_statements(location)
+        )
+    return DdlScript(location, creates, alters)
+
+
+def _alter_statements(location: str, options: DdlOptions, *, in_catalog: bool) -> list[str]:
+    from clwl_spark.pipeline.maintenance.creation import sql_names
+    from clwl_spark.store.creation import cluster_statement, tag_statement
+    from clwl_spark.tables import MESSAGES, OUTCOMES
+
+    names, tags = sql_names(location, in_catalog=in_catalog), {}
+    for tag in options.tags or ():
+        key, _, tags[key] = tag.partition("=")
+        if not (key and in_catalog):
+            raise UsageError(
+                f"invalid --tag {tag}: tags must have the form KEY=VALUE and require --catalog"
+            )
+    large = (MESSAGES, OUTCOMES) if options.clustered else ()
+    return [
+        *(cluster_statement(names[x.name]) for x in large),
+        *(tag_statement(x, tags) for x in names.values() if tags),
+    ]
+
+
+def main(common: Common, options: DdlOptions) -> int:
+    """Print the SQL that creates a lake's tables, without running it.
+
+    Use this when someone else has to create the tables for you. With --catalog, the SQL also
+    creates the schema and the views. `clwl init --ddl` prints the same statements.
+
+    [bold]Examples[/bold]
+
+    clwl ddl --catalog main.mq > tables.sql
+
+    clwl ddl --catalog main.mq --clustered --tag owner=middleware
+
+    clwl ddl --lake s3://lakes/mq
+    """
+    settings = load_settings(common)
+    script = run(settings, options)
+    screen = open_screen(common, options, settings)
+    screen.document(script.to_json())
+    if not screen.as_json:
+        screen.out.write(script.sql)  # Unformatted, so that it can be piped.
+    return 0

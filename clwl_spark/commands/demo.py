@@ -1,0 +1,184 @@
+"""`clwl demo`: route a day of a sample cluster's traffic, explain a put and review a change."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from importlib import import_module
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from clwl_spark.commands import ingest
+from clwl_spark.commands.base.options import Options, TableAccess, switch
+from clwl_spark.commands.base.runner import Common, collector_paused, execute
+from clwl_spark.mq.vocabulary import SnapshotStatus
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.analyses.explain.explain import Explanation
+    from clwl_spark.checks.gates.results import ValidationReport
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.ledger.run_record import RunSummary
+    from clwl_spark.pipeline.snapshots.ingest import IngestSummary
+    from clwl_spark.render.report.traffic import WholePaths
+
+_LAKE: Final = "clwl-demo"
+
+
+@dataclass(frozen=True)
+class DemoOptions(Options):
+    two_days: bool = switch(
+        "--two-days",
+        "Generate two days of sample messages instead of one. A channel's CLWLWGHT changes "
+        "between them, so that you can compare before and after.",
+    )
+
+    def table_access(self) -> TableAccess:
+        return TableAccess(reads=(), routes=True)
+
+
+@dataclass(frozen=True, slots=True)
+class DemoResult:
+    """The result of each step of the demo.
+
+    Attributes:
+        ingest: the first snapshot.
+        explain: why one sample put goes where it does.
+        night: the gates' results for the faulty change; None if an earlier demo quarantined it.
+        report: the HTML report; None if the lake is not a local folder.
+        traffic: the report's verdict and counts; None if there is no report.
+    """
+
+    lake: str
+    ingest: IngestSummary
+    route: RunSummary
+    explain: Explanation
+    night: ValidationReport | None
+    report: Path | None
+    seconds: float
+    traffic: WholePaths | None = None
+
+    @property
+    def night_errors(self) -> ValidationReport | None:
+        """Only the results that quarantined the faulty change."""
+        from clwl_spark.checks.gates.results import Severity, Verdict
+
+        if self.night is None:
+            return None
+        return replace(self.night, results=tuple(self.night.having(Verdict.FAILED, Severity.ERROR)))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl demo --json`."""
+        from clwl_spark.analyses import demo
+
+        errors = self.night_errors
+        return {
+            "lake": self.lake,
+            "ingest": self.ingest.to_json(),
+            "route": self.route.to_json(),
+            "explain": self.explain.to_json(),
+            "night": {
+                "snapshot_id": demo.NIGHT,
+                "status": SnapshotStatus.QUARANTINED.value,
+                "used": errors.used if errors else None,
+                "failed": [x.to_json() for x in errors.results] if errors else [],
+            },
+            "report": None if self.report is None else str(self.report),
+            "seconds": self.seconds,
+        }
+
+
+def run(context: Context, options: DemoOptions) -> DemoResult:
+    """Fill the lake with the samples, write its report and explain one put."""
+    from clwl_spark.analyses import demo
+    from clwl_spark.analyses.explain.explain import ExplainRequest, explain
+    from clwl_spark.render.report.write import write_report
+
+    started, lake = time.monotonic(), context.lake
+    ingested, routed, night = demo.build_demo_lake(context, two_days=options.two_days)
+    context.progress("report", 0, 1)
+    is_local = not lake.in_catalog and Path(lake.root).is_dir()
+    page = write_report(context, Path(f"{lake.root}-report")) if is_local else None
+    file, traffic = (page.file, page.traffic) if page else (None, None)
+    context.progress("report", 1, 1)
+    explanation = explain(lake, ExplainRequest(qmgr=demo.PUTTER, object_name=demo.QUEUE))
+    seconds = round(time.monotonic() - started, 3)
+    return DemoResult(lake.root, ingested, routed, explanation, night, file, seconds, traffic)
+
+
+def show(context: Context, options: DemoOptions, result: DemoResult) -> Iterator[RenderableType]:
+    from clwl_spark.analyses import demo
+    from clwl_spark.analyses.review.inputs import review_snapshots
+    from clwl_spark.render.demo import put_parts, review_parts, traffic_parts
+    from clwl_spark.render.report.traffic import whole_path_traffic
+
+    yield from traffic_parts((result.traffic or whole_path_traffic(context)).to_json())
+    yield from put_parts(result.explain)
+    review = review_snapshots(context, demo.SNAPSHOT, demo.NIGHT)
+    yield from review_parts(review, demo.NIGHT_SCRIPT, demo.NIGHT_QMGR)
+    yield from _next_steps(context, options, result)
+
+
+def _next_steps(
+    context: Context, options: DemoOptions, result: DemoResult
+) -> Iterator[RenderableType]:
+    """Suggest commands to run on the demo's lake."""
+    from rich.text import Text
+
+    from clwl_spark.analyses import demo
+
+    steps: dict[str, tuple[str, ...]] = {
+        "Find out why messages do not arrive, and how to fix each cause": ("diagnose",),
+        "Read the whole review, which exits with code 1 on harm": (
+            "review",
+            demo.SNAPSHOT,
+            demo.NIGHT,
+        ),
+    }
+    if options.two_days:
+        steps["See which traffic moved on the second day"] = ("ask", "moved-traffic")
+    else:
+        steps["See what happens if a queue manager stops"] = (
+            "what-if",
+            "--change",
+            "ENDMQM DEPOT1",
+        )
+    if result.report is None:
+        steps["Write the report"] = ("report", "--out", f"{_LAKE}-report")
+    steps["Open the explorer in your browser"] = ("serve",)
+    yield Text("\nNext steps", "bold")
+    for purpose, command in steps.items():
+        yield from (Text(f"  # {purpose}", "dim"), f"  {context.command_line(*command)}")
+    if result.report is not None:
+        yield f"Open the report in a browser: {result.report}"
+    if not result.route.messages:
+        yield "Nothing new to route: the demo already ran. Use a new --lake to start over."
+
+
+def _notes(_options: DemoOptions, result: DemoResult) -> Iterator[str]:
+    return ingest.problem_notes(result.ingest.to_json())
+
+
+def main(common: Common, options: DemoOptions) -> int:
+    """Route a sample day of traffic, explain one put and review one change.
+
+    The demo writes to the folder clwl-demo unless you specify --lake. Running it again on the same
+    lake adds nothing.
+
+    [bold]Examples[/bold]
+
+    clwl demo
+
+    clwl demo --lake build/demo-lake
+
+    clwl demo --lake build/two-days --two-days
+    """
+    if not (common.lake or common.catalog or common.config or common.assignments):
+        common = replace(common, lake=_LAKE)
+    with collector_paused():
+        import_module("clwl_spark.analyses.demo")  # It loads Great Expectations.
+    # The text needs a review, which takes time and is not in the JSON document.
+    text = None if common.as_json or common.quiet else show
+    return execute(common, options, run, text, progress="demo", notes=_notes)

@@ -1,0 +1,65 @@
+"""`clwl diff`: compare two snapshots."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.runner import Common, execute
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.snapshots.diff import SnapshotDiff
+
+
+@dataclass(frozen=True)
+class DiffOptions(Options):
+    before: str = flag(
+        "A",
+        "Name of the snapshot (stored cluster configuration) before the change.",
+        default=REQUIRED,
+    )
+    after: str = flag(
+        "B",
+        "Name of the snapshot (stored cluster configuration) after the change.",
+        default=REQUIRED,
+    )
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.snapshots.comparison import WRITABLE
+
+        return replace(super().table_access(), reads=WRITABLE)
+
+
+def run(context: Context, options: DiffOptions) -> SnapshotDiff:
+    """Return the rows and attributes that were added, removed or changed."""
+    from clwl_spark.snapshots.diff import compare
+
+    return compare(context.source, options.before, options.after)
+
+
+def show(
+    _context: Context, _options: DiffOptions, result: SnapshotDiff
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.snapshots import render
+
+    yield from render(result)
+
+
+def main(common: Common, options: DiffOptions) -> int:
+    """Show what changed from snapshot A to snapshot B, attribute by attribute.
+
+    An omitted attribute equals one that is set to MQ's default. Exits with code 0 whether or not
+    the snapshots differ.
+
+    [bold]Examples[/bold]
+
+    clwl diff monday tuesday --lake build/lake
+
+    clwl diff monday tuesday --lake build/lake --json
+    """
+    return execute(common, options, run, show)

@@ -1,0 +1,97 @@
+"""`clwl incident`: why an object's messages changed route, and what to do."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.runner import Common, execute
+from clwl_spark.mq import jms
+from clwl_spark.mq import vocabulary as v
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.analyses.incident.model import Incident
+    from clwl_spark.pipeline.context import Context
+
+
+@dataclass(frozen=True)
+class IncidentOptions(Options):
+    object_name: str = flags.put_object()
+    since: str | datetime = flag(
+        "--since T",
+        "When the incident began, such as 2026-09-14T14:00:00Z (ISO 8601 with Z or an offset). If "
+        "you give only a time, such as 14:00, it means the last 14:00 UTC before the queue's "
+        "newest message.",
+        default=REQUIRED,
+    )
+    until: str | datetime | None = flag(
+        "--until T",
+        "When the incident ended (ISO 8601 with Z or an offset). Default: the time of the queue's "
+        "newest message, or now if it has none.",
+    )
+    qmgr: str | None = flag("--from QM", "Include only messages put on this queue manager.")
+    object_type: str | None = flag(
+        "--object-type QUEUE|TOPIC",
+        "Whether --object names a queue or a topic. Needed only if both have that name, or for a "
+        "topic that has no messages in the lake.",
+        kind=v.ObjectType,
+        case_sensitive=False,
+    )
+    limit: int = flags.limit(default=20)
+    exit: str | None = flags.exit_function()
+
+    def __post_init__(self) -> None:
+        from clwl_spark.analyses.explain.explain import check_words
+
+        jms.expand_uri(self)
+        if self.object_type is not None:
+            check_words({"object_type": self.object_type})
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.tables import OUTCOMES, TOPOLOGY_TABLES
+
+        reads = (*TOPOLOGY_TABLES, OUTCOMES.name)
+        return replace(super().table_access(), reads=reads, scans_messages=True)
+
+
+def run(context: Context, options: IncidentOptions) -> Incident:
+    """Return the verdict, its causes, the routes that changed, and what to do."""
+    from clwl_spark.analyses.incident.causes import diagnose_incident
+    from clwl_spark.analyses.incident.evidence import WhichPuts
+    from clwl_spark.analyses.incident.incident import incident, question_of
+
+    puts = WhichPuts(options.object_name, options.qmgr, options.object_type)
+    question = question_of(context.lake, puts, options.since, options.until)
+    return incident(context.lake, question, context.routed_rule_set(), diagnose_incident)
+
+
+def show(context: Context, options: IncidentOptions, result: Incident) -> Iterator[RenderableType]:
+    from clwl_spark.render.incident import render
+
+    diff_command = context.command_line("diff", result.before, result.after)
+    yield from render(result, options.limit, diff_command)
+
+
+def main(common: Common, options: IncidentOptions) -> int:
+    """Find out why a queue's messages changed route, which are stuck, and what to do.
+
+    Compares the snapshot in force before the incident with the one in force at its end. Shows the
+    shares, the rule that eliminated each lost route, and the configuration changes. Also counts the
+    routed messages before and during the incident, those bound to a lost route, and those waiting
+    for a channel that is down.
+
+    [bold]Examples[/bold]
+
+    clwl incident --lake build/lake --object ORDERS --since 2026-09-14T14:00:00Z
+
+    clwl incident --object ORDERS --since 2026-09-14T14:00Z --until 2026-09-14T15:00Z --from APP1
+
+    clwl incident --object news/sport --object-type TOPIC --since 14:00 --from APP1
+    """
+    return execute(common, options, run, show)

@@ -1,0 +1,187 @@
+"""`clwl ingest`: read MQ configuration files into a snapshot."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, execute
+from clwl_spark.filesystem.locations import path_of
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.snapshots import ingest as snapshots
+    from clwl_spark.pipeline.snapshots.ingest import IngestSummary
+
+_AFTER_REJECTS: Final = (
+    "Only the invalid input named above was skipped; everything else was ingested. To include it, "
+    "correct the file or capture it again, then repeat `clwl ingest`"
+)
+
+
+@dataclass(frozen=True)
+class IngestOptions(Options):
+    paths: Sequence[Path] = flag(
+        "PATH",
+        "MQSC files, dmpmqcfg dumps, DISPLAY output, or folders of them. Use - for standard input.",
+        default=REQUIRED,
+        kind=list[Path],
+        parser=path_of,
+    )
+    snapshot: str = flag(
+        "--snapshot ID",
+        "Required: a name for the snapshot (the stored copy of the cluster's configuration) that "
+        "the files become, such as monday.",
+        default=REQUIRED,
+        not_blank=True,
+    )
+    valid_from: str | datetime | None = flag(
+        "--valid-from T",
+        "The time from which this configuration applies to messages (ISO 8601 with Z or an "
+        "offset). Default: now for a new snapshot; an existing one keeps its time.",
+    )
+    observer: str | None = flag(
+        "--observer QM",
+        "Name of the queue manager that the files came from, if they do not name it themselves. "
+        "To take it from each file's path, write {stem} for the file name without its extension, "
+        "or {folder} for the folder name.",
+    )
+    base: str | None = flag(
+        "--base ID",
+        "Start from a copy of this existing snapshot and apply the files to it as changes. "
+        "Objects that the files do not mention stay as they are.",
+    )
+    encoding: str | None = flag(
+        "--encoding NAME",
+        "Character encoding of the files, such as cp1047 for z/OS. Detected by default.",
+    )
+    strict: bool = switch(
+        "--strict",
+        "Store nothing and fail if any record in the files is invalid. By default, invalid "
+        "records are reported and skipped.",
+    )
+    member: Sequence[str] | None = flag(
+        "--member QM[=CONNAME]",
+        "For a uniform cluster: a member queue manager to apply the cluster's shared MQSC scripts "
+        "to. Repeat it for each member. The full repositories named in the AutoCluster stanza are "
+        "included automatically.",
+        kind=list[str],
+    )
+
+    def __post_init__(self) -> None:
+        from clwl_spark.pipeline.files import check_snapshot_name
+
+        check_snapshot_name(self.snapshot)
+        self.reading()
+
+    def reading(self) -> snapshots.IngestOptions:
+        """Return the parsed options for reading the files."""
+        from clwl_spark.pipeline.snapshots import ingest as snapshots
+        from clwl_spark.time_options import moment_of
+
+        start = None if self.valid_from is None else moment_of("--valid-from", self.valid_from)
+        return snapshots.IngestOptions(
+            start, self.observer, self.base, self.encoding, self.strict, self.member or ()
+        )
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
+        from clwl_spark.snapshots.input_files import may_be_large
+
+        return TableAccess(writes=OF_SNAPSHOTS, is_much=may_be_large(self.paths))
+
+
+def run(context: Context, options: IngestOptions) -> IngestSummary:
+    """Read the files into the snapshot, merging them with what it already contains."""
+    import structlog
+
+    from clwl_spark.pipeline.snapshots import ingest as snapshots
+
+    summary = snapshots.ingest(
+        context.lake, options.paths, options.snapshot, options.reading(), context.progress
+    )
+    structlog.get_logger().info(
+        "ingested", snapshot_id=options.snapshot, rejects=len(summary.rejects)
+    )
+    return summary
+
+
+def show(
+    _context: Context, _options: IngestOptions, summary: IngestSummary
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.snapshots import ingest_table
+
+    yield ingest_table(summary.to_json())
+
+
+def problem_notes(summary: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a line for each rejected record, skipped file and warning in an ingest's JSON."""
+    yield from _reject_notes(summary["rejects"])
+    for skipped in summary["passed_over"]:
+        yield (f"{skipped['file']} was skipped: {skipped['why']}")
+    for left in summary["not_carried_out"]:
+        yield (f"{left['file']}:{left['line']}: {left['text']} was not applied: {left['why']}")
+    for x in summary["warnings"]:
+        yield (f"{x['file']}:{x['line']}: warning: {x['text']} {x['why']}")
+    for table, count in summary["for_everybody"].items():
+        yield (
+            f"{count:,} row(s) in {table} come from the full repositories and apply to all "
+            "queue managers"
+        )
+    for conflict in summary["disagreements"]:
+        subject = f"{conflict['name']} of {conflict['qmgr']} in {conflict['cluster']}"
+        who, what = (", ".join(conflict[x]) for x in ("observers", "columns"))
+        yield (f"{who} disagree on {what} for {subject}, and no CLUSDATE shows which is newer")
+    if summary["rebuilt"]:
+        yield (f"snapshot {summary['snapshot_id']} was rebuilt because its base has changed")
+    for name in summary["stale"]:
+        yield (
+            f"snapshot {name} is based on an older version of {summary['snapshot_id']}; "
+            "ingest it again to update it"
+        )
+    if not summary["written"]:
+        yield (
+            f"snapshot {summary['snapshot_id']} was not created: the files contain nothing "
+            "that affects routing"
+        )
+
+
+def _reject_notes(rejects: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    for reject in rejects:
+        text = " ".join(str(reject["text"]).split())
+        yield (f"{reject['file']}:{reject['line']}: {reject['reason']}: {text}")
+    if rejects:
+        yield (_AFTER_REJECTS)
+
+
+def _notes(_options: IngestOptions, summary: IngestSummary) -> list[str]:
+    document = summary.to_json()
+    return [*problem_notes(document), *document["notes"]]
+
+
+def main(common: Common, options: IngestOptions) -> int:
+    """Read MQ configuration (dmpmqcfg, MQSC, DISPLAY output) into a snapshot.
+
+    Invalid records are reported on standard error, and the rest is loaded. With --base, the files
+    need only contain a change, such as an ALTER, DELETE or SUSPEND command or newer DISPLAY
+    CHSTATUS output.
+
+    [bold]Examples[/bold]
+
+    clwl ingest exports/ --lake build/lake --snapshot monday --valid-from 2026-09-14T06:00:00Z
+
+    clwl ingest qcluster.txt --lake build/lake --snapshot monday --observer QM1 --strict
+
+    clwl ingest change.mqsc --lake build/lake --base monday --snapshot tuesday --observer QM1
+
+    clwl ingest uniform.ini uniform.mqsc --lake build/lake --snapshot monday --member QM3
+
+    runmqsc -e QM1 < display.mqsc | clwl ingest - --lake build/lake --snapshot monday
+    """
+    return execute(common, options, run, show, progress="ingesting", notes=_notes)

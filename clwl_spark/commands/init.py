@@ -1,0 +1,69 @@
+"""`clwl init`: create a lake's tables."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands import ddl
+from clwl_spark.commands.base.options import Options, TableAccess, switch
+from clwl_spark.commands.base.runner import Common, execute
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.store.lake import Creation
+
+
+@dataclass(frozen=True)
+class InitOptions(Options):
+    ddl: bool = switch("--ddl", "Print the SQL that creates the tables, without running it.")
+
+    def table_access(self) -> TableAccess:
+        return TableAccess(reads=())
+
+
+@dataclass(frozen=True, slots=True)
+class InitResult:
+    """For each table, whether it was created and which columns were added."""
+
+    lake: str
+    tables: Sequence[Creation]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl init --json`."""
+        from clwl_spark.pipeline.maintenance import creation
+
+        return {"lake": self.lake, **creation.to_json(self.tables)}
+
+
+def run(context: Context, _options: InitOptions) -> InitResult:
+    """Create the tables that do not exist yet. Existing tables keep their rows."""
+    from clwl_spark.pipeline.maintenance import creation
+
+    return InitResult(context.lake.root, creation.create_tables(context.lake))
+
+
+def show(_context: Context, _options: InitOptions, result: InitResult) -> Iterator[RenderableType]:
+    from clwl_spark.render.lake import creation_table
+
+    yield creation_table(result.lake, result.tables)
+
+
+def main(common: Common, options: InitOptions) -> int:
+    """Create the empty tables of a lake, in a folder or a catalog schema.
+
+    The tables include their constraints and comments. Existing tables keep their data and gain any
+    missing optional columns. Any Delta writer can then append messages.
+
+    [bold]Examples[/bold]
+
+    clwl init --lake build/lake
+
+    clwl init --catalog main.mq --ddl > tables.sql
+    """
+    return (
+        ddl.main(common, ddl.DdlOptions()) if options.ddl else execute(common, options, run, show)
+    )

@@ -1,0 +1,136 @@
+"""`clwl insights`: what decides routing in a whole topology."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import Options, TableAccess
+from clwl_spark.commands.base.runner import Common, execute
+from clwl_spark.mq.vocabulary import Algorithm, ObjectType, Via
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.analyses.insights import Insights
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.hops.dispositions import DispositionCounts
+
+
+@dataclass(frozen=True)
+class InsightsOptions(Options):
+    snapshot: str | None = flags.snapshot_name()
+    at: str | datetime | None = flags.snapshot_time()
+    limit: int = flags.limit(default=15)
+    exit: str | None = flags.exit_function()
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.tables import WITH_MESSAGES
+
+        return replace(super().table_access(), reads=WITH_MESSAGES)
+
+
+@dataclass(frozen=True, slots=True)
+class InsightsResult:
+    """The findings, with the snapshot and algorithm that they apply to."""
+
+    snapshot_id: str
+    algorithm: Algorithm
+    findings: Insights
+    dispositions: DispositionCounts
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl insights --json`."""
+        return {
+            "snapshot_id": self.snapshot_id,
+            **self.findings.to_json(),
+            **self.dispositions.to_json(),
+        }
+
+
+def run(context: Context, options: InsightsOptions) -> InsightsResult:
+    """Analyse a snapshot with the lake's messages: deciding rules, idle attributes, failures."""
+    from clwl_spark.analyses.diagnose.traffic import puts_in
+    from clwl_spark.analyses.insights import insights
+    from clwl_spark.analyses.repository.view import own_views
+    from clwl_spark.analyses.shares.expected import traffic_of_lake
+    from clwl_spark.paths.engine import Paths
+    from clwl_spark.paths.network import network_of
+    from clwl_spark.pipeline.hops.dispositions import expected_dispositions
+    from clwl_spark.snapshots.snapshot import consistent_topology
+    from clwl_spark.spark.materialize import checkpoint
+
+    lake, snapshot_id = context.source, context.snapshot(options.snapshot, options.at)
+    rule_set = context.rule_set()
+    topology = consistent_topology(lake, [snapshot_id], checkpoint)
+    context.progress("requests", 0, 1)
+    views = own_views(lake, snapshot_id)
+    findings = insights(traffic_of_lake(lake, snapshot_id), topology, rule_set, views)
+    dispositions = expected_dispositions(
+        Paths(network_of(lake, snapshot_id), rule_set), puts_in(lake)
+    )
+    context.progress("requests", 1, 1)
+    return InsightsResult(snapshot_id, rule_set.algorithm, findings, dispositions)
+
+
+def show(
+    context: Context, options: InsightsOptions, result: InsightsResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.dispositions import disposition_lines
+    from clwl_spark.render.shares import failing, parts
+    from clwl_spark.render.verdicts import verdict_lines
+    from clwl_spark.tables import columns as c
+
+    findings = result.findings
+    if result.dispositions.totals:
+        yield from verdict_lines(result.dispositions.assessment)
+        yield from disposition_lines(result.dispositions, options.limit)
+    else:
+        yield from failing(findings, options.limit)
+    yield from _failure_hints(context, findings, result.snapshot_id)
+    yield ""
+    yield from parts(findings, result.snapshot_id, result.algorithm, options.limit)
+    if findings.views:
+        command = context.command_line("repository", "--qmgr", findings.views[0][c.OBSERVER])
+        yield f"To see the differences in the first view: {command}"
+
+
+def _failure_hints(context: Context, findings: Insights, snapshot_id: str) -> Iterator[str]:
+    """Suggest commands that explain the first failure."""
+    from clwl_spark.analyses.explain.explain import UNKNOWN_NAMES
+    from clwl_spark.tables import columns as c
+
+    if not findings.failing:
+        return
+    first = findings.failing[0]
+    arguments = ["--from", first[c.QMGR], "--object", first[c.OBJECT_NAME]]
+    arguments += ["--object-qmgr", first[c.OBJECT_QMGR]] if first[c.OBJECT_QMGR] else []
+    if first[c.OBJECT_TYPE] != ObjectType.QUEUE:
+        arguments += ["--object-type", first[c.OBJECT_TYPE]]
+    arguments += ["--via", first[c.VIA]] if first[c.VIA] != Via.LOCAL else []
+    command = context.command_line("explain", *arguments, "--snapshot", snapshot_id)
+    yield f"To explain a put that fails: {command}"
+    if first[c.REASON] in UNKNOWN_NAMES:
+        name = first[c.OBJECT_QMGR] or first[c.OBJECT_NAME]
+        command = context.command_line("repository", "--qmgr", first[c.QMGR], "--object", name)
+        yield f"To see what {first[c.QMGR]} knows: {command}"
+
+
+def main(common: Common, options: InsightsOptions) -> int:
+    """Summarize which rules drive the traffic, and find misleading configuration.
+
+    Shows how much traffic each rule decides, attributes that have no effect, and queues that depend
+    on one host despite having several (because of rank, binding or disabled puts). Also shows queue
+    managers whose view of the cluster differs from the owners' definitions, and where MQ 7 and MQ 9
+    would route differently.
+
+    [bold]Examples[/bold]
+
+    clwl insights --lake build/lake
+
+    clwl insights --lake build/lake --snapshot tuesday --json
+    """
+    return execute(common, options, run, show, progress="insights")

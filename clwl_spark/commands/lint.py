@@ -1,0 +1,128 @@
+"""`clwl lint`: check a cluster's design against the lint rules."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import LakeOrFiles, execute, open_screen
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.checks.gates.results import ValidationReport
+    from clwl_spark.checks.gates.suites import Gates, Rule
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.render.screen import Screen
+
+
+@dataclass(frozen=True)
+class LintOptions(Options):
+    snapshot: str | None = flag(
+        "--snapshot ID",
+        "Name of the snapshot (stored cluster configuration) to check. Default: the newest, even "
+        "if it failed an earlier check.",
+    )
+    gates: Sequence[Path] = flags.gates()
+    html: Path | None = flags.gates_html()
+    strict: bool = switch("--strict", "Exit with code 1 on any finding, including warnings.")
+    rules: bool = switch(
+        "--rules", "List the design checks, each with its reason and fix, instead of running them."
+    )
+    suites: Gates = field(init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        from clwl_spark.checks.gates.results import Scope
+        from clwl_spark.checks.gates.suites import load_gates
+
+        object.__setattr__(self, "suites", load_gates(Scope.TOPOLOGY, self.gates).only_lint())
+
+    def table_access(self) -> TableAccess:
+        return replace(super().table_access(), scans_messages=True)
+
+
+@dataclass(frozen=True, slots=True)
+class LintResult:
+    """The findings. `report.broken` lists the rules that could not be evaluated."""
+
+    report: ValidationReport
+    strict: bool = False
+
+    @property
+    def failed(self) -> bool:
+        """Whether a rule of severity error failed or, with `strict`, any rule."""
+        from clwl_spark.checks.gates.results import Verdict
+
+        return bool(self.report.having(Verdict.FAILED)) if self.strict else self.report.failed
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl lint --json`."""
+        return self.report.to_json()
+
+
+@dataclass(frozen=True, slots=True)
+class LintRules:
+    """The rules that `clwl lint` applies."""
+
+    rules: Sequence[Rule]
+
+    def to_json(self) -> list[dict[str, Any]]:
+        """Return the document of `clwl lint --rules --json`."""
+        keys = {"id", "severity", "title", "why", "remedy"}
+        return [x.words.model_dump(include=keys) for x in self.rules]
+
+
+def run(context: Context, options: LintOptions) -> LintResult:
+    """Apply the lint rules to a snapshot, by default the newest. The lake is not modified."""
+    from clwl_spark.checks.gates.lint import lint_snapshot
+    from clwl_spark.render.gates import page
+    from clwl_spark.render.output_files import write_whole
+
+    report = lint_snapshot(context.lake, options.snapshot, options.suites)
+    if options.html is not None:
+        write_whole(options.html, page(report), "--html")
+    return LintResult(report, options.strict)
+
+
+def show(_context: Context, _options: LintOptions, result: LintResult) -> Iterator[RenderableType]:
+    from clwl_spark.render.gates import explained
+
+    yield from explained(result.report, brief=True)
+
+
+def _exit_code(_options: LintOptions, result: LintResult) -> int:
+    from clwl_spark.checks.gates.evaluate import refuse_broken
+
+    refuse_broken(result.report.results)
+    return int(result.failed)
+
+
+def _print_rules(screen: Screen, rules: LintRules) -> None:
+    from clwl_spark.render.gates import rule_list
+
+    screen.document(rules.to_json())
+    screen.show(rule_list(rules.rules))
+
+
+def main(common: LakeOrFiles, options: LintOptions) -> int:
+    """Review a cluster's design: repositories, channels, weights, ranks and binding.
+
+    Each finding has its fix, and --rules has the reasons. The lake is not changed. Exits with code
+    1 if a rule with severity error fails, or on any finding with --strict.
+
+    [bold]Examples[/bold]
+
+    clwl lint --lake build/lake
+
+    clwl lint --lake build/lake --snapshot monday --strict --json
+
+    clwl lint --rules
+    """
+    if options.rules:
+        _print_rules(open_screen(common, options), LintRules(options.suites.rules))
+        return 0
+    return execute(common, options, run, show, exit_code=_exit_code)

@@ -1,0 +1,242 @@
+"""`clwl load`: load puts and MQ's traffic records from files."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, execute
+from clwl_spark.errors import UsageError
+from clwl_spark.filesystem.locations import path_of
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.traffic.model import FileOptions
+    from clwl_spark.traffic.summary import LoadSummary
+
+
+def _parse_map(pairs: Sequence[str]) -> Mapping[str, str]:
+    from clwl_spark.traffic.tabular.mapping import read_maps
+
+    return read_maps(pairs)
+
+
+@dataclass(frozen=True)
+class LoadOptions(Options):
+    """`map` has a field name for each column, or "" to leave the column empty."""
+
+    paths: Sequence[Path] = flag(
+        "PATH",
+        "Files to load, or folders of them: tables with one row per MQPUT, or MQ's activity "
+        "traces, events and statistics.",
+        default=(),
+        kind=list[Path],
+        parser=path_of,
+    )
+    table: Sequence[str] = flag(
+        "--table NAME",
+        "Delta table of puts to load from a catalog, such as main.logs.puts. Later loads read "
+        "only the appended rows. Needs Apache Spark. May be repeated.",
+        default=(),
+    )
+    map: Mapping[str, str] = flag(
+        "--map COLUMN=FIELD",
+        "Specify which field of your file holds one of clwl's message columns, such as "
+        "put_time=Timestamp. By default, fields are recognized by name. COLUMN= leaves a column "
+        "empty, and @FILE reads such pairs from a file. May be repeated.",
+        default={},
+        parse=_parse_map,
+    )
+    save_map: Path | None = flag(
+        "--save-map FILE",
+        "Save to this file which input field was used for each message column, so that later "
+        "loads can reuse it with --map @FILE.",
+        kind=Path,
+    )
+    observer: str | None = flag(
+        "--observer QM",
+        "Name of the queue manager that the files came from. It is used for rows and records that "
+        "do not name a queue manager themselves.",
+    )
+    time_zone: str | None = flag(
+        "--time-zone ZONE", "Time zone for timestamps that have none, such as UTC or Europe/Paris."
+    )
+    time_format: str | None = flag(
+        "--time-format FORMAT",
+        "Format of the put times in your files: a strptime format such as %d/%m/%Y, or epoch for "
+        "Unix time. Detected by default.",
+    )
+    since: str | datetime | None = flag(
+        "--since T", "Load only records at or after this timestamp (ISO 8601 with Z or an offset)."
+    )
+    until: str | datetime | None = flag(
+        "--until T", "Load only records before this timestamp (ISO 8601 with Z or an offset)."
+    )
+    redact: bool = switch(
+        "--redact",
+        "For records that are rejected as invalid, store only the reason and not their text, "
+        "which may be sensitive.",
+    )
+    synthesize: bool = switch(
+        "--synthesize",
+        "If you have only queue statistics and no record of individual puts, generate messages "
+        "that match the put counts. They are marked as synthetic.",
+    )
+    seed: int = flag(
+        "--seed N",
+        "Random seed for the messages that --synthesize generates. The same seed gives the same "
+        "messages.",
+        default=0,
+        min=0,
+    )
+    timeline: str | None = flag(
+        "--timeline BASE",
+        "Reconstruct how the cluster changed over time. Starting from the existing snapshot named "
+        "BASE, apply the channel and configuration events in the files, and store each new state "
+        "as a snapshot.",
+    )
+    step: str = flag(
+        "--step DURATION",
+        "With --timeline: create at most one snapshot per interval of this length, such as 1s or "
+        "5m, from the channel and configuration events that fall into it.",
+        default="1m",
+    )
+    keep_repeated: bool = switch(
+        "--keep-repeated",
+        "Also load the rows of a table that repeat an earlier load's queue manager, time, object "
+        "and message ID. By default, they are reported and skipped.",
+    )
+    dry_run: bool = switch("--dry-run", "Show what would be loaded, without writing to the lake.")
+    strict: bool = switch(
+        "--strict",
+        "Store nothing and fail if any record in the files is invalid. By default, invalid "
+        "records are reported and skipped.",
+    )
+
+    def __post_init__(self) -> None:
+        self.reading()
+        if not (self.paths or self.table) and self.timeline is None and not self.synthesize:
+            raise UsageError(
+                "nothing to load; specify a PATH to files or folders of puts, traces, events or "
+                "statistics"
+            )
+
+    def reading(self) -> FileOptions:
+        """Return the parsed options for reading the files."""
+        from clwl_spark.traffic.model import FileOptions
+        from clwl_spark.traffic.options import bounds_of, reading_of
+
+        return FileOptions(
+            dict(self.map),
+            reading_of(self.observer, self.time_zone, self.time_format),
+            self.strict,
+            self.dry_run,
+            bounds_of(self.since, self.until),
+            self.redact,
+            self.seed if self.synthesize else None,
+            self.keep_repeated,
+            tuple(self.table),
+        )
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
+        from clwl_spark.snapshots.input_files import may_be_large
+        from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES
+        from clwl_spark.traffic.writing import WRITTEN
+
+        # `messages` is left out: it often belongs to a producer, and most loads do not write it.
+        ours = [x for x in WRITTEN if x != MESSAGES.name]
+        tables = (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if self.timeline else ()))
+        return TableAccess(
+            writes=() if self.dry_run else tables,
+            is_much=self.synthesize or bool(self.table) or may_be_large(self.paths),
+            scans_messages=True,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class LoadResult:
+    """The result of a load.
+
+    Attributes:
+        save_map_error: why the `save_map` file was not written; "" if it was, or none was named.
+    """
+
+    summary: LoadSummary
+    save_map_error: str = ""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl load --json`."""
+        return self.summary.to_json()
+
+
+def run(context: Context, options: LoadOptions) -> LoadResult:
+    """Load the files, skipping content that the lake already has."""
+    from clwl_spark.traffic.load import load
+    from clwl_spark.traffic.options import timeline_of
+    from clwl_spark.traffic.records.timeline import begin_timeline
+    from clwl_spark.traffic.tabular.mapping import save_map
+
+    reading, timeline_options = options.reading(), timeline_of(options.timeline, options.step)
+    timeline = None if timeline_options is None else begin_timeline(context.lake, timeline_options)
+    summary = load(context.lake, options.paths, reading, context.progress, timeline)
+    if options.save_map is None:
+        return LoadResult(summary)
+    unmapped = [column for column, name in reading.fields.items() if not name]
+    return LoadResult(summary, save_map(options.save_map, summary.mappings, unmapped))
+
+
+def show(_context: Context, _options: LoadOptions, result: LoadResult) -> Iterator[RenderableType]:
+    from clwl_spark.render.load import load_table, mapping_lines
+
+    yield load_table(result.summary)
+    yield from mapping_lines(result.summary.mappings)
+
+
+def _notes(options: LoadOptions, result: LoadResult) -> Iterator[str]:
+    from clwl_spark.render.load_notes import load_notes
+
+    if options.save_map is not None:
+        why = result.save_map_error
+        yield f"--save-map {options.save_map}: {why}" if why else f"{options.save_map} written"
+    yield from load_notes(result.summary)
+
+
+def main(common: Common, options: LoadOptions) -> int:
+    """Load puts (CSV, Excel, JSON, Parquet, Arrow, Delta) and MQ's traffic records.
+
+    Traffic records are application activity traces (amqsevt, amqsact), spans, events and
+    statistics. Files are identified by their content, and may be compressed or in an archive.
+    Fields are mapped by name and content: Queue Name is object_name, MsgId is message_id. The
+    command prints the mapping and the unused fields; --map changes it. Puts without a put_seq are
+    numbered in time order.
+
+    Loading the same content twice changes nothing, even under another file name. If a file has
+    grown, only its new lines are loaded. Invalid records go to the load_rejects table with their
+    file, line and reason, and the rest is loaded.
+
+    Counts from statistics, accounting, DISPLAY output and metrics go to observed_counts. Route
+    probes go to observed_routes. If you have no record of individual puts, --synthesize generates
+    them from the queue counts.
+
+    With --timeline, channel and configuration events become a series of snapshots, so each message
+    is routed with the configuration in force when it was put.
+
+    [bold]Examples[/bold]
+
+    clwl load puts.csv --lake build/lake
+
+    clwl load statistics/ --lake build/lake --time-zone UTC --synthesize
+
+    clwl load events/ --lake build/lake --timeline monday --step 1m
+
+    clwl load exports/ --lake build/lake --map object_name=Ziel --time-zone Europe/Berlin
+    --dry-run
+    """
+    return execute(common, options, run, show, progress="loading", notes=_notes)

@@ -1,0 +1,118 @@
+"""`clwl maintain`: compact a lake's tables, and delete the files that they no longer need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, execute
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.maintenance.compaction import Upkeep
+
+
+@dataclass(frozen=True)
+class MaintainOptions(Options):
+    keep: str = flag(
+        "--keep 7d",
+        "How long to keep data files that only old Delta table versions use, as in VACUUM, such "
+        "as 7d or 12h. At least 1h.",
+        default="7d",
+    )
+    dry_run: bool = switch("--dry-run", "Show what would be done, without changing anything.")
+    expire_before: str | None = flag(
+        "--expire-before DATE",
+        "Delete the messages put before this UTC date, with their outcomes and hops. An age such "
+        "as 90d also works. By default no rows are deleted.",
+    )
+
+    def __post_init__(self) -> None:
+        from clwl_spark.pipeline.maintenance.compaction import read_keep
+        from clwl_spark.pipeline.maintenance.deletion import read_expiry
+
+        read_keep(self.keep)
+        if self.expire_before is not None:
+            read_expiry(self.expire_before)
+
+    def table_access(self) -> TableAccess:
+        expires = self.expire_before is not None
+        return replace(super().table_access(), reads=(), scans_messages=expires)
+
+
+@dataclass(frozen=True, slots=True)
+class MaintainResult:
+    """What was done to each table, or what would be in a dry run."""
+
+    lake: str
+    keep: str
+    dry_run: bool
+    upkeep: Upkeep
+    expired_before: datetime | None = None
+    expired: Mapping[str, int] = field(default_factory=dict)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl maintain --json`."""
+        from clwl_spark.tables.timestamps import moment_text
+
+        head = {"lake": self.lake, "keep": self.keep, "dry_run": self.dry_run}
+        if self.expired_before is not None:
+            head["expired"] = {"before": moment_text(self.expired_before), "rows": {**self.expired}}
+        return {**head, **self.upkeep.to_json()}
+
+
+def run(context: Context, options: MaintainOptions) -> MaintainResult:
+    """Maintain all tables, keeping their history for the period `keep`."""
+    import structlog
+
+    from clwl_spark.pipeline.maintenance import compaction
+    from clwl_spark.pipeline.maintenance.compaction import read_keep
+    from clwl_spark.pipeline.maintenance.deletion import expire, read_expiry
+
+    lake, keep, dry_run = context.lake, options.keep, options.dry_run
+    before = None if options.expire_before is None else read_expiry(options.expire_before)
+    expired = {} if before is None else expire(lake, before, dry_run=dry_run)
+    done = compaction.maintain(lake, read_keep(keep), dry_run=dry_run, on_progress=context.progress)
+    structlog.get_logger().info(
+        "maintained", lake=lake.root, keep=keep, dry_run=dry_run, bytes_freed=done.bytes_freed
+    )
+    return MaintainResult(lake.root, keep, dry_run, done, before, expired)
+
+
+def show(
+    _context: Context, _options: MaintainOptions, result: MaintainResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.lake import upkeep_notes, upkeep_table
+
+    if result.expired_before is not None:
+        counts = ", ".join(f"{count:,} from {table}" for table, count in result.expired.items())
+        verb = "would be deleted" if result.dry_run else "deleted"
+        yield f"Rows before {result.expired_before:%Y-%m-%d} {verb}: {counts or 'none'}"
+    yield upkeep_table(result.upkeep, dry_run=result.dry_run)
+    yield from upkeep_notes(result.upkeep)
+
+
+def main(common: Common, options: MaintainOptions) -> int:
+    """Compact small files and delete the files that the lake no longer needs.
+
+    Deletes data files that only versions older than --keep use, files left by killed writers, old
+    Delta log entries and old routing checkpoints. Time travel still works as far back as --keep.
+    No rows change unless you use --expire-before.
+
+    You can run this while routing. It skips messages that are not routed yet, and the tables of a
+    run in progress.
+
+    [bold]Examples[/bold]
+
+    clwl maintain --lake build/lake --dry-run
+
+    clwl maintain --lake build/lake --keep 30d
+
+    clwl maintain --lake build/lake --expire-before 90d --dry-run
+    """
+    return execute(common, options, run, show, progress="maintain")

@@ -1,0 +1,138 @@
+"""`clwl reallocate`: reallocate the messages that are waiting when a channel stops."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.runner import Common, execute
+from clwl_spark.errors import UsageError
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.analyses.reallocate.events import ChannelEvent
+    from clwl_spark.analyses.reallocate.reallocate import ReallocationSummary
+    from clwl_spark.pipeline.context import Context
+
+
+@dataclass(frozen=True)
+class ReallocateOptions(Options):
+    qmgr: str | None = flag("--qmgr QM", "Queue manager whose channel stops.")
+    channel: str | None = flag("--channel C", "Name of the cluster-sender channel that stops.")
+    status: str | None = flag(
+        "--status S", "New status of the channel, such as STOPPED or RETRYING."
+    )
+    at: str | datetime | None = flag(
+        "--at T", "When the channel's status changed (ISO 8601 with Z or an offset)."
+    )
+    events: str | None = flag(
+        "--events TABLE",
+        "Simulate several channel status changes, read from this Delta table (a name in the lake, "
+        "or a folder). Its columns qmgr, channel, status and at, and optionally since and "
+        "backlog, mean the same as the options with those names.",
+    )
+    since: str | datetime | None = flags.waiting_since()
+    backlog: int | None = flags.backlog()
+    exit: str | None = flags.exit_function()
+
+    def __post_init__(self) -> None:
+        _single_event(self)
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.analyses.reallocate.reallocate import WRITTEN
+        from clwl_spark.tables import OUTCOMES, ROUTED
+
+        return TableAccess(ROUTED, [x.name for x in WRITTEN], needs=OUTCOMES.name)
+
+
+@dataclass(frozen=True, slots=True)
+class ReallocationResult:
+    """The counts of each event, and notes about opens that the lake could not identify."""
+
+    summary: ReallocationSummary
+    notes: Sequence[str]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl reallocate --json`."""
+        return self.summary.to_json()
+
+
+def run(context: Context, options: ReallocateOptions) -> ReallocationResult:
+    """Choose a new route for each waiting message, and store the results in the lake."""
+    import structlog
+
+    from clwl_spark.analyses.reallocate.events import read_events
+    from clwl_spark.analyses.reallocate.reallocate import reallocate
+    from clwl_spark.pipeline.ledger.run_record import own_opens, own_opens_notes
+
+    single = _single_event(options)
+    events = [single] if single else read_events(context.lake, str(options.events))
+    summary = reallocate(context.lake, events, context.routed_rule_set())
+    structlog.get_logger().info("reallocated", events=len(events), seconds=summary.seconds)
+    return ReallocationResult(summary, own_opens_notes(own_opens(context.lake)))
+
+
+def _single_event(options: ReallocateOptions) -> ChannelEvent | None:
+    """Return the event that the options describe, or None if they name a table of events."""
+    from clwl_spark.analyses.reallocate.events import ChannelEvent, check_who_waits
+    from clwl_spark.time_options import micros_if, micros_of
+
+    values = (options.qmgr, options.channel, options.status, options.at)
+    if options.events is not None:
+        if any(value is not None for value in values):
+            raise UsageError(
+                "--events cannot be combined with --qmgr, --channel, --status or --at; "
+                "remove those options"
+            )
+        if options.since is not None or options.backlog is not None:
+            raise UsageError(
+                "--since and --backlog cannot be combined with --events; add since or "
+                "backlog columns to the events table instead"
+            )
+        return None
+    if None in values:
+        raise UsageError(
+            "the channel status change to simulate is incomplete; specify all of --qmgr, "
+            "--channel, --status and --at, or use --events"
+        )
+    qmgr, channel, status = (str(value) for value in values[:3])
+    when = micros_of("--at", options.at or "")
+    since = micros_if("--since", options.since)
+    event = ChannelEvent(qmgr, channel, status.upper(), when, since, options.backlog)
+    check_who_waits(event.at, event.since, event.backlog)
+    return event
+
+
+def show(
+    _context: Context, _options: ReallocateOptions, result: ReallocationResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.transmission import events_table, notes
+
+    yield events_table(result.summary)
+    yield from (*notes(result.summary), *result.notes)
+
+
+def main(common: Common, options: ReallocateOptions) -> int:
+    """Simulate how MQ reallocates waiting messages when a channel stops.
+
+    Run it for each channel stop and each failed retry; each run builds on the earlier ones. Results
+    go to the reallocations table. Routing outcomes do not change.
+
+    Use --since or --backlog to specify which messages are still waiting. Otherwise this is inferred
+    from the channel's status in the snapshot: its XQMSGSA, or the time it went down. If the channel
+    was running until then, no messages are waiting.
+
+    [bold]Examples[/bold]
+
+    clwl reallocate --qmgr QM1 --channel TO.QM2 --status STOPPED --at 2026-09-14T10:00:00Z
+
+    clwl reallocate --qmgr QM1 --channel TO.QM2 --status STOPPED --at 2026-09-14T10:00Z --backlog 9
+
+    clwl reallocate --lake build/lake --events channel_events
+    """
+    return execute(common, options, run, show)

@@ -1,0 +1,142 @@
+"""`clwl restate`: route past messages again after a late snapshot, late messages or an unload."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Final
+
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, execute
+
+if TYPE_CHECKING:
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.maintenance.restate import Restatement
+
+_SHOWN_CAUSES: Final = 10
+
+
+@dataclass(frozen=True)
+class RestateOptions(Options):
+    since: str | datetime | None = flag(
+        "--from TIME",
+        "Also route the messages put from this date or time on again, even if they are not known "
+        "to be stale.",
+    )
+    dry_run: bool = switch("--dry-run", "Show what is stale, without changing anything.")
+
+    def __post_init__(self) -> None:
+        self.start()
+
+    def start(self) -> datetime | None:
+        """Parse `since`. A date stands for its start in UTC."""
+        from clwl_spark.time_options import moment_of
+
+        if self.since is None:
+            return None
+        is_date = isinstance(self.since, str) and len(self.since) == len("2026-09-15")
+        return moment_of("--from", f"{self.since}T00:00:00Z" if is_date else self.since)
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.pipeline.hops.following import HOP_TABLES
+        from clwl_spark.pipeline.run import BESIDE_OUTCOMES
+        from clwl_spark.tables import DATA_CHANGES, MESSAGES
+
+        writes = (*BESIDE_OUTCOMES, *(x.name for x in HOP_TABLES), DATA_CHANGES.name)
+        return TableAccess(writes=writes, routes=True, needs=MESSAGES.name)
+
+
+@dataclass(frozen=True, slots=True)
+class RestateResult:
+    """What was routed again, or would be in a dry run."""
+
+    lake: str
+    dry_run: bool
+    restatement: Restatement
+
+    @property
+    def since(self) -> str | None:
+        """The start of the period; None if it covers all messages, or nothing is stale."""
+        from clwl_spark.tables.timestamps import moment_at, moment_text
+
+        period = self.restatement.period
+        start = None if period is None else period.start
+        return None if start is None else moment_text(moment_at(start))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl restate --json`."""
+        done = self.restatement
+        return {
+            "lake": self.lake,
+            "dry_run": self.dry_run,
+            "needed": done.period is not None,
+            "from": self.since,
+            "causes": [x.to_json() for x in done.causes],
+            "messages": done.messages,
+            "new_messages": done.new_messages,
+            "run": done.summary and done.summary.to_json(),
+        }
+
+
+def run(context: Context, options: RestateOptions) -> RestateResult:
+    """Bring the lake's results in line with its messages and snapshots."""
+    import structlog
+
+    from clwl_spark.pipeline.maintenance import restate as restating
+    from clwl_spark.pipeline.route_lake import lake_route_options, require_checked
+    from clwl_spark.traffic.numbering import renumber_late
+
+    lake, since = context.lake, options.start()
+    if options.dry_run:
+        done = restating.preview(lake, since)
+    else:
+        require_checked(context)
+        renumber_late(lake, since)
+        done = restating.restate(lake, lake_route_options(context), since, context.progress)
+    result = RestateResult(lake.root, options.dry_run, done)
+    structlog.get_logger().info(
+        "restated", dry_run=options.dry_run, since=result.since, messages=done.messages
+    )
+    return result
+
+
+def show(_context: Context, _options: RestateOptions, result: RestateResult) -> Iterator[str]:
+    from clwl_spark.tables.timestamps import moment_text
+
+    done = result.restatement
+    if done.new_messages and result.dry_run:
+        yield f"{done.new_messages:,} message(s) are not routed yet, and may turn out to be late."
+    elif done.new_messages:
+        yield f"Routed {done.new_messages:,} waiting message(s)."
+    for cause in done.causes[:_SHOWN_CAUSES]:
+        yield f"Stale from {moment_text(cause.since, 'seconds')}: {cause.reason}."
+    if more := done.causes[_SHOWN_CAUSES:]:
+        yield f"... and {len(more):,} more causes."
+    start = f"from {result.since}" if result.since else "from the beginning"
+    if done.period is None:
+        yield "No outcomes are stale."
+    elif done.summary is None:
+        yield f"Dry run: {done.messages:,} message(s) would be routed again, {start}."
+    else:
+        counts = f"{done.summary.outcomes:,} outcome(s), {done.summary.rejected:,} rejected"
+        yield f"Routed {done.messages:,} message(s) again, {start}: {counts}."
+
+
+def main(common: Common, options: RestateOptions) -> int:
+    """Correct the outcomes after a late snapshot, late messages or an unload.
+
+    Routes any waiting messages, then routes the stale days again, including rejected messages and
+    later hops. The results then equal those of a new lake with the same inputs. If nothing is
+    stale, nothing is replaced, so you can run it in every scheduled job.
+
+    It uses the binding_ttl that the messages were routed with. If they were routed with an exit,
+    specify it again, with --config or --set.
+
+    [bold]Examples[/bold]
+
+    clwl restate --lake build/lake --dry-run
+
+    clwl restate --lake build/lake --from 2026-09-15
+    """
+    return execute(common, options, run, show, progress="restate")

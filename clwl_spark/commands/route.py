@@ -1,0 +1,217 @@
+"""`clwl route`: route the waiting messages, once or until the command is stopped."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, execute, open_lake, showing_progress
+from clwl_spark.errors import ClwlError
+from clwl_spark.mq import vocabulary as v
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.pipeline.hops.dispositions import DispositionCounts
+    from clwl_spark.pipeline.route_lake import QuarantinedSnapshot, RouteResult
+    from clwl_spark.render.screen import Screen
+
+
+@dataclass(frozen=True)
+class RouteRunOptions(Options):
+    follow: bool = switch("--follow", "Keep running and route new messages as they arrive.")
+    algorithm: str | None = flags.algorithm()
+    edition: str | None = flags.edition()
+    null_open_id: str | None = flag(
+        "--null-open-id own|shared",
+        "How to treat BIND_ON_OPEN messages with an empty open_id, the column that identifies "
+        "their MQOPEN. own: each had its own MQOPEN, like MQPUT1. shared: all puts to one queue "
+        "on one queue manager share an MQOPEN. Default: as in earlier runs, or own.",
+        kind=v.NullOpenId,
+        case_sensitive=False,
+        is_setting=True,
+    )
+    binding_ttl: str | None = flag(
+        "--binding-ttl 24h",
+        "Assume that an open handle or message group has ended after this long without a put, so "
+        "that its next message chooses a destination again. Default: 24h.",
+        is_setting=True,
+    )
+    duplicates: str | None = flag(
+        "--duplicates keep|reject",
+        "What to do with a message that was loaded twice. keep (the default) routes it again. "
+        "reject skips it and lists it in the rejected_messages table.",
+        kind=v.Duplicates,
+        case_sensitive=False,
+        is_setting=True,
+    )
+    exit: str | None = flags.exit_function()
+    message_exit: str | None = flag(
+        "--message-exit MODULE:FUNCTION",
+        "Python function that chooses the destination of each message from the eligible ones, in "
+        "place of MQ's round-robin. Default: none.",
+        is_setting=True,
+    )
+    poll: str | None = flag(
+        "--poll 5s",
+        "With --follow: how often to check for new messages. Default: 5s.",
+        is_setting=True,
+    )
+    hops: int | None = flag(
+        "--hops N",
+        "Also predict where each message is forwarded after it leaves the first queue manager, as "
+        "through a gateway, for up to N queue managers (hops). The results go to the hops table. "
+        "By default, only the first destination is predicted.",
+        kind=int,
+    )
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.pipeline.hops.following import HOP_TABLES
+        from clwl_spark.pipeline.run import BESIDE_OUTCOMES
+        from clwl_spark.routing.hops import check_hops
+        from clwl_spark.tables import MESSAGES
+
+        # Not checked in `__post_init__`, which must import no library before `prepare_long_run`.
+        if self.hops is not None:
+            check_hops(self.hops)
+        writes = (*BESIDE_OUTCOMES, *(x.name for x in HOP_TABLES if self.hops))
+        return TableAccess(writes=writes, routes=True, is_much=self.follow, needs=MESSAGES.name)
+
+
+def run(context: Context, options: RouteRunOptions) -> RouteResult:
+    """Route every message that has not been routed yet."""
+    from clwl_spark.pipeline.route_lake import route_lake
+
+    return route_lake(context, options.hops)
+
+
+def show(
+    context: Context, _options: RouteRunOptions, result: RouteResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.pipeline.ledger.run_record import own_opens_notes
+    from clwl_spark.pipeline.route_lake import stale_note
+    from clwl_spark.render.route import hops_table, summary_table
+
+    # A route at the first hop does not mean that a message arrives.
+    if result.summary.outcomes or result.hops:
+        yield from _disposition_parts(result.dispositions or _quick_dispositions(context))
+        yield ""
+    yield from map(_quarantine_note, result.quarantined)
+    yield summary_table(result.summary)
+    yield from ("", hops_table(result.hops)) if result.hops else ()
+    yield from own_opens_notes(result.summary.own_opens)
+    yield from map(stale_note, result.stale[:1])
+
+
+def _quick_dispositions(context: Context) -> DispositionCounts | None:
+    """Return how the lake's messages end, or None if that would slow a plain run down much."""
+    from clwl_spark.pipeline.hops.dispositions import MOST_EXPECTED
+    from clwl_spark.pipeline.route_lake import final_dispositions
+    from clwl_spark.store.sessions import Engine
+    from clwl_spark.tables import OUTCOMES, ROUTE_PLANS, SNAPSHOTS
+
+    # Each plan's later hops take about 3 ms to follow, which is more than it took to route it.
+    max_rows = {ROUTE_PLANS.name: 150, SNAPSHOTS.name: MOST_EXPECTED, OUTCOMES.name: 250_000}
+    # The run has succeeded, so an error in its summary must not change the exit code.
+    with suppress(ClwlError):
+        if context.engine is Engine.EMBEDDED and all(
+            context.lake.count(x) <= y for x, y in max_rows.items()
+        ):
+            return final_dispositions(context)
+    return None
+
+
+def _disposition_parts(dispositions: DispositionCounts | None) -> Iterator[RenderableType]:
+    """Yield the verdict on all routed messages, or a note that only first hops were counted."""
+    from rich.text import Text
+
+    from clwl_spark.pipeline.route_lake import FIRST_HOP_ONLY
+    from clwl_spark.render.dispositions import disposition_lines
+    from clwl_spark.render.verdicts import verdict_lines
+
+    if dispositions:
+        yield from verdict_lines(dispositions.assessment)
+        yield Text("This covers all routed messages in the lake.", "dim")
+        yield from disposition_lines(dispositions)
+    else:
+        yield f"Note: {FIRST_HOP_ONLY.summary}"
+
+
+def main(common: Common, options: RouteRunOptions) -> int:
+    """Predict the destination of every message that is not routed yet, exactly once.
+
+    A lake keeps the --algorithm, --edition and --null-open-id of its first run.
+
+    With --follow, Ctrl-C or SIGTERM stops after the current batch. With --hops, a message that
+    arrives at another queue manager is put again there, and the hops table gets one row per message
+    and hop.
+
+    Use --duplicates reject if your producer delivers at least once. A message whose qmgr, put_seq
+    and message_id were already routed then goes to rejected_messages.
+
+    [bold]Examples[/bold]
+
+    clwl route --lake build/lake
+
+    clwl route --lake build/lake --follow --poll 10s --binding-ttl 7d
+
+    clwl route --lake build/lake --duplicates reject
+
+    clwl route --lake build/lake --null-open-id shared
+
+    clwl route --lake build/lake --hops 4
+    """
+    if options.follow:
+        from clwl_spark.spark.machine import prepare_long_run
+
+        prepare_long_run()  # The allocators read their settings when their libraries load.
+        with open_lake(common, options) as (context, screen):
+            _follow(context, screen, options.hops)
+        return 0
+    # The text counts dispositions, which takes time and is not in the JSON document.
+    text = None if common.as_json or common.quiet else show
+    return execute(common, options, run, text, progress="route")
+
+
+def _follow(context: Context, screen: Screen, hops: int | None) -> None:
+    """Route until a signal arrives. Show each run, and the totals at the end."""
+    from clwl_spark.pipeline.route_lake import RouteTotals, follow_lake, warn_of_quarantined
+    from clwl_spark.render.route import summary_table
+
+    totals, reported = RouteTotals(), warn_of_quarantined(context)
+    screen.show(*map(_quarantine_note, reported))
+    with _stopped_by_signals() as stopped, showing_progress(context, screen, "route") as reporting:
+        for result in follow_lake(reporting, stopped.is_set, hops, reported):
+            notes = [_quarantine_note(x) for x in result.quarantined if x not in reported]
+            screen.show(*notes, summary_table(result.summary), *_disposition_parts(None))
+            reported = [*result.quarantined]
+            totals.add(result.summary)
+    screen.document(totals.to_json())
+
+
+def _quarantine_note(snapshot: QuarantinedSnapshot) -> str:
+    name, used = snapshot
+    instead = f"so routing uses {used}" if used else "and there is no earlier valid snapshot"
+    return f"Snapshot {name} is QUARANTINED, {instead} (see clwl validate --explain)"
+
+
+@contextmanager
+def _stopped_by_signals() -> Iterator[threading.Event]:
+    """Yield an event that the first Ctrl-C or SIGTERM sets. A second one stops the command."""
+    from clwl_spark.render.screen import note
+    from clwl_spark.spark.signals import on_stop
+
+    stopped = threading.Event()
+
+    def stop(_number: int) -> None:
+        stopped.set()
+        note("clwl: stopping after the current batch; interrupt again to stop immediately")
+
+    with on_stop(stop, once=True):
+        yield stopped

@@ -1,0 +1,142 @@
+"""`clwl shares`: the expected load on each route."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, execute
+from clwl_spark.errors import UsageError
+from clwl_spark.mq import jms
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.analyses.lake_shares import SharesResult, TrafficSharesResult
+    from clwl_spark.pipeline.context import Context
+
+
+def parse_count(text: str) -> tuple[str, int] | None:
+    """Parse `NAME` or `NAME=COUNT`. Return None if the name is blank or the count not positive."""
+    name, equals, number = text.rpartition("=")
+    name, count = (name, number) if equals else (text, "1")
+    return (name, int(count)) if name and count.isdecimal() and int(count) else None
+
+
+def _parse_objects(texts: Sequence[str]) -> Counter[str]:
+    """Sum the `NAME[=COUNT]` values of --object by name."""
+    counts: Counter[str] = Counter()
+    for text in map(jms.without_options, texts):
+        if not (parsed := parse_count(text)):
+            raise UsageError(
+                f"invalid --object {text}: expected NAME or NAME=COUNT with a positive count, "
+                "such as ORDERS=3"
+            )
+        counts[parsed[0]] += parsed[1]
+    return counts
+
+
+@dataclass(frozen=True)
+class SharesOptions(Options):
+    """`objects` maps each queue to the number of messages put to it per round."""
+
+    qmgr: str | None = flag("--from QM", "Queue manager where the application puts the messages.")
+    objects: Mapping[str, int] = flag(
+        "--object O[=N]",
+        "Queue that the application puts to. With several queues, add each one's relative message "
+        "volume, as in --object ORDERS=3 --object BILLS=1.",
+        default={},
+        parse=_parse_objects,
+    )
+    traffic: bool = switch(
+        "--traffic",
+        "Calculate how all loaded messages spread over the destinations, instead of the puts that "
+        "--from and --object describe.",
+    )
+    snapshot: str | None = flags.snapshot_name()
+    at: str | datetime | None = flags.snapshot_time()
+    exit: str | None = flags.exit_function()
+
+    def __post_init__(self) -> None:
+        has_puts = bool(self.objects) and self.qmgr is not None
+        if has_puts == self.traffic or (self.traffic and (self.objects or self.qmgr)):
+            raise UsageError(
+                "specify which puts to analyze: either --from QM with at least one --object QUEUE, "
+                "or --traffic for all loaded messages"
+            )
+        for name, count in self.objects.items():
+            if not name or type(count) is not int or count < 1:
+                raise UsageError(
+                    f"invalid put {name!r}: {count!r} in the `puts` argument. Each entry must be "
+                    "a queue name with an integer count of at least 1"
+                )
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.tables import WITH_MESSAGES
+
+        tables = super().table_access()
+        return replace(tables, reads=WITH_MESSAGES) if self.traffic else tables
+
+
+def run(context: Context, options: SharesOptions) -> SharesResult:
+    """Return each route's exact long-run share of one queue manager's puts."""
+    from clwl_spark.analyses.lake_shares import put_shares
+
+    snapshot_id = context.snapshot(options.snapshot, options.at)
+    return put_shares(context, snapshot_id, str(options.qmgr), options.objects)
+
+
+def show(
+    _context: Context, _options: SharesOptions, result: SharesResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.shares import render
+    from clwl_spark.render.verdicts import verdict_lines
+
+    if result.dispositions.problems:
+        yield from verdict_lines(result.dispositions.assessment)
+    yield from render(result.balance, result.qmgr, result.snapshot_id)
+
+
+def run_traffic(context: Context, options: SharesOptions) -> TrafficSharesResult:
+    """Return the expected load if all the lake's messages were routed on one snapshot."""
+    from clwl_spark.analyses.lake_shares import lake_traffic_shares
+
+    return lake_traffic_shares(context, context.snapshot(options.snapshot, options.at))
+
+
+def _show_traffic(
+    _context: Context, _options: SharesOptions, load: TrafficSharesResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.dispositions import disposition_lines
+    from clwl_spark.render.shares import render_traffic
+    from clwl_spark.render.verdicts import verdict_lines
+
+    yield from verdict_lines(load.dispositions.assessment)
+    yield from (f"warning: {x}" for x in load.warnings)
+    yield from render_traffic(load.snapshot_id, load.messages, load.queue_managers, load.channels)
+    yield from disposition_lines(load.dispositions)
+
+
+def main(common: Common, options: SharesOptions) -> int:
+    """Show the long-run share of messages for each route, channel and queue manager.
+
+    The shares of one object are calculated exactly from the channel weights. MQ uses only the whole
+    part of 1000 / CLWLWGHT, so weights 91 to 99 are equivalent. Several objects share the queue
+    manager's round-robin state; their puts are interleaved as evenly as their volumes allow.
+
+    [bold]Examples[/bold]
+
+    clwl shares --lake build/lake --from QM1 --object ORDERS
+
+    clwl shares --lake build/lake --from QM1 --object ORDERS=3 --object INVOICES=1
+
+    clwl shares --lake build/lake --traffic --json
+    """
+    if options.traffic:
+        return execute(common, options, run_traffic, _show_traffic)
+    return execute(common, options, run, show)

@@ -1,0 +1,91 @@
+"""`clwl topics`: a snapshot's cluster topics, with their conflicts and costs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, execute
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.analyses.topics import TopicDesign
+    from clwl_spark.pipeline.context import Context
+
+
+@dataclass(frozen=True)
+class TopicsOptions(Options):
+    snapshot: str | None = flags.snapshot_name()
+    topic: str | None = flag(
+        "--topic STRING",
+        "Show only the cluster topic object that applies to this topic string, such as news/sport.",
+    )
+    qmgr: str = flag(
+        "--qmgr QM",
+        "Show proxy subscription and channel counts only for this queue manager.",
+        default="",
+    )
+    size: Sequence[int] = flag(
+        "--size N",
+        "Also estimate the counts of proxy subscriptions and channels for a cluster of N queue "
+        "managers. May be repeated.",
+        default=(),
+        kind=list[int],
+    )
+    save: bool = switch(
+        "--save",
+        "Also store the results in the lake, as the Delta tables topic_costs and topic_conflicts.",
+    )
+
+    def __post_init__(self) -> None:
+        from clwl_spark.planning.topic_strings import check_topic_string
+
+        if self.topic is not None:
+            check_topic_string(self.topic)
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.tables import SNAPSHOTS, TOPIC_CONFLICTS, TOPIC_COSTS
+
+        saved = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name) if self.save else ()
+        return TableAccess(writes=saved, needs=SNAPSHOTS.name)
+
+
+def run(context: Context, options: TopicsOptions) -> TopicDesign:
+    """Return the topics. With `save`, also store the snapshot's costs and conflicts in the lake."""
+    from clwl_spark.analyses.topics import TopicQuestion, design_of, save
+
+    question = TopicQuestion(options.snapshot, options.topic or "", options.qmgr, options.size)
+    design = design_of(context.lake, question)
+    if options.save:
+        save(context.lake, design.snapshot_id)
+    return design
+
+
+def show(
+    _context: Context, _options: TopicsOptions, design: TopicDesign
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.topics import render
+
+    yield render(design)
+
+
+def main(common: Common, options: TopicsOptions) -> int:
+    """Find conflicting cluster topic definitions, and compare the cost of routing modes.
+
+    For each queue manager, compares the proxy subscriptions and channels needed with
+    CLROUTE(DIRECT) and with CLROUTE(TOPICHOST). The conflicts are the ones that MQ reports as
+    AMQ9465 and AMQ9466.
+
+    [bold]Examples[/bold]
+
+    clwl topics --lake build/lake
+
+    clwl topics --lake build/lake --topic /global/sports/football --size 100 --size 1000
+
+    clwl topics --lake build/lake --qmgr QM1 --save --json
+    """
+    return execute(common, options, run, show)

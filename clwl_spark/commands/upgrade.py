@@ -1,0 +1,93 @@
+"""`clwl upgrade`: add this version's columns and constraints to the tables of an older lake."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict, dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base.options import Options, TableAccess, switch
+from clwl_spark.commands.base.runner import Common, execute
+from clwl_spark.errors import MissingLakeError
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.pipeline.context import Context
+    from clwl_spark.store.lake import SchemaGap
+
+
+@dataclass(frozen=True)
+class UpgradeOptions(Options):
+    dry_run: bool = switch("--dry-run", "Show what would be done, without changing anything.")
+
+    def table_access(self) -> TableAccess:
+        return replace(super().table_access(), reads=())
+
+
+@dataclass(frozen=True, slots=True)
+class UpgradeResult:
+    """The result of an upgrade.
+
+    Attributes:
+        there: the number of tables that exist.
+        tables: the ones that were changed, or would be.
+    """
+
+    lake: str
+    dry_run: bool
+    there: int
+    tables: Sequence[SchemaGap]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl upgrade --json`."""
+        return asdict(self)
+
+
+def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
+    """Upgrade all tables, including those of later hops.
+
+    Raises:
+        MissingLakeError: the lake has no tables.
+    """
+    import structlog
+
+    from clwl_spark.pipeline.hops.migration import later_hops
+    from clwl_spark.pipeline.maintenance.creation import upgrade_tables
+    from clwl_spark.tables import SNAPSHOTS
+
+    lake, dry_run = context.lake, options.dry_run
+    tables = upgrade_tables([lake, *later_hops(lake)], dry_run=dry_run)
+    if not tables:
+        raise MissingLakeError(SNAPSHOTS.name, f"lake {lake.root}")
+    changed = [x for x in tables if x.columns or x.checks]
+    structlog.get_logger().info(
+        "upgraded", lake=lake.root, dry_run=dry_run, there=len(tables), changed=len(changed)
+    )
+    return UpgradeResult(lake.root, dry_run, len(tables), changed)
+
+
+def show(
+    _context: Context, _options: UpgradeOptions, result: UpgradeResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.terminal import Listing
+
+    verb = "would be changed" if result.dry_run else "changed"
+    title = f"{len(result.tables)} of {result.there} tables {verb}"
+    rows = [(x.table, ", ".join(x.columns), ", ".join(x.checks)) for x in result.tables]
+    yield Listing(("Table", "Columns", "CHECKs"), rows, title=title) if rows else title
+
+
+def main(common: Common, options: UpgradeOptions) -> int:
+    """Add this version's columns and CHECK constraints to the tables of an older lake.
+
+    No rows change. Other commands upgrade a table automatically before they write to it. Use this
+    one to upgrade all tables at a time you choose.
+
+    [bold]Examples[/bold]
+
+    clwl upgrade --lake build/lake --dry-run
+
+    clwl upgrade --catalog main.mq
+    """
+    return execute(common, options, run, show)

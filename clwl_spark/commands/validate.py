@@ -1,0 +1,241 @@
+"""`clwl validate`: run the quality gates on a snapshot, on outcomes, or on MQ's own records."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from datetime import datetime
+from functools import cache, partial
+from importlib import import_module
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.runner import Common, collector_paused, open_lake, showing_progress
+from clwl_spark.errors import UsageError
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.checks.gates.outcomes import PutPeriod
+    from clwl_spark.checks.gates.results import ValidationReport
+    from clwl_spark.pipeline.context import Context
+
+
+@dataclass(frozen=True)
+class ValidateOptions(Options):
+    snapshot: str | None = flag(
+        "--snapshot ID",
+        "Name of the snapshot (stored cluster configuration) to check. Default: the newest, and "
+        "every valid snapshot that has not been checked yet.",
+    )
+    outcomes: bool = switch(
+        "--outcomes",
+        "Check the loaded messages and their predicted destinations, instead of the cluster's "
+        "configuration.",
+    )
+    observed: bool = switch(
+        "--observed",
+        "Check the predictions against the message counts and routes that MQ recorded, instead of "
+        "checking the cluster's configuration.",
+    )
+    since: str | datetime | None = flag(
+        "--since TIME",
+        "With --outcomes, check only the messages put from this time on: an ISO 8601 timestamp, a "
+        "UTC date, or an age such as 2d.",
+    )
+    until: str | datetime | None = flag(
+        "--until TIME",
+        "With --outcomes, check only the messages put before this timestamp, date or age.",
+    )
+    gates: Sequence[Path] = flags.gates()
+    suite_table: str | None = flag(
+        "--suite-table TABLE",
+        "Table to check with the Great Expectations suite files (JSON) in --gates. By default, "
+        "each suite checks the table that it is named after.",
+    )
+    explain: bool = switch(
+        "--explain",
+        "For each check that fails, show the offending rows, why they matter and how to fix them.",
+    )
+    html: Path | None = flags.gates_html()
+    data_docs: Path | None = flag(
+        "--data-docs DIR",
+        "Write the results to this folder as Great Expectations Data Docs. The pages load their "
+        "styles from the internet.",
+        kind=Path,
+    )
+    on_failure: str | None = flag(
+        "--on-failure COMMAND",
+        "Command to run if a check fails, such as 'notify --team mq'. It runs without a shell, "
+        "and receives the results as JSON on standard input.",
+    )
+
+    def __post_init__(self) -> None:
+        from clwl_spark.checks.gates.results import words_of
+
+        if self.outcomes and self.observed:
+            raise UsageError("--outcomes and --observed cannot be combined; run them separately")
+        if self.snapshot and (self.outcomes or self.observed):
+            raise UsageError(
+                "--snapshot cannot be combined with --outcomes or --observed; remove --snapshot"
+            )
+        if self.on_failure is not None:
+            words_of(self.on_failure)
+        if self.period() and not self.outcomes:
+            raise UsageError("--since and --until apply only to --outcomes; add that option")
+
+    def period(self) -> PutPeriod:
+        """Parse `since` and `until`."""
+        from clwl_spark.checks.gates.outcomes import PutPeriod
+        from clwl_spark.time_options import moment_or_age
+
+        since, until = (
+            None if given is None else moment_or_age(option, given)
+            for option, given in (("--since", self.since), ("--until", self.until))
+        )
+        if since and until and since >= until:
+            raise UsageError("--since must be earlier than --until")
+        return PutPeriod(since, until)
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.tables import (
+            GATE_FAILURES,
+            GATE_RESULTS,
+            MESSAGES,
+            OBSERVED_ROUTES,
+            OUTCOMES,
+            SNAPSHOTS,
+        )
+
+        written = (GATE_RESULTS.name, GATE_FAILURES.name)
+        if self.outcomes or self.observed:
+            read = (MESSAGES, OUTCOMES, *([OBSERVED_ROUTES] if self.observed else []))
+            return TableAccess([x.name for x in read], written, needs=SNAPSHOTS.name)
+        return TableAccess(
+            writes=(*written, SNAPSHOTS.name), scans_messages=True, needs=SNAPSHOTS.name
+        )
+
+
+def run(context: Context, options: ValidateOptions) -> ValidationReport:
+    """Run the gates and store their results. A snapshot becomes valid or is quarantined.
+
+    The command line calls the two steps itself and shows the report between them, so that the
+    report is seen even if the page cannot be written.
+    """
+    import structlog
+
+    report = _run_gates(context, options)
+    for why in report.notes:
+        structlog.get_logger().warning("gates not evaluated", why=why)
+    if problem := _deliver_report(context, options, report):
+        why = f"a quality check failed, and so did the on_failure command ({problem}). Correct it"
+        structlog.get_logger().warning("on-failure command failed", why=why)
+    return report
+
+
+def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
+    """Do the first step of `run`: everything except `html` and `on_failure`."""
+    import structlog
+
+    from clwl_spark.checks.gates import validate as checks
+    from clwl_spark.render.questions.asking import open_view
+
+    gate_options = checks.ValidateOptions(
+        tuple(options.gates),
+        data_docs=options.data_docs,
+        least_agreement=context.settings.least_agreement,
+        suite_table=options.suite_table,
+        period=options.period(),
+    )
+    context.progress("gates", 0, 1)
+    if options.outcomes:
+        with ExitStack() as lifetime:
+            view = cache(partial(open_view, context, lifetime=lifetime))
+            report = checks.validate_outcomes(context.lake, replace(gate_options, view=view))
+    elif options.observed:
+        # This imports all of routing, which the other gates do not need.
+        from clwl_spark.analyses.conform.gates import validate_observed
+
+        report = validate_observed(context.lake, gate_options)
+    elif options.snapshot is None:
+        report = checks.validate_unchecked(context.lake, gate_options)
+    else:
+        report = checks.validate_snapshot(context.lake, options.snapshot, gate_options)
+    context.progress("gates", 1, 1)
+    structlog.get_logger().info(
+        "validated", subject=report.subject, status=report.status, seconds=report.seconds
+    )
+    return report
+
+
+def _deliver_report(context: Context, options: ValidateOptions, report: ValidationReport) -> str:
+    """Write the HTML page, and run the `on_failure` command for each report that did not pass.
+
+    Returns:
+        Why that command failed, or an empty string.
+    """
+    from clwl_spark.checks.gates.results import run_hook
+    from clwl_spark.render.gates import page
+    from clwl_spark.render.output_files import write_whole
+
+    if options.html is not None:
+        write_whole(options.html, page(report), "--html")
+    if options.on_failure is None:
+        return ""
+    bad = (x for x in (report, *report.others) if x.failed or x.broken)
+    problems = [run_hook(options.on_failure, x, context.source.root) for x in bad]
+    return next(filter(None, problems), "")
+
+
+def show(
+    _context: Context, options: ValidateOptions, report: ValidationReport
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.gates import explained, report_table
+
+    yield from explained(report) if options.explain else [report_table(report)]
+    if report.failed and not options.explain:
+        yield "Add --explain to see the failing rows and how to fix them"
+
+
+def main(common: Common, options: ValidateOptions) -> int:
+    """Run the quality gates on new snapshots, and quarantine those that fail.
+
+    Routing skips a quarantined snapshot. Gates are defined in files (conf/gates), as Great
+    Expectations expectations or SQL queries that return the failing rows. Results go to the
+    gate_results and gate_failures tables.
+
+    Exits with code 1 if a gate with severity error fails, or 2 if a gate itself is invalid.
+
+    [bold]Examples[/bold]
+
+    clwl validate --lake build/lake --explain
+
+    clwl validate --lake build/lake --snapshot monday --html build/monday.html --json
+
+    clwl validate --lake build/lake --gates our/gates --on-failure 'mail -s gates mq@example.com'
+
+    clwl validate --lake build/lake --outcomes --since 2d --data-docs build/docs
+
+    clwl validate --lake build/lake --observed --explain
+    """
+    from clwl_spark.checks.gates.evaluate import refuse_broken
+    from clwl_spark.render.gates import sentence
+
+    with collector_paused():
+        import_module("clwl_spark.checks.gates.validate")  # It loads Great Expectations.
+    with open_lake(common, options) as (context, screen):
+        with showing_progress(context, screen, "validating") as reporting:
+            report = _run_gates(reporting, options)
+        screen.document(report.to_json())
+        screen.show(*show(context, options, report))
+        if report.failed and screen.as_json:
+            screen.note(f"clwl: {report.subject}: {sentence(report)}")
+        if problem := _deliver_report(context, options, report):
+            screen.note(f"clwl: --on-failure: {problem}")
+    if report.failed:
+        return 1
+    refuse_broken(report.results)
+    return 0

@@ -1,0 +1,101 @@
+"""`clwl where`: locate a message."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from clwl_spark.commands.base import flags
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.runner import Common, execute
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
+
+    from clwl_spark.analyses.where import MessageQuery
+    from clwl_spark.pipeline.context import Context
+
+
+@dataclass(frozen=True)
+class WhereOptions(Options):
+    message: str = flag(
+        "MESSAGE",
+        "The message to find: its MsgId in hexadecimal, or its queue manager and sequence number "
+        "(the put_seq column), such as QM1:17.",
+        default=REQUIRED,
+    )
+    qmgr: str | None = flag("--qmgr QM", "Search only messages put on this queue manager.")
+    at: str | datetime | None = flag(
+        "--at T",
+        "Show where the message was at this timestamp (ISO 8601 with Z or an offset). Default: "
+        "now.",
+    )
+    since: str | datetime | None = flags.waiting_since()
+    backlog: int | None = flags.backlog()
+
+    def __post_init__(self) -> None:
+        self.query()
+
+    def query(self) -> MessageQuery:
+        """Parse the options. Without `at`, the query is about the current time."""
+        from clwl_spark.analyses.where import wanted_of
+
+        return wanted_of(self.message, self.qmgr, self.at, self.since, self.backlog)
+
+    def table_access(self) -> TableAccess:
+        from clwl_spark.tables import ROUTED, SNAPSHOTS
+
+        return TableAccess(ROUTED, needs=SNAPSHOTS.name)
+
+
+@dataclass(frozen=True, slots=True)
+class WhereResult:
+    """The matching messages, each with its put, `state`, `summary` and `hops`."""
+
+    messages: Sequence[dict[str, Any]]
+
+    def to_json(self) -> list[dict[str, Any]]:
+        """Return the document of `clwl where --json`."""
+        return list(self.messages)
+
+
+def run(context: Context, options: WhereOptions) -> WhereResult:
+    """Return how far each message with that identifier has come, and the evidence for it."""
+    from clwl_spark.analyses.where import where_is, with_dispositions
+    from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
+    from clwl_spark.tables import SNAPSHOTS
+
+    lake = context.lake
+    found = where_is(lake, options.query(), semantics_of(lake).edition, context.rule_set())
+    if lake.exists(SNAPSHOTS.name):
+        snapshot_catalog(lake).note_skipped(until=options.query().at)
+    return WhereResult([*with_dispositions(lake, context.rule_set(), found)])
+
+
+def show(
+    _context: Context, _options: WhereOptions, result: WhereResult
+) -> Iterator[RenderableType]:
+    from clwl_spark.render.transmission import render_message__from_where
+
+    yield from map(render_message__from_where, result.messages)
+
+
+def main(common: Common, options: WhereOptions) -> int:
+    """Locate a message: its route, its transmission queue and whether it was sent.
+
+    The route comes from the routing outcomes. It spans several queue managers if you ran `clwl
+    route --hops`.
+
+    Use --since or --backlog to specify which messages are still waiting. Otherwise this is inferred
+    from the channel's status in the snapshot: its XQMSGSA, or the time it went down. If the channel
+    was running, the message counts as sent.
+
+    [bold]Examples[/bold]
+
+    clwl where --lake build/lake QM1:17
+
+    clwl where 414D5120514D31202020202020202020A1B2C3D4E5F60708 --at 2026-09-14T10:00:00Z
+    """
+    return execute(common, options, run, show)

@@ -1,0 +1,168 @@
+"""An open lake with its settings, a progress callback and its caches."""
+
+import shlex
+from collections.abc import Callable, Hashable, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final, Self, TypeVar
+
+import structlog
+
+from clwl_spark.errors import UsageError
+from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
+from clwl_spark.mq.vocabulary import Algorithm
+from clwl_spark.pipeline.ledger.runs import newest_run
+from clwl_spark.planning.plans import RuleSet
+from clwl_spark.rules.exit import load_exit
+from clwl_spark.settings import Settings, refuse_module
+from clwl_spark.snapshots.catalog import chosen_snapshot, semantics_in, semantics_of
+from clwl_spark.snapshots.snapshot import Memo
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.store.history import States, states_of
+from clwl_spark.store.lake import Lake
+from clwl_spark.store.sessions import Engine, session_engine
+from clwl_spark.tables import (
+    MESSAGES,
+    RUNS,
+    SNAPSHOT_CHANGES,
+    SNAPSHOT_CONTENT,
+    SNAPSHOTS,
+    XMITQ_LINKS,
+)
+from clwl_spark.time_options import Moment, moment_of
+
+_Cache = TypeVar("_Cache")
+_Result = TypeVar("_Result")
+_MAX_RESULTS: Final = 16
+SNAPSHOT_TABLES: Final = tuple(x.name for x in (SNAPSHOTS, SNAPSHOT_CHANGES, *SNAPSHOT_CONTENT))
+TRAFFIC_TABLES: Final = (*SNAPSHOT_TABLES, MESSAGES.name, RUNS.name, XMITQ_LINKS.name)
+"""The tables that decide the paths of a lake's messages."""
+
+
+@dataclass(frozen=True, slots=True)
+class _CachedResults:
+    by_key: Memo = field(default_factory=lambda: Memo(_MAX_RESULTS))
+
+
+@dataclass(slots=True)
+class _CachedSemantics:
+    """The lake's semantics, and the version of `runs` that they were read from."""
+
+    latest: tuple[States, Semantics] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    """An open lake, as commands and analyses use it.
+
+    Attributes:
+        source: its tables. With `--files`, or after a simulated change, they are in memory.
+        progress: called with (stage, done, total) during long work.
+        is_long_lived: more requests will follow, so it pays to compute ahead and cache.
+    """
+
+    source: TableSource
+    settings: Settings
+    progress: OnProgress = ignore_progress
+    is_long_lived: bool = False
+    _caches: dict[type, Any] = field(default_factory=dict, repr=False, compare=False)
+
+    @property
+    def lake(self) -> Lake:
+        """The same tables as a lake, which is read-only if they are in memory."""
+        return Lake.of(self.source)
+
+    @property
+    def engine(self) -> Engine:
+        """The engine that the lake's session runs on."""
+        return session_engine(self.source.spark)
+
+    @property
+    def arguments(self) -> list[str]:
+        """The command-line arguments that name the same lake or files."""
+        if isinstance(self.source, MemoryTables):
+            return [*self.source.arguments]
+        return [self.lake.option, self.settings.lake or self.settings.catalog or self.lake.root]
+
+    def command_line(self, command: str, *arguments: str) -> str:
+        """Return a `clwl` command on the same lake, quoted for a shell."""
+        return shlex.join(["clwl", command, *self.arguments, *arguments])
+
+    def cache(self, kind: type[_Cache]) -> _Cache:
+        """Return the one instance of `kind` that this context and its copies share."""
+        if kind not in self._caches:
+            self._caches.setdefault(kind, kind())
+        found: _Cache = self._caches[kind]
+        return found
+
+    def cached(
+        self, key: Hashable, tables: Sequence[str], compute: Callable[[], _Result]
+    ) -> _Result:
+        """Return the result of `compute`. A long-lived context keeps it until a table changes.
+
+        Threads that ask for the same key at once share one computation. The least recently used
+        results are dropped. Nothing is kept for a lake whose versions only Spark can read.
+        """
+        states = states_of(self.source, tables) if self.is_long_lived else None
+        if states is None:
+            return compute()
+        latest = self.cache(_CachedResults).by_key.get(key, lambda: Memo(1))
+        return latest.get(states, compute)
+
+    def using(self, *, exit_function: str | None = None, algorithm: str | None = None) -> Self:
+        """Return a copy with another workload exit or algorithm; None keeps the setting.
+
+        Raises:
+            SettingsError: `allowed_modules` does not allow the exit's module.
+            UsageError: the algorithm is unknown.
+        """
+        settings = self.settings
+        if algorithm:
+            if algorithm not in tuple(Algorithm):
+                valid = ", ".join(Algorithm)
+                raise UsageError(f"unknown algorithm {algorithm!r}. Valid values: {valid}")
+            settings = settings.model_copy(update={"algorithm": str(algorithm)})
+        if exit_function is not None:
+            settings = settings.model_copy(update={"exit": exit_function})
+            refuse_module(settings, "exit", "exit_function")
+        return replace(self, settings=settings)
+
+    def snapshot(self, name: str | None = None, at: Moment | None = None) -> str:
+        """Return the snapshot of that name, or in force at that time, or else the latest valid one.
+
+        Raises:
+            UsageError: both are given, or the time is invalid.
+            MissingSnapshotError: there is no such snapshot.
+            MissingLakeError: the lake has no snapshots.
+        """
+        if at is None:
+            return chosen_snapshot(self.source, name)
+        if name is not None:
+            raise UsageError("--snapshot and --at cannot be combined; specify only one")
+        return chosen_snapshot(self.source, None, moment_of("--at", at))
+
+    def semantics(self) -> Semantics:
+        """Return the semantics for analysing a snapshot: those of the settings, else the lake's."""
+        cache, versions = self.cache(_CachedSemantics), states_of(self.source, [RUNS.name])
+        if versions is None:
+            return self.settings.wanted.or_those(semantics_of(self.source))
+        latest = cache.latest
+        if latest is None or latest[0] != versions:
+            latest = cache.latest = versions, semantics_of(self.source)
+        return self.settings.wanted.or_those(latest[1])
+
+    def rule_set(self) -> RuleSet:
+        """Return the rules for analysing a snapshot, with the workload exit of the settings."""
+        return RuleSet(self.semantics(), load_exit(self.settings.exit))
+
+    def routed_rule_set(self) -> RuleSet:
+        """Return the rules that the lake was routed with, and warn if its exit was another one."""
+        last = newest_run(self.lake) if self.source.exists(RUNS.name) else None
+        was, now = (last or {}).get("exit_function"), self.settings.exit
+        if was not in (None, now):
+            why = (
+                "the messages were routed with a different workload exit, so these results may "
+                "differ; pass that one with --exit"
+            )
+            structlog.get_logger().warning("other exit", was=was, now=now, why=why)
+        return RuleSet(semantics_in(last) if last else NEWEST, load_exit(now))

@@ -1,0 +1,230 @@
+"""Route a lake's waiting messages and their later hops, once or continuously.
+
+The algorithm, the exits and the other routing options are settings: see `Context.using`.
+"""
+
+import math
+import time
+from collections.abc import Callable, Generator, Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from typing import Any, Final, NamedTuple
+
+import structlog
+
+from clwl_spark.errors import first_names
+from clwl_spark.paths.verdicts import Assessment, Verdict
+from clwl_spark.pipeline import run
+from clwl_spark.pipeline.context import Context
+from clwl_spark.pipeline.hops.dispositions import (
+    DispositionCounts,
+    count_dispositions,
+)
+from clwl_spark.pipeline.hops.following import HopFollower, hop_figures
+from clwl_spark.pipeline.ledger.lock import exclusively
+from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.ledger.staleness import StaleCause
+from clwl_spark.pipeline.maintenance.restate import all_stale_causes, finish_restatement
+from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError, unchecked_snapshots
+from clwl_spark.routing.options import RouteOptions, route_options
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.tables import SNAPSHOTS
+from clwl_spark.tables.timestamps import moment_text
+
+FIRST_HOP_ONLY: Final = Assessment(
+    Verdict.UNKNOWN,
+    "these counts cover only the first hop. `clwl route --hops 10` or `clwl report` shows whether "
+    "messages arrive.",
+)
+"""The verdict of a run that has not counted final dispositions."""
+_STALE_CHECK_SECONDS: Final = 60
+"""The check reads all of `runs`, which is too much for every small batch."""
+
+
+class QuarantinedSnapshot(NamedTuple):
+    """A snapshot that routing skips, and the one that it uses instead, if there is one."""
+
+    snapshot_id: str
+    used: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class RouteResult:
+    """The result of one run.
+
+    Attributes:
+        quarantined: the newer snapshots that routing skips.
+        hops: counts for each hop; None if no hops were requested, and from `follow_lake`.
+        stale: why `clwl restate` is needed.
+        dispositions: how all routed messages of the lake end; None as for `hops`.
+    """
+
+    summary: RunSummary
+    quarantined: Sequence[QuarantinedSnapshot] = ()
+    hops: Sequence[Mapping[str, Any]] | None = None
+    stale: Sequence[StaleCause] = ()
+    dispositions: DispositionCounts | None = None
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl route --json`."""
+        return {
+            **self.summary.to_json(),
+            **({} if self.hops is None else {"hops": self.hops}),
+            **(self.dispositions or FIRST_HOP_ONLY).to_json(),
+            "quarantined": [x._asdict() for x in self.quarantined],
+            "stale": [x.to_json() for x in self.stale],
+        }
+
+
+@dataclass(slots=True)
+class RouteTotals:
+    """The counts of several runs."""
+
+    runs: int = 0
+    messages: int = 0
+    outcomes: int = 0
+    rejected: int = 0
+    out_of_order: int = 0
+
+    def add(self, summary: RunSummary) -> None:
+        """Count one more run."""
+        self.runs += 1
+        self.messages += summary.messages
+        self.outcomes += summary.outcomes
+        self.rejected += summary.rejected
+        self.out_of_order += summary.out_of_order
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl route --follow --json`."""
+        return {**asdict(self), **FIRST_HOP_ONLY.to_json()}
+
+
+def route_lake(context: Context, hops: int | None = None) -> RouteResult:
+    """Route every message that has not been routed yet, and follow it for up to `hops` hops."""
+    require_checked(context)
+    lake, options = context.lake, lake_route_options(context)
+    finish_restatement(lake, options, context.progress)
+    summary = run.route(lake, options, context.progress)
+    if hops:
+        _follow_hops(HopFollower(lake, options, context.progress), hops)
+    structlog.get_logger().info("routed", **summary.to_json())
+    figures = hop_figures(lake) if hops else None
+    dispositions = final_dispositions(context) if hops else None
+    return RouteResult(
+        summary, warn_of_quarantined(context), figures, _warn_if_stale(context), dispositions
+    )
+
+
+def final_dispositions(context: Context) -> DispositionCounts | None:
+    """Count how all routed messages of the lake end; None if there are none."""
+    found = count_dispositions(context.lake, context.rule_set())
+    return found if found.totals else None
+
+
+def follow_lake(
+    context: Context,
+    stop: Callable[[], bool],
+    hops: int | None = None,
+    reported: Sequence[QuarantinedSnapshot] = (),
+) -> Generator[RouteResult, None, None]:
+    """Route messages as they arrive, and yield the result of each run.
+
+    Args:
+        context: its setting `poll` is the time between checks for new messages.
+        stop: called between batches; the generator ends when it returns true.
+        hops: follow each message for up to this many hops.
+        reported: quarantined snapshots that need no further warning.
+    """
+    unchecked = require_checked(context)
+    lake, options, progress = context.lake, lake_route_options(context), context.progress
+    follower = HopFollower(lake, options, progress)
+    if hops:
+        _follow_hops(follower, hops)
+    poll = context.settings.poll.total_seconds()
+
+    def prepare() -> None:
+        # Another process has ingested a snapshot, so the batch is retried until it is validated.
+        unchecked[:] = require_checked(context, unchecked)
+        finish_restatement(lake, options, progress)
+
+    def follow_hops(max_hops: int) -> None:
+        while True:
+            try:
+                return _follow_hops(follower, max_hops, math.inf)  # waits for a restatement to end
+            except UncheckedSnapshotError as error:
+                structlog.get_logger().warning("again", why=f"routing will retry ({error})")
+                if not run.pause(poll, stop):
+                    return None
+
+    stale: Sequence[StaleCause] = ()
+    checked = -math.inf
+    for summary in run.follow(lake, options, poll, stop, progress, prepare):
+        with queries_released(lake.spark), releasing():
+            if hops:
+                follow_hops(hops)
+            structlog.get_logger().info("routed", **summary.to_json())
+            reported = warn_of_quarantined(context, reported)
+            if summary.out_of_order or time.monotonic() - checked >= _STALE_CHECK_SECONDS:
+                stale, checked = _warn_if_stale(context, stale), time.monotonic()
+        yield RouteResult(summary, reported, stale=stale)
+
+
+def _follow_hops(follower: HopFollower, hops: int, patience: float = 0.0) -> None:
+    with exclusively(follower.lake, patience):
+        finish_restatement(follower.lake, follower.options, follower.progress)
+        follower.follow(hops)
+
+
+def _warn_if_stale(context: Context, reported: Sequence[StaleCause] = ()) -> list[StaleCause]:
+    """Return why outcomes are stale, and warn unless the first cause was `reported`."""
+    causes = all_stale_causes(context.lake)
+    if causes and causes[0] not in reported:
+        structlog.get_logger().warning("stale outcomes", why=stale_note(causes[0]))
+    return causes
+
+
+def stale_note(cause: StaleCause) -> str:
+    """Return the sentence that says which outcomes are stale, and to run `clwl restate`."""
+    return (
+        f"Outcomes from {moment_text(cause.since, 'seconds')} on are stale: {cause.reason}. "
+        "Run `clwl restate` to correct them"
+    )
+
+
+def warn_of_quarantined(
+    context: Context, reported: Sequence[QuarantinedSnapshot] = ()
+) -> list[QuarantinedSnapshot]:
+    """Return the newer snapshots that routing skips, and warn about those not yet `reported`."""
+    if not context.source.exists(SNAPSHOTS.name):
+        return []
+    skipped = [QuarantinedSnapshot(*x) for x in snapshot_catalog(context.source).passed_over()]
+    for snapshot in (x for x in skipped if x not in reported):
+        why = (
+            f"routing skips snapshot {snapshot.snapshot_id}, because it failed a quality check. "
+            f"Run `clwl validate --snapshot {snapshot.snapshot_id} --explain` to see why"
+        )
+        structlog.get_logger().warning("quarantined", **snapshot._asdict(), why=why)
+    return skipped
+
+
+def lake_route_options(context: Context) -> RouteOptions:
+    """Return the options for routing the lake itself, where `unchecked_snapshots` applies."""
+    rejects = context.settings.unchecked_snapshots == "reject"
+    return replace(route_options(context.settings), only_checked=rejects)
+
+
+def require_checked(context: Context, reported: Sequence[str] = ()) -> list[str]:
+    """Return the unchecked snapshots, and warn if one of them was not yet `reported`.
+
+    Raises:
+        UncheckedSnapshotError: there is one, and the setting `unchecked_snapshots` is "reject".
+    """
+    names = unchecked_snapshots(context.source)
+    if names and context.settings.unchecked_snapshots == "reject":
+        raise UncheckedSnapshotError.of(context.source, names)
+    if set(names).difference(reported):
+        problem = f"the quality gates have not checked snapshot(s) {first_names(names)}"
+        why = f"{problem}, but routing uses them. Run `clwl validate`"
+        structlog.get_logger().warning("unchecked snapshots", why=why)
+    return names

@@ -1,0 +1,79 @@
+"""Report the newer snapshots that an answer did not use, and why.
+
+The snapshot catalog records them whenever it picks a snapshot by default or by time. Each front
+end runs its commands within `watching_skipped`, so a command needs no code for this.
+"""
+
+import shlex
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any, NamedTuple
+
+from clwl_spark.errors import first_names
+from clwl_spark.pipeline.context import Context
+from clwl_spark.snapshots.catalog import SnapshotHead, recording_skipped
+from clwl_spark.tables import GATE_RESULTS
+from clwl_spark.tables import columns as c
+
+
+class SkippedSnapshot(NamedTuple):
+    """A quarantined snapshot, the older one that was used in its place, and the reason."""
+
+    snapshot_id: str
+    used: str | None
+    reason: str
+
+
+@contextmanager
+def watching_skipped(context: Context) -> Iterator[Callable[[], list[SkippedSnapshot]]]:
+    """Yield a function that lists the snapshots skipped so far in the block, oldest first."""
+    with recording_skipped() as recorded:
+        yield lambda: _with_reasons(context, recorded) if recorded else []
+
+
+def skipped_json(skipped: Sequence[SkippedSnapshot]) -> dict[str, Any]:
+    """Return the key to add to a JSON document, or nothing if no snapshot was skipped."""
+    return {"skipped_snapshots": [x._asdict() for x in skipped]} if skipped else {}
+
+
+def skipped_text(context: Context, skipped: Sequence[SkippedSnapshot]) -> str:
+    """Describe the newest of the skipped snapshots, and count the others."""
+    *others, last = skipped
+    location = context.settings.lake or context.settings.catalog or context.lake.root
+    arguments = ["clwl", "validate", context.lake.option, location, "--snapshot", last.snapshot_id]
+    more = f" So are {len(others):,} more." if others else ""
+    return (
+        f"this answer uses snapshot '{last.used}'. The newer snapshot '{last.snapshot_id}' is "
+        f"quarantined, because {last.reason}.{more} For details: {shlex.join(arguments)} --explain"
+    )
+
+
+def _with_reasons(
+    context: Context, recorded: Mapping[SnapshotHead, str | None]
+) -> list[SkippedSnapshot]:
+    heads = sorted(recorded, key=lambda x: x.order)
+    names = tuple(x.snapshot_id for x in heads)
+    gates = context.cached(
+        ("failed gates", names), [GATE_RESULTS.name], lambda: _failed_gates(context, names)
+    )
+
+    def reason(head: SnapshotHead) -> str:
+        if head.being_written:
+            return "it is only partly written"
+        failed = gates.get(head.snapshot_id)
+        return (
+            f"it failed validation ({first_names(failed)})" if failed else "its status was changed"
+        )
+
+    return [SkippedSnapshot(x.snapshot_id, recorded[x], reason(x)) for x in heads]
+
+
+def _failed_gates(context: Context, snapshots: Sequence[str]) -> dict[str, list[str]]:
+    """Return the error gates that each snapshot failed in its latest failed validation."""
+    columns = (c.SNAPSHOT_ID, "judged_at", "gate", "severity", "verdict")
+    rows = context.source.in_memory(GATE_RESULTS.name, c.SNAPSHOT_ID, snapshots, names=columns)
+    runs: dict[tuple[str, object], list[str]] = {}
+    for row in rows.sort_by("judged_at").to_pylist():
+        if (row["severity"], row["verdict"]) == ("error", "FAILED"):
+            runs.setdefault((row[c.SNAPSHOT_ID], row["judged_at"]), []).append(row["gate"])
+    return {name: sorted(gates) for (name, _), gates in runs.items()}

@@ -1,0 +1,273 @@
+"""A snapshot's objects, and its queue managers in groups, for the explorer and the report."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass
+from functools import cached_property
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.checks.findings import Finding, Impact
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, QmType
+from clwl_spark.paths.changes.mqsc import SENDING, channel_ends
+from clwl_spark.paths.channels import sender_crossing
+from clwl_spark.paths.network import Network, per_network
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.views import EVERYBODY, FILLED
+from clwl_spark.tables import (
+    CHANNEL_STATUS,
+    CLUSTER_CHANNELS,
+    MESSAGE_CHANNEL_STATUS,
+    QUEUE_MANAGERS,
+    QUEUE_STATUS,
+    Table,
+)
+from clwl_spark.tables import columns as c
+
+STATES: Final = ("harm", "warn", "affected", "unknown", "ok", "unused")
+"""Worst first. `affected` is not a cause, but has a channel that is down or puts that fail.
+
+`unused` is a channel that is down, but that no known put needs.
+"""
+_DOWN_STATES: Final = {Impact.HARM: "harm", Impact.UNUSED: "unused"}
+_PARTNERS: Final = ("partner", ())
+_UNHEALTHY: Final = [status for status, tier in STATUS_TIERS.items() if tier > 1]
+IS_SENDER: Final = pc.field(c.CHLTYPE) == "CLUSSDR"
+_Group = tuple[str, tuple[str, ...]]
+"""A group's kind, and the clusters that its members are in or connect to."""
+
+
+class Document:
+    """A dataclass whose fields are its JSON keys."""
+
+    def to_json(self) -> Row:
+        """Return the fields as a JSON document."""
+        return asdict(self)  # type: ignore[call-overload, no-any-return]
+
+
+class Inventory:
+    """The tables of one snapshot in memory, each read on first use."""
+
+    def __init__(self, lake: TableSource, snapshot_id: str) -> None:
+        self.snapshot_id = snapshot_id
+        self.index = Snapshot.of(lake, snapshot_id)
+        self._lake = lake
+        self._tables: dict[str, pa.Table] = {}
+
+    def table(self, table: Table) -> pa.Table:
+        """Return all rows of a table, in every queue manager's view."""
+        if table.name not in self._tables:
+            names = [x for x in table.names if x not in (c.SNAPSHOT_ID, c.SOURCE, c.ALTERED)]
+            rows = self._lake.in_memory(table.name, c.SNAPSHOT_ID, [self.snapshot_id], names=names)
+            self._tables[table.name] = rows
+        return self._tables[table.name]
+
+    def rows(self, table: Table, where: pc.Expression | None = None) -> list[Row]:
+        """Return one row per object, in key order and with MQ's defaults.
+
+        The owner's own view takes precedence over its definition, and that over others' views.
+        """
+        rows = self.table(table) if where is None else self.table(table).filter(where)
+        keys = [x for x in table.keys if x not in (c.SNAPSHOT_ID, c.OBSERVER)]
+        ranked = sorted(
+            rows.to_pylist(),
+            key=lambda x: (x.get(c.OBSERVER) == x[c.QMGR], x.get(c.OBSERVER) == EVERYBODY),
+        )
+        by_key = {tuple(row[x] or "" for x in keys): row for row in ranked}
+        return [
+            FILLED.get(table.name, {}) | {x: y for x, y in row.items() if y is not None}
+            for _, row in sorted(by_key.items())
+        ]
+
+    @cached_property
+    def receivers(self) -> dict[str, list[Row]]:
+        """The CLUSRCVRs of every queue manager; the list is empty if it is in no cluster."""
+        found: dict[str, list[Row]] = {x[c.QMGR]: [] for x in self.rows(QUEUE_MANAGERS)}
+        for row in self.rows(CLUSTER_CHANNELS):
+            found.setdefault(row[c.QMGR], []).append(row)
+        return dict(sorted(found.items()))
+
+    @cached_property
+    def members(self) -> dict[str, dict[str, bool]]:
+        """For each cluster, its queue managers and whether each is a full repository."""
+        found: dict[str, dict[str, bool]] = {}
+        for qmgr, rows in self.receivers.items():
+            for row in (x for x in rows if x[c.CLUSTER]):
+                members = found.setdefault(row[c.CLUSTER], {})
+                members[qmgr] = members.get(qmgr, False) or row.get(c.QMTYPE) == QmType.REPOS
+        return dict(sorted(found.items()))
+
+    @cached_property
+    def unhealthy(self) -> list[Row]:
+        """The cluster-sender channels that are neither running nor inactive."""
+        return self.rows(CHANNEL_STATUS, IS_SENDER & pc.field(c.STATUS).isin(_UNHEALTHY))
+
+    def with_status(self, queues: list[Row]) -> list[Row]:
+        """Add CURDEPTH and IPPROCS to queues, where they are known."""
+        is_listed = pc.field(c.QUEUE).isin(pa.array({x[c.QUEUE] for x in queues}, pa.string()))
+        statuses = {(x[c.QMGR], x[c.QUEUE]): x for x in self.rows(QUEUE_STATUS, is_listed)}
+        return [statuses.get((x[c.QMGR], x[c.QUEUE]), {}) | x for x in queues]
+
+
+@dataclass(frozen=True)
+class EstateMap(Document):
+    """All queue managers of a snapshot.
+
+    Attributes:
+        total: the number of queue managers, without the partners.
+        with_status: the number whose channel status was ingested.
+        groups: each queue manager is in one, of kind `cluster`, `gateway` or `outside`. Those
+            that are only known as the other end of a sender channel are in the group `partner`.
+        links: a gateway's membership of a cluster, or the sender channels between two groups.
+        channels: all sender channels, and the cluster channels that are down.
+    """
+
+    snapshot_id: str
+    total: int
+    with_status: int
+    groups: list[Row]
+    links: list[Row]
+    channels: list[Row]
+
+
+def map_estate(objects: Inventory, network: Network, findings: Sequence[Finding]) -> EstateMap:
+    """Group a snapshot's queue managers by their clusters, and mark them with the findings."""
+    senders = sender_channels(network)
+    # The findings are ranked, so the worst one of each name is the last to be entered.
+    meaning = {x.object: _DOWN_STATES.get(x.impact, "warn") for x in reversed(findings)}
+    channels = [
+        x | {"state": meaning.get(x[c.CHANNEL], "warn")} if x["state"] == "warn" else x
+        for x in (*senders, *map(cluster_sender_row, objects.unhealthy))
+    ]
+    group_of = _group_qmgrs(objects, network, senders)
+    states = _worst_state_by_qmgr(network, group_of, findings, channels)
+    members: dict[_Group, list[Row]] = {("cluster", (x,)): [] for x in objects.members}
+    for qmgr, group in group_of.items():
+        repository_of = [x for x, items in objects.members.items() if items.get(qmgr)]
+        members.setdefault(group, []).append(
+            {c.QMGR: qmgr, "state": states[qmgr], "repository_of": repository_of}
+        )
+    groups = [
+        {
+            "id": _group_id((kind, clusters)),
+            "kind": kind,
+            "clusters": clusters,
+            "size": len(objects.members[clusters[0]] if kind == "cluster" else items),
+            "members": sorted(items, key=lambda x: STATES.index(x["state"])),
+        }
+        for (kind, clusters), items in sorted(members.items())
+    ]
+    channels.sort(key=lambda x: STATES.index(x["state"]))
+    with_status = sum(map(network.has_status, group_of))
+    return EstateMap(
+        objects.snapshot_id,
+        sum(x != _PARTNERS for x in group_of.values()),
+        with_status,
+        groups,
+        _group_links(group_of, channels),
+        channels,
+    )
+
+
+def _group_id(group: _Group) -> str:
+    return f"{group[0]}:{','.join(group[1])}"
+
+
+def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -> dict[str, _Group]:
+    clusters: dict[str, set[str]] = defaultdict(set)
+    for cluster, members in objects.members.items():
+        for qmgr in members:
+            clusters[qmgr].add(cluster)
+    reached: dict[str, set[str]] = defaultdict(set)
+    for x in (x for x in senders if x[c.DEST_QMGR]):
+        reached[x[c.QMGR]] |= clusters[x[c.DEST_QMGR]]
+        reached[x[c.DEST_QMGR]] |= clusters[x[c.QMGR]]
+    kinds = {0: "outside", 1: "cluster"}
+    return dict.fromkeys(sorted(reached), _PARTNERS) | {
+        x: (kinds.get(len(clusters[x]), "gateway"), tuple(sorted(clusters[x] or reached[x])))
+        for x in sorted({*objects.receivers, *network.defined})
+    }
+
+
+def _worst_state_by_qmgr(
+    network: Network, qmgrs: Collection[str], findings: Sequence[Finding], channels: Sequence[Row]
+) -> dict[str, str]:
+    found = {x: {"ok" if network.has_status(x) else "unknown"} for x in qmgrs}
+    marks = [(x[c.QMGR], "affected") for x in channels if x["state"] in ("harm", "warn")]
+    for x in findings:
+        state = {Impact.HARM: "harm", Impact.UNCLEAR: "unknown"}.get(x.impact, "warn")
+        if x.impact <= Impact.UNCLEAR:
+            marks += [(qmgr, state) for qmgr in (x.qmgr, *x.also_on)]
+        if x.impact == Impact.HARM:
+            marks += [(flow.qmgr, "affected") for flow in x.flows]
+    for qmgr, state in marks:
+        found.setdefault(qmgr, set()).add(state)
+    return {x: min(items, key=STATES.index) for x, items in found.items()}
+
+
+def _group_links(group_of: Mapping[str, _Group], channels: Iterable[Row]) -> list[Row]:
+    """Return the lines between groups, each with its sender channels and their worst state."""
+    between: dict[frozenset[_Group], list[Row]] = {
+        frozenset([group, ("cluster", (cluster,))]): []
+        for group in sorted({x for x in group_of.values() if x[0] == "gateway"})
+        for cluster in group[1]
+    }
+    for x in (x for x in channels if x[c.QMGR] in group_of):
+        ends = (group_of[x[c.QMGR]], group_of.get(x[c.DEST_QMGR], group_of[x[c.QMGR]]))
+        # A cluster is a full mesh, so its channels are counted in its box instead of being drawn.
+        if x[c.CHLTYPE] not in SENDING:
+            shared = sorted({*ends[0][1]} & {*ends[1][1]}) if ends[0][0] == "gateway" else []
+            ends = (("cluster", (shared[0],)),) * 2 if shared else (ends[0],) * 2
+        elif ends[1] == _PARTNERS:  # Lines to them would cross the whole map.
+            ends = (_PARTNERS, _PARTNERS)
+        between.setdefault(frozenset(ends), []).append(x)
+    return [
+        {
+            "from": _group_id(min(pair)),
+            "to": _group_id(max(pair)),
+            "senders": sum(x[c.CHLTYPE] in SENDING for x in items),
+            "down": [x for x in items if x["state"] in ("harm", "warn")],
+            "state": min((x["state"] for x in items), key=STATES.index, default="ok"),
+        }
+        for pair, items in between.items()
+    ]
+
+
+@per_network
+def sender_channels(network: Network) -> list[Row]:
+    """Return the sender and server channels."""
+    network.prefetch(network.defined)
+    rows = []
+    for (qmgr, name), (kind, xmitq) in sorted(channel_ends(network.snapshot).items()):
+        if kind not in SENDING:
+            continue
+        dest = network.other_end(qmgr, xmitq, "") or ""
+        crossing = sender_crossing(network, qmgr, xmitq, dest, 0)
+        status_row = network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, name)
+        status = status_row.get(
+            c.STATUS, DEFAULT_STATUS if network.captured(qmgr, "CHSTATUS") else None
+        )
+        is_down = crossing.wait or crossing.failure or STATUS_TIERS.get(status or "", 1) > 1
+        rows.append(
+            {
+                c.QMGR: qmgr,
+                c.CHANNEL: name,
+                c.CHLTYPE: kind,
+                c.DEST_QMGR: dest or network.links.get((qmgr, xmitq), ""),
+                c.STATUS: status,
+                c.BACKLOG: status_row.get(c.BACKLOG),
+                "state": "warn" if is_down else "ok" if status else "unknown",
+            }
+        )
+    return rows
+
+
+def cluster_sender_row(row: Row) -> Row:
+    """Convert a cluster-sender channel's status to a row like those of `sender_channels`."""
+    state = "warn" if STATUS_TIERS.get(row[c.STATUS], 1) > 1 else "ok"
+    items = {x: row.get(x) for x in (c.QMGR, c.CHANNEL, c.CHLTYPE, c.STATUS, c.BACKLOG)}
+    return items | {c.DEST_QMGR: row[c.REMOTE_QMGR], "state": state}

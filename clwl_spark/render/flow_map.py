@@ -1,0 +1,89 @@
+"""Select flows and draw their map, for the explorer and the report."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from clwl_spark.checks.findings import Finding
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import Put
+from clwl_spark.paths.network import entry_points
+from clwl_spark.render.diagrams import MOST_NODES, Weighted, flow_map, queue_split
+from clwl_spark.rows import Row
+
+_MAX_POSSIBLE: Final = 2_000
+"""Without traffic, a large cluster allows millions of puts. This many take a few seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """Some flows, each with its recorded messages or else with the weight 1.
+
+    Attributes:
+        is_recorded: the weights are messages.
+        not_followed: the possible puts that were left out, because there are too many.
+    """
+
+    flows: Weighted
+    is_recorded: bool
+    not_followed: int = 0
+
+    @classmethod
+    def of(
+        cls, flows: Mapping[Put, Flow], traffic: Mapping[Put, float], not_followed: int = 0
+    ) -> "Selection":
+        """Keep the flows that have recorded messages, or all if none has any."""
+        recorded = [(flow, traffic[put]) for put, flow in flows.items() if put in traffic]
+        return cls(recorded or [(x, 1.0) for x in flows.values()], bool(recorded), not_followed)
+
+
+@dataclass(frozen=True, slots=True)
+class FlowMap:
+    """A map that has been drawn, so that it can be cached without its flows."""
+
+    document: Row
+
+    @classmethod
+    def of(
+        cls,
+        paths: Paths,
+        selection: Selection,
+        before: Weighted = (),
+        queue: str = "",
+        max_nodes: int = MOST_NODES,
+    ) -> "FlowMap":
+        """Draw a selection. `before` has its flows before a change, and `queue` gets its split."""
+        flows = selection.flows
+        facts = {
+            "snapshot_id": paths.network.snapshot_id,
+            "unit": "message" if selection.is_recorded else "flow",
+            "not_followed": selection.not_followed,
+            "split": queue_split(queue, flows, paths.ladder.algorithm) if queue else [],
+        }
+        return cls(flow_map(paths.network, flows, before, max_nodes) | facts)
+
+    def to_json(self) -> Row:
+        """Return the document of /api/flows."""
+        return self.document
+
+
+def all_flows(paths: Paths, traffic: Mapping[Put, float]) -> Selection:
+    """Select the recorded flows, or a sample of the possible ones if there are none."""
+    if traffic:
+        return Selection.of(paths.flows(traffic), traffic)
+    puts, left_out = sample_puts(entry_points(paths.network, addressed=False))
+    return Selection.of(paths.flows(puts), traffic, left_out)
+
+
+def flows_of_cause(paths: Paths, traffic: Mapping[Put, float], cause: Finding) -> Selection:
+    """Select the flows that a finding affects, with each of their lengths and options."""
+    names = {x[:4] for x in cause.flows}
+    puts = [x for x in traffic if (x.qmgr, x.object_name, x.object_qmgr, x.object_type) in names]
+    return Selection.of(paths.flows(puts or [x.put for x in cause.flows]), traffic)
+
+
+def sample_puts(puts: Sequence[Put]) -> tuple[dict[Put, float], int]:
+    """Return evenly spaced puts, each with the weight 1, and the number of the others."""
+    count = min(len(puts), _MAX_POSSIBLE)
+    return {puts[at * len(puts) // count]: 1.0 for at in range(count)}, len(puts) - count

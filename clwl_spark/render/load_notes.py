@@ -1,0 +1,144 @@
+"""The lines that `clwl load` prints on standard error: rejected records and other surprises."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from clwl_spark.errors import first_names
+from clwl_spark.render.load import MOST_SHOWN
+from clwl_spark.traffic.load import WHEN_WHOLE
+from clwl_spark.traffic.records.reader import TraceNotes
+from clwl_spark.traffic.records.timeline import TimelineSummary
+from clwl_spark.traffic.summary import LoadSummary
+
+_AFTER_REJECTS: Final = (
+    "The records above were skipped; valid ones are not affected. Where no other fix is given, "
+    "correct them or export them again, and load them from a new file"
+)
+
+
+def load_notes(summary: LoadSummary) -> Iterator[str]:
+    """Yield a line for each rejected record, skipped file and assumption of a load."""
+    for reject in summary.rejects[:MOST_SHOWN]:
+        yield (
+            f"{reject.file}:{reject.line}: {reject.reason}" + (reject.text and f": {reject.text}")
+        )
+    if len(summary.rejects) > MOST_SHOWN:
+        yield (
+            f"and {len(summary.rejects) - MOST_SHOWN:,} more rejected records; see the "
+            "load_rejects table"
+        )
+    if any(not x.reason.endswith(WHEN_WHOLE) for x in summary.rejects):
+        yield (_AFTER_REJECTS)
+    for skipped in summary.passed:
+        yield (f"{skipped.file} was skipped: {skipped.why}")
+    yield from _repeat_notes(summary)
+    yield from _table_notes(summary)
+    yield from _counter_notes(summary)
+    if summary.outside:
+        yield (
+            f"{summary.outside:,} rows were skipped because they are outside --since and --until"
+        )
+    if summary.guessed:
+        yield (
+            f"{summary.guessed:,} messages have the same timestamp as the previous one; they "
+            "keep their order in the files"
+        )
+    if summary.late:
+        yield (
+            f"{summary.late:,} messages are older than messages already in the lake; they "
+            "will be routed after them, until `clwl restate` puts them in order"
+        )
+    yield from _trace_notes(summary.trace)
+    if summary.timeline is not None:
+        yield from _timeline_notes(summary.timeline)
+
+
+def _repeat_notes(summary: LoadSummary) -> Iterator[str]:
+    """Yield notes on the files and puts that were loaded before."""
+    if summary.known and not summary.files:
+        yield (
+            "the files are already loaded. To load one with other options, `clwl unload` it first"
+        )
+    if summary.set_aside:
+        yield (
+            f"{summary.set_aside:,} record(s) were rejected when these files were first "
+            "loaded, and are not retried. Find them in the load_rejects table"
+        )
+    if summary.trace.repeated:
+        yield (
+            f"{summary.trace.repeated:,} puts are duplicates, in these files or of an earlier "
+            "load; each is loaded once"
+            + (". --keep-repeated would have loaded them again" if summary.mappings else "")
+        )
+
+
+def _table_notes(summary: LoadSummary) -> Iterator[str]:
+    """Yield the warnings about tables of puts, and their unused fields."""
+    for x in summary.warnings[:MOST_SHOWN]:
+        yield (
+            f"{x.file}:{x.line}: {x.message}" + (f" ({x.rows:,} such rows)" if x.rows > 1 else "")
+        )
+    if len(summary.warnings) > MOST_SHOWN:
+        yield (f"and {len(summary.warnings) - MOST_SHOWN:,} more warnings: --json lists them all")
+    files = {tuple(fields): file for file, fields in reversed([*summary.unused.items()])}
+    for fields, file in [*reversed(files.items())][:MOST_SHOWN]:
+        more = f" and {len(fields) - MOST_SHOWN:,} more" if len(fields) > MOST_SHOWN else ""
+        yield (f"{file}: unused fields: {', '.join(fields[:MOST_SHOWN])}{more}")
+    if summary.renumbered:
+        yield (
+            f"the sequence numbers of {first_names(summary.renumbered)} restart, so put_seq is "
+            "prefixed with each put's minute. Its last eight digits are the original number"
+        )
+    if summary.reused:
+        yield (
+            f"{summary.reused:,} puts have a put_seq that is not above their queue manager's last "
+            "one in the lake, so keys may repeat; --map put_seq= numbers puts by time instead"
+        )
+
+
+def _timeline_notes(timeline: TimelineSummary) -> Iterator[str]:
+    """Yield notes on events that were not applied, and on clocks that differ."""
+    if timeline.elsewhere:
+        yield (
+            f"{timeline.elsewhere:,} events were ignored because their channels are not in any "
+            f"cluster of snapshot {timeline.base}"
+        )
+    if timeline.left:
+        yield (
+            f"{timeline.left:,} events were not applied because snapshot {timeline.left_to} "
+            f"replaces {timeline.base} before they occur; apply them with `clwl load --timeline "
+            f"{timeline.left_to}`"
+        )
+    for x in timeline.clocks[:MOST_SHOWN]:
+        yield (
+            f"the clocks of {x.qmgr} and {x.other} differ by {x.seconds:+.0f} seconds, based "
+            f"on {x.pairs:,} channel starts; event timestamps are not corrected"
+        )
+
+
+def _trace_notes(notes: TraceNotes) -> Iterator[str]:
+    """Yield notes on puts in an activity trace that lack their MQOPEN or are out of order."""
+    if notes.unopened:
+        yield (
+            f"{notes.unopened:,} puts have no MQOPEN options in these files; their bind "
+            "option is assumed to be AS_Q_DEF"
+        )
+    for qmgr, count in notes.set_back.most_common(MOST_SHOWN):
+        yield (
+            f"{count:,} puts on {qmgr} are earlier than the previous put on their "
+            "connection, so the clock was set back; put_seq follows the timestamps"
+        )
+
+
+def _counter_notes(summary: LoadSummary) -> Iterator[str]:
+    """Yield notes on counters that gave no count, or an incomplete one."""
+    if summary.read_once:
+        yield (
+            f"{summary.read_once:,} counters have only one reading; load a second reading to "
+            "get a count"
+        )
+    if summary.restarted:
+        yield (
+            f"{summary.restarted:,} counter reset(s) occurred between readings; messages "
+            "counted just before a reset are missing"
+        )

@@ -1,0 +1,92 @@
+"""Run the built-in queries on a lake, and hold their results."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from pyspark.sql import DataFrame
+
+from clwl_spark.errors import UsageError
+from clwl_spark.pipeline.context import Context
+from clwl_spark.render.questions import running
+from clwl_spark.render.questions.answers import answer_document, questions_document, views_document
+from clwl_spark.render.questions.running import QueryResult
+from clwl_spark.render.questions.sql import Question, View
+from clwl_spark.spark.frames import named_frames
+from clwl_spark.tables import OUTCOMES
+
+_Span = tuple[datetime | None, datetime | None]
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """The result of one query."""
+
+    result: QueryResult
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl ask NAME --json`."""
+        return answer_document(self.result)
+
+
+@dataclass(frozen=True, slots=True)
+class AnswerPage:
+    """An HTML page with the results of all queries."""
+
+    file: Path
+    results: Sequence[QueryResult]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl ask --page FILE --json`."""
+        rows = {x.question.name: len(x.rows) for x in self.results}
+        return {"page": str(self.file), "rows": rows}
+
+
+@dataclass(frozen=True, slots=True)
+class QuestionList:
+    """The built-in queries."""
+
+    questions: Sequence[Question]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl ask --json`."""
+        return questions_document(self.questions)
+
+
+@dataclass(frozen=True, slots=True)
+class ViewList:
+    """The views that the queries use, by name."""
+
+    views: Mapping[str, View]
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the document of `clwl ask --views --json`."""
+        return views_document(self.views)
+
+
+def run_questions(
+    context: Context, questions: Sequence[Question], limit: int, span: _Span = (None, None)
+) -> list[QueryResult]:
+    """Run queries for up to `limit` rows each. `span` is the period that they are limited to."""
+    if limit < 1:
+        raise UsageError(f"the row limit must be at least 1, got {limit}")
+    context.lake.read(OUTCOMES.name)  # A missing table is an error, not an empty result.
+    reading_hops = [x for x in questions if running.reads_hops(x.sql)]
+    note = running.hops_note(context.lake, *span) if reading_hops else ""
+    results = []
+    with running.prepared(context.lake, questions, context.routed_rule_set) as frames:
+        for done, question in enumerate(questions):
+            context.progress("questions", done, len(questions))
+            result = running.ask(frames, question, limit)
+            results.append(replace(result, note=note) if question in reading_hops else result)
+        context.progress("questions", len(questions), len(questions))
+    return results
+
+
+def open_view(context: Context, name: str, lifetime: ExitStack) -> DataFrame:
+    """Return a view as a DataFrame, which can be read until `lifetime` is closed."""
+    frames = lifetime.enter_context(named_frames(context.lake.spark))
+    return running.view_frame(context.lake, frames, name, context.routed_rule_set)

@@ -1,0 +1,379 @@
+"""A Spark job's own DataFrames: topology tables and messages in, outcomes out.
+
+Input is a Spark DataFrame of the lake's session, or a pandas DataFrame. A Spark DataFrame is
+evaluated once, and its rows are not collected to the driver unless they are few.
+"""
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
+from dataclasses import asdict, dataclass, replace
+from datetime import UTC, datetime
+from itertools import compress
+from typing import Any, Final
+
+import pandas as pd
+import pyarrow as pa
+import structlog
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.errors import InputError, UsageError, did_you_mean
+from clwl_spark.mq.read.rows import EVERYONE
+from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.pipeline.files import check_snapshot_name
+from clwl_spark.pipeline.ledger.run_record import RunSummary
+from clwl_spark.pipeline.ledger.runs import outcomes_of_run
+from clwl_spark.pipeline.snapshots.write import Snapshot, commit, snapshot_row
+from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
+from clwl_spark.spark.materialize import checkpoint, releasing
+from clwl_spark.store.lake import Lake
+from clwl_spark.tables import (
+    LOADS,
+    MESSAGES,
+    OUTCOMES,
+    REPEATED_PUTS,
+    SNAPSHOTS,
+    TABLES,
+    VIEWS,
+    Table,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables import loading as t
+from clwl_spark.tables.require import require, unread_name
+from clwl_spark.time_options import Moment, moment_of
+from clwl_spark.traffic.frames import NewPuts, new_puts, survey
+from clwl_spark.traffic.ledger import current_loads, known_contents, load_id_of, once
+from clwl_spark.traffic.overlap import IDENTITY
+from clwl_spark.traffic.writing import write_rows
+
+Frame = DataFrame | pd.DataFrame
+
+_EMPTY_LOAD: Final = "empty"
+_SOURCE: Final = "DataFrame"
+"""Stands for the file name in `snapshots.source` and `loads.file`."""
+
+
+@dataclass(frozen=True, slots=True)
+class FrameIngestResult:
+    """The result of `ingest_frames`.
+
+    Attributes:
+        rows: its rows, by table.
+        changed: false if the snapshot already had exactly these rows.
+    """
+
+    snapshot_id: str
+    rows: Mapping[str, int]
+    changed: bool
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the fields as a JSON object."""
+        return asdict(self)
+
+
+@dataclass(frozen=True, slots=True)
+class FrameLoadResult:
+    """The result of `load_frame`.
+
+    Attributes:
+        messages: the number of messages written.
+        already_loaded: exactly these rows were loaded before, so nothing was written.
+        reused: messages whose put_seq is not above their queue manager's last one in the lake.
+        unused: the DataFrame's columns that `messages` does not have.
+        load_id: identifies the load in `messages` and `loads`, and for `unload`.
+        repeated: rows that were skipped, because an earlier load supplied the same put.
+        renumbered: queue managers whose put_seq restarts, and was prefixed with the put's minute.
+    """
+
+    messages: int
+    already_loaded: bool = False
+    reused: int = 0
+    unused: Sequence[str] = ()
+    load_id: str | None = None
+    repeated: int = 0
+    renumbered: Sequence[str] = ()
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the fields as a JSON object."""
+        return asdict(self)
+
+
+@releasing()
+def ingest_frames(
+    lake: Lake, tables: Mapping[str, Frame], snapshot: str, valid_from: Moment | None = None
+) -> FrameIngestResult:
+    """Make a snapshot consist of exactly these rows. Everything is checked before it is written.
+
+    Only a table's key columns are required. `snapshot_id` is filled in, and `observer` defaults to
+    '*' (except in `views`). Any other missing column is null, which means MQ's default.
+
+    Args:
+        tables: DataFrames by table name. A table that is left out has no rows.
+        valid_from: when it takes effect. Default: now if it is new, otherwise unchanged.
+
+    Raises:
+        InputError: a table or column is unknown, or there are no rows.
+        MissingColumnsError: a key column is missing, or a column has the wrong type.
+        TopologyError: a value is invalid, or a key is null or repeated.
+        LakeStateError: routing has used the snapshot, and it would change.
+    """
+    check_snapshot_name(snapshot)
+    start = None if valid_from is None else moment_of("valid_from", valid_from)
+    inspection = checked_frames(lake, tables, snapshot)
+    head = Snapshot(snapshot, datetime.now(UTC), _SOURCE)
+    changed = bool(inspection.changed_content)
+    for old in lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot]).to_pylist():
+        head = replace(head, valid_from=old[c.VALID_FROM])
+        if not changed and not old[c.BEING_WRITTEN]:
+            # Running a job again must not lift a quarantine.
+            status = old[c.STATUS] or SnapshotStatus.VALID.value
+            head = replace(head, status=status, source=old[c.SOURCE])
+            head = replace(head, base=old[c.BASE], base_loaded_at=old[c.BASE_LOADED_AT])
+    head = replace(head, valid_from=start or head.valid_from)
+    rows = commit(lake, inspection, snapshot_row(lake, head))
+    return FrameIngestResult(snapshot, {x: rows[x] for x in CONTENT if x in rows}, changed)
+
+
+def checked_frames(lake: TableSource, tables: Mapping[str, Frame], snapshot: str) -> Inspection:
+    """Check the DataFrames of `ingest_frames`, and compare them with the rows that `lake` has."""
+    frames = {name: _topology_frame(lake, name, x, snapshot) for name, x in tables.items()}
+    inspection = inspect(lake, [snapshot], frames)
+    if not any(inspection.rows.values()):
+        raise InputError(
+            f"cannot create snapshot '{snapshot}', because no rows were supplied. Pass DataFrames "
+            "by table name, such as queue_managers, cluster_channels and queues"
+        )
+    return inspection
+
+
+@releasing()
+def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> FrameLoadResult:
+    """Append messages in one commit, unless exactly these rows were loaded before.
+
+    A DataFrame is identified by its content, in any row order, so a job can safely be retried.
+    Routing rejects invalid messages, as it does for any producer.
+
+    Args:
+        messages: it needs the columns qmgr, put_seq, put_time and object_name.
+        keep_repeated: also load the rows that repeat an earlier load's puts.
+
+    Raises:
+        MissingColumnsError: a required column is missing, or a column has the wrong type.
+        InputError: a timestamp or number cannot be read, so that storing it would lose its value.
+    """
+    data = _spark_frame(lake, MESSAGES, messages)
+    unused = tuple(x for x in data.columns if x not in MESSAGES.names)
+    frame = checkpoint(require(data, MESSAGES))
+    unreadable = [x for x in MESSAGES.names if unread_name(x) in frame.columns]
+    flags = [F.col(unread_name(x)).cast("int") for x in unreadable]
+    senders = survey(frame, [*flags, *_hash_parts()])
+    *unread, high, low = (sum(x.sums[at] for x in senders) for at in range(len(flags) + 2))
+    for name in compress(unreadable, unread):
+        _reject_unreadable(frame, name)
+    count = sum(x.rows for x in senders)
+    content = hashlib.sha256(f"{count} {high} {low}".encode()).hexdigest()
+    if unused:
+        why = (
+            "some columns of the DataFrame are ignored, because the messages table has no "
+            "columns with their names. Rename any that you meant to load"
+        )
+        structlog.get_logger().warning(
+            "unused columns", table=MESSAGES.name, columns=unused, why=why
+        )
+    if (contents := known_contents(lake)).has(content, 0):
+        return FrameLoadResult(0, already_loaded=True, unused=unused, load_id=contents.ids[content])
+    lake.create([MESSAGES, LOADS])
+    if not count:
+        return FrameLoadResult(0, unused=unused, load_id=_EMPTY_LOAD)
+    with interpreting(lake.spark) if count <= ONE_TASK_ROWS else nullcontext():
+        puts = frame.select(*MESSAGES.names)
+        new = new_puts(lake, puts, senders, load_id_of(content), keep_repeated=keep_repeated)
+        loaded = _append_load(lake, new, content)
+    return replace(loaded, unused=unused)
+
+
+def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
+    """Write the repeated puts, the new ones and then the row of `loads`."""
+    load_id = load_id_of(content)
+    # The transaction is named after the content, so it also protects against a concurrent retry.
+    # Delta remembers a transaction, so the content needs a new one after each unload.
+    earlier = lake.in_memory(LOADS.name, t.CONTENT, [content])
+    unloads = earlier[t.UNLOADED_AT].drop_null().to_pylist()
+    transaction_id = f"{content}-{max(unloads):%Y%m%d%H%M%S%f}" if unloads else content
+    if REPEATED_PUTS.name in new.tables:
+        lake.create([REPEATED_PUTS])
+    for name, rows in new.tables.items():
+        write_rows(lake, name, rows, once(transaction_id))
+    load = {
+        t.CONTENT: content, t.BYTES: 0, t.FILE: _SOURCE, t.LOAD_ID: load_id,
+        t.TRANSACTION_ID: transaction_id, c.LOADED_AT: datetime.now(UTC),
+    }  # fmt: skip
+    loads = pa.Table.from_pylist(
+        [{**load, c.TABLE: x, t.ROWS: new.count(x)} for x in new.tables if new.count(x)],
+        lake.arrow_schema(LOADS.name),
+    )
+    if earlier.num_rows:
+        lake.merge(LOADS.name, loads)
+    else:  # An append takes Spark far fewer jobs than a MERGE.
+        lake.append(LOADS.name, loads, once(transaction_id))
+    return FrameLoadResult(
+        new.count(MESSAGES.name),
+        reused=new.reused,
+        load_id=load_id,
+        repeated=new.count(REPEATED_PUTS.name),
+        renumbered=new.renumbered,
+    )
+
+
+def read_outcomes(lake: Lake, run: RunSummary | str | None = None) -> DataFrame:
+    """Return the outcomes of one run, or all outcomes, as a DataFrame of the lake's session.
+
+    Do not call this within `command_scope` or `releasing`, which may delete files that the
+    DataFrame reads.
+
+    Args:
+        run: a run's summary, or its run_id.
+
+    Raises:
+        MissingLakeError: nothing has been routed yet.
+        UsageError: there is no such run.
+        LakeStateError: the run is unfinished, or the table's history no longer covers it.
+    """
+    if run is None:
+        return lake.read(OUTCOMES.name)
+    if isinstance(run, RunSummary) and not run.outcomes:  # A run without messages is not recorded.
+        why = (
+            "this run routed nothing, so a check of its outcomes always passes. In a job that may "
+            "be retried, use outcomes(load_id=...)"
+        )
+        structlog.get_logger().warning("empty run", why=why)
+        return frame_from_rows(lake.spark, [], OUTCOMES.schema)
+    return outcomes_of_run(lake, run if isinstance(run, str) else run.run_id)
+
+
+def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
+    """Keep the outcomes of a load's puts, including those that an earlier load also supplied.
+
+    Raises:
+        UsageError: the load is unknown, or its messages do not carry its ID.
+    """
+    if load_id == _EMPTY_LOAD:
+        return routed.limit(0)
+    if not any(x[t.LOAD_ID] == load_id and x[t.TRANSACTION_ID] for x in current_loads(lake)):
+        raise UsageError(
+            f"no messages are known to come from load {load_id!r}: it does not exist, was "
+            "unloaded, or was made by an earlier release. Filter outcomes() by put_time instead"
+        )
+    key = [c.QMGR, c.PUT_SEQ, c.PUT_TIME]
+    loaded = lake.read(MESSAGES.name, t.LOAD_ID, [load_id]).select(*key)
+    repeats = lake.read_or_empty(REPEATED_PUTS.name, t.LOAD_ID, [load_id]).select(*IDENTITY)
+    times = loaded.select(c.PUT_TIME).union(repeats.select(c.PUT_TIME))
+    ((first,),) = times.agg(F.min(F.unix_micros(c.PUT_TIME))).collect()
+    recent = routed.where(F.col(c.PUT_TIME) >= F.timestamp_micros(F.lit(first or 0)))
+    shared = recent.join(repeats, [*IDENTITY], "left_semi").select(*key)
+    return recent.join(loaded.union(shared), key, "left_semi").select(*routed.columns)
+
+
+def _topology_frame(lake: TableSource, name: str, data: Frame, snapshot: str) -> DataFrame:
+    """Return the rows of one topology table, with the missing columns filled in."""
+    if name not in CONTENT:
+        raise InputError(
+            f"{name!r} is not one of the cluster configuration tables; "
+            f"{did_you_mean(str(name), CONTENT)}"
+        )
+    table = TABLES[name]
+    frame = _spark_frame(lake, table, data)
+    # If a misspelled attribute were ignored, it would silently get MQ's default.
+    for unknown in (x for x in frame.columns if x not in table.names):
+        raise InputError(
+            f"table '{name}' has no column {unknown!r}; {did_you_mean(unknown, table.names)}"
+        )
+    frame = checkpoint(frame)
+    if c.SNAPSHOT_ID in frame.columns and frame.select(c.SNAPSHOT_ID).distinct().count() > 1:
+        raise InputError(
+            f"the DataFrame for table '{name}' has rows of several snapshots; filter it by "
+            "snapshot_id"
+        )
+    absent = [x for x in table.columns if x.name not in frame.columns]
+    filled = {x.name: F.lit(None).cast(x.type) for x in absent if x.name not in table.keys}
+    if table is not VIEWS and any(x.name == c.OBSERVER for x in absent):
+        filled[c.OBSERVER] = F.lit(EVERYONE)
+    return frame.withColumns({**filled, c.SNAPSHOT_ID: F.lit(snapshot)})
+
+
+def _spark_frame(lake: TableSource, table: Table, data: Frame) -> DataFrame:
+    """Return the input as a Spark DataFrame; columns without a type get the table's type."""
+    subject = f"the input for table '{table.name}'"
+    if not isinstance(data, DataFrame | pd.DataFrame):
+        raise UsageError(f"{subject} is a {type(data).__name__}; pass a Spark or pandas DataFrame")
+    names = [*map(str, data.columns)]
+    if repeated := sorted({x for x in names if names.count(x) > 1}):
+        raise InputError(f"{subject} has several columns named {repeated[0]!r}; keep only one")
+    if isinstance(data, pd.DataFrame):
+        return frame_from_arrow(lake.spark, _arrow_table(lake, table, data))
+    if data.isStreaming:
+        raise UsageError(f"{subject} is a streaming DataFrame; pass each batch with foreachBatch")
+    untyped = {name for name, dtype in data.dtypes if dtype == "void"}
+    typed = {x.name: F.lit(None).cast(x.type) for x in table.columns if x.name in untyped}
+    return data.withColumns(typed) if typed else data
+
+
+def _arrow_table(lake: TableSource, table: Table, frame: pd.DataFrame) -> pa.Table:
+    """Convert a pandas DataFrame. Timestamps without a zone are in UTC."""
+    types, columns = lake.arrow_schema(table.name), {}
+    for name, values in frame.items():
+        if name not in types.names:  # Only its name is used, in an error or a warning.
+            columns[str(name)] = pa.nulls(len(frame), pa.string())
+            continue
+        try:
+            columns[str(name)] = _arrow_column(values, types.field(name).type)
+        except (pa.ArrowException, OverflowError) as error:
+            raise InputError(
+                f"column '{name}' for table '{table.name}' has an invalid value ({error}); "
+                "correct it"
+            ) from error
+    return pa.table(columns)
+
+
+def _arrow_column(values: "pd.Series[Any]", expected: pa.DataType) -> pa.Array:
+    column = pa.array(values, from_pandas=True)
+    if column.null_count == len(column):
+        return pa.nulls(len(column), expected)
+    if pa.types.is_dictionary(column.type):
+        column = column.cast(column.type.value_type)
+    if pa.types.is_timestamp(column.type) and pa.types.is_timestamp(expected):
+        return column.cast(expected, safe=False)  # Nanoseconds are dropped.
+    # pandas stores integers as floats if any of them is missing.
+    is_number = pa.types.is_floating(column.type) or pa.types.is_unsigned_integer(column.type)
+    if is_number and pa.types.is_integer(expected):
+        return column.cast(pa.int64())
+    return column.cast(pa.string()) if pa.types.is_large_string(column.type) else column
+
+
+def _reject_unreadable(frame: DataFrame, name: str) -> None:
+    """Report a cell that `require` could not convert, and has replaced with null."""
+    (row,) = frame.where(unread_name(name)).select(c.QMGR, c.PUT_SEQ).limit(1).collect()
+    expected = "an ISO 8601 timestamp" if name == c.PUT_TIME else "a 64-bit integer"
+    raise InputError(
+        f"the message with qmgr={row[0]} and put_seq={row[1]} has a {name} that is not "
+        f"{expected}; nothing was loaded. Correct or remove such rows"
+    )
+
+
+def _hash_parts() -> list[Column]:
+    """Return two 60-bit parts of a row's hash. Their sums identify the rows in any order."""
+    data = (x for x in MESSAGES.columns if x.name != t.LOAD_ID)
+    digest = F.sha2(F.to_json(F.struct(*(_as_text(x.name, x.type) for x in data))), 256)
+    # As decimals, the sums cannot overflow.
+    return [F.conv(F.substring(digest, at, 15), 16, 10).cast("decimal(28,0)") for at in (1, 16)]
+
+
+def _as_text(name: str, dtype: str) -> Column:
+    """Return a column as text that is the same on every engine and in every time zone."""
+    if dtype in ("binary", "string"):
+        return F.hex(F.col(name).cast("binary")).alias(name)
+    return (F.unix_micros(name) if dtype == "timestamp" else F.col(name)).cast("string").alias(name)

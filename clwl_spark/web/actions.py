@@ -1,0 +1,104 @@
+"""Suggest changes to try on a queue manager, a channel or a queue, for `clwl what-if --change`."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from clwl_spark.analyses.lake_paths import snapshot_paths
+from clwl_spark.mq import commands
+from clwl_spark.mq.syntax import named
+from clwl_spark.mq.vocabulary import QueueType
+from clwl_spark.paths.network import Network
+from clwl_spark.pipeline.context import Context
+from clwl_spark.render.estate import Document
+from clwl_spark.rows import Row
+from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS
+from clwl_spark.tables import columns as c
+from clwl_spark.web.queries import Changeable
+
+_Actions = Iterator[tuple[str, str]]
+"""Labels, each with its change."""
+
+
+@dataclass(frozen=True)
+class Actions(Document):
+    """The changes for each object, and the change that sets each cluster receiver's weight."""
+
+    objects: list[Row]
+    weights: list[Row]
+
+
+def suggest_actions(context: Context, query: Changeable) -> Actions:
+    """List the changes that make a difference after those in `query.change`."""
+    network = snapshot_paths(context, query.snapshot, query.change).network
+    qmgr, queue, channel, sender = query.qmgr, query.queue, query.channel, query.sender
+    receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
+    offers = {}
+    if channel and sender:
+        offers[f"Channel {channel} on {sender}"] = _channel_actions(network, sender, channel)
+    if network.queue(qmgr, queue):
+        offers[f"Queue {queue} on {qmgr}"] = _queue_actions(network, qmgr, queue)
+    if receivers or qmgr in network.defined:
+        offers[f"Queue manager {qmgr}"] = _qmgr_actions(network, qmgr, receivers)
+    weights = {
+        x[c.CHANNEL]: query.weight or x[c.CLWLWGHT]
+        for x in receivers
+        if channel in ("", x[c.CHANNEL])
+    }
+    return Actions(
+        [
+            {"title": title, "actions": [{"label": x, "change": y} for x, y in offered]}
+            for title, offered in offers.items()
+        ],
+        [
+            {
+                c.CHANNEL: x,
+                c.CLWLWGHT: y,
+                "change": _run_on(
+                    qmgr, commands.alter("CHANNEL", x, CHLTYPE="CLUSRCVR", CLWLWGHT=y)
+                ),
+            }
+            for x, y in weights.items()
+        ],
+    )
+
+
+def _run_on(qmgr: str, command: str) -> str:
+    return f"{command} ON {named(qmgr)}"
+
+
+def _channel_actions(network: Network, sender: str, channel: str) -> _Actions:
+    tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
+    statuses = {x[c.STATUS] for y in tables for x in network.rows(y, sender, c.CHANNEL, channel)}
+    is_clustered = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
+    # An inactive cluster channel starts by itself.
+    if statuses - {"RUNNING", "INACTIVE"} if is_clustered else "RUNNING" not in statuses:
+        yield "Start the channel", _run_on(sender, commands.start_channel(channel))
+    if statuses != {"STOPPED"}:
+        yield "Stop the channel", _run_on(sender, commands.stop_channel(channel))
+    if is_clustered:
+        yield "Stop it on every sender", commands.stop_channel(channel)
+
+
+def _queue_actions(network: Network, qmgr: str, name: str) -> _Actions:
+    queue = network.queue(qmgr, name)
+    label = "Put-disable this instance" if queue[c.PUT_ENABLED] else "Put-enable this instance"
+    yield label, _run_on(qmgr, commands.alter(queue[c.QTYPE], name, PUT=not queue[c.PUT_ENABLED]))
+    if queue[c.QTYPE] == QueueType.QLOCAL:
+        is_unread = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.IPPROCS) == 0
+        verb = "Start" if is_unread else "Stop"
+        yield (
+            f"{verb} its consumers",
+            _run_on(qmgr, commands.command(verb.upper(), "CONSUMERS", name)),
+        )
+        if queue[c.CLUSTER]:
+            monitored = commands.command("STOP", "CONSUMERS", name, "AMQSCLM")
+            yield "Let AMQSCLM steer puts away while it has no reader", _run_on(qmgr, monitored)
+
+
+def _qmgr_actions(network: Network, qmgr: str, receivers: Sequence[Row]) -> _Actions:
+    for cluster, is_suspended in {x[c.CLUSTER]: x[c.SUSPENDED] for x in receivers}.items():
+        verb, build = ("Resume", commands.resume) if is_suspended else ("Suspend", commands.suspend)
+        if cluster:
+            yield f"{verb} it in {cluster}", _run_on(qmgr, build(cluster))
+    verb, program = ("Start", "STRMQM") if qmgr in network.down else ("End", "ENDMQM")
+    yield f"{verb} the queue manager", f"{program} {named(qmgr)}"

@@ -1,0 +1,141 @@
+"""Draw a snapshot: all of a small one, or a neighbourhood in a large one."""
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.mq.vocabulary import STATUS_TIERS
+from clwl_spark.pipeline.context import Context
+from clwl_spark.render.diagrams import layout
+from clwl_spark.render.estate import IS_SENDER, Document, Inventory
+from clwl_spark.render.report.traffic import first_hop_traffic
+from clwl_spark.rows import Row
+from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_SENDERS
+from clwl_spark.tables import columns as c
+from clwl_spark.web.objects import snapshot_inventory
+
+_MAX_DRAWN: Final = 24
+"""A snapshot with more queue managers is shown one neighbourhood at a time."""
+_NEIGHBOURS: Final = 10
+_Sent = Counter[tuple[str, str, str]]
+
+
+@dataclass(frozen=True)
+class ClusterMap(Document):
+    """Queue managers with their positions, cluster outlines, and the channels between them.
+
+    Attributes:
+        total: the number of queue managers in the snapshot.
+        centre: the queue manager whose neighbourhood this is; None if all are shown.
+        queue_managers: the ones shown.
+        clusters: rectangles; a cluster whose members are not adjacent has several.
+        channels: the status is None where the snapshot has none.
+    """
+
+    snapshot_id: str
+    total: int
+    centre: str | None
+    queue_managers: list[Row]
+    clusters: list[Row]
+    channels: list[Row]
+
+
+def cluster_map(
+    context: Context, snapshot: str | None, around: Sequence[str], cluster: str | None
+) -> ClusterMap:
+    """Choose the queue managers to show, lay them out by cluster, and connect them.
+
+    Args:
+        around: the queue managers to show of a large snapshot. One is shown with its neighbours.
+        cluster: without `around`, show the most troubled or else busiest member of this cluster.
+    """
+    objects, sent = snapshot_inventory(context, snapshot), first_hop_traffic(context).by_channel
+    drawn, centre = list(objects.receivers), None
+    if len(drawn) > _MAX_DRAWN:
+        around = [x for x in dict.fromkeys(around) if x in objects.receivers]
+        centre = around[0] if around else _choose_centre(objects, sent, cluster)
+        drawn = _neighbourhood(objects, sent, around or [centre])
+    clusters = {x: [name for name, y in objects.members.items() if x in y] for x in drawn}
+    # In a neighbourhood, the neighbours' other clusters would only split the picture.
+    near = {
+        x: [y for y in names if centre in objects.members[y]] or names
+        for x, names in clusters.items()
+    }
+    positions, outlines = layout(near, centre)
+    nodes = [
+        {
+            c.QMGR: x,
+            "clusters": clusters[x],
+            "repository_of": [name for name in clusters[x] if objects.members[name][x]],
+            "suspended_in": sorted({y[c.CLUSTER] for y in objects.receivers[x] if y[c.SUSPENDED]}),
+            **positions[x],
+        }
+        for x in sorted(drawn)
+    ]
+    channels = _channels_between(objects, sent, [centre] if centre else drawn, drawn)
+    return ClusterMap(
+        objects.snapshot_id, len(objects.receivers), centre, nodes, outlines, channels
+    )
+
+
+def _choose_centre(objects: Inventory, sent: _Sent, cluster: str | None) -> str:
+    """Prefer a sender that has traffic, then many unhealthy channels, then much traffic."""
+    messages: Counter[str] = Counter()
+    for (qmgr, _, _), count in sent.items():
+        messages[qmgr] += count
+    unhealthy = Counter(x[c.QMGR] for x in objects.unhealthy)
+    names = objects.members.get(cluster or "") or objects.receivers
+    return max(names, key=lambda x: (messages[x] > 0, unhealthy[x], messages[x]))
+
+
+def _neighbourhood(objects: Inventory, sent: _Sent, around: Sequence[str]) -> list[str]:
+    """Return `around`, the first one's full repositories and, for a single one, its neighbours."""
+    centre = around[0]
+    members = [x for x in objects.members.values() if centre in x]
+    repositories = [name for x in members for name in x if x[name]]
+    neighbours: list[str] = []
+    if len(around) == 1:
+        channels = _channels_between(objects, sent, [centre], objects.receivers)
+        channels.sort(key=lambda x: (-STATUS_TIERS.get(x[c.STATUS], 1), -x["messages"]))
+        ends = (x[end] for x in channels for end in (c.QMGR, c.DEST_QMGR))
+        neighbours = list(dict.fromkeys([centre, *ends, *(y for x in members for y in x)]))
+    return list(dict.fromkeys([*around, *repositories, *neighbours[: _NEIGHBOURS + 1]]))[
+        :_MAX_DRAWN
+    ]
+
+
+def _channels_between(
+    objects: Inventory, sent: _Sent, these: Collection[str], others: Collection[str]
+) -> list[Row]:
+    """Return the channels between two sets, in both directions.
+
+    A channel is known from its status, from routed messages, or from a CLUSSDR definition.
+    """
+    near, far = set(these), set(others)
+    names = pa.array(near, pa.string())
+    touches = pc.field(c.QMGR).isin(names) | pc.field(c.REMOTE_QMGR).isin(names)
+    statuses = {
+        (x[c.QMGR], x[c.CHANNEL], x[c.REMOTE_QMGR]): x
+        for x in objects.rows(CHANNEL_STATUS, IS_SENDER & touches)
+    }
+    owners = {x[c.CHANNEL]: qmgr for qmgr in sorted(far) for x in objects.receivers[qmgr]}
+    senders = objects.table(CLUSTER_SENDERS).select([c.QMGR, c.CHANNEL]).to_pydict().values()
+    defined = [(qmgr, x, owners[x]) for qmgr, x in zip(*senders, strict=True) if x in owners]
+    keys = {
+        (qmgr, channel, dest)
+        for qmgr, channel, dest in (*statuses, *sent, *defined)
+        if (qmgr in near or dest in near) and qmgr in far and dest in far and qmgr != dest
+    }
+    return [
+        {
+            **dict(zip((c.QMGR, c.CHANNEL, c.DEST_QMGR), key, strict=True)),
+            c.STATUS: statuses.get(key, {}).get(c.STATUS),
+            c.BACKLOG: statuses.get(key, {}).get(c.BACKLOG),
+            "messages": sent[key],
+        }
+        for key in sorted(keys)
+    ]

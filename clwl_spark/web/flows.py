@@ -1,0 +1,315 @@
+"""The explorer's queries on flows: one put's path, an object's dependents, and the flow map."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final, Generic, TypeVar
+
+from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
+from clwl_spark.analyses.diagnose.recorded import recorded_puts
+from clwl_spark.analyses.explain.explain import Explanation, explain_on
+from clwl_spark.analyses.explain.explain import explain as explain_uncached
+from clwl_spark.analyses.lake_paths import eventual_steps, flows_through, snapshot_paths
+from clwl_spark.analyses.trace import Trace
+from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal, lake_version
+from clwl_spark.commands import explain, trace
+from clwl_spark.commands.explain import ExplainOptions
+from clwl_spark.commands.trace import TraceOptions
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.paths.changes.outages import Outage, OutageKind, components_of, paths_during
+from clwl_spark.paths.compare import FlowChange
+from clwl_spark.paths.engine import Paths
+from clwl_spark.paths.flows import Flow
+from clwl_spark.paths.model import ARRIVED, Put, ranked
+from clwl_spark.paths.network import entry_points
+from clwl_spark.paths.verdicts import assess
+from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
+from clwl_spark.render.diagrams import MOST_NODES, diagram, state_of
+from clwl_spark.render.flow_map import FlowMap, Selection, all_flows, flows_of_cause, sample_puts
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.views import check_qmgr
+from clwl_spark.tables import columns as c
+
+_Answer = TypeVar("_Answer", Explanation, Trace)
+_MAX_LISTED: Final = 2_000
+_MAX_UNFOLDED: Final = 150
+_OUTAGES: Final = {c.CHANNEL: OutageKind.CHANNEL, c.QMGR: OutageKind.QMGR}
+_OUTAGE_EFFECTS: Final = ("stops", "unread", "failing", "unknown", "rerouted", "not_put", None)
+"""What an outage does to a flow, worst first.
+
+`unread` flows lose their only reader, and `failing` ones fail already. `not_put` flows start on the
+queue manager that is down.
+"""
+
+
+def _put_json(put: Put) -> Row:
+    """Return a put with the options that can change its path."""
+    return put.to_json() | {"via": put.via, "bind": put.bind, "length": put.length}
+
+
+@dataclass(frozen=True, slots=True)
+class PutPath:
+    """The path of one put.
+
+    Attributes:
+        paths: the engine that followed it.
+        flow: its flow, after any changes.
+        before: its flow before them; None without changes.
+        replies: as `Paths.replies` returns them.
+        reply_queues: the queue and queue manager names of recorded replies to the sender.
+        failing_variants: recorded puts to the same name that fail in a further way, because of
+            their length or options.
+    """
+
+    paths: Paths
+    flow: Flow
+    before: Flow | None
+    replies: Sequence[tuple[Flow, float]]
+    reply_queues: Sequence[tuple[str, str]]
+    failing_variants: Sequence[Flow]
+
+    def to_json(self) -> Row:
+        """Return the verdict, the dispositions and the diagrams."""
+        paths, flow = self.paths, self.flow
+        return {
+            **assess(flow, self.replies).to_json(),
+            **flow.to_json(),
+            "before": self.before and self.before.to_json()["dispositions"],
+            "request": diagram(paths, [(flow, 1.0)]),
+            "reply": diagram(paths, self.replies) if self.replies else None,
+            "reply_queues": [{"reply_to": x, "reply_to_qmgr": y} for x, y in self.reply_queues],
+            "failing_variants": [
+                _put_json(x.put) | assess(x).to_json() for x in self.failing_variants
+            ],
+        }
+
+
+def put_path(context: Context, options: TraceOptions, changes: Sequence[str] = ()) -> PutPath:
+    """Follow a put as `clwl trace` does, after any changes."""
+    put = options.put()
+    stored = snapshot_paths(context, options.snapshot)
+    paths = snapshot_paths(context, options.snapshot, changes) if changes else stored
+    check_qmgr(put.qmgr, paths.network.defined, paths.network.snapshot_id)
+    recorded = recorded_puts(context)
+    of_sender = (x for x in recorded if x.qmgr == put.qmgr)
+    flows = paths.flows(
+        [put, *(x for x in of_sender if replace(put, bind=x.bind, length=x.length) == x)]
+    )
+    flow = flows[put]
+    hosts = {x.qmgr for x in flow.eventual if x.has_arrived and not flow.is_publication}
+    answers = stored.flows(x for x in recorded if x.qmgr in hosts and x.object_qmgr)
+    reply_queues = {
+        (x.object_name, x.object_qmgr)
+        for x, answer in answers.items()
+        if put.qmgr in (x.object_qmgr, *(y.qmgr for y in answer.eventual))
+    }
+    return PutPath(
+        paths,
+        flow,
+        stored.flow(put) if changes else None,
+        paths.replies(flow, options.reply_to, options.reply_to_qmgr) if options.reply_to else [],
+        sorted(reply_queues),
+        [x for x in flows.values() if x.problems.keys() - flows[put].problems.keys()],
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class BeforeAndAfter(Generic[_Answer]):
+    """The explanation or trace of one put, before and after a change."""
+
+    before: _Answer
+    after: _Answer
+
+    def to_json(self) -> dict[str, Any]:
+        """Return both documents."""
+        return {"before": self.before.to_json(), "after": self.after.to_json()}
+
+
+def explain_change(
+    context: Context, proposal: Proposal, put: ExplainOptions
+) -> BeforeAndAfter[Explanation]:
+    """Explain one put before and after a change. The snapshot is the proposal's."""
+    sides, effect = apply_proposal(context, proposal)
+    original, changed = sides.original, sides.changed
+    before = explain.run(context, replace(put, snapshot=original.snapshot_id, at=None))
+    request = replace(before.request, snapshot_id=changed.snapshot_id)
+    if request.exit_function is not None:
+        return BeforeAndAfter(before, explain_uncached(changed, request))
+    return BeforeAndAfter(before, explain_on(effect.after, lake_version(context).catalog, request))
+
+
+def trace_change(context: Context, proposal: Proposal, put: TraceOptions) -> BeforeAndAfter[Trace]:
+    """Trace one put before and after a change. The snapshot is the proposal's."""
+    sides, _ = apply_proposal(context, proposal)
+    before, after = (
+        trace.run(Context(x, context.settings), replace(put, snapshot=x.snapshot_id, at=None))
+        for x in (sides.original, sides.changed)
+    )
+    return BeforeAndAfter(before, after)
+
+
+@dataclass(frozen=True, slots=True)
+class Dependents:
+    """The flows through one object.
+
+    Attributes:
+        flows: those that an outage stops come first, then the busiest.
+        includes_possible: puts without recorded messages were followed too.
+        not_followed: the possible puts that were left out, because there are too many.
+    """
+
+    flows: Sequence[Row]
+    includes_possible: bool
+    not_followed: int
+
+    def to_json(self) -> Row:
+        """Return the first flows, and counts of all."""
+        return {
+            "flows": self.flows[:_MAX_LISTED],
+            "flow_count": len(self.flows),
+            "sender_count": len({x[c.QMGR] for x in self.flows}),
+            "recorded_count": sum(x["messages"] > 0 for x in self.flows),
+            "outage": Counter(x["outage"] for x in self.flows if x["outage"]),
+            "includes_possible": self.includes_possible,
+            "not_followed": self.not_followed,
+        }
+
+
+def find_dependents(
+    context: Context, kind: str, name: str, snapshot: str | None = None, *, possible: bool = False
+) -> Dependents:
+    """List the flows through an object, and what the outage of a channel or queue manager does.
+
+    Args:
+        kind: `queue`, `channel` or `qmgr`.
+        name: the object's name, on any queue manager.
+        snapshot: by default, the latest valid one.
+        possible: follow every put that the definitions allow, and not only the recorded ones.
+            This is also done if no recorded put uses the object.
+    """
+    paths, recorded = snapshot_paths(context, snapshot), recorded_puts(context)
+    flows, possible, not_followed = flows_through(paths, recorded, kind, name, possible=possible)
+    effects = (
+        _outage_effects(paths, flows, Outage(_OUTAGES[kind], name)) if kind in _OUTAGES else {}
+    )
+    rows = [
+        _flow_row(paths, y) | {"messages": recorded.get(x, 0), "outage": effects.get(x)}
+        for x, y in flows.items()
+    ]
+    rows.sort(
+        key=lambda x: (
+            _OUTAGE_EFFECTS.index(x["outage"]),
+            -x["messages"],
+            x["state"] != "harm",
+            x[c.QMGR],
+        )
+    )
+    return Dependents(rows, possible, not_followed)
+
+
+def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> dict[Put, str]:
+    if all(x.name != outage.name for x in components_of(paths.network).outages([outage.part])):
+        return dict.fromkeys(flows, "unknown")
+    effects = dict.fromkeys(flows, "not_put")
+    puts = [x for x in flows if (OutageKind.QMGR, x.qmgr) != (outage.part, outage.name)]
+    for put, after in paths_during(paths, {(outage,): puts})[outage,].flows(puts).items():
+        change = FlowChange(flows[put], after)
+        applies = {
+            "stops": change.new_harm and change.before.share(*ARRIVED),
+            "unread": change.newly_unread,
+            "failing": change.new_harm or change.old_problems,
+            "unknown": change.unknowns,
+        }
+        effects[put] = next((x for x, found in applies.items() if found), "rerouted")
+    return effects
+
+
+def _flow_row(paths: Paths, flow: Flow) -> Row:
+    endings = [x for x, _ in ranked({**flow.endings, **flow.problems})]
+    worst = min(endings, key=lambda x: state_of(x) == "ok")
+    later = eventual_steps(paths, flow)[1:]
+    relays = {x.hop.place.qmgr for x in later if any(y.crossing for y in x.transfers)}
+    return _put_json(flow.put) | {
+        "through": sorted(relays),
+        "disposition": worst.disposition.value,
+        "share": round(flow.share(worst.disposition) / sum(flow.endings.values()), 6) or 1.0,
+        "state": "unknown" if flow.assumed and state_of(worst) == "ok" else state_of(worst),
+    }
+
+
+def draw_flows(
+    context: Context,
+    kind: str = "",
+    name: str = "",
+    snapshot: str | None = None,
+    change: Sequence[str] = (),
+    *,
+    unfold: bool = False,
+) -> FlowMap:
+    """Draw all flows, or those of one object or cause.
+
+    Args:
+        kind: `queue`, `topic`, `channel`, `qmgr`, `cluster`, `reason` or `cause`; blank for all.
+        name: the object's name, the reason code, or the cause's number in `clwl diagnose`.
+        snapshot: by default, the latest valid one.
+        change: draw the flows after these changes; without a `kind`, only those that differ.
+        unfold: name more nodes, rather than combining them by cluster.
+    """
+    snapshot_id, max_nodes = context.snapshot(snapshot), _MAX_UNFOLDED if unfold else MOST_NODES
+    queue = name if kind == c.QUEUE else ""
+
+    def draw() -> FlowMap:
+        paths = snapshot_paths(context, snapshot_id)
+        traffic = paths.merged_by_persistence(recorded_puts(context, by_persistence=True))
+        if not change:
+            selection = _select_flows(context, paths, traffic, kind, name)
+            return FlowMap.of(paths, selection, (), queue, max_nodes)
+        _, effect = apply_proposal(context, Proposal(change, snapshot=snapshot_id))
+        if kind:
+            selection = _select_flows(context, paths, traffic, kind, name)
+            weights, left_out = {x.put: y for x, y in selection.flows}, selection.not_followed
+            changes, is_recorded = effect.comparison(weights).changes, selection.is_recorded
+        else:
+            weights, left_out = sample_puts(effect.possible_puts()) if not traffic else (traffic, 0)
+            changes = [x for x in effect.comparison(weights).changes if x.is_changed]
+            is_recorded = bool(traffic)
+        after = Selection([(x.after, x.messages) for x in changes], is_recorded, left_out)
+        before = [(x.before, x.messages) for x in changes]
+        return FlowMap.of(paths, after, before, queue, max_nodes)
+
+    if kind or change:
+        return draw()
+    settings = context.settings
+    key = ("flows", snapshot_id, unfold, settings.exit, settings.algorithm)
+    return context.cached(key, TRAFFIC_TABLES, draw)
+
+
+def _select_flows(
+    context: Context, paths: Paths, traffic: Mapping[Put, float], kind: str, name: str
+) -> Selection:
+    network = paths.network
+    if kind == "cause":
+        causes = diagnose_snapshot(context, network.snapshot_id).causes
+        if not (cause := {str(at): x for at, x in enumerate(causes, 1)}.get(name)):
+            raise UsageError(f"snapshot {network.snapshot_id} has no cause number {name}")
+        return flows_of_cause(paths, traffic, cause)
+    if kind == c.TOPIC:
+        topic = (ObjectType.TOPIC.value, name)
+        puts = [x for x in traffic if (x.object_type, x.object_name) == topic]
+        possible = entry_points(network, select=lambda *x: x[3] if x[:2] == topic else ())
+        return Selection.of(paths.flows(puts or possible), traffic)
+    if kind in (c.QUEUE, c.CHANNEL, c.QMGR):
+        flows, _, left_out = flows_through(paths, traffic, kind, name)
+        return Selection.of(flows, traffic, left_out)
+    every = all_flows(paths, traffic)
+    if not kind:
+        return every
+
+    def is_selected(flow: Flow) -> bool:
+        if kind == c.REASON:
+            return any(str(x.reason) == name for x in flow.problems)
+        qmgrs = {flow.put.qmgr, *(x.qmgr for x in flow.endings)}
+        return any(name in network.snapshot.clusters(x) for x in qmgrs)
+
+    return replace(every, flows=[x for x in every.flows if is_selected(x[0])])

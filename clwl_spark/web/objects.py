@@ -1,0 +1,320 @@
+"""Browse a lake: its snapshots, what needs attention in one, and its objects by name."""
+
+import hashlib
+import json
+import time
+from collections import Counter
+from dataclasses import dataclass
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
+from clwl_spark.analyses.lake_paths import snapshot_paths
+from clwl_spark.checks.gates.results import Severity, Verdict
+from clwl_spark.commands import lint
+from clwl_spark.mq.vocabulary import STATUS_TIERS
+from clwl_spark.paths.queues import ReaderState, readers_at
+from clwl_spark.pipeline.context import SNAPSHOT_TABLES, Context
+from clwl_spark.render.estate import (
+    IS_SENDER,
+    STATES,
+    Document,
+    EstateMap,
+    Inventory,
+    cluster_sender_row,
+    map_estate,
+    sender_channels,
+)
+from clwl_spark.render.report.traffic import first_hop_traffic
+from clwl_spark.rows import Row
+from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.store.history import states_of
+from clwl_spark.tables import (
+    CHANNEL_STATUS,
+    CLUSTER_CHANNELS,
+    CLUSTER_SENDERS,
+    GATE_FAILURES,
+    GATE_RESULTS,
+    MESSAGE_CHANNELS,
+    MESSAGES,
+    OUTCOMES,
+    QUEUE_STATUS,
+    QUEUES,
+    SNAPSHOTS,
+    TOPICS,
+)
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import moment_at, moment_text
+
+_MAX_ROWS: Final = 500
+_MAX_MATCHES: Final = 20
+_OBJECTS: Final = (c.QMGR, c.CHANNEL, c.QUEUE, c.TOPIC, c.CLUSTER)
+_OTHER_NAMES: Final = (c.APPLNAME, "object", c.SUB_NAME, c.TOPICSTR, "file", "line")
+"""Columns that identify something which the map does not show."""
+_GATE: Final = ("gate", "severity", "title", "why", "remedy", "failing", "error")
+
+
+def snapshot_inventory(context: Context, snapshot: str | None) -> Inventory:
+    """Return the objects of a snapshot; the default is the latest valid one."""
+    name = _catalog(context).chosen(snapshot)
+    return context.cached(
+        ("inventory", name), SNAPSHOT_TABLES, lambda: Inventory(context.source, name)
+    )
+
+
+def _catalog(context: Context) -> SnapshotCatalog:
+    return context.cached("catalog", [SNAPSHOTS.name], lambda: snapshot_catalog(context.source))
+
+
+@dataclass(frozen=True)
+class LakeContents(Document):
+    """What a lake holds.
+
+    Attributes:
+        version: changes when a snapshot, validation or batch is added.
+        snapshots: the complete snapshots, oldest first.
+        latest: the latest valid snapshot, or else the latest one.
+        has_messages: there are messages to replay.
+        has_outcomes: messages have been routed.
+    """
+
+    version: str
+    snapshots: list[Row]
+    latest: str | None
+    has_messages: bool
+    has_outcomes: bool
+
+
+def lake_contents(context: Context) -> LakeContents:
+    """Describe the lake, which may be empty. This is cheap enough to poll."""
+    lake = context.source
+    states = states_of(lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES)])
+    ordered = _catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
+    SnapshotCatalog(lake.root, ordered).note_skipped()
+    heads = [x for x in ordered if not x.being_written]
+    usable = [x for x in heads if x.is_valid] or heads
+    # Where table versions cannot be read cheaply, assume a new batch every minute.
+    version = (states or time.time() // 60, heads)
+    return LakeContents(
+        hashlib.sha256(repr(version).encode()).hexdigest()[:16],
+        [
+            {
+                c.SNAPSHOT_ID: x.snapshot_id,
+                c.VALID_FROM: None
+                if x.valid_from is None
+                else moment_text(moment_at(x.valid_from)),
+                c.STATUS: x.status,
+            }
+            for x in heads
+        ],
+        usable[-1].snapshot_id if usable else None,
+        lake.exists(MESSAGES.name),
+        lake.exists(OUTCOMES.name),
+    )
+
+
+@dataclass(frozen=True)
+class Overview(Document):
+    """A snapshot's clusters, and the objects that keep messages from flowing.
+
+    Each list of objects has at most `_MAX_ROWS` rows; `totals` has the full counts. The verdict is
+    that of `clwl diagnose`.
+    """
+
+    verdict: str
+    verdict_text: str
+    assumption: str
+    snapshot_id: str
+    clusters: list[Row]
+    totals: dict[str, int]
+    channels: list[Row]
+    suspended: list[Row]
+    put_disabled: list[Row]
+    without_reader: list[Row]
+
+
+def snapshot_overview(context: Context, snapshot: str | None = None) -> Overview:
+    """List the unhealthy channels, busiest first, and the unavailable members and instances."""
+    objects, sent = snapshot_inventory(context, snapshot), first_hop_traffic(context).by_channel
+    is_shared = pc.field(c.CLUSTER) != ""
+    unread = objects.rows(QUEUE_STATUS, pc.field(c.IPPROCS) == 0)
+    names = pa.array({x[c.QUEUE] for x in unread}, pa.string())
+    shared = objects.rows(QUEUES, is_shared & pc.field(c.QUEUE).isin(names))
+    queues = {(x[c.QMGR], x[c.QUEUE], 1.0) for x in shared}
+    readers = readers_at(objects.index, queues) if queues else []
+    receivers = [x for rows in objects.receivers.values() for x in rows]
+    lists = {
+        "channels": sorted(
+            objects.unhealthy,
+            key=lambda x: (
+                -sent[x[c.QMGR], x[c.CHANNEL], x[c.REMOTE_QMGR]],
+                -STATUS_TIERS[x[c.STATUS]],
+            ),
+        ),
+        "suspended": _distinct_per_qmgr([x for x in receivers if x[c.SUSPENDED]], c.CLUSTER),
+        "put_disabled": _distinct_per_qmgr(
+            objects.rows(QUEUES, is_shared & ~pc.field(c.PUT_ENABLED)), c.QUEUE
+        ),
+        "without_reader": [
+            {c.QMGR: x.qmgr, c.QUEUE: x.queue, c.CURDEPTH: x.curdepth}
+            for x in readers
+            if x.state == ReaderState.NO_READER
+        ],
+    }
+    clusters = [
+        {c.CLUSTER: name, "members": len(members), "repositories": [*filter(members.get, members)]}
+        for name, members in objects.members.items()
+    ]
+    totals = {"queue_managers": len(objects.receivers)} | {x: len(y) for x, y in lists.items()}
+    first_rows = {name: rows[:_MAX_ROWS] for name, rows in lists.items()}
+    verdict = diagnose_snapshot(context, objects.snapshot_id).assessment.to_json()
+    return Overview(
+        snapshot_id=objects.snapshot_id, clusters=clusters, totals=totals, **verdict | first_rows
+    )
+
+
+def _distinct_per_qmgr(rows: list[Row], column: str) -> list[Row]:
+    return list({(x[c.QMGR], x[column]): x for x in rows}.values())
+
+
+def estate_map(context: Context, snapshot: str | None = None) -> EstateMap:
+    """Group the queue managers by their clusters, and mark them with the diagnosis."""
+    objects = snapshot_inventory(context, snapshot)
+    network = snapshot_paths(context, objects.snapshot_id).network
+    return map_estate(objects, network, diagnose_snapshot(context, objects.snapshot_id).findings)
+
+
+@dataclass(frozen=True)
+class QueueManagerDetails(Document):
+    """A queue manager's CLUSRCVRs, the status of its CLUSSDRs (worst first), and its objects."""
+
+    qmgr: str
+    receivers: list[Row]
+    senders: list[Row]
+    queues: list[Row]
+    topics: list[Row]
+
+
+def describe_qmgr(context: Context, name: str, snapshot: str | None = None) -> QueueManagerDetails:
+    """List what a queue manager defines. The lists are empty if the snapshot does not have it."""
+    objects, is_on_qmgr = snapshot_inventory(context, snapshot), pc.field(c.QMGR) == name
+    senders = objects.rows(CHANNEL_STATUS, is_on_qmgr & IS_SENDER)
+    return QueueManagerDetails(
+        name,
+        objects.receivers.get(name, []),
+        sorted(senders, key=lambda x: -STATUS_TIERS.get(x[c.STATUS], 0)),
+        objects.with_status(objects.rows(QUEUES, is_on_qmgr)),
+        objects.rows(TOPICS, is_on_qmgr),
+    )
+
+
+@dataclass(frozen=True)
+class ObjectDetails(Document):
+    """The definitions of a queue or topic string, and the queue managers likely to put to it."""
+
+    name: str
+    queues: list[Row]
+    topics: list[Row]
+    senders: list[Row]
+
+
+def describe_object(context: Context, name: str, snapshot: str | None = None) -> ObjectDetails:
+    """List the instances of a name. Senders with traffic come first, then its clusters' members."""
+    objects = snapshot_inventory(context, snapshot)
+    queues = objects.with_status(objects.rows(QUEUES, pc.field(c.QUEUE) == name))
+    topics = objects.rows(TOPICS, pc.field(c.TOPICSTR) == name)
+    senders: Counter[str] = Counter()
+    for put in (x for x in first_hop_traffic(context).puts if x[c.OBJECT_NAME] == name):
+        senders[put[c.QMGR]] += put["messages"]
+    for cluster in sorted({x[c.CLUSTER] for x in (*queues, *topics)}):
+        senders.update(dict.fromkeys(objects.members.get(cluster, ()), 0))
+    senders.update({x[c.QMGR]: 0 for x in (*queues, *topics)})
+    likely = [{c.QMGR: x, "messages": n} for x, n in senders.most_common(_MAX_MATCHES)]
+    return ObjectDetails(name, queues, topics, likely)
+
+
+@dataclass(frozen=True)
+class ChannelDetails(Document):
+    """The definitions of a channel name, and its sending instances, unhealthy ones first."""
+
+    name: str
+    definitions: list[Row]
+    instances: list[Row]
+
+
+def describe_channel(context: Context, name: str, snapshot: str | None = None) -> ChannelDetails:
+    """Describe a channel of any type. The lists are empty if the snapshot does not have it."""
+    objects, has_name = snapshot_inventory(context, snapshot), pc.field(c.CHANNEL) == name
+    tables = ((CLUSTER_CHANNELS, "CLUSRCVR"), (MESSAGE_CHANNELS, ""), (CLUSTER_SENDERS, "CLUSSDR"))
+    definitions = [
+        {c.CHLTYPE: kind} | x for table, kind in tables for x in objects.rows(table, has_name)
+    ]
+    senders = [
+        x
+        for x in sender_channels(snapshot_paths(context, snapshot).network)
+        if x[c.CHANNEL] == name
+    ]
+    senders += map(cluster_sender_row, objects.rows(CHANNEL_STATUS, has_name & IS_SENDER))
+    return ChannelDetails(
+        name, definitions, sorted(senders, key=lambda x: STATES.index(x["state"]))
+    )
+
+
+@dataclass(frozen=True)
+class Findings(Document):
+    """The checks that a snapshot does not pass.
+
+    Attributes:
+        is_validated: the lake holds the results of a validation of it.
+        gates: one per check, errors first; its `rows` name the objects.
+    """
+
+    snapshot_id: str
+    is_validated: bool
+    gates: list[Row]
+
+
+def gate_findings(context: Context, snapshot: str | None = None) -> Findings:
+    """Run lint, and add the failures of the snapshot's latest stored validation.
+
+    The validation is not repeated, because that would write to the lake.
+    """
+    snapshot_id = context.snapshot(snapshot)
+    tables = (*SNAPSHOT_TABLES, GATE_RESULTS.name, GATE_FAILURES.name, MESSAGES.name)
+    return context.cached(
+        ("findings", snapshot_id), tables, lambda: _read_findings(context, snapshot_id)
+    )
+
+
+def _read_findings(context: Context, snapshot_id: str) -> Findings:
+    stored = _latest_validation(context.source, snapshot_id)
+    linted = lint.run(context, lint.LintOptions(snapshot_id)).to_json()["results"]
+    by_gate = {x["gate"]: x for x in (*stored, *linted)}
+    gates = [
+        {name: x[name] for name in _GATE}
+        | {"rows": [_objects_of_failure(row) for row in x["rows"]]}
+        for x in by_gate.values()
+        if x["verdict"] != Verdict.PASSED
+    ]
+    gates.sort(key=lambda x: x["severity"] != Severity.ERROR)
+    return Findings(snapshot_id, bool(stored), gates)
+
+
+def _objects_of_failure(row: Row) -> Row:
+    names = ":".join(str(row[x]) for x in _OTHER_NAMES if row.get(x))
+    detail = ": ".join(str(x) for x in (names, row.get("detail")) if x)
+    return {name: row.get(name) or None for name in _OBJECTS} | {"detail": detail or None}
+
+
+def _latest_validation(lake: TableSource, snapshot_id: str) -> list[Row]:
+    results = lake.in_memory(GATE_RESULTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    if not results:
+        return []
+    latest = max(results, key=lambda x: x["judged_at"])["validation_id"]
+    gates = {x["gate"]: x | {"rows": []} for x in results if x["validation_id"] == latest}
+    for row in lake.in_memory(GATE_FAILURES.name, "validation_id", [latest]).to_pylist():
+        gates[row["gate"]]["rows"].append(json.loads(row["failing_row"]))
+    return list(gates.values())

@@ -1,0 +1,125 @@
+"""Find anything that a user may have in hand: a name, a host, a code or a message's ID."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+import pyarrow.compute as pc
+
+from clwl_spark.analyses.where import wanted_message
+from clwl_spark.errors import UsageError
+from clwl_spark.mq.evidence import catalog
+from clwl_spark.mq.syntax import conname_addresses
+from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.pipeline.context import Context
+from clwl_spark.render.estate import Document, Inventory
+from clwl_spark.render.report.traffic import first_hop_traffic
+from clwl_spark.rows import Row
+from clwl_spark.tables import MESSAGE_CHANNELS, QUEUES, TOPICS
+from clwl_spark.tables import columns as c
+from clwl_spark.web.objects import snapshot_inventory
+
+_MAX_MATCHES: Final = 20
+_KINDS: Final = (c.QMGR, c.QUEUE, c.TOPIC, c.CLUSTER, c.CHANNEL, "host", "code", "message")
+_LOG_ID: Final = re.compile(r"(AMQ\d{4}|CSQ[A-Z0-9]\d{3})[A-Z]?")
+_MSGID_BYTES: Final = 24
+
+
+@dataclass(frozen=True)
+class Matches(Document):
+    """Names that contain a text, best match first, each with its kind."""
+
+    matches: list[Row]
+
+
+def search(context: Context, text: str, snapshot: str | None = None, kind: str = "") -> Matches:
+    """Find objects, hosts, codes and messages, ignoring letter case."""
+    objects, upper = snapshot_inventory(context, snapshot), text.upper()
+    # Applications log AMQ9202E, and the catalog has no severity letters.
+    log_id = _LOG_ID.fullmatch(upper)
+    codes = {log_id[1]: upper} if log_id else catalog.codes()
+    rows = (
+        *_searchable_names(context, objects),
+        *({"kind": "code", "name": x} for x in codes.values()),
+        *_match_message(objects, text),
+    )
+
+    def rank(row: Row) -> tuple[object, ...]:
+        name, is_object = row["name"].upper(), row["kind"] not in ("host", "code")
+        is_exact = upper in (name, *(() if is_object else name.split()))
+        order = (not is_object, not name.startswith(upper), _KINDS.index(row["kind"]))
+        return not is_exact, *order, row["name"]
+
+    found = (x for x in rows if kind in ("", x["kind"]) and upper in x["name"].upper())
+    return Matches(sorted(found, key=rank)[:_MAX_MATCHES])
+
+
+def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
+    published = (x for x in first_hop_traffic(context).puts if x[c.OBJECT_TYPE] == ObjectType.TOPIC)
+    topics = objects.table(TOPICS)[c.TOPICSTR].to_pylist()
+    names = {
+        c.QMGR: objects.receivers,
+        c.QUEUE: pc.unique(objects.table(QUEUES)[c.QUEUE]).to_pylist(),
+        c.TOPIC: {*topics, *(x[c.OBJECT_NAME] for x in published)},
+        c.CLUSTER: objects.members,
+    }
+    yield from ({"kind": kind, "name": x} for kind, members in names.items() for x in members if x)
+    others = objects.table(MESSAGE_CHANNELS).select([c.CHANNEL, c.QMGR, c.CONNAME]).to_pylist()
+    receivers = [x for rows in objects.receivers.values() for x in rows]
+    owners = {x[c.CHANNEL]: x[c.QMGR] for x in (*others, *receivers)}
+    yield from ({"kind": c.CHANNEL, "name": x, c.QMGR: y} for x, y in owners.items() if x)
+    # A CLUSRCVR gives its own queue manager's address. Other channels give their partner's.
+    hosts = dict.fromkeys(
+        (y, c.QMGR, x[c.QMGR]) for x in receivers for y in conname_addresses(x.get(c.CONNAME))
+    )
+    known = {x for x, _, _ in hosts}
+    hosts |= dict.fromkeys(
+        (y, c.CHANNEL, x[c.CHANNEL])
+        for x in others
+        for y in conname_addresses(x.get(c.CONNAME))
+        if y not in known
+    )
+    yield from ({"kind": "host", "name": x, key: name} for x, key, name in hosts)
+
+
+def _match_message(objects: Inventory, text: str) -> Iterator[Row]:
+    """Yield the text if it names a message. `clwl where` then finds out whether that exists."""
+    try:
+        message = wanted_message(text, 0)
+    except UsageError:
+        return
+    if message.qmgr in objects.receivers or len(message.message_id or b"") == _MSGID_BYTES:
+        yield {"kind": "message", "name": text}
+
+
+@dataclass(frozen=True)
+class Code(Document):
+    """What a code means in general. `reason` is None for the ID of a log message."""
+
+    title: str
+    meaning: str
+    fix: str
+    reason: int | None = None
+
+
+def explain_code(name: str) -> Code:
+    """Look up a reason code by its number or name, or the ID of a log message.
+
+    Raises:
+        UsageError: the name is neither.
+    """
+    word = name.strip().upper().partition(" ")[0]
+    names = {x: f"<{x}>" for x in (c.CHANNEL, c.QUEUE, "name")}
+    if not _LOG_ID.fullmatch(word):
+        reason = catalog.reason_code(catalog.parse_reason(word))
+        meaning = reason.meaning or "clwl does not interpret this reason code"
+        title, text = f"{reason.code} {reason.name}".strip(), meaning[0].upper() + meaning[1:]
+        return Code(title, f"{text}.", catalog.fill(reason.fix, names), reason.code)
+    known = catalog.meaning_of(word)
+    if not known or known is catalog.UNKNOWN or not known.summary:
+        text = "clwl does not report this message as a cause."
+        return Code(word, text, catalog.fill(catalog.UNKNOWN.fix, {"id": word}))
+    # Some fixes come from the reason code in the entry.
+    names["remedy"] = "Look up the reason code in the log entry."
+    return Code(word, catalog.fill(known.summary, names), catalog.fill(known.fix, names))
