@@ -1,7 +1,7 @@
-"""The reference pages, made from the code when the site is built: a hook of mkdocs.
+"""Generate the reference pages from the code. mkdocs calls this module as a hook.
 
-`python docs/generate.py FOLDER` writes them into a folder instead. What is not declared in the
-code, the meaning of MQ's reason codes, is here, and has to be complete.
+`python docs/generate.py FOLDER` writes them into a folder instead. The meanings of MQ's reason
+codes are declared only here, and must cover every code.
 """
 
 import posixpath
@@ -95,8 +95,8 @@ chooses](../concepts/how-mq-chooses.md) explains each rule."""
 
 @cache
 def pages() -> dict[str, str]:
-    """The generated pages by their path within the site."""
-    made = {
+    """Return the generated pages by their path within the site."""
+    generated = {
         "commands": commands(),
         "settings": all_settings(),
         "tables": tables(),
@@ -105,11 +105,11 @@ def pages() -> dict[str, str]:
         "rules": rules(),
         "reasons": reasons(),
     }
-    return {f"reference/{name}.md": text for name, text in made.items()}
+    return {f"reference/{name}.md": text for name, text in generated.items()}
 
 
 def on_files(files: Any, config: Any) -> Any:  # noqa: ANN401  (mkdocs is not imported here)
-    """Add the pages to those of the folder; mkdocs calls this."""
+    """Add the generated pages to the site's files; mkdocs calls this."""
     from mkdocs.structure.files import File  # noqa: PLC0415  (the tests go without it)
 
     for path, text in pages().items():
@@ -138,24 +138,24 @@ def with_site_links(markdown: str, path: str) -> str:
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """A table of Markdown."""
+    """Format a Markdown table."""
     lines = [head, ["---"] * len(head), *rows]
-    return "\n".join(f"| {' | '.join(map(_cell, x))} |" for x in lines)
+    return "\n".join(f"| {' | '.join(map(_escape_cell, x))} |" for x in lines)
 
 
 def commands() -> str:
-    """Every command: what it does, its options and examples, as `--help` has them."""
-    known = typer.main.get_command(build_app()).commands  # type: ignore[attr-defined]
+    """Return the page of commands, with the text, options and examples of their `--help`."""
+    parsers = typer.main.get_command(build_app()).commands  # type: ignore[attr-defined]
     parts = [
         "# Commands",
-        _COMMANDS.format(len(known)),
+        _COMMANDS.format(len(parsers)),
     ]
     for panel, names in PANELS.items():
         parts.append(f"## {panel}")
-        parts += [x for name in names for x in _command(name, known[name])]
-    shared = [x for x in _options(known["route"], "route") if x.name in COMMON]
+        parts += [x for name in names for x in _command_section(name, parsers[name])]
+    shared = [x for x in _command_parameters(parsers["route"], "route") if x.name in COMMON]
     parts += ["## Every command", _option_table(shared), _ENDS]
-    return _page(parts)
+    return _join_paragraphs(parts)
 
 
 _ENDS: Final = """\
@@ -176,22 +176,23 @@ An error starts with `clwl:` and states the problem, then the fix. `--verbose` a
 traceback."""
 
 
-def _command(name: str, command: Any) -> list[str]:  # noqa: ANN401  (typer exports no type)
-    """The section of a command."""
+def _command_section(name: str, command: Any) -> list[str]:  # noqa: ANN401  (typer exports no type)
     text, _, after = command.help.partition("[bold]Examples[/bold]")
-    examples = [_plain(x).strip() for x in after.split("\n\n") if x.strip()]
-    words = [_prose(x) for x in text.split("\n\n") if x.strip()]
-    own = [x for x in _options(command, name) if x.name not in COMMON and x.name != "help"]
-    shown = [_option_table(own)] if own else []
+    examples = [_without_rich_markup(x).strip() for x in after.split("\n\n") if x.strip()]
+    paragraphs = [_as_markdown(x) for x in text.split("\n\n") if x.strip()]
+    parameters = [
+        x for x in _command_parameters(command, name) if x.name not in COMMON and x.name != "help"
+    ]
+    tables = [_option_table(parameters)] if parameters else []
     code = ["```sh", *examples, "```"] if examples else []
-    arguments = "".join(f" {x.metavar}" for x in own if not x.opts[0].startswith("-"))
+    arguments = "".join(f" {x.metavar}" for x in parameters if not x.opts[0].startswith("-"))
     title = f"### clwl {name} {{ #{name} }}"
     usage = f"`clwl {name}{arguments} [OPTIONS]`"
-    return [title, usage, *words, *(["\n".join(code)] if code else []), *shown]
+    return [title, usage, *paragraphs, *(["\n".join(code)] if code else []), *tables]
 
 
-def _options(command: Any, name: str) -> list[Any]:  # noqa: ANN401
-    """Parameters of a command, as its help has them."""
+def _command_parameters(command: Any, name: str) -> list[Any]:  # noqa: ANN401
+    """Return a command's arguments and options, as its help lists them."""
     return list(command.get_params(command.context_class(command, info_name=name)))
 
 
@@ -202,18 +203,18 @@ def _option_table(options: Iterable[Any]) -> str:
         metavar = f"`{option.metavar}`" if option.metavar else ""
         required = " Required." if option.required else ""
         rows.append(
-            (" ".join(filter(None, (names, metavar))), _prose(option.help or "") + required)
+            (" ".join(filter(None, (names, metavar))), _as_markdown(option.help or "") + required)
         )
     return table(("option", "description"), rows)
 
 
 def all_settings() -> str:
-    """Every setting: its default, and what `conf/default.toml` says of it."""
+    """Return the page of settings, with their defaults and comments in `conf/default.toml`."""
     text = settings._default_text()  # noqa: SLF001  (the one reader of that file)
     defaults = tomllib.loads(text)
-    said = dict(_commented(text))
-    known = {*settings.Settings.model_fields, *(f"storage.{x}" for x in Storage.model_fields)}
-    if different := set(said) ^ known:
+    comments = dict(_keys_with_comments(text))
+    names = {*settings.Settings.model_fields, *(f"storage.{x}" for x in Storage.model_fields)}
+    if different := set(comments) ^ names:
         raise ValueError(f"conf/default.toml and the settings differ in {sorted(different)}")
     parts = [
         "# Settings",
@@ -224,16 +225,16 @@ def all_settings() -> str:
             "`conf/cluster.toml` as a starting point for your own file."
         ),
     ]
-    for name, comment in said.items():
+    for name, comment in comments.items():
         table_name, dot, key = name.partition(".")
         default = defaults[table_name][key] if dot else defaults[name]
-        shown = "a table" if isinstance(default, Mapping) else f"`{_toml(default)}`"
-        parts += [f"## {name} {{ #{name} }}", f"Default: {shown}", _prose(comment)]
-    return _page(parts)
+        text_default = "a table" if isinstance(default, Mapping) else f"`{_toml_literal(default)}`"
+        parts += [f"## {name} {{ #{name} }}", f"Default: {text_default}", _as_markdown(comment)]
+    return _join_paragraphs(parts)
 
 
-def _commented(text: str) -> Iterable[tuple[str, str]]:
-    """Each key of a TOML file, those of a table behind its name, and the comment above it."""
+def _keys_with_comments(text: str) -> Iterable[tuple[str, str]]:
+    """Yield each key of a TOML file, as `table.key` inside a table, with the comment above it."""
     above: list[str] = []
     within = ""
     for line in text.splitlines():
@@ -248,17 +249,17 @@ def _commented(text: str) -> Iterable[tuple[str, str]]:
             above = []
 
 
-def _toml(value: object) -> str:
+def _toml_literal(value: object) -> str:
     return f'"{value}"' if isinstance(value, str) else str(value)
 
 
 def tables() -> str:
-    """Every table of a lake and its columns."""
+    """Return the page of the lake's tables and their columns."""
     topology = {x.name for x in TOPOLOGY}
     main = [x for x in TABLES.values() if x.comment.startswith(FOR_ANALYSTS)]
 
     def listed(some: list[Table]) -> str:
-        comments = (_prose(x.comment.removeprefix(f"{FOR_ANALYSTS} ")) for x in some)
+        comments = (_as_markdown(x.comment.removeprefix(f"{FOR_ANALYSTS} ")) for x in some)
         names = (f"[`{x.name}`](#{x.name})" for x in some)
         return table(("table", "contents"), zip(names, comments, strict=True))
 
@@ -272,34 +273,40 @@ def tables() -> str:
         "These hold the configuration, MQ's own records, simulations and clwl's bookkeeping.",
         listed([x for x in TABLES.values() if x not in main]),
     ]
-    for known in TABLES.values():
-        parts += [f"## {known.name} {{ #{known.name} }}", _prose(known.comment) + "."]
-        parts += [x for x in (_notes(known, topology),) if x]
-        rows = [(f"`{x.name}`", x.type, _flags(x, known), _prose(x.comment)) for x in known.columns]
+    for declared in TABLES.values():
+        parts += [
+            f"## {declared.name} {{ #{declared.name} }}",
+            _as_markdown(declared.comment) + ".",
+        ]
+        parts += [x for x in (_table_notes(declared, topology),) if x]
+        rows = [
+            (f"`{x.name}`", x.type, _column_flags(x, declared), _as_markdown(x.comment))
+            for x in declared.columns
+        ]
         parts.append(table(("column", "type", "", "description"), rows))
-    return _page(parts)
+    return _join_paragraphs(parts)
 
 
-def _notes(known: Table, topology: set[str]) -> str:
+def _table_notes(declared: Table, topology: set[str]) -> str:
     notes = (
-        (known.name in topology, "Part of a topology snapshot."),
-        (known.by_anyone, ("Your own programs can write this table: see [load messages]"
+        (declared.name in topology, "Part of a topology snapshot."),
+        (declared.by_anyone, ("Your own programs can write this table: see [load messages]"
          "(../how-to/load-messages.md).")),
-        (known.change_feed, "Delta's change data feed is on."),
+        (declared.change_feed, "Delta's change data feed is on."),
     )  # fmt: skip
     return " ".join(text for holds, text in notes if holds)
 
 
-def _flags(column: Column, known: Table) -> str:
-    """Key, and whether the column may be missing or null."""
+def _column_flags(column: Column, declared: Table) -> str:
+    """Return which of `key`, `optional` and `checked` apply to a column."""
     flags = [x for x, holds in (("key", column.key), ("optional", column.optional)) if holds]
-    if column.check and not known.by_anyone:
+    if column.check and not declared.by_anyone:
         flags.append("checked")
     return ", ".join(flags)
 
 
 def views() -> str:
-    """The views and the questions."""
+    """Return the page of SQL views and built-in questions."""
     parts = [
         "# Views and questions",
         _VIEWS,
@@ -307,7 +314,11 @@ def views() -> str:
         table(
             ("name", "question", "reads"),
             (
-                (f"[`{x.name}`](#ask-{x.name})", _prose(x.question), ", ".join(tables_of(x.sql)))
+                (
+                    f"[`{x.name}`](#ask-{x.name})",
+                    _as_markdown(x.question),
+                    ", ".join(tables_of(x.sql)),
+                )
                 for x in all_questions().values()
             ),
         ),
@@ -315,19 +326,20 @@ def views() -> str:
     for question in all_questions().values():
         parts += [
             f"### {question.name} {{ #ask-{question.name} }}",
-            f"*{_prose(question.question)}*",
+            f"*{_as_markdown(question.question)}*",
         ]
-        parts.append(_prose(question.answers))
+        parts.append(_as_markdown(question.answers))
     parts.append("## Views")
     for view in all_views().values():
-        parts += [f"### {view.name} {{ #{view.name} }}", f"{_prose(view.title)}."]
-        parts.append(f"A row is {_prose(view.row)}.")
+        parts += [f"### {view.name} {{ #{view.name} }}", f"{_as_markdown(view.title)}."]
+        parts.append(f"A row is {_as_markdown(view.row)}.")
         parts.append(
             table(
-                ("column", "description"), ((f"`{x}`", _prose(y)) for x, y in view.columns.items())
+                ("column", "description"),
+                ((f"`{x}`", _as_markdown(y)) for x, y in view.columns.items()),
             )
         )
-    return _page(parts)
+    return _join_paragraphs(parts)
 
 
 _SCOPES: Final = {
@@ -338,7 +350,7 @@ _SCOPES: Final = {
 
 
 def gates() -> str:
-    """Every gate, by what it judges and in which file it is."""
+    """Return the page of built-in gates, by scope and file."""
     parts = [
         "# Gates",
         _GATES,
@@ -347,18 +359,18 @@ def gates() -> str:
         found = load_gates(scope)
         parts += [f"## {title}", f"{command}. {len(found.ids)} gates."]
         for suite in dict.fromkeys(x.suite for x in (*found.expectations, *found.rules)):
-            parts += [f"### {suite}", *_gates_of(found, suite)]
-    return _page(parts)
+            parts += [f"### {suite}", *_suite_table(found, suite)]
+    return _join_paragraphs(parts)
 
 
-def _gates_of(found: Gates, suite: str) -> list[str]:
+def _suite_table(found: Gates, suite: str) -> list[str]:
     rows = [
         (
             f"`{x.words.id}`",
             f"{x.severity.value}{', lint' if getattr(x.words, 'kind', '') == 'lint' else ''}",
-            _prose(x.words.title),
-            _prose(x.words.why),
-            _prose(x.words.remedy),
+            _as_markdown(x.words.title),
+            _as_markdown(x.words.why),
+            _as_markdown(x.words.remedy),
         )
         for x in (*found.expectations, *found.rules)
         if x.suite == suite
@@ -367,7 +379,7 @@ def _gates_of(found: Gates, suite: str) -> list[str]:
 
 
 def rules() -> str:
-    """The rules in both orders."""
+    """Return the page of elimination rules, in the order of each algorithm."""
     parts = [
         "# Rules",
         _RULES,
@@ -382,11 +394,11 @@ def rules() -> str:
             f"## `--algorithm {algorithm.value}`",
             table(("", "number", "checks", "eliminates"), rows),
         ]
-    return _page(parts)
+    return _join_paragraphs(parts)
 
 
 def reasons() -> str:
-    """MQ's reason codes, reasons to set a message aside, and MQ's words."""
+    """Return the page of reason codes, message rejections and enumerated values."""
     names = vocabulary.REASON_TEXTS
     if different := set(REASONS) ^ set(names):
         raise ValueError(f"REASONS and vocabulary.REASON_TEXTS differ in {sorted(different)}")
@@ -407,41 +419,43 @@ def reasons() -> str:
         "## Enumerated values",
         table(
             ("type", "values"),
-            ((_prose(x.__doc__ or ""), ", ".join(f"`{y.value}`" for y in x)) for x in _words()),
+            (
+                (_as_markdown(x.__doc__ or ""), ", ".join(f"`{y.value}`" for y in x))
+                for x in _vocabulary_enums()
+            ),
         ),
     ]
-    return _page(parts)
+    return _join_paragraphs(parts)
 
 
-def _words() -> list[type[StrEnum]]:
-    """The enumerations of `vocabulary`, but for those that have a section of their own."""
+def _vocabulary_enums() -> list[type[StrEnum]]:
+    """Return the enumerations of `vocabulary` that have no section of their own."""
     kinds = [x for x in vars(vocabulary).values() if isinstance(x, type) and issubclass(x, StrEnum)]
     return [x for x in kinds if x not in (StrEnum, vocabulary.RejectError)]
 
 
-def _page(parts: Iterable[str]) -> str:
+def _join_paragraphs(parts: Iterable[str]) -> str:
     return "\n\n".join(parts) + "\n"
 
 
-def _plain(text: str) -> str:
-    """A paragraph of help without rich's markup."""
+def _without_rich_markup(text: str) -> str:
     return re.sub(r"\[/?(?:bold|dim|italic)\]", "", text)
 
 
-def _prose(text: str) -> str:
-    """A text of the code as Markdown: what Markdown would take for its own is escaped."""
+def _as_markdown(text: str) -> str:
+    """Convert help or a comment to Markdown, escaping the characters that Markdown interprets."""
     marked = re.sub(r"\[/?bold\]", "**", re.sub(r"\[/?dim\]", "", " ".join(text.split())))
     parts = re.split(r"(`[^`]*`)", marked)
-    return "".join(x if x.startswith("`") else _escaped(x) for x in parts)
+    return "".join(x if x.startswith("`") else _escape_markdown(x) for x in parts)
 
 
-def _escaped(text: str) -> str:
-    """Text outside of code; `**` is left as it is."""
+def _escape_markdown(text: str) -> str:
+    """Escape text that is outside code spans, except `**`."""
     return re.sub(r"(?<!\*)\*(?!\*)|[_\[]", r"\\\g<0>", text).replace("<", "&lt;")
 
 
-def _cell(text: str) -> str:
-    """A cell of a table."""
+def _escape_cell(text: str) -> str:
+    """Escape the `|` characters of a table cell, except in code spans."""
     parts = re.split(r"(`[^`]*`)", text)
     return "".join(x if x.startswith("`") else x.replace("|", r"\|") for x in parts)
 

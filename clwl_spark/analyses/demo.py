@@ -71,6 +71,7 @@ def build_demo_lake(
 
 
 def _check_is_demo(lake: Lake) -> None:
+    """Raise `LakeStateError` if the lake has a snapshot that the demo did not create."""
     snapshots = lake.read_or_empty(SNAPSHOTS.name)
     if not snapshots.where(~F.col(c.SNAPSHOT_ID).isin(SNAPSHOT, NIGHT, _NEXT_DAY)).isEmpty():
         raise LakeStateError(

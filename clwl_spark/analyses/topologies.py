@@ -112,6 +112,7 @@ def _with_snapshot_id(rows: pa.Table | DataFrame, name: str) -> pa.Table | DataF
 def _append_to_earlier(
     earlier: Snapshots, tables: Tables, name: str, valid_from: datetime | None
 ) -> Tables:
+    """Return the tables of the earlier snapshots together with those of a later one."""
     source, names = earlier.source, [x.snapshot_id for x in earlier.pins]
     if valid_from is None or micros(valid_from) <= earlier.pins[-1].valid_from:
         last = moment_text(moment_at(earlier.pins[-1].valid_from))
@@ -252,6 +253,7 @@ def check_outcomes(
 
 
 def _log_notes(report: ValidationReport) -> ValidationReport:
+    """Log which gates were not evaluated, and return the report."""
     for note in report.notes:
         structlog.get_logger().info("gates not evaluated", why=note)
     return report

@@ -41,6 +41,7 @@ class LakeAnswer:
     skipped_snapshots: Sequence["skipped.SkippedSnapshot"] = ()
 
     def _json(self, document: object) -> Any:  # noqa: ANN401  (an object or a list)
+        """Convert a document to plain JSON values, and add any skipped snapshots."""
         plain = as_json(document)
         if not self.skipped_snapshots:
             return plain
@@ -72,7 +73,9 @@ class Result(LakeAnswer, Generic[_Value]):
     @property
     def frames(self) -> "dict[str, pd.DataFrame]":
         """The document's lists as pandas DataFrames, by key. A top-level list is named `rows`."""
-        return {x: _frame(y) for x, y in entries_of(self.to_json()) if isinstance(y, list)}
+        return {
+            x: _json_list_as_frame(y) for x, y in entries_of(self.to_json()) if isinstance(y, list)
+        }
 
     def frame(self, name: str | None = None) -> "pd.DataFrame":
         """Return one of `frames`. The name can be omitted if there is only one."""
@@ -105,6 +108,7 @@ class Result(LakeAnswer, Generic[_Value]):
         return preformatted(repr(self))
 
     def _keys(self) -> list[str]:
+        """Return the top-level keys of the JSON document; none if it is a list."""
         document = self.value.to_json()
         return list(document) if isinstance(document, dict) else []
 
@@ -136,7 +140,7 @@ class CheckResult(Result[_Value]):
         return self
 
 
-def _frame(items: Sequence[Any]) -> "pd.DataFrame":
+def _json_list_as_frame(items: Sequence[Any]) -> "pd.DataFrame":
     rows = [x if isinstance(x, dict) else {"value": x} for x in items]
     names = dict.fromkeys(name for row in rows for name in row)
     return frame_of(({**names, **row} for row in rows), list(names))

@@ -91,6 +91,7 @@ def with_overrides(context: Context, **overrides: Any) -> Context:  # noqa: ANN4
 
 
 def _closer(stack: ExitStack, *, starts_session: bool) -> Callable[[], None]:
+    """Return a function that closes the stack. One with a new session is kept alive until then."""
     if starts_session:
         _STARTED.add(stack)
 
@@ -110,6 +111,8 @@ def reports_skipped(lake_class: _Class) -> _Class:
 
 
 def _report_skipped(method: Callable[..., object]) -> Callable[..., object]:
+    """Wrap a method, so that it logs the snapshots that it skipped and adds them to its result."""
+
     @wraps(method)
     def call(self: Any, *args: object, **kwargs: object) -> object:  # noqa: ANN401
         with watching_skipped(self._context) as list_skipped:

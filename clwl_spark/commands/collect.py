@@ -327,6 +327,7 @@ def _ingest_and_print(common: Common, collection: Collection) -> None:
 
 
 def _summary_lines(collection: Collection) -> Iterator[str]:
+    """Yield what was collected and stored, or the command that would store it."""
     replies = collection.replies
     count = f"{len(replies.answered):,} of {len(replies.qmgrs):,} queue manager(s)"
     yield f"Collected {count} into {replies.folder}"

@@ -81,6 +81,7 @@ def run(settings: Settings, options: DdlOptions) -> DdlScript:
 
 
 def _alter_statements(location: str, options: DdlOptions, *, in_catalog: bool) -> list[str]:
+    """Return the ALTER statements for --clustered and --tag."""
     from clwl_spark.pipeline.maintenance.creation import sql_names
     from clwl_spark.store.creation import cluster_statement, tag_statement
     from clwl_spark.tables import MESSAGES, OUTCOMES

@@ -95,6 +95,7 @@ def show(_context: Context, _options: LintOptions, result: LintResult) -> Iterat
 
 
 def _exit_code(_options: LintOptions, result: LintResult) -> int:
+    """Return 1 if a rule failed. Raise an error if one could not be evaluated."""
     from clwl_spark.checks.gates.evaluate import refuse_broken
 
     refuse_broken(result.report.results)

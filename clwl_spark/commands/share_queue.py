@@ -264,6 +264,7 @@ def _member_entries(members: Sequence[str], entries: Entries) -> list[Entries]:
 
 
 def _toml_tables(entries: Entries, key: str, options: ShareQueueOptions) -> list[Entries]:
+    """Return the scenario's `[[key]]` entries, and reject any other type of value."""
     from clwl_spark.analyses.shared_queue.group import SharingGroupError
 
     tables = entries.get(key, [])
@@ -276,5 +277,6 @@ def _toml_tables(entries: Entries, key: str, options: ShareQueueOptions) -> list
 
 
 def _given_options(options: ShareQueueOptions, names: Sequence[str]) -> Entries:
+    """Return those of the named options that are not None."""
     values = {name: getattr(options, name) for name in names}
     return {name: value for name, value in values.items() if value is not None}

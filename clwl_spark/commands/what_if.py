@@ -101,6 +101,7 @@ class WhatIfOptions(Options):
         return Proposal(self.change, self.script, self.to, self.snapshot, self.at)
 
     def put_volumes(self) -> list[PutVolume]:
+        """Return `puts`, with any text parsed."""
         return [_parse_put(x) if isinstance(x, str) else x for x in self.puts]
 
     def table_access(self) -> TableAccess:
@@ -150,7 +151,7 @@ def run_sweep(context: Context, options: WhatIfOptions) -> SweepResult:
     from clwl_spark.paths.engine import Paths
     from clwl_spark.paths.network import entry_points, network_of
 
-    kinds = dict.fromkeys(kind for x in options.sweep for kind in SWEPT_KINDS[_parse_swept(x)])
+    kinds = dict.fromkeys(kind for x in options.sweep for kind in SWEPT_KINDS[_parse_sweep_kind(x)])
     puts = options.put_volumes()
     network = network_of(context.lake, context.snapshot(options.snapshot, options.at))
     paths = Paths(network, context.rule_set())
@@ -160,7 +161,7 @@ def run_sweep(context: Context, options: WhatIfOptions) -> SweepResult:
     return sweep_of(workload, kinds, context.progress)
 
 
-def _parse_swept(kind: str) -> Swept:
+def _parse_sweep_kind(kind: str) -> Swept:
     if kind not in tuple(Swept):
         raise UsageError(
             f"unknown --sweep {kind!r}: {did_you_mean(kind, [x.value for x in Swept])}"

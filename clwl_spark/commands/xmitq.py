@@ -181,6 +181,7 @@ def _select_channel(
 def _switch_request(
     options: XmitqOptions, snapshot_id: str, association: Association
 ) -> SwitchRequest:
+    """Parse and check the times of a switch, and return the request to simulate it."""
     from clwl_spark.analyses.reallocate.events import check_who_waits
     from clwl_spark.analyses.xmitq.steps import Pace
     from clwl_spark.analyses.xmitq.switch import SwitchRequest

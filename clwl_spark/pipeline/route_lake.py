@@ -171,6 +171,7 @@ def follow_lake(
 
 
 def _follow_hops(follower: HopFollower, hops: int, patience: float = 0.0) -> None:
+    """Route the later hops under the lake's lock, waiting up to `patience` seconds for it."""
     with exclusively(follower.lake, patience):
         finish_restatement(follower.lake, follower.options, follower.progress)
         follower.follow(hops)

@@ -51,6 +51,7 @@ def skipped_text(context: Context, skipped: Sequence[SkippedSnapshot]) -> str:
 def _with_reasons(
     context: Context, recorded: Mapping[SnapshotHead, str | None]
 ) -> list[SkippedSnapshot]:
+    """Return the recorded snapshots, oldest first, each with why it was skipped."""
     heads = sorted(recorded, key=lambda x: x.order)
     names = tuple(x.snapshot_id for x in heads)
     gates = context.cached(

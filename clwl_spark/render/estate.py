@@ -178,6 +178,7 @@ def _group_id(group: _Group) -> str:
 
 
 def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -> dict[str, _Group]:
+    """Assign each queue manager to a cluster, a gateway group, `outside` or `partner`."""
     clusters: dict[str, set[str]] = defaultdict(set)
     for cluster, members in objects.members.items():
         for qmgr in members:

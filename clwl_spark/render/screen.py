@@ -65,6 +65,7 @@ class Screen:
     def _with_engine(
         self, content: Mapping[str, Any] | Sequence[Mapping[str, Any]]
     ) -> Mapping[str, Any] | list[Mapping[str, Any]]:
+        """Return the document with `extra` and the engine's name in each top-level object."""
         extra = self.extra()
         if isinstance(content, Mapping):
             return {**content, **extra, "engine": content.get("engine") or self.engine}

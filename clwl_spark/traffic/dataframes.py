@@ -340,6 +340,7 @@ def _arrow_table(lake: TableSource, table: Table, frame: pd.DataFrame) -> pa.Tab
 
 
 def _arrow_column(values: "pd.Series[Any]", expected: pa.DataType) -> pa.Array:
+    """Convert a pandas column, correcting the types that pandas represents differently."""
     column = pa.array(values, from_pandas=True)
     if column.null_count == len(column):
         return pa.nulls(len(column), expected)

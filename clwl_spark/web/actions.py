@@ -53,7 +53,7 @@ def suggest_actions(context: Context, query: Changeable) -> Actions:
             {
                 c.CHANNEL: x,
                 c.CLWLWGHT: y,
-                "change": _run_on(
+                "change": _with_on_clause(
                     qmgr, commands.alter("CHANNEL", x, CHLTYPE="CLUSRCVR", CLWLWGHT=y)
                 ),
             }
@@ -62,43 +62,52 @@ def suggest_actions(context: Context, query: Changeable) -> Actions:
     )
 
 
-def _run_on(qmgr: str, command: str) -> str:
+def _with_on_clause(qmgr: str, command: str) -> str:
     return f"{command} ON {named(qmgr)}"
 
 
 def _channel_actions(network: Network, sender: str, channel: str) -> _Actions:
+    """Yield the label and command of each change that applies to a channel's status."""
     tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
     statuses = {x[c.STATUS] for y in tables for x in network.rows(y, sender, c.CHANNEL, channel)}
     is_clustered = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
     # An inactive cluster channel starts by itself.
     if statuses - {"RUNNING", "INACTIVE"} if is_clustered else "RUNNING" not in statuses:
-        yield "Start the channel", _run_on(sender, commands.start_channel(channel))
+        yield "Start the channel", _with_on_clause(sender, commands.start_channel(channel))
     if statuses != {"STOPPED"}:
-        yield "Stop the channel", _run_on(sender, commands.stop_channel(channel))
+        yield "Stop the channel", _with_on_clause(sender, commands.stop_channel(channel))
     if is_clustered:
         yield "Stop it on every sender", commands.stop_channel(channel)
 
 
 def _queue_actions(network: Network, qmgr: str, name: str) -> _Actions:
+    """Yield the label and command of each change that applies to a queue and its readers."""
     queue = network.queue(qmgr, name)
     label = "Put-disable this instance" if queue[c.PUT_ENABLED] else "Put-enable this instance"
-    yield label, _run_on(qmgr, commands.alter(queue[c.QTYPE], name, PUT=not queue[c.PUT_ENABLED]))
+    yield (
+        label,
+        _with_on_clause(qmgr, commands.alter(queue[c.QTYPE], name, PUT=not queue[c.PUT_ENABLED])),
+    )
     if queue[c.QTYPE] == QueueType.QLOCAL:
         is_unread = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.IPPROCS) == 0
         verb = "Start" if is_unread else "Stop"
         yield (
             f"{verb} its consumers",
-            _run_on(qmgr, commands.command(verb.upper(), "CONSUMERS", name)),
+            _with_on_clause(qmgr, commands.command(verb.upper(), "CONSUMERS", name)),
         )
         if queue[c.CLUSTER]:
             monitored = commands.command("STOP", "CONSUMERS", name, "AMQSCLM")
-            yield "Let AMQSCLM steer puts away while it has no reader", _run_on(qmgr, monitored)
+            yield (
+                "Let AMQSCLM steer puts away while it has no reader",
+                _with_on_clause(qmgr, monitored),
+            )
 
 
 def _qmgr_actions(network: Network, qmgr: str, receivers: Sequence[Row]) -> _Actions:
+    """Yield the label and command that suspend or resume, and end or start, a queue manager."""
     for cluster, is_suspended in {x[c.CLUSTER]: x[c.SUSPENDED] for x in receivers}.items():
         verb, build = ("Resume", commands.resume) if is_suspended else ("Suspend", commands.suspend)
         if cluster:
-            yield f"{verb} it in {cluster}", _run_on(qmgr, build(cluster))
+            yield f"{verb} it in {cluster}", _with_on_clause(qmgr, build(cluster))
     verb, program = ("Start", "STRMQM") if qmgr in network.down else ("End", "ENDMQM")
     yield f"{verb} the queue manager", f"{program} {named(qmgr)}"

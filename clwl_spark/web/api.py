@@ -67,10 +67,12 @@ class Workers:
         return asyncio.create_task(self._limited(asyncio.wrap_future(future)))
 
     def _run(self, work: Callable[[], _Result]) -> _Result:
+        """Call `work`, and then release the queries and cached rows that it left."""
         with queries_released(self._spark), releasing():
             return work()
 
     async def _limited(self, future: "asyncio.Future[_Result]") -> _Result:
+        """Await a result, or fail with status 504 at the time limit."""
         try:
             return await asyncio.wait_for(future, self._seconds)
         except TimeoutError:

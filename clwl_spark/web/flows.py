@@ -209,6 +209,7 @@ def find_dependents(
 
 
 def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> dict[Put, str]:
+    """Return what an outage does to each flow, as one of `_OUTAGE_EFFECTS`."""
     if all(x.name != outage.name for x in components_of(paths.network).outages([outage.part])):
         return dict.fromkeys(flows, "unknown")
     effects = dict.fromkeys(flows, "not_put")
@@ -226,6 +227,7 @@ def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> 
 
 
 def _flow_row(paths: Paths, flow: Flow) -> Row:
+    """Describe a flow for the list of dependents: its put, its relays and its worst ending."""
     endings = [x for x, _ in ranked({**flow.endings, **flow.problems})]
     worst = min(endings, key=lambda x: state_of(x) == "ok")
     later = eventual_steps(paths, flow)[1:]
@@ -288,6 +290,7 @@ def draw_flows(
 def _select_flows(
     context: Context, paths: Paths, traffic: Mapping[Put, float], kind: str, name: str
 ) -> Selection:
+    """Select the flows of one object, cause or reason code; all flows if `kind` is blank."""
     network = paths.network
     if kind == "cause":
         causes = diagnose_snapshot(context, network.snapshot_id).causes

@@ -37,7 +37,7 @@ def error_response(status: int, message: str) -> JSONResponse:
     return JSONResponse({"error": message}, status)
 
 
-def _address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+def _parse_ip_address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     try:
         return ipaddress.ip_address(host)
     except ValueError:
@@ -45,7 +45,7 @@ def _address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
 
 
 def _is_loopback(host: str) -> bool:
-    address = _address(host)
+    address = _parse_ip_address(host)
     return address.is_loopback if address else host == "localhost"
 
 
@@ -74,7 +74,9 @@ class Access:
         """Reject unknown names, which DNS rebinding needs. With a token, any IP address is fine."""
         match = _HOST.fullmatch(host_header.lower())
         name = match[1] or match[2] if match else ""
-        return _is_loopback(name) or name in self.hosts or bool(self.token and _address(name))
+        return (
+            _is_loopback(name) or name in self.hosts or bool(self.token and _parse_ip_address(name))
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +101,7 @@ class Guard:
         await (early or self.app)(scope, receive, send_with_headers)
 
     def _check_source(self, request: Request) -> Response | None:
+        """Return an error response for an unknown Host header, or a request from another site."""
         host, origin = request.headers.get("host", ""), request.headers.get("origin")
         if not self.access.accepts(host):
             message = "unknown Host header; restart clwl serve with --allow-host NAME to accept it"
@@ -134,6 +137,7 @@ class Guard:
 
 
 def _check_size(request: Request) -> Response | None:
+    """Return an error response if the URL or the body is too large for its endpoint."""
     if len(request.scope["raw_path"]) + len(request.scope["query_string"]) > MOST_URL_BYTES:
         message = f"the URL is longer than {MOST_URL_BYTES:,} bytes; use clwl what-if --script"
         return error_response(414, message)

@@ -59,13 +59,13 @@ _GATE: Final = ("gate", "severity", "title", "why", "remedy", "failing", "error"
 
 def snapshot_inventory(context: Context, snapshot: str | None) -> Inventory:
     """Return the objects of a snapshot; the default is the latest valid one."""
-    name = _catalog(context).chosen(snapshot)
+    name = _cached_snapshot_catalog(context).chosen(snapshot)
     return context.cached(
         ("inventory", name), SNAPSHOT_TABLES, lambda: Inventory(context.source, name)
     )
 
 
-def _catalog(context: Context) -> SnapshotCatalog:
+def _cached_snapshot_catalog(context: Context) -> SnapshotCatalog:
     return context.cached("catalog", [SNAPSHOTS.name], lambda: snapshot_catalog(context.source))
 
 
@@ -92,7 +92,7 @@ def lake_contents(context: Context) -> LakeContents:
     """Describe the lake, which may be empty. This is cheap enough to poll."""
     lake = context.source
     states = states_of(lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES)])
-    ordered = _catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
+    ordered = _cached_snapshot_catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
     SnapshotCatalog(lake.root, ordered).note_skipped()
     heads = [x for x in ordered if not x.being_written]
     usable = [x for x in heads if x.is_valid] or heads
@@ -177,6 +177,7 @@ def snapshot_overview(context: Context, snapshot: str | None = None) -> Overview
 
 
 def _distinct_per_qmgr(rows: list[Row], column: str) -> list[Row]:
+    """Keep one row for each queue manager and value of the column."""
     return list({(x[c.QMGR], x[column]): x for x in rows}.values())
 
 
@@ -290,6 +291,7 @@ def gate_findings(context: Context, snapshot: str | None = None) -> Findings:
 
 
 def _read_findings(context: Context, snapshot_id: str) -> Findings:
+    """Run lint, and combine its failures with those of the stored validation."""
     stored = _latest_validation(context.source, snapshot_id)
     linted = lint.run(context, lint.LintOptions(snapshot_id)).to_json()["results"]
     by_gate = {x["gate"]: x for x in (*stored, *linted)}
@@ -304,12 +306,14 @@ def _read_findings(context: Context, snapshot_id: str) -> Findings:
 
 
 def _objects_of_failure(row: Row) -> Row:
+    """Return the names of the objects in a gate's failing row, and its other details as text."""
     names = ":".join(str(row[x]) for x in _OTHER_NAMES if row.get(x))
     detail = ": ".join(str(x) for x in (names, row.get("detail")) if x)
     return {name: row.get(name) or None for name in _OBJECTS} | {"detail": detail or None}
 
 
 def _latest_validation(lake: TableSource, snapshot_id: str) -> list[Row]:
+    """Return each gate's stored result and failing rows from a snapshot's latest validation."""
     results = lake.in_memory(GATE_RESULTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     if not results:
         return []

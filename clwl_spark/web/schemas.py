@@ -316,6 +316,7 @@ def responses(name: str, media_type: str = "application/json") -> dict[int | str
 
 
 def _json_schema(shape: object) -> _Shape:
+    """Convert a shape to JSON Schema."""
     if isinstance(shape, list):
         return {"type": "array", "items": _json_schema(shape[0])}
     if isinstance(shape, set):

@@ -56,6 +56,7 @@ def search(context: Context, text: str, snapshot: str | None = None, kind: str =
 
 
 def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
+    """Yield the name and kind of each object and host in a snapshot."""
     published = (x for x in first_hop_traffic(context).puts if x[c.OBJECT_TYPE] == ObjectType.TOPIC)
     topics = objects.table(TOPICS)[c.TOPICSTR].to_pylist()
     names = {

@@ -42,6 +42,7 @@ class Symptom:
         return self._put() if self.reason is None and self._is_whole_put else None
 
     def _put(self) -> Put:
+        """Return the put that the names describe. An unknown object type is an error."""
         kind = str(self.object_type).upper()
         if kind not in tuple(ObjectType):
             raise UsageError(f"unknown object type {self.object_type!r}; use QUEUE or TOPIC")

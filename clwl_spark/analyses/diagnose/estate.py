@@ -98,6 +98,7 @@ def diagnose_paths(paths: Paths, traffic: Mapping[Put, float]) -> Diagnosis:
 def _diagnose_unranked(
     paths: Paths, traffic: Mapping[Put, float], put_to_explain: Put | None = None
 ) -> Diagnosis:
+    """Run all checks on a snapshot and its traffic, without merging or ranking the findings."""
     usage, network = usage_of(paths, traffic, put_to_explain), paths.network
     findings = [*snapshot_findings(usage), *risk_findings(network.snapshot)]
     examined = Examined(

@@ -79,6 +79,8 @@ class ReviewInputs:
 
 
 class _Side(NamedTuple):
+    """The definitions before or after a change, with their rejected records and accepted names."""
+
     network: Network
     rejects: Sequence[Reject]
     files: Version | None = None
@@ -231,6 +233,7 @@ def _read_tree(
 
 
 def _side_from_files(context: Context, version: Version, accepted: Sequence[str]) -> _Side:
+    """Return one side of a change from definitions that were read from files."""
     lake = context.source
     tables = {**version.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
     network = network_of(MemoryTables(lake.spark, tables=tables), version.snapshot_id)
@@ -238,6 +241,7 @@ def _side_from_files(context: Context, version: Version, accepted: Sequence[str]
 
 
 def _side_from_snapshot(context: Context, name: str | None) -> _Side:
+    """Return one side of a change from a stored snapshot, by default the latest valid one."""
     snapshot_id = context.snapshot(name)
     version = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
     source = version.snapshot(context.source, snapshot_id) if version else context.source
@@ -245,6 +249,8 @@ def _side_from_snapshot(context: Context, name: str | None) -> _Side:
 
 
 def _side_from_network(context: Context, network: Network) -> _Side:
+    """Add a stored snapshot's rejected records and quarantine status to its network."""
+
     def rows(table: str) -> list[Row]:
         return [*context.source.in_memory(table, c.SNAPSHOT_ID, [network.snapshot_id]).to_pylist()]
 
@@ -396,6 +402,7 @@ def read_script_files(scripts: Sequence[Path], encoding: str | None = None) -> S
 
 
 def _read_accept_file(path: Path) -> list[str]:
+    """Return the names in the .clwl-accept file of a folder, or next to a file."""
     file = (path.parent if path.is_file() else path) / ACCEPT_FILE
     return patterns_in(file) if file.exists() else []
 

@@ -29,7 +29,7 @@ from clwl_spark.analyses.what_if.result import WhatIf, hosts_added
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.paths.changes.apply import Sides, changed_by_words, changed_to
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.parser import DefinitionChange, understood
+from clwl_spark.paths.changes.parser import understood
 from clwl_spark.paths.compare import Comparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
@@ -197,9 +197,7 @@ def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]
             acts = any(not x.is_stored and x.words != ("START", "CHANNEL") for x in statements)
             # Snapshots hold neither secrets nor client channels, so no row would differ.
             texts = (*proposal.commands, *(x.text for x in statements))
-            acts |= any(without_passwords(x) != x for x in texts)
-            definitions = (x for x in changes if isinstance(x, DefinitionChange))
-            acts |= any(not Statement(x.on, x.text, "", 0).is_stored for x in definitions)
+            acts |= any(without_passwords(x) != x or "CLNTCONN" in x.upper() for x in texts)
             qmgrs = {x.file: x.qmgr for x in statements if x.qmgr in paths.network.defined}
             sides = changed_by_words(
                 snapshot, snapshot.snapshot_id, changes, scripts, qmgrs=qmgrs, acts=acts

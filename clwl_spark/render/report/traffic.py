@@ -71,7 +71,7 @@ class Traffic:
 def first_hop_traffic(context: Context) -> Traffic:
     """Summarise the lake's outcomes."""
     tables = (OUTCOMES.name, REJECTED_MESSAGES.name)
-    return context.cached("traffic", tables, lambda: _summarise(context.lake))
+    return context.cached("traffic", tables, lambda: _aggregate_outcomes(context.lake))
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +87,7 @@ class WholePaths:
 
     @property
     def _ranked(self) -> DispositionCounts:
+        """The dispositions, with the backlogs that the diagnosis found, which rank the causes."""
         causes = self.diagnosis.causes if self.diagnosis else []
         return replace(self.dispositions, backlogs={x.object: x.held for x in reversed(causes)})
 
@@ -125,7 +126,7 @@ def whole_path_traffic(context: Context) -> WholePaths:
     return WholePaths(first_hops, counts, diagnosis)
 
 
-def _summarise(lake: Lake) -> Traffic:
+def _aggregate_outcomes(lake: Lake) -> Traffic:
     if not lake.exists(OUTCOMES.name):
         return Traffic()
     try:
