@@ -1105,9 +1105,7 @@ class OpenLake:
         options = what_if.WhatIfOptions(
             sweep=swept or ("channels",), puts=_as_puts(puts), snapshot=snapshot, at=at
         )
-        return frames.sweep_frame(
-            self._run(what_if.run_sweep, options, exit_function=exit_function)
-        )
+        return frames.sweep_frame(self._run(what_if.sweep, options, exit_function=exit_function))
 
     @checked
     def insights(

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.new_host import NewHost
     from clwl_spark.analyses.shares.advice import Advice
     from clwl_spark.pipeline.context import Context
@@ -114,9 +112,7 @@ def _run_suggesting_explain(context: Context, options: AdviseOptions) -> Advice 
         raise NotAdvisableError(f"{error}; see: {context.command_line('explain', *put)}") from error
 
 
-def show(
-    _context: Context, _options: AdviseOptions, result: Advice | NewHost
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: AdviseOptions, result: Advice | NewHost) -> TextParts:
     from clwl_spark.render.what_if import render
 
     yield from render(result)

@@ -8,14 +8,12 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute, load_settings, open_lake, open_screen
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.render.questions.asking import Answer, AnswerPage, QuestionList, ViewList
     from clwl_spark.render.questions.sql import Question
@@ -116,7 +114,7 @@ def run(context: Context, options: AskOptions) -> Answer:
     return Answer(result)
 
 
-def show(_context: Context, _options: AskOptions, answer: Answer) -> Iterator[RenderableType]:
+def show(_context: Context, _options: AskOptions, answer: Answer) -> TextParts:
     from clwl_spark.render.questions.answers import answer_table
 
     yield from answer_table(answer.result)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
@@ -10,13 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.exit_codes import BAD_INPUT
-from clwl_spark.commands.base.options import REQUIRED, Options, flag
+from clwl_spark.commands.base.options import REQUIRED, Options, TextParts, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.assertions.model import Assertion
     from clwl_spark.analyses.assertions.results import AssertionReport
     from clwl_spark.pipeline.context import Context
@@ -92,9 +90,7 @@ def run(context: Context, options: AssertOptions) -> AssertResult:
     return AssertResult(snapshot_id, report)
 
 
-def show(
-    _context: Context, _options: AssertOptions, result: AssertResult
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: AssertOptions, result: AssertResult) -> TextParts:
     from clwl_spark.render.assertions import explained, report_table
 
     yield report_table(result.report)

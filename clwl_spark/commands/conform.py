@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, open_lake, showing_progress
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.conform.match import RecordFilter
     from clwl_spark.analyses.conform.model import Conformity
     from clwl_spark.pipeline.context import Context
@@ -122,9 +119,7 @@ def write_html(options: ConformOptions, result: ConformResult) -> None:
         write_whole(options.html, page(result.conformity), "--html")
 
 
-def show(
-    _context: Context, options: ConformOptions, result: ConformResult
-) -> Iterator[RenderableType]:
+def show(_context: Context, options: ConformOptions, result: ConformResult) -> TextParts:
     from clwl_spark.render.conform import render
 
     yield from render(result.conformity, options.limit)

@@ -10,13 +10,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.commands import ingest
-from clwl_spark.commands.base.options import Options, TableAccess, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, switch
 from clwl_spark.commands.base.runner import Common, collector_paused, execute
 from clwl_spark.mq.vocabulary import SnapshotStatus
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.explain.explain import Explanation
     from clwl_spark.checks.gates.results import ValidationReport
     from clwl_spark.pipeline.context import Context
@@ -108,7 +106,7 @@ def run(context: Context, options: DemoOptions) -> DemoResult:
     return DemoResult(lake.root, ingested, routed, explanation, night, file, seconds, traffic)
 
 
-def show(context: Context, options: DemoOptions, result: DemoResult) -> Iterator[RenderableType]:
+def show(context: Context, options: DemoOptions, result: DemoResult) -> TextParts:
     from clwl_spark.analyses import demo
     from clwl_spark.analyses.review.inputs import review_snapshots
     from clwl_spark.render.demo import put_parts, review_parts, traffic_parts
@@ -121,9 +119,7 @@ def show(context: Context, options: DemoOptions, result: DemoResult) -> Iterator
     yield from _next_steps(context, options, result)
 
 
-def _next_steps(
-    context: Context, options: DemoOptions, result: DemoResult
-) -> Iterator[RenderableType]:
+def _next_steps(context: Context, options: DemoOptions, result: DemoResult) -> TextParts:
     """Suggest commands to run on the demo's lake."""
     from rich.text import Text
 

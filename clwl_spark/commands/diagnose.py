@@ -5,7 +5,7 @@ Logs, dead letters and reason codes need no engine, so PySpark is imported only 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -13,14 +13,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute, load_settings, open_screen
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import path_of
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.diagnose.diagnose import Symptom
     from clwl_spark.analyses.diagnose.files import EvidenceFiles
     from clwl_spark.analyses.diagnose.result import Diagnosis
@@ -131,9 +129,7 @@ def _diagnose_with_engine(
     return diagnose_evidence(estate, snapshot_id, files, symptom)
 
 
-def show(
-    _context: Context | None, options: DiagnoseOptions, result: Diagnosis
-) -> Iterator[RenderableType]:
+def show(_context: Context | None, options: DiagnoseOptions, result: Diagnosis) -> TextParts:
     from clwl_spark.render.diagnose import render
 
     yield from render(result, options.limit)

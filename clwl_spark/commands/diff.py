@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.snapshots.diff import SnapshotDiff
 
@@ -42,9 +39,7 @@ def run(context: Context, options: DiffOptions) -> SnapshotDiff:
     return compare(context.source, options.before, options.after)
 
 
-def show(
-    _context: Context, _options: DiffOptions, result: SnapshotDiff
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: DiffOptions, result: SnapshotDiff) -> TextParts:
     from clwl_spark.render.snapshots import render
 
     yield from render(result)

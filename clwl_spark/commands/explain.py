@@ -7,14 +7,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import flag, switch
+from clwl_spark.commands.base.options import TextParts, flag, switch
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
 from clwl_spark.mq import jms
 from clwl_spark.mq import vocabulary as v
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.explain.explain import Explanation
     from clwl_spark.pipeline.context import Context
 
@@ -74,9 +72,7 @@ def run(context: Context, options: ExplainOptions) -> Explanation:
     return explain(context.source, request)
 
 
-def show(
-    context: Context, options: ExplainOptions, result: Explanation
-) -> Iterator[RenderableType]:
+def show(context: Context, options: ExplainOptions, result: Explanation) -> TextParts:
     from clwl_spark.render.explain import render
 
     yield render(result)

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
 
 
@@ -58,7 +56,7 @@ def run(context: Context, options: ExplainReallocationOptions) -> ReallocationEx
 
 def show(
     _context: Context, _options: ExplainReallocationOptions, result: ReallocationExplanation
-) -> Iterator[RenderableType]:
+) -> TextParts:
     from clwl_spark.render.transmission import render_message
 
     yield from map(render_message, result.messages)

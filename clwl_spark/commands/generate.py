@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final
 
-from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import LakeStateError, UsageError
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.snapshots.table_source import TableSource
     from clwl_spark.traffic.synthetic.spec import GenerateSpec
@@ -275,9 +272,7 @@ def _check_lake_is_unused(lake: TableSource) -> None:
         )
 
 
-def show(
-    _context: Context, _options: GenerateOptions, result: GenerateResult
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: GenerateOptions, result: GenerateResult) -> TextParts:
     from clwl_spark.render.snapshots import generated_table
 
     yield generated_table(result.to_json())

@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.mq import jms
 from clwl_spark.mq import vocabulary as v
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.incident.model import Incident
     from clwl_spark.pipeline.context import Context
 
@@ -71,7 +68,7 @@ def run(context: Context, options: IncidentOptions) -> Incident:
     return incident(context.lake, question, context.routed_rule_set(), diagnose_incident)
 
 
-def show(context: Context, options: IncidentOptions, result: Incident) -> Iterator[RenderableType]:
+def show(context: Context, options: IncidentOptions, result: Incident) -> TextParts:
     from clwl_spark.render.incident import render
 
     diff_command = context.command_line("diff", result.before, result.after)

@@ -8,13 +8,11 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.filesystem.locations import path_of
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.snapshots import ingest as snapshots
     from clwl_spark.pipeline.snapshots.ingest import IngestSummary
@@ -112,9 +110,7 @@ def run(context: Context, options: IngestOptions) -> IngestSummary:
     return summary
 
 
-def show(
-    _context: Context, _options: IngestOptions, summary: IngestSummary
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: IngestOptions, summary: IngestSummary) -> TextParts:
     from clwl_spark.render.snapshots import ingest_table
 
     yield ingest_table(summary.to_json())

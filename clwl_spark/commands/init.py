@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands import ddl
-from clwl_spark.commands.base.options import Options, TableAccess, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, switch
 from clwl_spark.commands.base.runner import Common, execute
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.store.lake import Creation
 
@@ -46,7 +44,7 @@ def run(context: Context, _options: InitOptions) -> InitResult:
     return InitResult(context.lake.root, creation.create_tables(context.lake))
 
 
-def show(_context: Context, _options: InitOptions, result: InitResult) -> Iterator[RenderableType]:
+def show(_context: Context, _options: InitOptions, result: InitResult) -> TextParts:
     from clwl_spark.render.lake import creation_table
 
     yield creation_table(result.lake, result.tables)

@@ -8,13 +8,11 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType, Via
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.insights import Insights
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.hops.dispositions import DispositionCounts
@@ -76,9 +74,7 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
     return InsightsResult(snapshot_id, rule_set.algorithm, findings, dispositions)
 
 
-def show(
-    context: Context, options: InsightsOptions, result: InsightsResult
-) -> Iterator[RenderableType]:
+def show(context: Context, options: InsightsOptions, result: InsightsResult) -> TextParts:
     from clwl_spark.render.dispositions import disposition_lines
     from clwl_spark.render.shares import failing, parts
     from clwl_spark.render.verdicts import verdict_lines

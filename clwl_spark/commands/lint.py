@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import LakeOrFiles, execute, open_screen
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.checks.gates.results import ValidationReport
     from clwl_spark.checks.gates.suites import Gates, Rule
     from clwl_spark.pipeline.context import Context
@@ -88,7 +86,7 @@ def run(context: Context, options: LintOptions) -> LintResult:
     return LintResult(report, options.strict)
 
 
-def show(_context: Context, _options: LintOptions, result: LintResult) -> Iterator[RenderableType]:
+def show(_context: Context, _options: LintOptions, result: LintResult) -> TextParts:
     from clwl_spark.render.gates import explained
 
     yield from explained(result.report, brief=True)

@@ -8,14 +8,12 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import path_of
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.traffic.model import FileOptions
     from clwl_spark.traffic.summary import LoadSummary
@@ -192,7 +190,7 @@ def run(context: Context, options: LoadOptions) -> LoadResult:
     return LoadResult(summary, save_map(options.save_map, summary.mappings, unmapped))
 
 
-def show(_context: Context, _options: LoadOptions, result: LoadResult) -> Iterator[RenderableType]:
+def show(_context: Context, _options: LoadOptions, result: LoadResult) -> TextParts:
     from clwl_spark.render.load import load_table, mapping_lines
 
     yield load_table(result.summary)

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.maintenance.compaction import Upkeep
 
@@ -84,9 +82,7 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
     return MaintainResult(lake.root, keep, dry_run, done, before, expired)
 
 
-def show(
-    _context: Context, _options: MaintainOptions, result: MaintainResult
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: MaintainOptions, result: MaintainResult) -> TextParts:
     from clwl_spark.render.lake import upkeep_notes, upkeep_table
 
     if result.expired_before is not None:

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.reallocate.events import ChannelEvent
     from clwl_spark.analyses.reallocate.reallocate import ReallocationSummary
     from clwl_spark.pipeline.context import Context
@@ -108,9 +106,7 @@ def _single_event(options: ReallocateOptions) -> ChannelEvent | None:
     return event
 
 
-def show(
-    _context: Context, _options: ReallocateOptions, result: ReallocationResult
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: ReallocateOptions, result: ReallocationResult) -> TextParts:
     from clwl_spark.render.transmission import events_table, notes
 
     yield events_table(result.summary)

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.render.report.write import ReportResult
 
@@ -52,9 +49,7 @@ def run(context: Context, options: ReportOptions) -> ReportResult:
     return write_report(context, options.out)
 
 
-def show(
-    _context: Context, _options: ReportOptions, result: ReportResult
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: ReportOptions, result: ReportResult) -> TextParts:
     from clwl_spark.render.report.write import totals_text
     from clwl_spark.render.verdicts import verdict_lines
 

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from clwl_spark.commands.base.options import Options, flag
+from clwl_spark.commands.base.options import Options, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute, open_screen
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.repository.knowledge import Knowledge
     from clwl_spark.analyses.repository.model import Cluster
     from clwl_spark.analyses.repository.view import RepositoryView
@@ -119,9 +117,7 @@ def run(context: Context, options: RepositoryOptions) -> RepositoryView:
     return repository_view(context.source, str(options.qmgr), at, name)
 
 
-def show(
-    context: Context, options: RepositoryOptions, view: RepositoryView
-) -> Iterator[RenderableType]:
+def show(context: Context, options: RepositoryOptions, view: RepositoryView) -> TextParts:
     from clwl_spark.analyses.repository.view import NAME
     from clwl_spark.render.repository import render_view
 

@@ -9,14 +9,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute, open_lake, showing_progress
 from clwl_spark.errors import ClwlError
 from clwl_spark.mq import vocabulary as v
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.hops.dispositions import DispositionCounts
     from clwl_spark.pipeline.route_lake import QuarantinedSnapshot, RouteResult
@@ -91,9 +89,7 @@ def run(context: Context, options: RouteRunOptions) -> RouteResult:
     return route_lake(context, options.hops)
 
 
-def show(
-    context: Context, _options: RouteRunOptions, result: RouteResult
-) -> Iterator[RenderableType]:
+def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> TextParts:
     from clwl_spark.pipeline.ledger.run_record import own_opens_notes
     from clwl_spark.pipeline.route_lake import stale_note
     from clwl_spark.render.route import hops_table, summary_table
@@ -127,7 +123,7 @@ def _quick_dispositions(context: Context) -> DispositionCounts | None:
     return None
 
 
-def _disposition_parts(dispositions: DispositionCounts | None) -> Iterator[RenderableType]:
+def _disposition_parts(dispositions: DispositionCounts | None) -> TextParts:
     """Yield the verdict on all routed messages, or a note that only first hops were counted."""
     from rich.text import Text
 

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, flag
+from clwl_spark.commands.base.options import Options, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.separation import Separation
     from clwl_spark.pipeline.context import Context
 
@@ -59,9 +57,7 @@ def run(context: Context, options: SeparationOptions) -> Separation:
     return separation_of(context.source, question, RuleSet(context.semantics()))
 
 
-def show(
-    _context: Context, _options: SeparationOptions, result: Separation
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: SeparationOptions, result: Separation) -> TextParts:
     from clwl_spark.render.transmission import render
 
     yield render(result)

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from clwl_spark.commands.base.options import Options, flag
+from clwl_spark.commands.base.options import Options, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute, load_settings, open_screen
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.shared_queue.simulation import SharingResult
     from clwl_spark.pipeline.context import Context
 
@@ -168,9 +166,7 @@ def run(context: Context | None, options: ShareQueueOptions) -> SharingResult:
     return simulate_group(make_group(entries, str(options.scenario or "share-queue")))
 
 
-def show(
-    _context: Context | None, _options: ShareQueueOptions, result: SharingResult
-) -> Iterator[RenderableType]:
+def show(_context: Context | None, _options: ShareQueueOptions, result: SharingResult) -> TextParts:
     from clwl_spark.render.shared_queue import render
 
     yield render(result)

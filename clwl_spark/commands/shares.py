@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.lake_shares import SharesResult, TrafficSharesResult
     from clwl_spark.pipeline.context import Context
 
@@ -91,9 +89,7 @@ def run(context: Context, options: SharesOptions) -> SharesResult:
     return put_shares(context, snapshot_id, str(options.qmgr), options.objects)
 
 
-def show(
-    _context: Context, _options: SharesOptions, result: SharesResult
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: SharesOptions, result: SharesResult) -> TextParts:
     from clwl_spark.render.shares import render
     from clwl_spark.render.verdicts import verdict_lines
 
@@ -111,7 +107,7 @@ def run_traffic(context: Context, options: SharesOptions) -> TrafficSharesResult
 
 def _show_traffic(
     _context: Context, _options: SharesOptions, load: TrafficSharesResult
-) -> Iterator[RenderableType]:
+) -> TextParts:
     from clwl_spark.render.dispositions import disposition_lines
     from clwl_spark.render.shares import render_traffic
     from clwl_spark.render.verdicts import verdict_lines

@@ -6,12 +6,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.ledger.staleness import StaleCause
     from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
@@ -67,9 +65,7 @@ def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
     return SnapshotList(list_snapshots(context.lake), based_on_dropped, stale_causes(context.lake))
 
 
-def show(
-    _context: Context, _options: SnapshotsOptions, result: SnapshotList
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: SnapshotsOptions, result: SnapshotList) -> TextParts:
     from clwl_spark.render.snapshots import snapshots_table
 
     yield snapshots_table(result.snapshots)

@@ -9,13 +9,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.maintenance.repair import RepairedBatch
     from clwl_spark.pipeline.maintenance.state_export import MemoryTransfer, QmgrMemory
@@ -142,7 +140,7 @@ def run(context: Context, options: StateOptions) -> StateList:
     return StateList(context.lake.root, states)
 
 
-def show(_context: Context, _options: StateOptions, result: StateList) -> Iterator[RenderableType]:
+def show(_context: Context, _options: StateOptions, result: StateList) -> TextParts:
     from clwl_spark.render.lake import state_table
 
     yield state_table(result.queue_managers)
@@ -172,7 +170,7 @@ def verify_state(context: Context, _options: StateOptions) -> StateVerification:
 
 def _show_verification(
     _context: Context, _options: StateOptions, result: StateVerification
-) -> Iterator[RenderableType]:
+) -> TextParts:
     from clwl_spark.render.terminal import Listing
 
     verdict = result.verdict
@@ -193,9 +191,7 @@ def repair_state(context: Context, _options: StateOptions) -> StateRepair:
     return StateRepair(context.lake.root, batches)
 
 
-def _show_repair(
-    _context: Context, _options: StateOptions, result: StateRepair
-) -> Iterator[RenderableType]:
+def _show_repair(_context: Context, _options: StateOptions, result: StateRepair) -> TextParts:
     from clwl_spark.render.terminal import Listing
 
     rows = [[f"{x.batch_id}", f"{x.messages:,}", ", ".join(x.tables)] for x in result.batches]

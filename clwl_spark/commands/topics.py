@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.topics import TopicDesign
     from clwl_spark.pipeline.context import Context
 
@@ -65,9 +63,7 @@ def run(context: Context, options: TopicsOptions) -> TopicDesign:
     return design
 
 
-def show(
-    _context: Context, _options: TopicsOptions, design: TopicDesign
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: TopicsOptions, design: TopicDesign) -> TextParts:
     from clwl_spark.render.topics import render
 
     yield render(design)

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import flag
+from clwl_spark.commands.base.options import TextParts, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 from clwl_spark.mq import vocabulary as v
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.trace import Trace
     from clwl_spark.paths.model import Put
     from clwl_spark.pipeline.context import Context
@@ -113,7 +111,7 @@ def run(context: Context, options: TraceOptions) -> Trace:
     return trace(lake, request)
 
 
-def show(_context: Context, _options: TraceOptions, result: Trace) -> Iterator[RenderableType]:
+def show(_context: Context, _options: TraceOptions, result: Trace) -> TextParts:
     from clwl_spark.render.trace import render
 
     yield render(result)

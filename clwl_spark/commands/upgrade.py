@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from clwl_spark.commands.base.options import Options, TableAccess, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import MissingLakeError
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.pipeline.context import Context
     from clwl_spark.store.lake import SchemaGap
 
@@ -67,9 +65,7 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
     return UpgradeResult(lake.root, dry_run, len(tables), changed)
 
 
-def show(
-    _context: Context, _options: UpgradeOptions, result: UpgradeResult
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: UpgradeOptions, result: UpgradeResult) -> TextParts:
     from clwl_spark.render.terminal import Listing
 
     verb = "would be changed" if result.dry_run else "changed"

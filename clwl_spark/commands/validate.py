@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -12,13 +12,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag, switch
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, collector_paused, open_lake, showing_progress
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.checks.gates.outcomes import PutPeriod
     from clwl_spark.checks.gates.results import ValidationReport
     from clwl_spark.pipeline.context import Context
@@ -190,9 +188,7 @@ def _deliver_report(context: Context, options: ValidateOptions, report: Validati
     return next(filter(None, problems), "")
 
 
-def show(
-    _context: Context, options: ValidateOptions, report: ValidationReport
-) -> Iterator[RenderableType]:
+def show(_context: Context, options: ValidateOptions, report: ValidationReport) -> TextParts:
     from clwl_spark.render.gates import explained, report_table
 
     yield from explained(report) if options.explain else [report_table(report)]

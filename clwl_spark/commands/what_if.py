@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
@@ -10,15 +10,13 @@ from typing import TYPE_CHECKING
 
 from clwl_spark.analyses.options import Method, Swept
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import Options, TableAccess, flag
+from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
 from clwl_spark.commands.shares import parse_count
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.mq import jms
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.shares.expected import PutVolume
     from clwl_spark.analyses.sweep import SweepResult
     from clwl_spark.analyses.what_if.result import WhatIf
@@ -134,7 +132,7 @@ def run(context: Context, options: WhatIfOptions) -> WhatIf:
     return simulate_change(context, options.proposal(), options.put_volumes(), options.method)
 
 
-def show(context: Context, options: WhatIfOptions, result: WhatIf) -> Iterator[RenderableType]:
+def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
     from clwl_spark.pipeline.ledger.run_record import own_opens, own_opens_notes
     from clwl_spark.render.what_if import what_if_parts
 
@@ -143,7 +141,7 @@ def show(context: Context, options: WhatIfOptions, result: WhatIf) -> Iterator[R
         yield from own_opens_notes(own_opens(context.lake))
 
 
-def run_sweep(context: Context, options: WhatIfOptions) -> SweepResult:
+def sweep(context: Context, options: WhatIfOptions) -> SweepResult:
     """Fail each channel, queue manager or cluster in turn, and rank the failures by their cost."""
     from clwl_spark.analyses.sweep import SWEPT_KINDS, sweep_of
     from clwl_spark.analyses.what_if.on_plans import Basis, Workload, one_each
@@ -169,9 +167,7 @@ def _parse_sweep_kind(kind: str) -> Swept:
     return Swept(kind)
 
 
-def _show_sweep(
-    _context: Context, options: WhatIfOptions, result: SweepResult
-) -> Iterator[RenderableType]:
+def _show_sweep(_context: Context, options: WhatIfOptions, result: SweepResult) -> TextParts:
     from clwl_spark.render.what_if import sweep_parts
 
     yield from sweep_parts(result, options.limit)
@@ -204,5 +200,5 @@ def main(common: LakeOrFiles, options: WhatIfOptions) -> int:
     clwl what-if --lake build/lake --sweep queue-managers --json
     """
     if options.sweep:
-        return execute(common, options, run_sweep, _show_sweep, progress="sweep")
+        return execute(common, options, sweep, _show_sweep, progress="sweep")
     return execute(common, options, run, show, progress="what-if")

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.where import MessageQuery
     from clwl_spark.pipeline.context import Context
 
@@ -74,9 +72,7 @@ def run(context: Context, options: WhereOptions) -> WhereResult:
     return WhereResult([*with_dispositions(lake, context.rule_set(), found)])
 
 
-def show(
-    _context: Context, _options: WhereOptions, result: WhereResult
-) -> Iterator[RenderableType]:
+def show(_context: Context, _options: WhereOptions, result: WhereResult) -> TextParts:
     from clwl_spark.render.transmission import render_message__from_where
 
     yield from map(render_message__from_where, result.messages)

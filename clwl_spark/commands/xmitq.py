@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.commands.base import flags
-from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, flag
+from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from clwl_spark.analyses.xmitq.associations import Association
     from clwl_spark.analyses.xmitq.switch import SwitchRequest, SwitchSummary
     from clwl_spark.pipeline.context import Context
@@ -239,7 +237,7 @@ def _parse_interruptions(
 
 def show(
     _context: Context, _options: XmitqOptions, result: TransmissionQueues | SwitchResult
-) -> Iterator[RenderableType]:
+) -> TextParts:
     from clwl_spark.render.transmission import render_channels, render_switch
 
     if isinstance(result, SwitchResult):

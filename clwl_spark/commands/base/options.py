@@ -1,10 +1,16 @@
 """Declare a command's options. Each field of an `Options` dataclass is one flag or argument."""
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+if TYPE_CHECKING:
+    from rich.console import RenderableType
 
 REQUIRED: Final = MISSING
+"""The `default` of a flag that must be given."""
+TextParts = Iterator["RenderableType"]
+"""What a command's `show` yields: lines and tables."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,7 +83,7 @@ def test_single_points_of_failure(before, gateway, names):
 def test_the_sweep_and_what_if_agree_on_a_sender_channel(context, gateway, names, monkeypatch):
     monkeypatch.setattr(end_to_end, "_PUTS_AT_ONCE", 1)
     puts, channel = [f"Z1B1:{names['remote']}=10", f"Z1A1:{names['alias']}=4"], f"Z1B1.{gateway}"
-    result = what_if.run_sweep(context, WhatIfOptions(sweep=["all"], puts=puts))
+    result = what_if.sweep(context, WhatIfOptions(sweep=["all"], puts=puts))
     cases = {x.survival.case[0].name: x.to_json() for x in result.cases}
     harmed = {name: x["messages_harmed"] for name, x in cases.items() if x["verdict"] != "ok"}
     assert harmed == {"HUB": 14, gateway: 10, channel: 10, "Z1": 4, "Z1A1": 0, "Z1B1": 0}
@@ -131,7 +131,7 @@ def test_all_commands_agree_when_a_full_repository_fails(spark, tmp_path, full, 
         )
     context = Context(Lake(spark, str(tmp_path / "lake")), read_settings(), is_long_lived=True)
     ingest.run(context, IngestOptions([folder], snapshot="S"))
-    swept = what_if.run_sweep(context, WhatIfOptions(sweep=["all"], puts=["APP:Q"]))
+    swept = what_if.sweep(context, WhatIfOptions(sweep=["all"], puts=["APP:Q"]))
     cases = {x.survival.case[0].name: x.to_json() for x in swept.cases}
     for name, command in (("FR", "ENDMQM FR"), ("TO.FR", "STOP CHANNEL(TO.FR)")):
         answer = what_if.run(context, WhatIfOptions([command], puts=["APP:Q"])).to_json()
@@ -145,7 +145,7 @@ def test_all_commands_agree_when_a_full_repository_fails(spark, tmp_path, full, 
         "not reachable(Q from APP) when cluster K down": True,
     }
     report = judge(
-        assertions(*facts), SnapshotAnswers(network_of(context.lake, "S"), context.ladder())
+        assertions(*facts), SnapshotAnswers(network_of(context.lake, "S"), context.rule_set())
     )
     assert [x.verdict == "PASSED" for x in report.results] == [*facts.values()]
 
