@@ -31,7 +31,7 @@ from processes import TREE, watched
 from clwl_spark import tables
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.route_lake import follow_lake
-from clwl_spark.pipeline.snapshots.listing import hash_of, omissible
+from clwl_spark.pipeline.snapshots.listing import omissible, omitted_hash
 from clwl_spark.settings import read_settings
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.machine import prepare_long_run
@@ -234,7 +234,7 @@ def add_runs(lake: Path, count: int) -> None:
     names = first["snapshots"]
     omitted = omissible(first, names)
     row = first | {"messages": 0, "outcomes": 0, "by_reason": [], "snapshots": names[omitted:]}
-    row |= {"omitted_snapshots": omitted or None, "omitted_hash": hash_of(names[:omitted])}
+    row |= {"omitted_snapshots": omitted or None, "omitted_hash": omitted_hash(names[:omitted])}
     row["messages_from"] = row["messages_version"]
     columns = {name: [x] * (count - 1) for name, x in row.items()}
     batches = range(1, count)

@@ -74,7 +74,7 @@ def measure(spark: SparkSession, source: Path, partitions: int) -> dict[str, Any
         with (
             with_settings(spark, dict.fromkeys(_PARALLELISM, str(partitions))),
             # On a cluster, tasks find the distinct requests. A local driver does that itself.
-            patch.object(pending, "has_all_cores", return_value=False),
+            patch.object(pending, "runs_on_this_machine", return_value=False),
             python_workers_cpu() as python_cpu,
             recorded(spark, log),
         ):

@@ -24,10 +24,15 @@ from pydantic import (
 
 from clwl_spark.errors import SettingsError, UsageError, did_you_mean
 from clwl_spark.filesystem.access import Storage
-from clwl_spark.filesystem.locations import has_credentials, is_store, parts_of, tidied
+from clwl_spark.filesystem.locations import (
+    has_credentials,
+    is_store,
+    normalize_store_uri,
+    split_store_uri,
+)
 from clwl_spark.mq.algorithm.rules import SemanticsOptions
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
-from clwl_spark.small_files import read_toml
+from clwl_spark.text.small_files import read_toml
 
 _UNITS: Final = {
     "ms": timedelta(milliseconds=1),
@@ -49,7 +54,7 @@ _ELSEWHERE: Final = (
 )
 
 
-def duration(text: str) -> timedelta:
+def parse_duration(text: str) -> timedelta:
     """Parse a duration such as `24h`, `90m` or `1h30m`, or raise `UsageError`."""
     if not re.fullmatch(f"({_PART})+", text):
         raise UsageError(
@@ -58,7 +63,7 @@ def duration(text: str) -> timedelta:
     return sum((int(n) * _UNITS[unit] for n, unit in re.findall(_PART, text)), timedelta())
 
 
-def duration_text(time: timedelta) -> str:
+def format_duration(time: timedelta) -> str:
     """Format a duration in the form that `parse_duration` reads, such as `1h30m`."""
     parts = []
     for name, unit in reversed(_UNITS.items()):
@@ -67,7 +72,7 @@ def duration_text(time: timedelta) -> str:
     return "".join(parts) or "0s"
 
 
-def moment(text: str) -> datetime:
+def parse_timestamp(text: str) -> datetime:
     """Parse an ISO 8601 timestamp that has a time zone, or raise `UsageError`."""
     try:
         parsed = datetime.fromisoformat(text)
@@ -83,7 +88,7 @@ def moment(text: str) -> datetime:
 def _duration_setting(value: object) -> timedelta:
     """Parse a positive duration for pydantic, which expects a ValueError."""
     try:
-        read = duration(str(value))
+        read = parse_duration(str(value))
     except UsageError as error:
         raise ValueError(str(error)) from error
     if not read:
@@ -271,7 +276,7 @@ def _merge_and_validate(sources: Sequence[_Source]) -> Settings:
             f"{origin.get(key, 'default.toml')}: {name} is {first['input']!r}: {_advice(first)}"
         ) from error
     for name in _EXITS:
-        refuse_module(settings, name, origin[name])
+        require_allowed_module(settings, name, origin[name])
     for name in _URIS:
         location = getattr(settings, name)
         if has_credentials(location):
@@ -279,12 +284,12 @@ def _merge_and_validate(sources: Sequence[_Source]) -> Settings:
                 f"{origin[name]}: the setting {name} has credentials in its URI. Remove them, and "
                 f"{_ELSEWHERE}"
             )
-        if is_store(location) and parts_of(location)[0].endswith("://"):
+        if is_store(location) and split_store_uri(location)[0].endswith("://"):
             raise SettingsError(
                 f"{origin[name]}: the object store URI {location} has no bucket name; add it after "
                 "the ://"
             )
-    checked = dict(settings) | {x: tidied(getattr(settings, x)) for x in _URIS}
+    checked = dict(settings) | {x: normalize_store_uri(getattr(settings, x)) for x in _URIS}
     return Settings.model_construct({x for source in sources[1:] for x in source.values}, **checked)
 
 
@@ -295,7 +300,7 @@ def _override(before: Any, key: str, value: Any) -> Any:  # noqa: ANN401  (whate
     return {**before, **(_spark_settings(value) if key == "spark" else value)}
 
 
-def refuse_module(settings: Settings, name: str, origin: str) -> None:
+def require_allowed_module(settings: Settings, name: str, origin: str) -> None:
     """Raise `SettingsError` if an exit's module is not in `allowed_modules`."""
     module = str(getattr(settings, name)).partition(":")[0]
     allowed = settings.allowed_modules

@@ -5,64 +5,70 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from clwl_spark.errors import UsageError
-from clwl_spark.settings import duration, moment
-from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
+from clwl_spark.settings import parse_duration, parse_timestamp
+from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros, to_epoch_micros
 
 _OF_A_DAY: Final = re.compile(r"\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
 
-Moment = str | datetime
+TimeOption = str | datetime
 """A timestamp as ISO 8601 text, or as a datetime with a time zone."""
 
 
-def moment_of(option: str, given: Moment) -> datetime:
+def parse_time_option(option: str, given: TimeOption) -> datetime:
     """Parse an option's timestamp, clamped to the years 1 to 9999. Errors name the option."""
     try:
-        parsed = moment(given if isinstance(given, str) else given.isoformat())
+        parsed = parse_timestamp(given if isinstance(given, str) else given.isoformat())
     except UsageError as error:
         raise UsageError(f"{option} {error}") from error
-    return parsed if FIRST <= micros(parsed) <= LAST else moment_at(micros(parsed))
+    return (
+        parsed
+        if FIRST <= to_epoch_micros(parsed) <= LAST
+        else from_epoch_micros(to_epoch_micros(parsed))
+    )
 
 
-def moment_or_age(option: str, given: Moment) -> datetime:
+def parse_time_or_age(option: str, given: TimeOption) -> datetime:
     """As `parse_time_option`, but also accept a UTC date, or an age such as 2d."""
     if isinstance(given, str) and "-" not in given:
         try:
-            return datetime.now(UTC) - duration(given)
+            return datetime.now(UTC) - parse_duration(given)
         except (UsageError, OverflowError) as error:
             raise UsageError(
                 f"{option} {given!r} is not valid. Specify a timestamp, a date such as "
                 "2026-06-30, or an age such as 2d"
             ) from error
     is_date = isinstance(given, str) and ":" not in given
-    return moment_of(option, f"{given}T00:00:00Z" if is_date else given)
+    return parse_time_option(option, f"{given}T00:00:00Z" if is_date else given)
 
 
-def span_of(since: Moment | None, until: Moment | None) -> tuple[datetime | None, datetime | None]:
+def parse_since_until(
+    since: TimeOption | None, until: TimeOption | None
+) -> tuple[datetime | None, datetime | None]:
     """Parse `--since` and `--until`. One that was not specified stays None."""
     return (
-        None if since is None else moment_of("--since", since),
-        None if until is None else moment_of("--until", until),
+        None if since is None else parse_time_option("--since", since),
+        None if until is None else parse_time_option("--until", until),
     )
 
 
-def micros_of(option: str, given: Moment) -> int:
+def option_micros(option: str, given: TimeOption) -> int:
     """Parse an option's timestamp into microseconds since 1970."""
-    return micros(moment_of(option, given))
+    return to_epoch_micros(parse_time_option(option, given))
 
 
-def micros_if(option: str, given: Moment | None) -> int | None:
+def optional_micros(option: str, given: TimeOption | None) -> int | None:
     """As `option_micros`, but None stays None."""
-    return None if given is None else micros_of(option, given)
+    return None if given is None else option_micros(option, given)
 
 
-def micros_before(option: str, given: Moment, last: int) -> int:
+def micros_before(option: str, given: TimeOption, last: int) -> int:
     """As `option_micros`, but a time of day such as 14:00 means its last occurrence up to `last`.
 
     `last` is in microseconds since 1970. A time of day without a zone is in UTC.
     """
     if not isinstance(given, str) or not _OF_A_DAY.fullmatch(given):
-        return micros_of(option, given)
+        return option_micros(option, given)
     zone = "" if given[-1] == "Z" or given[5:].strip("0123456789:") else "Z"
-    days = [moment_at(last) + timedelta(days=x) for x in (1, 0, -1, -2)]
-    candidates = (micros_of(option, f"{day:%Y-%m-%d}T{given}{zone}") for day in days)
+    days = [from_epoch_micros(last) + timedelta(days=x) for x in (1, 0, -1, -2)]
+    candidates = (option_micros(option, f"{day:%Y-%m-%d}T{given}{zone}") for day in days)
     return next(x for x in candidates if x <= last)

@@ -18,14 +18,14 @@ from typing import Any, Final
 import typer
 
 from clwl_spark import settings
-from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import Gates, load_gates
 from clwl_spark.cli.parser import PANELS, build_app
 from clwl_spark.commands.base.runner import Common
 from clwl_spark.filesystem.access import Storage
 from clwl_spark.mq import vocabulary
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, ORDER
-from clwl_spark.render.questions.sql import all_questions, all_views, tables_of
+from clwl_spark.render.questions.sql import all_questions, all_views, required_tables
 from clwl_spark.render.report.page import why_rejected
 from clwl_spark.tables import TABLES, TOPOLOGY, Table
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column
@@ -317,7 +317,7 @@ def views() -> str:
                 (
                     f"[`{x.name}`](#ask-{x.name})",
                     _as_markdown(x.question),
-                    ", ".join(tables_of(x.sql)),
+                    ", ".join(required_tables(x.sql)),
                 )
                 for x in all_questions().values()
             ),
@@ -343,9 +343,12 @@ def views() -> str:
 
 
 _SCOPES: Final = {
-    Scope.TOPOLOGY: ("Snapshot gates", "`clwl validate --snapshot ID`; design advice: `clwl lint`"),
-    Scope.OUTCOMES: ("Outcome gates", "`clwl validate --outcomes`"),
-    Scope.OBSERVED: ("Gates on MQ's counts and records", "`clwl validate --observed`"),
+    GateScope.TOPOLOGY: (
+        "Snapshot gates",
+        "`clwl validate --snapshot ID`; design advice: `clwl lint`",
+    ),
+    GateScope.OUTCOMES: ("Outcome gates", "`clwl validate --outcomes`"),
+    GateScope.OBSERVED: ("Gates on MQ's counts and records", "`clwl validate --observed`"),
 }
 
 

@@ -6,7 +6,7 @@ import os
 import pytest
 
 from clwl_spark.errors import UsageError
-from clwl_spark.small_files import read_small_text, read_toml
+from clwl_spark.text.small_files import read_small_text, read_toml
 
 
 @pytest.fixture

@@ -48,17 +48,17 @@ def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
     The result is None if no fix has a complete command.
     """
     fixes = [(flow.put, x.fix) for flow in flows for x in flow.problems if x.is_harm]
-    suggested = [(put, x) for put, fix in fixes for x in commands_in(paths.network, fix)]
+    suggested = [(put, x) for put, fix in fixes for x in extract_commands(paths.network, fix)]
     if not (commands := sorted({x for _, x in suggested})):
         return None
     try:
-        after = after_commands(paths, commands)
+        after = paths_after_commands(paths, commands)
     except ClwlError as error:
         return FixCheck.failed(commands, error)
-    return FixCheck(commands, worst_of(after.flows(x for x, _ in suggested).values()))
+    return FixCheck(commands, worst_assessment(after.flows(x for x, _ in suggested).values()))
 
 
-def commands_in(network: Network, fix: str) -> list[str]:
+def extract_commands(network: Network, fix: str) -> list[str]:
     """Return the complete commands in the text of a fix, as `what-if --change` takes them."""
     return [
         f"{command} ON '{qmgr}'"
@@ -68,17 +68,17 @@ def commands_in(network: Network, fix: str) -> list[str]:
     ]
 
 
-def after_commands(paths: Paths, commands: Iterable[str]) -> Paths:
+def paths_after_commands(paths: Paths, commands: Iterable[str]) -> Paths:
     """Return a path engine for the snapshot as it would be after some MQSC commands."""
     # Most answers suggest no fix, and importing the MQSC parser would slow them down.
-    from clwl_spark.paths.changes.apply import changed_by_words  # noqa: PLC0415
-    from clwl_spark.paths.changes.parser import understood  # noqa: PLC0415
+    from clwl_spark.paths.changes.apply import apply_changes  # noqa: PLC0415
+    from clwl_spark.paths.changes.parser import parse_change  # noqa: PLC0415
 
-    network, changes = paths.network, [*map(understood, commands)]
-    changed = changed_by_words(network.snapshot, network.snapshot_id, changes).changed
-    return Paths(replace(network, snapshot=changed), paths.ladder)
+    network, changes = paths.network, [*map(parse_change, commands)]
+    changed = apply_changes(network.snapshot, network.snapshot_id, changes).changed
+    return Paths(replace(network, snapshot=changed), paths.rule_set)
 
 
-def worst_of(flows: Iterable[Flow]) -> Assessment:
+def worst_assessment(flows: Iterable[Flow]) -> Assessment:
     """Return the worst verdict on any of the flows."""
     return min(map(assess, flows), key=lambda x: [*Verdict].index(x.verdict))

@@ -23,15 +23,15 @@ from pyspark.sql import functions as F
 
 from clwl_spark.analyses.shares.expected import (
     AS_Q_DEF,
-    MESSAGES_OF,
+    MESSAGE_COUNT,
     SHARE,
     Baseline,
     as_routes,
-    bases_of,
     clwlmruc_of_senders,
+    plan_traffic_for_rule_sets,
     taken_channel,
 )
-from clwl_spark.analyses.shares.mix import Stream, mixed_shares
+from clwl_spark.analyses.shares.mix import RequestStream, mixed_shares
 from clwl_spark.mq.algorithm.rules import ORDER, PUT_ENABLED, RECENTLY_USED
 from clwl_spark.mq.vocabulary import (
     DEFAULT_MRUC,
@@ -45,9 +45,14 @@ from clwl_spark.mq.vocabulary import (
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.rules.marking import ROUTE_ORDER
-from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY, TopologyFrames, own_qmgrs
+from clwl_spark.snapshots.views import (
+    DEFAULT_OBSERVER,
+    TOPOLOGY_DEFAULTS,
+    TopologyFrames,
+    effective_qmgr_rows,
+)
 from clwl_spark.spark.conf import capabilities
-from clwl_spark.spark.materialize import checkpoint, fitting
+from clwl_spark.spark.materialize import checkpoint, materializer_for
 from clwl_spark.tables import columns as c
 
 Decides = Callable[["_AttributeUse"], DataFrame]
@@ -84,10 +89,10 @@ class _Attribute:
     table: str
     column: str
     decided: Decides
-    messages: str = MESSAGES_OF
+    messages: str = MESSAGE_COUNT
 
 
-def attributes_set(base: Baseline, candidates: DataFrame, topology: TopologyFrames) -> list[Row]:
+def attribute_effects(base: Baseline, candidates: DataFrame, topology: TopologyFrames) -> list[Row]:
     """Report how much traffic each non-default attribute decides, the least first.
 
     Grain: one row per attribute in use: (attribute, set_on, requests_decided, messages_decided).
@@ -115,7 +120,7 @@ def attributes_set(base: Baseline, candidates: DataFrame, topology: TopologyFram
 
 def _decided_totals(base: Baseline, decided: DataFrame) -> dict[str, Row]:
     """Count the requests and messages that each attribute decides, in one query."""
-    messages = F.when(F.col("of") == AS_Q_DEF, F.col(AS_Q_DEF)).otherwise(F.col(MESSAGES_OF))
+    messages = F.when(F.col("of") == AS_Q_DEF, F.col(AS_Q_DEF)).otherwise(F.col(MESSAGE_COUNT))
     plans = base.plans.join(decided.distinct(), c.PLAN_ID).where(messages > 0)
     rows = plans.groupBy("attribute").agg(F.count(F.lit(1)), F.sum(messages)).collect()
     return {name: {"requests_decided": x, "messages_decided": float(y)} for name, x, y in rows}
@@ -124,14 +129,14 @@ def _decided_totals(base: Baseline, decided: DataFrame) -> dict[str, Row]:
 def _definitions(topology: TopologyFrames, table: str) -> DataFrame:
     """Return a table's objects as their owners define them, without other observers' views."""
     if table == "queue_managers":
-        return own_qmgrs(topology.queue_managers)
+        return effective_qmgr_rows(topology.queue_managers)
     rows: DataFrame = getattr(topology, table)
-    return rows.where(F.col(c.OBSERVER) == EVERYBODY)
+    return rows.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER)
 
 
 def _is_set(table: str, column: str) -> Column:
     """True where an attribute differs from MQ's default."""
-    return F.col(column) != F.lit(DEFAULTS[table][column])
+    return F.col(column) != F.lit(TOPOLOGY_DEFAULTS[table][column])
 
 
 def _count_objects_set(rows: DataFrame, table: str) -> Row:
@@ -198,10 +203,10 @@ def _decided_by_qmgr_clwluseq(usage: _AttributeUse) -> DataFrame:
 
 def _decided_by_clwlmruc(usage: _AttributeUse) -> DataFrame:
     """Find the requests that a non-default CLWLMRUC limits."""
-    return by_recent_use(usage.base, usage.having)
+    return choices_over_clwlmruc(usage.base, usage.having)
 
 
-def by_recent_use(base: Baseline, qmgrs: DataFrame) -> DataFrame:
+def choices_over_clwlmruc(base: Baseline, qmgrs: DataFrame) -> DataFrame:
     """Return the choices that have more remote routes than the CLWLMRUC in `qmgrs`.
 
     Grain: one row per plan and choice: (qmgr, plan_id, choice, routes, clwlmruc).
@@ -224,7 +229,7 @@ def _decided_by_defbind(usage: _AttributeUse) -> DataFrame:
     """Find the requests with several routes whose DEFBIND differs from MQ's default."""
     used = _surviving_routes(usage.base).where(F.col(SHARE) > 0)
     routes = used.groupBy(c.PLAN_ID, c.CHOICE).agg(F.count(F.lit(1)).alias("routes"))
-    usual = DEFAULTS["queues"][c.DEFBIND]
+    usual = TOPOLOGY_DEFAULTS["queues"][c.DEFBIND]
     unlike = usage.base.plans.where(F.col(c.BIND_DEFAULT) != F.lit(usual)).select(c.PLAN_ID)
     return routes.where("routes > 1").join(unlike, c.PLAN_ID)
 
@@ -255,7 +260,7 @@ _ATTRIBUTES: Final = (
 
 _RequestRoutes = list[Row]
 
-SENDERS: Final = 20
+BALANCING_SENDERS: Final = 20
 """The number of queue managers whose balancing is compared. The busiest are chosen."""
 _SIMULATED_CHOICES: Final = 2_000_000
 """The choices to count per queue manager if its shares do not repeat."""
@@ -289,12 +294,12 @@ def balancing_moves(base: Baseline, topology: TopologyFrames, edition: Edition) 
 
 def _busiest_senders_routes(base: Baseline) -> DataFrame:
     """Return the routes of the busiest senders' single-choice requests, in route order."""
-    putting = base.plans.groupBy(c.QMGR).agg(F.sum(MESSAGES_OF).alias("_put"))
-    senders = putting.orderBy(F.desc("_put"), c.QMGR).limit(SENDERS).select(c.QMGR)
+    putting = base.plans.groupBy(c.QMGR).agg(F.sum(MESSAGE_COUNT).alias("_put"))
+    senders = putting.orderBy(F.desc("_put"), c.QMGR).limit(BALANCING_SENDERS).select(c.QMGR)
     routes = base.ends.where(F.col(c.CHANNEL).isNotNull() & (F.col("choices") == 1))
     return (
         routes.join(senders, c.QMGR, "left_semi")
-        .select(c.PLAN_ID, *_PUT_COLUMNS, MESSAGES_OF, *ROUTE_ORDER, c.IS_LOCAL, c.CLWLWGHT)
+        .select(c.PLAN_ID, *_PUT_COLUMNS, MESSAGE_COUNT, *ROUTE_ORDER, c.IS_LOCAL, c.CLWLWGHT)
         .orderBy(c.QMGR, c.PLAN_ID, *ROUTE_ORDER)
     )
 
@@ -307,7 +312,9 @@ def _channels_overlap(requests: Sequence[_RequestRoutes]) -> bool:
 
 def _sender_balancing_moves(requests: Sequence[_RequestRoutes], mruc: int) -> Iterable[Row]:
     """Yield one sender's requests whose shares differ between MQ 7's and MQ 9's balancing."""
-    streams = [Stream(as_routes(rows), max(round(rows[0][MESSAGES_OF]), 1)) for rows in requests]
+    streams = [
+        RequestStream(as_routes(rows), max(round(rows[0][MESSAGE_COUNT]), 1)) for rows in requests
+    ]
     sides = [
         mixed_shares(streams, mruc, by_factor=x, choices=_SIMULATED_CHOICES) for x in (False, True)
     ]
@@ -317,13 +324,13 @@ def _sender_balancing_moves(requests: Sequence[_RequestRoutes], mruc: int) -> It
         moved = float(
             sum(max(x, Fraction(0)) for x in _share_differences(rows, one, other).values())
         )
-        messages = rows[0][MESSAGES_OF]
+        messages = rows[0][MESSAGE_COUNT]
         # When counting stops, each route may be one choice ahead, which matters for a rare request.
         chance = max(
             _COUNTED_TOLERANCE, len(rows) * every / (_SIMULATED_CHOICES * max(messages, 1))
         )
         if moved > (_EXACT_TOLERANCE if is_exact else chance):
-            put = {name: rows[0][name] for name in (*_PUT_COLUMNS, MESSAGES_OF)}
+            put = {name: rows[0][name] for name in (*_PUT_COLUMNS, MESSAGE_COUNT)}
             yield {**put, "moved": moved * messages, "is_exact": is_exact}
 
 
@@ -372,8 +379,8 @@ class Insights:
         return asdict(self)
 
 
-def insights(
-    traffic: DataFrame, topology: TopologyFrames, ladder: RuleSet, views: Sequence[Row]
+def find_insights(
+    traffic: DataFrame, topology: TopologyFrames, rules: RuleSet, views: Sequence[Row]
 ) -> Insights:
     """Plan the traffic under both MQ releases' rules, and report what decides its routes.
 
@@ -381,20 +388,20 @@ def insights(
         traffic: (plan_id, *REQUEST, messages, as_q_def) of one snapshot.
         views: the rows for `Insights.views`.
     """
-    older = Algorithm.V7 if ladder.algorithm is Algorithm.V9 else Algorithm.V9
+    older = Algorithm.V7 if rules.algorithm is Algorithm.V9 else Algorithm.V9
     base, other = _plan_in_parts(
         traffic,
         topology,
-        [ladder, replace(ladder, semantics=replace(ladder.semantics, algorithm=older))],
+        [rules, replace(rules, semantics=replace(rules.semantics, algorithm=older))],
     )
-    candidates = base.candidates.join(base.plans.select(c.PLAN_ID, MESSAGES_OF), c.PLAN_ID)
+    candidates = base.candidates.join(base.plans.select(c.PLAN_ID, MESSAGE_COUNT), c.PLAN_ID)
     return Insights(
         deciding=_deciding_rules(base, candidates, topology),
-        idle=attributes_set(base, candidates, topology),
+        idle=attribute_effects(base, candidates, topology),
         illusions=_false_availability(base, candidates),
         views=views,
         releases=_rule_order_moves(base, other),
-        balancing=balancing_moves(base, topology, ladder.semantics.edition),
+        balancing=balancing_moves(base, topology, rules.semantics.edition),
         failing=_failing_requests(base),
     )
 
@@ -404,14 +411,17 @@ def _plan_in_parts(
 ) -> list[Baseline]:
     """Plan the traffic under each rule set, in parts on Sail, whose joins cannot spill to disk."""
     if capabilities(traffic.sparkSession).spills_joins:
-        return bases_of(traffic, topology, rule_sets)
+        return plan_traffic_for_rule_sets(traffic, topology, rule_sets)
     traffic = checkpoint(traffic)
     requests = traffic.count()
     count = -(-requests // _PLANNED_AT_ONCE)
     if count <= 1:
-        return bases_of(traffic, topology, rule_sets, fitting(requests))
+        return plan_traffic_for_rule_sets(traffic, topology, rule_sets, materializer_for(requests))
     part = F.pmod(c.PLAN_ID, F.lit(count))
-    parts = [bases_of(traffic.where(part == x), topology, rule_sets) for x in range(count)]
+    parts = [
+        plan_traffic_for_rule_sets(traffic.where(part == x), topology, rule_sets)
+        for x in range(count)
+    ]
     return [reduce(_union_baselines, x) for x in zip(*parts, strict=True)]
 
 
@@ -427,8 +437,8 @@ def _union_baselines(one: Baseline, other: Baseline) -> Baseline:
 def _failing_requests(base: Baseline) -> list[Row]:
     """Return the requests that fail with a reason code, the most messages first."""
     request = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
-    rows = base.plans.where(F.col(c.REASON) != 0).select(*request, c.REASON, MESSAGES_OF)
-    return _collect_rows(rows.orderBy(F.desc(MESSAGES_OF), *_PUT_COLUMNS, c.OBJECT_TYPE, c.VIA))
+    rows = base.plans.where(F.col(c.REASON) != 0).select(*request, c.REASON, MESSAGE_COUNT)
+    return _collect_rows(rows.orderBy(F.desc(MESSAGE_COUNT), *_PUT_COLUMNS, c.OBJECT_TYPE, c.VIA))
 
 
 def _deciding_rules(base: Baseline, candidates: DataFrame, topology: TopologyFrames) -> list[Row]:
@@ -444,7 +454,11 @@ def _deciding_rules(base: Baseline, candidates: DataFrame, topology: TopologyFra
     last = candidates.groupBy(c.PLAN_ID).agg(
         F.max_by(F.when(counted, F.col(c.ELIMINATED_BY)), F.when(counted, position)).alias("rule")
     )
-    limited = by_recent_use(base, own_qmgrs(topology.queue_managers)).select(c.PLAN_ID).distinct()
+    limited = (
+        choices_over_clwlmruc(base, effective_qmgr_rows(topology.queue_managers))
+        .select(c.PLAN_ID)
+        .distinct()
+    )
     is_limited = F.col("limited").isNotNull()
     chosen = (
         base.plans.join(last, c.PLAN_ID)
@@ -453,9 +467,9 @@ def _deciding_rules(base: Baseline, candidates: DataFrame, topology: TopologyFra
         .fillna({"rule": 0})
     )
     rows = chosen.groupBy("rule").agg(
-        F.sum(MESSAGES_OF).alias(MESSAGES_OF), F.count(F.lit(1)).alias("requests")
+        F.sum(MESSAGE_COUNT).alias(MESSAGE_COUNT), F.count(F.lit(1)).alias("requests")
     )
-    return _collect_rows(rows.orderBy(F.desc(MESSAGES_OF), "rule"))
+    return _collect_rows(rows.orderBy(F.desc(MESSAGE_COUNT), "rule"))
 
 
 def _false_availability(base: Baseline, candidates: DataFrame) -> list[Row]:
@@ -494,16 +508,16 @@ def _false_availability(base: Baseline, candidates: DataFrame) -> list[Row]:
             "DEFBIND(OPEN): each open stays bound to one host, even if it is down",
         )
     )
-    hanging = F.when(is_one, F.col(MESSAGES_OF)).otherwise(F.col(AS_Q_DEF))
+    hanging = F.when(is_one, F.col(MESSAGE_COUNT)).otherwise(F.col(AS_Q_DEF))
     rows = (
         base.plans.where(F.col(c.KIND) == PlanKind.QUEUE.value)
         .join(hosts, c.PLAN_ID)
         .join(used, c.PLAN_ID)
         .withColumn("why", why)
         .where("hosts > 1 AND why IS NOT NULL")
-        .select(*_PUT_COLUMNS, "hosts", "destinations", "why", hanging.alias(MESSAGES_OF))
+        .select(*_PUT_COLUMNS, "hosts", "destinations", "why", hanging.alias(MESSAGE_COUNT))
     )
-    return _collect_rows(rows.orderBy(F.desc(MESSAGES_OF), *_PUT_COLUMNS))
+    return _collect_rows(rows.orderBy(F.desc(MESSAGE_COUNT), *_PUT_COLUMNS))
 
 
 def _survives_rules(*rules: int) -> Column:
@@ -523,8 +537,8 @@ def _rule_order_moves(base: Baseline, other: Baseline) -> list[Row]:
     per_request = differs.groupBy(c.PLAN_ID).agg(F.round(moved, _ROUNDED).alias("moved"))
     rows = (
         base.plans.join(per_request.where("moved > 0"), c.PLAN_ID)
-        .withColumn("moved", F.col("moved") * F.col(MESSAGES_OF))
-        .select(*_PUT_COLUMNS, MESSAGES_OF, "moved")
+        .withColumn("moved", F.col("moved") * F.col(MESSAGE_COUNT))
+        .select(*_PUT_COLUMNS, MESSAGE_COUNT, "moved")
     )
     return _collect_rows(rows.orderBy(F.desc("moved"), *_PUT_COLUMNS))
 

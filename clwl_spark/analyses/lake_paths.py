@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from clwl_spark.analyses.explain.explain import PlanCache, kept_paths
+from clwl_spark.analyses.explain.explain import PlanCache, cached_paths
 from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
-from clwl_spark.paths.changes.scope import scope_through
+from clwl_spark.paths.changes.scope import puts_through
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, Step, flow_of
-from clwl_spark.paths.model import MOST_HOPS, Put
-from clwl_spark.paths.network import Network, entry_points, network_of
+from clwl_spark.paths.flows import Flow, Step, build_flow
+from clwl_spark.paths.model import MAX_HOPS, Put
+from clwl_spark.paths.network import Network, entry_points, open_network
 from clwl_spark.pipeline.context import Context
 from clwl_spark.tables import columns as c
 
@@ -26,15 +26,15 @@ def snapshot_paths(context: Context, snapshot: str | None, changes: Sequence[str
     version = context.cache(PlanCache).current(lake)
     # An exit may answer differently each time, so its plans are not kept.
     if version is None or rule_set.exit_function:
-        return Paths(network_of(lake, context.snapshot(snapshot)), rule_set)
-    return kept_paths(version.snapshot(lake, snapshot), rule_set.semantics)
+        return Paths(open_network(lake, context.snapshot(snapshot)), rule_set)
+    return cached_paths(version.snapshot(lake, snapshot), rule_set.semantics)
 
 
 def flows_through(
     paths: Paths, recorded: Iterable[Put], kind: str, name: str, *, possible: bool = False
 ) -> tuple[dict[Put, Flow], bool, int]:
     """Return an object's flows, whether possible puts were followed, and how many were not."""
-    scope = scope_through(paths.network, kind, name)
+    scope = puts_through(paths.network, kind, name)
 
     def users(puts: Sequence[Put]) -> dict[Put, Flow]:
         return {
@@ -54,7 +54,7 @@ def eventual_steps(paths: Paths, flow: Flow) -> Sequence[Step]:
     """Return a flow's steps, including those beyond a channel that is down."""
     if flow.eventual is flow.endings:
         return flow.steps
-    return flow_of(flow.put, paths.steps, paths.network, MOST_HOPS, waits=False).steps
+    return build_flow(flow.put, paths.steps, paths.network, MAX_HOPS, waits=False).steps
 
 
 def _objects_used(paths: Paths, flow: Flow) -> Iterator[tuple[str, str]]:

@@ -10,27 +10,27 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses import replay
 from clwl_spark.analyses.shares import advice as weights
 from clwl_spark.analyses.shares.advice import Advice
-from clwl_spark.analyses.shares.balance import Balance, balance
+from clwl_spark.analyses.shares.balance import Balance, compute_balance
 from clwl_spark.analyses.shares.expected import (
-    MESSAGES_OF,
+    MESSAGE_COUNT,
     SHARE,
     PutVolume,
-    base_of,
+    count_lake_traffic,
+    plan_traffic,
     taken_channel,
-    traffic_of_lake,
 )
 from clwl_spark.errors import ClwlError
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, expected_dispositions
 from clwl_spark.routing.options import route_options
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.snapshot import consistent_topology
-from clwl_spark.snapshots.views import check_qmgr, names_defined
+from clwl_spark.snapshots.snapshot import read_checked_topology
+from clwl_spark.snapshots.views import check_qmgr, defined_qmgr_names
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 
@@ -86,11 +86,11 @@ def put_shares(
 ) -> SharesResult:
     """Return the exact long-run shares of a mix of puts, which share the channels' counters."""
     rule_set = context.rule_set()
-    topology = consistent_topology(context.source, [snapshot_id])
-    check_qmgr(qmgr, names_defined(topology), snapshot_id)
+    topology = read_checked_topology(context.source, [snapshot_id])
+    check_qmgr(qmgr, defined_qmgr_names(topology), snapshot_id)
     puts = [PutVolume(qmgr, x, messages=float(n)) for x, n in objects.items()]
-    mix = balance(puts, snapshot_id, topology, rule_set)
-    paths = Paths(network_of(context.source, snapshot_id), rule_set)
+    mix = compute_balance(puts, snapshot_id, topology, rule_set)
+    paths = Paths(open_network(context.source, snapshot_id), rule_set)
     traffic = {x.request(snapshot_id): x.messages for x in puts}
     paths.plans_of(traffic)
     # The first hop has the shares of the mix, and not those of each object by itself.
@@ -105,9 +105,9 @@ def put_shares(
 def lake_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResult:
     """Return the expected load if all the lake's messages were routed on one snapshot."""
     context.lake.expect(MESSAGES.name)
-    paths, warnings = Paths(network_of(context.lake, snapshot_id), context.rule_set()), []
+    paths, warnings = Paths(open_network(context.lake, snapshot_id), context.rule_set()), []
     try:
-        found = replay.replay(context.lake, paths, route_options(context.settings))
+        found = replay.replay_traffic(context.lake, paths, route_options(context.settings))
     except ClwlError as error:
         found = _balance_separately(context, paths)
         warnings.append(f"each object was balanced separately, because the replay failed: {error}")
@@ -125,11 +125,11 @@ def lake_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResu
 
 def _balance_separately(context: Context, paths: Paths) -> replay.Replay:
     """Use long-run shares, for a Spark session that has no folder to route in."""
-    traffic = traffic_of_lake(context.source, paths.network.snapshot_id)
-    base = base_of(traffic, paths.network.topology, paths.ladder)
-    expected = (F.col(MESSAGES_OF) * F.col(SHARE)).alias(replay.EXPECTED)
+    traffic = count_lake_traffic(context.source, paths.network.snapshot_id)
+    base = plan_traffic(traffic, paths.network.topology, paths.rule_set)
+    expected = (F.col(MESSAGE_COUNT) * F.col(SHARE)).alias(replay.EXPECTED)
     routes = base.ends.select(*replay.ROUTE[:-1], taken_channel(), expected).collect()
-    rows = traffic.select(*Request._fields, MESSAGES_OF).collect()
+    rows = traffic.select(*Request._fields, MESSAGE_COUNT).collect()
     puts = {Put.of(Request(*x[:-1])): x[-1] for x in rows}
     dispositions = expected_dispositions(paths, puts)
     return replay.Replay(sum(puts.values(), 0.0), [x.asDict() for x in routes], dispositions)
@@ -159,15 +159,15 @@ def advise_weights(
         NotAdvisableError: weights cannot give this ratio.
     """
     lake, qmgr, rule_set = context.lake, put.qmgr, context.rule_set()
-    paths = Paths(network_of(lake, snapshot_id), rule_set)
+    paths = Paths(open_network(lake, snapshot_id), rule_set)
     check_qmgr(qmgr, paths.network.defined, snapshot_id)
-    advice = weights.advise(put, ratio, paths)
+    advice = weights.advise_weights(put, ratio, paths)
     if lake.read_or_empty(MESSAGES.name).where(F.col(c.QMGR) == qmgr).isEmpty():
         return advice
     advised = {(x[c.DEST_QMGR], x[c.CHANNEL]): x["advised"] for x in advice.weights}
     changed = weights.with_weights(paths, advised)
     try:
-        routed = replay.replay(lake, changed, route_options(context.settings), qmgr)
+        routed = replay.replay_traffic(lake, changed, route_options(context.settings), qmgr)
     except ClwlError as error:
         return replace(advice, warnings=[f"{qmgr}'s other traffic was not simulated: {error}"])
-    return weights.beside_traffic(advice, routed.routes)
+    return weights.with_replayed_shares(advice, routed.routes)

@@ -20,30 +20,29 @@ from typing import Any, Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.explain.wording import reasons_why
+from clwl_spark.analyses.explain.wording import elimination_reasons
 from clwl_spark.analyses.trace import Trace, TraceRequest, trace
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import RECENTLY_USED
-from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH, QmType, QueueType
-from clwl_spark.paths.changes.apply import changed_by_words
+from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH, End, QmType, QueueType
+from clwl_spark.paths.changes.apply import apply_changes
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.snapshot import consistent_topology
+from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import VIEWER, own_rows
+from clwl_spark.snapshots.views import VIEWER, local_rows
 from clwl_spark.tables import CLUSTER_SENDERS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import End
 
 _MAX_LISTED_HOSTS: Final = 4
-DECISIVE: Final = (("CLWLRANK", c.CLWLRANK), ("CLWLPRTY", c.CLWLPRTY))
+RANKING_ATTRIBUTES: Final = (("CLWLRANK", c.CLWLRANK), ("CLWLPRTY", c.CLWLPRTY))
 _COPIED_ATTRIBUTES: Final[tuple[tuple[str, str], ...]] = (
-    *DECISIVE,
+    *RANKING_ATTRIBUTES,
     ("CLWLUSEQ", c.CLWLUSEQ),
     ("DEFBIND", c.DEFBIND),
 )
@@ -94,7 +93,7 @@ class Need:
 
 
 @dataclass(frozen=True, slots=True)
-class CurrentWay:
+class CurrentPath:
     """How messages reach the queue now.
 
     Attributes:
@@ -110,7 +109,7 @@ class CurrentWay:
     asked_qmgr: str = ""
 
 
-def design_of(path: CurrentWay, rows: Sequence[Row]) -> Design:
+def classify_design(path: CurrentPath, rows: Sequence[Row]) -> Design:
     """Identify the `Design` from the path and the queue definitions in `rows`."""
     if path.asked_qmgr in path.hosts or _remotes_naming_a_host(path, rows):
         return Design.ONE_HOST_NAMED
@@ -125,7 +124,7 @@ def design_of(path: CurrentWay, rows: Sequence[Row]) -> Design:
     return Design.SHARED_QUEUE
 
 
-def copies(path: CurrentWay, rows: Sequence[Row], new: str) -> list[Need]:
+def queue_needs(path: CurrentPath, rows: Sequence[Row], new: str) -> list[Need]:
     """Return the queue definitions that the new host needs in order to match the current hosts.
 
     If the hosts differ in a name's type or alias target, the new host follows the majority.
@@ -175,7 +174,7 @@ def _match_queue(
         return
     have = {row[c.CLUSTER] for row in existing} - {""}
     shared = sorted({*clusters, *have})
-    sharing, lists = shared_in(shared)
+    sharing, lists = cluster_attributes(shared)
     if not existing:
         yield from (Need(new, x, f"lists the clusters of {queue}") for x in lists)
         yield Need(new, _define_command(models, new, sharing), _likeness_text(models, hosts, every))
@@ -196,8 +195,8 @@ def _alter_existing_queue(
     if existing and qtype == QueueType.QALIAS and existing[0][c.TARGET] != models[0][c.TARGET]:
         why = f"its current target is {existing[0][c.TARGET]}: check which applications use it"
         yield Need(new, commands.alter(qtype, queue, TARGET=models[0][c.TARGET]), why)
-    best = {x: max(row[x] for row in models) for _, x in DECISIVE}
-    below = {x: best[y] for x, y in DECISIVE if any(row[y] < best[y] for row in existing)}
+    best = {x: max(row[x] for row in models) for _, x in RANKING_ATTRIBUTES}
+    below = {x: best[y] for x, y in RANKING_ATTRIBUTES if any(row[y] < best[y] for row in existing)}
     if below:
         why = "match the existing hosts: an instance with lower values gets no messages"
         yield Need(new, commands.alter(qtype, queue, **below), why)
@@ -205,7 +204,7 @@ def _alter_existing_queue(
         yield Need(new, commands.alter(qtype, queue, PUT=True), "puts to it are disabled")
 
 
-def shared_in(clusters: Sequence[str]) -> tuple[dict[str, str], list[str]]:
+def cluster_attributes(clusters: Sequence[str]) -> tuple[dict[str, str], list[str]]:
     """Return the CLUSTER or CLUSNL attribute for some clusters, and any DEFINE NAMELIST needed."""
     if len(clusters) < 2:  # noqa: PLR2004  (one is no list)
         return ({"CLUSTER": clusters[0]} if clusters else {}), []
@@ -220,12 +219,12 @@ def _majority_rows(rows: Sequence[Row]) -> list[Row]:
     return [row for row in rows if (row[c.QTYPE], row[c.TARGET]) == best]
 
 
-def _host_definitions(path: CurrentWay, rows: Iterable[Row]) -> list[Row]:
+def _host_definitions(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
     """Return the current hosts' definitions of the names on the path."""
     return [row for row in rows if row[c.QMGR] in path.hosts and row[c.QUEUE] in path.names]
 
 
-def changes(path: CurrentWay, rows: Sequence[Row]) -> list[Need]:
+def needs_elsewhere(path: CurrentPath, rows: Sequence[Row]) -> list[Need]:
     """Return the changes that other queue managers or the application need for a new host."""
     needs = [
         Need(
@@ -249,7 +248,7 @@ def changes(path: CurrentWay, rows: Sequence[Row]) -> list[Need]:
     return needs
 
 
-def _remotes_naming_a_host(path: CurrentWay, rows: Iterable[Row]) -> list[Row]:
+def _remotes_naming_a_host(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
     """Return the QREMOTEs of other queue managers on the path whose RQMNAME is a current host."""
     return [
         row
@@ -306,7 +305,7 @@ def _likeness_text(models: Sequence[Row], hosts: Collection[str], every: Sequenc
     return text if len(names) == len(hosts) else f"{text}; not all hosts define it"
 
 
-def membership(
+def channel_needs(
     new: str,
     hosts: Collection[str],
     clusters: Collection[str],
@@ -364,8 +363,8 @@ def _alter_existing_channel(existing: Sequence[Row], host_rows: Sequence[Row]) -
 
 def _higher_attributes(host_rows: Sequence[Row], channel: Row) -> dict[str, int]:
     """Return the hosts' CLWLRANK and CLWLPRTY where they exceed a channel's, or the default."""
-    best = {x: max((row[x] for row in host_rows), default=0) for _, x in DECISIVE}
-    return {name: best[x] for name, x in DECISIVE if best[x] > channel.get(x, 0)}
+    best = {x: max((row[x] for row in host_rows), default=0) for _, x in RANKING_ATTRIBUTES}
+    return {name: best[x] for name, x in RANKING_ATTRIBUTES if best[x] > channel.get(x, 0)}
 
 
 def _unused_channel_name(cluster: str, new: str, taken: Collection[str]) -> str:
@@ -395,7 +394,7 @@ def _cluster_sender_needs(
             yield Need(new, "", why)
     for (qmgr, channel, conname), joined in to.items():
         have = [row[c.CLUSTER] for row in senders if row[c.CHANNEL] == channel]
-        sharing, lists = shared_in(sorted([*joined, *have]))
+        sharing, lists = cluster_attributes(sorted([*joined, *have]))
         yield from (Need(new, x, f"lists the clusters of {channel}") for x in lists)
         more: Row = {"CLUSTER": ""} if have else {"CONNAME": conname or ...}
         verb = "ALTER" if have else "DEFINE"
@@ -408,7 +407,7 @@ def _cluster_sender_needs(
 _NOT_SEEN_AS_HOST: Final = "no queue manager on the route sees it as a host"
 
 
-def tried(
+def simulate_new_host(
     lake: TableSource, request: TraceRequest, new: str, commands: Sequence[str]
 ) -> tuple[float, str]:
     """Apply MQSC on the new host, and return its share of the put, with the reason if that is 0.
@@ -423,8 +422,8 @@ def tried(
             script = Path(folder) / "new_host.mqsc"
             lines = [f"Starting MQSC for queue manager {new}.", *commands]
             script.write_text("".join(f"{x}\n" for x in lines), encoding="utf-8")
-            changed = changed_by_words(lake, snapshot_id, (), [script]).changed
-    paths = Paths(network_of(changed, snapshot_id, request.links), request.ladder)
+            changed = apply_changes(lake, snapshot_id, (), [script]).changed
+    paths = Paths(open_network(changed, snapshot_id, request.links), request.ladder)
     flow = paths.flow(request.place, request.most_hops)
     share = sum(x for end, x in flow.eventual.items() if end.has_arrived and end.qmgr == new)
     return (
@@ -440,7 +439,9 @@ def _reasons_for_no_messages(flow: Flow, new: str, paths: Paths) -> Iterator[str
     for request in (x.request(paths.network.snapshot_id) for x in paths.steps):
         plan = paths.plans[request]
         rows = plan.candidates
-        reasons = reasons_why(rows, request.qmgr, request.via, paths.ladder.semantics.algorithm)
+        reasons = elimination_reasons(
+            rows, request.qmgr, request.via, paths.rule_set.semantics.algorithm
+        )
         on_host = [
             (row[c.ELIMINATED_BY] or RECENTLY_USED, why)
             for row, why in zip(rows, reasons, strict=True)
@@ -499,12 +500,12 @@ class NewHost:
         }
 
 
-def new_host(
+def advise_new_host(
     lake: TableSource,
-    place: Put,
+    put: Put,
     new: str,
     snapshot_id: str,
-    ladder: RuleSet,
+    rules: RuleSet,
     *,
     tries: bool = True,
 ) -> NewHost:
@@ -516,12 +517,12 @@ def new_host(
         UsageError: the put reaches no queue, or `new` already hosts it.
         UnknownQueueManagerError: the putting queue manager is not in the snapshot.
     """
-    request = TraceRequest(place, snapshot_id, ladder)
+    request = TraceRequest(put, snapshot_id, rules)
     traced = trace(lake, request)
     path = _current_path(traced)
     if not path.hosts:
         raise UsageError(
-            f"a put to {place.object_name} on {place.qmgr} does not reach a queue in snapshot "
+            f"a put to {put.object_name} on {put.qmgr} does not reach a queue in snapshot "
             f"{snapshot_id}. Run `clwl trace` to see where it ends up"
         )
     if new in path.hosts:
@@ -529,7 +530,7 @@ def new_host(
             f"{new} already hosts the queue (current hosts: {', '.join(sorted(path.hosts))}). Name "
             "a different queue manager as the new host"
         )
-    topology = consistent_topology(lake, [snapshot_id])
+    topology = read_checked_topology(lake, [snapshot_id])
     queues = topology.queues.where(F.col(c.QUEUE).isin(sorted(path.names)))
     rows = _owners_rows(queues, c.QUEUE)
     shared = {row[c.CLUSTER] for row in _host_definitions(path, rows) if row[c.CLUSTER]}
@@ -540,15 +541,15 @@ def new_host(
     of_new = defined.where((F.col(c.QMGR) == new) & (F.col(c.CLUSTER) != ""))
     senders = [row.asDict() for row in of_new.collect()]
     on_new = _distinct_needs(
-        [*membership(new, path.hosts, used, channels, senders), *copies(path, rows, new)]
+        [*channel_needs(new, path.hosts, used, channels, senders), *queue_needs(path, rows, new)]
     )
-    elsewhere = changes(path, rows)
+    elsewhere = needs_elsewhere(path, rows)
     touched = {new, *(x.qmgr for x in elsewhere)}
     proposal = NewHost(
         new,
-        place,
+        put,
         snapshot_id,
-        design_of(path, rows),
+        classify_design(path, rows),
         sorted(path.hosts),
         on_new,
         elsewhere,
@@ -556,7 +557,7 @@ def new_host(
     )
     if not tries or elsewhere:
         return proposal
-    share, why = tried(lake, request, new, [x.command for x in on_new if x.command])
+    share, why = simulate_new_host(lake, request, new, [x.command for x in on_new if x.command])
     return replace(proposal, share=share, why_nothing=why)
 
 
@@ -571,11 +572,11 @@ def _distinct_needs(needs: Sequence[Need]) -> list[Need]:
 def _owners_rows(table: DataFrame, name: str) -> list[Row]:
     """Collect queues or channels as their owners define or display them, sorted by owner."""
     owners = table.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    rows = [row.asDict() for row in own_rows(owners, table, (name, c.CLUSTER)).collect()]
+    rows = [row.asDict() for row in local_rows(owners, table, (name, c.CLUSTER)).collect()]
     return sorted(rows, key=itemgetter(c.QMGR, name, c.CLUSTER))
 
 
-def _current_path(traced: Trace) -> CurrentWay:
+def _current_path(traced: Trace) -> CurrentPath:
     """Extract the hosts, the resolved names and the other queue managers from a trace."""
     put = traced.request.place
     ends = [x for x in traced.ends if x.end == End.QUEUE]
@@ -586,7 +587,7 @@ def _current_path(traced: Trace) -> CurrentWay:
         names |= {hop.place.object_name, hop.place.object_qmgr}
         names |= {part for text in path for part in text.split("@")}
     others = {hop.place.qmgr for hop in traced.hops} - hosts
-    return CurrentWay(hosts, frozenset(names - {"", *hosts}), frozenset(others), put.object_qmgr)
+    return CurrentPath(hosts, frozenset(names - {"", *hosts}), frozenset(others), put.object_qmgr)
 
 
 def _clusters_reaching(hosts: frozenset[str], traced: Trace) -> set[str]:

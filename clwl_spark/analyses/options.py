@@ -3,7 +3,7 @@
 from enum import StrEnum
 
 
-class Swept(StrEnum):
+class SweepTarget(StrEnum):
     """The values of `--sweep`: the kind of component that fails, one at a time."""
 
     CHANNELS = "channels"
@@ -12,7 +12,7 @@ class Swept(StrEnum):
     ALL = "all"
 
 
-class Method(StrEnum):
+class WhatIfMethod(StrEnum):
     """The values of `--method`: how a what-if is computed."""
 
     AUTO = "auto"

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.shares.expected import copies_set_aside
+from clwl_spark.analyses.shares.expected import rejected_duplicates
 from clwl_spark.errors import UsageError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.algorithm.rules import NEWEST
@@ -25,7 +25,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
 from clwl_spark.pipeline.run import route
-from clwl_spark.pipeline.snapshots.write import Snapshot, snapshot_row, write_topology
+from clwl_spark.pipeline.snapshots.write import SnapshotRow, snapshot_frame, write_topology
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.options import RouteOptions
@@ -34,7 +34,7 @@ from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.spark.conf import capabilities
-from clwl_spark.spark.files import refuse_lasting
+from clwl_spark.spark.files import require_deletable
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.lake import Lake
@@ -50,7 +50,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import EPOCH
 
 
-class Side(NamedTuple):
+class ReplaySide(NamedTuple):
     """A snapshot's name and tables, and the queue managers whose messages are left out."""
 
     name: str
@@ -59,9 +59,9 @@ class Side(NamedTuple):
 
 
 @contextmanager
-def replayed(
+def replay_in_temporary_lakes(
     lake: Lake,
-    sides: Sequence[Side],
+    sides: Sequence[ReplaySide],
     options: RouteOptions,
     *,
     puts: Collection[Put] = (),
@@ -81,7 +81,7 @@ def replayed(
         EngineError: Spark has no folder in which it can both write and delete.
         UsageError: the checkpoint folder cannot be written.
     """
-    if not copies_set_aside(lake).isEmpty():
+    if not rejected_duplicates(lake).isEmpty():
         options = replace(options, duplicates=Duplicates.REJECT)
     with _working_folder(lake, prefers_temp_folder=prefers_temp_folder) as folder:
         progress("sides", 0, len(sides))
@@ -114,7 +114,7 @@ def _working_folder(lake: Lake, *, prefers_temp_folder: bool) -> Iterator[str]:
             yield folder
         return
     location = f"{lake.checkpoint_root}/what-if-{uuid.uuid4().hex}"
-    refuse_lasting(lake.spark, location)
+    require_deletable(lake.spark, location)
     try:
         lake.backend.make_folder(location)
     except OSError as error:
@@ -128,11 +128,11 @@ def _working_folder(lake: Lake, *, prefers_temp_folder: bool) -> Iterator[str]:
         lake.remove_folder(location)
 
 
-def _write_sides(common: Lake, sides: Sequence[Side]) -> None:
+def _write_sides(common: Lake, sides: Sequence[ReplaySide]) -> None:
     """Validate and write the topology of all sides together, each as a snapshot of its name."""
     snapshots = [
         {
-            SNAPSHOTS.name: snapshot_row(common, Snapshot(name, EPOCH, "replay")),
+            SNAPSHOTS.name: snapshot_frame(common, SnapshotRow(name, EPOCH, "replay")),
             **{x: frame.withColumn(c.SNAPSHOT_ID, F.lit(name)) for x, frame in tables.items()},
         }
         for name, tables, _ in sides
@@ -144,7 +144,7 @@ def _write_sides(common: Lake, sides: Sequence[Side]) -> None:
 
 
 def _plan_sides(
-    common: Lake, sides: Sequence[Side], puts: Collection[Put], options: RouteOptions
+    common: Lake, sides: Sequence[ReplaySide], puts: Collection[Put], options: RouteOptions
 ) -> None:
     """Plan all sides in one pass, which costs little more than one. Routing finds these plans."""
     rules = RuleSet(options.wanted.or_those(NEWEST), load_exit(options.exit_function))
@@ -168,17 +168,21 @@ class Replay:
     dispositions: DispositionCounts
 
 
-def replay(lake: Lake, paths: Paths, options: RouteOptions, qmgr: str | None = None) -> Replay:
+def replay_traffic(
+    lake: Lake, paths: Paths, options: RouteOptions, qmgr: str | None = None
+) -> Replay:
     """Route the messages of all senders, or of one, in a temporary lake, and count the routes."""
     lake.expect(MESSAGES.name)
     snapshot = paths.network.snapshot
-    options = replace(options, wanted=paths.ladder.semantics.wanted)
+    options = replace(options, wanted=paths.rule_set.semantics.wanted)
     others = paths.network.defined - {qmgr} if qmgr else frozenset[str]()
     is_selected = F.col(c.QMGR) == qmgr if qmgr else F.lit(True)
     tables = {x: snapshot.read_or_empty(x) for x in TOPOLOGY_TABLES}
-    sides = [Side(snapshot.snapshot_id, tables, others)]
-    with replayed(lake, sides, options, prefers_temp_folder=True) as ((side, messages),):
+    sides = [ReplaySide(snapshot.snapshot_id, tables, others)]
+    with replay_in_temporary_lakes(lake, sides, options, prefers_temp_folder=True) as (
+        (side, messages),
+    ):
         routes = side.read_or_empty(OUTCOMES.name).where(is_selected).groupBy(*ROUTE)
         rows = to_arrow(routes.agg(F.count(F.lit(1)).cast("double").alias(EXPECTED))).to_pylist()
-        ends = count_dispositions(side, paths.ladder, is_selected, lambda _: paths)
+        ends = count_dispositions(side, paths.rule_set, is_selected, lambda _: paths)
     return Replay(float(messages), rows, ends)

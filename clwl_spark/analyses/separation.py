@@ -26,37 +26,41 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import InputError, UsageError, near_names
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.rules import CONFIGURED
-from clwl_spark.mq.algorithm.transmit import TransmissionQueues, after_next_start, now
+from clwl_spark.mq.algorithm.transmit import (
+    TransmissionQueues,
+    current_xmitq,
+    xmitq_after_next_start,
+)
 from clwl_spark.mq.vocabulary import Edition, ObjectType, PlanKind, QueueType, Via
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import walk
-from clwl_spark.paths.model import MOST_HOPS, Hop, Put
+from clwl_spark.paths.flows import walk_hops
+from clwl_spark.paths.model import MAX_HOPS, Hop, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
-from clwl_spark.planning.facts import senders, transmission_queues
-from clwl_spark.planning.names import NAME, seen_queues
+from clwl_spark.planning.facts import sender_attributes, transmission_queues
+from clwl_spark.planning.names import NAME, visible_queues
 from clwl_spark.planning.plans import Plans, RuleSet, make_plans, plan_id
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import chosen_snapshot
-from clwl_spark.snapshots.snapshot import consistent_topology
+from clwl_spark.snapshots.catalog import select_snapshot
+from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
     CHANNELS_SEEN_BY,
     CLUSTERS,
-    DEFAULTS,
-    EVERYBODY,
+    DEFAULT_OBSERVER,
     QUEUES_SEEN_BY,
+    TOPOLOGY_DEFAULTS,
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
     check_qmgr,
+    defined_qmgr_names,
     defined_qmgrs,
-    names_defined,
-    viewers,
+    describe_viewers,
     with_first_opens,
 )
-from clwl_spark.spark.frames import MOST_ROWS, frame_from_rows
-from clwl_spark.spark.materialize import checkpoint, fitting
+from clwl_spark.spark.frames import MAX_LIMIT, frame_from_rows
+from clwl_spark.spark.materialize import checkpoint, materializer_for
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 
@@ -93,10 +97,10 @@ def planning_scope(
     view_keys: DataFrame, topology: TopologyFrames, edition: Edition
 ) -> PlanningScope:
     """Create stand-ins and requests for the queue managers, given as (snapshot_id, viewer)."""
-    facts = checkpoint(senders(view_keys, topology))
-    planned_as = checkpoint(_with_qmgr_stand_ins(viewers(view_keys, topology), facts))
+    facts = checkpoint(sender_attributes(view_keys, topology))
+    planned_as = checkpoint(_with_qmgr_stand_ins(describe_viewers(view_keys, topology), facts))
     shared = topology.queues.where(
-        (F.col(c.OBSERVER) == EVERYBODY) & (F.col(c.CLUSTER) != "") & ~_is_qmgr_alias()
+        (F.col(c.OBSERVER) == DEFAULT_OBSERVER) & (F.col(c.CLUSTER) != "") & ~_is_qmgr_alias()
     )
     kinds = checkpoint(_queue_kinds(shared))
     stand_ins = _stand_in_queues(shared, kinds)
@@ -125,7 +129,9 @@ def is_stand_in(name: str) -> Column:
 def _with_qmgr_stand_ins(observers: DataFrame, facts: DataFrame) -> DataFrame:
     """Add each queue manager's stand-in, or its own name if it has its own view."""
     layouts = facts.mapInArrow(_layout_batches, from_arrow_schema(_LAYOUT_SCHEMA))
-    has_default_view = (F.col(QUEUES_SEEN_BY) == EVERYBODY) & (F.col(CHANNELS_SEEN_BY) == EVERYBODY)
+    has_default_view = (F.col(QUEUES_SEEN_BY) == DEFAULT_OBSERVER) & (
+        F.col(CHANNELS_SEEN_BY) == DEFAULT_OBSERVER
+    )
     clusters = F.concat_ws(" ", F.array_sort(CLUSTERS))
     stand_in = _stand_in_name(F.concat_ws("|", clusters, _LAYOUT))
     return observers.join(layouts, list(VIEW_KEY)).withColumn(
@@ -153,7 +159,7 @@ def _xmitq_layout(queues: TransmissionQueues) -> str:
     pending = sorted(
         (*key, xmitq)
         for key, xmitq in queues.current.items()
-        if xmitq != after_next_start(key[0], queues)
+        if xmitq != xmitq_after_next_start(key[0], queues)
     )
     layout: list[Any] = [queues.defclxq, sorted(queues.definitions), pending]
     return json.dumps(layout)
@@ -185,14 +191,14 @@ def _with_stand_in_channels(planned_as: DataFrame, topology: TopologyFrames) -> 
         c.SNAPSHOT_ID, _PLANNED_AS, F.explode(CLUSTERS).alias(c.CLUSTER)
     )
     identity = {
-        c.OBSERVER: F.lit(EVERYBODY),
+        c.OBSERVER: F.lit(DEFAULT_OBSERVER),
         c.QMGR: F.col(_PLANNED_AS),
         c.CHANNEL: F.col(_PLANNED_AS),
     }
     nulls = {x.name: F.lit(None).cast(x.dataType) for x in table.schema}
     copied = {x: F.col(x) for x in (c.SNAPSHOT_ID, c.CLUSTER)}
     columns = [(nulls | identity | copied)[x].alias(x) for x in table.columns]
-    rows = members.distinct().select(*columns).fillna(DEFAULTS["cluster_channels"])
+    rows = members.distinct().select(*columns).fillna(TOPOLOGY_DEFAULTS["cluster_channels"])
     return table.unionByName(rows)
 
 
@@ -200,8 +206,12 @@ def _exception_queues(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
     """Return the queues that each queue manager defines or has in its own view."""
     is_owner = F.col(c.QMGR) == F.col(VIEWER)
     is_observer = F.col(c.OBSERVER) == F.col(VIEWER)
-    default_view = queues.where(F.col(c.OBSERVER) == EVERYBODY).withColumn(VIEWER, F.col(c.QMGR))
-    own_views = queues.where(F.col(c.OBSERVER) != EVERYBODY).withColumn(VIEWER, F.col(c.OBSERVER))
+    default_view = queues.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER).withColumn(
+        VIEWER, F.col(c.QMGR)
+    )
+    own_views = queues.where(F.col(c.OBSERVER) != DEFAULT_OBSERVER).withColumn(
+        VIEWER, F.col(c.OBSERVER)
+    )
     rows = default_view.unionByName(own_views).where(is_owner | is_observer)
     selected = rows.join(view_keys, list(VIEW_KEY), "left_semi")
     return selected.select(*VIEW_KEY, c.QUEUE, c.QTYPE, c.CLUSTER)
@@ -210,9 +220,9 @@ def _exception_queues(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
 def _puts_to_kinds(planned_as: DataFrame, topology: TopologyFrames, edition: Edition) -> DataFrame:
     """Return (snapshot_id, viewer, name) for each kind of queue that a planned sender can see."""
     view_keys = planned_as.select(c.SNAPSHOT_ID, F.col(_PLANNED_AS).alias(VIEWER)).distinct()
-    observers = with_first_opens(viewers(view_keys, topology), topology, edition)
+    observers = with_first_opens(describe_viewers(view_keys, topology), topology, edition)
     kinds = replace(topology, queues=topology.queues.where(is_stand_in(c.QUEUE)))
-    return seen_queues(observers, kinds).select(*VIEW_KEY, NAME)
+    return visible_queues(observers, kinds).select(*VIEW_KEY, NAME)
 
 
 def _puts_to_exceptions(rows: DataFrame) -> DataFrame:
@@ -267,7 +277,7 @@ def find_possible_routes(scope: PlanningScope, rules: RuleSet) -> PossibleRoutes
         scope.requests,
         scope.topology,
         replace(rules, exit_function=None),
-        fitting(scope.requests.count()),
+        materializer_for(scope.requests.count()),
         (ObjectType.QUEUE.value,),
     )
     return PossibleRoutes(scope, checkpoint(_routes_of_plans(planned, scope)))
@@ -333,8 +343,8 @@ def _channel_xmitqs(facts: dict[str, Any]) -> Iterator[dict[str, str]]:
         yield {
             _PLANNED_AS: facts[_PLANNED_AS],
             **x,
-            c.XMITQ: now(x[c.CHANNEL], x[c.DEST_QMGR], queues),
-            NEXT_XMITQ: after_next_start(x[c.CHANNEL], queues),
+            c.XMITQ: current_xmitq(x[c.CHANNEL], x[c.DEST_QMGR], queues),
+            NEXT_XMITQ: xmitq_after_next_start(x[c.CHANNEL], queues),
         }
 
 
@@ -506,9 +516,11 @@ class Leg(NamedTuple):
     is_lasting: bool = True
 
 
-def legs_of(starts: Sequence[Put], network: Network, ladder: RuleSet) -> dict[Put, frozenset[Leg]]:
+def possible_legs(
+    starts: Sequence[Put], network: Network, rule_set: RuleSet
+) -> dict[Put, frozenset[Leg]]:
     """Return the channels and transmission queues that each put's messages can use, on all hops."""
-    chosen = Paths(network, replace(ladder, exit_function=None))
+    chosen = Paths(network, replace(rule_set, exit_function=None))
 
     def with_standbys(requests: Collection[Request]) -> dict[Request, PutPlan]:
         return {
@@ -516,11 +528,11 @@ def legs_of(starts: Sequence[Put], network: Network, ladder: RuleSet) -> dict[Pu
             for x, y in chosen.plans_of(requests).items()
         }
 
-    paths = Paths(network, chosen.ladder, with_standbys)
+    paths = Paths(network, chosen.rule_set, with_standbys)
     paths.explore(starts)
     hops = {put: step.hop for put, step in paths.steps.items()}
     queues = _read_xmitq_configs({x.qmgr for x in hops}, network)
-    reached = {x: walk(x, lambda at: hops[at].onward, MOST_HOPS)[0] for x in starts}
+    reached = {x: walk_hops(x, lambda at: hops[at].onward, MAX_HOPS)[0] for x in starts}
     return {
         start: frozenset(leg for at in puts for leg in _hop_legs(hops[at], queues[at.qmgr]))
         for start, puts in reached.items()
@@ -532,7 +544,7 @@ def _read_xmitq_configs(qmgrs: Iterable[str], network: Network) -> dict[str, Tra
     rows = [(network.snapshot_id, x) for x in sorted(qmgrs)]
     spark = network.snapshot.spark
     view_keys = frame_from_rows(spark, rows, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
-    facts = senders(view_keys, network.topology).collect()
+    facts = sender_attributes(view_keys, network.topology).collect()
     return {row[VIEWER]: transmission_queues(row.asDict(recursive=True)) for row in facts}
 
 
@@ -553,8 +565,8 @@ def _hop_legs(hop: Hop, queues: TransmissionQueues) -> Iterator[Leg]:
         yield Leg(qmgr, plan[c.XMITQ], None, to)
     for route in (x for x in hop.routes if not x[c.IS_LOCAL]):
         channel, to = route[c.CHANNEL], route[c.DEST_QMGR]
-        then = after_next_start(channel, queues)
-        for xmitq in (now(channel, to, queues), then):
+        then = xmitq_after_next_start(channel, queues)
+        for xmitq in (current_xmitq(channel, to, queues), then):
             yield Leg(qmgr, xmitq, channel, to, is_lasting=xmitq == then)
 
 
@@ -604,21 +616,23 @@ class Separation:
         return asdict(self)
 
 
-def separation_of(lake: TableSource, question: SeparationQuestion, ladder: RuleSet) -> Separation:
+def read_separation(
+    lake: TableSource, question: SeparationQuestion, rule_set: RuleSet
+) -> Separation:
     """Find the queues that share channels and transmission queues in one of a lake's snapshots.
 
     Raises UnknownQueueError if no messages for a requested queue leave the queue manager.
     """
     if question.objects and not question.qmgr:
         raise UsageError("--object requires a queue manager: specify one with --qmgr")
-    snapshot_id = chosen_snapshot(lake, question.snapshot_id)
-    topology = consistent_topology(lake, [snapshot_id], checkpoint)
+    snapshot_id = select_snapshot(lake, question.snapshot_id)
+    topology = read_checked_topology(lake, [snapshot_id], checkpoint)
     if question.qmgr:
-        check_qmgr(question.qmgr, names_defined(topology), snapshot_id)
-    return separation(topology, snapshot_id, question, ladder)
+        check_qmgr(question.qmgr, defined_qmgr_names(topology), snapshot_id)
+    return analyse_separation(topology, snapshot_id, question, rule_set)
 
 
-def separation(
+def analyse_separation(
     topology: TopologyFrames, snapshot_id: str, question: SeparationQuestion, rules: RuleSet
 ) -> Separation:
     """Find the queues that share channels and transmission queues in a snapshot's topology."""
@@ -627,7 +641,7 @@ def separation(
         planning_scope(view_keys, topology, rules.semantics.edition), rules
     )
     by_route = checkpoint(count_queues_by_route(possible))
-    limit = min(question.limit, MOST_ROWS)
+    limit = min(question.limit, MAX_LIMIT)
     first = by_route.orderBy(F.desc(QUEUES), F.desc(BESIDE), VIEWER, *_ROUTE).limit(limit)
     listed = _with_queue_names(possible, checkpoint(first)).withColumnRenamed(VIEWER, c.QMGR)
     queues = _collect_neighbours(possible, by_route, question) if question.qmgr else []
@@ -654,7 +668,7 @@ def _collect_neighbours(
 ) -> list[Row]:
     """Collect the sorted `_queue_neighbours`; fail if a requested queue has no remote route."""
     rows = _collect_rows(
-        _queue_neighbours(possible, by_route, question.objects, min(question.limit, MOST_ROWS))
+        _queue_neighbours(possible, by_route, question.objects, min(question.limit, MAX_LIMIT))
     )
     rows.sort(key=lambda x: (-x.pop(QUEUES), x[c.QUEUE]))
     listed = {row[c.QUEUE] for row in rows}

@@ -11,34 +11,34 @@ from itertools import islice
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from clwl_spark.analyses.options import Swept
+from clwl_spark.analyses.options import SweepTarget
 from clwl_spark.analyses.what_if.comparison import waits_for_sender
 from clwl_spark.analyses.what_if.on_plans import Basis, FirstHop, Workload, first_hops
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.paths.changes.outages import (
-    Case,
-    Channels,
+    Components,
+    OutageCase,
     OutageKind,
-    changes_during,
-    components_of,
     down_qmgrs,
+    flow_changes_during,
+    list_components,
 )
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Endings, Flow, not_put
-from clwl_spark.paths.model import Ending, Put, ranked
-from clwl_spark.paths.put_plans import PutPlan, Statuses, with_statuses
-from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_of, verdict_of
+from clwl_spark.paths.flows import Endings, Flow, flow_of_stopped_sender
+from clwl_spark.paths.model import Ending, Put, rank_endings
+from clwl_spark.paths.put_plans import PutPlan, Statuses, replan_with_statuses
+from clwl_spark.paths.verdicts import Assessment, Verdict, describe_assumptions, verdict_on_endings
 from clwl_spark.rows import Row
 from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 
 SWEPT_KINDS: Final = {
-    Swept.CHANNELS: (OutageKind.CHANNEL,),
-    Swept.QUEUE_MANAGERS: (OutageKind.QMGR,),
-    Swept.CLUSTERS: (OutageKind.CLUSTER,),
-    Swept.ALL: tuple(OutageKind),
+    SweepTarget.CHANNELS: (OutageKind.CHANNEL,),
+    SweepTarget.QUEUE_MANAGERS: (OutageKind.QMGR,),
+    SweepTarget.CLUSTERS: (OutageKind.CLUSTER,),
+    SweepTarget.ALL: tuple(OutageKind),
 }
 """The components that each value of `--sweep` fails."""
 
@@ -57,7 +57,7 @@ Loads = dict[tuple[str, str], float]
 
 
 @dataclass(slots=True)
-class Survival:
+class OutageCost:
     """The first-hop cost of one failure, in expected messages. Each publication copy counts.
 
     Attributes:
@@ -70,7 +70,7 @@ class Survival:
             The other `busiest_` fields are its destination, and its load before and during it.
     """
 
-    case: Case
+    case: OutageCase
     messages_moved: float = 0.0
     messages_waiting: float = 0.0
     messages_not_put: float = 0.0
@@ -82,7 +82,7 @@ class Survival:
     busiest_after: float = 0.0
 
     @property
-    def cost(self) -> tuple[float, float, float, Case]:
+    def cost(self) -> tuple[float, float, float, OutageCase]:
         """The sort key, which puts the worst case first."""
         return -self.messages_waiting, -self.messages_not_put, -self.messages_moved, self.case
 
@@ -121,25 +121,25 @@ class FirstHopCosts:
         failing: messages that fail before any failure.
     """
 
-    def __init__(self, components: Channels, cases: Sequence[Case]) -> None:
+    def __init__(self, components: Components, cases: Sequence[OutageCase]) -> None:
         """Start from zero. A case that names an unknown component raises UnknownOutageError."""
-        self.survivals = {x: Survival(x) for x in cases}
+        self.survivals = {x: OutageCost(x) for x in cases}
         self.copies = self.waiting = self.failing = 0.0
         self.stranded = 0
         self._hits = {x: sorted(components.hits(x), key=lambda y: y.tier) for x in cases}
         self._put: dict[str, float] = defaultdict(float)
         self._loads: dict[str, Loads] = defaultdict(lambda: defaultdict(float))
-        self._shifts: dict[Case, Loads] = defaultdict(lambda: defaultdict(float))
+        self._shifts: dict[OutageCase, Loads] = defaultdict(lambda: defaultdict(float))
 
     def add(self, paths: Paths, requests: Mapping[Request, float]) -> None:
         """Add the messages of some requests to the usual load and to each failure's cost."""
         groups = self._group_requests(paths, requests)
         for group in groups:
             self._add_baseline(group)
-        variants = self._affected_groups(groups, has_exit=paths.ladder.exit_function is not None)
+        variants = self._affected_groups(groups, has_exit=paths.rule_set.exit_function is not None)
         while batch := [*islice(variants, _VARIANTS_AT_ONCE)]:
             changed = [(group.plan, statuses) for _, group, statuses in batch]
-            plans = with_statuses(changed, paths.network.snapshot, paths.ladder)
+            plans = replan_with_statuses(changed, paths.network.snapshot, paths.rule_set)
             for (case, group, _), plan in zip(batch, plans, strict=True):
                 self._add_failure(case, group, first_hops(plan))
 
@@ -180,7 +180,7 @@ class FirstHopCosts:
                 is_per_sender and request.qmgr,
             )
             # An exit can tell requests apart by more than their candidates.
-            if paths.ladder.exit_function or not rows:
+            if paths.rule_set.exit_function or not rows:
                 key = request
             group = groups.get(key) or groups.setdefault(key, _RequestGroup(plan, first_hops(plan)))
             group.messages[request.qmgr] += requests[request]
@@ -200,7 +200,7 @@ class FirstHopCosts:
 
     def _affected_groups(
         self, groups: Sequence[_RequestGroup], *, has_exit: bool
-    ) -> Iterator[tuple[Case, _RequestGroup, Statuses]]:
+    ) -> Iterator[tuple[OutageCase, _RequestGroup, Statuses]]:
         """Yield each failure with the request groups it can affect, and their new statuses."""
         users: dict[tuple[str, str], list[tuple[int, int, bool]]] = defaultdict(list)
         for at, group in enumerate(groups):
@@ -218,7 +218,7 @@ class FirstHopCosts:
             yield from ((case, groups[x], statuses[x]) for x in sorted(affected))
 
     def _add_failure(
-        self, case: Case, group: _RequestGroup, hops: Mapping[FirstHop, float]
+        self, case: OutageCase, group: _RequestGroup, hops: Mapping[FirstHop, float]
     ) -> None:
         """Add the difference between a group's usual first hops and `hops` to a case's cost."""
         senders = group.messages.keys() - down_qmgrs(case)
@@ -276,7 +276,7 @@ _MAX_EXAMPLES: Final = 5
 
 
 @dataclass(slots=True)
-class Tally:
+class ProblemTally:
     """The messages per harmful or unknown ending, with a few example puts for each."""
 
     messages: dict[Ending, float] = field(default_factory=lambda: defaultdict(float))
@@ -293,7 +293,7 @@ class Tally:
         """Return the endings as JSON, the worst first."""
         return [
             {**x.to_json(), "messages": round(n, 6), "puts": [y.to_json() for y in self.puts[x]]}
-            for x, n in ranked(self.messages)
+            for x, n in rank_endings(self.messages)
         ]
 
 
@@ -309,9 +309,9 @@ class SweepCase:
         flows_harmed: their distinct puts. If there are any, it is a single point of failure.
     """
 
-    survival: Survival
-    new_harm: Tally = field(default_factory=Tally)
-    unknowns: Tally = field(default_factory=Tally)
+    survival: OutageCost
+    new_harm: ProblemTally = field(default_factory=ProblemTally)
+    unknowns: ProblemTally = field(default_factory=ProblemTally)
     messages_harmed: float = 0.0
     flows_harmed: int = 0
 
@@ -324,7 +324,9 @@ class SweepCase:
     @property
     def verdict(self) -> Verdict:
         """Whether all messages that arrive now would still arrive."""
-        return Verdict.HARM if self.new_harm.messages else verdict_of(self.unknowns.messages)
+        return (
+            Verdict.HARM if self.new_harm.messages else verdict_on_endings(self.unknowns.messages)
+        )
 
     def add(self, change: FlowChange, messages: float) -> None:
         """Count a flow that the failure can affect."""
@@ -368,7 +370,7 @@ class SweepResult:
     copies: float
     waiting_already: tuple[float, int]
     failing_already: float
-    old_problems: Tally
+    old_problems: ProblemTally
     assumption: str
     cases: Sequence[SweepCase]
 
@@ -402,14 +404,14 @@ class SweepResult:
         }
 
 
-def sweep_of(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgress) -> SweepResult:
+def run_sweep(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgress) -> SweepResult:
     """Fail each component of some kinds in turn, and rank the failures by their harm."""
-    network, rules = workload.paths.network, workload.paths.ladder
-    components = components_of(network)
+    network, rules = workload.paths.network, workload.paths.rule_set
+    components = list_components(network)
     costs = FirstHopCosts(components, [(x,) for x in components.outages(kinds)])
     cases = {case: SweepCase(x) for case, x in costs.survivals.items()}
     uncounted = {**workload.requests}
-    old, assumed = Tally(), dict[str, Flow]()
+    old, assumed = ProblemTally(), dict[str, Flow]()
     # Puts to the same name share their later hops, so they belong in the same batch.
     puts = sorted(workload.messages, key=lambda x: (x.object_name, x))
     for start in range(0, len(puts), _PUTS_AT_ONCE):
@@ -433,17 +435,20 @@ def sweep_of(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgre
         (costs.waiting, costs.stranded),
         costs.failing,
         old,
-        assumption_of(assumed.values()),
+        describe_assumptions(assumed.values()),
         ranking,
     )
 
 
 def _count_outage_effects(
-    cases: Mapping[Case, SweepCase], paths: Paths, flows: Mapping[Put, Flow], workload: Workload
+    cases: Mapping[OutageCase, SweepCase],
+    paths: Paths,
+    flows: Mapping[Put, Flow],
+    workload: Workload,
 ) -> None:
     """Add the effect of every failure on a batch of flows to `cases`."""
     messages = workload.messages
-    for case, changes in changes_during(paths, flows, [*cases]):
+    for case, changes in flow_changes_during(paths, flows, [*cases]):
         for change in changes:
             cases[case].add(change, messages[change.put])
         # The first-hop figures come from cluster choices, so they lack the sender channels.
@@ -455,4 +460,6 @@ def _count_outage_effects(
     ended = {x: y for case, y in cases.items() for x in down_qmgrs(case)}
     for put, flow in flows.items() if workload.basis.is_traffic else ():
         if sender_case := ended.get(put.qmgr):
-            sender_case.new_harm.add(put, FlowChange(flow, not_put(put)).new_harm, messages[put])
+            sender_case.new_harm.add(
+                put, FlowChange(flow, flow_of_stopped_sender(put)).new_harm, messages[put]
+            )

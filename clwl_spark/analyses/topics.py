@@ -38,15 +38,15 @@ from clwl_spark.mq.vocabulary import (
     WildcardOperation,
     WildcardSchema,
 )
-from clwl_spark.planning.topic_strings import PATTERN, check_topic_string, reaching
+from clwl_spark.planning.topic_strings import PATTERN, check_topic_string, join_subscriptions_below
 from clwl_spark.planning.topic_tree import REACH, with_scopes
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import chosen_snapshot
+from clwl_spark.snapshots.catalog import select_snapshot
 from clwl_spark.snapshots.views import (
-    EVERYBODY,
+    DEFAULT_OBSERVER,
     TopologyFrames,
     check_qmgr,
-    names_defined,
+    defined_qmgr_names,
     read_topology,
 )
 from clwl_spark.spark.frames import greatest_by
@@ -91,7 +91,7 @@ def cluster_topic_definitions(topics: DataFrame) -> DataFrame:
         **{scope: AS_PARENT for scope in SCOPES.values() if scope in topics.columns},
     }
     columns = [x for x in topics.columns if x not in (*key, c.OBSERVER, c.SOURCE)]
-    best = greatest_by(F.struct(*columns), F.col(c.OBSERVER) == EVERYBODY, c.OBSERVER)
+    best = greatest_by(F.struct(*columns), F.col(c.OBSERVER) == DEFAULT_OBSERVER, c.OBSERVER)
     shared = topics.where(F.col(c.CLUSTER) != "")
     rows = shared.groupBy(*key).agg(best.alias("row")).select(*key, "row.*")
     return rows.fillna({name: value for name, value in defaults.items() if name in columns})
@@ -340,7 +340,7 @@ def _subscribed_strings(
     )
     in_clusters = strings.join(members, [c.SNAPSHOT_ID, c.QMGR])
     return (
-        reaching(
+        join_subscriptions_below(
             topics.select(*_TOPIC_KEY, c.TOPICSTR, _HAS_LOCAL_SCOPE, _BLOCKS),
             in_clusters,
             _CLUSTER_KEY,
@@ -442,7 +442,9 @@ def _proxy_counts(topics: DataFrame, members: DataFrame, subscriptions: DataFram
     in_cluster = proxies.select(c.SNAPSHOT_ID, c.QMGR, *pattern).join(
         members, [c.SNAPSHOT_ID, c.QMGR]
     )
-    pairs = reaching(topics.select(*_TOPIC_KEY, c.TOPICSTR), in_cluster, _CLUSTER_KEY)
+    pairs = join_subscriptions_below(
+        topics.select(*_TOPIC_KEY, c.TOPICSTR), in_cluster, _CLUSTER_KEY
+    )
     return pairs.groupBy(*_TOPIC_KEY).agg(F.count(F.lit(1)).alias("held"))
 
 
@@ -499,17 +501,17 @@ class TopicDesign:
         }
 
 
-def design_of(lake: Lake, question: TopicQuestion) -> TopicDesign:
+def analyse_topics(lake: Lake, question: TopicQuestion) -> TopicDesign:
     """Return the conflicts, costs and scopes of a snapshot's cluster topics.
 
     Raises UsageError if the topic string is invalid or has no topic, or a size is out of range.
     """
     _check_question(question)
-    snapshot_id = chosen_snapshot(lake, question.snapshot_id)
+    snapshot_id = select_snapshot(lake, question.snapshot_id)
     topology = read_topology(lake, [snapshot_id])
     frames = _read_inputs(lake, snapshot_id, topology)
     if question.qmgr:
-        qmgrs = names_defined(topology)
+        qmgrs = defined_qmgr_names(topology)
         check_qmgr(question.qmgr, qmgrs, snapshot_id)
     definitions = checkpoint(cluster_topic_definitions(frames[TOPICS.name]))
     string = question.topic_string
@@ -541,7 +543,7 @@ def design_of(lake: Lake, question: TopicQuestion) -> TopicDesign:
     )
 
 
-def save(lake: Lake, snapshot_id: str) -> None:
+def save_topic_tables(lake: Lake, snapshot_id: str) -> None:
     """Replace a snapshot's rows in `topic_costs` and `topic_conflicts`."""
     frames = _read_inputs(lake, snapshot_id, read_topology(lake, [snapshot_id]))
     definitions = checkpoint(cluster_topic_definitions(frames[TOPICS.name]))

@@ -24,15 +24,15 @@ from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.router import Router, Snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
-from clwl_spark.snapshots.snapshot import MOST_HELD
+from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand, to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR, HOP
-from clwl_spark.tables.require import refuse_wrong
-from clwl_spark.tables.timestamps import micros, moment_at, moment_text
+from clwl_spark.tables.require import check_column_types
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.traffic.dataframes import Frame, checked_frames
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -59,7 +59,7 @@ def read_snapshots(
         inspection = checked_frames(empty, inputs, _UNNAMED)
         for table, frame in inspection.frames.items():
             rows = rows_at_hand(frame)
-            if rows is None and inspection.rows[table] <= MOST_HELD:
+            if rows is None and inspection.rows[table] <= MAX_ROWS_IN_MEMORY:
                 rows = to_arrow(frame)
             tables[table] = frame if rows is None else rows.cast(empty.arrow_schema(table))
     name = _content_hash(tables) if name is None else name
@@ -75,17 +75,17 @@ def read_snapshots(
     if earlier is not None:
         tables = _append_to_earlier(earlier, tables, name, valid_from)
     source = replace(empty, tables=tables)
-    return Snapshots(source, snapshot_catalog(source).pins)
+    return Snapshots(source, snapshot_catalog(source).refs)
 
 
 def lake_snapshots(lake: TableSource, since: datetime | None) -> Snapshots:
     """Return a lake's valid snapshots, from the one that is in force at `since`."""
     catalog = snapshot_catalog(lake)
     catalog.chosen(None)
-    pins, first = catalog.pins, None if since is None else catalog.in_force(micros(since))
-    catalog.note_skipped(pins[0].valid_from if since is None else micros(since))
-    names = [x.snapshot_id for x in pins]
-    return Snapshots(lake, catalog.pins_of(names[names.index(first) if first else 0 :]))
+    refs, first = catalog.refs, None if since is None else catalog.in_force(to_epoch_micros(since))
+    catalog.note_skipped(refs[0].valid_from if since is None else to_epoch_micros(since))
+    names = [x.snapshot_id for x in refs]
+    return Snapshots(lake, catalog.refs_for(names[names.index(first) if first else 0 :]))
 
 
 def _content_hash(tables: Tables) -> str:
@@ -113,16 +113,16 @@ def _append_to_earlier(
     earlier: Snapshots, tables: Tables, name: str, valid_from: datetime | None
 ) -> Tables:
     """Return the tables of the earlier snapshots together with those of a later one."""
-    source, names = earlier.source, [x.snapshot_id for x in earlier.pins]
-    if valid_from is None or micros(valid_from) <= earlier.pins[-1].valid_from:
-        last = moment_text(moment_at(earlier.pins[-1].valid_from))
+    source, names = earlier.source, [x.snapshot_id for x in earlier.refs]
+    if valid_from is None or to_epoch_micros(valid_from) <= earlier.refs[-1].valid_from:
+        last = format_timestamp(from_epoch_micros(earlier.refs[-1].valid_from))
         raise UsageError(f"with `after`, specify a valid_from later than {last}")
     if name in names:
         raise UsageError(f"the earlier topology has a snapshot {name!r}; specify another name")
     both = Tables()
     for table in (*WRITABLE, SNAPSHOTS.name):
         new = tables.get(table, source.arrow_schema(table).empty_table())
-        old = source.few_in_memory(table, c.SNAPSHOT_ID, names, MOST_HELD)
+        old = source.few_in_memory(table, c.SNAPSHOT_ID, names, MAX_ROWS_IN_MEMORY)
         if table == SNAPSHOTS.name:  # Their rows are whole here, even if a lake stores changes.
             old = source.in_memory(table, c.SNAPSHOT_ID, names)
             at = old.column_names.index(c.CHANGED_TABLES)
@@ -137,8 +137,8 @@ def _append_to_earlier(
 
 def snapshot_periods(snapshots: Snapshots) -> DataFrame:
     """Return each snapshot with its period. The newest one has no end."""
-    starts = [moment_at(x.valid_from) for x in snapshots.pins]
-    rows = zip_longest((x.snapshot_id for x in snapshots.pins), starts, starts[1:])
+    starts = [from_epoch_micros(x.valid_from) for x in snapshots.refs]
+    rows = zip_longest((x.snapshot_id for x in snapshots.refs), starts, starts[1:])
     schema = f"{c.SNAPSHOT_ID} string, {c.VALID_FROM} timestamp, valid_until timestamp"
     return frame_from_rows(snapshots.source.spark, rows, schema)
 
@@ -164,7 +164,7 @@ def _plan_rows(router: Router, outcomes: DataFrame | None, table: str) -> pa.Tab
     if outcomes is not None:
         _plan_again(router, outcomes)
     elif not first.tables.in_memory(ROUTE_PLANS.name).num_rows:
-        first.make(router.requests_ahead({c.OBJECT_TYPE}, ()), router.pins)
+        first.make(router.requests_ahead({c.OBJECT_TYPE}, ()), router.refs)
     ids = first.tables.in_memory(ROUTE_PLANS.name)[c.PLAN_ID].combine_chunks()
     later = onward.tables.in_memory(table).filter(~pc.field(c.PLAN_ID).isin(ids))
     return pa.concat_tables([first.tables.in_memory(table), later])
@@ -181,7 +181,7 @@ def _plan_again(router: Router, outcomes: DataFrame) -> None:
     if outcomes.isStreaming:
         raise UsageError("the outcomes are a stream; pass a batch, such as the stream's sink table")
     heads, head = {}, ""
-    for pin in router.pins:
+    for pin in router.refs:
         head = heads[pin.snapshot_id] = head if pin.continues else pin.snapshot_id
     hop = F.least(F.col(HOP), F.lit(2)) if is_hops else F.lit(1)
     columns = (hop, c.PLAN_ID, c.SNAPSHOT_ID, AT_QMGR if is_hops else c.QMGR, *names)
@@ -198,7 +198,7 @@ def _plan_again(router: Router, outcomes: DataFrame) -> None:
         matching = exact or (possible[len(options) :] if is_step else [])
         requests[number] |= {spark_hash(x): x for x in matching}
     for number, hop_requests in requests.items():
-        router.plans(number).make(hop_requests, router.pins)
+        router.plans(number).make(hop_requests, router.refs)
 
 
 def validate_snapshots(
@@ -209,8 +209,8 @@ def validate_snapshots(
     from clwl_spark.checks.gates import validate as checks  # noqa: PLC0415
 
     options = checks.ValidateOptions(tuple(gates), suite_table=suite_table)
-    *earlier, newest = [name] if name is not None else [x.snapshot_id for x in snapshots.pins]
-    judge = releasing()(checks.judge_snapshot)
+    *earlier, newest = [name] if name is not None else [x.snapshot_id for x in snapshots.refs]
+    judge = releasing()(checks.run_snapshot_gates)
     reports = (judge(snapshots.source, x, options) for x in earlier)
     failure = next((x for x in reports if x.failed or x.broken), None)
     return _log_notes(failure or judge(snapshots.source, newest, options))
@@ -233,15 +233,15 @@ def check_outcomes(
             "check() takes a batch of outcomes, as route() returns them without hops. For a "
             "stream, read its sink table"
         )
-    refuse_wrong(dict(outcomes.dtypes), OUTCOMES)
+    check_column_types(dict(outcomes.dtypes), OUTCOMES)
     if messages is not None:
-        refuse_wrong(dict(messages.dtypes), MESSAGES)
+        check_column_types(dict(messages.dtypes), MESSAGES)
     options = checks.ValidateOptions(tuple(gates), suite_table=suite_table)
     with releasing():
         # The gates read the outcomes several times, and each read would route them again.
         rows = checkpoint(outcomes)
         _plan_again(router, rows)
-        report = checks.judge_frames(
+        report = checks.run_gates_on_frames(
             router.plans().tables,
             rows,
             messages,

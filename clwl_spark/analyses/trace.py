@@ -9,16 +9,22 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from math import isfinite
 
-from clwl_spark.analyses.explain.caveats import caveats_of, sender_channels
-from clwl_spark.analyses.explain.explain import kept_paths
+from clwl_spark.analyses.explain.caveats import collect_caveats, sender_channels
+from clwl_spark.analyses.explain.explain import cached_paths
 from clwl_spark.analyses.fixes import FixCheck, simulate_fixes
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.vocabulary import ObjectType, PlanKind, StreamQuality, Via
-from clwl_spark.paths.causes import Cause, causes_of
+from clwl_spark.mq.vocabulary import End, ObjectType, PlanKind, StreamQuality, Via
+from clwl_spark.paths.causes import PutFailure, put_failures
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import ROUNDED, Chances, Flow, arrivals_of, walk
-from clwl_spark.paths.model import MOST_HOPS, Hop, Put, WayEnd
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.flows import (
+    SHARE_DECIMALS,
+    ExpectedVisits,
+    Flow,
+    publication_arrivals,
+    walk_hops,
+)
+from clwl_spark.paths.model import MAX_HOPS, Hop, Put, RouteEnd
+from clwl_spark.paths.network import open_network
 from clwl_spark.paths.put_plans import PlannedPut
 from clwl_spark.paths.queues import (
     InstanceReaders,
@@ -30,41 +36,40 @@ from clwl_spark.paths.queues import (
 from clwl_spark.paths.verdicts import Assessment, assess
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import chosen_snapshot
+from clwl_spark.snapshots.catalog import select_snapshot
 from clwl_spark.snapshots.snapshot import Snapshot, caveats_for
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import End
 
 
 @dataclass(frozen=True, slots=True)
-class Findings:
+class TraceFindings:
     """The causes of failure, notes, warnings and queue readers for all hops of a trace."""
 
-    causes: Mapping[WayEnd, Sequence[Cause]] = field(default_factory=dict)
+    causes: Mapping[RouteEnd, Sequence[PutFailure]] = field(default_factory=dict)
     notes: Sequence[str] = ()
     warnings: Sequence[str] = ()
     readers: Sequence[InstanceReaders] = ()
 
 
-def findings_of(
+def examine_hops(
     snapshot: Snapshot,
     hops: Sequence[Hop],
     subscriptions: Sequence[Subscription],
-    ends: Mapping[WayEnd, float],
-) -> Findings:
+    ends: Mapping[RouteEnd, float],
+) -> TraceFindings:
     """Collect the causes, caveats and readers of a trace. The first hop is the original put."""
     # One query for all hops, where the snapshot is too large to hold.
     for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
         snapshot.lookup(table, c.QMGR, (hop.place.qmgr for hop in hops))
     puts = _planned_puts(snapshot, hops)
-    causes: dict[WayEnd, list[Cause]] = {}
+    causes: dict[RouteEnd, list[PutFailure]] = {}
     for hop, put in zip(hops, puts, strict=True):
         for ending in (x for x, _ in hop.endings if x.reason):
-            causes.setdefault(ending, [x for x in causes_of(put) if x.reason == ending.reason])
-    notes, warnings = caveats_of(puts)
+            causes.setdefault(ending, [x for x in put_failures(put) if x.reason == ending.reason])
+    notes, warnings = collect_caveats(puts)
     for x in subscriptions:
         caveats = snapshot.caveats.get(x.qmgr, ())
         texts = caveats_for(caveats, [(x.qmgr, "SUB", x.sub_name)], ObjectType.TOPIC)
@@ -72,7 +77,7 @@ def findings_of(
     queues = ((x.qmgr, x.object_name, share) for x, share in ends.items() if x.end == End.QUEUE)
     readers = readers_at(snapshot, queues)
     notes += reader_notes(snapshot, readers)
-    return Findings(causes, notes, [*warnings, *reader_warnings(readers)], readers)
+    return TraceFindings(causes, notes, [*warnings, *reader_warnings(readers)], readers)
 
 
 def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
@@ -112,7 +117,7 @@ class TraceRequest:
     snapshot_id: str | None = None
     ladder: RuleSet = field(default_factory=RuleSet)
     links: Mapping[tuple[str, str], str] = field(default_factory=dict)
-    most_hops: int = MOST_HOPS
+    most_hops: int = MAX_HOPS
     reply_to: str = ""
     reply_to_qmgr: str = ""
 
@@ -137,11 +142,11 @@ class Trace:
     snapshot_id: str
     hops: Sequence[Hop]
     levels: Sequence[int]
-    chances: Chances
-    ends: Mapping[WayEnd, float]
+    chances: ExpectedVisits
+    ends: Mapping[RouteEnd, float]
     flow: Flow
     subscriptions: Sequence[Subscription] = ()
-    findings: Findings = field(default_factory=Findings)
+    findings: TraceFindings = field(default_factory=TraceFindings)
     copies: Sequence["StreamCopy"] = ()
     replies: Sequence[tuple["Trace", float]] = ()
     fix_check: FixCheck | None = None
@@ -189,7 +194,7 @@ class Trace:
             "warnings": list(self.findings.warnings),
         }
 
-    def dead_ends(self) -> list[tuple[WayEnd, float]]:
+    def dead_ends(self) -> list[tuple[RouteEnd, float]]:
         """Return the endings that are not a queue or topic, the largest share first."""
         dead = [x for x in self.ends.items() if x[0].end not in (End.QUEUE, End.TOPIC)]
         return sorted(dead, key=lambda item: (-item[1], item[0].qmgr, item[0].object_name))
@@ -246,12 +251,12 @@ def trace(lake: TableSource, request: TraceRequest) -> Trace:
     if request.most_hops < 1:
         raise UsageError(f"--hops must be at least 1, not {request.most_hops}")
     if not isinstance(lake, Snapshot):
-        network = network_of(lake, chosen_snapshot(lake, request.snapshot_id), request.links)
+        network = open_network(lake, select_snapshot(lake, request.snapshot_id), request.links)
         paths = Paths(network, request.ladder)
     elif request.ladder.exit_function:  # It may answer differently each time, so keep no plans.
-        paths = Paths(network_of(lake, lake.snapshot_id, request.links), request.ladder)
+        paths = Paths(open_network(lake, lake.snapshot_id, request.links), request.ladder)
     else:
-        paths = kept_paths(lake, request.ladder.semantics, request.links)
+        paths = cached_paths(lake, request.ladder.semantics, request.links)
     check_qmgr(request.place.qmgr, paths.network.defined, paths.network.snapshot_id)
     found = _build_trace(paths, request, paths.flow(request.place, request.most_hops))
     reply_to = (request.reply_to, request.reply_to_qmgr, request.most_hops)
@@ -266,14 +271,14 @@ def trace(lake: TableSource, request: TraceRequest) -> Trace:
 
 def _build_trace(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
     """Build the trace of a flow, including the hops that its messages do not reach."""
-    levels, visits = walk(flow.put, lambda x: paths.steps[x].hop.onward, request.most_hops)
+    levels, visits = walk_hops(flow.put, lambda x: paths.steps[x].hop.onward, request.most_hops)
     hops, snapshot_id = [paths.steps[x].hop for x in levels], paths.network.snapshot_id
     ends = _ending_shares(hops, levels, visits)
-    arrivals = [arrivals_of(x, snapshot_id) for x in (*hops, *flow.hops)]
+    arrivals = [publication_arrivals(x, snapshot_id) for x in (*hops, *flow.hops)]
     last = sorted((x for y in arrivals for x in y[1:]), key=lambda x: x.qmgr)
     in_order = [*(x[0] for x in arrivals if x), *last]
     subscriptions = [*dict.fromkeys(x for at in in_order for x in paths.subscribers[at])]
-    findings = findings_of(paths.network.snapshot, hops, subscriptions, ends)
+    findings = examine_hops(paths.network.snapshot, hops, subscriptions, ends)
     flow_request = replace(request, place=flow.put)
     return Trace(
         flow_request,
@@ -308,21 +313,21 @@ def _stream_copies(found: Trace, paths: Paths) -> list[StreamCopy]:
 
 
 def _ending_shares(
-    hops: Sequence[Hop], position: Mapping[Put, int], odds: Chances
-) -> dict[WayEnd, float]:
+    hops: Sequence[Hop], position: Mapping[Put, int], odds: ExpectedVisits
+) -> dict[RouteEnd, float]:
     """Return the share of the messages that reach each ending."""
-    ends: dict[WayEnd, float] = {}
+    ends: dict[RouteEnd, float] = {}
     for hop, visits in zip(hops, odds.visits, strict=True):
         if not isfinite(visits):
             continue
         cut_off = [
-            (WayEnd(End.MORE_HOPS, to.qmgr, to.object_name, to.object_qmgr), share)
+            (RouteEnd(End.MORE_HOPS, to.qmgr, to.object_name, to.object_qmgr), share)
             for to, share in hop.onward
             if to not in position
         ]
         for ending, share in (*hop.endings, *cut_off):
             ends[ending] = ends.get(ending, 0.0) + visits * share
-    return {ending: round(share, ROUNDED) for ending, share in ends.items()}
+    return {ending: round(share, SHARE_DECIMALS) for ending, share in ends.items()}
 
 
 def _put_json(put: Put) -> Row:
@@ -333,7 +338,7 @@ def _put_json(put: Put) -> Row:
     }
 
 
-def _dead_end_json(ending: WayEnd, share: float, causes: Sequence[Cause]) -> Row:
+def _dead_end_json(ending: RouteEnd, share: float, causes: Sequence[PutFailure]) -> Row:
     return {
         "qmgr": ending.qmgr,
         "object_name": ending.object_name,

@@ -19,14 +19,14 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.explain.caveats import OBJECT_CHECKS, caveats_of, sender_channels
+from clwl_spark.analyses.explain.caveats import OBJECT_CHECKS, collect_caveats, sender_channels
 from clwl_spark.analyses.reallocate.events import (
     ALL_WAIT,
     ChannelEvent,
     WaitingFilter,
     check_backlog,
     senders_frame,
-    who_waits_at,
+    waiting_filters,
 )
 from clwl_spark.analyses.reallocate.explain import UnknownMessageError
 from clwl_spark.analyses.reallocate.waiting import (
@@ -37,19 +37,19 @@ from clwl_spark.analyses.reallocate.waiting import (
     RANK,
     XMITQ_ORDER,
     outcomes_after_events,
+    outcomes_on_channels,
     rank_newest_first,
-    waiting_outcomes,
 )
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import Edition, ObjectType, PlanKind, Via, reason_text
-from clwl_spark.paths.causes import Cause, causes_of
+from clwl_spark.paths.causes import PutFailure, put_failures
 from clwl_spark.paths.put_plans import PlannedPut, topic_string
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions, replanned
-from clwl_spark.pipeline.hops.migration import lake_at
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions, replan_hops
+from clwl_spark.pipeline.hops.migration import hop_lake_at
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.hops import paths_by_snapshot, unpacked
+from clwl_spark.routing.hops import paths_by_snapshot, unpack_ticket
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import semantics_of
+from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
@@ -60,12 +60,12 @@ from clwl_spark.tables import (
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
 )
-from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.analyses import WaitingBy
+from clwl_spark.tables import waiting as w
 from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, HOP
-from clwl_spark.tables.timestamps import micros, moment_at, moment_text
-from clwl_spark.time_options import Moment, micros_if, micros_of
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.waiting import WaitingBy
+from clwl_spark.time_options import TimeOption, option_micros, optional_micros
 
 _LAST_PUT_SEQ: Final = 2**63 - 1
 
@@ -105,20 +105,24 @@ class MessageQuery:
         return self.message_id.hex().upper() + (f" on {self.qmgr}" if self.qmgr else "")
 
 
-def wanted_of(
-    message: str, qmgr: str | None, at: Moment | None, since: Moment | None, backlog: int | None
+def make_message_query(
+    message: str,
+    qmgr: str | None,
+    at: TimeOption | None,
+    since: TimeOption | None,
+    backlog: int | None,
 ) -> MessageQuery:
     """Validate the options of `clwl where` and build the query; the time defaults to now."""
     if since is not None and backlog is not None:
         raise UsageError("--since and --backlog cannot be used together: specify only one")
     check_backlog(backlog)
-    timestamp = micros(datetime.now(UTC)) if at is None else micros_of("--at", at)
-    parsed = wanted_message(message, timestamp, qmgr)
-    begin = micros_if("--since", since)
+    timestamp = to_epoch_micros(datetime.now(UTC)) if at is None else option_micros("--at", at)
+    parsed = parse_message_identifier(message, timestamp, qmgr)
+    begin = optional_micros("--since", since)
     return MessageQuery(timestamp, parsed.message_id, parsed.qmgr, parsed.put_seq, begin, backlog)
 
 
-def wanted_message(text: str, at: int, qmgr: str | None = None) -> MessageQuery:
+def parse_message_identifier(text: str, at: int, qmgr: str | None = None) -> MessageQuery:
     """Parse `QM:PUT_SEQ`, or a MsgId as applications print it, into a query.
 
     Raises UsageError if the text is neither, or names a queue manager other than `qmgr`.
@@ -196,7 +200,7 @@ class MessageHop:
     rank: int | None = None
     channel_total: int = 0
     topic: str | None = None
-    causes: Sequence[Cause] = ()
+    causes: Sequence[PutFailure] = ()
     notes: Sequence[str] = ()
     warnings: Sequence[str] = ()
 
@@ -291,7 +295,7 @@ def _route_count_text(hop: MessageHop) -> str:
 
 def _describe_move(move: MessageMove, row: Mapping[str, Any]) -> str:
     """Say when the message was reallocated, and where it was originally routed."""
-    at = moment_text(moment_at(move.at))
+    at = format_timestamp(from_epoch_micros(move.at))
     if (move.qmgr, move.channel) == (row[c.DEST_QMGR], row[c.CHANNEL]):
         return f"reallocated at {at} to the same route"
     by = f" via {move.channel}" if move.channel else ""
@@ -337,7 +341,7 @@ def _explain_backlog(hop: MessageHop) -> str:
         )
         return f"{by}, and this one is number {hop.rank:,} from the end{more}"
     if waits.put_from is not None:
-        since = moment_text(moment_at(waits.put_from))
+        since = format_timestamp(from_epoch_micros(waits.put_from))
         is_from_option = waits.by == WaitingBy.SINCE
         by = (
             f"messages put since {since} are waiting"
@@ -384,10 +388,10 @@ def _rejected_next_hops(lake: Lake, put: Row, last: Sequence[MessageHop]) -> lis
     if not any(x.state in _DEPARTED for x in last):
         return []
     hop = last[0].number + 1
-    hop_lake = lake_at(lake, hop)
+    hop_lake = hop_lake_at(lake, hop)
     if not hop_lake.exists(REJECTED_MESSAGES.name):
         return []
-    origin = unpacked(F.col(c.MESSAGE_ID), hop)
+    origin = unpack_ticket(F.col(c.MESSAGE_ID), hop)
     matching = hop_lake.read(REJECTED_MESSAGES.name).where(_matches_put(put, origin))
     rejects = matching.orderBy(c.QMGR, c.PUT_SEQ).collect()
     rows = (dict.fromkeys(OUTCOMES.names) | row.asDict() for row in rejects)
@@ -414,8 +418,8 @@ _ROUTE_COLUMNS: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
 _PUT_COLUMNS: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
-def where_is(
-    lake: Lake, wanted: MessageQuery, edition: Edition, ladder: RuleSet | None = None
+def locate_messages(
+    lake: Lake, wanted: MessageQuery, edition: Edition, rule_set: RuleSet | None = None
 ) -> list[Row]:
     """Return a document for each message that matches the query, with its state and hops.
 
@@ -428,9 +432,9 @@ def where_is(
         UnknownEventError: a channel status is needed, and no snapshot is in force yet.
     """
     routed = _group_by_message(_read_first_hops(lake, wanted)).values()
-    ladder = ladder or RuleSet(semantics_of(lake))
+    rule_set = rule_set or RuleSet(lake_semantics(lake))
     documents = [
-        _message_document(_HopLocator(lake, wanted, edition, ladder), outcomes)
+        _message_document(_HopLocator(lake, wanted, edition, rule_set), outcomes)
         for outcomes in routed
     ]
     documents += _rejected_documents(lake, wanted)
@@ -443,9 +447,9 @@ def where_is(
     return sorted(documents, key=lambda x: (x[c.QMGR] or "", x[c.PUT_SEQ] or 0))
 
 
-def with_dispositions(lake: Lake, ladder: RuleSet, found: Iterable[Row]) -> Iterator[Row]:
+def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> Iterator[Row]:
     """Add each message's dispositions, which can show a failure that its route does not."""
-    paths_of = paths_by_snapshot(lake, ladder)
+    paths_of = paths_by_snapshot(lake, rule_set)
     for document in found:
         counts = DispositionCounts()
         # Reallocation replaces the route that the dispositions are based on.
@@ -453,7 +457,7 @@ def with_dispositions(lake: Lake, ladder: RuleSet, found: Iterable[Row]) -> Iter
             qmgr, put_seq, message_id = (document[name] for name in _KEY)
             is_message = (F.col(c.QMGR) == qmgr) & (F.col(c.PUT_SEQ) == put_seq)
             is_message &= F.hex(c.MESSAGE_ID).eqNullSafe(F.lit(message_id).cast("string"))
-            counts = count_dispositions(lake, ladder, is_message, paths_of)
+            counts = count_dispositions(lake, rule_set, is_message, paths_of)
         endings = [(x, share) for x, share in counts.endings if share]
         added: Row = {
             "dispositions": [{**x.to_json(), "share": share} for x, share in endings],
@@ -503,7 +507,7 @@ def _message_document(locator: "_HopLocator", first: Sequence[Row]) -> Row:
     put = first[0]
     return {
         **_put_fields(put),
-        "at": moment_text(moment_at(query.at)),
+        "at": format_timestamp(from_epoch_micros(query.at)),
         "state": _overall_state(hops).value,
         "summary": summarize_hops(hops),
         "hops": [_hop_document(x) for x in hops],
@@ -517,7 +521,7 @@ def _put_fields(row: Mapping[str, Any]) -> Row:
         c.QMGR: row[c.QMGR],
         c.PUT_SEQ: row[c.PUT_SEQ],
         c.MESSAGE_ID: None if message_id is None else bytes(message_id).hex().upper(),
-        c.PUT_TIME: row[c.PUT_TIME] and moment_text(row[c.PUT_TIME]),
+        c.PUT_TIME: row[c.PUT_TIME] and format_timestamp(row[c.PUT_TIME]),
         c.OBJECT_TYPE: row[c.OBJECT_TYPE],
         c.OBJECT_NAME: row[c.OBJECT_NAME],
         c.OBJECT_QMGR: row[c.OBJECT_QMGR],
@@ -535,7 +539,7 @@ def _hop_document(hop: MessageHop) -> Row:
         HOP: hop.number,
         **{name: hop.row[name] for name in names},
         "chosen_from": [dict(x) for x in hop.routes],
-        MOVED_AT: None if moved is None else moment_text(moment_at(moved.at)),
+        MOVED_AT: None if moved is None else format_timestamp(from_epoch_micros(moved.at)),
         "moved_from": None
         if moved is None
         else {c.DEST_QMGR: moved.qmgr, c.CHANNEL: moved.channel},
@@ -612,7 +616,7 @@ class _HopLocator:
 
     def _later_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
         """Plan a later hop again, and return its plan and candidates."""
-        (found,) = replanned(self.lake, [row], self.rules)
+        (found,) = replan_hops(self.lake, [row], self.rules)
         return ([found.plan], [*found.candidates]) if found else ([], [])
 
     def _with_diagnosis(self, hop: MessageHop, plan: Row, candidates: list[Row]) -> MessageHop:
@@ -633,8 +637,8 @@ class _HopLocator:
         is_addressed = bool(before) and before[-1].plan[c.KIND] != PlanKind.QUEUE
         put = PlannedPut(snapshot, plan, candidates, taken, has_arrived, channels, is_addressed)
         self.sent.append((put, row[c.DEST_QMGR]))
-        notes, warnings = caveats_of([put], OBJECT_CHECKS)
-        causes = [x for x in causes_of(put) if x.reason == row[c.REASON]]
+        notes, warnings = collect_caveats([put], OBJECT_CHECKS)
+        causes = [x for x in put_failures(put) if x.reason == row[c.REASON]]
         return replace(hop, causes=causes, notes=notes, warnings=warnings)
 
     def _with_channel_state(self, hop: MessageHop) -> MessageHop:
@@ -644,7 +648,7 @@ class _HopLocator:
         if waits is None:
             hints = (self.query.since, self.query.backlog)
             event = ChannelEvent(qmgr, channel, "STOPPED", self.query.at, *hints)
-            waits = self.waits[qmgr, channel] = who_waits_at(self.lake, [event], self.edition)[0]
+            waits = self.waits[qmgr, channel] = waiting_filters(self.lake, [event], self.edition)[0]
         hop = replace(hop, waits=waits)
         is_unsent = waits.is_known
         if waits.last is not None:
@@ -662,7 +666,7 @@ class _HopLocator:
         """
         row, at = hop.row, self.query.at
         channel = senders_frame(self.lake.spark, [(row[c.QMGR], row[c.CHANNEL])])
-        first = waiting_outcomes(self.lake, channel, at).where(F.col(PUT_AT) <= at)
+        first = outcomes_on_channels(self.lake, channel, at).where(F.col(PUT_AT) <= at)
         if hop.number == 1:
             names = (c.PUT_SEQ, w.MESSAGE_KEY, w.DUPLICATE)
             is_message = reduce(and_, (F.col(x) == row[x] for x in names))

@@ -11,7 +11,7 @@ from types import NoneType, UnionType
 from typing import Any, Final, ParamSpec, TypedDict, TypeVar, Unpack, get_args, get_origin
 
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.filesystem.locations import path_of
+from clwl_spark.filesystem.locations import local_path
 from clwl_spark.settings import Settings, read_settings
 
 Paths = str | Path | Sequence[str | Path]
@@ -256,7 +256,7 @@ def check_type(name: str, value: object, annotation: object) -> None:
 def as_path(path: str | Path) -> Path:
     """Return a local path. An empty string and a URI are errors."""
     check_type("path", path, str | Path)
-    return path_of(fspath(path))
+    return local_path(fspath(path))
 
 
 def optional_path(path: str | Path | None) -> Path | None:

@@ -9,8 +9,8 @@ from rich.console import RenderableType
 
 from clwl_spark.commands.base.options import HasJson
 from clwl_spark.errors import ClwlError, GateError, UsageError, did_you_mean
-from clwl_spark.render.notebook import as_json, frame_of, preformatted, text_of
-from clwl_spark.render.terminal import document_parts, entries_of
+from clwl_spark.render.notebook import as_json, preformatted, render_plain_text, rows_to_pandas
+from clwl_spark.render.terminal import document_parts, flatten_document
 
 
 class _LazyModule:
@@ -74,7 +74,9 @@ class Result(LakeAnswer, Generic[_Value]):
     def frames(self) -> "dict[str, pd.DataFrame]":
         """The document's lists as pandas DataFrames, by key. A top-level list is named `rows`."""
         return {
-            x: _json_list_as_frame(y) for x, y in entries_of(self.to_json()) if isinstance(y, list)
+            x: _json_list_as_frame(y)
+            for x, y in flatten_document(self.to_json())
+            if isinstance(y, list)
         }
 
     def frame(self, name: str | None = None) -> "pd.DataFrame":
@@ -102,7 +104,9 @@ class Result(LakeAnswer, Generic[_Value]):
         return sorted({*super().__dir__(), *self._keys()})
 
     def __repr__(self) -> str:
-        return text_of(*(document_parts(self.to_json()) if self._text is None else self._text))
+        return render_plain_text(
+            *(document_parts(self.to_json()) if self._text is None else self._text)
+        )
 
     def _repr_html_(self) -> str:
         return preformatted(repr(self))
@@ -143,4 +147,4 @@ class CheckResult(Result[_Value]):
 def _json_list_as_frame(items: Sequence[Any]) -> "pd.DataFrame":
     rows = [x if isinstance(x, dict) else {"value": x} for x in items]
     names = dict.fromkeys(name for row in rows for name in row)
-    return frame_of(({**names, **row} for row in rows), list(names))
+    return rows_to_pandas(({**names, **row} for row in rows), list(names))

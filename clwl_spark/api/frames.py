@@ -6,15 +6,15 @@ import pandas as pd
 
 from clwl_spark.analyses.lake_shares import SharesResult
 from clwl_spark.analyses.separation import Separation
-from clwl_spark.analyses.shares.expected import MESSAGES_OF, SHARE
+from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, SHARE
 from clwl_spark.analyses.sweep import SweepResult
 from clwl_spark.api.results import ROUTE
 from clwl_spark.commands.assert_ import AssertResult
 from clwl_spark.commands.snapshots import SnapshotList
 from clwl_spark.commands.where import WhereResult
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.render.assertions import headline
-from clwl_spark.render.notebook import frame_of
+from clwl_spark.render.assertions import assertions_headline
+from clwl_spark.render.notebook import rows_to_pandas
 from clwl_spark.render.questions.asking import Answer
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import columns as c
@@ -29,7 +29,7 @@ _HOP: Final = (
     c.MESSAGE_ID, "hop", c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.OBJECT_QMGR, c.DEST_QMGR, c.CHANNEL,
     c.XMITQ, "way", "state", "why",
 )  # fmt: skip
-_OBJECT: Final = (c.OBJECT_NAME, MESSAGES_OF, c.KIND, c.REASON)
+_OBJECT: Final = (c.OBJECT_NAME, MESSAGE_COUNT, c.KIND, c.REASON)
 _ROUTE: Final = (*ROUTE[:-1], "step", SHARE, EXPECTED_SHARE)
 _CASE: Final = (
     "case", "part", "name", "to", "messages_waiting", "messages_not_put", "messages_moved",
@@ -41,13 +41,13 @@ _CASE: Final = (
 def snapshots_frame(result: SnapshotList) -> pd.DataFrame:
     """Return one row per snapshot, with a column for each table's row count."""
     rows = [{**{x: getattr(one, x) for x in _SNAPSHOT}, **one.rows} for one in result.snapshots]
-    return frame_of(rows, (*_SNAPSHOT, *WRITABLE))
+    return rows_to_pandas(rows, (*_SNAPSHOT, *WRITABLE))
 
 
 def assertions_frame(result: AssertResult) -> pd.DataFrame:
     """Return one row per assertion."""
-    frame = frame_of([x.to_json() for x in result.report.results], _ASSERTION)
-    return _with_attrs(frame, summary=headline(result.report))
+    frame = rows_to_pandas([x.to_json() for x in result.report.results], _ASSERTION)
+    return _with_attrs(frame, summary=assertions_headline(result.report))
 
 
 def shares_frame(result: SharesResult) -> pd.DataFrame:
@@ -57,7 +57,7 @@ def shares_frame(result: SharesResult) -> pd.DataFrame:
         for request in result.balance.requests
         for route in request["routes"] or [dict.fromkeys(_ROUTE)]
     ]
-    return frame_of(rows, (*_OBJECT, *_ROUTE))
+    return rows_to_pandas(rows, (*_OBJECT, *_ROUTE))
 
 
 def sweep_frame(result: SweepResult) -> pd.DataFrame:
@@ -68,13 +68,13 @@ def sweep_frame(result: SweepResult) -> pd.DataFrame:
         for x in case.survival.case
     ]
     totals = {x: y for x, y in result.to_json().items() if x != "cases"}
-    return _with_attrs(frame_of(rows, _CASE), **totals)
+    return _with_attrs(rows_to_pandas(rows, _CASE), **totals)
 
 
 def answer_frame(answer: Answer) -> pd.DataFrame:
     """Return the rows of a built-in query."""
     result, question = answer.result, answer.result.question
-    frame = frame_of(
+    frame = rows_to_pandas(
         (dict(zip(result.columns, x, strict=True)) for x in result.rows), result.columns
     )
     return _with_attrs(
@@ -89,7 +89,7 @@ def answer_frame(answer: Answer) -> pd.DataFrame:
 def where_frame(result: WhereResult) -> pd.DataFrame:
     """Return one row per hop of each message."""
     hops = ({**hop, c.MESSAGE_ID: x[c.MESSAGE_ID]} for x in result.messages for hop in x["hops"])
-    return _with_attrs(frame_of(hops, _HOP), summary=[x["summary"] for x in result.messages])
+    return _with_attrs(rows_to_pandas(hops, _HOP), summary=[x["summary"] for x in result.messages])
 
 
 def separation_frame(result: Separation) -> pd.DataFrame:

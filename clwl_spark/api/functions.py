@@ -32,12 +32,12 @@ from clwl_spark.errors import SetupError
 from clwl_spark.logs import start_library_logs
 from clwl_spark.render.gates import rule_list
 from clwl_spark.render.questions.asking import QuestionList, ViewList
-from clwl_spark.render.repository import render_costs, render_story
+from clwl_spark.render.repository import render_refresh_costs, render_simulation
 from clwl_spark.render.review import review_lines
 from clwl_spark.render.terminal import Listing
-from clwl_spark.snapshots.collect.client import script
+from clwl_spark.snapshots.collect.client import display_script
 from clwl_spark.spark.doctor import doctor_report
-from clwl_spark.time_options import Moment
+from clwl_spark.time_options import TimeOption
 
 
 @checked
@@ -126,7 +126,7 @@ def collect_files(
 
 def collect_script() -> str:
     """Return the DISPLAY commands that `OpenLake.collect` sends, as a runmqsc script."""
-    return script()
+    return display_script()
 
 
 @checked
@@ -153,7 +153,7 @@ def simulate_repository(
     events: str | Path,
     *,
     qmgr: str | None = None,
-    at: Moment | timedelta | None = None,
+    at: TimeOption | timedelta | None = None,
     object_name: str | None = None,
 ) -> Result[repository.RepositorySimulation]:
     """Simulate how cluster repositories learn about objects, as `clwl repository --events` does.
@@ -165,7 +165,7 @@ def simulate_repository(
         object_name: Only report on this object.
     """
     result = repository.simulate_events(as_path(events), qmgr, at, object_name)
-    return Result(result, [render_story(result.cluster, result.knowledge)])
+    return Result(result, [render_simulation(result.cluster, result.knowledge)])
 
 
 @checked
@@ -183,7 +183,7 @@ def refresh_cost(
     for count in counts:
         check_type("sizes", count, int)
     result = repository.estimate_refresh(counts, full, queues)
-    return Result(result, [render_costs(result.refresh, full, queues)])
+    return Result(result, [render_refresh_costs(result.refresh, full, queues)])
 
 
 @checked

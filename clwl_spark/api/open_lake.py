@@ -20,7 +20,7 @@ from prometheus_client import CollectorRegistry
 from pyspark.sql import DataFrame
 from rich.console import RenderableType
 
-from clwl_spark.analyses.conform.conform import LOOKED_INTO
+from clwl_spark.analyses.conform.conform import DEFAULT_EXPLAINED
 from clwl_spark.analyses.conform.model import Conformity
 from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.new_host import NewHost
@@ -133,28 +133,28 @@ from clwl_spark.commands.upgrade import UpgradeResult
 from clwl_spark.commands.xmitq import Interruption, SwitchResult, TransmissionQueues
 from clwl_spark.errors import GateError, InputError, UsageError
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
-from clwl_spark.paths.model import MOST_HOPS
+from clwl_spark.paths.model import MAX_HOPS
 from clwl_spark.pipeline.context import Context
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.route_lake import follow_lake
 from clwl_spark.pipeline.snapshots.ingest import IngestSummary
 from clwl_spark.render import shares as insights_text
-from clwl_spark.render.metrics import registry_of
+from clwl_spark.render.metrics import prometheus_registry
 from clwl_spark.render.questions import running
 from clwl_spark.render.questions.asking import AnswerPage, open_view
-from clwl_spark.render.repository import render_view
-from clwl_spark.render.terminal import SHOWN_ROWS
+from clwl_spark.render.repository import render_repository_view
+from clwl_spark.render.terminal import MAX_DOCUMENT_ROWS
 from clwl_spark.settings import Settings
-from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
+from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
 from clwl_spark.snapshots.diff import SnapshotDiff
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import LOADS, MESSAGES, REPEATED_PUTS, TABLES
-from clwl_spark.time_options import Moment, moment_of
+from clwl_spark.time_options import TimeOption, parse_time_option
 from clwl_spark.traffic import dataframes
 from clwl_spark.traffic.dataframes import Frame, FrameIngestResult, FrameLoadResult
 from clwl_spark.traffic.summary import LoadSummary
-from clwl_spark.traffic.tabular.mapping import read_maps
+from clwl_spark.traffic.tabular.mapping import parse_map_options
 from clwl_spark.traffic.unload import UnloadSummary
 
 _Item = TypeVar("_Item")
@@ -250,7 +250,7 @@ class OpenLake:
         paths: Paths,
         snapshot: str,
         *,
-        valid_from: Moment | None = None,
+        valid_from: TimeOption | None = None,
         observer: str | None = None,
         base: str | None = None,
         encoding: str | None = None,
@@ -285,7 +285,7 @@ class OpenLake:
 
     @checked
     def ingest_frames(
-        self, tables: Mapping[str, Frame], snapshot: str, *, valid_from: Moment | None = None
+        self, tables: Mapping[str, Frame], snapshot: str, *, valid_from: TimeOption | None = None
     ) -> Result[FrameIngestResult]:
         """Store your own topology tables as a snapshot, replacing any rows that it has.
 
@@ -310,7 +310,7 @@ class OpenLake:
                 "invalid tables: expected a dict of DataFrames by table name, such as "
                 "{'queues': DataFrame}"
             )
-        with self._use("ingest", TableAccess(writes=OF_SNAPSHOTS, is_much=True)) as context:
+        with self._use("ingest", TableAccess(writes=SNAPSHOT_TABLES, is_much=True)) as context:
             return Result(dataframes.ingest_frames(context.lake, tables, snapshot, valid_from))
 
     @checked
@@ -366,8 +366,8 @@ class OpenLake:
         data_docs: str | Path | None = None,
         on_failure: str | None = None,
         suite_table: str | None = None,
-        since: Moment | None = None,
-        until: Moment | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> ValidationResult:
         """Run the quality gates. If one fails on a snapshot, the snapshot is quarantined.
 
@@ -404,7 +404,7 @@ class OpenLake:
         paths: Paths = (),
         *,
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         **options: Unpack[EvidenceOptions],
     ) -> Result[Diagnosis]:
         """Find out why messages do not arrive. The lake is not modified.
@@ -470,7 +470,7 @@ class OpenLake:
         *,
         junit: str | Path | None = None,
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         exit_function: str | None = None,
     ) -> CheckResult[AssertResult]:
         """Check the assertions in one or more YAML files or folders, as `clwl assert` does.
@@ -497,7 +497,7 @@ class OpenLake:
         paths: Paths,
         *,
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         exit_function: str | None = None,
     ) -> pd.DataFrame:
         """Check assertions as `assert_` does, and return the verdicts as a DataFrame.
@@ -513,7 +513,7 @@ class OpenLake:
 
     @checked
     def repository(
-        self, qmgr: str, *, at: Moment | None = None, object_name: str | None = None
+        self, qmgr: str, *, at: TimeOption | None = None, object_name: str | None = None
     ) -> Result[RepositoryView]:
         """Compare what a queue manager knows about the cluster with the owners' definitions.
 
@@ -524,7 +524,7 @@ class OpenLake:
         """
         options = repository.RepositoryOptions(qmgr, at, object_name)
         view = self._run(repository.run, options)
-        return Result(view, [render_view(view)])
+        return Result(view, [render_repository_view(view)])
 
     @checked
     def topics(
@@ -560,8 +560,8 @@ class OpenLake:
         observer: str | None = None,
         time_zone: str | None = None,
         time_format: str | None = None,
-        since: Moment | None = None,
-        until: Moment | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
         redact: bool = False,
         seed: int | None = None,
         strict: bool = False,
@@ -607,7 +607,7 @@ class OpenLake:
             pairs = as_dict("fields", fields or {}, "{'object_name': 'queue'}")
             maps = [f"{column}={field or ''}" for column, field in pairs.items()]
         options = load.LoadOptions(
-            [x for path in paths for x in as_paths(path)], map=read_maps(maps),
+            [x for path in paths for x in as_paths(path)], map=parse_map_options(maps),
             save_map=optional_path(save_map), observer=observer, time_zone=time_zone,
             time_format=time_format, since=since, until=until, redact=redact,
             synthesize=seed is not None, seed=seed or 0, timeline=timeline, step=as_text(step),
@@ -687,7 +687,7 @@ class OpenLake:
         return self._run(route.run, route.RouteRunOptions(hops=hops or None), **settings).summary
 
     @checked
-    def topology(self, *, since: Moment | None = None) -> Topology:
+    def topology(self, *, since: TimeOption | None = None) -> Topology:
         """Return the valid snapshots with their periods, for `clwl_spark.route`.
 
         >>> outcomes = cw.route(messages, lake.topology())
@@ -695,14 +695,14 @@ class OpenLake:
         Args:
             since: Leave out the snapshots that ended before this time, which saves planning.
         """
-        start = None if since is None else moment_of("since", since)
+        start = None if since is None else parse_time_option("since", since)
         return Topology(self._context, lake_snapshots(self._context.source, start))
 
     @checked
     def restate(
         self,
         *,
-        since: Moment | None = None,
+        since: TimeOption | None = None,
         dry_run: bool = False,
         exit_function: str | None = None,
         **options: Unpack[RoutingOptions],
@@ -793,7 +793,7 @@ class OpenLake:
         scope: str = Reach.ALL.value,
         empty_history: bool = False,
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         algorithm: str | None = None,
         edition: str | int | None = None,
         exit_function: str | None = None,
@@ -845,9 +845,9 @@ class OpenLake:
         via: str = Via.LOCAL.value,
         bind: str = Bind.AS_Q_DEF.value,
         links: Mapping[tuple[str, str], str] | None = None,
-        hops: int = MOST_HOPS,
+        hops: int = MAX_HOPS,
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         algorithm: str | None = None,
         exit_function: str | None = None,
         length: int = 0,
@@ -883,9 +883,9 @@ class OpenLake:
     def incident(
         self,
         object_name: str,
-        since: Moment,
+        since: TimeOption,
         *,
-        until: Moment | None = None,
+        until: TimeOption | None = None,
         qmgr: str | None = None,
         object_type: str | None = None,
         exit_function: str | None = None,
@@ -915,9 +915,9 @@ class OpenLake:
         *,
         object_name: str | None = None,
         qmgr: str | None = None,
-        since: Moment | None = None,
-        until: Moment | None = None,
-        explain: int = LOOKED_INTO,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
+        explain: int = DEFAULT_EXPLAINED,
         fail_under: float | None = None,
         html: str | Path | None = None,
     ) -> Conformity:
@@ -966,7 +966,7 @@ class OpenLake:
         puts: str | Mapping[str, int],
         *,
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         exit_function: str | None = None,
     ) -> pd.DataFrame:
         """Calculate each route's exact long-run share of one queue manager's puts.
@@ -1000,7 +1000,7 @@ class OpenLake:
         self,
         *,
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         exit_function: str | None = None,
     ) -> TrafficShares:
         """Calculate the expected load if all the lake's messages were routed on one snapshot.
@@ -1020,7 +1020,7 @@ class OpenLake:
         add_host: str | None = None,
         object_qmgr: str = "",
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         exit_function: str | None = None,
     ) -> Result[Advice | NewHost]:
         """Find the channel weights for the shares you `want`, or the definitions for `add_host`.
@@ -1045,7 +1045,7 @@ class OpenLake:
         puts: Mapping[tuple[str, str], int] | None = None,
         method: str = "auto",
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         exit_function: str | None = None,
     ) -> WhatIfResult:
         """Compare where messages go with and without a change. The lake is not modified.
@@ -1088,7 +1088,7 @@ class OpenLake:
         *swept: str,
         puts: Mapping[tuple[str, str], int] | None = None,
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         exit_function: str | None = None,
     ) -> pd.DataFrame:
         """Simulate the failure of each channel, queue manager or cluster, one at a time.
@@ -1112,15 +1112,17 @@ class OpenLake:
         self,
         snapshot: str | None = None,
         *,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         exit_function: str | None = None,
     ) -> Result[InsightsResult]:
         """Find the rules that decide routing, the attributes with no effect, and failing puts."""
         x = self._run(
             insights.run, insights.InsightsOptions(snapshot, at), exit_function=exit_function
         )
-        text = insights_text.parts(x.findings, x.snapshot_id, x.algorithm, SHOWN_ROWS)
-        return Result(x, [*text, *insights_text.failing(x.findings, SHOWN_ROWS)])
+        text = insights_text.render_insights(
+            x.findings, x.snapshot_id, x.algorithm, MAX_DOCUMENT_ROWS
+        )
+        return Result(x, [*text, *insights_text.render_failing_puts(x.findings, MAX_DOCUMENT_ROWS)])
 
     # Queries and reports
 
@@ -1153,8 +1155,8 @@ class OpenLake:
         limit: int = 1000,
         *,
         object_name: str | None = None,
-        since: Moment | None = None,
-        until: Moment | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> pd.DataFrame:
         """Run a built-in query on the routed messages. `clwl_spark.questions` lists the queries.
 
@@ -1191,8 +1193,8 @@ class OpenLake:
         name: str | None = None,
         *,
         object_name: str | None = None,
-        since: Moment | None = None,
-        until: Moment | None = None,
+        since: TimeOption | None = None,
+        until: TimeOption | None = None,
     ) -> str:
         """Return a DuckDB script that runs a query of `ask`, or else defines all views."""
         if name is None and (object_name, since, until) != (None, None, None):
@@ -1267,8 +1269,8 @@ class OpenLake:
         message: str,
         *,
         qmgr: str | None = None,
-        at: Moment | None = None,
-        since: Moment | None = None,
+        at: TimeOption | None = None,
+        since: TimeOption | None = None,
         backlog: int | None = None,
     ) -> pd.DataFrame:
         """Locate a message, showing its route, transmission queue and state at each hop.
@@ -1296,13 +1298,13 @@ class OpenLake:
         channel: str | None = None,
         *,
         snapshot: str | None = None,
-        start_at: Moment | None = None,
-        stop_at: Moment | None = None,
+        start_at: TimeOption | None = None,
+        stop_at: TimeOption | None = None,
         interrupt: Sequence[Interruption] = (),
         moves_per_second: int = 10_000,
         balanced_per_second: int = 10_000,
         batch: int = 50,
-        since: Moment | None = None,
+        since: TimeOption | None = None,
         backlog: int | None = None,
     ) -> Result[TransmissionQueues | SwitchResult]:
         """Show each cluster-sender channel's transmission queue, or simulate a pending switch.
@@ -1338,10 +1340,10 @@ class OpenLake:
         qmgr: str | None = None,
         channel: str | None = None,
         status: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
         *,
         events: str | Path | None = None,
-        since: Moment | None = None,
+        since: TimeOption | None = None,
         backlog: int | None = None,
         exit_function: str | None = None,
     ) -> Result[ReallocationResult]:
@@ -1394,7 +1396,7 @@ class OpenLake:
         *,
         limit: int = 15,
         snapshot: str | None = None,
-        at: Moment | None = None,
+        at: TimeOption | None = None,
     ) -> pd.DataFrame:
         """Show which queues share channels and transmission queues.
 
@@ -1446,7 +1448,7 @@ class OpenLake:
         """
         values: dict[str, Any] = {**options}
         if "start" in options:
-            values["start"] = moment_of("start", options["start"])
+            values["start"] = parse_time_option("start", options["start"])
         return Result(self._run(generate.run, generate.GenerateOptions(**values)))
 
     @checked
@@ -1540,7 +1542,7 @@ class OpenLake:
 
         >>> prometheus_client.start_http_server(9464, "127.0.0.1", lake.metrics_registry())
         """
-        return registry_of(lambda: self.metrics().value.figures)
+        return prometheus_registry(lambda: self.metrics().value.figures)
 
     def _run(
         self, run: Callable[[Context, _Options], _Value], options: _Options, **settings: object

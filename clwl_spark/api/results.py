@@ -19,16 +19,27 @@ from clwl_spark.analyses.trace import Trace
 from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
 from clwl_spark.analyses.what_if.result import WhatIf
 from clwl_spark.api.document import CheckResult, LakeAnswer
-from clwl_spark.checks.gates.evaluate import refuse_broken
-from clwl_spark.checks.gates.results import ValidationReport, Verdict, ordered
-from clwl_spark.paths.causes import Cause
+from clwl_spark.checks.gates.evaluate import require_evaluated
+from clwl_spark.checks.gates.results import GateVerdict, ValidationReport, sort_by_urgency
+from clwl_spark.paths.causes import PutFailure
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.paths.queues import Subscription
 from clwl_spark.render import incident as incident_text
 from clwl_spark.render import trace as trace_text
-from clwl_spark.render.explain import cause_lines, headline, render, share_text
-from clwl_spark.render.gates import explained
-from clwl_spark.render.notebook import HtmlTable, fragment, frame_of, preformatted, text_of
+from clwl_spark.render.explain import (
+    explanation_cause_lines,
+    explanation_headline,
+    render_explanation,
+    share_text,
+)
+from clwl_spark.render.gates import explain_failed_gates
+from clwl_spark.render.notebook import (
+    HtmlTable,
+    notebook_html,
+    preformatted,
+    render_plain_text,
+    rows_to_pandas,
+)
 from clwl_spark.render.shares import render_traffic
 from clwl_spark.render.what_if import what_if_parts
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
@@ -44,7 +55,7 @@ ROUTE: Final = (
 )  # fmt: skip
 _PUT: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
 _TARGET: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
-_CAUSE: Final = tuple(x.name for x in fields(Cause))
+_CAUSE: Final = tuple(x.name for x in fields(PutFailure))
 _SHOWN_ROWS: Final = 15
 
 
@@ -71,7 +82,7 @@ class ExplainResult(LakeAnswer):
     @property
     def plan(self) -> pd.DataFrame:
         """How the put's name resolves, as one row with the columns of `route_plans`."""
-        return frame_of([self.explanation.plan], ROUTE_PLANS.names)
+        return rows_to_pandas([self.explanation.plan], ROUTE_PLANS.names)
 
     @property
     def candidates(self) -> pd.DataFrame:
@@ -79,7 +90,7 @@ class ExplainResult(LakeAnswer):
 
         For the remaining routes, `eliminated_by` is null and `why` is empty.
         """
-        return frame_of(self.explanation.candidates, [*ROUTE_CANDIDATES.names, "why"])
+        return rows_to_pandas(self.explanation.candidates, [*ROUTE_CANDIDATES.names, "why"])
 
     @property
     def routes(self) -> pd.DataFrame:
@@ -87,12 +98,12 @@ class ExplainResult(LakeAnswer):
 
         `put_reason` is the reason code if puts that take the route fail.
         """
-        return frame_of(self.explanation.routes, (*ROUTE, c.PUT_REASON))
+        return rows_to_pandas(self.explanation.routes, (*ROUTE, c.PUT_REASON))
 
     @property
     def causes(self) -> pd.DataFrame:
         """One row per cause of failure, with its `text` and `fix`; empty if the put succeeds."""
-        return frame_of(map(asdict, self.explanation.causes), _CAUSE)
+        return rows_to_pandas(map(asdict, self.explanation.causes), _CAUSE)
 
     @property
     def notes(self) -> list[str]:
@@ -109,7 +120,7 @@ class ExplainResult(LakeAnswer):
         return dict(self._json(self.explanation.to_json()))
 
     def __repr__(self) -> str:
-        return text_of(render(self.explanation))
+        return render_plain_text(render_explanation(self.explanation))
 
     def _repr_html_(self) -> str:
         """For notebooks: candidates with their verdicts, and routes."""
@@ -118,13 +129,13 @@ class ExplainResult(LakeAnswer):
         resolution = f", name resolution: {' > '.join(path)}" if len(path) > 1 else ""
         notes = [
             *filter(None, [explanation.assessment.assumption]),
-            headline(explanation),
-            *cause_lines(explanation),
+            explanation_headline(explanation),
+            *explanation_cause_lines(explanation),
             f"snapshot {plan[c.SNAPSHOT_ID]}{resolution}",
             *self.notes,
             *self.warnings,
         ]
-        return fragment(
+        return notebook_html(
             explanation.assessment.sentence,
             notes,
             [_candidates_table(explanation), _routes_table(explanation)],
@@ -195,38 +206,38 @@ class WhatIfResult(LakeAnswer):
         document = self.answer.flows.to_json()
         kinds = ("new_harm", "unknowns", "old_problems", "repaired")
         names = ("kind", "disposition", c.QMGR, c.REASON, "object", "messages", "detail", "puts")
-        return frame_of([{"kind": x, **row} for x in kinds for row in document[x]], names)
+        return rows_to_pandas([{"kind": x, **row} for x in kinds for row in document[x]], names)
 
     @property
     def by_queue_manager(self) -> pd.DataFrame:
         """One row per destination queue manager, largest change first."""
-        return frame_of(self.answer.moves.by_qmgr, (c.DEST_QMGR, BEFORE, AFTER))
+        return rows_to_pandas(self.answer.moves.by_qmgr, (c.DEST_QMGR, BEFORE, AFTER))
 
     @property
     def by_channel(self) -> pd.DataFrame:
         """One row per remote channel."""
-        return frame_of(self.answer.moves.by_channel, (c.DEST_QMGR, c.CHANNEL, BEFORE, AFTER))
+        return rows_to_pandas(self.answer.moves.by_channel, (c.DEST_QMGR, c.CHANNEL, BEFORE, AFTER))
 
     @property
     def by_object(self) -> pd.DataFrame:
         """One row per request and destination. The channel is null for local destinations."""
         names = (*_PUT, c.DEST_QMGR, c.CHANNEL, BEFORE, AFTER)
-        return frame_of(self.answer.moves.by_object, names)
+        return rows_to_pandas(self.answer.moves.by_object, names)
 
     @property
     def failing(self) -> pd.DataFrame:
         """One row per request and reason code, for puts that fail before or after the change."""
-        return frame_of(self.answer.moves.by_reason, (*_PUT, c.REASON, BEFORE, AFTER))
+        return rows_to_pandas(self.answer.moves.by_reason, (*_PUT, c.REASON, BEFORE, AFTER))
 
     @property
     def stranded(self) -> pd.DataFrame:
         """One row per request that loses its last working route."""
-        return frame_of(self.answer.moves.stranded, (*_PUT, BEFORE, AFTER, c.VIA))
+        return rows_to_pandas(self.answer.moves.stranded, (*_PUT, BEFORE, AFTER, c.VIA))
 
     @property
     def without_reader(self) -> pd.DataFrame:
         """One row per queue that gets messages while no application has it open for input."""
-        return frame_of(self.answer.moves.unread, (c.DEST_QMGR, c.DEST_OBJECT, BEFORE, AFTER))
+        return rows_to_pandas(self.answer.moves.unread, (c.DEST_QMGR, c.DEST_OBJECT, BEFORE, AFTER))
 
     @property
     def new_hosts(self) -> pd.DataFrame:
@@ -236,7 +247,7 @@ class WhatIfResult(LakeAnswer):
             for x in self.answer.new_hosts
             for need in (*x.on_new, *x.on_others)
         ]
-        return frame_of(rows, ("new_host", c.OBJECT_NAME, c.QMGR, "command", "why"))
+        return rows_to_pandas(rows, ("new_host", c.OBJECT_NAME, c.QMGR, "command", "why"))
 
     @property
     def summary(self) -> str:
@@ -258,7 +269,7 @@ class WhatIfResult(LakeAnswer):
         return dict(self._json(self.answer.to_json()))
 
     def __repr__(self) -> str:
-        return text_of(*what_if_parts(self.answer, _SHOWN_ROWS))
+        return render_plain_text(*what_if_parts(self.answer, _SHOWN_ROWS))
 
     def _repr_html_(self) -> str:
         """For notebooks: the counts that changed."""
@@ -271,7 +282,7 @@ class WhatIfResult(LakeAnswer):
                 for row in part.itertuples(index=False, name=None)
             ]
             tables.append(HtmlTable(name, list(part.columns), rows, (BEFORE, AFTER, c.REASON)))
-        return fragment(self.summary, [], tables)
+        return notebook_html(self.summary, [], tables)
 
     def _changed_rows(self) -> list[tuple[str, pd.DataFrame]]:
         """Return the first changed rows of each table that has any, with the table's title."""
@@ -333,30 +344,32 @@ class TraceResult(LakeAnswer):
             for after in hop["next"] or [dict.fromkeys((*_TARGET, "share"))]:
                 ways = {"share": after["share"], **{f"next_{x}": after[x] for x in _TARGET}}
                 rows.append({**{x: hop[x] for x in columns}, **ways})
-        return frame_of(rows, (*columns, *onward))
+        return rows_to_pandas(rows, (*columns, *onward))
 
     @property
     def ends(self) -> pd.DataFrame:
         """One row per final queue, with the `share` of all messages, 0 to 1."""
-        return frame_of(self.trace.to_json()["ends"], ("qmgr", "queue", "share"))
+        return rows_to_pandas(self.trace.to_json()["ends"], ("qmgr", "queue", "share"))
 
     @property
     def dead_ends(self) -> pd.DataFrame:
         """One row per place where messages stop without reaching a final queue."""
         names = (*_TARGET, "end", "reason", "xmitq", "share", "dead_letter_queue")
-        return frame_of(self.trace.to_json()["dead_ends"], names)
+        return rows_to_pandas(self.trace.to_json()["dead_ends"], names)
 
     @property
     def causes(self) -> pd.DataFrame:
         """One row per put that fails on the path, with the `text` of its cause and the `fix`."""
         ends = self.trace.to_json()["dead_ends"]
-        return frame_of(({**end, **x} for end in ends for x in end["causes"]), (*_TARGET, *_CAUSE))
+        return rows_to_pandas(
+            ({**end, **x} for end in ends for x in end["causes"]), (*_TARGET, *_CAUSE)
+        )
 
     @property
     def subscriptions(self) -> pd.DataFrame:
         """One row per subscription that receives the publication."""
         names = [x.name for x in fields(Subscription)]
-        return frame_of(map(asdict, self.trace.subscriptions), names)
+        return rows_to_pandas(map(asdict, self.trace.subscriptions), names)
 
     @property
     def copies(self) -> list["TraceResult"]:
@@ -378,7 +391,7 @@ class TraceResult(LakeAnswer):
         return dict(self._json(self.trace.to_json()))
 
     def __repr__(self) -> str:
-        return text_of(trace_text.render(self.trace))
+        return render_plain_text(trace_text.render_trace(self.trace))
 
     def _repr_html_(self) -> str:
         """For notebooks: the hops, and the final queues."""
@@ -388,10 +401,10 @@ class TraceResult(LakeAnswer):
             cells = part.assign(share=shares).astype(object).where(part.notna(), "")
             rows = [[str(x) for x in row] for row in cells.itertuples(index=False, name=None)]
             tables.append(HtmlTable(name, list(part.columns), rows, ("share", "visits", "hop")))
-        notes = [*trace_text.cause_lines(self.trace), *self.notes, *self.warnings]
+        notes = [*trace_text.trace_cause_lines(self.trace), *self.notes, *self.warnings]
         verdict = self.trace.assessment
-        first = filter(None, (verdict.assumption, trace_text.headline(self.trace)))
-        html = fragment(verdict.sentence, [*first, *notes], tables)
+        first = filter(None, (verdict.assumption, trace_text.trace_headline(self.trace)))
+        html = notebook_html(verdict.sentence, [*first, *notes], tables)
         return html + "".join(x._repr_html_() for x in (*self.copies, *self.replies))
 
 
@@ -423,23 +436,23 @@ class IncidentResult(LakeAnswer):
             for put in self.incident.puts
             for way in put.ways
         ]
-        return frame_of(rows, (*put_columns, *_field_names(IncidentWay)))
+        return rows_to_pandas(rows, (*put_columns, *_field_names(IncidentWay)))
 
     @property
     def waiting(self) -> pd.DataFrame:
         """One row per channel that is down and has messages waiting."""
-        return frame_of(map(asdict, self.incident.waiting), _field_names(WaitingMessages))
+        return rows_to_pandas(map(asdict, self.incident.waiting), _field_names(WaitingMessages))
 
     @property
     def bound(self) -> pd.DataFrame:
         """One row per put and lost route that messages are still bound to."""
-        return frame_of(map(asdict, self.incident.bound), _field_names(BoundMessages))
+        return rows_to_pandas(map(asdict, self.incident.bound), _field_names(BoundMessages))
 
     @property
     def changes(self) -> pd.DataFrame:
         """One row per changed topology attribute that affects the object."""
         names = ("table", "key", "change", "attribute", "old", "new")
-        return frame_of(self.incident.changes, names)
+        return rows_to_pandas(self.incident.changes, names)
 
     @property
     def advice(self) -> Sequence[str]:
@@ -452,7 +465,7 @@ class IncidentResult(LakeAnswer):
 
     def __repr__(self) -> str:
         diff = f"lake.diff({self.incident.before!r}, {self.incident.after!r})"
-        return text_of(*incident_text.render(self.incident, _SHOWN_ROWS, diff))
+        return render_plain_text(*incident_text.render_incident(self.incident, _SHOWN_ROWS, diff))
 
     def _repr_html_(self) -> str:
         return preformatted(repr(self))
@@ -482,17 +495,17 @@ class TrafficShares(LakeAnswer):
     @property
     def by_queue_manager(self) -> pd.DataFrame:
         """One row per dest_qmgr, with its `share` of the messages that have a destination."""
-        return frame_of(self.value.queue_managers, (c.DEST_QMGR, replay.EXPECTED, SHARE))
+        return rows_to_pandas(self.value.queue_managers, (c.DEST_QMGR, replay.EXPECTED, SHARE))
 
     @property
     def by_channel(self) -> pd.DataFrame:
         """One row per dest_qmgr and channel, with its `share` of the messages sent over one."""
-        return frame_of(self.value.channels, (c.DEST_QMGR, c.CHANNEL, replay.EXPECTED, SHARE))
+        return rows_to_pandas(self.value.channels, (c.DEST_QMGR, c.CHANNEL, replay.EXPECTED, SHARE))
 
     @property
     def by_request(self) -> pd.DataFrame:
         """One row per qmgr, object_name, object_qmgr, reason, dest_qmgr and channel."""
-        return frame_of(self.value.requests, (*replay.ROUTE, replay.EXPECTED, SHARE))
+        return rows_to_pandas(self.value.requests, (*replay.ROUTE, replay.EXPECTED, SHARE))
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl shares --traffic --json`."""
@@ -500,7 +513,9 @@ class TrafficShares(LakeAnswer):
 
     def __repr__(self) -> str:
         x = self.value
-        return text_of(*render_traffic(x.snapshot_id, x.messages, x.queue_managers, x.channels))
+        return render_plain_text(
+            *render_traffic(x.snapshot_id, x.messages, x.queue_managers, x.channels)
+        )
 
     def _repr_html_(self) -> str:
         return preformatted(repr(self))
@@ -526,19 +541,21 @@ class ValidationResult(CheckResult[ValidationReport]):
     @property
     def findings(self) -> pd.DataFrame:
         """One row per gate that did not pass, worst first. `rows` lists its failing rows."""
-        gates = (x for x in ordered(self.value.results) if x.verdict != Verdict.PASSED)
-        return frame_of((x.to_json() for x in gates), _FINDING)
+        gates = (x for x in sort_by_urgency(self.value.results) if x.verdict != GateVerdict.PASSED)
+        return rows_to_pandas((x.to_json() for x in gates), _FINDING)
 
     def raise_if_failed(self) -> Self:
         """Raise `GateError` if a gate failed, or `InputError` if one could not be evaluated."""
         if not self.value.failed:
-            refuse_broken(self.value.results)
+            require_evaluated(self.value.results)
         return super().raise_if_failed()
 
 
 def validation_result(report: ValidationReport, *, failed: bool) -> ValidationResult:
     """Wrap a report. A gate that could not be evaluated counts as a failure."""
-    return ValidationResult(report, explained(report), failed=failed or bool(report.broken))
+    return ValidationResult(
+        report, explain_failed_gates(report), failed=failed or bool(report.broken)
+    )
 
 
 class RunningExplorer:

@@ -21,7 +21,7 @@ from clwl_spark.pipeline.files import Files, open_files
 from clwl_spark.pipeline.skipped import skipped_json, skipped_text, watching_skipped
 from clwl_spark.settings import SERVERLESS, Settings, read_settings
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.spark.conf import limit
+from clwl_spark.spark.conf import limit_to_serverless
 from clwl_spark.store.sessions import Engine, running_session
 
 _Class = TypeVar("_Class", bound=type)
@@ -73,7 +73,7 @@ def open_empty_context(
     if settings.profile == SERVERLESS and context.engine is Engine.SPARK:
         if not settings.checkpoints:
             raise UsageError("the serverless profile needs the setting `checkpoints`, a folder")
-        limit(context.source.spark, f"{settings.checkpoints.rstrip('/')}/rows")
+        limit_to_serverless(context.source.spark, f"{settings.checkpoints.rstrip('/')}/rows")
     return context, _closer(stack, starts_session=session is None)
 
 

@@ -23,7 +23,7 @@ from clwl_spark.routing.state_frames import StateFrame
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.sessions import Engine, session_engine
 from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES
-from clwl_spark.time_options import Moment, moment_of
+from clwl_spark.time_options import TimeOption, parse_time_option
 from clwl_spark.traffic.dataframes import Frame
 
 
@@ -61,7 +61,7 @@ class Topology:
         self.close()
 
     def __repr__(self) -> str:
-        *earlier, last = self._snapshots.pins
+        *earlier, last = self._snapshots.refs
         return f"<topology {last.snapshot_id}{f' and {len(earlier)} earlier' if earlier else ''}>"
 
     def close(self) -> None:
@@ -137,7 +137,7 @@ def topology(  # noqa: PLR0913
     *,
     spark: SparkSession | None = None,
     name: str | None = None,
-    valid_from: Moment | None = None,
+    valid_from: TimeOption | None = None,
     after: Topology | None = None,
     observer: str | None = None,
     encoding: str | None = None,
@@ -167,7 +167,7 @@ def topology(  # noqa: PLR0913
         IngestError: The files cannot be read, or contain no MQ objects.
         TopologyError: A DataFrame has an invalid value, or a key twice.
     """
-    start = None if valid_from is None else moment_of("valid_from", valid_from)
+    start = None if valid_from is None else parse_time_option("valid_from", valid_from)
     if isinstance(source, Mapping):
         given: Files | Mapping[str, Frame] = source
         spark = spark or next(

@@ -5,15 +5,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, sentence
-from clwl_spark.checks.usage import Shares, Usage, if_used
+from clwl_spark.checks.findings import Depth, Finding, Impact, as_sentence, evidence_in
+from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.paths.channels import is_stalled
 from clwl_spark.paths.connections import (
     Connection,
     can_start,
-    connections,
-    statuses_of,
+    connection_statuses,
+    list_connections,
     trigger_fault,
 )
 from clwl_spark.paths.model import Answer, Obstacle
@@ -28,15 +28,15 @@ from clwl_spark.tables import (
     QUEUE_STATUS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
-DOWN: Final = ("RETRYING", "STOPPED", "PAUSED")
+DOWN_STATUSES: Final = ("RETRYING", "STOPPED", "PAUSED")
 _STATUS_TABLES: Final = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
 _KINDS: Final = {"NO_RECEIVER": "receiver", "SSLCIPH": "cipherspec", "CHANNEL_DOWN": "down"}
 _DEPTHS: Final = {"CHANNEL_DOWN": Depth.SYMPTOM, "ADDRESS": Depth.HINT}
 
 
-def channel_status(
+def worst_channel_status(
     network: Network, qmgr: str, channel: str, files: str | tuple[str, ...] = ""
 ) -> str | None:
     """Return a channel's worst status; '' if none was captured, None if the channel is unknown.
@@ -46,18 +46,18 @@ def channel_status(
     rows = (x for y in _STATUS_TABLES for x in network.snapshot.lookup(y, c.CHANNEL, [channel]))
     rows = (x for x in rows if (x[c.SOURCE] or "").startswith(files))
     if statuses := {x[c.STATUS] or "" for x in rows if qmgr in ("", x[c.QMGR])}:
-        return str(min(statuses, key=lambda x: (x not in DOWN, x == "RUNNING", x)))
+        return str(min(statuses, key=lambda x: (x not in DOWN_STATUSES, x == "RUNNING", x)))
     tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS, CLUSTER_SENDERS)
     return "" if any(network.snapshot.lookup(x, c.CHANNEL, [channel]) for x in tables) else None
 
 
-def channel_findings(usage: Usage) -> Iterator[Finding]:
+def channel_findings(usage: FlowUsage) -> Iterator[Finding]:
     """Yield the faults in channel definitions, and the channels that are down."""
     network = usage.network
     yield from _obstacle_findings(usage)
     down: dict[tuple[str, str, str], list[Row]] = defaultdict(list)
     for table in _STATUS_TABLES:
-        for x in network.snapshot.lookup(table, c.STATUS, DOWN):
+        for x in network.snapshot.lookup(table, c.STATUS, DOWN_STATUSES):
             is_shared = (x[c.CHLTYPE], x[c.STATUS]) == ("CLUSSDR", "RETRYING")
             down[x[c.CHANNEL], x[c.STATUS], "" if is_shared else x[c.QMGR]].append(x)
         backed_up = network.snapshot.select(table.name, lambda col: col(c.BACKLOG) > 0)
@@ -65,7 +65,7 @@ def channel_findings(usage: Usage) -> Iterator[Finding]:
     yield from (_down_channel_finding(usage, rows) for rows in down.values())
 
 
-def _obstacle_findings(usage: Usage) -> Iterator[Finding]:
+def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
     """Yield a finding for each channel obstacle that a flow meets or the definitions show."""
     network = usage.network
     met: dict[Obstacle, set[Connection]] = defaultdict(set)
@@ -76,7 +76,7 @@ def _obstacle_findings(usage: Usage) -> Iterator[Finding]:
                 qmgr, _, channel, dest = crossing.link
                 met[x].add(Connection(qmgr, channel, dest))
                 shares[x] += [(put, share * part) for put, share in puts]
-    for connection in connections(network):
+    for connection in list_connections(network):
         definition = network.channel(connection.qmgr, connection.channel)
         xmitq = definition.get(c.XMITQ) or ""
         depth = network.row(QUEUE_STATUS, connection.qmgr, c.QUEUE, xmitq).get(c.CURDEPTH)
@@ -90,17 +90,17 @@ def _obstacle_findings(usage: Usage) -> Iterator[Finding]:
 
 
 def _obstacle_finding(
-    usage: Usage, obstacle: Obstacle, met: Sequence[Connection], shares: Shares
+    usage: FlowUsage, obstacle: Obstacle, met: Sequence[Connection], shares: Shares
 ) -> Finding:
     """Build the finding for an obstacle, given the connections and puts that meet it."""
     network, (_, channel, dest, is_automatic) = usage.network, met[0]
-    statuses = {x: statuses_of(network, x) for x in met}
+    statuses = {x: connection_statuses(network, x) for x in met}
     flows, is_certain = usage.affected(shares), obstacle.answer == Answer.NO
     waiting = max((row.get(c.CURDEPTH) or 0 for row, _ in obstacle.evidence), default=0)
     impact = Impact.HARM if is_certain else Impact.SUSPECTED
     if not (flows or waiting):
         is_cluster = network.channel(dest, channel).get(c.CHLTYPE) == "CLUSRCVR"
-        impact = if_used(Impact.RISK, is_cluster or not usage.traffic)
+        impact = impact_if_used(Impact.RISK, is_cluster or not usage.traffic)
     is_retrying = any("RETRYING" in x for x in statuses.values())
     # A stopped channel has to be started too, so that stays a finding of its own.
     started = (x for x in met if statuses[x] != {"STOPPED"})
@@ -112,8 +112,8 @@ def _obstacle_finding(
         f"channel-{_KINDS.get(obstacle.cause, obstacle.cause.lower())}",
         obstacle.owner,
         obstacle.object,
-        sentence(obstacle.text),
-        sentence(obstacle.fix),
+        as_sentence(obstacle.text),
+        as_sentence(obstacle.fix),
         impact,
         established=is_certain
         or (is_retrying and obstacle.cause in ("PORT", "LISTENER", "LOCALHOST")),
@@ -137,7 +137,7 @@ def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> st
     if not (fault and fault.is_certain):
         return ""
     if fault.fix in fix:
-        return sentence(fix)
+        return as_sentence(fix)
     return f"Nothing restarts {channel} once it is idle, because {fault.text}: run {fault.fix}."
 
 
@@ -158,7 +158,7 @@ def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
     """Build the finding for a channel that has the same status on one or more queue managers."""
     qmgr, channel, status = (rows[0][x] for x in (c.QMGR, c.CHANNEL, c.STATUS))
     subjects: list[tuple[str, ...]] = [("status", x[c.QMGR], channel) for x in rows]
-    summary = f"Channel {channel} is {status} on {listed(x[c.QMGR] for x in rows)}"
+    summary = f"Channel {channel} is {status} on {join_names(x[c.QMGR] for x in rows)}"
     fix = f"Pass the error log of {qmgr} to clwl diagnose: it has the reason."
     confirm = commands.display("CHSTATUS", channel, "ALL")
     if status == "STOPPED":
@@ -187,7 +187,7 @@ def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
     )
 
 
-def _down_channel_finding(usage: Usage, rows: Sequence[Row]) -> Finding:
+def _down_channel_finding(usage: FlowUsage, rows: Sequence[Row]) -> Finding:
     """Build the finding for a channel that is down. It is harm if messages wait for it."""
     network, first = usage.network, rows[0]
     qmgr, channel = first[c.QMGR], first[c.CHANNEL]
@@ -207,4 +207,4 @@ def _down_channel_finding(usage: Usage, rows: Sequence[Row]) -> Finding:
         return replace(found, summary=summary, impact=Impact.HARM, held=waiting)
     # If a flow waits for the channel, that finding is merged into this one and raises its impact.
     is_idle = None not in backlogs and (usage.traffic or found.may_be_deliberate)
-    return replace(found, impact=if_used(Impact.SUSPECTED, is_cluster or not is_idle))
+    return replace(found, impact=impact_if_used(Impact.SUSPECTED, is_cluster or not is_idle))

@@ -7,15 +7,15 @@ from dataclasses import replace
 from difflib import get_close_matches
 from typing import Final
 
-from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, sentence
-from clwl_spark.checks.usage import Shares, Usage, if_used
+from clwl_spark.checks.findings import Depth, Finding, Impact, as_sentence, evidence_in
+from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import Disposition, FailedStep, QueueType
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending
-from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.put_plans import PlannedPut, object_text
-from clwl_spark.paths.queues import dead_lettering
+from clwl_spark.paths.network import Network, cached_per_network
+from clwl_spark.paths.put_plans import PlannedPut, describe_queue
+from clwl_spark.paths.queues import channel_fallback
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, SUBSCRIPTIONS
@@ -30,7 +30,7 @@ def all_endings(flow: Flow) -> dict[Ending, float]:
     return {**hidden, **flow.problems, **flow.endings}
 
 
-def dead_end_findings(usage: Usage) -> Iterator[Finding]:
+def dead_end_findings(usage: FlowUsage) -> Iterator[Finding]:
     """Yield a finding for each ending at which messages fail to reach a reader."""
     by_ending: dict[Ending, Shares] = defaultdict(list)
     blocked: dict[str, Shares] = defaultdict(list)
@@ -53,7 +53,9 @@ def dead_end_findings(usage: Usage) -> Iterator[Finding]:
         yield from _dead_letter_queue_findings(usage, qmgr, blocked[qmgr[c.QMGR]])
 
 
-def _ending_impact(usage: Usage, ending: Ending, shares: Shares, *, is_used: bool) -> Impact | None:
+def _ending_impact(
+    usage: FlowUsage, ending: Ending, shares: Shares, *, is_used: bool
+) -> Impact | None:
     """Return how much an ending matters; None if it is not worth a finding."""
     network = usage.network
     if ending.is_unknown:
@@ -72,7 +74,7 @@ def _ending_impact(usage: Usage, ending: Ending, shares: Shares, *, is_used: boo
         return Impact.HARM if is_used else Impact.SUSPECTED
     if is_private and not usage.traffic and _looks_retired(network, ending):
         return Impact.UNCLEAR
-    return if_used(Impact.HARM, is_used)
+    return impact_if_used(Impact.HARM, is_used)
 
 
 def _looks_retired(network: Network, ending: Ending) -> bool:
@@ -83,7 +85,7 @@ def _looks_retired(network: Network, ending: Ending) -> bool:
     return not exists and not _similar_name(network, ending.qmgr, ending.object)
 
 
-@per_network
+@cached_per_network
 def _similar_name(network: Network, qmgr: str, name: str) -> str:
     """Return the queue or queue manager that a missing name may be a misspelling of."""
     shared = network.snapshot.lookup(QUEUES, c.CLUSTER, network.snapshot.clusters(qmgr))
@@ -115,7 +117,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         if ending.has_arrived
         else f"Messages are {ending.phrase}"
     )
-    summary = f"{sentence(ending.detail)} {effect}."
+    summary = f"{as_sentence(ending.detail)} {effect}."
     subjects: list[tuple[str, ...]] = [("queue", owner, name)]
     if ending.reason and not queue:
         # A name that exists nowhere, or that fails alike for many applications, is one cause.
@@ -126,7 +128,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         if referrer and referrer[c.QMGR] == owner:
             name = referrer[c.QUEUE]
         elif referrer:
-            summary += f" The name comes from {object_text(referrer)} on {referrer[c.QMGR]}."
+            summary += f" The name comes from {describe_queue(referrer)} on {referrer[c.QMGR]}."
     rows = [x for x in (queue, *reversed(path)) if x]
     evidence = [y for x in rows for y in evidence_in(x, definition_text(x))]
     status = network.row(QUEUE_STATUS, owner, c.QUEUE, name)
@@ -147,7 +149,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
         owner,
         name,
         summary,
-        sentence(ending.fix),
+        as_sentence(ending.fix),
         confirm=f"{commands.display(subject, name or '*', 'ALL')} on {owner}",
         evidence=tuple(evidence)
         or evidence_in(network.snapshot.qmgr(owner), f"definitions of {owner}"),
@@ -160,7 +162,10 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
 
 def _doubt_finding(ending: Ending) -> Finding:
     """Build the finding for messages that cannot be followed to their end."""
-    owner, texts = ending.owner or ending.qmgr, (sentence(ending.detail), sentence(ending.fix))
+    owner, texts = (
+        ending.owner or ending.qmgr,
+        (as_sentence(ending.detail), as_sentence(ending.fix)),
+    )
     found = Finding("not-followed", owner, ending.object, *texts, established=False)
     if not ending.channel or ending.cause == "NO_RECEIVER":
         return replace(found, subjects=(("unknown", owner, ending.cause),))
@@ -196,7 +201,7 @@ def definition_text(queue: Row) -> str:
         values.append(f"DEFBIND({queue[c.DEFBIND]})")
     if not queue[c.PUT_ENABLED]:
         values.append("PUT(DISABLED)")
-    return " ".join([object_text(queue), *values, "on", queue[c.QMGR]])
+    return " ".join([describe_queue(queue), *values, "on", queue[c.QMGR]])
 
 
 def status_text(status: Row) -> str:
@@ -205,14 +210,14 @@ def status_text(status: Row) -> str:
     return " ".join(f"{x.upper()}({status[x]})" for x in known)
 
 
-def _dead_letter_queue_findings(usage: Usage, row: Row, blocked: Shares) -> Iterator[Finding]:
+def _dead_letter_queue_findings(usage: FlowUsage, row: Row, blocked: Shares) -> Iterator[Finding]:
     """Yield a finding if a queue manager's DEADQ is missing or unusable, or holds messages."""
     network, qmgr, name = usage.network, row[c.QMGR], row[c.DEADQ]
     flows = usage.affected(blocked)
     # Some sites have no DEADQ on purpose, to keep messages in order.
     if name is None or not (name or flows):
         return
-    if why := dead_lettering(network, qmgr, "", 0).consequence:
+    if why := channel_fallback(network, qmgr, "", 0).consequence:
         fix = f"Make {name} a put-enabled local queue with free space"
         if not name:
             fix = f"Define a local queue, and run {commands.alter('QMGR', DEADQ=...)}"
@@ -222,7 +227,7 @@ def _dead_letter_queue_findings(usage: Usage, row: Row, blocked: Shares) -> Iter
             "dead-letter-queue",
             qmgr,
             name or qmgr,
-            f"{sentence(why)} One undeliverable message stops its channel for all others.",
+            f"{as_sentence(why)} One undeliverable message stops its channel for all others.",
             f"{fix} on {qmgr}.",
             Impact.HARM if flows else Impact.RISK,
             confirm=f"{commands.display('QMGR', None, 'DEADQ')} on {qmgr}",

@@ -10,9 +10,9 @@ from typing import Any, Final, NamedTuple
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.verdicts import Verdict
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
-MOST_LISTED: Final = 20
+MAX_LISTED: Final = 20
 """Evidence and flows that a finding's JSON lists. Its counts cover all of them."""
 
 _UNITS: Final = {
@@ -242,8 +242,8 @@ class Finding:
             "messages": self.messages,
             "flow_count": len(self.flows),
             "counts": self.counts,
-            "flows": [x._asdict() for x in self.flows[:MOST_LISTED]],
-            "evidence": [x._asdict() for x in self.evidence[:MOST_LISTED]],
+            "flows": [x._asdict() for x in self.flows[:MAX_LISTED]],
+            "evidence": [x._asdict() for x in self.evidence[:MAX_LISTED]],
         }
 
     def to_change_json(self) -> dict[str, Any]:
@@ -268,7 +268,7 @@ class Finding:
         }
 
 
-def rank(x: Finding) -> tuple[Any, ...]:
+def finding_sort_key(x: Finding) -> tuple[Any, ...]:
     """Return the sort key: impact, then the messages and flows affected, then certainty."""
     size, names = (-x.messages, -len(x.flows)), (x.qmgr, x.object, x.kind)
     return x.accepted, x.impact, size, -x.depth, not x.established, -x.entries, names
@@ -279,11 +279,11 @@ def worst_verdict(findings: Iterable[Finding]) -> Verdict:
     return min((x.verdict for x in findings), key=[*Verdict].index, default=Verdict.OK)
 
 
-def ranked(findings: Iterable[Finding]) -> list[Finding]:
+def merge_and_rank(findings: Iterable[Finding]) -> list[Finding]:
     """Merge each symptom into the finding that explains it, and put the most important first."""
     groups: list[list[Finding]] = []
     by_subject: dict[tuple[str, ...], list[list[Finding]]] = defaultdict(list)
-    for finding in sorted(findings, key=lambda x: (-x.depth, rank(x))):
+    for finding in sorted(findings, key=lambda x: (-x.depth, finding_sort_key(x))):
         related = (group for subject in finding.subjects for group in by_subject[subject])
         group = next(
             (x for x in related if x[0].depth > finding.depth or x[0].kind == finding.kind), []
@@ -294,7 +294,7 @@ def ranked(findings: Iterable[Finding]) -> list[Finding]:
         for subject in (*finding.subjects, *finding.explains):
             if all(x[0].kind != group[0].kind for x in by_subject[subject]):
                 by_subject[subject].append(group)
-    return sorted(map(_merge_group, groups), key=rank)
+    return sorted(map(_merge_group, groups), key=finding_sort_key)
 
 
 def _combined_flows(findings: Iterable[Finding]) -> list[AffectedFlow]:
@@ -308,7 +308,7 @@ def _merge_group(group: list[Finding]) -> Finding:
     """Merge related findings into the first, with the worst impact and all their evidence."""
     flows, impact = _combined_flows(group), min(x.impact for x in group)
     first = group[0]
-    others = listed({x.name for x in group if x.kind == first.kind} - {first.name})
+    others = join_names({x.name for x in group if x.kind == first.kind} - {first.name})
     lasting = dict.fromkeys(x.lasting for x in group if x.lasting not in first.fix)
     summary = f"{first.summary} This also concerns {others}." if others else first.summary
     # Messages that only take another route do not count among those that do not arrive.
@@ -338,7 +338,7 @@ def evidence_in(row: Mapping[str, Any], text: str) -> tuple[Evidence, ...]:
     return (Evidence(source, 0, text),) if row else ()
 
 
-def sentence(text: str) -> str:
+def as_sentence(text: str) -> str:
     """Turn a clause into a sentence. A name keeps its case, so only common words are changed."""
     first = text.partition(" ")[0]
     return (text[0].upper() + text[1:] if first in _OPENERS else text).removesuffix(".") + "."

@@ -3,32 +3,32 @@
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 
-from clwl_spark.checks.channels import DOWN, channel_findings
+from clwl_spark.checks.channels import DOWN_STATUSES, channel_findings
 from clwl_spark.checks.dead_ends import dead_end_findings
 from clwl_spark.checks.findings import Finding
 from clwl_spark.checks.starvation import starvation_findings
-from clwl_spark.checks.usage import Usage
+from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ObjectType, QueueType
-from clwl_spark.paths.access import Entrance, names_senders, treatment
+from clwl_spark.paths.access import Entrance, chlauth_key, has_qmgrmap_rules
 from clwl_spark.paths.channels import is_stalled
-from clwl_spark.paths.connections import Connection, statuses_of
+from clwl_spark.paths.connections import Connection, connection_statuses
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, known_names
+from clwl_spark.paths.network import Network, openable_names
 from clwl_spark.paths.opens import repository_problem, repository_receivers
-from clwl_spark.paths.queues import delivery, xmitq_rejection
+from clwl_spark.paths.queues import delivery_ending, xmitq_rejection
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 
 
-def usage_of(paths: Paths, traffic: Mapping[Put, float], asked: Put | None = None) -> Usage:
+def follow_usage(paths: Paths, traffic: Mapping[Put, float], asked: Put | None = None) -> FlowUsage:
     """Follow the recorded puts, and a sample put to every name that an application could open."""
     traffic = paths.merged_by_persistence(traffic)
     puts = [*traffic, *_sample_puts(paths.network), *([asked] if asked else [])]
-    return Usage(paths.network, paths.flows(puts), traffic, asked)
+    return FlowUsage(paths.network, paths.flows(puts), traffic, asked)
 
 
-def snapshot_findings(usage: Usage) -> list[Finding]:
+def snapshot_findings(usage: FlowUsage) -> list[Finding]:
     """Return all findings, before symptoms are merged into their causes."""
     return [*dead_end_findings(usage), *channel_findings(usage), *starvation_findings(usage)]
 
@@ -41,18 +41,20 @@ def _sample_puts(network: Network) -> list[Put]:
     network.prefetch(network.defined)
     senders = {x for x in network.defined if network.is_ingested(x)}
     cut_off: dict[str, set[str]] = defaultdict(set)  # By host: senders whose channel to it is down.
-    for x in network.snapshot.lookup(CHANNEL_STATUS, c.STATUS, (*DOWN, "REQUESTING", "SWITCHING")):
+    for x in network.snapshot.lookup(
+        CHANNEL_STATUS, c.STATUS, (*DOWN_STATUSES, "REQUESTING", "SWITCHING")
+    ):
         ends = (x[c.QMGR], x[c.REMOTE_QMGR])
         sender, host = ends if x[c.CHLTYPE] == "CLUSSDR" else reversed(ends)
         cut_off[host].add(sender)
     backed_up = network.snapshot.select(CHANNEL_STATUS.name, lambda col: col(c.BACKLOG) > 0)
     for x in filter(is_stalled, backed_up.to_pylist()):
         cut_off[x[c.REMOTE_QMGR]].add(x[c.QMGR])
-    for host in (x for x in senders if names_senders(network, x)):
+    for host in (x for x in senders if has_qmgrmap_rules(network, x)):
         cut_off[host] |= _senders_by_chlauth_outcome(network, host)
     kinds = _group_similar_senders(network, sorted(senders))
     names: dict[tuple[str, str, str], set[tuple[str, str]]] = defaultdict(set)
-    for owner, cluster, kind, name, qmgr in known_names(network):
+    for owner, cluster, kind, name, qmgr in openable_names(network):
         if qmgr != owner:
             names[kind, name, qmgr].add((owner, cluster))
     puts = []
@@ -81,11 +83,11 @@ def _senders_by_chlauth_outcome(network: Network, host: str) -> set[str]:
         for x in network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [receiver[c.CLUSTER]]):
             if x[c.QMGR] != host:
                 entrance = Entrance(host, receiver[c.CHANNEL], x[c.QMGR])
-                is_running = "RUNNING" in statuses_of(
+                is_running = "RUNNING" in connection_statuses(
                     network, Connection(x[c.QMGR], receiver[c.CHANNEL], host)
                 )
                 found.setdefault(
-                    (receiver[c.CHANNEL], is_running, treatment(network, entrance)), x[c.QMGR]
+                    (receiver[c.CHANNEL], is_running, chlauth_key(network, entrance)), x[c.QMGR]
                 )
     return {*found.values()}
 
@@ -94,7 +96,9 @@ def _is_healthy_local_queue(network: Network, qmgr: str, name: str) -> bool:
     """Return whether a queue is local, put-enabled, not streamed, and has no delivery problem."""
     queue = network.queue(qmgr, name)
     is_open = queue.get(c.QTYPE) == QueueType.QLOCAL and queue[c.PUT_ENABLED]
-    return bool(is_open and not queue[c.STREAMQ] and not delivery(network, qmgr, name, 0).cause)
+    return bool(
+        is_open and not queue[c.STREAMQ] and not delivery_ending(network, qmgr, name, 0).cause
+    )
 
 
 def _group_similar_senders(network: Network, senders: Iterable[str]) -> dict[str, list[list[str]]]:

@@ -7,18 +7,18 @@ from typing import Final, NamedTuple
 
 from clwl_spark.checks.dead_ends import definition_text, status_text
 from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in
-from clwl_spark.checks.usage import Shares, Usage, if_used
+from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RESUMED
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, PlanKind, QueueType, Via
 from clwl_spark.paths.model import Hop
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import object_text
-from clwl_spark.paths.queues import shadowed
+from clwl_spark.paths.put_plans import describe_queue
+from clwl_spark.paths.queues import shadowed_instances
 from clwl_spark.rows import Row
 from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _PREFERENCES: Final = {
     3: (c.CLWLRANK, c.CHANNEL_RANK),
@@ -49,7 +49,7 @@ def is_lopsided(weight: int, heaviest: int) -> bool:
     return weight * _LOPSIDED <= heaviest
 
 
-def starvation_findings(usage: Usage) -> Iterator[Finding]:
+def starvation_findings(usage: FlowUsage) -> Iterator[Finding]:
     """Yield findings for settings that starve an instance, and queues that hide a cluster queue."""
     shares: dict[_Setting, Shares] = defaultdict(list)
     starved: dict[_Setting, set[str]] = defaultdict(set)
@@ -67,14 +67,14 @@ def starvation_findings(usage: Usage) -> Iterator[Finding]:
             starved[setting].add(f"{name} on {host}")
     for setting, puts in shares.items():
         if flows := usage.affected(puts):
-            lost = f"from {listed(x.qmgr for x in flows)} go to {listed(starved[setting])}"
+            lost = f"from {join_names(x.qmgr for x in flows)} go to {join_names(starved[setting])}"
             yield replace(_starved_instance_finding(usage.network, setting, lost), flows=flows)
     for name, hops in by_name.items():
         yield from _unshared_queue_findings(usage, name, hops)
     yield from _ignored_clussdr_findings(usage)
 
 
-def _ignored_clussdr_findings(usage: Usage) -> Iterator[Finding]:
+def _ignored_clussdr_findings(usage: FlowUsage) -> Iterator[Finding]:
     """Yield a finding for each manual CLUSSDR with workload values that its CLUSRCVR lacks."""
     network = usage.network
     rows = network.snapshot.lookup(CLUSTER_SENDERS, c.QMGR, sorted(network.defined))
@@ -105,7 +105,7 @@ def _ignored_clussdr_findings(usage: Usage) -> Iterator[Finding]:
             f"{fact}, which has no effect. MQ uses {in_effect} of the CLUSRCVR on {host}.",
             f"Run {commands.alter('CHANNEL', channel, CHLTYPE='CLUSRCVR', **values)} on {host}. "
             "It then applies to every sender in the cluster.",
-            if_used(Impact.DIVERTED, flows or not usage.traffic),
+            impact_if_used(Impact.DIVERTED, flows or not usage.traffic),
             confirm=f"{commands.display('CLUSQMGR', host, *values)} on {qmgr}",
             evidence=(*evidence_in(row, fact), *evidence_in(receiver, f"CLUSRCVR {in_effect}")),
             flows=flows,
@@ -206,14 +206,14 @@ def _starved_instance_finding(network: Network, setting: _Setting, lost: str) ->
 
 
 def _unshared_queue_findings(
-    usage: Usage, name: str, hops: Sequence[tuple[Hop, Shares]]
+    usage: FlowUsage, name: str, hops: Sequence[tuple[Hop, Shares]]
 ) -> Iterator[Finding]:
     """Yield findings for queues on cluster members that have a cluster queue's name, unshared."""
     network = usage.network
     rows = network.snapshot.lookup(QUEUES, c.QUEUE, [name or ""])
     hosts = {x[c.QMGR] for x in rows if x[c.CLUSTER] in network.snapshot.clusters(x[c.QMGR])}
     for row in (x for x in rows if hosts and x[c.QMGR] not in hosts):
-        qmgr, others = row[c.QMGR], shadowed(network, row)
+        qmgr, others = row[c.QMGR], shadowed_instances(network, row)
         is_local = row[c.QTYPE] == QueueType.QLOCAL
         twins = [x for x in others if all(x[y] == row[y] for y in (c.QTYPE, c.TARGET, c.RQMNAME))]
         local_hops = [(hop, puts) for hop, puts in hops if hop.place.qmgr == qmgr]
@@ -229,11 +229,13 @@ def _unshared_queue_findings(
         if is_local and (is_unread or (usage.traffic and captured)):
             found = _stray_queue_finding(row, others, status)
             impact = Impact.HARM if is_unread else Impact.DIVERTED
-            yield replace(found, flows=captured, impact=if_used(impact, captured or found.held))
+            yield replace(
+                found, flows=captured, impact=impact_if_used(impact, captured or found.held)
+            )
         elif twins:
             choices = (x for hop, puts in hops if hop.place.qmgr in hosts for x in puts)
             flows = usage.affected((put, share / (len(hosts) + 1)) for put, share in choices)
-            impact = if_used(Impact.DIVERTED, flows or not usage.traffic)
+            impact = impact_if_used(Impact.DIVERTED, flows or not usage.traffic)
             yield replace(_unshared_instance_finding(row, twins), flows=flows, impact=impact)
 
 
@@ -244,9 +246,9 @@ def _unshared_instance_finding(row: Row, others: Sequence[Row]) -> Finding:
         "unshared-instance",
         qmgr,
         name,
-        f"{object_text(row)} on {qmgr} has {commands.parameter('CLUSTER', row[c.CLUSTER])}, but is "
-        f"shared in {cluster} on {listed(x[c.QMGR] for x in others)}. It gets no messages from the "
-        f"cluster, and takes those that are put on {qmgr}. This may be deliberate.",
+        f"{describe_queue(row)} on {qmgr} has {commands.parameter('CLUSTER', row[c.CLUSTER])}, but "
+        f"is shared in {cluster} on {join_names(x[c.QMGR] for x in others)}. It gets no messages "
+        f"from the cluster, and takes those that are put on {qmgr}. This may be deliberate.",
         f"If it is not, run {commands.alter(row[c.QTYPE], name, CLUSTER=cluster)} on {qmgr}.",
         established=False,
         confirm=f"{commands.display('QUEUE', name, 'CLUSINFO')} on {qmgr}",
@@ -265,7 +267,7 @@ def _stray_queue_finding(row: Row, others: Sequence[Row], status: Row) -> Findin
         found,
         kind="stray-queue",
         summary=f"A local queue {name} on {qmgr} captures messages for the cluster queue on "
-        f"{listed(x[c.QMGR] for x in others)}.{state} This may be deliberate.",
+        f"{join_names(x[c.QMGR] for x in others)}.{state} This may be deliberate.",
         fix=f"If it is not, move its messages, and on {qmgr} run {delete}.",
         established=True,
         evidence=(*found.evidence, *evidence_in(status, status_text(status))),

@@ -15,7 +15,7 @@ Shares = list[tuple[Put, float]]
 
 
 @dataclass(frozen=True)
-class Usage:
+class FlowUsage:
     """Flows through a network, and the messages of each put. Without traffic, every put counts.
 
     `asked` is the put that the user asks about. It counts even if the traffic does not have it.
@@ -59,6 +59,6 @@ class Usage:
         return [*steps.values()]
 
 
-def if_used(impact: Impact, use: object) -> Impact:
+def impact_if_used(impact: Impact, use: object) -> Impact:
     """Return the impact of a fault, unless there is no sign that anything uses the object."""
     return impact if use else Impact.UNUSED

@@ -138,9 +138,9 @@ def _report_failure(error: Exception, *, verbose: bool) -> int:
 
 def _print_error(sentence: str) -> None:
     """Print one line on standard error, without secrets or control characters."""
-    from clwl_spark.render.terminal import diagnostic
+    from clwl_spark.render.terminal import stderr_line
 
-    sys.stderr.write(diagnostic(f"clwl: {without_secrets(' '.join(sentence.split()))}"))
+    sys.stderr.write(stderr_line(f"clwl: {without_secrets(' '.join(sentence.split()))}"))
 
 
 def _command_name(arguments: Sequence[str]) -> str:

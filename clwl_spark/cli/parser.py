@@ -16,7 +16,7 @@ from typer.core import TyperCommand, TyperGroup, TyperOption
 from clwl_spark.commands.base.exit_codes import WRONG_USAGE
 from clwl_spark.commands.base.options import Flag, declared_flags
 from clwl_spark.commands.base.runner import collector_paused
-from clwl_spark.filesystem.locations import path_of
+from clwl_spark.filesystem.locations import local_path
 from clwl_spark.version import __version__
 
 PANELS: Final = {
@@ -160,7 +160,7 @@ def _check_paths(value: object) -> object:
     """Return a flag's value, after rejecting any path in it that is a URI."""
     if isinstance(value, list):
         return [_check_paths(x) for x in value]
-    return path_of(value) if isinstance(value, Path) else value
+    return local_path(value) if isinstance(value, Path) else value
 
 
 def _unwrap_paragraphs(text: str) -> str:

@@ -20,9 +20,9 @@ if TYPE_CHECKING:
 
 
 def _parse_ratio(text: str) -> Mapping[str, int]:
-    from clwl_spark.analyses.shares.advice import wanted_shares
+    from clwl_spark.analyses.shares.advice import parse_share_ratio
 
-    return wanted_shares(text)
+    return parse_share_ratio(text)
 
 
 @dataclass(frozen=True)
@@ -57,7 +57,7 @@ class AdviseOptions(Options):
     exit: str | None = flags.exit_function()
 
     def __post_init__(self) -> None:
-        if jms.destination(self.object_name).object_type == "TOPIC":
+        if jms.parse_destination(self.object_name).object_type == "TOPIC":
             raise UsageError("advise works on queues; for a topic, use `clwl topics`")
         jms.expand_uri(self)
         if (self.want is None) == (self.add_host is None):
@@ -86,14 +86,16 @@ class AdviseOptions(Options):
 def run(context: Context, options: AdviseOptions) -> Advice | NewHost:
     """Return the weights closest to `want`, or the definitions that `add_host` needs."""
     from clwl_spark.analyses.lake_shares import advise_weights
-    from clwl_spark.analyses.new_host import new_host
+    from clwl_spark.analyses.new_host import advise_new_host
     from clwl_spark.analyses.shares.expected import PutVolume
     from clwl_spark.paths.model import Put
 
     snapshot_id = context.snapshot(options.snapshot, options.at)
     if options.want is None:
         put = Put(options.qmgr, options.object_name, options.object_qmgr)
-        return new_host(context.lake, put, str(options.add_host), snapshot_id, context.rule_set())
+        return advise_new_host(
+            context.lake, put, str(options.add_host), snapshot_id, context.rule_set()
+        )
     volume = PutVolume(options.qmgr, options.object_name)
     return advise_weights(context, snapshot_id, volume, options.want)
 
@@ -113,9 +115,9 @@ def _run_suggesting_explain(context: Context, options: AdviseOptions) -> Advice 
 
 
 def show(_context: Context, _options: AdviseOptions, result: Advice | NewHost) -> TextParts:
-    from clwl_spark.render.what_if import render
+    from clwl_spark.render.what_if import render_advice
 
-    yield from render(result)
+    yield from render_advice(result)
 
 
 def main(common: Common, options: AdviseOptions) -> int:

@@ -82,22 +82,22 @@ class AskOptions(Options):
 
     def question(self) -> Question:
         """Return the named query with its parameters applied."""
-        from clwl_spark.render.questions.sql import question_named, with_parameters
-        from clwl_spark.time_options import span_of
+        from clwl_spark.render.questions.sql import find_question, with_parameters
+        from clwl_spark.time_options import parse_since_until
 
-        name = self.object_name and jms.destination(self.object_name).object_name
+        name = self.object_name and jms.parse_destination(self.object_name).object_name
         return with_parameters(
-            question_named(str(self.name)), name, *span_of(self.since, self.until)
+            find_question(str(self.name)), name, *parse_since_until(self.since, self.until)
         )
 
     def table_access(self) -> TableAccess:
-        from clwl_spark.render.questions.sql import all_questions, tables_of
+        from clwl_spark.render.questions.sql import all_questions, required_tables
         from clwl_spark.tables import OUTCOMES
 
         if self.create_views:
             return TableAccess(needs=OUTCOMES.name)
         questions = all_questions().values() if self.name is None else [self.question()]
-        return TableAccess(tables_of(*(x.sql for x in questions)), needs=OUTCOMES.name)
+        return TableAccess(required_tables(*(x.sql for x in questions)), needs=OUTCOMES.name)
 
 
 def run(context: Context, options: AskOptions) -> Answer:
@@ -105,9 +105,9 @@ def run(context: Context, options: AskOptions) -> Answer:
     from clwl_spark.render.questions.asking import Answer, run_questions
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
-    from clwl_spark.time_options import span_of
+    from clwl_spark.time_options import parse_since_until
 
-    span = span_of(options.since, options.until)
+    span = parse_since_until(options.since, options.until)
     (result,) = run_questions(context, [options.question()], options.limit, span)
     if SNAPSHOTS.name in options.table_access().reads and context.source.exists(SNAPSHOTS.name):
         snapshot_catalog(context.source).note_skipped()
@@ -122,15 +122,15 @@ def show(_context: Context, _options: AskOptions, answer: Answer) -> TextParts:
 
 def write_page(context: Context, options: AskOptions) -> AnswerPage:
     """Run all queries, and write their results to the HTML file `page`."""
-    from clwl_spark.render.output_files import write_whole
-    from clwl_spark.render.questions.answers import page
+    from clwl_spark.render.output_files import write_output_file
+    from clwl_spark.render.questions.answers import answers_page
     from clwl_spark.render.questions.asking import AnswerPage, run_questions
     from clwl_spark.render.questions.sql import all_views
 
     file = Path(options.page or "")
     results = run_questions(context, list_questions().questions, options.limit)
-    text = page(context.source.root, results, all_views().values(), datetime.now(UTC))
-    write_whole(file, text, "--page")
+    text = answers_page(context.source.root, results, all_views().values(), datetime.now(UTC))
+    write_output_file(file, text, "--page")
     return AnswerPage(file, results)
 
 

@@ -73,28 +73,28 @@ class AssertResult:
 def run(context: Context, options: AssertOptions) -> AssertResult:
     """Evaluate each assertion, and write the JUnit file if one is named."""
     from clwl_spark.analyses.assertions.answering import SnapshotAnswers
-    from clwl_spark.analyses.assertions.evaluate import judge
+    from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
     from clwl_spark.analyses.assertions.results import junit_xml
-    from clwl_spark.paths.network import network_of
-    from clwl_spark.render.output_files import write_whole
+    from clwl_spark.paths.network import open_network
+    from clwl_spark.render.output_files import write_output_file
 
     snapshot_id = context.snapshot(options.snapshot, options.at)
     rule_set = context.rule_set()
-    network = network_of(context.source, snapshot_id)
+    network = open_network(context.source, snapshot_id)
     total = len(options.assertions)
     context.progress("assertions", 0, total)
-    report = judge(options.assertions, SnapshotAnswers(network, rule_set))
+    report = evaluate_assertions(options.assertions, SnapshotAnswers(network, rule_set))
     context.progress("assertions", total, total)
     if options.junit is not None:
-        write_whole(options.junit, junit_xml(report), "--junit")
+        write_output_file(options.junit, junit_xml(report), "--junit")
     return AssertResult(snapshot_id, report)
 
 
 def show(_context: Context, _options: AssertOptions, result: AssertResult) -> TextParts:
-    from clwl_spark.render.assertions import explained, report_table
+    from clwl_spark.render.assertions import assertions_table, explain_failed_assertions
 
-    yield report_table(result.report)
-    yield from explained(result.report)
+    yield assertions_table(result.report)
+    yield from explain_failed_assertions(result.report)
 
 
 def main(common: LakeOrFiles, options: AssertOptions) -> int:

@@ -107,10 +107,10 @@ class CollectOptions(Options):
 
     def retention(self) -> timedelta | None:
         """Return how long replies are kept; None = always."""
-        from clwl_spark.settings import duration
+        from clwl_spark.settings import parse_duration
 
         try:
-            return None if self.keep is None else duration(self.keep)
+            return None if self.keep is None else parse_duration(self.keep)
         except (UsageError, OverflowError):
             raise UsageError(f"--keep must be a duration such as 30d, not {self.keep!r}") from None
 
@@ -244,10 +244,10 @@ def _check_range(option: str, value: int, minimum: int, maximum: int) -> int:
 
 
 def _parse_seconds(option: str, text: str) -> float:
-    from clwl_spark.settings import duration
+    from clwl_spark.settings import parse_duration
 
     try:
-        seconds = duration(text).total_seconds()
+        seconds = parse_duration(text).total_seconds()
     except (UsageError, OverflowError):
         seconds = 0
     if not 0 < seconds <= _LONGEST_SECONDS:
@@ -272,12 +272,12 @@ def main(common: Common, options: CollectOptions) -> int:
     """
     from clwl_spark.render.screen import Screen
     from clwl_spark.settings import read_settings
-    from clwl_spark.snapshots.collect.client import script
+    from clwl_spark.snapshots.collect.client import display_script
 
     screen = Screen(sys.stdout, as_json=common.as_json, quiet=common.quiet)
     if options.script:
-        screen.document({"script": script()})
-        screen.write("" if common.as_json else script())
+        screen.document({"script": display_script()})
+        screen.write("" if common.as_json else display_script())
         return 0
     overrides = {"lake": common.lake, "catalog": common.catalog, "log": common.log}
     settings = read_settings(common.config, common.assignments, overrides)

@@ -65,9 +65,12 @@ class ConformOptions(Options):
     def records(self) -> RecordFilter:
         """Return the filter that selects the puts to compare."""
         from clwl_spark.analyses.conform.match import RecordFilter
-        from clwl_spark.time_options import micros_if
+        from clwl_spark.time_options import optional_micros
 
-        since, until = micros_if("--since", self.since), micros_if("--until", self.until)
+        since, until = (
+            optional_micros("--since", self.since),
+            optional_micros("--until", self.until),
+        )
         return RecordFilter(self.object_name, self.qmgr, since, until)
 
     def table_access(self) -> TableAccess:
@@ -112,17 +115,17 @@ def run(context: Context, options: ConformOptions) -> ConformResult:
 
 def write_html(options: ConformOptions, result: ConformResult) -> None:
     """Write the comparison to the file `html`, if one is named."""
-    from clwl_spark.render.conform import page
-    from clwl_spark.render.output_files import write_whole
+    from clwl_spark.render.conform import conformity_page
+    from clwl_spark.render.output_files import write_output_file
 
     if options.html is not None:
-        write_whole(options.html, page(result.conformity), "--html")
+        write_output_file(options.html, conformity_page(result.conformity), "--html")
 
 
 def show(_context: Context, options: ConformOptions, result: ConformResult) -> TextParts:
-    from clwl_spark.render.conform import render
+    from clwl_spark.render.conform import render_conformity
 
-    yield from render(result.conformity, options.limit)
+    yield from render_conformity(result.conformity, options.limit)
 
 
 def main(common: Common, options: ConformOptions) -> int:

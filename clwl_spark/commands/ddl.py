@@ -67,7 +67,7 @@ def run(settings: Settings, options: DdlOptions) -> DdlScript:
     from clwl_spark.commands.base.session import check_lake_location
     from clwl_spark.pipeline.maintenance.creation import create_statements
     from clwl_spark.render.questions.running import view_statements
-    from clwl_spark.store.spark_tables import create_schema
+    from clwl_spark.store.spark_tables import create_schema_statement
 
     check_lake_location(settings)
     location, in_catalog = settings.catalog or absolute(settings.lake), bool(settings.catalog)
@@ -75,7 +75,7 @@ def run(settings: Settings, options: DdlOptions) -> DdlScript:
     alters = _alter_statements(location, options, in_catalog=in_catalog)
     if in_catalog:
         return DdlScript(
-            location, creates, alters, create_schema(location), view_statements(location)
+            location, creates, alters, create_schema_statement(location), view_statements(location)
         )
     return DdlScript(location, creates, alters)
 

@@ -61,11 +61,13 @@ class DemoResult:
     @property
     def night_errors(self) -> ValidationReport | None:
         """Only the results that quarantined the faulty change."""
-        from clwl_spark.checks.gates.results import Severity, Verdict
+        from clwl_spark.checks.gates.results import GateVerdict, Severity
 
         if self.night is None:
             return None
-        return replace(self.night, results=tuple(self.night.having(Verdict.FAILED, Severity.ERROR)))
+        return replace(
+            self.night, results=tuple(self.night.having(GateVerdict.FAILED, Severity.ERROR))
+        )
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl demo --json`."""

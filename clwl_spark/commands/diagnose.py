@@ -16,7 +16,7 @@ from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import Common, execute, load_settings, open_screen
 from clwl_spark.errors import UsageError
-from clwl_spark.filesystem.locations import path_of
+from clwl_spark.filesystem.locations import local_path
 
 if TYPE_CHECKING:
     from clwl_spark.analyses.diagnose.diagnose import Symptom
@@ -33,7 +33,7 @@ class DiagnoseOptions(Options):
         "Error logs, amqsbcg or dmpmqmsg output, definitions, DISPLAY output or traffic, as "
         "files, folders or archives. Use - for standard input.",
         kind=list[Path],
-        parser=path_of,
+        parser=local_path,
     )
     reason: int | str | None = flag(
         "--reason CODE",
@@ -130,9 +130,9 @@ def _diagnose_with_engine(
 
 
 def show(_context: Context | None, options: DiagnoseOptions, result: Diagnosis) -> TextParts:
-    from clwl_spark.render.diagnose import render
+    from clwl_spark.render.diagnose import render_diagnosis
 
-    yield from render(result, options.limit)
+    yield from render_diagnosis(result, options.limit)
 
 
 def main(common: Common, options: DiagnoseOptions) -> int:

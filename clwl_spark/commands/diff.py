@@ -34,15 +34,15 @@ class DiffOptions(Options):
 
 def run(context: Context, options: DiffOptions) -> SnapshotDiff:
     """Return the rows and attributes that were added, removed or changed."""
-    from clwl_spark.snapshots.diff import compare
+    from clwl_spark.snapshots.diff import compare_snapshots
 
-    return compare(context.source, options.before, options.after)
+    return compare_snapshots(context.source, options.before, options.after)
 
 
 def show(_context: Context, _options: DiffOptions, result: SnapshotDiff) -> TextParts:
-    from clwl_spark.render.snapshots import render
+    from clwl_spark.render.snapshots import render_diff
 
-    yield from render(result)
+    yield from render_diff(result)
 
 
 def main(common: Common, options: DiffOptions) -> int:

@@ -44,10 +44,10 @@ class DoctorResult:
 
 def run(settings: Settings) -> DoctorResult:
     """Check the libraries, Java and both engines."""
-    from clwl_spark.spark.doctor import check_embedded, check_spark, checks, for_engine
+    from clwl_spark.spark.doctor import check_embedded, check_spark, for_engine, run_static_checks
 
     engines = [check_embedded(), check_spark()]  # First, because starting Spark fetches its JARs.
-    return DoctorResult(for_engine([*checks(), *engines], settings.engine))
+    return DoctorResult(for_engine([*run_static_checks(), *engines], settings.engine))
 
 
 def main(common: Common, options: DoctorOptions) -> int:

@@ -49,7 +49,12 @@ class ExplainOptions(flags.PutOptions):
 
 def run(context: Context, options: ExplainOptions) -> Explanation:
     """Return the put's candidates, the rules that eliminated them, and the remaining routes."""
-    from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_by
+    from clwl_spark.analyses.explain.explain import (
+        ExplainRequest,
+        PlanCache,
+        explain,
+        explain_cached,
+    )
     from clwl_spark.rules.exit import load_exit
 
     snapshot = context.snapshot(options.snapshot, options.at) if options.at else options.snapshot
@@ -68,14 +73,14 @@ def run(context: Context, options: ExplainOptions) -> Explanation:
         length=options.length,
     )
     if context.is_long_lived:
-        return explain_by(context.cache(PlanCache), context.source, request)
+        return explain_cached(context.cache(PlanCache), context.source, request)
     return explain(context.source, request)
 
 
 def show(context: Context, options: ExplainOptions, result: Explanation) -> TextParts:
-    from clwl_spark.render.explain import render
+    from clwl_spark.render.explain import render_explanation
 
-    yield render(result)
+    yield render_explanation(result)
     if result.misses_in_cluster:
         yield from _repository_hint(context, options, result.plan)
 
@@ -87,7 +92,7 @@ def _repository_hint(
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.snapshots.table_source import MemoryTables
     from clwl_spark.tables import columns as c
-    from clwl_spark.tables.timestamps import moment_at, moment_text
+    from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
     if isinstance(context.source, MemoryTables):
         return
@@ -97,10 +102,10 @@ def _repository_hint(
     if options.snapshot:
         # That command has no --snapshot, so it needs a time at which this one is in force.
         catalog = snapshot_catalog(context.lake)
-        refs = [x for x in catalog.pins if x.snapshot_id == options.snapshot]
+        refs = [x for x in catalog.refs if x.snapshot_id == options.snapshot]
         if not refs or catalog.in_force(refs[0].valid_from) != options.snapshot:
             return
-        arguments += ["--at", moment_text(moment_at(refs[0].valid_from))]
+        arguments += ["--at", format_timestamp(from_epoch_micros(refs[0].valid_from))]
     name = plan[c.RESOLVED_QMGR] or plan[c.RESOLVED_OBJECT] or options.object_name
     command = context.command_line("repository", *arguments, "--object", name)
     yield f"To see where {name} is and why {options.qmgr} does not know it: {command}"

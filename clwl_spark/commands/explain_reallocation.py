@@ -23,9 +23,9 @@ class ExplainReallocationOptions(Options):
     exit: str | None = flags.exit_function()
 
     def __post_init__(self) -> None:
-        from clwl_spark.analyses.reallocate.explain import message_id_of
+        from clwl_spark.analyses.reallocate.explain import parse_message_id
 
-        message_id_of(self.message_id)
+        parse_message_id(self.message_id)
 
     def table_access(self) -> TableAccess:
         from clwl_spark.tables import OUTCOMES, ROUTED
@@ -46,9 +46,9 @@ class ReallocationExplanation:
 
 def run(context: Context, options: ExplainReallocationOptions) -> ReallocationExplanation:
     """Return the candidates and the outcome at each channel event that affected the message."""
-    from clwl_spark.analyses.reallocate.explain import explain_message, message_id_of
+    from clwl_spark.analyses.reallocate.explain import explain_message, parse_message_id
 
-    message_id = message_id_of(options.message_id)
+    message_id = parse_message_id(options.message_id)
     return ReallocationExplanation(
         explain_message(context.lake, message_id, options.qmgr, context.routed_rule_set())
     )
@@ -57,9 +57,9 @@ def run(context: Context, options: ExplainReallocationOptions) -> ReallocationEx
 def show(
     _context: Context, _options: ExplainReallocationOptions, result: ReallocationExplanation
 ) -> TextParts:
-    from clwl_spark.render.transmission import render_message
+    from clwl_spark.render.transmission import render_message_reallocation
 
-    yield from map(render_message, result.messages)
+    yield from map(render_message_reallocation, result.messages)
 
 
 def main(common: Common, options: ExplainReallocationOptions) -> int:

@@ -71,9 +71,9 @@ def run(context: Context, options: ExportOptions) -> ExportResult:
     """Export the snapshot, or one of its queue managers."""
     import structlog
 
-    from clwl_spark.snapshots.export import export
+    from clwl_spark.snapshots.export import export_snapshot
 
-    summary = export(context.source, options.snapshot, options.qmgr, options.out)
+    summary = export_snapshot(context.source, options.snapshot, options.qmgr, options.out)
     result = ExportResult(options.snapshot, options.format, summary)
     logged = result.to_json() | {"left_out": len(summary.left_out)}
     structlog.get_logger().info("exported", **logged)

@@ -190,11 +190,11 @@ class GenerateOptions(Options):
 
     def spec(self) -> GenerateSpec:
         """Parse the times, and check that the sizes and shares fit together."""
-        from clwl_spark.settings import duration, moment
+        from clwl_spark.settings import parse_duration, parse_timestamp
         from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
         values = asdict(self)
-        for name, parse in (("snapshot_interval", duration), ("start", moment)):
+        for name, parse in (("snapshot_interval", parse_duration), ("start", parse_timestamp)):
             if isinstance(values[name], str):
                 try:
                     values[name] = parse(values[name])
@@ -234,17 +234,17 @@ def run(context: Context, options: GenerateOptions) -> GenerateResult:
 
     from clwl_spark.pipeline.snapshots.write import write_topology
     from clwl_spark.tables import MESSAGES, SNAPSHOTS, TOPOLOGY
-    from clwl_spark.traffic.synthetic.generate import messages, topology
+    from clwl_spark.traffic.synthetic.generate import generate_messages, generate_topology
 
     started, lake, progress = time.monotonic(), context.lake, context.progress
     spec = options.spec()
     _check_lake_is_unused(lake)
     lake.create((SNAPSHOTS, *TOPOLOGY, MESSAGES))
     progress("topology", 0, 1)
-    write_topology(lake, topology(lake.spark, spec))
+    write_topology(lake, generate_topology(lake.spark, spec))
     progress("topology", 1, 1)
     progress("messages", 0, spec.messages)
-    lake.append(MESSAGES.name, messages(lake.spark, spec))
+    lake.append(MESSAGES.name, generate_messages(lake.spark, spec))
     progress("messages", spec.messages, spec.messages)
     seconds = round(time.monotonic() - started, 3)
     result = GenerateResult(lake.root, spec.snapshots, spec.qmgrs, spec.messages, seconds)

@@ -44,11 +44,11 @@ class IncidentOptions(Options):
     exit: str | None = flags.exit_function()
 
     def __post_init__(self) -> None:
-        from clwl_spark.analyses.explain.explain import check_words
+        from clwl_spark.analyses.explain.explain import check_put_options
 
         jms.expand_uri(self)
         if self.object_type is not None:
-            check_words({"object_type": self.object_type})
+            check_put_options({"object_type": self.object_type})
 
     def table_access(self) -> TableAccess:
         from clwl_spark.tables import OUTCOMES, TOPOLOGY_TABLES
@@ -60,19 +60,21 @@ class IncidentOptions(Options):
 def run(context: Context, options: IncidentOptions) -> Incident:
     """Return the verdict, its causes, the routes that changed, and what to do."""
     from clwl_spark.analyses.incident.causes import diagnose_incident
-    from clwl_spark.analyses.incident.evidence import WhichPuts
-    from clwl_spark.analyses.incident.incident import incident, question_of
+    from clwl_spark.analyses.incident.evidence import PutFilter
+    from clwl_spark.analyses.incident.incident import investigate_incident, resolve_question
 
-    puts = WhichPuts(options.object_name, options.qmgr, options.object_type)
-    question = question_of(context.lake, puts, options.since, options.until)
-    return incident(context.lake, question, context.routed_rule_set(), diagnose_incident)
+    puts = PutFilter(options.object_name, options.qmgr, options.object_type)
+    question = resolve_question(context.lake, puts, options.since, options.until)
+    return investigate_incident(
+        context.lake, question, context.routed_rule_set(), diagnose_incident
+    )
 
 
 def show(context: Context, options: IncidentOptions, result: Incident) -> TextParts:
-    from clwl_spark.render.incident import render
+    from clwl_spark.render.incident import render_incident
 
     diff_command = context.command_line("diff", result.before, result.after)
-    yield from render(result, options.limit, diff_command)
+    yield from render_incident(result, options.limit, diff_command)
 
 
 def main(common: Common, options: IncidentOptions) -> int:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.commands.base.options import REQUIRED, Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
-from clwl_spark.filesystem.locations import path_of
+from clwl_spark.filesystem.locations import local_path
 
 if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
@@ -30,7 +30,7 @@ class IngestOptions(Options):
         "MQSC files, dmpmqcfg dumps, DISPLAY output, or folders of them. Use - for standard input.",
         default=REQUIRED,
         kind=list[Path],
-        parser=path_of,
+        parser=local_path,
     )
     snapshot: str = flag(
         "--snapshot ID",
@@ -81,18 +81,20 @@ class IngestOptions(Options):
     def reading(self) -> snapshots.IngestOptions:
         """Return the parsed options for reading the files."""
         from clwl_spark.pipeline.snapshots import ingest as snapshots
-        from clwl_spark.time_options import moment_of
+        from clwl_spark.time_options import parse_time_option
 
-        start = None if self.valid_from is None else moment_of("--valid-from", self.valid_from)
+        start = (
+            None if self.valid_from is None else parse_time_option("--valid-from", self.valid_from)
+        )
         return snapshots.IngestOptions(
             start, self.observer, self.base, self.encoding, self.strict, self.member or ()
         )
 
     def table_access(self) -> TableAccess:
-        from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
+        from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
 
-        return TableAccess(writes=OF_SNAPSHOTS, is_much=may_be_large(self.paths))
+        return TableAccess(writes=SNAPSHOT_TABLES, is_much=may_be_large(self.paths))
 
 
 def run(context: Context, options: IngestOptions) -> IngestSummary:

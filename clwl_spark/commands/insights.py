@@ -51,24 +51,24 @@ class InsightsResult:
 
 def run(context: Context, options: InsightsOptions) -> InsightsResult:
     """Analyse a snapshot with the lake's messages: deciding rules, idle attributes, failures."""
-    from clwl_spark.analyses.diagnose.traffic import puts_in
-    from clwl_spark.analyses.insights import insights
-    from clwl_spark.analyses.repository.view import own_views
-    from clwl_spark.analyses.shares.expected import traffic_of_lake
+    from clwl_spark.analyses.diagnose.traffic import count_puts
+    from clwl_spark.analyses.insights import find_insights
+    from clwl_spark.analyses.repository.view import count_view_mismatches
+    from clwl_spark.analyses.shares.expected import count_lake_traffic
     from clwl_spark.paths.engine import Paths
-    from clwl_spark.paths.network import network_of
+    from clwl_spark.paths.network import open_network
     from clwl_spark.pipeline.hops.dispositions import expected_dispositions
-    from clwl_spark.snapshots.snapshot import consistent_topology
+    from clwl_spark.snapshots.snapshot import read_checked_topology
     from clwl_spark.spark.materialize import checkpoint
 
     lake, snapshot_id = context.source, context.snapshot(options.snapshot, options.at)
     rule_set = context.rule_set()
-    topology = consistent_topology(lake, [snapshot_id], checkpoint)
+    topology = read_checked_topology(lake, [snapshot_id], checkpoint)
     context.progress("requests", 0, 1)
-    views = own_views(lake, snapshot_id)
-    findings = insights(traffic_of_lake(lake, snapshot_id), topology, rule_set, views)
+    views = count_view_mismatches(lake, snapshot_id)
+    findings = find_insights(count_lake_traffic(lake, snapshot_id), topology, rule_set, views)
     dispositions = expected_dispositions(
-        Paths(network_of(lake, snapshot_id), rule_set), puts_in(lake)
+        Paths(open_network(lake, snapshot_id), rule_set), count_puts(lake)
     )
     context.progress("requests", 1, 1)
     return InsightsResult(snapshot_id, rule_set.algorithm, findings, dispositions)
@@ -76,7 +76,7 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
 
 def show(context: Context, options: InsightsOptions, result: InsightsResult) -> TextParts:
     from clwl_spark.render.dispositions import disposition_lines
-    from clwl_spark.render.shares import failing, parts
+    from clwl_spark.render.shares import render_failing_puts, render_insights
     from clwl_spark.render.verdicts import verdict_lines
     from clwl_spark.tables import columns as c
 
@@ -85,10 +85,10 @@ def show(context: Context, options: InsightsOptions, result: InsightsResult) -> 
         yield from verdict_lines(result.dispositions.assessment)
         yield from disposition_lines(result.dispositions, options.limit)
     else:
-        yield from failing(findings, options.limit)
+        yield from render_failing_puts(findings, options.limit)
     yield from _failure_hints(context, findings, result.snapshot_id)
     yield ""
-    yield from parts(findings, result.snapshot_id, result.algorithm, options.limit)
+    yield from render_insights(findings, result.snapshot_id, result.algorithm, options.limit)
     if findings.views:
         command = context.command_line("repository", "--qmgr", findings.views[0][c.OBSERVER])
         yield f"To see the differences in the first view: {command}"
@@ -96,7 +96,7 @@ def show(context: Context, options: InsightsOptions, result: InsightsResult) -> 
 
 def _failure_hints(context: Context, findings: Insights, snapshot_id: str) -> Iterator[str]:
     """Suggest commands that explain the first failure."""
-    from clwl_spark.analyses.explain.explain import UNKNOWN_NAMES
+    from clwl_spark.paths.put_plans import UNKNOWN_NAME_REASONS
     from clwl_spark.tables import columns as c
 
     if not findings.failing:
@@ -109,7 +109,7 @@ def _failure_hints(context: Context, findings: Insights, snapshot_id: str) -> It
     arguments += ["--via", first[c.VIA]] if first[c.VIA] != Via.LOCAL else []
     command = context.command_line("explain", *arguments, "--snapshot", snapshot_id)
     yield f"To explain a put that fails: {command}"
-    if first[c.REASON] in UNKNOWN_NAMES:
+    if first[c.REASON] in UNKNOWN_NAME_REASONS:
         name = first[c.OBJECT_QMGR] or first[c.OBJECT_NAME]
         command = context.command_line("repository", "--qmgr", first[c.QMGR], "--object", name)
         yield f"To see what {first[c.QMGR]} knows: {command}"

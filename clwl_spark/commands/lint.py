@@ -13,7 +13,7 @@ from clwl_spark.commands.base.runner import LakeOrFiles, execute, open_screen
 
 if TYPE_CHECKING:
     from clwl_spark.checks.gates.results import ValidationReport
-    from clwl_spark.checks.gates.suites import Gates, Rule
+    from clwl_spark.checks.gates.suites import Gates, SqlRule
     from clwl_spark.pipeline.context import Context
     from clwl_spark.render.screen import Screen
 
@@ -34,10 +34,10 @@ class LintOptions(Options):
     suites: Gates = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        from clwl_spark.checks.gates.results import Scope
+        from clwl_spark.checks.gates.results import GateScope
         from clwl_spark.checks.gates.suites import load_gates
 
-        object.__setattr__(self, "suites", load_gates(Scope.TOPOLOGY, self.gates).only_lint())
+        object.__setattr__(self, "suites", load_gates(GateScope.TOPOLOGY, self.gates).only_lint())
 
     def table_access(self) -> TableAccess:
         return replace(super().table_access(), scans_messages=True)
@@ -53,9 +53,9 @@ class LintResult:
     @property
     def failed(self) -> bool:
         """Whether a rule of severity error failed or, with `strict`, any rule."""
-        from clwl_spark.checks.gates.results import Verdict
+        from clwl_spark.checks.gates.results import GateVerdict
 
-        return bool(self.report.having(Verdict.FAILED)) if self.strict else self.report.failed
+        return bool(self.report.having(GateVerdict.FAILED)) if self.strict else self.report.failed
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl lint --json`."""
@@ -66,7 +66,7 @@ class LintResult:
 class LintRules:
     """The rules that `clwl lint` applies."""
 
-    rules: Sequence[Rule]
+    rules: Sequence[SqlRule]
 
     def to_json(self) -> list[dict[str, Any]]:
         """Return the document of `clwl lint --rules --json`."""
@@ -77,26 +77,26 @@ class LintRules:
 def run(context: Context, options: LintOptions) -> LintResult:
     """Apply the lint rules to a snapshot, by default the newest. The lake is not modified."""
     from clwl_spark.checks.gates.lint import lint_snapshot
-    from clwl_spark.render.gates import page
-    from clwl_spark.render.output_files import write_whole
+    from clwl_spark.render.gates import gates_page
+    from clwl_spark.render.output_files import write_output_file
 
     report = lint_snapshot(context.lake, options.snapshot, options.suites)
     if options.html is not None:
-        write_whole(options.html, page(report), "--html")
+        write_output_file(options.html, gates_page(report), "--html")
     return LintResult(report, options.strict)
 
 
 def show(_context: Context, _options: LintOptions, result: LintResult) -> TextParts:
-    from clwl_spark.render.gates import explained
+    from clwl_spark.render.gates import explain_failed_gates
 
-    yield from explained(result.report, brief=True)
+    yield from explain_failed_gates(result.report, brief=True)
 
 
 def _exit_code(_options: LintOptions, result: LintResult) -> int:
     """Return 1 if a rule failed. Raise an error if one could not be evaluated."""
-    from clwl_spark.checks.gates.evaluate import refuse_broken
+    from clwl_spark.checks.gates.evaluate import require_evaluated
 
-    refuse_broken(result.report.results)
+    require_evaluated(result.report.results)
     return int(result.failed)
 
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.commands.base.runner import Common, execute
 from clwl_spark.errors import UsageError
-from clwl_spark.filesystem.locations import path_of
+from clwl_spark.filesystem.locations import local_path
 
 if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
 
 
 def _parse_map(pairs: Sequence[str]) -> Mapping[str, str]:
-    from clwl_spark.traffic.tabular.mapping import read_maps
+    from clwl_spark.traffic.tabular.mapping import parse_map_options
 
-    return read_maps(pairs)
+    return parse_map_options(pairs)
 
 
 @dataclass(frozen=True)
@@ -35,7 +35,7 @@ class LoadOptions(Options):
         "traces, events and statistics.",
         default=(),
         kind=list[Path],
-        parser=path_of,
+        parser=local_path,
     )
     table: Sequence[str] = flag(
         "--table NAME",
@@ -128,14 +128,14 @@ class LoadOptions(Options):
     def reading(self) -> FileOptions:
         """Return the parsed options for reading the files."""
         from clwl_spark.traffic.model import FileOptions
-        from clwl_spark.traffic.options import bounds_of, reading_of
+        from clwl_spark.traffic.options import parse_read_options, parse_time_bounds
 
         return FileOptions(
             dict(self.map),
-            reading_of(self.observer, self.time_zone, self.time_format),
+            parse_read_options(self.observer, self.time_zone, self.time_format),
             self.strict,
             self.dry_run,
-            bounds_of(self.since, self.until),
+            parse_time_bounds(self.since, self.until),
             self.redact,
             self.seed if self.synthesize else None,
             self.keep_repeated,
@@ -143,14 +143,14 @@ class LoadOptions(Options):
         )
 
     def table_access(self) -> TableAccess:
-        from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
+        from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
         from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES
-        from clwl_spark.traffic.writing import WRITTEN
+        from clwl_spark.traffic.writing import LOADED_TABLES
 
         # `messages` is left out: it often belongs to a producer, and most loads do not write it.
-        ours = [x for x in WRITTEN if x != MESSAGES.name]
-        tables = (*ours, LOADS.name, LOAD_REJECTS.name, *(OF_SNAPSHOTS if self.timeline else ()))
+        ours = [x for x in LOADED_TABLES if x != MESSAGES.name]
+        tables = (*ours, LOADS.name, LOAD_REJECTS.name, *(SNAPSHOT_TABLES if self.timeline else ()))
         return TableAccess(
             writes=() if self.dry_run else tables,
             is_much=self.synthesize or bool(self.table) or may_be_large(self.paths),
@@ -177,11 +177,14 @@ class LoadResult:
 def run(context: Context, options: LoadOptions) -> LoadResult:
     """Load the files, skipping content that the lake already has."""
     from clwl_spark.traffic.load import load
-    from clwl_spark.traffic.options import timeline_of
-    from clwl_spark.traffic.records.timeline import begin_timeline
+    from clwl_spark.traffic.options import parse_timeline_options
     from clwl_spark.traffic.tabular.mapping import save_map
+    from clwl_spark.traffic.timeline import begin_timeline
 
-    reading, timeline_options = options.reading(), timeline_of(options.timeline, options.step)
+    reading, timeline_options = (
+        options.reading(),
+        parse_timeline_options(options.timeline, options.step),
+    )
     timeline = None if timeline_options is None else begin_timeline(context.lake, timeline_options)
     summary = load(context.lake, options.paths, reading, context.progress, timeline)
     if options.save_map is None:
@@ -191,9 +194,9 @@ def run(context: Context, options: LoadOptions) -> LoadResult:
 
 
 def show(_context: Context, _options: LoadOptions, result: LoadResult) -> TextParts:
-    from clwl_spark.render.load import load_table, mapping_lines
+    from clwl_spark.render.load import load_summary_table, mapping_lines
 
-    yield load_table(result.summary)
+    yield load_summary_table(result.summary)
     yield from mapping_lines(result.summary.mappings)
 
 

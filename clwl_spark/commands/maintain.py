@@ -31,12 +31,12 @@ class MaintainOptions(Options):
     )
 
     def __post_init__(self) -> None:
-        from clwl_spark.pipeline.maintenance.compaction import read_keep
-        from clwl_spark.pipeline.maintenance.deletion import read_expiry
+        from clwl_spark.pipeline.maintenance.compaction import parse_keep
+        from clwl_spark.pipeline.maintenance.deletion import parse_expiry
 
-        read_keep(self.keep)
+        parse_keep(self.keep)
         if self.expire_before is not None:
-            read_expiry(self.expire_before)
+            parse_expiry(self.expire_before)
 
     def table_access(self) -> TableAccess:
         expires = self.expire_before is not None
@@ -56,11 +56,14 @@ class MaintainResult:
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl maintain --json`."""
-        from clwl_spark.tables.timestamps import moment_text
+        from clwl_spark.tables.timestamps import format_timestamp
 
         head = {"lake": self.lake, "keep": self.keep, "dry_run": self.dry_run}
         if self.expired_before is not None:
-            head["expired"] = {"before": moment_text(self.expired_before), "rows": {**self.expired}}
+            head["expired"] = {
+                "before": format_timestamp(self.expired_before),
+                "rows": {**self.expired},
+            }
         return {**head, **self.upkeep.to_json()}
 
 
@@ -69,13 +72,15 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
     import structlog
 
     from clwl_spark.pipeline.maintenance import compaction
-    from clwl_spark.pipeline.maintenance.compaction import read_keep
-    from clwl_spark.pipeline.maintenance.deletion import expire, read_expiry
+    from clwl_spark.pipeline.maintenance.compaction import parse_keep
+    from clwl_spark.pipeline.maintenance.deletion import expire, parse_expiry
 
     lake, keep, dry_run = context.lake, options.keep, options.dry_run
-    before = None if options.expire_before is None else read_expiry(options.expire_before)
+    before = None if options.expire_before is None else parse_expiry(options.expire_before)
     expired = {} if before is None else expire(lake, before, dry_run=dry_run)
-    done = compaction.maintain(lake, read_keep(keep), dry_run=dry_run, on_progress=context.progress)
+    done = compaction.maintain(
+        lake, parse_keep(keep), dry_run=dry_run, on_progress=context.progress
+    )
     structlog.get_logger().info(
         "maintained", lake=lake.root, keep=keep, dry_run=dry_run, bytes_freed=done.bytes_freed
     )
@@ -83,14 +88,14 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
 
 
 def show(_context: Context, _options: MaintainOptions, result: MaintainResult) -> TextParts:
-    from clwl_spark.render.lake import upkeep_notes, upkeep_table
+    from clwl_spark.render.lake import maintenance_notes, maintenance_table
 
     if result.expired_before is not None:
         counts = ", ".join(f"{count:,} from {table}" for table, count in result.expired.items())
         verb = "would be deleted" if result.dry_run else "deleted"
         yield f"Rows before {result.expired_before:%Y-%m-%d} {verb}: {counts or 'none'}"
-    yield upkeep_table(result.upkeep, dry_run=result.dry_run)
-    yield from upkeep_notes(result.upkeep)
+    yield maintenance_table(result.upkeep, dry_run=result.dry_run)
+    yield from maintenance_notes(result.upkeep)
 
 
 def main(common: Common, options: MaintainOptions) -> int:

@@ -16,7 +16,7 @@ from clwl_spark.filesystem.locations import without_secrets
 
 if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
-    from clwl_spark.render.metrics import Figures
+    from clwl_spark.render.metrics import LakeMetrics
 
 _WsgiApp = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
 _PORTS: Final = range(1, 65_536)
@@ -67,7 +67,7 @@ class MetricsOptions(Options):
 class Metrics:
     """A lake's metrics, as values and as text in the requested format."""
 
-    figures: Figures
+    figures: LakeMetrics
     text: str
 
     def to_json(self) -> dict[str, Any]:
@@ -78,16 +78,16 @@ class Metrics:
 
 def run(context: Context, options: MetricsOptions) -> Metrics:
     """Read the metrics, and write them to the file `out` if one is named."""
-    from clwl_spark.render.metrics import otlp, prometheus_text, read_figures
-    from clwl_spark.render.output_files import write_whole
+    from clwl_spark.render.metrics import otlp_request, prometheus_text, read_lake_metrics
+    from clwl_spark.render.output_files import write_output_file
 
-    figures = read_figures(context.lake, context.rule_set())
+    figures = read_lake_metrics(context.lake, context.rule_set())
     if options.format == MetricsFormat.OTLP:
-        text = json.dumps(otlp(figures, context.lake.root), ensure_ascii=False) + "\n"
+        text = json.dumps(otlp_request(figures, context.lake.root), ensure_ascii=False) + "\n"
     else:
         text = prometheus_text(figures)
     if options.out is not None:
-        write_whole(options.out, text, "--out")
+        write_output_file(options.out, text, "--out")
     return Metrics(figures, text)
 
 
@@ -134,10 +134,10 @@ def _serve(context: Context, host: str, port: int) -> None:
     """Answer scrapes until the process is stopped."""
     from prometheus_client import make_wsgi_app, start_http_server
 
-    from clwl_spark.render.metrics import registry_of
+    from clwl_spark.render.metrics import prometheus_registry
     from clwl_spark.render.screen import note
 
-    registry = registry_of(lambda: run(context, MetricsOptions()).figures)
+    registry = prometheus_registry(lambda: run(context, MetricsOptions()).figures)
     try:
         server, thread = start_http_server(port, host, registry)
     except OSError as error:

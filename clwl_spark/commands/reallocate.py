@@ -42,10 +42,10 @@ class ReallocateOptions(Options):
         _single_event(self)
 
     def table_access(self) -> TableAccess:
-        from clwl_spark.analyses.reallocate.reallocate import WRITTEN
+        from clwl_spark.analyses.reallocate.reallocate import REALLOCATION_TABLES
         from clwl_spark.tables import OUTCOMES, ROUTED
 
-        return TableAccess(ROUTED, [x.name for x in WRITTEN], needs=OUTCOMES.name)
+        return TableAccess(ROUTED, [x.name for x in REALLOCATION_TABLES], needs=OUTCOMES.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,19 +66,19 @@ def run(context: Context, options: ReallocateOptions) -> ReallocationResult:
 
     from clwl_spark.analyses.reallocate.events import read_events
     from clwl_spark.analyses.reallocate.reallocate import reallocate
-    from clwl_spark.pipeline.ledger.run_record import own_opens, own_opens_notes
+    from clwl_spark.pipeline.ledger.run_record import count_own_opens, own_opens_notes
 
     single = _single_event(options)
     events = [single] if single else read_events(context.lake, str(options.events))
     summary = reallocate(context.lake, events, context.routed_rule_set())
     structlog.get_logger().info("reallocated", events=len(events), seconds=summary.seconds)
-    return ReallocationResult(summary, own_opens_notes(own_opens(context.lake)))
+    return ReallocationResult(summary, own_opens_notes(count_own_opens(context.lake)))
 
 
 def _single_event(options: ReallocateOptions) -> ChannelEvent | None:
     """Return the event that the options describe, or None if they name a table of events."""
-    from clwl_spark.analyses.reallocate.events import ChannelEvent, check_who_waits
-    from clwl_spark.time_options import micros_if, micros_of
+    from clwl_spark.analyses.reallocate.events import ChannelEvent, check_waiting_options
+    from clwl_spark.time_options import option_micros, optional_micros
 
     values = (options.qmgr, options.channel, options.status, options.at)
     if options.events is not None:
@@ -99,18 +99,18 @@ def _single_event(options: ReallocateOptions) -> ChannelEvent | None:
             "--channel, --status and --at, or use --events"
         )
     qmgr, channel, status = (str(value) for value in values[:3])
-    when = micros_of("--at", options.at or "")
-    since = micros_if("--since", options.since)
+    when = option_micros("--at", options.at or "")
+    since = optional_micros("--since", options.since)
     event = ChannelEvent(qmgr, channel, status.upper(), when, since, options.backlog)
-    check_who_waits(event.at, event.since, event.backlog)
+    check_waiting_options(event.at, event.since, event.backlog)
     return event
 
 
 def show(_context: Context, _options: ReallocateOptions, result: ReallocationResult) -> TextParts:
-    from clwl_spark.render.transmission import events_table, notes
+    from clwl_spark.render.transmission import reallocation_notes, reallocation_table
 
-    yield events_table(result.summary)
-    yield from (*notes(result.summary), *result.notes)
+    yield reallocation_table(result.summary)
+    yield from (*reallocation_notes(result.summary), *result.notes)
 
 
 def main(common: Common, options: ReallocateOptions) -> int:

@@ -65,7 +65,7 @@ class RepositoryOptions(Options):
     )
 
     def __post_init__(self) -> None:
-        from clwl_spark.time_options import moment_of
+        from clwl_spark.time_options import parse_time_option
 
         if self.events is not None and self.refresh_cost is not None:
             raise UsageError("--events and --refresh-cost cannot be combined; specify only one")
@@ -77,7 +77,7 @@ class RepositoryOptions(Options):
                 "(simulate events) or --refresh-cost N,N (estimate REFRESH CLUSTER)"
             )
         if self.at is not None:
-            moment_of("--at", self.at)
+            parse_time_option("--at", self.at)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,9 +89,9 @@ class RepositorySimulation:
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl repository --events --json`."""
-        from clwl_spark.analyses.repository.knowledge import story_json
+        from clwl_spark.analyses.repository.knowledge import scenario_json
 
-        return story_json(self.cluster, self.knowledge)
+        return scenario_json(self.cluster, self.knowledge)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,18 +110,18 @@ class RefreshCosts:
 def run(context: Context, options: RepositoryOptions) -> RepositoryView:
     """Compare a queue manager's view of the cluster with the owners' definitions."""
     from clwl_spark.analyses.repository.view import repository_view
-    from clwl_spark.time_options import moment_of
+    from clwl_spark.time_options import parse_time_option
 
-    at = None if options.at is None else moment_of("--at", options.at)
+    at = None if options.at is None else parse_time_option("--at", options.at)
     name = options.object_name and jms.queue_name(options.object_name)
     return repository_view(context.source, str(options.qmgr), at, name)
 
 
 def show(context: Context, options: RepositoryOptions, view: RepositoryView) -> TextParts:
     from clwl_spark.analyses.repository.view import NAME
-    from clwl_spark.render.repository import render_view
+    from clwl_spark.render.repository import render_repository_view
 
-    yield render_view(view)
+    yield render_repository_view(view)
     # Suggest a command that investigates a missing object.
     qmgr, name = str(options.qmgr), options.object_name
     at = ["--at", str(options.at)] if options.at else []
@@ -147,26 +147,28 @@ def simulate_events(
     object_name: str | None = None,
 ) -> RepositorySimulation:
     """Simulate the events in a file up to `at`, a timestamp or the time since the start."""
-    from clwl_spark.analyses.repository.knowledge import knowledge_of
-    from clwl_spark.analyses.repository.model import read_story
-    from clwl_spark.analyses.repository.simulation import play
-    from clwl_spark.time_options import moment_of
+    from clwl_spark.analyses.repository.knowledge import inspect_repository
+    from clwl_spark.analyses.repository.model import read_scenario
+    from clwl_spark.analyses.repository.simulation import simulate_scenario
+    from clwl_spark.time_options import parse_time_option
 
-    story = read_story(events)
+    story = read_scenario(events)
     if isinstance(at, timedelta):
-        cluster = play(story, story.moment_of(at))
+        cluster = simulate_scenario(story, story.absolute_time(at))
     else:
-        cluster = play(story, None if at is None else moment_of("--at", at))
+        cluster = simulate_scenario(story, None if at is None else parse_time_option("--at", at))
     names = [qmgr] if qmgr else sorted({node.name for node in cluster.alive()})
     object_name = object_name and jms.queue_name(object_name)
-    return RepositorySimulation(cluster, [knowledge_of(cluster, x, object_name) for x in names])
+    return RepositorySimulation(
+        cluster, [inspect_repository(cluster, x, object_name) for x in names]
+    )
 
 
 def estimate_refresh(sizes: Sequence[int], full: int, queues: int) -> RefreshCosts:
     """Count the messages that REFRESH CLUSTER causes in clusters of each size."""
-    from clwl_spark.analyses.repository.refresh_cost import cost_table
+    from clwl_spark.analyses.repository.refresh_cost import refresh_cost_table
 
-    return RefreshCosts(full, queues, cost_table(list(sizes), full, queues))
+    return RefreshCosts(full, queues, refresh_cost_table(list(sizes), full, queues))
 
 
 def main(common: Common, options: RepositoryOptions) -> int:
@@ -189,19 +191,19 @@ def main(common: Common, options: RepositoryOptions) -> int:
 
     clwl repository --refresh-cost 10,100,1000
     """
-    from clwl_spark.render.repository import render_costs, render_story
+    from clwl_spark.render.repository import render_refresh_costs, render_simulation
 
     if options.refresh_cost is not None:
         screen = open_screen(common, options)
         costs = estimate_refresh(_parse_sizes(options.refresh_cost), options.full, options.queues)
         screen.document(costs.to_json())
-        screen.show(render_costs(costs.refresh, costs.full, costs.queues))
+        screen.show(render_refresh_costs(costs.refresh, costs.full, costs.queues))
         return 0
     if options.events is not None:
         screen, at = open_screen(common, options), _duration_or_timestamp(options.at)
         result = simulate_events(options.events, options.qmgr, at, options.object_name)
         screen.document(result.to_json())
-        screen.show(render_story(result.cluster, result.knowledge))
+        screen.show(render_simulation(result.cluster, result.knowledge))
         return 0
     return execute(common, options, run, show)
 
@@ -218,9 +220,9 @@ def _parse_sizes(text: str) -> list[int]:
 
 def _duration_or_timestamp(at: str | datetime | None) -> timedelta | str | datetime | None:
     """Parse --at if it is a duration, and otherwise leave it to be parsed as a timestamp."""
-    from clwl_spark.settings import duration
+    from clwl_spark.settings import parse_duration
 
     try:
-        return duration(at) if isinstance(at, str) else at
+        return parse_duration(at) if isinstance(at, str) else at
     except UsageError:
         return at

@@ -31,19 +31,19 @@ class RestateOptions(Options):
 
     def start(self) -> datetime | None:
         """Parse `since`. A date stands for its start in UTC."""
-        from clwl_spark.time_options import moment_of
+        from clwl_spark.time_options import parse_time_option
 
         if self.since is None:
             return None
         is_date = isinstance(self.since, str) and len(self.since) == len("2026-09-15")
-        return moment_of("--from", f"{self.since}T00:00:00Z" if is_date else self.since)
+        return parse_time_option("--from", f"{self.since}T00:00:00Z" if is_date else self.since)
 
     def table_access(self) -> TableAccess:
         from clwl_spark.pipeline.hops.following import HOP_TABLES
-        from clwl_spark.pipeline.run import BESIDE_OUTCOMES
+        from clwl_spark.pipeline.run import WRITTEN_BY_ROW
         from clwl_spark.tables import DATA_CHANGES, MESSAGES
 
-        writes = (*BESIDE_OUTCOMES, *(x.name for x in HOP_TABLES), DATA_CHANGES.name)
+        writes = (*WRITTEN_BY_ROW, *(x.name for x in HOP_TABLES), DATA_CHANGES.name)
         return TableAccess(writes=writes, routes=True, needs=MESSAGES.name)
 
 
@@ -58,11 +58,11 @@ class RestateResult:
     @property
     def since(self) -> str | None:
         """The start of the period; None if it covers all messages, or nothing is stale."""
-        from clwl_spark.tables.timestamps import moment_at, moment_text
+        from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
         period = self.restatement.period
         start = None if period is None else period.start
-        return None if start is None else moment_text(moment_at(start))
+        return None if start is None else format_timestamp(from_epoch_micros(start))
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl restate --json`."""
@@ -102,7 +102,7 @@ def run(context: Context, options: RestateOptions) -> RestateResult:
 
 
 def show(_context: Context, _options: RestateOptions, result: RestateResult) -> Iterator[str]:
-    from clwl_spark.tables.timestamps import moment_text
+    from clwl_spark.tables.timestamps import format_timestamp
 
     done = result.restatement
     if done.new_messages and result.dry_run:
@@ -110,7 +110,7 @@ def show(_context: Context, _options: RestateOptions, result: RestateResult) -> 
     elif done.new_messages:
         yield f"Routed {done.new_messages:,} waiting message(s)."
     for cause in done.causes[:_SHOWN_CAUSES]:
-        yield f"Stale from {moment_text(cause.since, 'seconds')}: {cause.reason}."
+        yield f"Stale from {format_timestamp(cause.since, 'seconds')}: {cause.reason}."
     if more := done.causes[_SHOWN_CAUSES:]:
         yield f"... and {len(more):,} more causes."
     start = f"from {result.since}" if result.since else "from the beginning"

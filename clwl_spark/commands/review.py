@@ -109,9 +109,9 @@ def run(context: Context, options: ReviewOptions) -> Review:
     """Review the change, and write the back-out and the JUnit file if the options name them."""
     from clwl_spark.analyses.assertions.files import load_assertions
     from clwl_spark.analyses.review.inputs import ReviewInputs, count_traffic, review_inputs
-    from clwl_spark.analyses.review.result import patterns_in
+    from clwl_spark.analyses.review.result import read_accept_patterns
     from clwl_spark.analyses.review.review import Criteria
-    from clwl_spark.render.output_files import write_whole
+    from clwl_spark.render.output_files import write_output_file
     from clwl_spark.render.review import review_junit
 
     options.check()
@@ -122,7 +122,10 @@ def run(context: Context, options: ReviewOptions) -> Review:
         allow_unknown=options.allow_unknown,
         wants_back_out=options.back_out is not None,
     )
-    accept = [*options.accept, *(patterns_in(options.accept_file) if options.accept_file else ())]
+    accept = [
+        *options.accept,
+        *(read_accept_patterns(options.accept_file) if options.accept_file else ()),
+    ]
     inputs = ReviewInputs(
         before=options.before,
         after=options.after,
@@ -136,12 +139,12 @@ def run(context: Context, options: ReviewOptions) -> Review:
     if options.back_out and result.back_out:
         _write_back_out(result.back_out, options.back_out)
     if options.junit:
-        write_whole(options.junit, review_junit(result), "--junit")
+        write_output_file(options.junit, review_junit(result), "--junit")
     return result
 
 
 def _write_back_out(back_out: BackOut, folder: Path) -> None:
-    from clwl_spark.render.output_files import write_whole
+    from clwl_spark.render.output_files import write_output_file
 
     # MQ also writes & for / in the names of its folders.
     files = {folder / f"{x.replace('/', '&')}.mqsc": text for x, text in back_out.scripts.items()}
@@ -152,7 +155,7 @@ def _write_back_out(back_out: BackOut, folder: Path) -> None:
                 "Remove it, or choose another folder"
             )
     for file, text in files.items():
-        write_whole(file, text, "--back-out")
+        write_output_file(file, text, "--back-out")
 
 
 def main(common: Common, options: ReviewOptions) -> int:
@@ -182,7 +185,7 @@ def _report_error(common: Common, options: ReviewOptions, error: ClwlError) -> N
 
     A CI job shows only these documents, and an earlier run's report must not stay in place.
     """
-    from clwl_spark.render.output_files import write_whole
+    from clwl_spark.render.output_files import write_output_file
     from clwl_spark.render.review import refusal_junit, refusal_markdown
 
     problem = without_secrets(" ".join(str(error).split()))
@@ -192,7 +195,7 @@ def _report_error(common: Common, options: ReviewOptions, error: ClwlError) -> N
         sys.stdout.write(render(problem, notes))
     if options.junit:
         with suppress(ClwlError):
-            write_whole(options.junit, refusal_junit(problem, notes), "--junit")
+            write_output_file(options.junit, refusal_junit(problem, notes), "--junit")
 
 
 def _review_and_print(common: Common, options: ReviewOptions) -> int:

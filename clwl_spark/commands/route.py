@@ -71,14 +71,14 @@ class RouteRunOptions(Options):
 
     def table_access(self) -> TableAccess:
         from clwl_spark.pipeline.hops.following import HOP_TABLES
-        from clwl_spark.pipeline.run import BESIDE_OUTCOMES
+        from clwl_spark.pipeline.run import WRITTEN_BY_ROW
         from clwl_spark.routing.hops import check_hops
         from clwl_spark.tables import MESSAGES
 
         # Not checked in `__post_init__`, which must import no library before `prepare_long_run`.
         if self.hops is not None:
             check_hops(self.hops)
-        writes = (*BESIDE_OUTCOMES, *(x.name for x in HOP_TABLES if self.hops))
+        writes = (*WRITTEN_BY_ROW, *(x.name for x in HOP_TABLES if self.hops))
         return TableAccess(writes=writes, routes=True, is_much=self.follow, needs=MESSAGES.name)
 
 
@@ -92,14 +92,14 @@ def run(context: Context, options: RouteRunOptions) -> RouteResult:
 def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> TextParts:
     from clwl_spark.pipeline.ledger.run_record import own_opens_notes
     from clwl_spark.pipeline.route_lake import stale_note
-    from clwl_spark.render.route import hops_table, summary_table
+    from clwl_spark.render.route import hops_table, run_summary_table
 
     # A route at the first hop does not mean that a message arrives.
     if result.summary.outcomes or result.hops:
         yield from _disposition_parts(result.dispositions or _quick_dispositions(context))
         yield ""
     yield from map(_quarantine_note, result.quarantined)
-    yield summary_table(result.summary)
+    yield run_summary_table(result.summary)
     yield from ("", hops_table(result.hops)) if result.hops else ()
     yield from own_opens_notes(result.summary.own_opens)
     yield from map(stale_note, result.stale[:1])
@@ -107,13 +107,17 @@ def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> Te
 
 def _quick_dispositions(context: Context) -> DispositionCounts | None:
     """Return how the lake's messages end, or None if that would slow a plain run down much."""
-    from clwl_spark.pipeline.hops.dispositions import MOST_EXPECTED
+    from clwl_spark.pipeline.hops.dispositions import MAX_EXPECTED_SNAPSHOTS
     from clwl_spark.pipeline.route_lake import final_dispositions
     from clwl_spark.store.sessions import Engine
     from clwl_spark.tables import OUTCOMES, ROUTE_PLANS, SNAPSHOTS
 
     # Each plan's later hops take about 3 ms to follow, which is more than it took to route it.
-    max_rows = {ROUTE_PLANS.name: 150, SNAPSHOTS.name: MOST_EXPECTED, OUTCOMES.name: 250_000}
+    max_rows = {
+        ROUTE_PLANS.name: 150,
+        SNAPSHOTS.name: MAX_EXPECTED_SNAPSHOTS,
+        OUTCOMES.name: 250_000,
+    }
     # The run has succeeded, so an error in its summary must not change the exit code.
     with suppress(ClwlError):
         if context.engine is Engine.EMBEDDED and all(
@@ -178,14 +182,14 @@ def main(common: Common, options: RouteRunOptions) -> int:
 def _follow(context: Context, screen: Screen, hops: int | None) -> None:
     """Route until a signal arrives. Show each run, and the totals at the end."""
     from clwl_spark.pipeline.route_lake import RouteTotals, follow_lake, warn_of_quarantined
-    from clwl_spark.render.route import summary_table
+    from clwl_spark.render.route import run_summary_table
 
     totals, reported = RouteTotals(), warn_of_quarantined(context)
     screen.show(*map(_quarantine_note, reported))
     with _stopped_by_signals() as stopped, showing_progress(context, screen, "route") as reporting:
         for result in follow_lake(reporting, stopped.is_set, hops, reported):
             notes = [_quarantine_note(x) for x in result.quarantined if x not in reported]
-            screen.show(*notes, summary_table(result.summary), *_disposition_parts(None))
+            screen.show(*notes, run_summary_table(result.summary), *_disposition_parts(None))
             reported = [*result.quarantined]
             totals.add(result.summary)
     screen.document(totals.to_json())

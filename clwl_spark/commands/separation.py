@@ -48,19 +48,19 @@ class SeparationOptions(Options):
 
 def run(context: Context, options: SeparationOptions) -> Separation:
     """Return the queues behind each channel and transmission queue. No workload exit is applied."""
-    from clwl_spark.analyses.separation import SeparationQuestion, separation_of
+    from clwl_spark.analyses.separation import SeparationQuestion, read_separation
     from clwl_spark.planning.plans import RuleSet
 
     snapshot_id = context.snapshot(options.snapshot, options.at)
     queues = [*map(jms.queue_name, options.objects)]
     question = SeparationQuestion(snapshot_id, options.qmgr or "", queues, options.limit)
-    return separation_of(context.source, question, RuleSet(context.semantics()))
+    return read_separation(context.source, question, RuleSet(context.semantics()))
 
 
 def show(_context: Context, _options: SeparationOptions, result: Separation) -> TextParts:
-    from clwl_spark.render.transmission import render
+    from clwl_spark.render.transmission import render_separation
 
-    yield render(result)
+    yield render_separation(result)
 
 
 def main(common: Common, options: SeparationOptions) -> int:

@@ -153,13 +153,15 @@ class ShareQueueOptions(Options):
 def run(context: Context | None, options: ShareQueueOptions) -> SharingResult:
     """Simulate the group. With a context, its members are read from the lake."""
     from clwl_spark.analyses.shared_queue.group import make_group
-    from clwl_spark.analyses.shared_queue.members import members_of
+    from clwl_spark.analyses.shared_queue.members import read_group_members
     from clwl_spark.analyses.shared_queue.simulation import simulate_group
 
     entries = options.entries
     if context is not None:
         options.check_lookup()
-        members = members_of(context.source, entries["name"], entries["queue"], options.snapshot)
+        members = read_group_members(
+            context.source, entries["name"], entries["queue"], options.snapshot
+        )
         entries = entries | {_MEMBERS: _member_entries(members, entries)}
     elif options.snapshot is not None:
         raise UsageError("--snapshot requires a lake; add --lake DIR")
@@ -167,9 +169,9 @@ def run(context: Context | None, options: ShareQueueOptions) -> SharingResult:
 
 
 def show(_context: Context | None, _options: ShareQueueOptions, result: SharingResult) -> TextParts:
-    from clwl_spark.render.shared_queue import render
+    from clwl_spark.render.shared_queue import render_shared_queue
 
-    yield render(result)
+    yield render_shared_queue(result)
 
 
 def main(common: Common, options: ShareQueueOptions) -> int:
@@ -202,14 +204,14 @@ def main(common: Common, options: ShareQueueOptions) -> int:
 
 def _merge_scenario(options: ShareQueueOptions) -> Entries:
     """Merge the scenario file with the options, which take precedence. Values are not checked."""
-    from clwl_spark.analyses.shared_queue.group import read_entries
+    from clwl_spark.analyses.shared_queue.group import read_group_file
 
     if options.scenario is None and not (options.get and options.put):
         raise UsageError(
             "no applications to simulate; specify --scenario FILE, or both --get QM=N and "
             "--put QM=RATE"
         )
-    entries = read_entries(options.scenario) if options.scenario else {}
+    entries = read_group_file(options.scenario) if options.scenario else {}
     given = {name: getattr(options, name) for name in _TOP_LEVEL} | {"name": options.group}
     given["queue"] = options.queue and jms.queue_name(options.queue)
     entries |= {name: value for name, value in given.items() if value is not None}

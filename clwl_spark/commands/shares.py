@@ -90,12 +90,12 @@ def run(context: Context, options: SharesOptions) -> SharesResult:
 
 
 def show(_context: Context, _options: SharesOptions, result: SharesResult) -> TextParts:
-    from clwl_spark.render.shares import render
+    from clwl_spark.render.shares import render_shares
     from clwl_spark.render.verdicts import verdict_lines
 
     if result.dispositions.problems:
         yield from verdict_lines(result.dispositions.assessment)
-    yield from render(result.balance, result.qmgr, result.snapshot_id)
+    yield from render_shares(result.balance, result.qmgr, result.snapshot_id)
 
 
 def run_traffic(context: Context, options: SharesOptions) -> TrafficSharesResult:

@@ -16,7 +16,7 @@ from clwl_spark.errors import UsageError
 if TYPE_CHECKING:
     from clwl_spark.pipeline.context import Context
     from clwl_spark.pipeline.maintenance.repair import RepairedBatch
-    from clwl_spark.pipeline.maintenance.state_export import MemoryTransfer, QmgrMemory
+    from clwl_spark.pipeline.maintenance.state_export import QmgrStateSummary, TransferredState
     from clwl_spark.pipeline.maintenance.verify import Verification
 
 
@@ -69,10 +69,10 @@ class StateOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
-        from clwl_spark.pipeline.run import BESIDE_OUTCOMES
+        from clwl_spark.pipeline.run import WRITTEN_BY_ROW
         from clwl_spark.tables import MESSAGES
 
-        writes = BESIDE_OUTCOMES if self.action in (StateAction.REPAIR, StateAction.IMPORT) else ()
+        writes = WRITTEN_BY_ROW if self.action in (StateAction.REPAIR, StateAction.IMPORT) else ()
         return TableAccess((), writes, needs=MESSAGES.name)
 
 
@@ -81,7 +81,7 @@ class StateList:
     """The routing state of each queue manager that has sent messages."""
 
     lake: str
-    queue_managers: Sequence[QmgrMemory]
+    queue_managers: Sequence[QmgrStateSummary]
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl state list --json`."""
@@ -122,7 +122,7 @@ class StateTransfer:
     """The routing state that was exported or imported."""
 
     lake: str
-    transfer: MemoryTransfer
+    transfer: TransferredState
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl state export --json` and `clwl state import --json`."""
@@ -131,10 +131,10 @@ class StateTransfer:
 
 def run(context: Context, options: StateOptions) -> StateList:
     """Summarise the routing state of one queue manager, or of all."""
-    from clwl_spark.pipeline.maintenance.state_export import list_memories
+    from clwl_spark.pipeline.maintenance.state_export import list_states
     from clwl_spark.tables import MESSAGES
 
-    states = list_memories(context.lake, options.qmgr)
+    states = list_states(context.lake, options.qmgr)
     if not states:
         context.lake.expect(MESSAGES.name)  # A folder that is not a lake is an error.
     return StateList(context.lake.root, states)
@@ -154,7 +154,7 @@ def show(_context: Context, _options: StateOptions, result: StateList) -> TextPa
 def verify_state(context: Context, _options: StateOptions) -> StateVerification:
     """Replay the outcomes, and compare the result with the stored routing state."""
     from clwl_spark.checks.gates.outcomes import left_bindings
-    from clwl_spark.pipeline.maintenance.verify import MemoryMismatch, verify
+    from clwl_spark.pipeline.maintenance.verify import StateMismatch, verify
     from clwl_spark.tables import columns as c
 
     verdict = verify(context.lake, context.progress)
@@ -162,7 +162,7 @@ def verify_state(context: Context, _options: StateOptions) -> StateVerification:
         # A bound message leaves no trace in the state, so the replay cannot see that it changed.
         strayed = sorted(left_bindings(context.lake).select(c.QMGR, c.PUT_SEQ).collect())
         verdict.differences += [
-            MemoryMismatch(qmgr, f"bound message {put_seq}", "its binding's route", "another route")
+            StateMismatch(qmgr, f"bound message {put_seq}", "its binding's route", "another route")
             for qmgr, put_seq in strayed
         ]
     return StateVerification(context.lake.root, verdict)
@@ -201,15 +201,18 @@ def _show_repair(_context: Context, _options: StateOptions, result: StateRepair)
 
 def transfer_state(context: Context, options: StateOptions) -> StateTransfer:
     """Export the routing state to `file`, or import it from there."""
-    from clwl_spark.pipeline.maintenance.state_export import export_memory, import_memory
+    from clwl_spark.pipeline.maintenance.state_export import (
+        export_routing_state,
+        import_routing_state,
+    )
     from clwl_spark.routing.options import route_options
 
     lake, file = context.lake, Path(options.file or "")
     if options.action == StateAction.EXPORT:
-        return StateTransfer(lake.root, export_memory(lake, file))
+        return StateTransfer(lake.root, export_routing_state(lake, file))
     semantics = route_options(context.settings).wanted
     return StateTransfer(
-        lake.root, import_memory(lake, file, replace=options.replace, wanted=semantics)
+        lake.root, import_routing_state(lake, file, replace=options.replace, wanted=semantics)
     )
 
 

@@ -54,19 +54,19 @@ class TopicsOptions(Options):
 
 def run(context: Context, options: TopicsOptions) -> TopicDesign:
     """Return the topics. With `save`, also store the snapshot's costs and conflicts in the lake."""
-    from clwl_spark.analyses.topics import TopicQuestion, design_of, save
+    from clwl_spark.analyses.topics import TopicQuestion, analyse_topics, save_topic_tables
 
     question = TopicQuestion(options.snapshot, options.topic or "", options.qmgr, options.size)
-    design = design_of(context.lake, question)
+    design = analyse_topics(context.lake, question)
     if options.save:
-        save(context.lake, design.snapshot_id)
+        save_topic_tables(context.lake, design.snapshot_id)
     return design
 
 
 def show(_context: Context, _options: TopicsOptions, design: TopicDesign) -> TextParts:
-    from clwl_spark.render.topics import render
+    from clwl_spark.render.topics import render_topics
 
-    yield render(design)
+    yield render_topics(design)
 
 
 def main(common: Common, options: TopicsOptions) -> int:

@@ -69,11 +69,11 @@ class TraceOptions(flags.PutOptions):
     )
 
     def __post_init__(self) -> None:
-        from clwl_spark.analyses.explain.explain import check_words
+        from clwl_spark.analyses.explain.explain import check_put_options
         from clwl_spark.planning.topic_strings import check_topic_string
 
         jms.expand_uri(self)
-        check_words({"object_type": self.object_type, "via": self.via, "bind": self.bind})
+        check_put_options({"object_type": self.object_type, "via": self.via, "bind": self.bind})
         if self.object_type == v.ObjectType.TOPIC:
             check_topic_string(self.object_name)
         if self.reply_to_qmgr and not self.reply_to:
@@ -112,9 +112,9 @@ def run(context: Context, options: TraceOptions) -> Trace:
 
 
 def show(_context: Context, _options: TraceOptions, result: Trace) -> TextParts:
-    from clwl_spark.render.trace import render
+    from clwl_spark.render.trace import render_trace
 
-    yield render(result)
+    yield render_trace(result)
 
 
 def main(common: LakeOrFiles, options: TraceOptions) -> int:

@@ -50,12 +50,12 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
     """
     import structlog
 
-    from clwl_spark.pipeline.hops.migration import later_hops
+    from clwl_spark.pipeline.hops.migration import later_hop_lakes
     from clwl_spark.pipeline.maintenance.creation import upgrade_tables
     from clwl_spark.tables import SNAPSHOTS
 
     lake, dry_run = context.lake, options.dry_run
-    tables = upgrade_tables([lake, *later_hops(lake)], dry_run=dry_run)
+    tables = upgrade_tables([lake, *later_hop_lakes(lake)], dry_run=dry_run)
     if not tables:
         raise MissingLakeError(SNAPSHOTS.name, f"lake {lake.root}")
     changed = [x for x in tables if x.columns or x.checks]

@@ -72,7 +72,7 @@ class ValidateOptions(Options):
     )
 
     def __post_init__(self) -> None:
-        from clwl_spark.checks.gates.results import words_of
+        from clwl_spark.checks.gates.results import split_hook_command
 
         if self.outcomes and self.observed:
             raise UsageError("--outcomes and --observed cannot be combined; run them separately")
@@ -81,17 +81,17 @@ class ValidateOptions(Options):
                 "--snapshot cannot be combined with --outcomes or --observed; remove --snapshot"
             )
         if self.on_failure is not None:
-            words_of(self.on_failure)
+            split_hook_command(self.on_failure)
         if self.period() and not self.outcomes:
             raise UsageError("--since and --until apply only to --outcomes; add that option")
 
     def period(self) -> PutPeriod:
         """Parse `since` and `until`."""
         from clwl_spark.checks.gates.outcomes import PutPeriod
-        from clwl_spark.time_options import moment_or_age
+        from clwl_spark.time_options import parse_time_or_age
 
         since, until = (
-            None if given is None else moment_or_age(option, given)
+            None if given is None else parse_time_or_age(option, given)
             for option, given in (("--since", self.since), ("--until", self.until))
         )
         if since and until and since >= until:
@@ -176,11 +176,11 @@ def _deliver_report(context: Context, options: ValidateOptions, report: Validati
         Why that command failed, or an empty string.
     """
     from clwl_spark.checks.gates.results import run_hook
-    from clwl_spark.render.gates import page
-    from clwl_spark.render.output_files import write_whole
+    from clwl_spark.render.gates import gates_page
+    from clwl_spark.render.output_files import write_output_file
 
     if options.html is not None:
-        write_whole(options.html, page(report), "--html")
+        write_output_file(options.html, gates_page(report), "--html")
     if options.on_failure is None:
         return ""
     bad = (x for x in (report, *report.others) if x.failed or x.broken)
@@ -189,9 +189,9 @@ def _deliver_report(context: Context, options: ValidateOptions, report: Validati
 
 
 def show(_context: Context, options: ValidateOptions, report: ValidationReport) -> TextParts:
-    from clwl_spark.render.gates import explained, report_table
+    from clwl_spark.render.gates import explain_failed_gates, gates_table
 
-    yield from explained(report) if options.explain else [report_table(report)]
+    yield from explain_failed_gates(report) if options.explain else [gates_table(report)]
     if report.failed and not options.explain:
         yield "Add --explain to see the failing rows and how to fix them"
 
@@ -217,8 +217,8 @@ def main(common: Common, options: ValidateOptions) -> int:
 
     clwl validate --lake build/lake --observed --explain
     """
-    from clwl_spark.checks.gates.evaluate import refuse_broken
-    from clwl_spark.render.gates import sentence
+    from clwl_spark.checks.gates.evaluate import require_evaluated
+    from clwl_spark.render.gates import gates_summary
 
     with collector_paused():
         import_module("clwl_spark.checks.gates.validate")  # It loads Great Expectations.
@@ -228,10 +228,10 @@ def main(common: Common, options: ValidateOptions) -> int:
         screen.document(report.to_json())
         screen.show(*show(context, options, report))
         if report.failed and screen.as_json:
-            screen.note(f"clwl: {report.subject}: {sentence(report)}")
+            screen.note(f"clwl: {report.subject}: {gates_summary(report)}")
         if problem := _deliver_report(context, options, report):
             screen.note(f"clwl: --on-failure: {problem}")
     if report.failed:
         return 1
-    refuse_broken(report.results)
+    require_evaluated(report.results)
     return 0

@@ -8,7 +8,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from clwl_spark.analyses.options import Method, Swept
+from clwl_spark.analyses.options import SweepTarget, WhatIfMethod
 from clwl_spark.commands.base import flags
 from clwl_spark.commands.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.commands.base.runner import LakeOrFiles, execute
@@ -49,7 +49,7 @@ class WhatIfOptions(Options):
         "Find single points of failure: simulate an outage of each channel, queue manager or "
         "cluster, one at a time. WHAT is channels, queue-managers, clusters or all.",
         default=(),
-        kind=list[Swept],
+        kind=list[SweepTarget],
         case_sensitive=False,
     )
     puts: Sequence[str | PutVolume] = flag(
@@ -63,7 +63,7 @@ class WhatIfOptions(Options):
         "How to test a change. replay routes each loaded message before and after it. plans only "
         "compares each route's expected share of the messages, which is faster. auto uses replay, "
         "unless you give --put or no messages are loaded.",
-        default=Method.AUTO,
+        default=WhatIfMethod.AUTO,
         case_sensitive=False,
     )
     snapshot: str | None = flags.snapshot_name()
@@ -77,14 +77,16 @@ class WhatIfOptions(Options):
                 "specify exactly one kind of change: MQSC (--change or --script), another "
                 "snapshot (--to), or outages (--sweep)"
             )
-        if self.sweep and self.method == Method.REPLAY:
+        if self.sweep and self.method == WhatIfMethod.REPLAY:
             raise UsageError(
                 "--sweep cannot be combined with --method replay, because it compares each route's "
                 "expected share instead of routing individual messages. Remove --method replay"
             )
-        if self.method not in tuple(Method):
-            raise UsageError(f"unknown --method {self.method!r}. Valid values: {', '.join(Method)}")
-        if self.puts and self.method == Method.REPLAY:
+        if self.method not in tuple(WhatIfMethod):
+            raise UsageError(
+                f"unknown --method {self.method!r}. Valid values: {', '.join(WhatIfMethod)}"
+            )
+        if self.puts and self.method == WhatIfMethod.REPLAY:
             raise UsageError(
                 "--method replay routes the lake's messages, so it cannot be combined with --put. "
                 "Remove one of them"
@@ -108,7 +110,7 @@ class WhatIfOptions(Options):
         if self.puts:
             return super().table_access()
         # The lake's outcomes stand for those that a replay will have.
-        reads = WITH_MESSAGES if self.sweep or self.method == Method.PLANS else ROUTED
+        reads = WITH_MESSAGES if self.sweep or self.method == WhatIfMethod.PLANS else ROUTED
         return replace(super().table_access(), reads=reads)
 
 
@@ -133,38 +135,38 @@ def run(context: Context, options: WhatIfOptions) -> WhatIf:
 
 
 def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
-    from clwl_spark.pipeline.ledger.run_record import own_opens, own_opens_notes
+    from clwl_spark.pipeline.ledger.run_record import count_own_opens, own_opens_notes
     from clwl_spark.render.what_if import what_if_parts
 
     yield from what_if_parts(result, options.limit)
-    if result.method == Method.REPLAY:
-        yield from own_opens_notes(own_opens(context.lake))
+    if result.method == WhatIfMethod.REPLAY:
+        yield from own_opens_notes(count_own_opens(context.lake))
 
 
 def sweep(context: Context, options: WhatIfOptions) -> SweepResult:
     """Fail each channel, queue manager or cluster in turn, and rank the failures by their cost."""
-    from clwl_spark.analyses.sweep import SWEPT_KINDS, sweep_of
-    from clwl_spark.analyses.what_if.on_plans import Basis, Workload, one_each
+    from clwl_spark.analyses.sweep import SWEPT_KINDS, run_sweep
+    from clwl_spark.analyses.what_if.on_plans import Basis, Workload, one_message_each
     from clwl_spark.analyses.what_if.simulate import traffic_workload
     from clwl_spark.paths.engine import Paths
-    from clwl_spark.paths.network import entry_points, network_of
+    from clwl_spark.paths.network import entry_points, open_network
 
     kinds = dict.fromkeys(kind for x in options.sweep for kind in SWEPT_KINDS[_parse_sweep_kind(x)])
     puts = options.put_volumes()
-    network = network_of(context.lake, context.snapshot(options.snapshot, options.at))
+    network = open_network(context.lake, context.snapshot(options.snapshot, options.at))
     paths = Paths(network, context.rule_set())
     workload = traffic_workload(context.lake, paths, puts, network.snapshot) or Workload(
-        Basis.POSSIBLE, one_each(entry_points(network, addressed=False)), paths
+        Basis.POSSIBLE, one_message_each(entry_points(network, addressed=False)), paths
     )
-    return sweep_of(workload, kinds, context.progress)
+    return run_sweep(workload, kinds, context.progress)
 
 
-def _parse_sweep_kind(kind: str) -> Swept:
-    if kind not in tuple(Swept):
+def _parse_sweep_kind(kind: str) -> SweepTarget:
+    if kind not in tuple(SweepTarget):
         raise UsageError(
-            f"unknown --sweep {kind!r}: {did_you_mean(kind, [x.value for x in Swept])}"
+            f"unknown --sweep {kind!r}: {did_you_mean(kind, [x.value for x in SweepTarget])}"
         )
-    return Swept(kind)
+    return SweepTarget(kind)
 
 
 def _show_sweep(_context: Context, options: WhatIfOptions, result: SweepResult) -> TextParts:

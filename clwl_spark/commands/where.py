@@ -38,9 +38,9 @@ class WhereOptions(Options):
 
     def query(self) -> MessageQuery:
         """Parse the options. Without `at`, the query is about the current time."""
-        from clwl_spark.analyses.where import wanted_of
+        from clwl_spark.analyses.where import make_message_query
 
-        return wanted_of(self.message, self.qmgr, self.at, self.since, self.backlog)
+        return make_message_query(self.message, self.qmgr, self.at, self.since, self.backlog)
 
     def table_access(self) -> TableAccess:
         from clwl_spark.tables import ROUTED, SNAPSHOTS
@@ -61,21 +61,21 @@ class WhereResult:
 
 def run(context: Context, options: WhereOptions) -> WhereResult:
     """Return how far each message with that identifier has come, and the evidence for it."""
-    from clwl_spark.analyses.where import where_is, with_dispositions
-    from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
+    from clwl_spark.analyses.where import locate_messages, with_dispositions
+    from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
 
     lake = context.lake
-    found = where_is(lake, options.query(), semantics_of(lake).edition, context.rule_set())
+    found = locate_messages(lake, options.query(), lake_semantics(lake).edition, context.rule_set())
     if lake.exists(SNAPSHOTS.name):
         snapshot_catalog(lake).note_skipped(until=options.query().at)
     return WhereResult([*with_dispositions(lake, context.rule_set(), found)])
 
 
 def show(_context: Context, _options: WhereOptions, result: WhereResult) -> TextParts:
-    from clwl_spark.render.transmission import render_message__from_where
+    from clwl_spark.render.transmission import render_message_hops
 
-    yield from map(render_message__from_where, result.messages)
+    yield from map(render_message_hops, result.messages)
 
 
 def main(common: Common, options: WhereOptions) -> int:

@@ -103,12 +103,12 @@ class XmitqOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
-        from clwl_spark.analyses.xmitq.switch import WRITTEN
+        from clwl_spark.analyses.xmitq.switch import SWITCH_TABLES
         from clwl_spark.tables import ROUTED, SNAPSHOTS
 
         if self.start_at is None:
             return TableAccess(needs=SNAPSHOTS.name)
-        return TableAccess(ROUTED, [x.name for x in WRITTEN], needs=SNAPSHOTS.name)
+        return TableAccess(ROUTED, [x.name for x in SWITCH_TABLES], needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,11 +138,11 @@ class SwitchResult:
 
 def run(context: Context, options: XmitqOptions) -> TransmissionQueues | SwitchResult:
     """List the channels. With `start_at`, simulate the pending switch and store it in the lake."""
-    from clwl_spark.analyses.xmitq.associations import associations, beside_sentences
-    from clwl_spark.analyses.xmitq.switch import simulate, step_sentences
+    from clwl_spark.analyses.xmitq.associations import read_associations, shared_xmitq_warnings
+    from clwl_spark.analyses.xmitq.switch import describe_switch, simulate_switch
 
     snapshot_id = context.snapshot(options.snapshot)
-    channels = associations(context.lake, options.qmgr, snapshot_id)
+    channels = read_associations(context.lake, options.qmgr, snapshot_id)
     if options.channel is not None:
         channels = _select_channel(channels, options, snapshot_id)
     if options.start_at is None:
@@ -154,11 +154,13 @@ def run(context: Context, options: XmitqOptions) -> TransmissionQueues | SwitchR
             f"keep using {channels[0].current or channels[0].next} in snapshot {snapshot_id}; "
             "remove --start-at"
         )
-    summary = simulate(
+    summary = simulate_switch(
         context.lake, _switch_request(options, snapshot_id, pending), context.routed_rule_set()
     )
-    steps = [*([pending.text] if pending.text else []), *step_sentences(summary)]
-    return SwitchResult(summary, [*steps, *beside_sentences([(pending.channel, pending.beside)])])
+    steps = [*([pending.text] if pending.text else []), *describe_switch(summary)]
+    return SwitchResult(
+        summary, [*steps, *shared_xmitq_warnings([(pending.channel, pending.beside)])]
+    )
 
 
 def _select_channel(
@@ -180,28 +182,28 @@ def _switch_request(
     options: XmitqOptions, snapshot_id: str, association: Association
 ) -> SwitchRequest:
     """Parse and check the times of a switch, and return the request to simulate it."""
-    from clwl_spark.analyses.reallocate.events import check_who_waits
+    from clwl_spark.analyses.reallocate.events import check_waiting_options
     from clwl_spark.analyses.xmitq.steps import Pace
     from clwl_spark.analyses.xmitq.switch import SwitchRequest
-    from clwl_spark.tables.timestamps import micros
-    from clwl_spark.time_options import moment_of
+    from clwl_spark.tables.timestamps import to_epoch_micros
+    from clwl_spark.time_options import parse_time_option
 
-    start = moment_of("--start-at", options.start_at or "")
-    stop = moment_of("--stop-at", options.stop_at) if options.stop_at else None
+    start = parse_time_option("--start-at", options.start_at or "")
+    stop = parse_time_option("--stop-at", options.stop_at) if options.stop_at else None
     if stop is not None and stop > start:
         raise UsageError(
             "--stop-at is after --start-at, but the channel must stop before it restarts. "
             "Specify an earlier --stop-at"
         )
-    since = micros(moment_of("--since", options.since)) if options.since else None
-    check_who_waits(micros(stop or start), since, options.backlog)
+    since = to_epoch_micros(parse_time_option("--since", options.since)) if options.since else None
+    check_waiting_options(to_epoch_micros(stop or start), since, options.backlog)
     return SwitchRequest(
         qmgr=options.qmgr,
         snapshot_id=snapshot_id,
         association=association,
-        pace=Pace(micros(start), options.moves_per_second, options.batch),
+        pace=Pace(to_epoch_micros(start), options.moves_per_second, options.batch),
         interruptions=_parse_interruptions(options.interrupt, start),
-        stopped_at=None if stop is None else micros(stop),
+        stopped_at=None if stop is None else to_epoch_micros(stop),
         rebalanced_per_second=options.balanced_per_second,
         since=since,
         backlog=options.backlog,
@@ -212,20 +214,20 @@ def _parse_interruptions(
     periods: Sequence[Interruption], start: datetime
 ) -> tuple[tuple[int, int | None], ...]:
     """Return the (stop, restart) pairs in order, in microseconds."""
-    from clwl_spark.tables.timestamps import micros
-    from clwl_spark.time_options import moment_of
+    from clwl_spark.tables.timestamps import to_epoch_micros
+    from clwl_spark.time_options import parse_time_option
 
     pairs: list[tuple[int, int | None]] = []
     for stop, again in periods:
         text = stop if again is None else f"{stop}/{again}"
-        begin = moment_of("--interrupt", stop)
-        end = None if again is None else moment_of("--interrupt", again)
+        begin = parse_time_option("--interrupt", stop)
+        end = None if again is None else parse_time_option("--interrupt", again)
         if begin < start or (end is not None and end <= begin):
             raise UsageError(
                 f"invalid --interrupt {text}: the stop must not be before --start-at, and "
                 "the restart must be after the stop"
             )
-        pairs.append((micros(begin), None if end is None else micros(end)))
+        pairs.append((to_epoch_micros(begin), None if end is None else to_epoch_micros(end)))
     pairs.sort(key=lambda pair: pair[0])
     for (_, earlier), (later, _) in pairwise(pairs):
         if earlier is None or earlier > later:
@@ -238,12 +240,12 @@ def _parse_interruptions(
 def show(
     _context: Context, _options: XmitqOptions, result: TransmissionQueues | SwitchResult
 ) -> TextParts:
-    from clwl_spark.render.transmission import render_channels, render_switch
+    from clwl_spark.render.transmission import render_switch, render_xmitq_channels
 
     if isinstance(result, SwitchResult):
         yield from render_switch(result.summary, result.steps)
     else:
-        yield from render_channels(result.qmgr, result.snapshot_id, result.channels)
+        yield from render_xmitq_channels(result.qmgr, result.snapshot_id, result.channels)
 
 
 def main(common: Common, options: XmitqOptions) -> int:

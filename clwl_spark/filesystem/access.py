@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from clwl_spark.filesystem.locations import parts_of, store_kind
+from clwl_spark.filesystem.locations import split_store_uri, store_kind
 
 _REGIONS: Final = ("AWS_REGION", "AWS_DEFAULT_REGION")
 _ENDPOINTS: Final = {
@@ -65,19 +65,19 @@ _PROCESS: Final = _Process(Storage())
 _PREFIXES: Final = ("AWS_", "AZURE_", "GOOGLE_")
 
 
-def variables() -> dict[str, str]:
+def store_variables() -> dict[str, str]:
     """Return the environment variables that the stores' libraries read, including credentials."""
     return {x: os.environ[x] for x in os.environ if x.startswith(_PREFIXES)}
 
 
-def take_variables(given: Mapping[str, str]) -> None:
+def set_store_variables(given: Mapping[str, str]) -> None:
     """Replace this process's `store_variables` with those of another process."""
-    for name in variables():
+    for name in store_variables():
         del os.environ[name]
     os.environ.update(given)
 
 
-def use(storage: Storage) -> None:
+def use_storage(storage: Storage) -> None:
     """Set how this process reaches object stores from now on.
 
     The settings apply to the whole process, like the credentials in its environment, because Sail
@@ -89,17 +89,17 @@ def use(storage: Storage) -> None:
         object_store.cache_clear()
 
 
-def in_use() -> Storage:
+def current_storage() -> Storage:
     """Return the storage settings of this process."""
     return _PROCESS.storage
 
 
-def options(location: str) -> dict[str, str]:
+def delta_options(location: str) -> dict[str, str]:
     """Return delta-rs' storage options for a location; none for a local folder."""
     kind = store_kind(location)
     if not kind:
         return {}
-    storage = in_use()
+    storage = current_storage()
     limits = {
         "timeout": f"{storage.timeout_seconds}s",
         "max_retries": str(storage.retries),
@@ -110,7 +110,9 @@ def options(location: str) -> dict[str, str]:
 
 def sail_variables() -> dict[str, str]:
     """Return the environment variables that Sail needs for as long as its session lives."""
-    return {x: y for kind in _ENDPOINTS for x, y in _address_options(in_use(), kind).items()}
+    return {
+        x: y for kind in _ENDPOINTS for x, y in _address_options(current_storage(), kind).items()
+    }
 
 
 def _address_options(storage: Storage, kind: str) -> dict[str, str]:
@@ -138,7 +140,7 @@ def object_store(root: str) -> Any:  # noqa: ANN401  (obstore's stores have no c
     """
     from obstore.store import from_url  # noqa: PLC0415  (20 ms that lakes in folders do without)
 
-    kind, storage = store_kind(root), in_use()
+    kind, storage = store_kind(root), current_storage()
     given: dict[str, Any] = {
         "config": {
             x: y for x, y in _address_options(storage, kind).items() if x != _ALLOW_HTTP.get(kind)
@@ -173,8 +175,8 @@ def arrow_store(root: str) -> Any:  # noqa: ANN401  (Arrow's file systems are no
     from pyarrow import fs  # noqa: PLC0415
 
     if store_kind(root) != "s3":
-        return fs.PyFileSystem(DeltaStorageHandler(f"{root}/", options(root)))
-    storage = in_use()
+        return fs.PyFileSystem(DeltaStorageHandler(f"{root}/", delta_options(root)))
+    storage = current_storage()
     given = {"region": storage.s3_region, "endpoint_override": storage.endpoint_of("s3")}
     buckets = fs.S3FileSystem(
         **{name: value for name, value in given.items() if value},
@@ -185,9 +187,9 @@ def arrow_store(root: str) -> Any:  # noqa: ANN401  (Arrow's file systems are no
     return fs.SubTreeFileSystem(root.partition("://")[2], buckets)
 
 
-def within(location: str) -> tuple[Any, str]:
+def arrow_location(location: str) -> tuple[Any, str]:
     """Return Arrow's file system for a location in an object store, and the path within it."""
-    root, below = parts_of(location)
+    root, below = split_store_uri(location)
     return arrow_store(root), below
 
 
@@ -201,7 +203,7 @@ def spark_settings(location: str, *, is_prepared: bool) -> dict[str, str]:
     If spark-submit has prepared the session, its platform's file systems and roles are left alone,
     unless `[storage]` is set or the environment names an endpoint.
     """
-    kind, storage = store_kind(location), in_use()
+    kind, storage = store_kind(location), current_storage()
     if not kind or (is_prepared and storage == Storage() and not storage.endpoint_of(kind)):
         return {}
     given = {"s3": _s3a_settings, "azure": _abfs_settings, "gs": _gcs_settings}[kind](storage)

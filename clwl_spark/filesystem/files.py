@@ -22,7 +22,13 @@ import pyarrow.parquet as pq
 
 from clwl_spark.errors import StorageError
 from clwl_spark.filesystem import access
-from clwl_spark.filesystem.locations import is_store, joined, name_of, parts_of, without_secrets
+from clwl_spark.filesystem.locations import (
+    base_name,
+    is_store,
+    join_path,
+    split_store_uri,
+    without_secrets,
+)
 
 _STORE_ERROR: Final = re.compile(
     r"AWS Error|Azure Error|google::cloud|Object [Ss]tore error|Error performing|"
@@ -48,7 +54,7 @@ def fingerprint(file: str) -> tuple[object, ...] | None:
         return (status.st_ino, status.st_size, status.st_mtime_ns)
     store, path = _store_and_path(file)
     try:
-        with answers(file):
+        with explaining_store_errors(file):
             head = _obstore().head(store, path)
     except FileNotFoundError:
         return None
@@ -69,12 +75,12 @@ def first_missing(files: Sequence[str]) -> str | None:
         return next((x for x, exists in zip(files, presence, strict=True) if not exists), None)
 
 
-def size_of(file: str) -> int:
+def file_size(file: str) -> int:
     """Return a file's size in bytes, or raise FileNotFoundError."""
     if not is_store(file):
         return Path(file).stat().st_size
     store, path = _store_and_path(file)
-    with answers(file):
+    with explaining_store_errors(file):
         return int(_obstore().head(store, path)["size"])
 
 
@@ -83,7 +89,7 @@ def read_text(file: str) -> str:
     if not is_store(file):
         return Path(file).read_text(encoding="utf-8")
     store, path = _store_and_path(file)
-    with answers(file):
+    with explaining_store_errors(file):
         return bytes(_obstore().get(store, path).bytes()).decode("utf-8")
 
 
@@ -98,30 +104,30 @@ class FileEntry:
     @property
     def name(self) -> str:
         """The file's name without its folder."""
-        return name_of(self.place)
+        return base_name(self.place)
 
 
-def files_in(folder: str) -> list[FileEntry]:
+def list_files(folder: str) -> list[FileEntry]:
     """List the files in a folder, sorted by name; none if the folder is missing."""
     if not is_store(folder):
         return [*_list_local_files(Path(folder))]
     store, path = _store_and_path(folder)
-    with answers(folder):
+    with explaining_store_errors(folder):
         objects = _obstore().list_with_delimiter(store, f"{path}/")["objects"]
     return [
-        FileEntry(joined(folder, name_of(x["path"])), x["size"], x["last_modified"])
+        FileEntry(join_path(folder, base_name(x["path"])), x["size"], x["last_modified"])
         for x in sorted(objects, key=lambda x: x["path"])
     ]
 
 
-def folders_in(folder: str) -> list[str]:
+def list_folders(folder: str) -> list[str]:
     """List the locations of a folder's subfolders, sorted."""
     if not is_store(folder):
         return sorted(str(x) for x in Path(folder).glob("*") if x.is_dir())
     store, path = _store_and_path(folder)
-    with answers(folder):
+    with explaining_store_errors(folder):
         prefixes = _obstore().list_with_delimiter(store, f"{path}/")["common_prefixes"]
-    return sorted(joined(folder, name_of(x)) for x in prefixes)
+    return sorted(join_path(folder, base_name(x)) for x in prefixes)
 
 
 def _list_local_files(folder: Path) -> Iterator[FileEntry]:
@@ -137,11 +143,11 @@ def _list_local_files(folder: Path) -> Iterator[FileEntry]:
 def delete_file(file: str) -> None:
     """Delete a file if it exists. Locally, also delete the checksum that Hadoop puts next to it."""
     if is_store(file):
-        with suppress(FileNotFoundError), answers(file):
+        with suppress(FileNotFoundError), explaining_store_errors(file):
             _obstore().delete(*_store_and_path(file))
         return
     Path(file).unlink(missing_ok=True)
-    Path(file).with_name(f".{name_of(file)}.crc").unlink(missing_ok=True)
+    Path(file).with_name(f".{base_name(file)}.crc").unlink(missing_ok=True)
 
 
 def write_new(file: str, text: str) -> bool:
@@ -151,7 +157,7 @@ def write_new(file: str, text: str) -> bool:
         False if the file exists, and it stays. After a lost answer it may be ours anyway.
     """
     if is_store(file):
-        return _put_new(file, text.encode(), access.in_use().retries)
+        return _put_new(file, text.encode(), access.current_storage().retries)
     waiting = Path(file).with_name(f".{uuid.uuid4().hex}.tmp")
     waiting.parent.mkdir(parents=True, exist_ok=True)
     try:
@@ -169,20 +175,20 @@ def write_over(file: str, text: str) -> None:
     if not is_store(file):
         Path(file).write_text(text, encoding="utf-8")
         return
-    with answers(file):
+    with explaining_store_errors(file):
         _obstore().put(*_store_and_path(file), text.encode())
 
 
 def copy_into(folder: str, source: Path) -> None:
     """Copy a local file into a folder under the same name, and check its size in a store."""
-    file = joined(folder, source.name)
+    file = join_path(folder, source.name)
     if not is_store(folder):
         with parquet_sink(folder, source.name) as sink:
             shutil.copyfile(source, sink)
         return
-    with answers(file):
+    with explaining_store_errors(file):
         _obstore().put(*_store_and_path(file), source)
-    if size_of(file) != source.stat().st_size:
+    if file_size(file) != source.stat().st_size:
         raise store_error(file, OSError(f"{source.name} was not transferred completely"))
 
 
@@ -199,7 +205,7 @@ def _put_new(file: str, data: bytes, retries: int) -> bool:
     except refusals as error:
         if is_file(file):  # only the answer is lost
             return False
-        if retries and is_late(error):
+        if retries and is_put_timeout(error):
             return _put_new(file, data, retries - 1)
         raise store_error(file, error) from None
     return True
@@ -211,7 +217,7 @@ def delete_folder(folder: str) -> None:
         shutil.rmtree(folder, ignore_errors=True)
         return
     store, path = _store_and_path(folder)
-    with answers(folder):
+    with explaining_store_errors(folder):
         for page in _obstore().list(store, f"{path}/"):
             _obstore().delete(store, [x["path"] for x in page])
 
@@ -220,7 +226,7 @@ def parquet_source(file: str) -> Any:  # noqa: ANN401  (Arrow takes either)
     """Return what Arrow's Parquet readers accept for a file: a local path, or an open object."""
     if not is_store(file):
         return file
-    store, path = access.within(file)
+    store, path = access.arrow_location(file)
     return store.open_input_file(path)
 
 
@@ -239,7 +245,7 @@ def parquet_sink(folder: str, name: str) -> Iterator[Any]:
     belongs to no table.
     """
     if is_store(folder):
-        store, path = access.within(joined(folder, name))
+        store, path = access.arrow_location(join_path(folder, name))
         sink = store.open_output_stream(path)
         yield sink
         sink.close()
@@ -254,15 +260,15 @@ def parquet_sink(folder: str, name: str) -> Iterator[Any]:
         raise
 
 
-def unfinished_in(folder: str) -> list[FileEntry]:
+def unfinished_files(folder: str) -> list[FileEntry]:
     """List the files that `parquet_sink` is writing in a folder, or left when it was killed."""
     return (
-        [] if is_store(folder) else [x for x in files_in(folder) if _UNFINISHED.fullmatch(x.name)]
+        [] if is_store(folder) else [x for x in list_files(folder) if _UNFINISHED.fullmatch(x.name)]
     )
 
 
 @contextmanager
-def answers(location: str) -> Iterator[None]:
+def explaining_store_errors(location: str) -> Iterator[None]:
     """Turn a store's errors in the block into `StorageError`, except FileNotFoundError."""
     try:
         yield
@@ -272,19 +278,19 @@ def answers(location: str) -> Iterator[None]:
         raise store_error(location, error) from None
 
 
-def refusal(location: str, error: Exception) -> StorageError | None:
+def as_store_error(location: str, error: Exception) -> StorageError | None:
     """Convert an error of delta-rs, Arrow or Sail to `StorageError`; None if no store caused it."""
     return store_error(location, error) if _STORE_ERROR.search(str(error)) else None
 
 
-def is_late(error: Exception) -> bool:
+def is_put_timeout(error: Exception) -> bool:
     """Return whether a put timed out and was not retried, as a conditional put never is."""
     return _LATE.search(str(error)) is not None
 
 
 def store_error(location: str, error: Exception) -> StorageError:
     """Build the error for a store that failed, as one sentence without secrets."""
-    root, _ = parts_of(location)
+    root, _ = split_store_uri(location)
     cause = " ".join(without_secrets(_error_summary(str(error))).split())
     return StorageError(
         f"object store {root} cannot be used ({cause}). Check the [storage] settings "
@@ -317,7 +323,7 @@ def _obstore_errors() -> tuple[type[Exception], ...]:
 
 
 def _store_and_path(location: str) -> tuple[Any, str]:
-    root, below = parts_of(location)
+    root, below = split_store_uri(location)
     return access.object_store(root), below
 
 

@@ -25,7 +25,7 @@ def is_uri(location: str) -> bool:
     return _URI.match(location) is not None
 
 
-def path_of(argument: str | Path) -> Path:
+def local_path(argument: str | Path) -> Path:
     """Convert an argument to a local path. Reject a URI, and a blank (an unset variable)."""
     if argument == "":
         raise UsageError("the path is empty: specify a path, or . for the current folder")
@@ -54,7 +54,7 @@ def is_plain_uri(location: str) -> bool:
     return _PLAIN.fullmatch(location) is not None
 
 
-def joined(folder: str, *names: str) -> str:
+def join_path(folder: str, *names: str) -> str:
     """Join names onto a local folder or a URI."""
     if is_uri(folder):
         return "/".join([folder.rstrip("/"), *names])
@@ -66,20 +66,20 @@ def absolute(folder: str) -> str:
     return folder if is_uri(folder) else str(Path(folder).absolute())
 
 
-def tidied(location: str) -> str:
+def normalize_store_uri(location: str) -> str:
     """Remove `//`, `.` and `..` from an object store's URI. Other locations stay as they are."""
     if not is_store(location):
         return location
-    root, below = parts_of(location)
+    root, below = split_store_uri(location)
     return root + posixpath.normpath(f"/{below}").rstrip("/")
 
 
-def name_of(location: str) -> str:
+def base_name(location: str) -> str:
     """Return the last part of a path or URI."""
     return PurePosixPath(location).name
 
 
-def parts_of(location: str) -> tuple[str, str]:
+def split_store_uri(location: str) -> tuple[str, str]:
     """Split a store's URI into its root and its path: (s3://bucket, folder/file)."""
     scheme, _, rest = location.partition("://")
     bucket, _, below = rest.partition("/")

@@ -394,18 +394,18 @@ TABLE_OF: Final = {(x.kind, y): table for table, x in OBJECT_TABLES.items() for 
 """Kind and type of an object, such as ("channel", "SDR") -> its table."""
 
 
-def columns_of(table: str, *roles: Role) -> list[str]:
+def columns_with_role(table: str, *roles: Role) -> list[str]:
     """Return the columns of a table's attributes that have one of the roles."""
     return [x.column for x in _DECLARED.get(table, ()) if x.role in roles]
 
 
-def default_of(table: str, column: str) -> Value:
+def column_default(table: str, column: str) -> Value:
     """Return MQ's default for a column, or '' if it has none."""
     attribute = ATTRIBUTES.get(table, {}).get(column)
     return attribute.default if attribute else ""
 
 
-def effective(table: str, column: str, value: object) -> object:
+def effective_value(table: str, column: str, value: object) -> object:
     """Return a stored value for comparison: null becomes the value that it stands for."""
     attribute = ATTRIBUTES.get(table, {}).get(column)
     return attribute.effective(value) if attribute else value
@@ -740,12 +740,12 @@ _COMMANDS: Final[dict[str, Declaration]] = {
 # fmt: on
 
 
-def declaration_of(kind: str, keyword: str) -> Declaration:
+def attribute_declaration(kind: str, keyword: str) -> Declaration:
     """Return what changing an attribute of a queue, channel, qmgr or other object can do."""
     return _CHANGES.get(kind, {}).get(keyword) or _COMMON_CHANGES.get(keyword) or Declaration()
 
 
-def steering(kind: str) -> frozenset[str]:
+def steering_keywords(kind: str) -> frozenset[str]:
     """Return the attributes that can change the path of a put that does not name the object."""
     return frozenset(x for x, declaration in _CHANGES[kind].items() if declaration.steers)
 

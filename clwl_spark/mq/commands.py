@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from clwl_spark.mq.passwords import MASK, without_passwords
-from clwl_spark.mq.syntax import QUOTED, named, spelled
+from clwl_spark.mq.syntax import QUOTED, quote_name, quote_value
 
 LINE_LENGTH: Final = 72
 """z/OS ignores everything after this column."""
@@ -58,8 +58,10 @@ def parameter(keyword: str, value: object) -> str:
     if value is ...:
         return f"{keyword}(<{keyword.lower()}>)"
     if isinstance(value, list | tuple):
-        return f"{keyword}({','.join(map(named, value or ['']))})"
-    return stored_parameter(keyword, named(value) if isinstance(value, str) else spelled(value))
+        return f"{keyword}({','.join(map(quote_name, value or ['']))})"
+    return stored_parameter(
+        keyword, quote_name(value) if isinstance(value, str) else quote_value(value)
+    )
 
 
 def stored_parameter(keyword: str, value: str | bool) -> str:  # noqa: FBT001
@@ -101,7 +103,7 @@ def alter(object_type: str, name: str | None = None, /, **attributes: object) ->
 def display(object_type: str, name: str | None = None, *keywords: str, **filters: object) -> str:
     """Build a DISPLAY command. The name can be generic, and `keywords` are such as ALL."""
     text = command("DISPLAY", object_type, name, *keywords, **filters)
-    return text.replace(spelled(name), name, 1) if name and _GENERIC.fullmatch(name) else text
+    return text.replace(quote_value(name), name, 1) if name and _GENERIC.fullmatch(name) else text
 
 
 def start_channel(channel: str) -> str:
@@ -157,11 +159,11 @@ def script(commands: Iterable[str]) -> str:
         masked = without_passwords(text)
         if masked != text or f"({MASK})" in text:
             lines.append(comment("A secret was left out. Replace *** with its value."))
-        lines.append(wrapped(masked))
+        lines.append(wrap_command(masked))
     return "\n".join(lines)
 
 
-def wrapped(text: str) -> str:
+def wrap_command(text: str) -> str:
     """Continue a one-line command over lines of at most `LINE_LENGTH` characters."""
     if len(text) <= LINE_LENGTH:
         return text

@@ -18,7 +18,7 @@ class Destination(NamedTuple):
     object_type: str = ObjectType.QUEUE.value
 
 
-def destination(
+def parse_destination(
     name: str, object_qmgr: str = "", object_type: str = ObjectType.QUEUE.value
 ) -> Destination:
     """Split a name that is a JMS URI. Any other name is returned as it is.
@@ -44,7 +44,7 @@ def destination(
 
 def queue_name(name: str) -> str:
     """Return the queue in a name or URI. Raise `UsageError` if it has a queue manager or topic."""
-    found = destination(name)
+    found = parse_destination(name)
     if found != Destination(found.object_name):
         raise UsageError(
             f"{name} names a queue manager or a topic, but only a queue can be used here. Specify "
@@ -61,7 +61,7 @@ def expand_uri(options: object) -> None:
     if str(getattr(options, "object_name", "")).startswith(_SCHEMES):
         fields = {x: getattr(options, x) for x in Destination._fields if hasattr(options, x)}
         others = {x: y for x, y in fields.items() if y and x != "object_name"}
-        found = destination(fields["object_name"], **others)
+        found = parse_destination(fields["object_name"], **others)
         for name in fields:
             object.__setattr__(options, name, getattr(found, name))
 

@@ -23,12 +23,12 @@ QUOTED: Final = r"'[^']*+(?:''[^']*+)*+'"
 LIST_ITEM: Final = re.compile(rf"{QUOTED}|[^',\s]+")
 
 
-def named(name: str) -> str:
+def quote_name(name: str) -> str:
     """Return an object's name for a command, quoted if MQ would otherwise change it."""
-    return name if UNQUOTED.fullmatch(name) else spelled(name)
+    return name if UNQUOTED.fullmatch(name) else quote_value(name)
 
 
-def spelled(value: object) -> str:
+def quote_value(value: object) -> str:
     """Return an attribute's value for a command. A blank value is written as ' '."""
     if isinstance(value, bool):
         return "ENABLED" if value else "DISABLED"
@@ -39,7 +39,7 @@ def spelled(value: object) -> str:
     return f"'{text or ' '}'"
 
 
-def cook(value: str) -> str:
+def unquote_value(value: str) -> str:
     """Return a value as MQ stores it: without its quotes, or in upper case if it has none."""
     value = value.strip()
     if len(value) > 1 and value[0] == "'" and value[-1] == "'":
@@ -47,9 +47,9 @@ def cook(value: str) -> str:
     return value.upper()
 
 
-def cook_list(value: str) -> list[str]:
+def unquote_list(value: str) -> list[str]:
     """Return the distinct, non-blank items of a list value such as NAMES, as MQ stores them."""
-    names = [cook(item) for item in LIST_ITEM.findall(value)]
+    names = [unquote_value(item) for item in LIST_ITEM.findall(value)]
     return list(dict.fromkeys(name for name in names if name))
 
 

@@ -14,8 +14,8 @@ from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
-from clwl_spark.mq.algorithm.authority import deciding, generality
-from clwl_spark.mq.syntax import cook, cook_list, spelled
+from clwl_spark.mq.algorithm.authority import most_specific_profile, profile_generality
+from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
 from clwl_spark.mq.vocabulary import (
     CHLAUTH,
     CLIENT_CHANNELS,
@@ -23,12 +23,12 @@ from clwl_spark.mq.vocabulary import (
     RULE_TYPES,
     expanded_authorities,
 )
-from clwl_spark.paths.model import Answer, Check, Obstacle
-from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.model import Answer, ChannelCheck, Obstacle
+from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row
 from clwl_spark.tables import AUTHORITIES
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _PRIVILEGED: Final = frozenset({"", "mqm", "MUSR_MQADMIN", "QMQM"})
 """A blank user is that of the channel's process."""
@@ -57,12 +57,12 @@ class _Rule:
     row: Row = field(default_factory=dict, compare=False)
 
 
-def names_senders(network: Network, qmgr: str) -> bool:
+def has_qmgrmap_rules(network: Network, qmgr: str) -> bool:
     """Return whether a queue manager's CHLAUTH rules can treat senders differently by name."""
     return any(x[c.SUBTYPE] == "QMGRMAP" for x in network.definitions(qmgr, CHLAUTH).values())
 
 
-def has_all_rules(network: Network, qmgr: str) -> bool:
+def has_all_chlauth_rules(network: Network, qmgr: str) -> bool:
     """Return whether the files list every CHLAUTH rule. A full dump shows at least the defaults."""
     is_dumped = network.captured(qmgr, "DUMP") and network.definitions(qmgr, CHLAUTH)
     return bool(is_dumped or network.captured(qmgr, "SCRIPT") or network.captured(qmgr, "CHLAUTH"))
@@ -87,18 +87,18 @@ def _rules_for_channel(
 
     def precedence(rule: tuple[Row, dict[str, str]]) -> tuple[object, ...]:
         kind, values = rule[0][c.SUBTYPE], rule[1]
-        profile = cook(values["CHLAUTH"])
-        patterns = (cook(values.get(x, "*")) for x in RULE_CONDITIONS)
-        narrowest = [(x == "*", -x.count("="), "*" in x, generality(x)) for x in patterns]
-        order = ("*" in profile, generality(profile), RULE_TYPES.index(kind), narrowest)
+        profile = unquote_value(values["CHLAUTH"])
+        patterns = (unquote_value(values.get(x, "*")) for x in RULE_CONDITIONS)
+        narrowest = [(x == "*", -x.count("="), "*" in x, profile_generality(x)) for x in patterns]
+        order = ("*" in profile, profile_generality(profile), RULE_TYPES.index(kind), narrowest)
         return kind != "BLOCKADDR", *order
 
     rules = ((x, json.loads(x[c.ATTRIBUTES])) for x in rows)
-    matching = (x for x in rules if matches_pattern(cook(x[1]["CHLAUTH"]), channel))
+    matching = (x for x in rules if matches_pattern(unquote_value(x[1]["CHLAUTH"]), channel))
     return sorted((x for x in matching if x[1].get("WARN") != "YES"), key=precedence)
 
 
-@per_network
+@cached_per_network
 def _possible_rules(network: Network, entrance: Entrance) -> list[_Rule]:
     """Return the CHLAUTH rules that may decide a connection, in order. The last always matches."""
     qmgr, channel, remote = entrance
@@ -110,14 +110,14 @@ def _possible_rules(network: Network, entrance: Entrance) -> list[_Rule]:
     found = []
     for row, values in _rules_for_channel(network, qmgr, channel):
         if row[c.SUBTYPE] == "BLOCKADDR":
-            conditions = [{"ADDRESS": x} for x in cook_list(values.get("ADDRLIST", ""))]
+            conditions = [{"ADDRESS": x} for x in unquote_list(values.get("ADDRLIST", ""))]
         else:
-            conditions = [{x: cook(values[x]) for x in RULE_CONDITIONS if x in values}]
+            conditions = [{x: unquote_value(values[x]) for x in RULE_CONDITIONS if x in values}]
         for one in conditions if row[c.SUBTYPE] not in skipped else ():
             if remote and not matches_pattern(one.pop("QMNAME", "*"), remote):
                 continue
             source = "NOACCESS" if row[c.SUBTYPE] == "BLOCKADDR" else values.get("USERSRC", "MAP")
-            mapped = cook(values.get("MCAUSER", "")) if source == "MAP" else user
+            mapped = unquote_value(values.get("MCAUSER", "")) if source == "MAP" else user
             unsettled = tuple(x for x in one.items() if x[1] != "*")
             check = values.get("CHCKCLNT", "")
             found.append(_Rule(unsettled, source == "NOACCESS", mapped, check, row))
@@ -126,7 +126,7 @@ def _possible_rules(network: Network, entrance: Entrance) -> list[_Rule]:
     return [*found, _Rule(user=user)]
 
 
-def treatment(network: Network, entrance: Entrance) -> Hashable:
+def chlauth_key(network: Network, entrance: Entrance) -> Hashable:
     """Return a key that is equal for the senders to which the same CHLAUTH rules apply."""
     return tuple(_possible_rules(network, entrance))
 
@@ -167,7 +167,7 @@ def _may_overlap(one: _Rule, other: _Rule) -> bool:
     return True
 
 
-@per_network
+@cached_per_network
 def _rules_before_and_after(
     network: Network, entrance: Entrance
 ) -> list[tuple[_Rule | None, _Rule]]:
@@ -185,7 +185,7 @@ def _rules_before_and_after(
     return pairs or [(None, x) for x in now]
 
 
-def admission(network: Network, entrance: Entrance) -> Check:
+def check_chlauth(network: Network, entrance: Entrance) -> ChannelCheck:
     """Check that no CHLAUTH rule blocks a channel."""
     qmgr, channel, remote = entrance
     pairs = _rules_before_and_after(network, entrance)
@@ -194,10 +194,12 @@ def admission(network: Network, entrance: Entrance) -> Check:
     if rule is None:
         has_blocks = any(x.blocks for x in _possible_rules(network, entrance))
         doubts = [*_unseen_rule_doubts(network, qmgr), *_blocked_user_doubts(network, entrance)]
-        return Check(doubts, is_assumed=has_blocks)
+        return ChannelCheck(doubts, is_assumed=has_blocks)
     is_enabled = network.attribute(qmgr, "qmgr", qmgr, "CHLAUTH") or network.is_scripted(qmgr)
     answer = (
-        Answer.NO if is_blocked and is_enabled and has_all_rules(network, qmgr) else Answer.UNKNOWN
+        Answer.NO
+        if is_blocked and is_enabled and has_all_chlauth_rules(network, qmgr)
+        else Answer.UNKNOWN
     )
     name, origin = rule.row[c.OBJECT], f" from {remote}" if remote else ""
     verb = "blocks" if answer == Answer.NO else "may block"
@@ -214,7 +216,7 @@ def admission(network: Network, entrance: Entrance) -> Check:
             fix = f"remove the rule or add one that lets the senders in, and then {run}"
     evidence = ((rule.row, f"CHLAUTH rule {name}"),)
     about = (qmgr, channel, text, fix, f"{check} on {qmgr}", evidence)
-    return Check([Obstacle(answer, "CHLAUTH", *about)])
+    return ChannelCheck([Obstacle(answer, "CHLAUTH", *about)])
 
 
 def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:
@@ -223,7 +225,7 @@ def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:
     is_switched_on = (
         before and not _is_chlauth_enabled(before, qmgr) and _is_chlauth_enabled(network, qmgr)
     )
-    if is_switched_on and not has_all_rules(network, qmgr):
+    if is_switched_on and not has_all_chlauth_rules(network, qmgr):
         display = commands.display("CHLAUTH", "*", "ALL")
         text = f"{qmgr} now has CHLAUTH(ENABLED), and its rules are not in the files"
         fix = f"add the output of {display} from {qmgr}"
@@ -245,11 +247,11 @@ def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obsta
         )
         # Scripts leave out MQ's default rule.
         default = "" if side.captured(qmgr, "DUMP") else "*MQADMIN"
-        return {*cook_list(next((x["USERLIST"] for x in lists), default))} - _NOBODY
+        return {*unquote_list(next((x["USERLIST"] for x in lists), default))} - _NOBODY
 
     added, users = blocked(network) - blocked(before), _possible_users(network, entrance)
     if added and ("" in users or "*MQADMIN" in added or not added.isdisjoint(users)):
-        text = f"a CHLAUTH rule on {qmgr} now blocks {listed(added)} on channel {channel}"
+        text = f"a CHLAUTH rule on {qmgr} now blocks {join_names(added)} on channel {channel}"
         check = f"{commands.display('CHSTATUS', channel, 'MCAUSER')} on {qmgr}"
         yield Obstacle(Answer.UNKNOWN, "CHLAUTH", qmgr, channel, text, f"run {check}", check)
 
@@ -259,7 +261,7 @@ def _possible_users(network: Network, entrance: Entrance) -> set[str]:
     return {x.user for _, x in _rules_before_and_after(network, entrance) if not x.blocks}
 
 
-def changed_identity(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
+def changed_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
     """Yield a doubt if a change lets a sender whose queues are not known run as another user."""
     qmgr, channel, _ = entrance
     is_client = network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
@@ -268,7 +270,7 @@ def changed_identity(network: Network, entrance: Entrance) -> Iterator[Obstacle]
         if was is None or rule.blocks:
             continue
         if was.user != rule.user and (is_client or rule.user not in _PRIVILEGED):
-            texts.append(f"run as {spelled(rule.user)} instead of {spelled(was.user)}")
+            texts.append(f"run as {quote_value(rule.user)} instead of {quote_value(was.user)}")
         elif is_client and rule.password_check not in ("", was.password_check):
             texts.append(f"need a password, because of CHCKCLNT({rule.password_check})")
     if _now_uses_context(network, entrance):
@@ -308,7 +310,7 @@ class _Grant(NamedTuple):
         return not (self.missing <= old.missing and kept <= self.groups)
 
 
-@per_network
+@cached_per_network
 def _look_up_authority(network: Network, qmgr: str, user: str, queues: tuple[str, ...]) -> _Grant:
     """Return what a user lacks to put to any one of `queues`, or to connect if there are none."""
     if user in _PRIVILEGED:
@@ -321,7 +323,7 @@ def _look_up_authority(network: Network, qmgr: str, user: str, queues: tuple[str
             records.setdefault(whose, {})[row[c.PROFILE]] = row
     name, granted, groups, rows = user.partition("@")[0], set[str](), set(), []
     for (kind, entity), profiles in records.items():
-        chosen = {deciding(profiles, x) for x in queues} if queues else profiles
+        chosen = {most_specific_profile(profiles, x) for x in queues} if queues else profiles
         for row in (profiles[x] for x in chosen if x is not None):
             permissions = (
                 expanded_authorities(objtype, (row[c.AUTHORITIES] or "").split(",")) & needed
@@ -338,15 +340,19 @@ def _look_up_authority(network: Network, qmgr: str, user: str, queues: tuple[str
     return _Grant(missing, frozenset(groups), looks_refused, tuple(rows))
 
 
-def authority(network: Network, entrance: Entrance, queues: tuple[str, ...] = ()) -> Check:
+def check_authority(
+    network: Network, entrance: Entrance, queues: tuple[str, ...] = ()
+) -> ChannelCheck:
     """Check that a channel's user can connect, or else put to one of the queues.
 
     The answer is never no, because the user may belong to a group that has the authority.
     """
     qmgr, before = entrance.qmgr, network.before
     if queues and _uses_context(network, entrance):
-        doubts = changed_identity(network, entrance) if _now_uses_context(network, entrance) else ()
-        return Check([*doubts], is_assumed=True)
+        doubts = (
+            changed_user_doubts(network, entrance) if _now_uses_context(network, entrance) else ()
+        )
+        return ChannelCheck([*doubts], is_assumed=True)
     pairs = [x for x in _rules_before_and_after(network, entrance) if not x[1].blocks]
     grants = {x.user: _look_up_authority(network, qmgr, x.user, queues) for _, x in pairs}
     # Without a change, the sender is taken to match a rule whose user has the authority.
@@ -362,8 +368,8 @@ def authority(network: Network, entrance: Entrance, queues: tuple[str, ...] = ()
             elif rule.user in suspects and not old.looks_refused:
                 suspects.remove(rule.user)  # The change only grants something.
     if not suspects:
-        return Check(is_assumed=any(x.missing for x in grants.values()))
-    return Check([_authority_obstacle(entrance, suspects[0], grants[suspects[0]], queues)])
+        return ChannelCheck(is_assumed=any(x.missing for x in grants.values()))
+    return ChannelCheck([_authority_obstacle(entrance, suspects[0], grants[suspects[0]], queues)])
 
 
 def _authority_obstacle(
@@ -373,8 +379,9 @@ def _authority_obstacle(
     qmgr, channel, _ = entrance
     subject, permissions = queues[0] if queues else "the queue manager", sorted(grant.missing)
     text = (
-        f"channel {channel} on {qmgr} runs as {spelled(user)}, who has no authority record with "
-        f"{listed(permissions)} for {subject}. Unless a group grants that, it fails with 2035"
+        f"channel {channel} on {qmgr} runs as {quote_value(user)}, who has no authority record "
+        f"with {join_names(permissions)} for {subject}. Unless a group grants that, it fails with "
+        "2035"
     )
     about = {"OBJTYPE": "QUEUE" if queues else "QMGR", "PRINCIPAL": user}
     name = queues[0] if queues else None

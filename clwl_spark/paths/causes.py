@@ -13,19 +13,19 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
-from clwl_spark.mq.algorithm.resolution import MOST_STEPS
+from clwl_spark.mq.algorithm.resolution import MAX_RESOLUTION_STEPS
 from clwl_spark.mq.algorithm.rules import EXIT, PUT_ENABLED
-from clwl_spark.mq.syntax import named
+from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import SCTQ, DefBind, FailedStep, PlanKind, QueueType, Reason, Usage
-from clwl_spark.paths.model import Diagnosis
+from clwl_spark.paths.model import DetailAndFix
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import PlannedPut, object_text
-from clwl_spark.paths.queues import dead_lettering
+from clwl_spark.paths.put_plans import PlannedPut, describe_queue
+from clwl_spark.paths.queues import channel_fallback
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, QUEUES, TOPICS, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _LEAVE_BLANK: Final = "leave the queue manager name blank"
 
@@ -44,13 +44,13 @@ class Exclusion(NamedTuple):
     is_by_name: bool
 
 
-def instances(put: PlannedPut, name: str) -> list[Row]:
+def queues_named(put: PlannedPut, name: str) -> list[Row]:
     """Return the queues of this name in any letter case, as defined and as the sender sees them."""
     defined = put.index.lookup(QUEUES, c.QUEUE, [name], any_case=True)
     return [*defined, *put.index.lookup(QUEUES, c.QUEUE, [name], observer=put.qmgr, any_case=True)]
 
 
-def exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
+def excluded_instances(put: PlannedPut, name: str) -> list[Exclusion]:
     """Explain the instances of a queue that are neither candidates nor used by name resolution.
 
     The instances that come closest to being candidates are first.
@@ -63,7 +63,7 @@ def exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
         used |= {put.qmgr, (put.own(name) or {}).get(c.QMGR)}
     clusters = put.index.clusters(put.qmgr)
     by_host: dict[str, Row] = {}
-    rows = (x for x in instances(put, name) if x[c.QUEUE] == name and x[c.QMGR] not in used)
+    rows = (x for x in queues_named(put, name) if x[c.QUEUE] == name and x[c.QMGR] not in used)
     for row in sorted(rows, key=lambda x: (x[c.CLUSTER] not in clusters, not x[c.CLUSTER])):
         by_host.setdefault(row[c.QMGR], row)
     put.index.lookup(CLUSTER_CHANNELS, c.QMGR, by_host)
@@ -72,7 +72,10 @@ def exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
         hosts[next(_exclusion_reasons(put, row, clusters))].append(host)
     return [
         Exclusion(
-            names, why, fix.replace(") on the host", f") on {listed(names)}"), fix == _LEAVE_BLANK
+            names,
+            why,
+            fix.replace(") on the host", f") on {join_names(names)}"),
+            fix == _LEAVE_BLANK,
         )
         for (why, fix), names in hosts.items()
     ]
@@ -123,7 +126,7 @@ def _explain_other_cluster(
     put: PlannedPut, cluster: str, sender_clusters: set[str], share: str
 ) -> tuple[str, str]:
     """Return (why, fix) for an instance that is shared in a cluster which the sender is not in."""
-    why = f"it is shared in cluster {cluster}, while {put.qmgr} is in {listed(sender_clusters)}"
+    why = f"it is shared in cluster {cluster}, while {put.qmgr} is in {join_names(sender_clusters)}"
     if cluster.upper() in {x.upper() for x in sender_clusters}:
         return f"{why} (names are case-sensitive)", share
     return why, f"share it in a cluster of {put.qmgr}, or advertise an alias for it on a gateway"
@@ -138,7 +141,7 @@ def _resolution_obstacles(put: PlannedPut, name: str) -> Iterator[tuple[str, str
     elif local is not None and (name != put.name or not put.candidates):
         shared = ", which is not shared in a cluster," if local[c.QTYPE] == QueueType.QLOCAL else ""
         yield (
-            f"{object_text(local)} on {put.qmgr}{shared} takes precedence",
+            f"{describe_queue(local)} on {put.qmgr}{shared} takes precedence",
             "delete or rename the local definition",
         )
 
@@ -175,10 +178,12 @@ def _find_stale_entries(
     """Return a table's stale entries by the value of `by`; `column` has the objects' names."""
     snapshot, key = network.snapshot, [c.QMGR, column]
     found: dict[str, list[StaleEntry]] = {}
-    cached = snapshot.select(table.name, lambda col: col(c.OBSERVER) != EVERYBODY)
+    cached = snapshot.select(table.name, lambda col: col(c.OBSERVER) != DEFAULT_OBSERVER)
     if not cached.num_rows:
         return found
-    defined = snapshot.select(table.name, lambda col: col(c.OBSERVER) == EVERYBODY).select(key)
+    defined = snapshot.select(table.name, lambda col: col(c.OBSERVER) == DEFAULT_OBSERVER).select(
+        key
+    )
     complete = snapshot.names(
         CAPTURES.name, c.QMGR, lambda col: (col(c.SUBJECT) == column.upper()) & col(c.WHOLE)
     )
@@ -202,7 +207,7 @@ _STOPS: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Cause:
+class PutFailure:
     """Why a put fails: its MQRC, the `FailedStep`, the object, what is wrong and the fix.
 
     Attributes:
@@ -224,7 +229,7 @@ class Cause:
         return [*filter(None, [self.consequence]), f"fix: {self.fix}"]
 
 
-def causes_of(put: PlannedPut) -> list[Cause]:
+def put_failures(put: PlannedPut) -> list[PutFailure]:
     """Return why a plan fails, or else each distinct reason why some of its routes fail.
 
     A plan that an earlier release stored does not name its step, and has no cause.
@@ -241,13 +246,19 @@ def causes_of(put: PlannedPut) -> list[Cause]:
             if x[c.PUT_REASON] and x[c.ELIMINATED_BY] is None
         ]
     return [
-        Cause(reason, str(step), name, *diagnosis_of(put, step, name), *_dead_letter_outcome(put))
+        PutFailure(
+            reason,
+            str(step),
+            name,
+            *explain_failed_step(put, step, name),
+            *_dead_letter_outcome(put),
+        )
         for reason, step, name in dict.fromkeys(failures)
         if step
     ]
 
 
-def diagnosis_of(put: PlannedPut, step: str, name: str) -> Diagnosis:
+def explain_failed_step(put: PlannedPut, step: str, name: str) -> DetailAndFix:
     """Return what is wrong with the object at which a step failed, and the fix."""
     return _BY_STEP[step](put, name)
 
@@ -257,7 +268,7 @@ def _dead_letter_outcome(put: PlannedPut) -> tuple[str | None, str]:
     if not put.has_arrived:
         return None, ""
     network = Network(put.index)
-    fallbacks = (dead_lettering(network, put.qmgr, x, 0) for x in put.channels or [""])
+    fallbacks = (channel_fallback(network, put.qmgr, x, 0) for x in put.channels or [""])
     _, queue, _, why, _ = min(fallbacks, key=lambda x: x.queue)
     if queue:
         return queue, f"the message goes to {queue}, the dead-letter queue of {put.qmgr}"
@@ -267,7 +278,7 @@ def _dead_letter_outcome(put: PlannedPut) -> tuple[str | None, str]:
 
 def _describe_local_queue(put: PlannedPut, name: str) -> str:
     """Format the type and name of a queue on the putting queue manager; QLOCAL if it has none."""
-    return object_text(put.own(name) or {c.QTYPE: QueueType.QLOCAL.value, c.QUEUE: name})
+    return describe_queue(put.own(name) or {c.QTYPE: QueueType.QLOCAL.value, c.QUEUE: name})
 
 
 def _alter_local_queue(put: PlannedPut, name: str, **attributes: object) -> str:
@@ -276,7 +287,7 @@ def _alter_local_queue(put: PlannedPut, name: str, **attributes: object) -> str:
     return commands.alter(queue[c.QTYPE] if queue else "QLOCAL", name, **attributes)
 
 
-def _explain_put_disabled(put: PlannedPut, name: str, role: str = "") -> Diagnosis:
+def _explain_put_disabled(put: PlannedPut, name: str, role: str = "") -> DetailAndFix:
     queue = _describe_local_queue(put, name)
     return (
         f"{queue} on {put.qmgr}{f', {role},' if role else ''} has PUT(DISABLED)",
@@ -290,29 +301,29 @@ def _referring_qremote(put: PlannedPut) -> Row | None:
     return next((x for x in reversed(remotes) if x[c.RQMNAME] == put.named_qmgr), None)
 
 
-def _explain_missing_queue(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_missing_queue(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain a queue name that resolves to nothing, whether opened or the target of an alias."""
     missing = f"{put.qmgr} has no queue {name}"
-    if name.startswith("SYSTEM.") and not any(x[c.CLUSTER] for x in instances(put, name)):
+    if name.startswith("SYSTEM.") and not any(x[c.CLUSTER] for x in queues_named(put, name)):
         return (
             f"the snapshot shows no queue {name} on {put.qmgr}, though MQ may have created it",
             f"ingest the output of dmpmqcfg -a for {put.qmgr}, which includes SYSTEM queues",
         )
     if caches := {x.observer for x in stale_queues(Network(put.index), name) if x.host == put.qmgr}:
         return (
-            f"{missing}, but DISPLAY QCLUSTER on {listed(caches)} still lists it there",
+            f"{missing}, but DISPLAY QCLUSTER on {join_names(caches)} still lists it there",
             (
                 "capture both again, in case one is outdated; if they still differ, define the "
                 f"queue or check the channels from {put.qmgr} to the full repositories"
             ),
         )
-    if found := exclusions(put, name):
+    if found := excluded_instances(put, name):
         hosts, why, fix, is_by_name = found[0]
         if is_by_name:
             why, fix = _explain_local_qmgr_name(put)
-        return f"{missing}; it exists on {listed(hosts)}, but {why}", fix
-    if similar := {x[c.QUEUE] for x in instances(put, name)} - {name}:
-        return missing, f"use the exact name, {listed(map(named, similar))}"
+        return f"{missing}; it exists on {join_names(hosts)}, but {why}", fix
+    if similar := {x[c.QUEUE] for x in queues_named(put, name)} - {name}:
+        return missing, f"use the exact name, {join_names(map(quote_name, similar))}"
     if any(x[c.TOPIC] == name for x in put.index.lookup(TOPICS, c.TOPIC, [name])):
         return f"{missing}; that is a topic object", "use a QALIAS with TARGTYPE(TOPIC) to publish"
     return (
@@ -321,11 +332,13 @@ def _explain_missing_queue(put: PlannedPut, name: str) -> Diagnosis:
     )
 
 
-def _explain_local_qmgr_name(put: PlannedPut) -> Diagnosis:
+def _explain_local_qmgr_name(put: PlannedPut) -> DetailAndFix:
     """Explain what named the putting queue manager, so that only its local definitions count."""
     only = f"names queue manager {put.named_qmgr}, so only local definitions count"
     if (remote := _referring_qremote(put)) is not None:
-        return f"{object_text(remote)} {only}", _alter_local_queue(put, remote[c.QUEUE], RQMNAME="")
+        return f"{describe_queue(remote)} {only}", _alter_local_queue(
+            put, remote[c.QUEUE], RQMNAME=""
+        )
     if not put.has_arrived:
         return f"the open {only}", "leave the object queue manager name blank"
     first = put.own(put.plan[c.OBJECT_NAME])
@@ -340,10 +353,10 @@ def _explain_local_qmgr_name(put: PlannedPut) -> Diagnosis:
     )
 
 
-def _explain_alias_target(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_alias_target(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain an alias whose TARGET is missing or of the wrong type."""
     aliases = [x for x in put.definitions if (x[c.QTYPE], x[c.TARGET]) == (QueueType.QALIAS, name)]
-    alias = object_text(aliases[0]) if aliases else "the alias"
+    alias = describe_queue(aliases[0]) if aliases else "the alias"
     if put.plan[c.KIND] == PlanKind.TOPIC:
         return (
             f"{alias} has TARGTYPE(TOPIC), but {put.qmgr} knows no topic object {name}",
@@ -358,42 +371,45 @@ def _explain_alias_target(put: PlannedPut, name: str) -> Diagnosis:
     if put.reason == Reason.ALIAS_BASE_Q_TYPE_ERROR and target is not None:
         return (
             (
-                f"the target of {alias} is {object_text(target)}, and an alias cannot resolve to a "
-                "model queue or to another local alias"
+                f"the target of {alias} is {describe_queue(target)}, and an alias cannot resolve "
+                "to a model queue or to another local alias"
             ),
             f"set TARGET of {alias} to a local, remote or cluster queue",
         )
     text, fix = _explain_missing_queue(put, name)
-    return f"{alias} has TARGET({named(name)}), and {text}", fix
+    return f"{alias} has TARGET({quote_name(name)}), and {text}", fix
 
 
-def _explain_remote_queue(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_remote_queue(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain a QREMOTE that is put-disabled, has no RNAME, or resolves to another QREMOTE."""
     remote = put.own(name)
     if put.reason == Reason.PUT_INHIBITED:
         return _explain_put_disabled(put, name)
     if remote is not None and not remote[c.RNAME]:
         return (
-            f"{object_text(remote)} has a blank RNAME, so it is a queue manager alias, not a queue",
+            (
+                f"{describe_queue(remote)} has a blank RNAME, so it is a queue manager alias, not "
+                "a queue"
+            ),
             f"set its RNAME, or use {name} as the object queue manager",
         )
     return (
-        f"a remote queue definition resolves to a second one, QREMOTE({named(name)})",
+        f"a remote queue definition resolves to a second one, QREMOTE({quote_name(name)})",
         "set RNAME and RQMNAME of the first to the final queue and its queue manager",
     )
 
 
-def _explain_qmgr_name(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_qmgr_name(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain why the object queue manager name of a put does not resolve."""
     remote = _referring_qremote(put)
-    subject = name if remote is None else f"{name} (RQMNAME of {object_text(remote)})"
+    subject = name if remote is None else f"{name} (RQMNAME of {describe_queue(remote)})"
     own_queue = put.own(name)
     if put.reason != Reason.UNKNOWN_REMOTE_Q_MGR:
         return _explain_transmission_queue(put, name, f"named like queue manager {name}")
     if own_queue is not None and own_queue[c.QTYPE] != QueueType.QALIAS:
         return (
             (
-                f"{object_text(own_queue)} on {put.qmgr} has the name of queue manager {name}, "
+                f"{describe_queue(own_queue)} on {put.qmgr} has the name of queue manager {name}, "
                 "but does not lead to it"
             ),
             "make it a queue manager alias with a blank RNAME and an XMITQ, or rename it",
@@ -402,36 +418,44 @@ def _explain_qmgr_name(put: PlannedPut, name: str) -> Diagnosis:
     if group and group == put.index.qmgr(name).get(c.QSGNAME):
         return (
             f"{subject} is in queue-sharing group {group}, but {put.qmgr} has no route to it",
-            f"ALTER QMGR IGQ(ENABLED) on {put.qmgr}, or define a transmission queue {named(name)}",
+            (
+                f"ALTER QMGR IGQ(ENABLED) on {put.qmgr}, or define a transmission queue "
+                f"{quote_name(name)}"
+            ),
         )
     return _explain_unknown_qmgr(put, name, subject)
 
 
-def _explain_unknown_qmgr(put: PlannedPut, name: str, subject: str) -> Diagnosis:
+def _explain_unknown_qmgr(put: PlannedPut, name: str, subject: str) -> DetailAndFix:
     """Explain why the sender knows no cluster member, alias or transmission queue of this name."""
     theirs, ours = put.index.clusters(name), put.index.clusters(put.qmgr)
     no_route = "no transmission queue or queue manager alias of that name, and no DEFXMITQ"
-    define = f"define a transmission queue or a queue manager alias {named(name)} on {put.qmgr}"
+    define = (
+        f"define a transmission queue or a queue manager alias {quote_name(name)} on {put.qmgr}"
+    )
     if theirs & ours:
         return (
             (
-                f"{subject} is in cluster {listed(theirs & ours)}, but DISPLAY CLUSQMGR on "
+                f"{subject} is in cluster {join_names(theirs & ours)}, but DISPLAY CLUSQMGR on "
                 f"{put.qmgr} does not list it"
             ),
             f"check the channels from {name} and from {put.qmgr} to the full repositories",
         )
-    aliases = [x for x in instances(put, name) if x[c.QUEUE] == name and x[c.QMGR] != put.qmgr]
+    aliases = [x for x in queues_named(put, name) if x[c.QUEUE] == name and x[c.QMGR] != put.qmgr]
     aliases = [x for x in aliases if x[c.QTYPE] == QueueType.QREMOTE and not x[c.RNAME]]
     if aliases:
-        hosts = listed(x[c.QMGR] for x in aliases)
+        hosts = join_names(x[c.QMGR] for x in aliases)
         return (
             f"{subject} is a queue manager alias on {hosts}, which {put.qmgr} does not see",
-            f"share QREMOTE({named(name)}) in a cluster that {put.qmgr} and its host are both in",
+            (
+                f"share QREMOTE({quote_name(name)}) in a cluster that {put.qmgr} and its host "
+                "are both in"
+            ),
         )
     if theirs:
         return (
-            f"{subject} is in {listed(theirs)}; {put.qmgr} is not, and has {no_route}",
-            f"advertise a queue manager alias {named(name)} on a gateway, or {define}",
+            f"{subject} is in {join_names(theirs)}; {put.qmgr} is not, and has {no_route}",
+            f"advertise a queue manager alias {quote_name(name)} on a gateway, or {define}",
         )
     return (
         f"{put.qmgr} knows no queue manager {subject} in a cluster, and has {no_route}",
@@ -439,7 +463,7 @@ def _explain_unknown_qmgr(put: PlannedPut, name: str, subject: str) -> Diagnosis
     )
 
 
-def _explain_transmission_queue(put: PlannedPut, name: str, role: str) -> Diagnosis:
+def _explain_transmission_queue(put: PlannedPut, name: str, role: str) -> DetailAndFix:
     """Explain a transmission queue that is put-disabled, missing, or of the wrong type or usage."""
     queue = put.own(name)
     if put.reason == Reason.PUT_INHIBITED:
@@ -449,7 +473,7 @@ def _explain_transmission_queue(put: PlannedPut, name: str, role: str) -> Diagno
             f"{name}, {role}, is not defined on {put.qmgr}",
             f"correct the name, or {commands.define('QLOCAL', name, USAGE='XMITQ')} on {put.qmgr}",
         )
-    subject = f"{object_text(queue)} on {put.qmgr}, {role},"
+    subject = f"{describe_queue(queue)} on {put.qmgr}, {role},"
     if queue[c.QTYPE] != QueueType.QLOCAL:
         return f"{subject} is not a local queue", "use a QLOCAL with USAGE(XMITQ)"
     return (
@@ -458,14 +482,14 @@ def _explain_transmission_queue(put: PlannedPut, name: str, role: str) -> Diagno
     )
 
 
-def _explain_named_xmitq(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_named_xmitq(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain why the XMITQ that a remote queue definition names cannot be used."""
     remotes = [x for x in put.definitions if x[c.XMITQ] == name]
-    role = f"the XMITQ of {object_text(remotes[-1])}" if remotes else "the transmission queue"
+    role = f"the XMITQ of {describe_queue(remotes[-1])}" if remotes else "the transmission queue"
     return _explain_transmission_queue(put, name, role)
 
 
-def _explain_default_xmitq(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_default_xmitq(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain why the queue manager's DEFXMITQ cannot be used."""
     role = f"the DEFXMITQ used for the unknown queue manager {put.named_qmgr}"
     if put.reason == Reason.DEF_XMIT_Q_USAGE_ERROR and name == SCTQ:
@@ -476,18 +500,23 @@ def _explain_default_xmitq(put: PlannedPut, name: str) -> Diagnosis:
     return _explain_transmission_queue(put, name, role)
 
 
-def _explain_resolution_loop(put: PlannedPut, _name: str) -> Diagnosis:
-    names = listed(object_text(x) for x in put.definitions)
+def _explain_resolution_loop(put: PlannedPut, _name: str) -> DetailAndFix:
+    names = join_names(describe_queue(x) for x in put.definitions)
     return (
-        f"name resolution loops, or exceeds {MOST_STEPS} steps, through {names} on {put.qmgr}",
+        (
+            f"name resolution loops, or exceeds {MAX_RESOLUTION_STEPS} steps, through {names} on "
+            f"{put.qmgr}"
+        ),
         "correct TARGET, RNAME or RQMNAME so that the chain ends at a queue",
     )
 
 
-def _explain_publish_disabled(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_publish_disabled(put: PlannedPut, name: str) -> DetailAndFix:
     rows = [x for x in put.index.lookup(TOPICS, c.TOPIC, [name]) if x[c.PUB_ENABLED] is False]
     is_own = any(x[c.QMGR] == put.qmgr for x in rows)
-    hosts = put.qmgr if is_own else listed(x[c.QMGR] for x in rows if x[c.CLUSTER]) or "its host"
+    hosts = (
+        put.qmgr if is_own else join_names(x[c.QMGR] for x in rows if x[c.CLUSTER]) or "its host"
+    )
     strings = (x[c.TOPICSTR] for x in rows if x[c.QMGR] == put.qmgr and not x[c.CLUSTER])
     overrides = any(x[c.CLUSTER] for x in put.index.lookup(TOPICS, c.TOPICSTR, strings))
     local = ", and a local definition overrides the cluster's" if overrides else ""
@@ -500,7 +529,7 @@ def _chosen_name(put: PlannedPut) -> str:
     return put.named_qmgr if put.plan[c.KIND] == PlanKind.QMGR else put.name
 
 
-def _explain_no_destination(put: PlannedPut, _name: str) -> Diagnosis:
+def _explain_no_destination(put: PlannedPut, _name: str) -> DetailAndFix:
     """Explain why the workload algorithm is left without a destination."""
     if put.reason == Reason.CLUSTER_PUT_INHIBITED:
         return _explain_all_put_disabled(put)
@@ -510,23 +539,23 @@ def _explain_no_destination(put: PlannedPut, _name: str) -> Diagnosis:
             "change the exit to keep at least one candidate",
         )
     name = _chosen_name(put)
-    rows = [x for x in instances(put, name) if x[c.QUEUE] == name]
+    rows = [x for x in queues_named(put, name) if x[c.QUEUE] == name]
     clusters = put.index.clusters(put.qmgr)
-    hosts = listed(x[c.QMGR] for x in rows if x[c.CLUSTER] in clusters) or "its hosts"
-    shared = listed(clusters.intersection(x[c.CLUSTER] for x in rows)) or "the cluster"
+    hosts = join_names(x[c.QMGR] for x in rows if x[c.CLUSTER] in clusters) or "its hosts"
+    shared = join_names(clusters.intersection(x[c.CLUSTER] for x in rows)) or "the cluster"
     return (
         f"{put.qmgr} knows no CLUSRCVR channel of {hosts} in {shared}, where {name} is shared",
         f"define a CLUSRCVR in {shared} on {hosts}, or ingest it if it exists",
     )
 
 
-def _explain_all_put_disabled(put: PlannedPut) -> Diagnosis:
+def _explain_all_put_disabled(put: PlannedPut) -> DetailAndFix:
     """Explain a put whose remaining cluster instances are all put-disabled."""
     disabled = {x[c.DEST_QMGR] for x in put.candidates if x[c.ELIMINATED_BY] == PUT_ENABLED}
     word = "PUB" if put.is_publication else "PUT"
     name = _chosen_name(put)
     enabled = [x for x in put.candidates if x[c.PUT_ENABLED] and x[c.DEST_QMGR] not in disabled]
-    text = f"{name} has {word}(DISABLED) on {listed(disabled)}"
+    text = f"{name} has {word}(DISABLED) on {join_names(disabled)}"
     fix = f"set {word}(ENABLED) on one of these instances"
     host = min(disabled, default="")
     if not put.is_publication and (queue := put.index.queue(host, name)):
@@ -534,7 +563,7 @@ def _explain_all_put_disabled(put: PlannedPut) -> Diagnosis:
         fix += " (or on another of these hosts)" if len(disabled) > 1 else ""
     if not enabled:
         return f"{text}, and there is no other candidate", fix
-    others = listed(x[c.DEST_QMGR] for x in enabled)
+    others = join_names(x[c.DEST_QMGR] for x in enabled)
     if any(x[c.ELIMINATED_BY] in _RANK_RULES for x in enabled):
         return (
             f"{text}; it is enabled on {others}, but CLWLRANK is applied first",
@@ -543,7 +572,7 @@ def _explain_all_put_disabled(put: PlannedPut) -> Diagnosis:
     return f"{text}; it is enabled on {others}, which an earlier rule eliminated", fix
 
 
-def _explain_streamq(put: PlannedPut, name: str) -> Diagnosis:
+def _explain_streamq(put: PlannedPut, name: str) -> DetailAndFix:
     """Explain a put that fails because its STRMQOS(MUSTDUP) copy cannot be put."""
     queue, copy = _describe_local_queue(put, put.name), put.own(name)
     detail, fix = "the copy cannot be put", f"explain a put to {name} on {put.qmgr} to see why"
@@ -552,12 +581,15 @@ def _explain_streamq(put: PlannedPut, name: str) -> Diagnosis:
     elif copy is None and put.reason == Reason.UNKNOWN_OBJECT_NAME:
         detail, fix = _explain_missing_queue(put, name)
     return (
-        f"{queue} on {put.qmgr} has STREAMQ({named(name)}) with STRMQOS(MUSTDUP), and {detail}",
+        (
+            f"{queue} on {put.qmgr} has STREAMQ({quote_name(name)}) with STRMQOS(MUSTDUP), and "
+            f"{detail}"
+        ),
         f"{fix}; or {_alter_local_queue(put, put.name, STRMQOS='BESTEF')} if copies may be lost",
     )
 
 
-_BY_STEP: Final[Mapping[str, Callable[[PlannedPut, str], Diagnosis]]] = {
+_BY_STEP: Final[Mapping[str, Callable[[PlannedPut, str], DetailAndFix]]] = {
     FailedStep.OBJECT_NAME: _explain_missing_queue,
     FailedStep.ALIAS: _explain_put_disabled,
     FailedStep.ALIAS_TARGET: _explain_alias_target,

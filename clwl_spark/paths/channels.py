@@ -18,11 +18,19 @@ from clwl_spark.mq.vocabulary import (
     Reason,
 )
 from clwl_spark.paths.connections import Connection, can_put, can_start
-from clwl_spark.paths.model import Answer, Check, Diagnosis, Ending, Put, refused, unknown
-from clwl_spark.paths.network import Network, capture_advice, per_network
-from clwl_spark.paths.queues import XQH_LENGTH, dead_lettering, exceeded, xmitq_rejection
+from clwl_spark.paths.model import (
+    Answer,
+    ChannelCheck,
+    DetailAndFix,
+    Ending,
+    Put,
+    refused_ending,
+    unknown_ending,
+)
+from clwl_spark.paths.network import Network, cached_per_network, capture_advice
+from clwl_spark.paths.queues import XQH_LENGTH, channel_fallback, exceeded_limit, xmitq_rejection
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.default_view import is_shown
+from clwl_spark.snapshots.default_view import is_from_repository
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -44,17 +52,17 @@ class Link(NamedTuple):
     channel: str
     dest: str
 
-    def waiting(self, cause: str, name: str, owner: str, diagnosis: Diagnosis) -> Ending:
+    def waiting(self, cause: str, name: str, owner: str, diagnosis: DetailAndFix) -> Ending:
         """Return the ending of messages that stay on the transmission queue."""
         where = (Disposition.WAITING, self.qmgr, self.xmitq)
         return Ending(*where, 0, cause, name, owner, self.channel, diagnosis=diagnosis)
 
-    def doubt(self, cause: str, name: str, owner: str, diagnosis: Diagnosis) -> Ending:
+    def doubt(self, cause: str, name: str, owner: str, diagnosis: DetailAndFix) -> Ending:
         """Return the unknown ending of messages that the channel may not deliver."""
         waiting = self.waiting(cause, name, owner, diagnosis)
         return replace(waiting, disposition=Disposition.UNKNOWN, queue="")
 
-    def endings(self, check: Check) -> list[Ending]:
+    def endings(self, check: ChannelCheck) -> list[Ending]:
         """Return a waiting ending for each certain obstacle, and an unknown one for each other."""
         return [
             (self.waiting if x.answer == Answer.NO else self.doubt)(
@@ -80,19 +88,19 @@ class Crossing(NamedTuple):
     wait: Ending | None = None
     doubts: Sequence[Ending] = ()
     is_assumed: bool = False
-    check: Check = Check()
+    check: ChannelCheck = ChannelCheck()
 
-    def delivering(self, network: Network, put: Put) -> "Crossing":
+    def with_put_authority(self, network: Network, put: Put) -> "Crossing":
         """Return the crossing with a check that the receiving end has authority for its put."""
         link, (obstacles, is_assumed) = self.link, self.check
         check = can_put(network, Connection(link.qmgr, link.channel, link.dest), put)
-        if check == Check():
+        if check == ChannelCheck():
             return self
-        both = Check([*obstacles, *check.obstacles], is_assumed or check.is_assumed)
+        both = ChannelCheck([*obstacles, *check.obstacles], is_assumed or check.is_assumed)
         return self._replace(doubts=[*self.doubts, *link.endings(check)], check=both)
 
 
-@per_network
+@cached_per_network
 def cluster_crossing(network: Network, link: Link, status: str, length: int) -> Crossing:
     """Return what happens to a message on a cluster channel with this status on the sender."""
     receiving = [
@@ -103,15 +111,15 @@ def cluster_crossing(network: Network, link: Link, status: str, length: int) -> 
     ends = [network.row(CLUSTER_CHANNELS, link.dest, c.CHANNEL, link.channel)]
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest, is_automatic=True))
     problems = [*_stoppages(network, link, status, receiving, check, CHANNEL_STATUS)]
-    is_stale = is_shown(ends[0].get(c.SOURCE)) and network.captured(link.dest, "CHANNEL")
+    is_stale = is_from_repository(ends[0].get(c.SOURCE)) and network.captured(link.dest, "CHANNEL")
     if is_stale and status != "RUNNING":
         text = f"a full repository shows channel {link.channel}, but {link.dest} does not define it"
         capture = capture_advice("CHANNEL", link.dest)
-        problems.append(unknown(link.dest, "STALE_CACHE", link.channel, text, capture))
+        problems.append(unknown_ending(link.dest, "STALE_CACHE", link.channel, text, capture))
     return _crossing(network, link, ends, problems, length)._replace(check=check)
 
 
-@per_network
+@cached_per_network
 def sender_crossing(network: Network, qmgr: str, xmitq: str, dest: str, length: int) -> Crossing:
     """Return what happens to a message on a transmission queue's best SDR or SVR channel."""
     hosts = [qmgr]
@@ -129,7 +137,7 @@ def sender_crossing(network: Network, qmgr: str, xmitq: str, dest: str, length: 
     if crossings:
         return min(crossings, key=lambda x: (bool(x.wait), bool(x.failure), bool(x.doubts)))
     link = Link(qmgr, xmitq, "", dest)
-    stoppages = _stoppages(network, link, "", (), Check(), MESSAGE_CHANNEL_STATUS)
+    stoppages = _stoppages(network, link, "", (), ChannelCheck(), MESSAGE_CHANNEL_STATUS)
     return _crossing(network, link, (), [*stoppages, *_unserved_endings(network, link)], length)
 
 
@@ -161,7 +169,12 @@ def is_stalled(status: Row) -> bool:
 
 
 def _stoppages(
-    network: Network, link: Link, status: str, receiving: Sequence[Row], check: Check, table: Table
+    network: Network,
+    link: Link,
+    status: str,
+    receiving: Sequence[Row],
+    check: ChannelCheck,
+    table: Table,
 ) -> Iterator[Ending]:
     """Yield an ending for each thing that keeps a channel from sending, the most basic first."""
     qmgr, xmitq, channel, dest = link
@@ -217,7 +230,7 @@ def _unserved_endings(network: Network, link: Link) -> Iterator[Ending]:
         yield link.waiting("NO_CHANNEL", xmitq, qmgr, (text, fix))
     else:
         text = f"the snapshot shows no channel for transmission queue {xmitq} on {qmgr}"
-        yield unknown(qmgr, "NO_CHANNEL", xmitq, text, capture_advice("CHANNEL", qmgr))
+        yield unknown_ending(qmgr, "NO_CHANNEL", xmitq, text, capture_advice("CHANNEL", qmgr))
 
 
 def _crossing(
@@ -230,19 +243,23 @@ def _crossing(
     doubts = [x for x in problems if x.is_unknown]
     if network.captured(qmgr, "CHSTATUS") is False:
         text = f"DISPLAY CHSTATUS failed on {qmgr}"
-        doubts.append(unknown(qmgr, "DISPLAY", qmgr, text, capture_advice("CHSTATUS", qmgr)))
+        doubts.append(unknown_ending(qmgr, "DISPLAY", qmgr, text, capture_advice("CHSTATUS", qmgr)))
     for end in ends:
         if end.get(c.MSGEXIT):
             text = f"channel {channel} has MSGEXIT({end[c.MSGEXIT]}), which can redirect messages"
-            doubts.append(unknown(end[c.QMGR], "EXIT", channel, text, "check it with dspmqrte"))
+            doubts.append(
+                unknown_ending(end[c.QMGR], "EXIT", channel, text, "check it with dspmqrte")
+            )
         # MAXMSGL(0) stands for the queue manager's limit.
         is_inherited = end.get(c.MAXMSGL) == 0
         limited = network.snapshot.qmgr(end[c.QMGR]) if is_inherited else end
-        if length and (limit := exceeded(network, limited, c.MAXMSGL, length + XQH_LENGTH)):
+        if length and (limit := exceeded_limit(network, limited, c.MAXMSGL, length + XQH_LENGTH)):
             owner = end[c.QMGR] if is_inherited else f"channel {channel} on {end[c.QMGR]}"
             text = f"{owner} has {limit}"
             fix = f"raise the MAXMSGL of {owner} to at least {length + XQH_LENGTH}"
-            too_big = refused(qmgr, Reason.MSG_TOO_BIG_FOR_CHANNEL, "MAXMSGL", channel, (text, fix))
-            failure = dead_lettering(network, qmgr, channel, length).applied_to(too_big)
+            too_big = refused_ending(
+                qmgr, Reason.MSG_TOO_BIG_FOR_CHANNEL, "MAXMSGL", channel, (text, fix)
+            )
+            failure = channel_fallback(network, qmgr, channel, length).applied_to(too_big)
     wait = next((x for x in problems if x.is_harm), None)
     return Crossing(link, failure, wait, doubts, not network.has_status(qmgr))

@@ -9,10 +9,10 @@ from typing import Final
 from clwl_spark.mq.vocabulary import Disposition, FailedStep
 from clwl_spark.paths.flows import Endings, Flow
 from clwl_spark.paths.model import ARRIVED, Ending, Put
-from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_of
+from clwl_spark.paths.verdicts import Assessment, Verdict, describe_assumptions
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 SHARE_TOLERANCE: Final = 1e-9
 """Shares that differ by no more than this count as equal."""
@@ -165,7 +165,7 @@ def _is_unknown_name(put: Put, ending: Ending) -> bool:
 
 
 @dataclass(slots=True)
-class Impact:
+class EndingImpact:
     """One ending, and the flows and messages that it affects."""
 
     ending: Ending
@@ -178,19 +178,21 @@ class Impact:
         return {**self.ending.to_json(), "messages": round(self.messages, 6), "puts": puts}
 
 
-def impacts(changes: Iterable[FlowChange], part: Callable[[FlowChange], Endings]) -> list[Impact]:
+def impacts_by_ending(
+    changes: Iterable[FlowChange], part: Callable[[FlowChange], Endings]
+) -> list[EndingImpact]:
     """Group the endings that `part` selects from each flow, with the most messages first."""
-    groups: dict[Ending, Impact] = {}
+    groups: dict[Ending, EndingImpact] = {}
     for change in changes:
         for ending, share in part(change).items():
-            group = groups.setdefault(ending, Impact(ending))
+            group = groups.setdefault(ending, EndingImpact(ending))
             group.changes.append(change)
             group.messages += share * change.messages
     return sorted(groups.values(), key=lambda x: (-x.messages, x.ending.qmgr, x.ending.object))
 
 
 @dataclass(frozen=True)
-class Comparison:
+class FlowComparison:
     """The flows of some puts before and after a change.
 
     `all_matter` means that the user named the puts, so even an unchanged unknown path counts.
@@ -200,25 +202,25 @@ class Comparison:
     all_matter: bool = False
 
     @cached_property
-    def new_harm(self) -> list[Impact]:
+    def new_harm(self) -> list[EndingImpact]:
         """The harm that the change causes."""
-        return impacts(self.changes, lambda x: x.new_harm)
+        return impacts_by_ending(self.changes, lambda x: x.new_harm)
 
     @cached_property
-    def unknowns(self) -> list[Impact]:
+    def unknowns(self) -> list[EndingImpact]:
         """The unknown endings of the flows that the change touches, or of all if `all_matter`."""
         uncertain = (x for x in self.changes if x.unknowns and (self.all_matter or x.is_touched))
-        return impacts(uncertain, lambda x: x.unknowns)
+        return impacts_by_ending(uncertain, lambda x: x.unknowns)
 
     @cached_property
-    def old_problems(self) -> list[Impact]:
+    def old_problems(self) -> list[EndingImpact]:
         """The harm that existed before."""
-        return impacts(self.changes, lambda x: x.old_problems)
+        return impacts_by_ending(self.changes, lambda x: x.old_problems)
 
     @cached_property
-    def repaired(self) -> list[Impact]:
+    def repaired(self) -> list[EndingImpact]:
         """The harm that the change removes."""
-        return impacts(self.changes, lambda x: x.repaired)
+        return impacts_by_ending(self.changes, lambda x: x.repaired)
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -235,13 +237,15 @@ class Comparison:
             text = f"cannot confirm that {flows} arrive: {ending.detail}{more}."
             return Assessment(Verdict.UNKNOWN, text)
         text = "no messages stop arriving"
-        if unread := listed(f"{y.queue} on {y.qmgr}" for x in self.changes for y in x.newly_unread):
+        if unread := join_names(
+            f"{y.queue} on {y.qmgr}" for x in self.changes for y in x.newly_unread
+        ):
             text += f", but nothing reads {unread}"
         if count := len({x.ending.root_cause for x in self.old_problems}):
             text += f"; {count:,} earlier {'problem remains' if count == 1 else 'problems remain'}"
         # A simulated STOP CHANNEL adds one status, which says nothing about the other channels.
         both = (y for x in self.changes for y in (x.before, x.after))
-        return Assessment(Verdict.OK, f"{text}.", assumption_of(both))
+        return Assessment(Verdict.OK, f"{text}.", describe_assumptions(both))
 
     def totals(self) -> dict[Disposition, tuple[float, float]]:
         """Return the expected messages with each disposition, before and after."""
@@ -265,14 +269,14 @@ class Comparison:
         }
 
 
-def compare(
+def compare_flows(
     before: Mapping[Put, Flow],
     after: Mapping[Put, Flow],
     messages: Mapping[Put, float] | None = None,
     *,
     all_matter: bool = False,
-) -> Comparison:
+) -> FlowComparison:
     """Compare the flows in `after` with those in `before`. By default each has one message."""
     counts = messages or {}
     changes = [FlowChange(before[put], x, counts.get(put, 1.0)) for put, x in after.items()]
-    return Comparison(changes, all_matter)
+    return FlowComparison(changes, all_matter)

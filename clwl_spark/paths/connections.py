@@ -18,9 +18,15 @@ from typing import Final, NamedTuple
 from clwl_spark.mq import commands
 from clwl_spark.mq.syntax import split_conname
 from clwl_spark.mq.vocabulary import CLIENT_CHANNELS, SCTQ, STATUS_TIERS, ObjectType
-from clwl_spark.paths.access import Entrance, admission, authority, changed_identity, names_senders
-from clwl_spark.paths.model import ANY_QUEUE, Answer, Check, Obstacle, Put
-from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.access import (
+    Entrance,
+    changed_user_doubts,
+    check_authority,
+    check_chlauth,
+    has_qmgrmap_rules,
+)
+from clwl_spark.paths.model import ANY_QUEUE, Answer, ChannelCheck, Obstacle, Put
+from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -32,7 +38,7 @@ from clwl_spark.tables import (
     QUEUE_STATUS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _CHANNEL_INITQ: Final = "SYSTEM.CHANNEL.INITQ"
 
@@ -182,7 +188,7 @@ class _Ends:
     @cached_property
     def statuses(self) -> set[str]:
         """The statuses of the channel's sending end."""
-        return statuses_of(self.network, self.connection)
+        return connection_statuses(self.network, self.connection)
 
     @property
     def calling(self) -> str:
@@ -211,7 +217,7 @@ class _Ends:
         return self.obstacle(Answer.UNKNOWN, cause, text, f"check it with {self.ping}", at)
 
 
-def statuses_of(network: Network, connection: Connection) -> set[str]:
+def connection_statuses(network: Network, connection: Connection) -> set[str]:
     """Return the statuses of a channel's sending end, or of all ends if the sender is unknown."""
     qmgr, channel, dest, _ = connection
     tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
@@ -223,8 +229,8 @@ def statuses_of(network: Network, connection: Connection) -> set[str]:
     return {x[c.STATUS] or "" for x in rows if dest == x[c.QMGR] or x[c.REMOTE_QMGR] in ("", dest)}
 
 
-@per_network
-def can_start(network: Network, connection: Connection) -> Check:
+@cached_per_network
+def can_start(network: Network, connection: Connection) -> ChannelCheck:
     """Return whether the definitions let a channel start, whatever its status is now."""
     qmgr, _, dest, is_automatic = connection
     if not (is_automatic and qmgr):
@@ -232,20 +238,26 @@ def can_start(network: Network, connection: Connection) -> Check:
     # All senders use the CLUSRCVR's address, so it is checked only once.
     anyone = connection._replace(qmgr="")
     check = can_start(network, anyone)
-    if names_senders(network, dest) or (network.before and names_senders(network.before, dest)):
+    if has_qmgrmap_rules(network, dest) or (
+        network.before and has_qmgrmap_rules(network.before, dest)
+    ):
         specific = _run_checks(network, connection, ())
         shared = [x for x in check.obstacles if x.cause not in ("CHLAUTH", "AUTHORITY")]
-        check = Check([*shared, *specific.obstacles], specific.is_assumed)
-    if check.obstacles and not network.before and "RUNNING" in statuses_of(network, connection):
-        return Check()
+        check = ChannelCheck([*shared, *specific.obstacles], specific.is_assumed)
+    if (
+        check.obstacles
+        and not network.before
+        and "RUNNING" in connection_statuses(network, connection)
+    ):
+        return ChannelCheck()
     return check
 
 
-def can_put(network: Network, connection: Connection, put: Put) -> Check:
+def can_put(network: Network, connection: Connection, put: Put) -> ChannelCheck:
     """Return whether the receiving end's user has the authority for the put that it makes."""
     qmgr, channel, dest, _ = connection
     if put.object_type == ObjectType.TOPIC or put.object_name == ANY_QUEUE:
-        return Check()
+        return ChannelCheck()
     name, object_qmgr = put.object_name, put.object_qmgr
     queues: tuple[str, ...] = (name,)
     if object_qmgr not in ("", dest) or not network.queue(dest, name):
@@ -253,30 +265,30 @@ def can_put(network: Network, connection: Connection, put: Put) -> Check:
         alias = network.queue(dest, object_qmgr)
         others = (object_qmgr, alias.get(c.XMITQ), alias.get(c.RQMNAME), SCTQ)
         queues = (name, *filter(None, others))
-    return authority(network, Entrance(dest, channel, qmgr), queues)
+    return check_authority(network, Entrance(dest, channel, qmgr), queues)
 
 
 def _run_checks(
     network: Network,
     connection: Connection,
     checks: tuple[Callable[[_Ends], Iterator[Obstacle]], ...],
-) -> Check:
+) -> ChannelCheck:
     """Run `checks` and the security checks. Of a running channel's faults, only new ones count."""
 
-    def inspect(ends: _Ends) -> Check:
+    def inspect(ends: _Ends) -> ChannelCheck:
         found = [x for check in checks for x in check(ends)]
         dest = Entrance(connection.dest, connection.channel, connection.qmgr)
         if any((x.cause, x.answer) == ("PORT", Answer.NO) for x in found):
             found = [x for x in found if x.cause != "ADDRESS"]
         if not ends.receiver:
-            return Check(found)
-        parts = [admission(ends.network, ends.entrance)]
+            return ChannelCheck(found)
+        parts = [check_chlauth(ends.network, ends.entrance)]
         if connection.qmgr or connection.is_automatic:
-            parts.append(authority(ends.network, dest))
+            parts.append(check_authority(ends.network, dest))
         else:
-            found += changed_identity(ends.network, dest)
+            found += changed_user_doubts(ends.network, dest)
         found += (x for part in parts for x in part.obstacles)
-        return Check(found, any(x.is_assumed for x in parts))
+        return ChannelCheck(found, any(x.is_assumed for x in parts))
 
     earlier = _Ends(network.before, connection) if network.before else None
     ends = _Ends(network, connection, earlier)
@@ -284,16 +296,16 @@ def _run_checks(
     if not (check.obstacles or check.is_assumed):
         return check
     # A simulated START CHANNEL proves nothing.
-    captured = statuses_of(Network(network.snapshot.unedited), connection)
+    captured = connection_statuses(Network(network.snapshot.unedited), connection)
     if "RUNNING" in ends.statuses & captured:
         old = inspect(earlier).obstacles if earlier else check.obstacles
         # A neighbour on the same machine does reach localhost.
         lasting = ("NO_RECEIVER", "LOCALHOST" if "RETRYING" in ends.statuses else "")
-        check = Check([x for x in check.obstacles if x not in old or x.cause in lasting])
+        check = ChannelCheck([x for x in check.obstacles if x not in old or x.cause in lasting])
     return check._replace(obstacles=sorted(check.obstacles, key=lambda x: x.answer != Answer.NO))
 
 
-def connections(network: Network) -> Iterator[Connection]:
+def list_connections(network: Network) -> Iterator[Connection]:
     """Yield each CLUSRCVR, and each sending channel whose partner can be identified."""
     snapshot, qmgrs = network.snapshot, sorted(network.defined)
     receivers = {x[c.CHANNEL]: x[c.QMGR] for x in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, qmgrs)}
@@ -311,7 +323,7 @@ def _parse_addresses(row: Row) -> list[Address]:
     return [(x[1], int(x[2] or _DEFAULT_PORT)) for x in found if x]
 
 
-@per_network
+@cached_per_network
 def _advertisers(network: Network) -> dict[Address, set[str]]:
     """Map each address that a CLUSRCVR advertises to its queue managers."""
     owners = defaultdict(set)
@@ -411,14 +423,14 @@ def _check_loopback(ends: _Ends) -> Iterator[Obstacle]:
     hosts = _real_hosts(ends.network, *where)
     if len(hosts) > (not is_automatic and "RETRYING" not in ends.statuses):
         text = (
-            f"{ends.calling}, but other queue managers are on {listed(hosts)}. A sender connects "
-            f"to its own machine instead of {called}"
+            f"{ends.calling}, but other queue managers are on {join_names(hosts)}. A sender "
+            f"connects to its own machine instead of {called}"
         )
         fix = f"{_alter_channel(ends.caller, CONNAME=...)}, with the real address of {called}"
         yield ends.obstacle(Answer.UNKNOWN, "LOCALHOST", text, fix, ends.caller)
 
 
-@per_network
+@cached_per_network
 def _real_hosts(network: Network, column: str, *values: str) -> set[str]:
     """Return the hosts, other than localhost, in the CONNAMEs of the selected CLUSRCVRs."""
     rows = network.snapshot.lookup(CLUSTER_CHANNELS, column, values)
@@ -453,7 +465,7 @@ def _check_address(ends: _Ends) -> Iterator[Obstacle]:
         yield ends.obstacle(Answer.UNKNOWN, "ADDRESS", text, fix, ends.caller)
 
 
-@per_network
+@cached_per_network
 def _known_addresses(network: Network, qmgr: str) -> set[Address]:
     """Return the addresses that a queue manager advertises, or that senders use for it."""
     rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
@@ -487,7 +499,9 @@ def _check_listener(ends: _Ends) -> Iterator[Obstacle]:
         is_certain = old and old.matching and hosts[0] == hosts[1]
         is_certain = is_certain and not (old and ends.listeners.keys() < old.listeners.keys())
         corrected = ",".join(f"{host}({min(ends.listeners)})" for host, _ in ends.addresses)
-        text = f"{ends.calling}, but {called} listens on port {listed(map(str, ends.listeners))}"
+        text = (
+            f"{ends.calling}, but {called} listens on port {join_names(map(str, ends.listeners))}"
+        )
         alter = _alter_channel(ends.caller, CONNAME=corrected)
         fix = f"{alter}, or start a listener on port {ports[0]}"
         answer = Answer.NO if is_certain else Answer.UNKNOWN

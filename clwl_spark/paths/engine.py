@@ -23,26 +23,26 @@ from clwl_spark.mq.vocabulary import (
     QueueType,
     Via,
 )
-from clwl_spark.paths.flows import Flow, Step, arrivals_of, flow_of, step_of
-from clwl_spark.paths.model import MOST_HOPS, Branch, Ending, Hop, Put, WayEnd
+from clwl_spark.paths.flows import Flow, Step, build_flow, evaluate_hop, publication_arrivals
+from clwl_spark.paths.model import MAX_HOPS, Branch, Ending, Hop, Put, RouteEnd
 from clwl_spark.paths.network import Network, with_later_hops
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, planned, topic_string
-from clwl_spark.paths.queues import Arrival, Subscription, dead_lettering, subscriptions_at
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, plan_requests, topic_string
+from clwl_spark.paths.queues import Arrival, Subscription, channel_fallback, find_subscribers
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.spark.materialize import as_it_is
+from clwl_spark.spark.materialize import keep_lazy
 from clwl_spark.tables import columns as c
 
 
-def hop_of(
+def build_hop(
     put: Put, plan: Row, routes: Sequence[Row], network: Network, candidates: Sequence[Row] = ()
 ) -> Hop:
     """Return a put's hop, with one branch for each route that gets messages."""
     if plan[c.REASON] != 0:
         branches = [Branch(1.0, end=_dead_end(put, plan[c.REASON]))]
     elif plan[c.KIND] == PlanKind.LOCAL:
-        branches = [Branch(1.0, end=WayEnd(_end_kind(plan), put.qmgr, plan[c.RESOLVED_OBJECT]))]
+        branches = [Branch(1.0, end=RouteEnd(_end_kind(plan), put.qmgr, plan[c.RESOLVED_OBJECT]))]
     elif plan[c.KIND] == PlanKind.XMITQ:
         branches = [_point_to_point_branch(put, plan, network)]
     else:
@@ -55,7 +55,7 @@ def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
     name, for_qmgr, xmitq = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR], plan[c.XMITQ]
     other = network.other_end(put.qmgr, xmitq, for_qmgr)
     if other is None:
-        return Branch(1.0, end=WayEnd(End.LEAVES, put.qmgr, name, for_qmgr, xmitq=xmitq))
+        return Branch(1.0, end=RouteEnd(End.LEAVES, put.qmgr, name, for_qmgr, xmitq=xmitq))
     # Its `via` is LOCAL, because only cluster channels prefer the local instance (rule 6).
     return Branch(1.0, to=Put(other, name, for_qmgr, length=put.length))
 
@@ -63,7 +63,7 @@ def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
 def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch:
     """Return where one route of a cluster workload choice leads: to the next put, or to its end."""
     dest, name, share = route[c.DEST_QMGR], route[c.DEST_OBJECT], route[EXPECTED_SHARE]
-    end = WayEnd(_end_kind(plan), dest, name)
+    end = RouteEnd(_end_kind(plan), dest, name)
     is_copy = end.end == End.TOPIC and plan[c.CLROUTE] != ClusterRoute.TOPICHOST
     if route.get(c.PUT_REASON):
         end = _dead_end(put, route[c.PUT_REASON])
@@ -71,7 +71,7 @@ def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch
         if dest in network.defined:
             return Branch(share, route, _next_put(put, plan, dest))
         if plan[c.KIND] == PlanKind.QMGR:
-            end = WayEnd(End.LEAVES, put.qmgr, name, plan[c.RESOLVED_QMGR], xmitq=route[c.XMITQ])
+            end = RouteEnd(End.LEAVES, put.qmgr, name, plan[c.RESOLVED_QMGR], xmitq=route[c.XMITQ])
     return Branch(share, route, end=end)
 
 
@@ -86,9 +86,9 @@ def _next_put(put: Put, plan: Row, dest: str) -> Put:
     return Put(dest, plan[c.RESOLVED_OBJECT], object_qmgr, via, length=put.length)
 
 
-def _dead_end(put: Put, reason: int) -> WayEnd:
+def _dead_end(put: Put, reason: int) -> RouteEnd:
     """Return the end of a route whose put fails with this reason code."""
-    return WayEnd(End.DEAD_END, put.qmgr, put.object_name, put.object_qmgr, reason)
+    return RouteEnd(End.DEAD_END, put.qmgr, put.object_name, put.object_qmgr, reason)
 
 
 def _end_kind(plan: Row) -> End:
@@ -96,7 +96,7 @@ def _end_kind(plan: Row) -> End:
     return End.QUEUE if topic_string(plan) is None else End.TOPIC
 
 
-Planner = Callable[[Collection[Request]], Mapping[Request, PutPlan]]
+PlanShortcut = Callable[[Collection[Request]], Mapping[Request, PutPlan]]
 """Returns the plans that it can supply more cheaply than a planning pass, such as cached ones."""
 
 _MAX_REQUESTS_PER_PASS: Final = 50_000
@@ -111,17 +111,17 @@ class Paths:
     """
 
     network: Network
-    ladder: RuleSet = field(default_factory=RuleSet)
-    shortcut: Planner | None = None
+    rule_set: RuleSet = field(default_factory=RuleSet)
+    shortcut: PlanShortcut | None = None
     plans: dict[Request, PutPlan] = field(default_factory=dict, repr=False)
     steps: dict[Put, Step] = field(default_factory=dict, repr=False)
     subscribers: dict[Arrival, list[Subscription]] = field(default_factory=dict, repr=False)
 
-    def flow(self, put: Put, most_hops: int = MOST_HOPS) -> Flow:
+    def flow(self, put: Put, most_hops: int = MAX_HOPS) -> Flow:
         """Follow one put. Use `flows` for several, because it plans them together."""
         return self.flows([put], most_hops)[put]
 
-    def flows(self, puts: Iterable[Put], most_hops: int = MOST_HOPS) -> dict[Put, Flow]:
+    def flows(self, puts: Iterable[Put], most_hops: int = MAX_HOPS) -> dict[Put, Flow]:
         """Follow puts over all their hops, and return the flow of each, with its STREAMQ copies."""
         flows = self._flows_without_streams(puts, most_hops)
         streams = {put: found for put, flow in flows.items() if (found := self.streams(flow))}
@@ -143,7 +143,7 @@ class Paths:
         ordered = sorted({*puts}, key=lambda x: (x.object_name, x))
         for start in range(0, len(ordered), _FLOWS_AT_ONCE):
             network = replace(self.network)  # with an empty cache
-            part = Paths(network, self.ladder, self.shortcut, {**self.plans}, {**self.steps})
+            part = Paths(network, self.rule_set, self.shortcut, {**self.plans}, {**self.steps})
             with queries_released(network.snapshot.spark):
                 flows = iter(part.flows(ordered[start : start + _FLOWS_AT_ONCE]).values())
             yield from flows
@@ -159,7 +159,7 @@ class Paths:
         def can_block(flow: Flow) -> bool:
             links = {x.link for x in flow.crossings}
             return any(
-                dead_lettering(network, x.dest, x.channel, 0).consequence
+                channel_fallback(network, x.dest, x.channel, 0).consequence
                 for network in (self.network, *changed)
                 for x in links
             ) or any(x.disposition == Disposition.BLOCKING for x in flow.eventual)
@@ -173,7 +173,7 @@ class Paths:
         return merged
 
     def replies(
-        self, flow: Flow, queue: str, qmgr: str = "", most_hops: int = MOST_HOPS
+        self, flow: Flow, queue: str, qmgr: str = "", most_hops: int = MAX_HOPS
     ) -> list[tuple[Flow, float]]:
         """Follow the reply from each queue manager that gets a request, with its share of them.
 
@@ -193,7 +193,7 @@ class Paths:
                 shares[Put(ending.qmgr, queue, qmgr or flow.put.qmgr)] += share
         return {**shares}
 
-    def explore(self, puts: Iterable[Put], most_hops: int = MOST_HOPS) -> None:
+    def explore(self, puts: Iterable[Put], most_hops: int = MAX_HOPS) -> None:
         """Plan every put that these puts lead to, hop by hop."""
         level = dict.fromkeys(puts, 1)
         seen = {**level}
@@ -212,7 +212,7 @@ class Paths:
         if new := {x: x.request(name) for x in puts if x not in self.steps}:
             plans = self.plans_of(new.values())
             hops = [
-                hop_of(put, plans[x].plan, plans[x].routes, network, plans[x].candidates)
+                build_hop(put, plans[x].plan, plans[x].routes, network, plans[x].candidates)
                 for put, x in new.items()
             ]
             self.steps.update(zip(new, self.steps_of(hops), strict=True))
@@ -220,13 +220,13 @@ class Paths:
 
     def steps_of(self, hops: Collection[Hop]) -> list[Step]:
         """Return the steps of hops that the caller has planned, without caching them."""
-        network, has_exit = self.network, self.ladder.exit_function is not None
+        network, has_exit = self.network, self.rule_set.exit_function is not None
         hosts = {x[c.DEST_QMGR] for hop in hops for x in hop.routes}
         network.prefetch(hosts | {x.place.qmgr for x in hops})
         self._match_subscriptions(
-            {x for hop in hops for x in arrivals_of(hop, network.snapshot_id)}
+            {x for hop in hops for x in publication_arrivals(hop, network.snapshot_id)}
         )
-        return [step_of(network, x, self.subscribers, has_exit=has_exit) for x in hops]
+        return [evaluate_hop(network, x, self.subscribers, has_exit=has_exit) for x in hops]
 
     def plans_of(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Return the plans of requests, applying the rules to those that have none yet."""
@@ -234,26 +234,28 @@ class Paths:
         if new and self.shortcut:
             self.plans.update(self.shortcut(new))
             new = [x for x in new if x not in self.plans]
-        if not self.ladder.exit_function:  # An exit sees only the puts that are really made.
+        if not self.rule_set.exit_function:  # An exit sees only the puts that are really made.
             new = [x for x in with_later_hops(self.network, new) if x not in self.plans]
-        rules = replace(self.ladder, is_onward=True)
+        rules = replace(self.rule_set, is_onward=True)
         for start in range(0, len(new), _MAX_REQUESTS_PER_PASS):
             batch = new[start : start + _MAX_REQUESTS_PER_PASS]
-            self.plans.update(planned(batch, self.network.snapshot.topology_for(batch), rules))
+            self.plans.update(
+                plan_requests(batch, self.network.snapshot.topology_for(batch), rules)
+            )
         return {x: self.plans[x] for x in requests}
 
     def _match_subscriptions(self, arrivals: Collection[Arrival]) -> None:
         """Find and cache the subscriptions that get each publication."""
         if new := [x for x in arrivals if x not in self.subscribers]:
             puts = [Request(x.snapshot_id, x.qmgr, ObjectType.TOPIC.value, x.topic) for x in new]
-            found = subscriptions_at(new, self.network.snapshot.topology_for(puts), as_it_is)
+            found = find_subscribers(new, self.network.snapshot.topology_for(puts), keep_lazy)
             self.subscribers.update({x: found.get(x, []) for x in new})
 
     def _flows_without_streams(self, puts: Iterable[Put], most_hops: int) -> dict[Put, Flow]:
         """Follow puts, but not the copies that streaming queues make."""
         distinct = dict.fromkeys(puts)
         self.explore(distinct, most_hops)
-        return {x: flow_of(x, self.steps, self.network, most_hops) for x in distinct}
+        return {x: build_flow(x, self.steps, self.network, most_hops) for x in distinct}
 
     def streams(self, flow: Flow) -> list[tuple[Put, float]]:
         """Return the puts that streaming queues make for a flow, with their shares."""

@@ -34,19 +34,19 @@ from clwl_spark.paths.model import (
     Ending,
     Hop,
     Put,
-    WayEnd,
-    fault_of,
-    ranked,
-    refused,
-    unknown,
+    RouteEnd,
+    fault_key,
+    rank_endings,
+    refused_ending,
+    unknown_ending,
 )
 from clwl_spark.paths.network import Network, capture_advice
 from clwl_spark.paths.opens import (
-    doubts_about,
-    failed_put,
-    lookup_problem,
-    not_ingested,
+    failed_put_ending,
+    not_ingested_ending,
     publication_doubts,
+    repository_lookup_problem,
+    routing_doubts,
 )
 from clwl_spark.paths.put_plans import topic_string
 from clwl_spark.paths.queues import (
@@ -54,16 +54,16 @@ from clwl_spark.paths.queues import (
     Fallback,
     Subscription,
     as_nonpersistent,
-    dead_lettering,
-    delivery,
+    channel_fallback,
+    delivery_ending,
 )
 from clwl_spark.rows import Row
 from clwl_spark.tables import QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 
-Ways = Sequence[Mapping[int, float]]
+Transitions = Sequence[Mapping[int, float]]
 """For each hop, the share of its messages that goes on to each other hop, by index."""
-ROUNDED = 12
+SHARE_DECIMALS = 12
 """Decimal places to which shares are rounded."""
 _NOTHING_LEFT = 1e-9
 
@@ -84,14 +84,14 @@ class Loop:
 
 
 @dataclass(frozen=True, slots=True)
-class Chances:
+class ExpectedVisits:
     """The average visits of one message to each hop (infinite in a closed loop), and its loops."""
 
     visits: list[float]
     loops: list[Loop] = field(default_factory=list)
 
 
-def chances(transitions: Ways) -> Chances:
+def expected_visits(transitions: Transitions) -> ExpectedVisits:
     """Return how often a message from hop 0 visits each hop on average, and its loops."""
     if all(to > at for at, shares in enumerate(transitions) for to in shares):
         return _visits_without_loops(transitions)
@@ -100,7 +100,7 @@ def chances(transitions: Ways) -> Chances:
     visits = np.zeros(len(transitions))
     loops = []
     for group in _strongly_connected_groups(transitions):
-        entering = round(float(inflow[group].sum()), ROUNDED)
+        entering = round(float(inflow[group].sum()), SHARE_DECIMALS)
         goes_round = len(group) > 1 or group[0] in transitions[group[0]]
         is_closed = goes_round and _is_closed_loop(transitions, group)
         if goes_round and entering > 0:
@@ -113,20 +113,23 @@ def chances(transitions: Ways) -> Chances:
         )
         _add_outflow(transitions, group, visits, inflow)
     loops.sort(key=lambda loop: loop.places)
-    return Chances([round(float(x), ROUNDED) for x in visits], loops)
+    return ExpectedVisits([round(float(x), SHARE_DECIMALS) for x in visits], loops)
 
 
-def _visits_without_loops(transitions: Ways) -> Chances:
+def _visits_without_loops(transitions: Transitions) -> ExpectedVisits:
     """Return the expected visits in the common case, where each hop leads only to later ones."""
     visits = [1.0] + [0.0] * (len(transitions) - 1)
     for at, shares in enumerate(transitions):
         for to, share in shares.items():
             visits[to] += visits[at] * share
-    return Chances([round(x, ROUNDED) for x in visits])
+    return ExpectedVisits([round(x, SHARE_DECIMALS) for x in visits])
 
 
 def _add_outflow(
-    transitions: Ways, group: list[int], visits: NDArray[np.float64], inflow: NDArray[np.float64]
+    transitions: Transitions,
+    group: list[int],
+    visits: NDArray[np.float64],
+    inflow: NDArray[np.float64],
 ) -> None:
     """Add the messages that leave a group of hops to the inflow of the hops that they go to."""
     inside = set(group)
@@ -137,14 +140,14 @@ def _add_outflow(
 
 
 def _solve_loop(
-    transitions: Ways, group: list[int], inflow: NDArray[np.float64]
+    transitions: Transitions, group: list[int], inflow: NDArray[np.float64]
 ) -> NDArray[np.float64]:
     """Return the expected visits to the hops of a loop that messages can leave, over all rounds."""
     matrix = _transition_matrix(transitions, group)
     return np.linalg.solve(np.eye(len(group)) - matrix, inflow).astype(np.float64)
 
 
-def _transition_matrix(transitions: Ways, group: list[int]) -> NDArray[np.float64]:
+def _transition_matrix(transitions: Transitions, group: list[int]) -> NDArray[np.float64]:
     """Return the matrix of the shares that pass between the hops of a loop."""
     at = {hop: position for position, hop in enumerate(group)}
     matrix = np.zeros((len(group), len(group)))
@@ -155,13 +158,13 @@ def _transition_matrix(transitions: Ways, group: list[int]) -> NDArray[np.float6
     return matrix
 
 
-def _is_closed_loop(transitions: Ways, group: list[int]) -> bool:
+def _is_closed_loop(transitions: Transitions, group: list[int]) -> bool:
     """Return whether a loop never empties. Copies of a publication can even multiply in it."""
     eigenvalues = np.linalg.eigvals(_transition_matrix(transitions, group))
     return bool(1 - np.abs(eigenvalues).max() < _NOTHING_LEFT)
 
 
-def _strongly_connected_groups(transitions: Ways) -> list[list[int]]:
+def _strongly_connected_groups(transitions: Transitions) -> list[list[int]]:
     """Group the hops that lead to one another, with each group before those that it leads to."""
     reached = [_reachable_hops(transitions, hop) for hop in range(len(transitions))]
     groups: list[list[int]] = []
@@ -176,7 +179,7 @@ def _strongly_connected_groups(transitions: Ways) -> list[list[int]]:
     return groups
 
 
-def _reachable_hops(transitions: Ways, start: int) -> set[int]:
+def _reachable_hops(transitions: Transitions, start: int) -> set[int]:
     """Return the hops that a hop leads to. That includes itself only if it is in a loop."""
     reached: set[int] = set()
     waiting = list(transitions[start])
@@ -188,7 +191,7 @@ def _reachable_hops(transitions: Ways, start: int) -> set[int]:
     return reached
 
 
-def _shortest_cycle(transitions: Ways, start: int) -> tuple[int, ...]:
+def _shortest_cycle(transitions: Transitions, start: int) -> tuple[int, ...]:
     """Return the hops on a shortest path from a hop back to itself."""
     waiting: deque[tuple[int, ...]] = deque([(start,)])
     seen: set[int] = set()
@@ -258,7 +261,7 @@ class Step:
         ]
 
 
-def arrivals_of(hop: Hop, snapshot_id: str) -> list[Arrival]:
+def publication_arrivals(hop: Hop, snapshot_id: str) -> list[Arrival]:
     """Return the queue managers where a hop's publication meets subscriptions, its own first."""
     string, put = topic_string(hop.plan), hop.place
     if string is None or hop.plan[c.REASON]:
@@ -270,13 +273,13 @@ def arrivals_of(hop: Hop, snapshot_id: str) -> list[Arrival]:
     return [local, *(Arrival(snapshot_id, x, string, is_local=False) for x in sorted(others))]
 
 
-def step_of(network: Network, hop: Hop, subscribers: Subscribers, *, has_exit: bool) -> Step:
+def evaluate_hop(network: Network, hop: Hop, subscribers: Subscribers, *, has_exit: bool) -> Step:
     """Apply channel status, queue limits and subscriptions to the routes of a hop."""
-    lookup = lookup_problem(network, hop)
+    lookup = repository_lookup_problem(network, hop)
     if lookup and lookup.is_harm:
         return Step(hop, [Transfer(x.share, x, ending=lookup) for x in hop.branches])
-    doubts = [*filter(None, [lookup]), *doubts_about(network, hop, has_exit=has_exit)]
-    arrivals = {x.qmgr: x for x in arrivals_of(hop, network.snapshot_id)}
+    doubts = [*filter(None, [lookup]), *routing_doubts(network, hop, has_exit=has_exit)]
+    arrivals = {x.qmgr: x for x in publication_arrivals(hop, network.snapshot_id)}
     for qmgr in arrivals:
         doubts += publication_doubts(network, qmgr, is_clustered=bool(hop.routes))
     transfers: list[Transfer] = []
@@ -323,22 +326,24 @@ def _follow_branch(
     if crossing and crossing.failure:
         return Transfer(share, branch, crossing, crossing.failure)
     if crossing and branch.to:
-        fallback = dead_lettering(network, branch.to.qmgr, crossing.link.channel, hop.place.length)
-        crossing = crossing.delivering(network, branch.to)
+        fallback = channel_fallback(
+            network, branch.to.qmgr, crossing.link.channel, hop.place.length
+        )
+        crossing = crossing.with_put_authority(network, branch.to)
         return Transfer(share, branch, crossing, None, branch.to, fallback)
     end, ending = branch.end, None
     if end and end.reason:
-        ending = failed_put(network, hop, branch.route)
+        ending = failed_put_ending(network, hop, branch.route)
     elif end and end.end != End.TOPIC:
         ending = (
             _ending_outside_snapshot(network, end, crossing.link)
             if crossing
-            else delivery(network, end.qmgr, end.object_name, hop.place.length)
+            else delivery_ending(network, end.qmgr, end.object_name, hop.place.length)
         )
     return Transfer(share, branch, crossing, ending)
 
 
-def _ending_outside_snapshot(network: Network, end: WayEnd, link: Link) -> Ending:
+def _ending_outside_snapshot(network: Network, end: RouteEnd, link: Link) -> Ending:
     """Return the ending of a route to a queue manager whose definitions the snapshot lacks."""
     seen = network.snapshot.lookup(QUEUES, c.QUEUE, [end.object_name], observer=link.qmgr)
     is_final = any((x[c.QMGR], x[c.QTYPE]) == (link.dest, QueueType.QLOCAL) for x in seen)
@@ -346,7 +351,7 @@ def _ending_outside_snapshot(network: Network, end: WayEnd, link: Link) -> Endin
         return Ending(Disposition.DELIVERED, end.qmgr, end.object_name)
     dest = link.dest or network.links.get((link.qmgr, link.xmitq)) or end.object_qmgr or link.xmitq
     text = f"the path leaves {link.qmgr} through {link.xmitq} for {dest}, which was not ingested"
-    return replace(not_ingested(dest, dest, text), queue=end.object_name)
+    return replace(not_ingested_ending(dest, dest, text), queue=end.object_name)
 
 
 def _fan_out(
@@ -362,7 +367,9 @@ def _fan_out(
         ending = Ending(Disposition.NO_SUBSCRIBER, qmgr)
         if not network.captured(qmgr, "SUB"):
             text = f"the snapshot does not show which subscription on {qmgr} gets its copy"
-            ending = unknown(qmgr, "SUBSCRIPTION", arrival.topic, text, capture_advice("SUB", qmgr))
+            ending = unknown_ending(
+                qmgr, "SUBSCRIPTION", arrival.topic, text, capture_advice("SUB", qmgr)
+            )
         yield transfer._replace(ending=ending)
     channel = transfer.crossing.link.channel if transfer.crossing else ""
     for subscription in subscriptions:
@@ -413,7 +420,7 @@ def _publication_fallback(
     """Return what becomes of a persistent publication that a subscriber's queue does not take."""
     qmgr = arrival.qmgr
     topics = _topics_above(network, arrival)
-    fallback = dead_lettering(network, qmgr, "", length)
+    fallback = channel_fallback(network, qmgr, "", length)
     why = (
         "the topic has USEDLQ(NO)"
         if _inherited_topic_value(topics, c.USEDLQ) == "NO"
@@ -426,7 +433,7 @@ def _publication_fallback(
     why += ", so the publication fails with 2502, also for other subscribers"
     if arrival.is_local:
         return Fallback(Disposition.REFUSED, consequence=why)
-    return dead_lettering(network, qmgr, channel, length)._replace(consequence=why)
+    return channel_fallback(network, qmgr, channel, length)._replace(consequence=why)
 
 
 Endings = Mapping[Ending, float]
@@ -502,7 +509,7 @@ class Flow:
             path = [*paths[step.hop.place], step.hop]
             met = (*step.doubts, *(y for x in step.transfers for y in (x.wait, x.ending)))
             if any(
-                x == ending or (x and x.reason and fault_of(x) == fault_of(ending)) for x in met
+                x == ending or (x and x.reason and fault_key(x) == fault_key(ending)) for x in met
             ):
                 return path
             if not nearest or step.hop.place.qmgr == ending.qmgr:
@@ -514,7 +521,7 @@ class Flow:
 
     def ranked(self) -> list[tuple[Ending, float]]:
         """Return the endings, with the problems first and then by share."""
-        return ranked(self.endings)
+        return rank_endings(self.endings)
 
     def to_json(self) -> Row:
         """Return the JSON keys `dispositions` and `doubts`."""
@@ -525,9 +532,9 @@ class Flow:
         }
 
 
-def walk(
+def walk_hops(
     start: Put, onward: Callable[[Put], Iterable[tuple[Put, float]]], max_hops: int
-) -> tuple[dict[Put, int], Chances]:
+) -> tuple[dict[Put, int], ExpectedVisits]:
     """Return the puts that a put leads to, each with its hop number, and their expected visits."""
     levels, positions, queue = {start: 1}, {start: 0}, [start]
     transitions = []
@@ -545,32 +552,34 @@ def walk(
                 queue.append(to)
             shares[at] = shares.get(at, 0.0) + share
         transitions.append(shares)
-    return levels, chances(transitions)
+    return levels, expected_visits(transitions)
 
 
-def not_put(put: Put) -> Flow:
+def flow_of_stopped_sender(put: Put) -> Flow:
     """Return the flow of a put whose own queue manager is down."""
     qmgr = put.qmgr
-    endings = {refused(qmgr, 0, "QMGR_DOWN", qmgr, (f"{qmgr} is down", f"start {qmgr}")): 1.0}
+    endings = {
+        refused_ending(qmgr, 0, "QMGR_DOWN", qmgr, (f"{qmgr} is down", f"start {qmgr}")): 1.0
+    }
     return Flow(put, (), (), endings, endings)
 
 
-def flow_of(
+def build_flow(
     put: Put, steps: Mapping[Put, Step], network: Network, max_hops: int, *, waits: bool = True
 ) -> Flow:
     """Add up the steps of a put, which must all be planned, into its flow."""
     if put.qmgr in network.down:
-        return not_put(put)
+        return flow_of_stopped_sender(put)
 
     def onward(source: Put) -> list[tuple[Put, float]]:
         return [(x.to, x.share) for x in steps[source].transfers if x.to and not (waits and x.wait)]
 
-    levels, expected = walk(put, onward, max_hops)
+    levels, expected = walk_hops(put, onward, max_hops)
     reached = {x: steps[x] for x in levels}
     totals: dict[Ending, float] = defaultdict(float)
     # A refusal belongs to whoever made the put: the application here, and otherwise a channel.
     for refusal, share in _refusals(steps[put]):
-        by_channel = put.via == Via.CLUSTER and dead_lettering(network, put.qmgr, "", put.length)
+        by_channel = put.via == Via.CLUSTER and channel_fallback(network, put.qmgr, "", put.length)
         totals[by_channel.applied_to(refusal) if by_channel else refusal] += share
     for step, visits in zip(reached.values(), expected.visits, strict=True):
         for transfer in step.transfers if isfinite(visits) else ():
@@ -580,11 +589,11 @@ def flow_of(
     for loop in (x for x in expected.loops if x.is_closed):
         totals[_loop_ending([[*levels][x] for x in loop.places])] += loop.share
     totals = totals if put.is_persistent else _nonpersistent_endings(network, totals)
-    endings = {x: round(share, ROUNDED) for x, share in totals.items() if share > 0}
+    endings = {x: round(share, SHARE_DECIMALS) for x, share in totals.items() if share > 0}
     endings = endings or {Ending(Disposition.NO_SUBSCRIBER, put.qmgr): 1.0}
     eventual: Endings = endings
     if any(x.disposition == Disposition.WAITING for x in endings):
-        eventual = flow_of(put, steps, network, max_hops, waits=False).endings
+        eventual = build_flow(put, steps, network, max_hops, waits=False).endings
     return Flow(put, [*reached.values()], expected.visits, endings, eventual)
 
 
@@ -615,7 +624,7 @@ def _transfer_endings(
     if step := reached.get(to):
         return [(transfer.fallback.applied_to(x), share) for x, share in _refusals(step)]
     text = f"the hop limit is reached before {to.qmgr}"
-    return [(unknown(to.qmgr, "HOP_LIMIT", to.object_name, text, "increase --hops"), 1.0)]
+    return [(unknown_ending(to.qmgr, "HOP_LIMIT", to.object_name, text, "increase --hops"), 1.0)]
 
 
 def _loop_ending(puts: Sequence[Put]) -> Ending:

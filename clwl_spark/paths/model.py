@@ -17,7 +17,7 @@ from clwl_spark.mq.vocabulary import (
 )
 from clwl_spark.rows import Row
 
-MOST_HOPS: Final = 50
+MAX_HOPS: Final = 50
 """How many hops are followed by default."""
 
 ANY_QUEUE: Final = "*"
@@ -25,7 +25,7 @@ ANY_QUEUE: Final = "*"
 
 ARRIVED: Final = frozenset({Disposition.DELIVERED, Disposition.NO_READER})
 HARMFUL: Final = frozenset(Disposition) - ARRIVED - {Disposition.NO_SUBSCRIBER, Disposition.UNKNOWN}
-UNREADABLE: Final = ("GET_DISABLED", "STRAY_QUEUE")
+UNREADABLE_CAUSES: Final = ("GET_DISABLED", "STRAY_QUEUE")
 """The causes that make a queue without a reader harmful, because it will never get one."""
 
 
@@ -77,7 +77,7 @@ class Put:
 
 
 @dataclass(frozen=True, slots=True)
-class WayEnd:
+class RouteEnd:
     """Where a route leads according to the definitions, whether or not messages get there."""
 
     end: End
@@ -101,7 +101,7 @@ class Branch(NamedTuple):
     share: float
     route: Row | None = None
     to: Put | None = None
-    end: WayEnd | None = None
+    end: RouteEnd | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,13 +131,13 @@ class Hop:
         return [*shares.items()]
 
     @property
-    def endings(self) -> list[tuple[WayEnd, float]]:
+    def endings(self) -> list[tuple[RouteEnd, float]]:
         """The routes that lead to no further put, each with its share of the messages."""
         return [(x.end, x.share) for x in self.branches if x.end]
 
 
 @dataclass(frozen=True, slots=True)
-class Hit:
+class StatusOverride:
     """The status that an outage gives a cluster channel on sender `on`; '' = on every sender."""
 
     on: str
@@ -151,10 +151,10 @@ class Hit:
         return STATUS_TIERS[self.status]
 
 
-Hits = Mapping[tuple[str, str], Sequence[Hit]]
+StatusOverrides = Mapping[tuple[str, str], Sequence[StatusOverride]]
 """(queue manager, its CLUSRCVR) -> the overrides for that channel, the worst last."""
 
-Diagnosis = tuple[str, str]
+DetailAndFix = tuple[str, str]
 """What is wrong or missing, and how to fix or capture it."""
 
 
@@ -189,7 +189,7 @@ class Obstacle:
     evidence: Sequence[tuple[Row, str]] = field(default=(), compare=False)
 
 
-class Check(NamedTuple):
+class ChannelCheck(NamedTuple):
     """A channel's obstacles, the certain ones first.
 
     `is_assumed` means that it passes only if a CHLAUTH rule or a group that the files cannot
@@ -244,7 +244,9 @@ class Ending:
     owner: str = ""
     channel: str = ""
     consequence: str = field(default="", compare=False)
-    diagnosis: Diagnosis | Callable[["Ending"], Diagnosis] = field(default=("", ""), compare=False)
+    diagnosis: DetailAndFix | Callable[["Ending"], DetailAndFix] = field(
+        default=("", ""), compare=False
+    )
 
     @property
     def has_arrived(self) -> bool:
@@ -254,7 +256,7 @@ class Ending:
     @property
     def is_harm(self) -> bool:
         """Whether the messages are known not to arrive, or to be out of their reader's reach."""
-        return self.disposition in HARMFUL or self.cause in UNREADABLE
+        return self.disposition in HARMFUL or self.cause in UNREADABLE_CAUSES
 
     @property
     def is_unknown(self) -> bool:
@@ -276,7 +278,7 @@ class Ending:
         """How to fix it, or the command that captures what is missing."""
         return self._detail_and_fix()[1]
 
-    def _detail_and_fix(self) -> Diagnosis:
+    def _detail_and_fix(self) -> DetailAndFix:
         return self.diagnosis(self) if callable(self.diagnosis) else self.diagnosis
 
     @property
@@ -297,25 +299,27 @@ class Ending:
         }
 
 
-def unknown(qmgr: str, cause: str, name: str, missing: str, capture: str) -> Ending:
+def unknown_ending(qmgr: str, cause: str, name: str, missing: str, capture: str) -> Ending:
     """Return the ending of messages that cannot be followed for lack of information."""
     diagnosis = (missing, capture)
     return Ending(Disposition.UNKNOWN, qmgr, "", 0, cause, name, qmgr, diagnosis=diagnosis)
 
 
-def refused(qmgr: str, reason: int, cause: str, name: str, diagnosis: Diagnosis) -> Ending:
+def refused_ending(
+    qmgr: str, reason: int, cause: str, name: str, diagnosis: DetailAndFix
+) -> Ending:
     """Return the ending of a put that fails because of one of the queue manager's objects."""
     return Ending(Disposition.REFUSED, qmgr, "", int(reason), cause, name, qmgr, "", "", diagnosis)
 
 
-def ranked(endings: Mapping[Ending, float]) -> list[tuple[Ending, float]]:
+def rank_endings(endings: Mapping[Ending, float]) -> list[tuple[Ending, float]]:
     """Sort endings with harm first, then the unknown ones, and each group by falling amount."""
     return sorted(
         endings.items(),
-        key=lambda x: (not x[0].is_harm, not x[0].is_unknown, -x[1], fault_of(x[0]), x[0].queue),
+        key=lambda x: (not x[0].is_harm, not x[0].is_unknown, -x[1], fault_key(x[0]), x[0].queue),
     )
 
 
-def fault_of(ending: Ending) -> tuple[str, int, str, str]:
+def fault_key(ending: Ending) -> tuple[str, int, str, str]:
     """Return a key that is equal for endings at the same fault, whatever their disposition."""
     return ending.qmgr, ending.reason, ending.cause, ending.object

@@ -9,14 +9,14 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.syntax import cook
+from clwl_spark.mq.syntax import unquote_value
 from clwl_spark.mq.vocabulary import CHLAUTH, ClusterRoute, ObjectType, QueueType, Usage, Via
-from clwl_spark.paths.model import ANY_QUEUE, Hits, Put
+from clwl_spark.paths.model import ANY_QUEUE, Put, StatusOverrides
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import SHOWS_IT
-from clwl_spark.snapshots.snapshot import Snapshot, among, channel_links
+from clwl_spark.snapshots.snapshot import Snapshot, channel_links, is_in
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames, check_qmgr, read_topology
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames, check_qmgr, read_topology
 from clwl_spark.tables import (
     CAPTURES,
     CHANNEL_STATUS,
@@ -49,7 +49,7 @@ _Arguments = ParamSpec("_Arguments")
 _Result = TypeVar("_Result")
 
 
-def per_network(
+def cached_per_network(
     function: Callable[Concatenate["Network", _Arguments], _Result],
 ) -> Callable[Concatenate["Network", _Arguments], _Result]:
     """Cache a function's results for as long as its first argument, a network, lives."""
@@ -78,14 +78,14 @@ class Network:
         stopped: (queue manager, channel) of the sender channels that are assumed to be stopped.
         hits: the statuses that cluster channels are assumed to have, unless theirs are worse.
         baseline: the network that this one is compared with, if it is the result of a change.
-        results: the cache of `per_network`.
+        results: the cache of `cached_per_network`.
     """
 
     snapshot: Snapshot
     stated: Links = field(default_factory=dict)
     failed: frozenset[str] = frozenset()
     stopped: frozenset[tuple[str, str]] = frozenset()
-    hits: Hits = field(default_factory=dict)
+    hits: StatusOverrides = field(default_factory=dict)
     baseline: "Network | None" = field(default=None, repr=False)
     results: dict[tuple[Any, ...], Any] = field(default_factory=dict, init=False, repr=False)
 
@@ -115,7 +115,7 @@ class Network:
         """The queue managers with rows of their own, not only in another one's cluster cache."""
 
         def is_own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-            return (col(c.OBSERVER) == EVERYBODY) | (col(c.OBSERVER) == col(c.QMGR))
+            return (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
 
         tables = (QUEUE_MANAGERS, CLUSTER_CHANNELS, QUEUES)
         names = (self.snapshot.names(x.name, c.QMGR, is_own) for x in tables)
@@ -193,7 +193,7 @@ class Network:
             rows = self.snapshot.select(
                 DEFINITIONS.name,
                 lambda col: (
-                    among(col(c.KIND), ("channel", CHLAUTH, "qmgr")) | among(col(c.OBJECT), xmitqs)
+                    is_in(col(c.KIND), ("channel", CHLAUTH, "qmgr")) | is_in(col(c.OBJECT), xmitqs)
                 ),
             )
             found: dict[tuple[str, str], dict[str, Row]] = {}
@@ -223,7 +223,7 @@ class Network:
         value = json.loads(row.get(c.ATTRIBUTES) or "{}").get(keyword)
         if value is None:
             return default if row.get(c.WHOLE) else None
-        return cook(str(value))
+        return unquote_value(str(value))
 
     def captured(self, qmgr: str, subject: str) -> bool | None:
         """Return whether a DISPLAY ran completely (True), failed (False) or was not ingested."""
@@ -265,7 +265,7 @@ def capture_advice(subject: str, qmgr: str) -> str:
     return f"ingest the output of {commands.display(subject, '*', 'ALL')} from {qmgr}"
 
 
-def is_read_differently(old: Row | None, new: Row | None) -> bool:
+def definition_affects_paths(old: Row | None, new: Row | None) -> bool:
     """Return whether a change to a row of `definitions` can alter a path."""
     if not (old and new) or new[c.KIND] == CHLAUTH:
         return (old or new or {}).get(c.KIND) in (CHLAUTH, "qmgr")
@@ -275,7 +275,7 @@ def is_read_differently(old: Row | None, new: Row | None) -> bool:
     )
 
 
-def network_of(lake: TableSource, snapshot_id: str, links: Links | None = None) -> Network:
+def open_network(lake: TableSource, snapshot_id: str, links: Links | None = None) -> Network:
     """Open a snapshot for the path engine, with `links` added to the table `xmitq_links`.
 
     Raises:
@@ -323,7 +323,7 @@ def entry_points(
             members[cluster].add(qmgr)
     puts = {
         (sender, name, qmgr, kind)
-        for owner, cluster, kind, name, qmgr in known_names(network)
+        for owner, cluster, kind, name, qmgr in openable_names(network)
         if addressed or not qmgr
         for known_to in [(owner, *members[cluster])]
         for sender in (select(kind, name, qmgr, known_to) if select else known_to)
@@ -332,8 +332,8 @@ def entry_points(
     return [Put(*x[:3], object_type=x[3]) for x in sorted(puts)]
 
 
-@per_network
-def known_names(network: Network) -> set[_Name]:
+@cached_per_network
+def openable_names(network: Network) -> set[_Name]:
     """Return each name that applications can put to, with its owner and its cluster."""
     names = (*_queue_names(network), *_topic_strings(network))
     return {x for x in names if not (x[4] or x[3]).startswith(_INTERNAL)}
@@ -345,7 +345,7 @@ def _queue_names(network: Network) -> Iterator[_Name]:
     columns = (c.OBSERVER, c.QMGR, c.CLUSTER, c.QUEUE, c.QTYPE, c.RNAME, c.USAGE)
     for observer, host, *row in snapshot.distinct(QUEUES.name, columns):
         cluster, name, qtype, rname, usage = row
-        known_to = (host, cluster) if observer in (EVERYBODY, host) else (observer, "")
+        known_to = (host, cluster) if observer in (DEFAULT_OBSERVER, host) else (observer, "")
         is_xmitq = usage == Usage.XMITQ
         if (qtype == QueueType.QREMOTE and not rname) or (is_xmitq and name in network.defined):
             yield *known_to, kind, ANY_QUEUE, name

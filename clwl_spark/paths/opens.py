@@ -25,12 +25,21 @@ from clwl_spark.mq.vocabulary import (
     QueueType,
     Reason,
 )
-from clwl_spark.paths.causes import StaleEntry, diagnosis_of, stale_queues, stale_topics
-from clwl_spark.paths.model import ANY_QUEUE, Diagnosis, Ending, Hit, Hits, Hop, refused, unknown
-from clwl_spark.paths.network import Network, capture_advice, per_network
-from clwl_spark.paths.put_plans import UNKNOWN_NAMES, PlannedPut, topic_string
+from clwl_spark.paths.causes import StaleEntry, explain_failed_step, stale_queues, stale_topics
+from clwl_spark.paths.model import (
+    ANY_QUEUE,
+    DetailAndFix,
+    Ending,
+    Hop,
+    StatusOverride,
+    StatusOverrides,
+    refused_ending,
+    unknown_ending,
+)
+from clwl_spark.paths.network import Network, cached_per_network, capture_advice
+from clwl_spark.paths.put_plans import UNKNOWN_NAME_REASONS, PlannedPut, topic_string
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.default_view import OUTSIDE_FILTER, SHOWS_IT, filter_of
+from clwl_spark.snapshots.default_view import OUTSIDE_FILTER, SHOWS_IT, filter_mark
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -41,7 +50,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 
 class RepositoryProblem(NamedTuple):
@@ -65,7 +74,7 @@ def repository_receivers(snapshot: Snapshot) -> list[Row]:
 
 
 def repository_problem(
-    snapshot: Snapshot, qmgr: str, cluster: str, hits: Hits | None = None
+    snapshot: Snapshot, qmgr: str, cluster: str, hits: StatusOverrides | None = None
 ) -> RepositoryProblem | None:
     """Return the evidence that a member cannot reach a cluster's full repositories, if any."""
     membership = [
@@ -100,7 +109,7 @@ def repository_problem(
     return _problem_from_definitions(snapshot, qmgr, manual, receivers)
 
 
-def _apply_status_overrides(statuses: list[Row], hits: Iterable[Hit]) -> list[Row]:
+def _apply_status_overrides(statuses: list[Row], hits: Iterable[StatusOverride]) -> list[Row]:
     """Return channel statuses with those of an outage wherever they are worse."""
     rows = {(x[c.CHANNEL], x[c.REMOTE_QMGR]): x for x in statuses}
     for hit in hits:
@@ -123,7 +132,7 @@ def _problem_from_statuses(
     unanswered = {x[c.CHANNEL] for x in temporary}
     if any(STATUS_TIERS.get(x[c.STATUS]) == 1 and x[c.CHANNEL] not in unanswered for x in statuses):
         return None
-    evidence = listed(f"{x[c.CHANNEL]} is {x[c.STATUS]}" for x in statuses)
+    evidence = join_names(f"{x[c.CHANNEL]} is {x[c.STATUS]}" for x in statuses)
     if temporary and not has_joined:
         name = temporary[0][c.REMOTE_QMGR]
         return RepositoryProblem(
@@ -140,7 +149,7 @@ def _problem_from_definitions(
         # Without any known repository, the other end was probably just not ingested.
         ends = snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, manual)
         is_wrong = receivers or any(x[c.QMTYPE] == QmType.NORMAL for x in ends)
-        evidence = f"CLUSSDR {listed(manual)} matches no CLUSRCVR of a full repository"
+        evidence = f"CLUSSDR {join_names(manual)} matches no CLUSRCVR of a full repository"
         return RepositoryProblem(evidence) if is_wrong else None
     # Only a snapshot that holds manual CLUSSDRs at all can show that one is missing.
     if snapshot.lookup(CLUSTER_SENDERS, c.CHANNEL, receivers):
@@ -148,13 +157,15 @@ def _problem_from_definitions(
     return None
 
 
-def not_ingested(qmgr: str, name: str, text: str = "") -> Ending:
+def not_ingested_ending(qmgr: str, name: str, text: str = "") -> Ending:
     """Return the ending of a path that needs definitions which the snapshot lacks."""
     text = text or f"the definitions of {qmgr} were not ingested"
-    return unknown(qmgr, "NOT_INGESTED", name, text, f"ingest the output of dmpmqcfg -m {qmgr} -a")
+    return unknown_ending(
+        qmgr, "NOT_INGESTED", name, text, f"ingest the output of dmpmqcfg -m {qmgr} -a"
+    )
 
 
-def failed_put(network: Network, hop: Hop, route: Row | None) -> Ending:
+def failed_put_ending(network: Network, hop: Hop, route: Row | None) -> Ending:
     """Return the ending of a plan that fails, or of one of its routes that does."""
     put = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
     reason, step, name = put.reason, hop.plan[c.FAILED_STEP], hop.plan[c.FAILED_OBJECT]
@@ -174,12 +185,12 @@ def failed_put(network: Network, hop: Hop, route: Row | None) -> Ending:
     )
 
 
-def _explain_failed_put(put: PlannedPut, ending: Ending) -> Diagnosis:
+def _explain_failed_put(put: PlannedPut, ending: Ending) -> DetailAndFix:
     """Return what is wrong and the fix, for the ending of a put that fails."""
     if not ending.cause:  # An earlier release stored the plan.
         return "", ""
     has_arrived = ending.disposition != Disposition.REFUSED
-    return diagnosis_of(replace(put, has_arrived=has_arrived), ending.cause, ending.object)
+    return explain_failed_step(replace(put, has_arrived=has_arrived), ending.cause, ending.object)
 
 
 def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending | None:
@@ -188,25 +199,25 @@ def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending
     if put.reason in (Reason.PUT_INHIBITED, Reason.CLUSTER_PUT_INHIBITED):
         return None
     if not network.is_ingested(qmgr):
-        return not_ingested(qmgr, qmgr)
+        return not_ingested_ending(qmgr, qmgr)
     # A put-disabled object on the way fails the put even if the name does exist.
-    if put.reason not in UNKNOWN_NAMES or not all(x[c.PUT_ENABLED] for x in put.definitions):
+    if put.reason not in UNKNOWN_NAME_REASONS or not all(x[c.PUT_ENABLED] for x in put.definitions):
         return None
     is_omitted = name.startswith("SYSTEM.") and not network.captured(qmgr, "DUMP")
     if is_omitted or not network.has_all_queues(qmgr):
         text = f"the snapshot has only some queues of {qmgr}, and does not show {name or 'TARGET'}"
-        return not_ingested(qmgr, name, text)
+        return not_ingested_ending(qmgr, name, text)
     cluster = put.misses_in_cluster and _unseen_cluster(network, qmgr)
     if cluster and not network.snapshot.lookup(QUEUES, c.QUEUE, [name], any_case=True):
         text = f"{name} is not in the snapshot, which has no full repository of {cluster}"
         displays = " and ".join(commands.display(x, "*", "ALL") for x in ("QCLUSTER", "CLUSQMGR"))
-        return unknown(
+        return unknown_ending(
             qmgr, "NOT_INGESTED", name, text, f"ingest {displays} from a full repository"
         )
     return None
 
 
-@per_network
+@cached_per_network
 def _unseen_cluster(network: Network, qmgr: str) -> str:
     """Return a cluster of the queue manager whose full repositories were not ingested, if any."""
     snapshot = network.snapshot
@@ -221,7 +232,7 @@ def _unseen_cluster(network: Network, qmgr: str) -> str:
     return min((x[c.CLUSTER] for x in outward), default="")
 
 
-@per_network
+@cached_per_network
 def _find_isolation(network: Network, qmgr: str, cluster: str) -> RepositoryProblem | None:
     """Return why a member reaches no full repository of a cluster; None if it may reach one."""
     problem = repository_problem(network.snapshot, qmgr, cluster, network.hits)
@@ -244,19 +255,19 @@ def isolated_by_outage(network: Network) -> set[str]:
     return {x[c.QMGR] for x in members if is_isolated(network, x[c.QMGR])}
 
 
-@per_network
+@cached_per_network
 def is_isolated(network: Network, qmgr: str) -> bool:
     """Return whether a queue manager reaches no full repository in one of its clusters."""
     return any(_find_isolation(network, qmgr, x) for x in network.snapshot.clusters(qmgr))
 
 
-def repository_access(network: Network, qmgr: str) -> tuple[object, ...]:
+def repository_access_key(network: Network, qmgr: str) -> tuple[object, ...]:
     """Return a key that differs between networks if a member's access to repositories does."""
     clusters = sorted(network.snapshot.clusters(qmgr))
     return _unseen_cluster(network, qmgr), *(_find_isolation(network, qmgr, x) for x in clusters)
 
 
-def lookup_problem(network: Network, hop: Hop) -> Ending | None:
+def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
     """Return the refusal, or the doubt, of an open that no full repository can answer."""
     qmgr, plan = hop.place.qmgr, hop.plan
     if plan[c.KIND] == PlanKind.TOPIC or any(x[c.IS_LOCAL] for x in hop.candidates):
@@ -275,16 +286,18 @@ def lookup_problem(network: Network, hop: Hop) -> Ending | None:
     if plan[c.FIRST_OPEN] or problem.is_unanswered:
         fix = f"restore a cluster-sender channel from {qmgr} to a full repository"
         diagnosis = (f"{text}, and has not cached {name}", fix)
-        return refused(qmgr, Reason.CLUSTER_RESOLUTION_ERROR, "REPOSITORIES", name, diagnosis)
+        return refused_ending(
+            qmgr, Reason.CLUSTER_RESOLUTION_ERROR, "REPOSITORIES", name, diagnosis
+        )
     # A running channel to a destination shows that the cluster cache is in use.
     if any(x[c.STATUS] == "RUNNING" for x in hop.candidates):
         return None
     capture = capture_advice("QCLUSTER" if is_queue else "CLUSQMGR", qmgr)
     text = f"{text}, so a name that it has not cached fails with 2189"
-    return unknown(qmgr, "REPOSITORIES", qmgr, text, capture)
+    return unknown_ending(qmgr, "REPOSITORIES", qmgr, text, capture)
 
 
-def doubts_about(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Ending]:
+def routing_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Ending]:
     """Yield the reasons why MQ may route a hop differently from its plan.
 
     `has_exit` means that clwl runs a model of the workload exit.
@@ -294,15 +307,15 @@ def doubts_about(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Endi
     for caveat in network.snapshot.caveats.get(qmgr, ()):
         text = caveat.text.removesuffix(".")
         if caveat.attribute == "CLWLEXIT" and is_choice and not has_exit:
-            yield unknown(qmgr, "EXIT", qmgr, text, "supply a model of the exit with --exit")
+            yield unknown_ending(qmgr, "EXIT", qmgr, text, "supply a model of the exit with --exit")
         elif caveat.attribute == "DISPLAY" and not caveat.applies_to and is_choice:
-            yield not_ingested(qmgr, qmgr, text)
+            yield not_ingested_ending(qmgr, qmgr, text)
     for route in hop.routes if topic_string(hop.plan) is None else ():
         host = route[c.DEST_QMGR]
         problem = None if route[c.IS_LOCAL] else _find_isolation(network, host, route[c.CLUSTER])
         if problem and not problem.may_have_joined and not _sender_knows_host(network, hop, host):
             text = f"{host} may never have reached a full repository: {problem.evidence}"
-            yield unknown(host, "REPOSITORIES", host, text, capture_advice("CLUSQMGR", qmgr))
+            yield unknown_ending(host, "REPOSITORIES", host, text, capture_advice("CLUSQMGR", qmgr))
     yield from _stale_cache_doubts(network, hop)
     yield from _local_qremote_doubts(network, hop)
 
@@ -317,7 +330,7 @@ def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
             name, value = row[c.QUEUE], commands.parameter("RQMNAME", row[c.RQMNAME])
             text = f"QREMOTE {name} on {qmgr} has {value}, which MQ may reject with 2087"
             fix = f"test it with amqsput {name} {qmgr}, or replace it by a QALIAS"
-            yield unknown(qmgr, "RQMNAME", name, text, fix)
+            yield unknown_ending(qmgr, "RQMNAME", name, text, fix)
 
 
 def _cached_rows(
@@ -340,7 +353,7 @@ def _stale_entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[S
         keyword, column, lookup = "QCLUSTER", c.QUEUE, (QUEUES, c.QUEUE, {name})
     cached = _cached_rows(network, qmgr, *lookup) if entries else []
     # The sender's own instances do not record whether their DISPLAY had a filter.
-    if any(x[c.QMGR] != qmgr and not filter_of(x) for x in cached):
+    if any(x[c.QMGR] != qmgr and not filter_mark(x) for x in cached):
         return keyword, ()
     displayed = {(x[c.QMGR], x[column]) for x in cached}
     return keyword, [x for x in entries if (x.host, x.name) not in displayed]
@@ -360,7 +373,7 @@ def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
             )
             display = commands.display(keyword, "*", "ALL")
             capture = f"ingest a new {display} from {observer}, and a new dump of {host}"
-            yield unknown(host, "STALE_CACHE", name, text, capture)
+            yield unknown_ending(host, "STALE_CACHE", name, text, capture)
             return
 
 
@@ -379,4 +392,4 @@ def publication_doubts(network: Network, qmgr: str, *, is_clustered: bool) -> It
         )
         if caveat.applies_to == ObjectType.TOPIC and not is_harmless:
             check = f"check {commands.display('TPSTATUS', '#', TYPE='SUB')} on {qmgr}"
-            yield unknown(qmgr, caveat.attribute, qmgr, caveat.text.removesuffix("."), check)
+            yield unknown_ending(qmgr, caveat.attribute, qmgr, caveat.text.removesuffix("."), check)

@@ -15,30 +15,30 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
-from clwl_spark.mq.algorithm.transmit import TransmissionQueues, now
-from clwl_spark.mq.syntax import named
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues, current_xmitq
+from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Via
-from clwl_spark.planning.facts import senders_among, transmission_queues
+from clwl_spark.planning.facts import add_sender_attributes, transmission_queues
 from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.planning.plans import (
     STATUS_EDITS,
     VARIANTS,
     DraftPlans,
     RuleSet,
-    judged_by,
-    patched,
-    unjudged,
+    draft_plans,
+    finish_plans,
+    patch_candidates,
 )
 from clwl_spark.rows import Row
 from clwl_spark.rules.marking import ROUTE_ORDER
 from clwl_spark.snapshots.snapshot import Snapshot
-from clwl_spark.snapshots.views import VIEWER, TopologyFrames, viewers
+from clwl_spark.snapshots.views import VIEWER, TopologyFrames, describe_viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, typed_rows
-from clwl_spark.spark.materialize import Materialize, fitting
+from clwl_spark.spark.materialize import Materialize, materializer_for
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-UNKNOWN_NAMES: Final = frozenset({2082, 2085, 2087})
+UNKNOWN_NAME_REASONS: Final = frozenset({2082, 2085, 2087})
 """Reasons of puts to a name that the queue manager does not know."""
 
 
@@ -102,8 +102,8 @@ class PlannedPut:
         """Whether the put fails on a name that the full repositories could have supplied."""
         step = self.plan[c.FAILED_STEP]
         if step in (FailedStep.OBJECT_NAME, FailedStep.ALIAS_TARGET):
-            return self.reason in UNKNOWN_NAMES and not self.named_qmgr
-        is_unknown = self.reason in UNKNOWN_NAMES and step == FailedStep.QMGR_NAME
+            return self.reason in UNKNOWN_NAME_REASONS and not self.named_qmgr
+        is_unknown = self.reason in UNKNOWN_NAME_REASONS and step == FailedStep.QMGR_NAME
         return bool(is_unknown or step == FailedStep.DEFXMITQ)
 
     @property
@@ -132,9 +132,9 @@ def topic_string(plan: Row) -> str | None:
     return str(plan[c.OBJECT_NAME]) if is_topic else plan.get(c.TOPICSTR)
 
 
-def object_text(queue: Row) -> str:
+def describe_queue(queue: Row) -> str:
     """Format a queue's type and name as MQSC does: `QALIAS(ORDERS)`."""
-    return f"{queue[c.QTYPE]}({named(queue[c.QUEUE])})"
+    return f"{queue[c.QTYPE]}({quote_name(queue[c.QUEUE])})"
 
 
 Statuses = Mapping[tuple[str, str], str]
@@ -160,7 +160,7 @@ class PutPlan:
     clwlmruc: int | None = None
 
 
-def planned(
+def plan_requests(
     requests: Collection[Request], topology: TopologyFrames, rules: RuleSet
 ) -> dict[Request, PutPlan]:
     """Plan distinct requests in one pass, and return the plan of each."""
@@ -170,17 +170,17 @@ def planned(
     rows = frame_from_rows(spark, ((spark_hash(x), *x) for x in requests), REQUESTS)
     types = {request.object_type for request in requests}
     with topology.planning(len(requests)):
-        draft = unjudged(rows, topology, rules, keep, types)
+        draft = draft_plans(rows, topology, rules, keep, types)
         return {_request_for_plan(x): x for x in _apply_rules(draft, rules, keep)}
 
 
-def with_statuses(
+def replan_with_statuses(
     variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, rules: RuleSet
 ) -> list[PutPlan]:
     """Apply the rules again to plans of a snapshot, each with other statuses of some channels."""
     if not variants:
         return []
-    spark, keep = snapshot.spark, fitting(len(variants))
+    spark, keep = snapshot.spark, materializer_for(len(variants))
     bases = {_request_for_plan(x): x for x, _ in variants}
     # A plan with candidates has resolved its name, so any failure came from the rules.
     resolved = {c.REASON: 0, c.FAILED_STEP: None, c.FAILED_OBJECT: ""}
@@ -192,7 +192,7 @@ def with_statuses(
         for at, (_, statuses) in enumerate(variants)
         for x, status in statuses.items()
     )
-    candidates = patched(
+    candidates = patch_candidates(
         frame_from_rows(spark, rows, ROUTE_CANDIDATES.schema),
         frame_from_rows(spark, ids, VARIANTS),
         frame_from_rows(spark, edits, STATUS_EDITS),
@@ -201,7 +201,9 @@ def with_statuses(
     senders = frame_from_rows(spark, names, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
     topology = snapshot.topology_for(bases)
     drafts = frame_from_rows(spark, plans, ROUTE_PLANS.schema).drop("choices")
-    draft = DraftPlans(drafts, keep(candidates), keep(viewers(senders, topology)), topology)
+    draft = DraftPlans(
+        drafts, keep(candidates), keep(describe_viewers(senders, topology)), topology
+    )
     replanned = sorted(_apply_rules(draft, rules, keep), key=lambda x: x.plan[c.PLAN_ID])
     for new, (old, _) in zip(replanned, variants, strict=True):
         for row in (new.plan, *new.candidates):
@@ -215,7 +217,7 @@ def _request_for_plan(put: PutPlan) -> Request:
 
 def _apply_rules(draft: DraftPlans, rules: RuleSet, keep: Materialize) -> Iterator[PutPlan]:
     """Apply the rules to draft plans, and yield each plan with its candidates and routes."""
-    evaluated = judged_by(rules, draft, keep)
+    evaluated = finish_plans(rules, draft, keep)
     plans = _collect_rows(evaluated.plans)
     candidates: dict[int, list[Row]] = defaultdict(list)
     for row in _collect_rows(evaluated.candidates):
@@ -243,7 +245,7 @@ def candidate_order(row: Row) -> tuple[Any, ...]:
 
 def _collect_sender_settings(draft: DraftPlans) -> dict[tuple[str, str], Row]:
     """Return each sender's CLWLMRUC and transmission queue settings, by (snapshot_id, qmgr)."""
-    rows = _collect_rows(senders_among(draft.known, draft.topology))
+    rows = _collect_rows(add_sender_attributes(draft.known, draft.topology))
     return {(row[c.SNAPSHOT_ID], row[VIEWER]): row for row in rows}
 
 
@@ -281,7 +283,7 @@ def _route_json(row: Row, queues: TransmissionQueues, share: float) -> Row:
     return {
         **{name: row[name] for name in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL)},
         c.CLUSTER: row[c.CHANNEL_CLUSTER],
-        c.XMITQ: None if is_local else now(row[c.CHANNEL], row[c.DEST_QMGR], queues),
+        c.XMITQ: None if is_local else current_xmitq(row[c.CHANNEL], row[c.DEST_QMGR], queues),
         c.IS_LOCAL: is_local,
         c.CLWLWGHT: row[c.CLWLWGHT],
         EXPECTED_SHARE: share,

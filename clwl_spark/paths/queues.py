@@ -13,7 +13,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
-from clwl_spark.mq.attributes import default_of
+from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.syntax import LONGEST_MESSAGE
 from clwl_spark.mq.vocabulary import (
     SHARED,
@@ -26,12 +26,12 @@ from clwl_spark.mq.vocabulary import (
     TargetType,
     Usage,
 )
-from clwl_spark.paths.model import Ending, refused, unknown
-from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.model import Ending, refused_ending, unknown_ending
+from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut
-from clwl_spark.planning.topic_tree import handed_to
+from clwl_spark.planning.topic_tree import receiving_subscriptions
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.applications import ApplicationFinding, application_findings
+from clwl_spark.snapshots.applications import ApplicationFinding, find_unbalanced_applications
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import frame_from_rows
@@ -45,7 +45,7 @@ from clwl_spark.tables import (
     QUEUES,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _MAX_APPLICATIONS: Final = 5
 
@@ -79,7 +79,7 @@ class InstanceReaders:
     curdepth: int | None = None
 
 
-def readers_of(put: PlannedPut) -> list[InstanceReaders]:
+def readers_for_put(put: PlannedPut) -> list[InstanceReaders]:
     """Return the readers at the destinations of a put; empty for publications and failures."""
     if put.reason or put.is_publication:
         return []
@@ -165,7 +165,7 @@ def unread_share(readers: Sequence[InstanceReaders]) -> float | None:
 
 def instances_text(state: ReaderState, readers: Iterable[InstanceReaders]) -> str:
     """List the instances in this state, each with its depth if messages wait."""
-    return listed(
+    return join_names(
         f"{x.queue} on {x.qmgr}" + (f" (CURDEPTH {x.curdepth:,})" if x.curdepth else "")
         for x in readers
         if x.state == state
@@ -190,11 +190,11 @@ def reader_notes(snapshot: Snapshot, readers: Sequence[InstanceReaders]) -> list
         notes.append(f"the readers of {uncertain} are unknown; ingest DISPLAY QSTATUS to check")
     if triggered := instances_text(ReaderState.TRIGGERED, readers):
         notes.append(f"nothing reads {triggered} now, but a message triggers a reader")
-    findings = applications_near(snapshot, readers)[:_MAX_APPLICATIONS]
+    findings = suspect_applications(snapshot, readers)[:_MAX_APPLICATIONS]
     return [*notes, *(f"application {x.applname}: {x.detail}" for x in findings)]
 
 
-def applications_near(
+def suspect_applications(
     snapshot: Snapshot, readers: Sequence[InstanceReaders]
 ) -> list[ApplicationFinding]:
     """Return the findings about applications in the clusters of the instances without a reader.
@@ -210,7 +210,9 @@ def applications_near(
     channels = snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
     members = hosts | {x[c.QMGR] for x in channels}
     qmgrs = snapshot.lookup(QUEUE_MANAGERS, c.QMGR, members)
-    findings = application_findings([x for x in statuses if x[c.QMGR] in members], channels, qmgrs)
+    findings = find_unbalanced_applications(
+        [x for x in statuses if x[c.QMGR] in members], channels, qmgrs
+    )
     return [x for x in findings if x.cluster in clusters or not x.cluster]
 
 
@@ -250,15 +252,15 @@ class Fallback(NamedTuple):
 
 def length_limits(values: Iterable[int | None]) -> list[int]:
     """Return the message lengths above which one of these values of MAXMSGL is exceeded."""
-    limits = {int(default_of(QUEUES.name, c.MAXMSGL)) if x is None else x for x in values}
+    limits = {int(column_default(QUEUES.name, c.MAXMSGL)) if x is None else x for x in values}
     return sorted({x - header for x in limits for header in (0, DLH_LENGTH, XQH_LENGTH)})
 
 
-def exceeded(network: Network, row: Row, column: str, amount: int) -> str:
+def exceeded_limit(network: Network, row: Row, column: str, amount: int) -> str:
     """Return an object's MAXDEPTH or MAXMSGL as text if an amount exceeds it, otherwise ''."""
     if (limit := row.get(column)) is not None:
         return f"{column.upper()}({limit})" if amount > limit else ""
-    default = int(default_of(QUEUES.name, column))
+    default = int(column_default(QUEUES.name, column))
     if not row or amount <= default:
         return ""
     qmgr, kind = row[c.QMGR], next((x for x in (c.QUEUE, c.CHANNEL) if x in row), None)
@@ -267,8 +269,8 @@ def exceeded(network: Network, row: Row, column: str, amount: int) -> str:
     return f"the default {column.upper()}({default})" if is_whole and not is_zos else ""
 
 
-@per_network
-def rejection(network: Network, qmgr: str, name: str, length: int) -> Ending | None:
+@cached_per_network
+def queue_rejection(network: Network, qmgr: str, name: str, length: int) -> Ending | None:
     """Return the failure of a put to a local queue that is full, or too small for the message."""
     queue = network.queue(qmgr, name)
     limits = (
@@ -276,34 +278,36 @@ def rejection(network: Network, qmgr: str, name: str, length: int) -> Ending | N
         (queue, Reason.MSG_TOO_BIG_FOR_Q, "QLOCAL", name),
     )
     for row, reason, kind, subject in limits:
-        if limit := exceeded(network, row, c.MAXMSGL, length):
+        if limit := exceeded_limit(network, row, c.MAXMSGL, length):
             owner = f"{subject} on {qmgr}" if subject else qmgr
             text = f"{owner} has {limit}, and the message needs {length:,} bytes"
             fix = f"{commands.alter(kind, subject, MAXMSGL=length)} on {qmgr}"
             if length > LONGEST_MESSAGE:
                 fix = f"split the message: MQ allows at most {LONGEST_MESSAGE:,} bytes"
-            return refused(qmgr, reason, "MAXMSGL", subject or qmgr, (text, fix))
+            return refused_ending(qmgr, reason, "MAXMSGL", subject or qmgr, (text, fix))
     depth = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.CURDEPTH) or 0
-    if not (limit := exceeded(network, queue, c.MAXDEPTH, depth + 1)):
+    if not (limit := exceeded_limit(network, queue, c.MAXDEPTH, depth + 1)):
         return None
     text = f"{name} on {qmgr} is full, with CURDEPTH({depth}) and {limit}"
     larger = commands.alter("QLOCAL", name, MAXDEPTH=min(2 * depth or 5000, 999_999_999))
     fix = f"find out why it is not being emptied, or {larger} on {qmgr}"
-    return refused(qmgr, Reason.Q_FULL, "QUEUE_FULL", name, (text, fix))
+    return refused_ending(qmgr, Reason.Q_FULL, "QUEUE_FULL", name, (text, fix))
 
 
-@per_network
-def delivery(network: Network, qmgr: str, name: str, length: int) -> Ending:
+@cached_per_network
+def delivery_ending(network: Network, qmgr: str, name: str, length: int) -> Ending:
     """Return the ending of a put that resolves to a local queue."""
     queue = network.queue(qmgr, name)
-    failure = rejection(network, qmgr, name, length)
+    failure = queue_rejection(network, qmgr, name, length)
     if queue.get(c.STREAMQ) and queue[c.STRMQOS] == StreamQuality.MUSTDUP:
-        failure = failure or rejection(network, qmgr, queue[c.STREAMQ], length)
+        failure = failure or queue_rejection(network, qmgr, queue[c.STREAMQ], length)
     if failure:
         return failure
     if queue.get(c.USAGE) == Usage.XMITQ:
         text = f"{name} on {qmgr} has USAGE(XMITQ), so each message must carry its own MQXQH"
-        return unknown(qmgr, "USAGE", name, text, "put to a remote queue, or set USAGE(NORMAL)")
+        return unknown_ending(
+            qmgr, "USAGE", name, text, "put to a remote queue, or set USAGE(NORMAL)"
+        )
     handles = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.IPPROCS)
     cause = "NO_READER"
     if queue.get(c.QGET):
@@ -311,8 +315,8 @@ def delivery(network: Network, qmgr: str, name: str, length: int) -> Ending:
         why, fix = "GET(DISABLED)", f"{commands.alter('QLOCAL', name, GET=True)} on {qmgr}"
     elif handles == 0 and unread_share(readers_at(network.snapshot, [(qmgr, name, 1.0)])):
         why, fix = "IPPROCS(0)", "start the application that reads it"
-        if not queue.get(c.TRIGGERED) and (hidden := shadowed(network, queue)):
-            cause, hosts = "STRAY_QUEUE", listed(x[c.QMGR] for x in hidden)
+        if not queue.get(c.TRIGGERED) and (hidden := shadowed_instances(network, queue)):
+            cause, hosts = "STRAY_QUEUE", join_names(x[c.QMGR] for x in hidden)
             why += f", and captures messages for the cluster queue on {hosts}"
             delete = commands.with_warning(commands.command("DELETE", "QLOCAL", name))
             fix = f"unless an application is meant to read it, move its messages and run {delete}"
@@ -322,7 +326,7 @@ def delivery(network: Network, qmgr: str, name: str, length: int) -> Ending:
     return Ending(Disposition.NO_READER, qmgr, name, 0, cause, name, qmgr, diagnosis=(text, fix))
 
 
-def shadowed(network: Network, queue: Row) -> list[Row]:
+def shadowed_instances(network: Network, queue: Row) -> list[Row]:
     """Return the cluster queues that a queue hides, because it has their name but is not shared."""
     if not queue:
         return []
@@ -338,15 +342,15 @@ def shadowed(network: Network, queue: Row) -> list[Row]:
 def xmitq_rejection(network: Network, qmgr: str, xmitq: str, length: int) -> Ending | None:
     """Return the failure of a put to a transmission queue that is full, too small or no XMITQ."""
     if network.queue(qmgr, xmitq).get(c.USAGE) != Usage.NORMAL:
-        return rejection(network, qmgr, xmitq, length and length + XQH_LENGTH)
+        return queue_rejection(network, qmgr, xmitq, length and length + XQH_LENGTH)
     text = f"transmission queue {xmitq} on {qmgr} has USAGE(NORMAL)"
     fix = f"{commands.alter('QLOCAL', xmitq, USAGE='XMITQ')} on {qmgr}"
     step = FailedStep.CLUSTER_XMITQ.value
-    return refused(qmgr, Reason.XMIT_Q_USAGE_ERROR, step, xmitq, (text, fix))
+    return refused_ending(qmgr, Reason.XMIT_Q_USAGE_ERROR, step, xmitq, (text, fix))
 
 
-@per_network
-def dead_lettering(network: Network, qmgr: str, channel: str, length: int) -> Fallback:
+@cached_per_network
+def channel_fallback(network: Network, qmgr: str, channel: str, length: int) -> Fallback:
     """Return whether a channel dead-letters a message that it cannot put, or blocks on it."""
     name = network.snapshot.qmgr(qmgr).get(c.DEADQ)
     caveats = network.snapshot.caveats.get(qmgr, ())
@@ -397,7 +401,7 @@ def _dead_letter_queue_problem(network: Network, qmgr: str, name: str, length: i
         return f"DEADQ({name}) on {qmgr} has PUT(DISABLED)"
     if queue[c.QTYPE] != QueueType.QLOCAL:
         return f"DEADQ({name}) on {qmgr} is not a local queue"
-    failure = rejection(network, qmgr, name, length and length + DLH_LENGTH)
+    failure = queue_rejection(network, qmgr, name, length and length + DLH_LENGTH)
     return f"the dead-letter queue cannot take it: {failure.detail}" if failure else ""
 
 
@@ -433,7 +437,7 @@ class Subscription:
     dest_qmgr: str | None
 
 
-def subscriptions_at(
+def find_subscribers(
     arrivals: Iterable[Arrival], topology: TopologyFrames, keep: Materialize
 ) -> dict[Arrival, list[Subscription]]:
     """Return the subscriptions that get each distinct publication, sorted by name.
@@ -442,7 +446,7 @@ def subscriptions_at(
     """
     session = topology.subscriptions.sparkSession
     arrived = frame_from_rows(session, map(astuple, arrivals), _ARRIVED)
-    rows = handed_to(arrived, topology, keep).toPandas().to_dict("records")
+    rows = receiving_subscriptions(arrived, topology, keep).toPandas().to_dict("records")
     by_arrival: dict[Arrival, list[Subscription]] = {}
     for row in sorted(rows, key=itemgetter(c.SUB_NAME, c.TOPICSTR)):
         at = Arrival(*(row[x] for x in (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME, c.IS_LOCAL)))

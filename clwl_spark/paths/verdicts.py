@@ -9,9 +9,9 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.paths.model import ARRIVED, Ending, ranked
+from clwl_spark.paths.model import ARRIVED, Ending, rank_endings
 from clwl_spark.rows import Row
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 if TYPE_CHECKING:  # A verdict on logs needs no path engine.
     from clwl_spark.paths.flows import Endings, Flow
@@ -47,29 +47,29 @@ class Assessment:
         }
 
 
-def verdict_of(endings: Collection[Ending]) -> Verdict:
+def verdict_on_endings(endings: Collection[Ending]) -> Verdict:
     """Return HARM if any ending is harmful, else UNKNOWN if any is unknown, else OK."""
     if any(x.is_harm for x in endings):
         return Verdict.HARM
     return Verdict.UNKNOWN if any(x.is_unknown for x in endings) else Verdict.OK
 
 
-def assumption_of(flows: Iterable[Flow]) -> str:
+def describe_assumptions(flows: Iterable[Flow]) -> str:
     """Return what flows assume about channel status and channel security, or an empty string."""
     without_status, trusted = set(), set()
     for flow in flows:
         without_status |= flow.assumed
         trusted |= flow.trusted
     access = trusted and (
-        f"The CHLAUTH rules and authorities on {listed(trusted)} are assumed to let the channels "
-        "in: source addresses, certificates and group membership are not in the files."
+        f"The CHLAUTH rules and authorities on {join_names(trusted)} are assumed to let the "
+        "channels in: source addresses, certificates and group membership are not in the files."
     )
-    return " ".join(filter(None, (assumption_about(without_status), access or "")))
+    return " ".join(filter(None, (describe_missing_status(without_status), access or "")))
 
 
-def assumption_about(names: Iterable[str]) -> str:
+def describe_missing_status(names: Iterable[str]) -> str:
     """Return the sentence that these queue managers' channels are assumed to run; '' if none."""
-    qmgrs = listed(names)
+    qmgrs = join_names(names)
     return qmgrs and f"This assumes that channels run: no channel status of {qmgrs} was ingested."
 
 
@@ -80,13 +80,15 @@ def assess(flow: Flow, replies: Collection[tuple[Flow, float]] = ()) -> Assessme
         for ending, part in reply.problems.items():
             lost[ending] += share * part
     problems, total = flow.problems, sum(flow.endings.values())
-    verdict = verdict_of([*problems, *lost])
+    verdict = verdict_on_endings([*problems, *lost])
     if verdict == Verdict.OK:
         text = _describe_arrival(flow) + (", and the replies arrive" if replies else "")
-        return Assessment(verdict, f"{text}.", assumption_of([flow, *(x for x, _ in replies)]))
-    if verdict_of(problems) != verdict:
+        return Assessment(
+            verdict, f"{text}.", describe_assumptions([flow, *(x for x, _ in replies)])
+        )
+    if verdict_on_endings(problems) != verdict:
         return Assessment(verdict, _describe_worst_ending(lost, total, "replies"))
-    if verdict == Verdict.HARM and verdict_of(flow.endings) != verdict:
+    if verdict == Verdict.HARM and verdict_on_endings(flow.endings) != verdict:
         return Assessment(verdict, _describe_worst_ending(flow.streamed, total, "STREAMQ copies"))
     what = "copies" if flow.is_publication else "messages"
     endings = flow.endings if verdict == Verdict.HARM else problems
@@ -100,7 +102,7 @@ def percent(share: float) -> str:
 
 def _describe_worst_ending(endings: Endings, total: float, subject: str) -> str:
     """Return the sentence for the worst ending and its share of `total`, such as of "replies"."""
-    worst, share = ranked(endings)[0]
+    worst, share = rank_endings(endings)[0]
     if worst.is_unknown:
         return f"cannot confirm that the {subject} arrive: {worst.detail}."
     lost = sum(y for x, y in endings.items() if x.is_harm)
@@ -117,11 +119,11 @@ def _describe_arrival(flow: Flow) -> str:
     arrived = [x for x in flow.endings if x.has_arrived]
     if not arrived:
         return "the publication is accepted, but no subscription in the snapshot matches it"
-    where = f"on {listed(x.qmgr for x in arrived)}"
-    text = f"all messages are delivered to {listed(x.queue for x in arrived)} {where}"
+    where = f"on {join_names(x.qmgr for x in arrived)}"
+    text = f"all messages are delivered to {join_names(x.queue for x in arrived)} {where}"
     if flow.is_publication:
         text = f"every subscriber gets its copy ({round(flow.share(*ARRIVED), 2):g} {where})"
     unread = [x for x in arrived if x.disposition == Disposition.NO_READER]
     if unread:
-        text += f", but nothing reads {listed(f'{x.queue} on {x.qmgr}' for x in unread)}"
+        text += f", but nothing reads {join_names(f'{x.queue} on {x.qmgr}' for x in unread)}"
     return text

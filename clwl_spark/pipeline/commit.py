@@ -19,12 +19,12 @@ from clwl_spark.pipeline.ledger.run_record import Run, RunSummary
 from clwl_spark.pipeline.ledger.runs import finish
 from clwl_spark.pipeline.ledger.staleness import with_earlier_releases
 from clwl_spark.pipeline.output import PARQUET_SETTINGS
-from clwl_spark.pipeline.state import history_of, memory_rows, starting_states
-from clwl_spark.routing.history import NO_PUT_SEQ, position_of
-from clwl_spark.routing.output import TIMES, figures
+from clwl_spark.pipeline.state import history_rows, starting_states, state_rows
+from clwl_spark.routing.output import TIMES, parse_figures
+from clwl_spark.routing.state import NO_PUT_SEQ, read_state_position
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.commits import DataFile
-from clwl_spark.store.delta_log import repeating
+from clwl_spark.store.delta_log import repeat_application
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
 from clwl_spark.store.protocol import Transaction
@@ -114,7 +114,7 @@ def _unused_transaction(lake: Lake, run: Run, table: str) -> Transaction:
     once = run.once(table)
     if not lake.has_transaction(table, once):
         return once
-    return replace(once, application=repeating(once.application, lake.version(table)))
+    return replace(once, application=repeat_application(once.application, lake.version(table)))
 
 
 def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: _Write) -> None:
@@ -172,22 +172,22 @@ def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -
     """Reset the state tables to the period's start, since senders may have no puts left in it."""
     lake.delete_period(SAVED_STATES.name, None if period.since is None else period)
     if states:
-        lake.replace(BALANCE_HISTORY.name, history_of(lake, states), c.QMGR, states)
-        lake.merge(ROUTER_MEMORY.name, memory_rows(lake, run.batch_id, states))
+        lake.replace(BALANCE_HISTORY.name, history_rows(lake, states), c.QMGR, states)
+        lake.merge(ROUTER_MEMORY.name, state_rows(lake, run.batch_id, states))
     # From now on, this run also answers for the outcomes that it kept (`ledger.staleness`).
     unknown = FIRST if period.since is None else period.since - 1
-    spans = (span for seq, span in map(position_of, states.values()) if seq != NO_PUT_SEQ)
+    spans = (span for seq, span in map(read_state_position, states.values()) if seq != NO_PUT_SEQ)
     kept = (unknown if x.newest == FIRST else x.newest for x in spans)
     return replace(run, newest_put_time=max([run.newest_put_time, *kept]), stale_from=LAST)
 
 
-def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
+def summarize_blocks(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
     """Sum the counts that a run's routed blocks report (`RoutedBlock.figures`)."""
     reasons: Counter[str] = Counter()
     totals: Counter[str] = Counter()
     peak = 0.0
     for text in figures_of_blocks:
-        counts = figures(text)
+        counts = parse_figures(text)
         reasons.update(counts.get("by_reason", {}))
         totals["outcomes"] += counts.get("outcomes", 0)
         totals["out_of_order"] += counts.get("out_of_order", 0)
@@ -199,7 +199,7 @@ def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
         out_of_order=totals["out_of_order"],
         own_opens=totals["own_opens"],
         by_reason=dict(sorted(reasons.items())),
-        snapshots=[x.snapshot_id for x in run.pins],
+        snapshots=[x.snapshot_id for x in run.refs],
         worker_peak_mib=round(peak, 1),
         batch_id=run.batch_id,
     )
@@ -207,7 +207,7 @@ def counted(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
 
 def with_put_times(run: Run, figures_of_blocks: Iterable[str]) -> Run:
     """Return the run with the put times that its buckets report."""
-    times = [x[TIMES] for x in map(figures, figures_of_blocks) if TIMES in x]
+    times = [x[TIMES] for x in map(parse_figures, figures_of_blocks) if TIMES in x]
     if not times:
         return run
     newest, overtaken, _, oldest = zip(*times, strict=True)

@@ -14,11 +14,11 @@ from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.pipeline.ledger.runs import newest_run
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.settings import Settings, refuse_module
-from clwl_spark.snapshots.catalog import chosen_snapshot, semantics_in, semantics_of
+from clwl_spark.settings import Settings, require_allowed_module
+from clwl_spark.snapshots.catalog import lake_semantics, run_semantics, select_snapshot
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
-from clwl_spark.store.history import States, states_of
+from clwl_spark.store.history import States, table_states
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sessions import Engine, session_engine
 from clwl_spark.tables import (
@@ -29,7 +29,7 @@ from clwl_spark.tables import (
     SNAPSHOTS,
     XMITQ_LINKS,
 )
-from clwl_spark.time_options import Moment, moment_of
+from clwl_spark.time_options import TimeOption, parse_time_option
 
 _Cache = TypeVar("_Cache")
 _Result = TypeVar("_Result")
@@ -103,7 +103,7 @@ class Context:
         Threads that ask for the same key at once share one computation. The least recently used
         results are dropped. Nothing is kept for a lake whose versions only Spark can read.
         """
-        states = states_of(self.source, tables) if self.is_long_lived else None
+        states = table_states(self.source, tables) if self.is_long_lived else None
         if states is None:
             return compute()
         latest = self.cache(_CachedResults).by_key.get(key, lambda: Memo(1))
@@ -124,10 +124,10 @@ class Context:
             settings = settings.model_copy(update={"algorithm": str(algorithm)})
         if exit_function is not None:
             settings = settings.model_copy(update={"exit": exit_function})
-            refuse_module(settings, "exit", "exit_function")
+            require_allowed_module(settings, "exit", "exit_function")
         return replace(self, settings=settings)
 
-    def snapshot(self, name: str | None = None, at: Moment | None = None) -> str:
+    def snapshot(self, name: str | None = None, at: TimeOption | None = None) -> str:
         """Return the snapshot of that name, or in force at that time, or else the latest valid one.
 
         Raises:
@@ -136,19 +136,19 @@ class Context:
             MissingLakeError: the lake has no snapshots.
         """
         if at is None:
-            return chosen_snapshot(self.source, name)
+            return select_snapshot(self.source, name)
         if name is not None:
             raise UsageError("--snapshot and --at cannot be combined; specify only one")
-        return chosen_snapshot(self.source, None, moment_of("--at", at))
+        return select_snapshot(self.source, None, parse_time_option("--at", at))
 
     def semantics(self) -> Semantics:
         """Return the semantics for analysing a snapshot: those of the settings, else the lake's."""
-        cache, versions = self.cache(_CachedSemantics), states_of(self.source, [RUNS.name])
+        cache, versions = self.cache(_CachedSemantics), table_states(self.source, [RUNS.name])
         if versions is None:
-            return self.settings.wanted.or_those(semantics_of(self.source))
+            return self.settings.wanted.or_those(lake_semantics(self.source))
         latest = cache.latest
         if latest is None or latest[0] != versions:
-            latest = cache.latest = versions, semantics_of(self.source)
+            latest = cache.latest = versions, lake_semantics(self.source)
         return self.settings.wanted.or_those(latest[1])
 
     def rule_set(self) -> RuleSet:
@@ -165,4 +165,4 @@ class Context:
                 "differ; pass that one with --exit"
             )
             structlog.get_logger().warning("other exit", was=was, now=now, why=why)
-        return RuleSet(semantics_in(last) if last else NEWEST, load_exit(now))
+        return RuleSet(run_semantics(last) if last else NEWEST, load_exit(now))

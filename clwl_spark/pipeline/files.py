@@ -13,7 +13,7 @@ from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.context import Context
-from clwl_spark.snapshots.input_files import Sources, definitions_in
+from clwl_spark.snapshots.input_files import Sources, find_definition_sources
 from clwl_spark.snapshots.reading import read_snapshot, reject_rows
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import INGEST_REJECTS, SNAPSHOTS
@@ -33,7 +33,7 @@ class Files:
 
     def sources(self) -> Sources:
         """List the files. Raises `IngestError` if there are none."""
-        found = definitions_in(self.paths, self.observer, self.encoding)
+        found = find_definition_sources(self.paths, self.observer, self.encoding)
         return replace(found, members=parse_members(self.member))
 
     @property

@@ -8,15 +8,15 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.pipeline.intake.pending import count_backlog
-from clwl_spark.pipeline.ledger.staleness import recorded
-from clwl_spark.pipeline.state import Chain, chains
-from clwl_spark.routing.history import Span
-from clwl_spark.spark.frames import with_one_of
+from clwl_spark.pipeline.ledger.staleness import recorded_changes
+from clwl_spark.pipeline.state import Chain, state_chains
+from clwl_spark.routing.state import Span
+from clwl_spark.spark.frames import where_in
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import RESTATES, ChangeKind
-from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
+from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros, to_epoch_micros
 
 
 def horizon(lake: Lake, states: Mapping[str, Chain] | None = None) -> datetime | None:
@@ -24,9 +24,12 @@ def horizon(lake: Lake, states: Mapping[str, Chain] | None = None) -> datetime |
 
     `states` are the lake's `state_chains`, if the caller has read them.
     """
-    expired = max((micros(x.put_time) for x in recorded(lake, ChangeKind.EXPIRED)), default=FIRST)
-    deleted = _deleted_before(lake, expired, chains(lake) if states is None else states)
-    return None if expired == deleted == FIRST else moment_at(max(expired, deleted))
+    expired = max(
+        (to_epoch_micros(x.put_time) for x in recorded_changes(lake, ChangeKind.EXPIRED)),
+        default=FIRST,
+    )
+    deleted = _deleted_before(lake, expired, state_chains(lake) if states is None else states)
+    return None if expired == deleted == FIRST else from_epoch_micros(max(expired, deleted))
 
 
 def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> int:
@@ -42,7 +45,7 @@ def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> in
         return FIRST
     messages = lake.read_or_empty(MESSAGES.name)
     in_order = lake.read_or_empty(OUTCOMES.name).where(~F.col(c.OUT_OF_ORDER))
-    unloaded = [micros(x.put_time) for x in recorded(lake, ChangeKind.STALE)]
+    unloaded = [to_epoch_micros(x.put_time) for x in recorded_changes(lake, ChangeKind.STALE)]
     first_message, first_outcome = (
         min([first_put_time(messages), *unloaded]),
         first_put_time(in_order),
@@ -52,7 +55,7 @@ def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> in
     is_deleted = first_outcome < first_message
     if not is_deleted and (probes := sorted(x for x in first_puts if x < min([kept, *unloaded]))):
         times = messages.select(F.unix_micros(c.PUT_TIME).alias(c.PUT_TIME))
-        is_deleted = with_one_of(times, c.PUT_TIME, probes).distinct().count() < len(probes)
+        is_deleted = where_in(times, c.PUT_TIME, probes).distinct().count() < len(probes)
     if not is_deleted and has_unknown:
         is_deleted = not _are_intact(lake) and not _are_intact(lake, OUTCOMES.name)
     if not is_deleted:

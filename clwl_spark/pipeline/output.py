@@ -18,16 +18,16 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 from numpy.typing import NDArray
 
-from clwl_spark.filesystem.files import parquet_sink, size_of
-from clwl_spark.filesystem.locations import joined
+from clwl_spark.filesystem.files import file_size, parquet_sink
+from clwl_spark.filesystem.locations import join_path
 from clwl_spark.pipeline.intake.by_arrow import SPLIT_ROW, Split, read_split
-from clwl_spark.routing.answers import ANSWER_SCHEMA, with_words
+from clwl_spark.routing.answers import ANSWER_SCHEMA, decode_dictionaries
 from clwl_spark.routing.blocks import GATHERED_ROWS, PAYLOAD, from_ipc
 from clwl_spark.routing.output import ANSWER, ANSWERS, DATA, ROUTED_COLUMNS, ROW, unpack_outcomes
 from clwl_spark.store.commits import DataFile
 from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 
 NAME: Final = "name"
 ROW_GROUP: Final = 1_000_000
@@ -101,7 +101,7 @@ def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
         yield pa.concat_tables(waiting).combine_chunks()
 
 
-def answered(split: Split, blocks: Sequence[Mapping[str, Any]]) -> SplitAnswers:
+def ordered_answers(split: Split, blocks: Sequence[Mapping[str, Any]]) -> SplitAnswers:
     """Put the answers of a split's blocks into the order of the split."""
     rows, codes, late, answers, snapshots = [], [], [], [], []
     first = 0
@@ -155,10 +155,10 @@ def write_file(
                 writer.write_table(table, row_group_size=ROW_GROUP)
         if writer is not None:
             writer.close()
-    return DataFile(name, size_of(joined(folder, name)), statistics.to_json())
+    return DataFile(name, file_size(join_path(folder, name)), statistics.to_json())
 
 
-def described(file: Path) -> DataFile:
+def describe_file(file: Path) -> DataFile:
     """Describe a local file of outcomes, hops or messages for the Delta log, from its footer."""
     statistics, footer = _Statistics(), pq.read_metadata(file)
     schema = OUTCOMES.arrow([x for x in OUTCOMES.skipped_by if x in footer.schema.names])
@@ -197,7 +197,7 @@ def _split_outcomes(
         yield rows
     used = np.flatnonzero(np.bincount(part.code, minlength=part.answers.num_rows))
     skipped_by = [x for x in _SKIPPED_BY if x != c.SNAPSHOT_ID or part.snapshot is None]
-    statistics.add(with_words(part.answers.select(skipped_by).take(pa.array(used))))
+    statistics.add(decode_dictionaries(part.answers.select(skipped_by).take(pa.array(used))))
 
 
 def _parquet_writer(sink: Any, schema: pa.Schema) -> pq.ParquetWriter:  # noqa: ANN401  (`parquet_sink`)
@@ -271,5 +271,5 @@ def _format_statistic(value: Any) -> Any:  # noqa: ANN401  (whatever a column ha
     """
     if isinstance(value, datetime):
         unit = "microseconds" if value == _LAST else "milliseconds"
-        return moment_text(value, unit)
+        return format_timestamp(value, unit)
     return value

@@ -19,7 +19,7 @@ from clwl_spark.pipeline.hops.dispositions import (
     DispositionCounts,
     count_dispositions,
 )
-from clwl_spark.pipeline.hops.following import HopFollower, hop_figures
+from clwl_spark.pipeline.hops.following import HopFollower, count_hops
 from clwl_spark.pipeline.ledger.lock import exclusively
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.staleness import StaleCause
@@ -30,7 +30,7 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import SNAPSHOTS
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 
 FIRST_HOP_ONLY: Final = Assessment(
     Verdict.UNKNOWN,
@@ -109,7 +109,7 @@ def route_lake(context: Context, hops: int | None = None) -> RouteResult:
     if hops:
         _follow_hops(HopFollower(lake, options, context.progress), hops)
     structlog.get_logger().info("routed", **summary.to_json())
-    figures = hop_figures(lake) if hops else None
+    figures = count_hops(lake) if hops else None
     dispositions = final_dispositions(context) if hops else None
     return RouteResult(
         summary, warn_of_quarantined(context), figures, _warn_if_stale(context), dispositions
@@ -188,7 +188,7 @@ def _warn_if_stale(context: Context, reported: Sequence[StaleCause] = ()) -> lis
 def stale_note(cause: StaleCause) -> str:
     """Return the sentence that says which outcomes are stale, and to run `clwl restate`."""
     return (
-        f"Outcomes from {moment_text(cause.since, 'seconds')} on are stale: {cause.reason}. "
+        f"Outcomes from {format_timestamp(cause.since, 'seconds')} on are stale: {cause.reason}. "
         "Run `clwl restate` to correct them"
     )
 

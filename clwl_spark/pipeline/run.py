@@ -35,14 +35,14 @@ from clwl_spark.errors import (
     is_cannot_write,
     is_full_disk,
 )
-from clwl_spark.filesystem.files import refusal
+from clwl_spark.filesystem.files import as_store_error
 from clwl_spark.filesystem.locations import is_store
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.pipeline.engines.choose import (
     EMBEDDED,
     count_waiting,
     requires_embedded,
-    routes_here,
+    routes_embedded,
 )
 from clwl_spark.pipeline.engines.embedded import EmbeddedEngine
 from clwl_spark.pipeline.engines.plans import FactsCache, PlanProvider
@@ -51,39 +51,39 @@ from clwl_spark.pipeline.engines.spark import (
     EarlierBatchError,
     RowsHiddenError,
     SparkEngine,
-    end_lost,
+    cannot_resume_error,
+    migrate_checkpoint_state,
     route_batch,
-    take_over,
 )
 from clwl_spark.pipeline.engines.workers import Workers, workers
 from clwl_spark.pipeline.intake.stream import (
     ANY_AGE,
-    by_key,
     has_lost_its_end,
-    is_mended_by_keys,
+    is_fixed_by_keys,
     needs_keys,
     unreadable_messages,
+    with_checkpoint_by_key,
 )
 from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.ledger.progress import (
-    all_taken,
+    is_all_routed,
     is_checkpoint_lost,
-    newest,
-    refuse_foreign_checkpoint,
-    refuse_losses,
+    mark_before,
+    newest_mark,
     reopen_batch,
-    taken_before,
+    require_matching_checkpoint,
+    require_no_losses,
 )
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, Run, RunSummary
 from clwl_spark.pipeline.ledger.runs import (
     RUNNING,
     abandon,
-    begin,
+    begin_run,
     claim,
+    lake_busy_error,
     newest_run,
-    previous,
-    routed_elsewhere,
-    write_again,
+    previous_run,
+    update_claim,
 )
 from clwl_spark.pipeline.snapshots.listing import UncheckedSnapshotError
 from clwl_spark.planning.plans import RuleSet
@@ -91,13 +91,13 @@ from clwl_spark.routing.message_exit import load_message_exit
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.marking import Rule
-from clwl_spark.settings import duration, duration_text
-from clwl_spark.snapshots.catalog import apart
+from clwl_spark.settings import format_duration, parse_duration
+from clwl_spark.snapshots.catalog import without_timelines
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.spark.parallel import has_all_cores
-from clwl_spark.store.history import states_of
+from clwl_spark.spark.parallel import runs_on_this_machine
+from clwl_spark.store.history import table_states
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
 from clwl_spark.tables import (
@@ -124,11 +124,11 @@ _CONSTRAINT: Final = re.compile(
 )
 _GROUP_TOO_LARGE: Final = "DirectByteBufferOutputStream cannot grow"
 """`applyInPandasWithState` buffers a whole group; `transformWithState` sends it in parts."""
-GOES_ON: Final = "nothing is lost, and the next `clwl route` resumes where this one stopped"
+NOTHING_IS_LOST: Final = "nothing is lost, and the next `clwl route` resumes where this one stopped"
 
 
 @contextmanager
-def faults_named(lake: Lake) -> Iterator[None]:
+def explaining_failures(lake: Lake) -> Iterator[None]:
     """Turn the libraries' errors in the block into clwl errors with a remedy.
 
     That covers a full disk, a read-only folder, a lack of memory, a missing or damaged message
@@ -151,12 +151,12 @@ def faults_named(lake: Lake) -> Iterator[None]:
 def _explain_spark_error(lake: Lake, error: Exception) -> ClwlError | None:
     """As `_explain_error`, for Spark's errors. The disks of a cluster's machines are unknown."""
     if _TWO_RUNS.search(str(error)):
-        return routed_elsewhere(lake)
+        return lake_busy_error(lake)
     if _GROUP_TOO_LARGE in str(error):
         return OutOfMemoryError(
             "one queue manager has more messages in this batch than Spark's "
             "applyInPandasWithState can pass to Python (2 GiB). Add --set "
-            f"stateful_operator=transformWithState, or use --engine embedded; {GOES_ON}"
+            f"stateful_operator=transformWithState, or use --engine embedded; {NOTHING_IS_LOST}"
         )
     if broken := _CONSTRAINT.search(str(error)):
         return InputError(
@@ -167,25 +167,25 @@ def _explain_spark_error(lake: Lake, error: Exception) -> ClwlError | None:
     if not lake.backend.shows_files:
         return None
     if is_full_disk(error):
-        return _disk_full_error(lake) if has_all_cores(lake.spark) else None
+        return _disk_full_error(lake) if runs_on_this_machine(lake.spark) else None
     return unreadable_messages(lake, reads=False) if "FAILED_READ_FILE" in str(error) else None
 
 
 def _explain_error(lake: Lake, error: Exception) -> ClwlError | None:
     """Return the clwl error for a failure of Python, Arrow or delta-rs; None if it is unknown."""
-    if is_store(lake.root) and (refused := refusal(lake.root, error)):
+    if is_store(lake.root) and (refused := as_store_error(lake.root, error)):
         return refused
     if is_full_disk(error):
         return _disk_full_error(lake)
     if is_cannot_write(error):
         return CannotWriteError(
             f"lake {lake.root} cannot be written ({_write_failure_reason(error)}). Give this "
-            f"user write access to its folders; {GOES_ON}"
+            f"user write access to its folders; {NOTHING_IS_LOST}"
         )
     if _is_out_of_memory(error):
         return OutOfMemoryError(
             "routing ran out of memory. Lower the worker_memory_mib setting, or use --engine "
-            f"spark; {GOES_ON}"
+            f"spark; {NOTHING_IS_LOST}"
         )
     # The system's errors have a number, and Arrow's errors about a file's content have none.
     is_of_data = isinstance(error, OSError | pa.ArrowException) and not getattr(error, "errno", 0)
@@ -210,7 +210,7 @@ def _disk_full_error(lake: Lake) -> CannotWriteError:
     return CannotWriteError(
         f"the disk of {folder} is full ({free // _MEBIBYTE:,} MiB are left). Free some "
         f"space: about {rows * _BYTES_A_MESSAGE // _MEBIBYTE + 1:,} MiB are needed "
-        f"for the {rows:,} waiting messages; {GOES_ON}"
+        f"for the {rows:,} waiting messages; {NOTHING_IS_LOST}"
     )
 
 
@@ -225,7 +225,7 @@ WRITTEN: Final = (
     SNAPSHOT_RESETS,
     RUNS,
 )
-BESIDE_OUTCOMES: Final = tuple(x.name for x in WRITTEN if x is not OUTCOMES)
+WRITTEN_BY_ROW: Final = tuple(x.name for x in WRITTEN if x is not OUTCOMES)
 """The tables that are written as rows. `outcomes` gets whole files, which requires less of it."""
 _REPLACED: Final = tuple(
     x.name for x in (OUTCOMES, REJECTED_MESSAGES, SAVED_STATES, BALANCE_HISTORY, ROUTER_MEMORY)
@@ -263,7 +263,7 @@ def route(lake: Lake, options: RouteOptions, progress: OnProgress | None = None)
 
 def check_restatable(lake: Lake) -> None:
     """Fail unless `route_again` can write all of its tables."""
-    lake.check_writable(BESIDE_OUTCOMES)
+    lake.check_writable(WRITTEN_BY_ROW)
     lake.check_deletable(_REPLACED)
 
 
@@ -313,7 +313,7 @@ def _prepare_and_run(
     """Check and create the tables, load the exits, and then run and time `work`."""
     started = time.monotonic()
     on_progress = progress or ignore_progress
-    with queries_released(lake.spark), releasing(), faults_named(lake):
+    with queries_released(lake.spark), releasing(), explaining_failures(lake):
         lake.expect("messages")
         lake.expect("snapshots")
         lake.create(WRITTEN)
@@ -339,11 +339,11 @@ def _route_all(call: _Call) -> RunSummary:
 def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tuple[Run, RunSummary]:
     """Lock the lake, begin or resume a run, and route its batch. `adjust` changes a new run."""
     with one_runner(call.lake):
-        refuse_losses(call.lake, may_write=True)
+        require_no_losses(call.lake, may_write=True)
         how = call.options
-        run = begin(call.lake, how.wanted, how.duplicates, only_checked=how.only_checked)
+        run = begin_run(call.lake, how.wanted, how.duplicates, only_checked=how.only_checked)
         if adjust is not None and run.resumed:
-            raise routed_elsewhere(call.lake)
+            raise lake_busy_error(call.lake)
         structlog.contextvars.bind_contextvars(run_id=run.run_id)
         with releasing():
             summary = _route_with_engine(call, run if adjust is None else adjust(run))
@@ -354,7 +354,7 @@ def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tup
 
 def _route_with_engine(call: _Call, run: Run) -> RunSummary:
     """Route the run's batch with the chosen engine. Nothing is written if it has no messages."""
-    if not run.resumed and run.restates is None and all_taken(call.lake, run):
+    if not run.resumed and run.restates is None and is_all_routed(call.lake, run):
         embedded = requires_embedded(call.lake, call.options.engine)
         return RunSummary(run.run_id, engine=EMBEDDED if embedded else SparkEngine.name)
     if run.exit_function not in (None, call.options.exit_function):
@@ -362,17 +362,19 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
             "other exit", was=run.exit_function, now=call.options.exit_function, why=_PLANS_STAY
         )
     if run.binding_ttl is not None:  # a killed attempt may have written results with it
-        call = replace(call, options=replace(call.options, binding_ttl=duration(run.binding_ttl)))
+        call = replace(
+            call, options=replace(call.options, binding_ttl=parse_duration(run.binding_ttl))
+        )
     run = replace(
         run,
         exit_function=call.options.exit_function,
-        binding_ttl=duration_text(call.options.binding_ttl),
+        binding_ttl=format_duration(call.options.binding_ttl),
         message_exit=call.options.message_exit,
     )
     rule_set = RuleSet(run.semantics, call.exit_function)
     if call.exit_function is not None:
-        run = replace(run, pins=apart(run.pins))
-    if routes_here(call.lake, run, call.options.engine):
+        run = replace(run, refs=without_timelines(run.refs))
+    if routes_embedded(call.lake, run, call.options.engine):
         engine = EmbeddedEngine(call.workers, call.facts_cache)
         return engine.route(call.lake, run, call.options, rule_set, call.on_progress)
     return _route_stream(call, run, rule_set)
@@ -381,7 +383,7 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
 def _route_stream(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
     """Route the run's batch with Spark, starting a new checkpoint if the old one fails."""
     if run.is_first_here and run.batch_id:
-        take_over(call.lake, run)
+        migrate_checkpoint_state(call.lake, run)
         run = replace(run, memory_version=call.lake.version(ROUTER_MEMORY.name))
     if run.restates is not None:
         run = replace(run, checkpoint="")  # the stream's copy of the state becomes outdated
@@ -396,15 +398,15 @@ def _route_stream(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
             with with_settings(call.lake.spark, ANY_AGE):
                 summary = _plan_and_route(call, run, rule_set)
         except (RowsHiddenError, PySparkException) as error:
-            if isinstance(error, PySparkException) and not is_mended_by_keys(call.lake, run, error):
+            if isinstance(error, PySparkException) and not is_fixed_by_keys(call.lake, run, error):
                 raise
             run = _switch_to_keys(call, run)
-            write_again(call.lake, run)
+            update_claim(call.lake, run)
         except CheckpointLostError:
             if run.first_batch == run.batch_id:
                 raise
             run = _with_new_checkpoint(run, operator)
-            write_again(call.lake, run)
+            update_claim(call.lake, run)
     if summary.batch_id is None:
         abandon(call.lake, run)
     return summary
@@ -414,7 +416,7 @@ def _with_expected_end(lake: Lake, run: Run) -> Run:
     """Claim the batch's likely end in advance, where a second write to `runs` would take jobs."""
     if run.resumed or not lake.backend.needs_jobs or run.taken is None:
         return run
-    now = newest(lake)
+    now = newest_mark(lake)
     return replace(run, expected=now) if now and now.table_id == run.taken.table_id else run
 
 
@@ -422,18 +424,18 @@ def _with_checkpoint(call: _Call, run: Run) -> Run:
     """Return the run with the earlier batches' checkpoint, or a new one if that is unusable."""
     operator = call.options.operator
     if has_lost_its_end(call.lake, run):
-        raise end_lost(call.lake, run)
-    run = replace(run, taken=taken_before(call.lake, run))
+        raise cannot_resume_error(call.lake, run)
+    run = replace(run, taken=mark_before(call.lake, run))
     if not run.resumed and needs_keys(call.lake, run):
         return _switch_to_keys(call, run)
     is_other = run.upto is None and _has_other_operator(call, run)
     if not run.checkpoint or is_other or is_checkpoint_lost(call.lake, run):
         run = _with_new_checkpoint(run, operator, is_lost=not is_other)
         if run.resumed:
-            write_again(call.lake, run)
+            update_claim(call.lake, run)
     if run.resumed and call.lake.backend.needs_jobs:
         reopen_batch(call.lake, run)
-    refuse_foreign_checkpoint(call.lake, run)
+    require_matching_checkpoint(call.lake, run)
     return run
 
 
@@ -444,7 +446,7 @@ def _switch_to_keys(call: _Call, run: Run) -> Run:
         "find those that are not routed yet. This is slower, but no action is needed"
     )
     structlog.get_logger().warning("messages by key", why=why)
-    return by_key(call.lake, run, call.options.operator)
+    return with_checkpoint_by_key(call.lake, run, call.options.operator)
 
 
 def _has_other_operator(call: _Call, run: Run) -> bool:
@@ -486,9 +488,9 @@ def _plan_and_route(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
     try:
         return route_batch(lake, run, options, provider)
     except EarlierBatchError:
-        before = previous(lake, run)
+        before = previous_run(lake, run)
         if call.exit_function is not None:
-            before = replace(before, pins=apart(before.pins))
+            before = replace(before, refs=without_timelines(before.refs))
         route_batch(lake, before, options, PlanProvider(lake, before, rule_set))
         return route_batch(lake, run, options, provider)
 
@@ -529,7 +531,7 @@ def follow(
     with workers() as pool:
         while not stop():
             # The version alone could be that of a table which was replaced since.
-            version = states_of(lake, ["messages"]) or lake.version("messages")
+            version = table_states(lake, ["messages"]) or lake.version("messages")
             if version != routed_version:
                 try:
                     prepare()

@@ -20,21 +20,21 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.ledger.run_record import Run
-from clwl_spark.routing.history import (
-    FORM,
+from clwl_spark.routing.state import (
     NO_PUT_SEQ,
+    SENDER_STATE_VERSION,
     RoutingState,
     Span,
     chosen_channels,
-    from_bytes,
-    from_state,
     history_table,
     is_damaged,
-    position_of,
-    table_of,
-    to_bytes,
+    parse_state,
+    read_state_position,
+    serialize_state,
+    table_from_tuples,
+    unpack_bucket_state,
 )
-from clwl_spark.routing.history import VERSION as STATE_VERSION
+from clwl_spark.routing.state import VERSION as STATE_VERSION
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
@@ -48,24 +48,24 @@ PAYLOAD: Final = "payload"
 _BATCH: Final = "batch_id"
 
 
-def memory_frame(lake: Lake, run: Run) -> DataFrame:
+def state_frame_before(lake: Lake, run: Run) -> DataFrame:
     """Return `router_memory` from before the run's batch, as a frame."""
     rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
     return rows if isinstance(rows, DataFrame) else frame_from_arrow(lake.spark, rows)
 
 
-def remembers_before(lake: Lake, run: Run) -> bool:
+def has_state_before(lake: Lake, run: Run) -> bool:
     """Return whether any queue manager has routing state before the run's batch."""
     rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
     return not rows.isEmpty() if isinstance(rows, DataFrame) else rows.num_rows > 0
 
 
-def memories_before(lake: Lake, run: Run) -> dict[str, bytes]:
+def states_before(lake: Lake, run: Run) -> dict[str, bytes]:
     """Return each queue manager's serialized state before the run's batch."""
-    return memories_in(rows_before(lake, run))
+    return states_in(state_rows_before(lake, run))
 
 
-def rows_before(lake: Lake, run: Run) -> pa.Table:
+def state_rows_before(lake: Lake, run: Run) -> pa.Table:
     """Return the rows of `router_memory` from before the run's batch."""
     return _state_rows_as_of(lake, run.memory_version)
 
@@ -75,66 +75,68 @@ def _state_rows_as_of(lake: Lake, version: int) -> pa.Table:
     return rows.toArrow() if isinstance(rows, DataFrame) else rows
 
 
-def current_rows(lake: Lake) -> pa.Table:
+def current_state_rows(lake: Lake) -> pa.Table:
     """Return the rows of `router_memory`, if it exists. Raise for an unknown format version."""
     table = lake.in_memory(ROUTER_MEMORY.name)
     _require_current_format(table)
     return table
 
 
-def damaged_memories(lake: Lake) -> dict[int, set[str]]:
+def damaged_states(lake: Lake) -> dict[int, set[str]]:
     """Return the queue managers with a damaged state, by the batch that wrote it, in order."""
     damaged: dict[int, set[str]] = defaultdict(set)
-    for row in current_rows(lake).to_pylist():
+    for row in current_state_rows(lake).to_pylist():
         if is_damaged(row[PAYLOAD]):
             damaged[row[_BATCH]].add(row[c.QMGR])
     return dict(sorted(damaged.items()))
 
 
-def memories_in(table: pa.Table) -> dict[str, bytes]:
+def states_in(table: pa.Table) -> dict[str, bytes]:
     """Return the serialized states in rows of `router_memory`. Raise for an unknown format."""
     _require_current_format(table)
     return dict(zip(table[c.QMGR].to_pylist(), table[PAYLOAD].to_pylist(), strict=True))
 
 
 def _require_current_format(table: pa.Table) -> None:
-    other = {x for x in table[VERSION].to_pylist() if x != FORM}
+    other = {x for x in table[VERSION].to_pylist() if x != SENDER_STATE_VERSION}
     if other:
         raise LakeStateError(
             f"the saved routing state (table {ROUTER_MEMORY.name}) is in format version "
-            f"{min(other)}, but this release of clwl uses version {FORM}. Use the clwl release "
-            "that routed the lake"
+            f"{min(other)}, but this release of clwl uses version {SENDER_STATE_VERSION}. Use the "
+            "clwl release that routed the lake"
         )
 
 
-def memory_rows(lake: Lake, batch_id: int, states: Mapping[str, bytes]) -> pa.Table:
+def state_rows(lake: Lake, batch_id: int, states: Mapping[str, bytes]) -> pa.Table:
     """Build rows for `router_memory` from serialized states, sorted by queue manager."""
     return _build_state_rows(batch_id, states).cast(lake.arrow_schema(ROUTER_MEMORY.name))
 
 
 def _build_state_rows(batch_id: int, states: Mapping[str, bytes]) -> pa.Table:
     """As `state_rows`, without a lake, for use in Spark's workers."""
-    rows = [(qmgr, batch_id, FORM, states[qmgr]) for qmgr in sorted(states)]
-    return table_of(rows, ROUTER_MEMORY.arrow(ROUTER_MEMORY.names))
+    rows = [(qmgr, batch_id, SENDER_STATE_VERSION, states[qmgr]) for qmgr in sorted(states)]
+    return table_from_tuples(rows, ROUTER_MEMORY.arrow(ROUTER_MEMORY.names))
 
 
-def history_of(lake: Lake, states: Mapping[str, bytes]) -> pa.Table:
+def history_rows(lake: Lake, states: Mapping[str, bytes]) -> pa.Table:
     """Derive the rows of `balance_history` from serialized states."""
     columns = lake.arrow_schema(BALANCE_HISTORY.name)
-    chosen = [history_table(x, chosen_channels(from_bytes(y, x))) for x, y in states.items()]
+    chosen = [history_table(x, chosen_channels(parse_state(y, x))) for x, y in states.items()]
     return pa.concat_tables([columns.empty_table(), *(x.cast(columns) for x in chosen)])
 
 
-def unpack_memories(data: bytes) -> dict[str, bytes]:
+def unpack_states(data: bytes) -> dict[str, bytes]:
     """Return the serialized states in a routed state block, by queue manager."""
-    return from_state("", STATE_VERSION, data)
+    return unpack_bucket_state("", STATE_VERSION, data)
 
 
-def memory_batches(batch_id: int, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+def unpack_state_batches(
+    batch_id: int, batches: Iterator[pa.RecordBatch]
+) -> Iterator[pa.RecordBatch]:
     """Turn batches of state blocks into rows of `router_memory`, one per queue manager."""
     for batch in batches:
         for data in batch.column(0):
-            yield from _build_state_rows(batch_id, unpack_memories(data.as_py())).to_batches()
+            yield from _build_state_rows(batch_id, unpack_states(data.as_py())).to_batches()
 
 
 POSITION_COLUMNS: Final = (c.PUT_SEQ, AFTER_SEQ, FIRST_PUT_TIME, c.PUT_TIME)
@@ -153,13 +155,13 @@ Chain = Sequence[Position]
 """A sender's states in order, from ORIGIN to the current one."""
 
 
-def chains(lake: Lake, current: Mapping[str, bytes] | None = None) -> dict[str, Chain]:
+def state_chains(lake: Lake, current: Mapping[str, bytes] | None = None) -> dict[str, Chain]:
     """Return the chain of each sender. `current` defaults to the table `router_memory`."""
     rows = lake.in_memory(SAVED_STATES.name, names=(c.QMGR, *POSITION_COLUMNS))
-    return chains_of(rows, memories_in(current_rows(lake)) if current is None else current)
+    return build_chains(rows, states_in(current_state_rows(lake)) if current is None else current)
 
 
-def chains_of(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:
+def build_chains(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:
     """Return the chain of each sender, given its saved rows and its current state."""
     numbers = (rows[x].cast(pa.int64()).fill_null(FIRST).to_pylist() for x in POSITION_COLUMNS)
     saved: dict[str, set[Position]] = defaultdict(set)
@@ -167,7 +169,7 @@ def chains_of(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:
         saved[qmgr].add(Position(put_seq, Span(*span)))
     found: dict[str, Chain] = {}
     for qmgr, payload in current.items():
-        now = Position(*position_of(payload, qmgr))
+        now = Position(*read_state_position(payload, qmgr))
         found[qmgr] = [ORIGIN] if now.put_seq == NO_PUT_SEQ else _link_states(saved[qmgr], now)
     return found
 
@@ -200,7 +202,7 @@ def earliest_after(chain: Chain, at: int) -> int:
 def states_at(lake: Lake, positions: Iterable[tuple[str, int]]) -> dict[str, bytes]:
     """Read the saved states with these (qmgr, put_seq)."""
     keys = set(positions)
-    states = dict.fromkeys((x for x, y in keys if y == NO_PUT_SEQ), to_bytes(RoutingState()))
+    states = dict.fromkeys((x for x, y in keys if y == NO_PUT_SEQ), serialize_state(RoutingState()))
     if put_seqs := sorted({x for _, x in keys} - {NO_PUT_SEQ}):
         names = (c.QMGR, c.PUT_SEQ, PAYLOAD)
         rows = lake.in_memory(SAVED_STATES.name, c.PUT_SEQ, put_seqs, names=names).to_pylist()
@@ -211,12 +213,12 @@ def states_at(lake: Lake, positions: Iterable[tuple[str, int]]) -> dict[str, byt
 def initial_states(lake: Lake) -> dict[str, bytes]:
     """Return the states that were imported before the lake's first batch."""
     first = lake.in_memory(RUNS.name, "batch_id", [0], names=["memory_version"])[0].to_pylist()
-    return memories_in(_state_rows_as_of(lake, first[0])) if any(first) else {}
+    return states_in(_state_rows_as_of(lake, first[0])) if any(first) else {}
 
 
 def starting_states(lake: Lake, run: Run) -> dict[str, bytes]:
     """Return each sender's state before a batch: the current one, unless the batch restates."""
-    current = memories_before(lake, run)
+    current = states_before(lake, run)
     return (
         current
         if run.restates is None
@@ -231,7 +233,7 @@ def _states_before_period(
     if period.since is None:
         return states_at(lake, ((x, NO_PUT_SEQ) for x in current)) | initial_states(lake)
     stragglers, positions = dict(period.stragglers), []
-    for qmgr, chain in chains(lake, current).items():
+    for qmgr, chain in state_chains(lake, current).items():
         put_seq = stragglers.get(qmgr, chain[last_before(chain, period.since)].put_seq)
         if put_seq != chain[-1].put_seq:
             positions.append((qmgr, put_seq))

@@ -17,14 +17,14 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import PlanKind, QueueType, UseQueue, Via
-from clwl_spark.planning.names import others_named
+from clwl_spark.planning.names import join_remote_queues
 from clwl_spark.snapshots.views import (
     CLUSTERS,
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
     in_clusters,
-    own_rows,
+    local_rows,
 )
 from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
@@ -40,12 +40,12 @@ def queue_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFram
         plans: (plan_id, snapshot_id, viewer, resolved_object, via, reason) of kind QUEUE.
     """
     plans = plans.select(c.PLAN_ID, *VIEW_KEY, c.RESOLVED_OBJECT, c.VIA, c.REASON)
-    others = others_named(plans, senders, topology.queues, c.RESOLVED_OBJECT).where(
+    others = join_remote_queues(plans, senders, topology.queues, c.RESOLVED_OBJECT).where(
         (F.col(c.CLUSTER) != "")
         & ~((F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == ""))
     )
     qmgr_use = senders.select(*VIEW_KEY, CLUSTERS, F.col(c.CLWLUSEQ).alias("qmgr_clwluseq"))
-    local_queues = own_rows(senders, topology.queues, (c.QUEUE, c.CLUSTER)).where(
+    local_queues = local_rows(senders, topology.queues, (c.QUEUE, c.CLUSTER)).where(
         F.col(c.QTYPE) == QueueType.QLOCAL.value
     )
     local = (
@@ -85,7 +85,7 @@ def qmgr_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFrame
         F.lit(False).alias(c.FIRST_OPEN),
     )
     plans = plans.select(c.PLAN_ID, *VIEW_KEY, c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.REASON)
-    aliases = others_named(plans, senders, topology.queues, c.RESOLVED_QMGR).where(
+    aliases = join_remote_queues(plans, senders, topology.queues, c.RESOLVED_QMGR).where(
         (F.col(c.QTYPE) == QueueType.QREMOTE.value)
         & (F.col(c.RNAME) == "")
         & (F.col(c.CLUSTER) != "")
@@ -165,7 +165,7 @@ def _null(type_: str) -> Column:
 _CANDIDATE_COLUMNS = [x for x in ROUTE_CANDIDATES.names if x != c.ELIMINATED_BY]
 
 
-def candidates(instances: DataFrame, channels: DataFrame) -> DataFrame:
+def build_candidates(instances: DataFrame, channels: DataFrame) -> DataFrame:
     """Join instances with their channels, and add the attributes that the rules compare.
 
     Args:

@@ -22,16 +22,16 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, QueueType, Usage
-from clwl_spark.planning.names import NAME, own_definitions
+from clwl_spark.planning.names import NAME, local_queue_definitions
 from clwl_spark.snapshots.views import (
-    DEFAULTS,
-    EVERYBODY,
+    DEFAULT_OBSERVER,
+    TOPOLOGY_DEFAULTS,
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
-    viewers,
+    describe_viewers,
 )
-from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow, with_one_of
+from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow, where_in
 from clwl_spark.tables import columns as c
 
 FACTS: Final = "facts"
@@ -77,17 +77,17 @@ ROUTE_COLUMNS: Final = (
 CURRENT_COLUMNS: Final = (c.CHANNEL, c.REMOTE_QMGR, c.XMITQ)
 
 
-def senders(view_keys: DataFrame, topology: TopologyFrames) -> DataFrame:
+def sender_attributes(view_keys: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Return CLWLMRUC and the transmission queue settings of each (snapshot_id, viewer).
 
     The settings are DEFCLXQ, the queues with a CLCHNAME, and the queues that channels use now.
     """
-    return senders_among(viewers(view_keys, topology), topology)
+    return add_sender_attributes(describe_viewers(view_keys, topology), topology)
 
 
-def senders_among(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+def add_sender_attributes(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Return the rows of `sender_attributes`, given the result of `describe_viewers`."""
-    queues = own_definitions(senders, topology).where(
+    queues = local_queue_definitions(senders, topology).where(
         (F.col(c.USAGE) == Usage.XMITQ.value)
         & (F.col(c.CLCHNAME) != "")
         & (F.col(c.QTYPE) != QueueType.QMODEL.value)
@@ -117,7 +117,7 @@ def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
     )
 
 
-def read_document(document: str | None) -> dict[str, Any]:
+def parse_facts(document: str | None) -> dict[str, Any]:
     """Parse a sender's facts; None means no plans. PLANS and ROUTES always have all columns."""
     lists: dict[str, Any] = from_json(document) if document else {}
     columns = {PLANS: PLAN_COLUMNS, ROUTES: ROUTE_COLUMNS}
@@ -133,7 +133,7 @@ DOCUMENTS: Final = pa.schema([(c.QMGR, pa.string()), (FACTS, pa.string())])
 _CHANNEL: Final = pa.schema([(x, pa.string()) for x in (c.QMGR, c.REMOTE_QMGR, c.CHANNEL)])
 _SENDER: Final = [c.SNAPSHOT_ID, c.QMGR]
 _ATTRIBUTES: Final = (c.CLWLMRUC, c.DEFCLXQ)
-_IS_OWNERS_VIEW: Final = (pc.field(c.OBSERVER) == EVERYBODY) | (
+_IS_OWNERS_VIEW: Final = (pc.field(c.OBSERVER) == DEFAULT_OBSERVER) | (
     pc.field(c.OBSERVER) == pc.field(c.QMGR)
 )
 Rows = list[dict[str, Any]]
@@ -142,7 +142,7 @@ BySender = dict[tuple[str, str], Rows]
 """Rows by (snapshot_id, qmgr)."""
 
 
-def facts_of_frames(
+def build_facts_from_frames(
     plans: DataFrame,
     candidates: DataFrame,
     topology: TopologyFrames,
@@ -155,7 +155,7 @@ def facts_of_frames(
     survivors = candidates.where(F.col(c.ELIMINATED_BY).isNull()).select(*CANDIDATE_COLUMNS)
     documents = []
     for group in sender_groups(to_arrow(plans.select(c.QMGR, *PLAN_COLUMNS))):
-        routes = to_arrow(with_one_of(survivors, c.PLAN_ID, group[c.PLAN_ID].to_pylist()))
+        routes = to_arrow(where_in(survivors, c.PLAN_ID, group[c.PLAN_ID].to_pylist()))
         documents.append(build_facts(group, routes, tables, resets=resets, by_factor=by_factor))
     rows = pa.concat_tables(documents) if documents else DOCUMENTS.empty_table()
     return frame_from_arrow(plans.sparkSession, rows)
@@ -283,16 +283,16 @@ def _qmgr_rows(
     columns = [*_SENDER, c.OBSERVER, *_ATTRIBUTES]
     if isinstance(table, DataFrame):
         table = _collect_dataset(
-            table.where(F.col(c.OBSERVER).isin(EVERYBODY, F.col(c.QMGR))), columns
+            table.where(F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, F.col(c.QMGR))), columns
         )
     rows = _semi_join(table.filter(_IS_OWNERS_VIEW), senders).to_table(columns).to_pylist()
-    rows.sort(key=lambda row: row[c.OBSERVER] != EVERYBODY)
+    rows.sort(key=lambda row: row[c.OBSERVER] != DEFAULT_OBSERVER)
     return {(row[c.SNAPSHOT_ID], row[c.QMGR]): row for row in rows}
 
 
 def _with_defaults(row: Mapping[str, Any]) -> dict[str, Any]:
     """Select a sender's CLWLMRUC and DEFCLXQ, with MQ's defaults in place of nulls (P1)."""
-    defaults = DEFAULTS["queue_managers"]
+    defaults = TOPOLOGY_DEFAULTS["queue_managers"]
     return {x: defaults[x] if row.get(x) is None else row[x] for x in _ATTRIBUTES}
 
 
@@ -312,7 +312,9 @@ def _clchname_queues(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySend
         .aggregate([])
     )
     rows = _semi_join(defined, keys).to_table(columns).to_pylist()
-    rows.sort(key=lambda row: (row[c.CLUSTER] or "", row[c.OBSERVER] == EVERYBODY), reverse=True)
+    rows.sort(
+        key=lambda row: (row[c.CLUSTER] or "", row[c.OBSERVER] == DEFAULT_OBSERVER), reverse=True
+    )
     by_sender: BySender = defaultdict(list)
     for row in {tuple(row[x] for x in names): row for row in rows}.values():
         if row[c.USAGE] == Usage.XMITQ and row[c.CLCHNAME] and row[c.QTYPE] != QueueType.QMODEL:

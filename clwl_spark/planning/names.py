@@ -1,8 +1,8 @@
 """Resolve the names of many requests at once.
 
 Resolution follows a chain of definitions, which does not suit SQL. So Spark gathers, for each
-snapshot and sender, the few definitions and names that the chain can reach, and `resolve` runs on
-those in Python.
+snapshot and sender, the few definitions and names that the chain can reach, and `resolve_name` runs
+on those in Python.
 """
 
 from collections.abc import Iterable, Iterator
@@ -13,25 +13,25 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.algorithm.resolution import QmgrView, QueueDefinition, resolve
+from clwl_spark.mq.algorithm.resolution import QmgrView, QueueDefinition, resolve_name
 from clwl_spark.mq.vocabulary import QSG_TRANSMIT_QUEUE, QueueType, SharedQueueManagerName
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import (
-    CHANNELS_SIGHT,
+    CHANNEL_VIEW_COLUMNS,
     CLUSTERS,
-    QUEUES_SIGHT,
+    QUEUE_VIEW_COLUMNS,
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
     group_members,
     has_row,
     in_clusters,
-    others_asked,
-    own_rows,
-    sight_of,
+    local_rows,
+    present_view_columns,
+    remote_rows_after_first_open,
 )
-from clwl_spark.spark.internals import known_to_have
-from clwl_spark.spark.materialize import Materialize, inline, is_seen_to_differ, mapped
+from clwl_spark.spark.internals import set_cached_schema
+from clwl_spark.spark.materialize import Materialize, inline, is_known_unique, map_batches
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 
@@ -89,7 +89,7 @@ _GATHERED: Final = from_arrow_schema(
 )
 
 
-def resolutions(
+def resolve_names(
     requests: DataFrame, senders: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
     """Resolve each distinct (snapshot_id, viewer, object_name, object_qmgr).
@@ -97,7 +97,7 @@ def resolutions(
     Grain: one row per request, with the fields of `mq.algorithm.resolution.Resolution`.
     Source: SEMANTICS 2, S2a, P6.
     """
-    definitions = own_definitions(senders, topology)
+    definitions = local_queue_definitions(senders, topology)
     if materialize is not inline:  # Reading a few rows twice is cheaper than a job.
         definitions = materialize(definitions)
     names = materialize(_reachable_names(requests, definitions, senders))
@@ -108,13 +108,13 @@ def resolutions(
     )
     for name, rows, columns in (
         ("definitions", _definitions_with_names(definitions, names), (NAME, *DEFINITION)),
-        ("seen_queues", seen_queues(senders, topology, names), (NAME, c.DEFBIND)),
-        ("seen_qmgrs", seen_qmgrs(senders, topology, names), (NAME,)),
+        ("seen_queues", visible_queues(senders, topology, names), (NAME, c.DEFBIND)),
+        ("seen_qmgrs", visible_qmgrs(senders, topology, names), (NAME,)),
     ):
         collected = rows.groupBy(*VIEW_KEY).agg(F.collect_list(F.struct(*columns)).alias(name))
         gathered = gathered.join(collected, list(VIEW_KEY), "left")
-    known_to_have(gathered, _GATHERED)
-    return mapped(gathered, _resolve_batches, _ARROW_SCHEMA, materialize)
+    set_cached_schema(gathered, _GATHERED)
+    return map_batches(gathered, _resolve_batches, _ARROW_SCHEMA, materialize)
 
 
 def sender_settings(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
@@ -128,17 +128,17 @@ def sender_settings(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     return senders.select(*names).join(collected, group, "left").select(*names, _MEMBERS)
 
 
-def own_definitions(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+def local_queue_definitions(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Return the queues that each sender defines, with one row per (snapshot_id, viewer, name).
 
     The attributes are those of the lowest cluster's row. `shared` is true if the queue is in one of
     the sender's clusters (S3, P3).
     """
-    rows = own_rows(senders, topology.queues, (c.QUEUE, c.CLUSTER)).join(
+    rows = local_rows(senders, topology.queues, (c.QUEUE, c.CLUSTER)).join(
         senders.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
     )
     attributes = [x for x in (*DEFINITION, c.CLCHNAME) if x != "shared"]
-    if is_seen_to_differ(topology.queues, (c.SNAPSHOT_ID, c.QMGR, c.QUEUE)):
+    if is_known_unique(topology.queues, (c.SNAPSHOT_ID, c.QMGR, c.QUEUE)):
         shared = in_clusters(c.CLUSTER).alias("shared")
         return rows.select(*VIEW_KEY, F.col(c.QUEUE).alias(NAME), shared, *attributes)
     return (
@@ -151,7 +151,7 @@ def own_definitions(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     )
 
 
-def seen_queues(
+def visible_queues(
     senders: DataFrame, topology: TopologyFrames, names: DataFrame | None = None
 ) -> DataFrame:
     """List the queue names that each sender sees on other queue managers; all, or among `names`.
@@ -164,7 +164,7 @@ def seen_queues(
     return queues.groupBy(*VIEW_KEY, NAME).agg(lowest.alias(c.DEFBIND))
 
 
-def seen_qmgrs(
+def visible_qmgrs(
     senders: DataFrame, topology: TopologyFrames, names: DataFrame | None = None
 ) -> DataFrame:
     """List the queue managers and remote aliases that each sender sees; all, or among `names`.
@@ -172,12 +172,14 @@ def seen_qmgrs(
     Grain: one row per (snapshot_id, viewer, name).
     """
     aliases = _remote_queues(senders, topology, names).where(_is_qmgr_alias())
-    sight = sight_of(senders, CHANNELS_SIGHT)
+    sight = present_view_columns(senders, CHANNEL_VIEW_COLUMNS)
     looking = senders.select(*VIEW_KEY, CLUSTERS, *sight)
     channels = topology.cluster_channels.withColumn(NAME, F.col(c.QMGR))
     if names is not None:
         channels = channels.join(F.broadcast(names.select(NAME).distinct()), NAME, "left_semi")
-    qmgrs = others_asked(looking, channels, sight, (NAME, ())).where(in_clusters(c.CLUSTER))
+    qmgrs = remote_rows_after_first_open(looking, channels, sight, (NAME, ())).where(
+        in_clusters(c.CLUSTER)
+    )
     if names is not None:
         qmgrs = qmgrs.join(names, [*VIEW_KEY, NAME], "left_semi")
     return aliases.select(*VIEW_KEY, NAME).union(qmgrs.select(*VIEW_KEY, NAME)).distinct()
@@ -187,27 +189,29 @@ def _remote_queues(
     senders: DataFrame, topology: TopologyFrames, names: DataFrame | None
 ) -> DataFrame:
     """Return other queue managers' queues in each sender's clusters; all, or among `names`."""
-    sight = sight_of(senders, QUEUES_SIGHT)
+    sight = present_view_columns(senders, QUEUE_VIEW_COLUMNS)
     looking = senders.select(*VIEW_KEY, CLUSTERS, *sight)
     also: tuple[str, ...] = ()
     if names is not None:
         looking, also = names.join(looking, list(VIEW_KEY)), (NAME,)
     queues = topology.queues.withColumn(NAME, F.col(c.QUEUE))
-    rows = others_asked(looking, queues, sight, (NAME, also))
+    rows = remote_rows_after_first_open(looking, queues, sight, (NAME, also))
     return rows.where(in_clusters(c.CLUSTER))
 
 
-def others_named(rows: DataFrame, senders: DataFrame, queues: DataFrame, name: str) -> DataFrame:
+def join_remote_queues(
+    rows: DataFrame, senders: DataFrame, queues: DataFrame, name: str
+) -> DataFrame:
     """Join rows with the queues on other queue managers that have the name in their column `name`.
 
     `rows` has snapshot_id and viewer. The table `queues` must not have a column `name`.
 
     Grain: one row per (row, visible queue row), with `first_open`.
     """
-    sight = sight_of(senders, QUEUES_SIGHT)
+    sight = present_view_columns(senders, QUEUE_VIEW_COLUMNS)
     looking = rows.join(senders.select(*VIEW_KEY, *sight), list(VIEW_KEY))
     called = queues.withColumn(name, F.col(c.QUEUE))
-    return others_asked(looking, called, sight, (name, (name,)))
+    return remote_rows_after_first_open(looking, called, sight, (name, (name,)))
 
 
 def _is_qmgr_alias() -> Column:
@@ -239,7 +243,7 @@ def _resolve_batches(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBat
         yield pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_ARROW_SCHEMA)))
 
 
-def knowledge(
+def build_qmgr_view(
     sender: Row, definitions: Iterable[Row], queues: Iterable[Row], qmgrs: Iterable[Row]
 ) -> QmgrView:
     """Assemble what one queue manager can resolve names against.
@@ -269,9 +273,9 @@ def knowledge(
 def _resolve_sender(row: Row) -> Iterator[tuple[Any, ...]]:
     """Resolve one sender's requests, and yield each result in the order of `_ARROW_SCHEMA`."""
     lists = (row[name] or () for name in ("definitions", "seen_queues", "seen_qmgrs"))
-    view = knowledge(row, *lists)
+    view = build_qmgr_view(row, *lists)
     for request in row["asked"]:
         name = request[c.OBJECT_NAME], request[c.OBJECT_QMGR]
-        x = resolve(view, *name)
+        x = resolve_name(view, *name)
         end = x.kind, x.reason, x.resolved_object, x.resolved_qmgr, x.path, x.bind_default, x.xmitq
         yield (row[c.SNAPSHOT_ID], row[VIEWER], *name, *end, x.failed_step, x.failed_object)

@@ -20,8 +20,8 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
-from clwl_spark.mq.algorithm.rules import NEWEST, Semantics, later_than_put_enabled
-from clwl_spark.mq.algorithm.transmit import now
+from clwl_spark.mq.algorithm.rules import NEWEST, Semantics, rules_after_put_enabled
+from clwl_spark.mq.algorithm.transmit import current_xmitq
 from clwl_spark.mq.vocabulary import (
     Algorithm,
     Edition,
@@ -34,40 +34,40 @@ from clwl_spark.mq.vocabulary import (
     Via,
 )
 from clwl_spark.planning.candidates import (
-    candidates,
+    build_candidates,
     qmgr_instances,
     queue_instances,
     topic_instances,
 )
-from clwl_spark.planning.facts import senders_among, transmission_queues
-from clwl_spark.planning.names import NAME, own_definitions, resolutions
+from clwl_spark.planning.facts import add_sender_attributes, transmission_queues
+from clwl_spark.planning.names import NAME, local_queue_definitions, resolve_names
 from clwl_spark.planning.topics import (
     aliased_publications,
-    destinations,
+    drop_local_publications,
+    inhibited_publications,
     matching_topics,
-    not_kept_local,
-    published,
-    rejected,
-    topic_ends,
-    topic_resolutions,
+    possible_topic_targets,
+    resolve_publications,
+    select_publications,
+    topic_destinations,
 )
-from clwl_spark.rules import eliminate
-from clwl_spark.rules.exit import seeing_all
+from clwl_spark.rules import apply_rules
+from clwl_spark.rules.exit import with_exit_columns
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, choice_reason, in_play
 from clwl_spark.snapshots.views import (
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
-    channels_asked,
+    channels_after_first_open,
+    describe_viewers,
+    drop_unused_first_opens,
     has_row,
     status_tier,
-    viewers,
     with_channel_status,
     with_first_opens,
-    without_asking,
 )
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, rows_at_hand
-from clwl_spark.spark.materialize import Materialize, as_it_is, broadcast_if_small, select_at_hand
+from clwl_spark.spark.materialize import Materialize, broadcast_if_small, keep_lazy, select_at_hand
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
@@ -97,7 +97,7 @@ class LookupContext:
 
     def channels(self, senders: DataFrame, targets: DataFrame) -> DataFrame:
         """Return the channels to some destinations that the senders see, with their status."""
-        in_view = channels_asked(senders, self.topology, targets)
+        in_view = channels_after_first_open(senders, self.topology, targets)
         return self.materialize(with_channel_status(in_view, self.topology, targets))
 
 
@@ -129,7 +129,7 @@ def _look_up_queues(requests: DataFrame, context: LookupContext) -> LookupResult
     of_topics = (F.lit(None).cast("string").alias(x) for x in (c.CLROUTE, c.TOPICSTR))
     result = LookupResult(
         queues.select(*_RESOLVED, *of_topics),
-        candidates(instances, channels),
+        build_candidates(instances, channels),
         _first_open_plans(instances, channels),
     )
     if has_row(queues, lambda col: col(c.KIND) == PlanKind.TOPIC.value):
@@ -182,22 +182,22 @@ def _look_up_topics(requests: DataFrame, context: LookupContext) -> LookupResult
     senders = context.senders.join(
         requests.select(*VIEW_KEY).distinct(), list(VIEW_KEY), "left_semi"
     )
-    requests = published(requests, is_onward=context.is_onward)
+    requests = select_publications(requests, is_onward=context.is_onward)
     matched = context.materialize(matching_topics(requests, senders, topology))
-    targets = broadcast_if_small(topic_ends(matched, topology), context.materialize)
+    targets = broadcast_if_small(possible_topic_targets(matched, topology), context.materialize)
     channels = context.channels(senders, targets)
-    outgoing = not_kept_local(requests, matched, senders, topology, edition)
+    outgoing = drop_local_publications(requests, matched, senders, topology, edition)
     chosen = context.materialize(
-        destinations(outgoing, channels, topology, edition, context.materialize)
+        topic_destinations(outgoing, channels, topology, edition, context.materialize)
     )
     disabled = None
     if has_row(topology.topics, lambda col: ~col(c.PUB_ENABLED)):
-        disabled = context.materialize(rejected(requests, chosen, senders, topology))
+        disabled = context.materialize(inhibited_publications(requests, chosen, senders, topology))
         chosen = context.materialize(chosen.join(disabled, c.PLAN_ID, "left_anti"))
     instances = topic_instances(chosen)
     return LookupResult(
-        topic_resolutions(requests, matched, chosen, disabled),
-        candidates(instances, channels),
+        resolve_publications(requests, matched, chosen, disabled),
+        build_candidates(instances, channels),
         _first_open_plans(instances, channels),
     )
 
@@ -214,18 +214,18 @@ def _resolve_queue_requests(
 ) -> DataFrame:
     """Add the result of name resolution to each request for a queue."""
     names = requests.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()
-    resolved = resolutions(names, senders, topology, materialize)
+    resolved = resolve_names(names, senders, topology, materialize)
     return requests.join(resolved, [*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR])
 
 
-MET_BY: Final[Mapping[ObjectType, Callable[[DataFrame, LookupContext], LookupResult]]] = {
+_LOOKUPS: Final[Mapping[ObjectType, Callable[[DataFrame, LookupContext], LookupResult]]] = {
     ObjectType.QUEUE: _look_up_queues,
     ObjectType.TOPIC: _look_up_topics,
 }
 """The lookup for each object type. In its requests, `qmgr` is renamed to `viewer`."""
 
 
-def is_closed_xmitq(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+def is_put_disabled_xmitq(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
     """Match put-disabled transmission queues, with Spark's or Arrow's columns."""
     return (col(c.USAGE) == Usage.XMITQ.value) & ~col(c.PUT_ENABLED)
 
@@ -235,14 +235,14 @@ def must_duplicate(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
     return (col(c.STRMQOS) == StreamQuality.MUSTDUP.value) & (col(c.STREAMQ) != "")
 
 
-def with_closed_xmitqs(
+def fail_on_disabled_xmitqs(
     candidates: DataFrame, plans: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
     """Set `put_reason` of the remote candidates whose transmission queue is put-disabled.
 
     Few queue managers have such a queue, so their channels are matched on the driver.
     """
-    queues = own_definitions(senders, topology).where(is_closed_xmitq(F.col))
+    queues = local_queue_definitions(senders, topology).where(is_put_disabled_xmitq(F.col))
     closed = {tuple(row) for row in queues.select(*VIEW_KEY, NAME).collect()}
     if not closed:
         return candidates
@@ -250,7 +250,7 @@ def with_closed_xmitqs(
     owners = frame_from_rows(spark, sorted({x[:2] for x in closed}), key)
     xmitqs = {
         (row[c.SNAPSHOT_ID], row[VIEWER]): transmission_queues(row.asDict(recursive=True))
-        for row in senders_among(senders.join(owners, list(VIEW_KEY)), topology).collect()
+        for row in add_sender_attributes(senders.join(owners, list(VIEW_KEY)), topology).collect()
     }
     plan_senders = plans.select(c.PLAN_ID, c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER))
     plan_senders = plan_senders.join(owners, list(VIEW_KEY))
@@ -259,7 +259,7 @@ def with_closed_xmitqs(
     rows = [
         (snapshot, qmgr, dest, channel, Reason.PUT_INHIBITED.value, xmitq)
         for snapshot, qmgr, dest, channel in channels
-        if (snapshot, qmgr, xmitq := now(channel, dest, xmitqs[snapshot, qmgr])) in closed
+        if (snapshot, qmgr, xmitq := current_xmitq(channel, dest, xmitqs[snapshot, qmgr])) in closed
     ]
     if not rows:
         return candidates
@@ -268,9 +268,11 @@ def with_closed_xmitqs(
     return _with_failures(candidates, failing)
 
 
-def duplicated(plans: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+def plans_with_required_copy(
+    plans: DataFrame, senders: DataFrame, topology: TopologyFrames
+) -> DataFrame:
     """List the plans that can end on a local MUSTDUP queue, each with that queue's `streamq`."""
-    queues = own_definitions(senders, topology).where(must_duplicate(F.col))
+    queues = local_queue_definitions(senders, topology).where(must_duplicate(F.col))
     streamed = queues.select(
         c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), F.col(NAME).alias(c.RESOLVED_OBJECT), c.STREAMQ
     )
@@ -333,7 +335,7 @@ STATUS_EDITS: Final = (
 )
 
 
-def copied(rows: DataFrame, variants: DataFrame) -> DataFrame:
+def copy_for_variants(rows: DataFrame, variants: DataFrame) -> DataFrame:
     """Copy plans or candidates once for each variant of their plan, with the variant's columns.
 
     Args:
@@ -342,13 +344,13 @@ def copied(rows: DataFrame, variants: DataFrame) -> DataFrame:
     return rows.withColumnRenamed(c.PLAN_ID, BASE_ID).join(variants, BASE_ID).drop(BASE_ID)
 
 
-def patched(candidates: DataFrame, variants: DataFrame, *edits: DataFrame) -> DataFrame:
+def patch_candidates(candidates: DataFrame, variants: DataFrame, *edits: DataFrame) -> DataFrame:
     """Copy candidates for each variant, apply edits in order, and drop `eliminated_by`.
 
     A column `new_X` of an edit replaces X unless it is null, and a new status brings its tier. The
     edit's other columns select the copies, and must be unique.
     """
-    rows = copied(candidates.drop(c.ELIMINATED_BY), variants)
+    rows = copy_for_variants(candidates.drop(c.ELIMINATED_BY), variants)
     for edit in edits:
         names = [x for x in edit.columns if x.startswith(NEW)]
         values = {x.removeprefix(NEW): F.col(x) for x in names}
@@ -417,7 +419,7 @@ def make_plans(
     requests: DataFrame,
     topology: TopologyFrames,
     rule_set: RuleSet,
-    materialize: Materialize = as_it_is,
+    materialize: Materialize = keep_lazy,
     object_types: Collection[str] = tuple(ObjectType),
 ) -> Plans:
     """Resolve requests, list their candidates and apply the rules.
@@ -426,12 +428,12 @@ def make_plans(
         requests: (plan_id, *REQUEST), distinct.
         object_types: the types that occur in the requests. The steps for others are skipped.
     """
-    return judged_by(
-        rule_set, unjudged(requests, topology, rule_set, materialize, object_types), materialize
+    return finish_plans(
+        rule_set, draft_plans(requests, topology, rule_set, materialize, object_types), materialize
     )
 
 
-def unjudged(
+def draft_plans(
     requests: DataFrame,
     topology: TopologyFrames,
     rule_set: RuleSet,
@@ -445,7 +447,7 @@ def unjudged(
     draft = _look_up(requests, topology, rule_set, materialize, object_types)
     if not has_row(topology.queues, must_duplicate):
         return draft
-    streams = materialize(duplicated(draft.plans, draft.known, topology))
+    streams = materialize(plans_with_required_copy(draft.plans, draft.known, topology))
     if streams.isEmpty():
         return draft
     puts = streams.select(
@@ -458,7 +460,7 @@ def unjudged(
         F.lit(None).cast("string").alias(c.SCOPE),
     )
     puts = materialize(puts.distinct().select(plan_id().alias(c.PLAN_ID), *REQUEST))
-    copies = judged_by(
+    copies = finish_plans(
         rule_set, _look_up(puts, topology, rule_set, materialize, [ObjectType.QUEUE]), materialize
     )
     plans, rows = with_failed_copies(
@@ -478,21 +480,21 @@ def _look_up(
     edition = rule_set.semantics.edition
     puts = requests.withColumnRenamed(c.QMGR, VIEWER)
     keys = _sender_keys(requests)
-    senders = without_asking(
-        materialize(with_first_opens(viewers(keys, topology), topology, edition, keys))
+    senders = drop_unused_first_opens(
+        materialize(with_first_opens(describe_viewers(keys, topology), topology, edition, keys))
     )
     context = LookupContext(senders, topology, edition, rule_set.is_onward, materialize)
-    types = [x for x in MET_BY if x in object_types]
+    types = [x for x in _LOOKUPS if x in object_types]
     parts = [
-        MET_BY[x](puts if [x] == types else puts.where(F.col(c.OBJECT_TYPE) == x.value), context)
+        _LOOKUPS[x](puts if [x] == types else puts.where(F.col(c.OBJECT_TYPE) == x.value), context)
         for x in types
     ]
     plans = requests.join(reduce(DataFrame.unionByName, (x.resolved for x in parts)), c.PLAN_ID)
     opened = reduce(DataFrame.union, (x.opened for x in parts)).distinct()
     plans = _with_first_open(plans, opened, edition)
     candidates = materialize(reduce(DataFrame.unionByName, (x.candidates for x in parts)))
-    if has_row(topology.queues, is_closed_xmitq):
-        candidates = materialize(with_closed_xmitqs(candidates, requests, senders, topology))
+    if has_row(topology.queues, is_put_disabled_xmitq):
+        candidates = materialize(fail_on_disabled_xmitqs(candidates, requests, senders, topology))
     return DraftPlans(plans, candidates, senders, topology)
 
 
@@ -505,24 +507,26 @@ def _sender_keys(requests: DataFrame) -> DataFrame:
     return frame_from_arrow(requests.sparkSession, distinct.rename_columns(VIEW_KEY))
 
 
-def judged_by(rule_set: RuleSet, draft: DraftPlans, materialize: Materialize) -> Plans:
+def finish_plans(rule_set: RuleSet, draft: DraftPlans, materialize: Materialize) -> Plans:
     """Apply the rules and the workload exit to draft plans, and set each plan's reason code."""
     exit_function = rule_set.exit_function
     if exit_function is not None:
-        exit_function = seeing_all(exit_function, draft.plans, draft.known, draft.topology)
-    marked = materialize(eliminate(draft.candidates, rule_set.algorithm, exit_function))
+        exit_function = with_exit_columns(exit_function, draft.plans, draft.known, draft.topology)
+    marked = materialize(apply_rules(draft.candidates, rule_set.algorithm, exit_function))
     return Plans(
         _with_reasons(draft.plans, marked, rule_set.algorithm),
         select_at_hand(marked, ROUTE_CANDIDATES.names),
     )
 
 
-def exit_for(rule_set: RuleSet, plans: DataFrame, topology: TopologyFrames) -> Rule | None:
+def prepare_exit(rule_set: RuleSet, plans: DataFrame, topology: TopologyFrames) -> Rule | None:
     """Return the workload exit with its extra input columns, to apply the rules to plans again."""
     if rule_set.exit_function is None:
         return None
     senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    return seeing_all(rule_set.exit_function, plans, viewers(senders, topology), topology)
+    return with_exit_columns(
+        rule_set.exit_function, plans, describe_viewers(senders, topology), topology
+    )
 
 
 def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> DataFrame:
@@ -541,7 +545,7 @@ def _with_reasons(resolved: DataFrame, candidates: DataFrame, algorithm: Algorit
     """
     causes = {"closed": ~F.col(c.IS_LOCAL), "streamed": F.col(c.IS_LOCAL)}
     of_choice = candidates.groupBy(*CHOICE_KEY).agg(
-        choice_reason(later_than_put_enabled(algorithm)).alias("choice_reason"),
+        choice_reason(rules_after_put_enabled(algorithm)).alias("choice_reason"),
         *(F.min(F.when(in_play() & x, F.col(c.FAILED_OBJECT))).alias(y) for y, x in causes.items()),
     )
     of_plan = of_choice.groupBy(c.PLAN_ID).agg(

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 
-from clwl_spark.mq.algorithm.authority import deciding
+from clwl_spark.mq.algorithm.authority import most_specific_profile
 from clwl_spark.mq.vocabulary import SCTQ
 from clwl_spark.tables import columns as c
 
@@ -36,7 +36,7 @@ class PutPermission(NamedTuple):
     may_put: bool
 
 
-def put_authority(rows: Iterable[Mapping[str, Any]], name: str = SCTQ) -> list[PutPermission]:
+def put_permissions(rows: Iterable[Mapping[str, Any]], name: str = SCTQ) -> list[PutPermission]:
     """Return whether each principal and group may put to a queue name, given rows of `authorities`.
 
     Grain: one per queue manager and entity that has a matching profile, in that order.
@@ -48,7 +48,7 @@ def put_authority(rows: Iterable[Mapping[str, Any]], name: str = SCTQ) -> list[P
             records.setdefault(holder, {})[row[c.PROFILE]] = row[c.AUTHORITIES] or ""
     puts = []
     for holder, profiles in sorted(records.items()):
-        profile = deciding(profiles, name)
+        profile = most_specific_profile(profiles, name)
         if profile is not None:
             puts.append(PutPermission(*holder, profile, PUT in profiles[profile].split(",")))
     return puts

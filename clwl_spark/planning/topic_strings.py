@@ -40,7 +40,9 @@ def topic_matches(pattern: str, wschema: str, topic: str, blocked_levels: int = 
     return not is_blocked and _levels_match(levels, topic.split("/"))
 
 
-def matching(publications: DataFrame, subscriptions: DataFrame, on: Sequence[str]) -> DataFrame:
+def join_subscriptions(
+    publications: DataFrame, subscriptions: DataFrame, on: Sequence[str]
+) -> DataFrame:
     """Join publications with the subscriptions whose pattern matches their topic string.
 
     There may be as many subscriptions as strings. So a pattern is tried only on the strings that
@@ -51,12 +53,14 @@ def matching(publications: DataFrame, subscriptions: DataFrame, on: Sequence[str
         subscriptions: (pattern, wschema, ...).
         on: other join columns.
     """
-    above = publications.withColumn(STEM, F.explode(ancestors(stem_of(c.OBJECT_NAME))))
-    pairs = above.join(subscriptions.withColumn(STEM, stem_of(PATTERN)), [*on, STEM]).drop(STEM)
+    above = publications.withColumn(STEM, F.explode(ancestors(literal_prefix(c.OBJECT_NAME))))
+    pairs = above.join(subscriptions.withColumn(STEM, literal_prefix(PATTERN)), [*on, STEM]).drop(
+        STEM
+    )
     return pairs.mapInPandas(_filter_matching, pairs.schema)
 
 
-def stem_of(column: str) -> Column:
+def literal_prefix(column: str) -> Column:
     """Return a string's levels before its first possible wildcard, each preceded by `/`.
 
     The result is '' if the string begins with a wildcard, and '' is an ancestor of every prefix.
@@ -101,7 +105,7 @@ def _filter_matching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
         yield frame[[topic_matches(*pair) for pair in pairs]]
 
 
-LONGEST: Final = 10_240
+MAX_TOPIC_LENGTH: Final = 10_240
 _WILDCARDS: Final = ("+", "#")
 
 
@@ -114,8 +118,8 @@ def check_topic_string(text: str) -> None:
     fault = None
     if not text.strip():
         fault = "it is blank"
-    elif len(text) > LONGEST:
-        fault = f"it has {len(text)} characters, and the limit is {LONGEST}"
+    elif len(text) > MAX_TOPIC_LENGTH:
+        fault = f"it has {len(text)} characters, and the limit is {MAX_TOPIC_LENGTH}"
     elif "\0" in text:
         fault = "it contains a null character"
     elif wild := next((level for level in text.split("/") if level in _WILDCARDS), None):
@@ -127,7 +131,9 @@ def check_topic_string(text: str) -> None:
         )
 
 
-def reaching(topics: DataFrame, subscriptions: DataFrame, on: Sequence[str]) -> DataFrame:
+def join_subscriptions_below(
+    topics: DataFrame, subscriptions: DataFrame, on: Sequence[str]
+) -> DataFrame:
     """Join topics with the subscriptions whose pattern can match the topic or a string below it.
 
     A pair is tried only if one `literal_prefix` begins with the other.
@@ -137,7 +143,7 @@ def reaching(topics: DataFrame, subscriptions: DataFrame, on: Sequence[str]) -> 
         subscriptions: (pattern, wschema, ...).
         on: other join columns.
     """
-    topic, pattern, key = stem_of(c.TOPICSTR), stem_of(PATTERN), [*on, STEM]
+    topic, pattern, key = literal_prefix(c.TOPICSTR), literal_prefix(PATTERN), [*on, STEM]
     above = topics.withColumn(STEM, F.explode(ancestors(topic)))
     from_above = above.join(subscriptions.withColumn(STEM, pattern), key)
     below = subscriptions.withColumn(STEM, F.explode(ancestors(pattern)))

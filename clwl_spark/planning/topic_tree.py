@@ -10,17 +10,17 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import Edition, Reach, SubType, WildcardOperation
-from clwl_spark.planning.topic_strings import BLOCKED_LEVELS, PATTERN, ancestors, matching
+from clwl_spark.planning.topic_strings import BLOCKED_LEVELS, PATTERN, ancestors, join_subscriptions
 from clwl_spark.snapshots.views import (
     CLUSTERS,
     TOPICS_SEEN_BY,
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
+    describe_viewers,
     has_row,
-    others_rows,
-    own_rows,
-    viewers,
+    local_rows,
+    remote_rows,
 )
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.spark.materialize import Materialize
@@ -31,7 +31,7 @@ IS_OTHERS: Final = "is_others"
 _BLOCK: Final = WildcardOperation.BLOCK.value
 
 
-def topics_seen(
+def join_visible_topics(
     rows: DataFrame, senders: DataFrame, topology: TopologyFrames, by: str
 ) -> DataFrame:
     """Join rows with their viewer's local topic objects and the cluster topics that it sees.
@@ -44,8 +44,8 @@ def topics_seen(
     """
     sight = senders.select(*VIEW_KEY, TOPICS_SEEN_BY, F.explode(CLUSTERS).alias(c.CLUSTER))
     looking = rows.join(sight, list(VIEW_KEY))
-    others = others_rows(looking, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, by))
-    local = rows.join(own_rows(senders, topology.topics, (c.TOPIC, c.CLUSTER)), [*VIEW_KEY, by])
+    others = remote_rows(looking, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, by))
+    local = rows.join(local_rows(senders, topology.topics, (c.TOPIC, c.CLUSTER)), [*VIEW_KEY, by])
     columns = [x for x in local.columns if x != c.OBSERVER]
     return others.select(*columns, F.lit(1).alias(IS_OTHERS)).unionByName(
         local.select(*columns, F.lit(0).alias(IS_OTHERS))
@@ -55,7 +55,7 @@ def topics_seen(
 def topics_above(strings: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Find the visible topic objects at and above each (snapshot_id, viewer, string)."""
     above = F.array_distinct(F.concat(ancestors(F.col(STRING)), F.array(F.lit(""))))
-    return topics_seen(
+    return join_visible_topics(
         strings.withColumn(c.TOPICSTR, F.explode(above)), senders, topology, c.TOPICSTR
     )
 
@@ -95,7 +95,7 @@ def publish_disabled(
     return strings.join(disabled, [*VIEW_KEY, STRING]).select(c.PLAN_ID, c.FAILED_OBJECT)
 
 
-def with_blocks(
+def with_blocked_levels(
     rows: DataFrame, qmgr: str, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
     """Add `blocked_levels` for `join_subscriptions`, if any topic has WILDCARD(BLOCK).
@@ -110,7 +110,7 @@ def with_blocks(
     strings = materialize(
         rows.select(c.SNAPSHOT_ID, *(F.col(x).alias(y) for x, y in names.items())).distinct()
     )
-    senders = materialize(viewers(strings.select(*VIEW_KEY).distinct(), topology))
+    senders = materialize(describe_viewers(strings.select(*VIEW_KEY).distinct(), topology))
     blocks = materialize(
         _effective_topics_above(strings, senders, topology)
         .where((F.col(c.WILDCARD) == _BLOCK) & (F.col(c.TOPICSTR) != ""))
@@ -132,7 +132,7 @@ _ORDER: Final = (IS_OTHERS, c.TOPIC, c.CLUSTER, c.QMGR)
 """Breaks ties between topic objects with the same TOPICSTR."""
 
 
-def scopes_above(
+def inherited_scopes(
     strings: DataFrame, senders: DataFrame, topology: TopologyFrames, scope: str
 ) -> DataFrame:
     """Find the scope (`reach`) that each (snapshot_id, viewer, string) inherits from a topic.
@@ -160,7 +160,9 @@ def has_no_scope(topology: TopologyFrames, scope: str) -> bool:
     return rows is not None and not {*_SCOPES}.intersection(pc.unique(rows[scope]).to_pylist())
 
 
-def kept_local(requests: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+def local_publications(
+    requests: DataFrame, senders: DataFrame, topology: TopologyFrames
+) -> DataFrame:
     """Select the plan_id of publications whose scope keeps them on their queue manager.
 
     `requests` has plan_id, snapshot_id, viewer, scope, and the topic string as object_name.
@@ -170,13 +172,13 @@ def kept_local(requests: DataFrame, senders: DataFrame, topology: TopologyFrames
         return by_option
     renamed = requests.withColumnRenamed(c.OBJECT_NAME, STRING)
     strings = renamed.select(*VIEW_KEY, STRING).distinct()
-    scoped = scopes_above(strings, senders, topology, c.PUB_SCOPE)
+    scoped = inherited_scopes(strings, senders, topology, c.PUB_SCOPE)
     limited = scoped.where(F.col(REACH) == Reach.QMGR.value)
     by_topic = renamed.join(limited, [*VIEW_KEY, STRING], "left_semi").select(c.PLAN_ID)
     return by_option.union(by_topic).distinct()
 
 
-def subscribed(
+def subscribed_qmgrs(
     reached: DataFrame, topology: TopologyFrames, edition: Edition, materialize: Materialize
 ) -> DataFrame:
     """Find the queue managers that have a matching subscription: (plan_id, qmgr).
@@ -187,7 +189,7 @@ def subscribed(
         reached: distinct (plan_id, snapshot_id, viewer, object_name = topic string, qmgr), where
             qmgr can get a copy of the viewer's publication.
     """
-    reached = with_blocks(reached, VIEWER, topology, materialize)
+    reached = with_blocked_levels(reached, VIEWER, topology, materialize)
     publications = reached.drop(c.QMGR).distinct()
     proxies = topology.subscriptions.where(F.col(c.SUBTYPE) == SubType.PROXY.value).select(
         c.SNAPSHOT_ID,
@@ -196,7 +198,9 @@ def subscribed(
         F.col(c.TOPICSTR).alias(PATTERN),
         c.WSCHEMA,
     )
-    by_proxy = matching(publications, proxies, VIEW_KEY).select(c.PLAN_ID, c.QMGR).distinct()
+    by_proxy = (
+        join_subscriptions(publications, proxies, VIEW_KEY).select(c.PLAN_ID, c.QMGR).distinct()
+    )
     if edition == Edition.FIRST or _has_no_subscriptions(topology, SubType.USER):
         return by_proxy
     if _has_no_subscriptions(topology, SubType.PROXY):
@@ -212,7 +216,9 @@ def _has_no_subscriptions(topology: TopologyFrames, kind: SubType) -> bool:
     return rows is not None and kind.value not in pc.unique(rows[c.SUBTYPE]).to_pylist()
 
 
-def handed_to(arrived: DataFrame, topology: TopologyFrames, materialize: Materialize) -> DataFrame:
+def receiving_subscriptions(
+    arrived: DataFrame, topology: TopologyFrames, materialize: Materialize
+) -> DataFrame:
     """Find the user subscriptions that get each publication on the queue manager that it reached.
 
     Args:
@@ -248,8 +254,8 @@ def _match_with_scopes(
     arrived: DataFrame, users: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
     """Join publications with matching user subscriptions, and add the effective scope `reach`."""
-    pairs = matching(
-        with_blocks(arrived, c.QMGR, topology, materialize), users, (c.SNAPSHOT_ID, c.QMGR)
+    pairs = join_subscriptions(
+        with_blocked_levels(arrived, c.QMGR, topology, materialize), users, (c.SNAPSHOT_ID, c.QMGR)
     )
     return with_scopes(pairs.drop(c.WSCHEMA), topology, materialize)
 
@@ -269,7 +275,7 @@ def with_scopes(subs: DataFrame, topology: TopologyFrames, materialize: Material
     strings = materialize(
         rows.where(F.col(c.SUB_SCOPE).isNull()).select(*VIEW_KEY, STRING).distinct()
     )
-    senders = viewers(strings.select(*VIEW_KEY).distinct(), topology)
-    above = scopes_above(strings, senders, topology, c.SUB_SCOPE)
+    senders = describe_viewers(strings.select(*VIEW_KEY).distinct(), topology)
+    above = inherited_scopes(strings, senders, topology, c.SUB_SCOPE)
     reach = F.coalesce(c.SUB_SCOPE, REACH, F.lit(Reach.ALL.value))
     return rows.join(above, [*VIEW_KEY, STRING], "left").withColumn(REACH, reach)

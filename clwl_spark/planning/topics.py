@@ -22,10 +22,10 @@ from clwl_spark.mq.vocabulary import (
 from clwl_spark.planning.topic_strings import ancestors
 from clwl_spark.planning.topic_tree import (
     IS_OTHERS,
-    kept_local,
+    join_visible_topics,
+    local_publications,
     publish_disabled,
-    subscribed,
-    topics_seen,
+    subscribed_qmgrs,
 )
 from clwl_spark.snapshots.views import (
     CLUSTERS,
@@ -33,10 +33,10 @@ from clwl_spark.snapshots.views import (
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
+    describe_viewers,
     in_clusters,
-    others_rows,
-    own_rows,
-    viewers,
+    local_rows,
+    remote_rows,
 )
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import Materialize
@@ -58,7 +58,7 @@ IS_SHARED: Final = "is_shared"
 HOSTS_COLUMNS: Final = (c.PLAN_ID, *VIEW_KEY, c.QMGR, c.TOPIC, c.CLUSTER, c.PUB_ENABLED, IS_COPY)
 
 
-def published(requests: DataFrame, *, is_onward: bool = False) -> DataFrame:
+def select_publications(requests: DataFrame, *, is_onward: bool = False) -> DataFrame:
     """Select the requests that are publications, and add `came_from` (null = an application).
 
     Args:
@@ -82,7 +82,7 @@ def aliased_publications(
     alias whose topic object does not exist gives no request.
     """
     targets = aliases.select(c.PLAN_ID, *VIEW_KEY, F.col(c.RESOLVED_OBJECT).alias(c.TOPIC))
-    topics = topics_seen(targets, senders, topology, c.TOPIC).groupBy(c.PLAN_ID, *VIEW_KEY)
+    topics = join_visible_topics(targets, senders, topology, c.TOPIC).groupBy(c.PLAN_ID, *VIEW_KEY)
     return topics.agg(F.min(F.struct(IS_OTHERS, c.TOPICSTR)).alias("first")).select(
         c.PLAN_ID,
         *VIEW_KEY,
@@ -105,18 +105,18 @@ def matching_topics(requests: DataFrame, senders: DataFrame, topology: TopologyF
     """
     above = requests.withColumn(c.TOPICSTR, F.explode(ancestors(F.col(c.OBJECT_NAME))))
     looking = above.join(senders.select(*VIEW_KEY, CLUSTERS, TOPICS_SEEN_BY), list(VIEW_KEY))
-    defined = own_rows(senders, topology.topics, (c.TOPIC, c.CLUSTER))
+    defined = local_rows(senders, topology.topics, (c.TOPIC, c.CLUSTER))
     local = looking.join(defined, [*VIEW_KEY, c.TOPICSTR]).where(in_clusters(c.CLUSTER))
     # Join by cluster at once, because many unrelated clusters may have the same topic strings.
     within = looking.withColumn(c.CLUSTER, F.explode(CLUSTERS))
-    shared = others_rows(within, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, c.TOPICSTR))
+    shared = remote_rows(within, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, c.TOPICSTR))
     objects = shared.select(*_TOPIC_OBJECT).union(local.select(*_TOPIC_OBJECT))
     # Longest topic string first, then the lowest name.
     order = F.struct((-F.length(c.TOPICSTR)).alias("length"), c.TOPIC, c.TOPICSTR)
     first = objects.groupBy(c.PLAN_ID).agg(F.min(order).alias("first"))
     best = first.select(c.PLAN_ID, f"first.{c.TOPICSTR}", f"first.{c.TOPIC}")
     of_object = looking.join(best, [c.PLAN_ID, c.TOPICSTR])
-    others = others_rows(of_object, topology.topics, TOPICS_SEEN_BY, (c.TOPICSTR, c.TOPIC))
+    others = remote_rows(of_object, topology.topics, TOPICS_SEEN_BY, (c.TOPICSTR, c.TOPIC))
     of_others = others.where(F.col(c.CLUSTER) != "")
     of_viewer = local.join(best, [*_TOPIC_OBJECT])
     columns = (*requests.columns, *_TOPIC_COLUMNS, CLUSTERS)
@@ -130,7 +130,7 @@ def matching_topics(requests: DataFrame, senders: DataFrame, topology: TopologyF
     )
 
 
-def not_kept_local(
+def drop_local_publications(
     requests: DataFrame,
     matched: DataFrame,
     senders: DataFrame,
@@ -144,11 +144,11 @@ def not_kept_local(
     """
     if edition == Edition.FIRST:
         return matched
-    local = kept_local(requests.where(F.col(CAME_FROM).isNull()), senders, topology)
+    local = local_publications(requests.where(F.col(CAME_FROM).isNull()), senders, topology)
     return matched.join(local, c.PLAN_ID, "left_anti")
 
 
-def topic_ends(matched: DataFrame, topology: TopologyFrames) -> DataFrame:
+def possible_topic_targets(matched: DataFrame, topology: TopologyFrames) -> DataFrame:
     """List where the rows of `matching_topics` may go: topic hosts, or all members of the cluster.
 
     Grain: one row per (snapshot_id, viewer, qmgr). The viewer may not see all of them.
@@ -161,7 +161,7 @@ def topic_ends(matched: DataFrame, topology: TopologyFrames) -> DataFrame:
     return hosts.union(all_members).distinct()
 
 
-def destinations(
+def topic_destinations(
     matched: DataFrame,
     channels: DataFrame,
     topology: TopologyFrames,
@@ -189,23 +189,23 @@ def destinations(
     return choosing.where(is_first_hop).select(*HOSTS_COLUMNS).unionByName(copies)
 
 
-def routed_directly(
+def direct_publications(
     requests: DataFrame, topology: TopologyFrames, edition: Edition, materialize: Materialize
 ) -> DataFrame:
     """Select the plan_id of publications that leave their queue manager by CLROUTE(DIRECT).
 
     `requests` is (plan_id, *REQUEST), with `qmgr` renamed to `viewer`.
     """
-    requests = materialize(published(requests))
+    requests = materialize(select_publications(requests))
     if is_known_empty(requests):
         return requests.select(c.PLAN_ID)
-    senders = materialize(viewers(requests.select(*VIEW_KEY).distinct(), topology))
+    senders = materialize(describe_viewers(requests.select(*VIEW_KEY).distinct(), topology))
     matched = materialize(matching_topics(requests, senders, topology))
-    outgoing = not_kept_local(requests, matched, senders, topology, edition)
+    outgoing = drop_local_publications(requests, matched, senders, topology, edition)
     return outgoing.where(~F.col("is_host_routed")).select(c.PLAN_ID).distinct()
 
 
-def rejected(
+def inhibited_publications(
     requests: DataFrame, chosen: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
     """Find the publications that fail with 2051 because of PUB(DISABLED): (plan_id, failed_object).
@@ -218,7 +218,7 @@ def rejected(
     return disabled.join(by_plan.where(~F.col("is_open")), c.PLAN_ID, "left_anti")
 
 
-def topic_resolutions(
+def resolve_publications(
     requests: DataFrame, matched: DataFrame, chosen: DataFrame, disabled: DataFrame | None = None
 ) -> DataFrame:
     """Resolve each publication to a cluster choice (kind TOPIC) or to its queue manager (LOCAL).
@@ -278,7 +278,7 @@ def _copy_receivers(
     if edition != Edition.FIRST:
         reached = materialize(reached)
     pairs = reached.select(c.PLAN_ID, *VIEW_KEY, c.OBJECT_NAME, c.QMGR).distinct()
-    subscribers = subscribed(pairs, topology, edition, materialize).withColumn(
+    subscribers = subscribed_qmgrs(pairs, topology, edition, materialize).withColumn(
         "subscribed", F.lit(True)
     )
     return (

@@ -5,8 +5,12 @@ from typing import Final
 from rich.console import RenderableType
 from rich.text import Text
 
-from clwl_spark.analyses.assertions.model import statement_words
-from clwl_spark.analyses.assertions.results import AssertionReport, AssertionVerdict, Result
+from clwl_spark.analyses.assertions.model import statement_text
+from clwl_spark.analyses.assertions.results import (
+    AssertionReport,
+    AssertionResult,
+    AssertionVerdict,
+)
 from clwl_spark.render.terminal import Listing
 
 _MAX_CASES: Final = 10
@@ -17,7 +21,7 @@ _STYLES: Final = {
 }
 
 
-def headline(report: AssertionReport) -> str:
+def assertions_headline(report: AssertionReport) -> str:
     """Return a sentence on how many assertions passed, failed or were not evaluated."""
     clauses = [
         f"{len(report.having(AssertionVerdict.PASSED))} of {len(report.results)} assertions passed"
@@ -27,29 +31,29 @@ def headline(report: AssertionReport) -> str:
     return ", ".join(clauses)
 
 
-def report_table(report: AssertionReport) -> Listing:
+def assertions_table(report: AssertionReport) -> Listing:
     """Return a table with each assertion, its verdict and what was found."""
     rows = [
         (Text(x.verdict.value, _STYLES[x.verdict]), _assertion_text(x), x.said)
         for x in report.results
     ]
-    return Listing(("verdict", "assertion", "found"), rows, title=headline(report))
+    return Listing(("verdict", "assertion", "found"), rows, title=assertions_headline(report))
 
 
-def explained(report: AssertionReport) -> list[RenderableType]:
+def explain_failed_assertions(report: AssertionReport) -> list[RenderableType]:
     """Render each assertion that did not pass, with its location, its reason and failing cases."""
     bad = [x for x in report.results if x.verdict != AssertionVerdict.PASSED]
     return [part for result in bad for part in _explain_assertion(result)]
 
 
-def _assertion_text(result: Result) -> str:
+def _assertion_text(result: AssertionResult) -> str:
     """Return the assertion's statement, preceded by its name if it has one."""
-    statement = statement_words(result.assertion.statement)
+    statement = statement_text(result.assertion.statement)
     name = result.assertion.name
     return statement if name == statement else f"{name}\n{statement}"
 
 
-def _explain_assertion(result: Result) -> list[RenderableType]:
+def _explain_assertion(result: AssertionResult) -> list[RenderableType]:
     """Render one assertion that did not pass, with its first failing cases."""
     assertion = result.assertion
     location = f" {assertion.file}:{assertion.line}: "

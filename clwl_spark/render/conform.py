@@ -7,11 +7,15 @@ from typing import Any, Final
 from rich.console import RenderableType
 from rich.text import Text
 
-from clwl_spark.analyses.conform.causes import end, narrowed, summary
+from clwl_spark.analyses.conform.causes import (
+    conformity_summary,
+    destination_text,
+    skipped_channels_note,
+)
 from clwl_spark.analyses.conform.model import Conformity, Disagreement
 from clwl_spark.render.output_files import html_page
 from clwl_spark.render.terminal import Listing, printable
-from clwl_spark.render.wording import percent
+from clwl_spark.render.wording import format_share
 from clwl_spark.tables import columns as c
 
 _MAX_HTML_ROWS: Final = 200
@@ -42,14 +46,14 @@ meter { width: 8rem; }
 Rows = Sequence[Mapping[str, Any]]
 
 
-def page(conformity: Conformity) -> str:
+def conformity_page(conformity: Conformity) -> str:
     """Return the comparison of predicted and observed routes as a standalone HTML page."""
-    lead = f'<p class="said">{_escaped(summary(conformity))}</p>'
-    body = f"<h1>Predicted and observed routes</h1>{lead}{parts(conformity)}"
+    lead = f'<p class="said">{_escaped(conformity_summary(conformity))}</p>'
+    body = f"<h1>Predicted and observed routes</h1>{lead}{conformity_html(conformity)}"
     return html_page("Predicted and observed routes", _STYLE, body)
 
 
-def parts(conformity: Conformity, level: int = 2) -> str:
+def conformity_html(conformity: Conformity, level: int = 2) -> str:
     """Return the comparison's sections as escaped HTML, with headings from `level` down."""
     tables = (
         ("By queue manager", _agreement_html(conformity.by_queue_manager)),
@@ -78,7 +82,7 @@ def _disagreement_article(item: Disagreement, level: int) -> str:
     """Return one disagreement as HTML, with its cause and collapsible tables of evidence."""
     when = f", put {item.put_time}" if item.put_time else ""
     settle = f'<p class="dim">To confirm: {_escaped(item.settle)}</p>' if item.settle else ""
-    fewer = f"<p>{_escaped(narrowing)}.</p>" if (narrowing := narrowed(item)) else ""
+    fewer = f"<p>{_escaped(narrowing)}.</p>" if (narrowing := skipped_channels_note(item)) else ""
     more = [
         ("Hypotheses tested", item.hypotheses),
         ("Channels tested", item.suspects or ()),
@@ -92,8 +96,8 @@ def _disagreement_article(item: Disagreement, level: int) -> str:
         f"<article><h{level}>"
         f"{_escaped(f'{item.qmgr}:{item.put_seq}{when} to {item.object_name}')}</h{level}>"
         f'<p class="said">{_escaped(item.cause or "not investigated")}</p>'
-        f"<p>Predicted {_escaped(end(item.predicted))}, observed {_escaped(end(item.seen))}.</p>"
-        f"<p>{_escaped(item.why)}</p>{fewer}{settle}"
+        f"<p>Predicted {_escaped(destination_text(item.predicted))}, observed "
+        f"{_escaped(destination_text(item.seen))}.</p><p>{_escaped(item.why)}</p>{fewer}{settle}"
         + "".join(
             f"<details><summary>{_escaped(title)}</summary>{_html_table(rows)}</details>"
             for title, rows in more
@@ -132,7 +136,7 @@ def _html_cell(name: str, value: Any) -> str:  # noqa: ANN401
         return ""
     if name == "share":
         meter = f'<meter min="0" max="1" value="{value:.4f}"></meter>'
-        return f"{meter} {_escaped(percent(value))}"
+        return f"{meter} {_escaped(format_share(value))}"
     if isinstance(value, (list, tuple)):
         return _escaped("; ".join(map(str, value)))
     is_count = isinstance(value, int) and not isinstance(value, bool) and c.PUT_SEQ not in name
@@ -153,9 +157,9 @@ def _escaped(value: str) -> str:
     return escape(printable(value))
 
 
-def render(conformity: Conformity, limit: int) -> list[RenderableType]:
+def render_conformity(conformity: Conformity, limit: int) -> list[RenderableType]:
     """Render the summary, the tables of agreement, and the first disagreements."""
-    parts: list[RenderableType] = [Text(summary(conformity), style="bold")]
+    parts: list[RenderableType] = [Text(conformity_summary(conformity), style="bold")]
     for name, rows in (
         ("queue manager", conformity.by_queue_manager),
         ("object", conformity.by_object),
@@ -179,7 +183,7 @@ def _agreement_table(rows: Sequence[Mapping[str, Any]], title: str, limit: int) 
             *(str(row[x] or "-") for x in names),
             f"{row['compared']:,}",
             f"{row['agree']:,}",
-            percent(row["agree"] / row["compared"]),
+            format_share(row["agree"] / row["compared"]),
         )
         for row in rows[:limit]
     ]
@@ -213,8 +217,8 @@ def _disagreement_lines(item: Disagreement) -> list[RenderableType]:
         f"{item.qmgr}:{item.put_seq}{when} to {item.object_name}: {item.cause or 'not diagnosed'}"
     )
     lines = [
-        f"  predicted {end(item.predicted)}, seen {end(item.seen)}",
-        *(f"  {x}" for x in (item.why, narrowed(item)) if x),
+        f"  predicted {destination_text(item.predicted)}, seen {destination_text(item.seen)}",
+        *(f"  {x}" for x in (item.why, skipped_channels_note(item)) if x),
     ]
     if item.start:
         start = ", ".join(

@@ -11,7 +11,7 @@ from rich.text import Text
 from clwl_spark.analyses.explain.explain import Explanation
 from clwl_spark.analyses.review.result import Review
 from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.pipeline.hops.dispositions import amount
+from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.render.explain import routes_table
 from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.render.wording import counted
@@ -24,7 +24,7 @@ def traffic_parts(traffic: Mapping[str, Any]) -> Iterator[RenderableType]:
     verdict = Verdict(traffic["verdict"])
     yield from verdict_lines(Assessment(verdict, traffic["verdict_text"], traffic["assumption"]))
     totals = {x["disposition"].replace("_", " "): x["messages"] for x in traffic["dispositions"]}
-    text = f"  Messages: {', '.join(f'{amount(y)} {x}' for x, y in totals.items())}"
+    text = f"  Messages: {', '.join(f'{format_amount(y)} {x}' for x, y in totals.items())}"
     if round(sum(totals.values())) > traffic["outcomes"]:
         text += f" ({counted(traffic['outcomes'], 'put')}, and their copies)"
     yield text

@@ -25,7 +25,7 @@ _LABELS: Final = {
 }
 
 
-def render(diagnosis: Diagnosis, limit: int = 20) -> list[Text]:
+def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text]:
     """Return the verdict, the causes, the counts of other findings, and what was examined."""
     assessment, damage = diagnosis.assessment, diagnosis.damage
     lines = [Text(assessment.sentence, _STYLES[assessment.verdict])]

@@ -12,9 +12,9 @@ from math import cos, isfinite, pi, sin
 from statistics import fmean
 from typing import Final, NamedTuple
 
-from clwl_spark.analyses.explain.wording import reasons_why
+from clwl_spark.analyses.explain.wording import elimination_reasons
 from clwl_spark.mq.algorithm.rules import SAME_ROUTE
-from clwl_spark.mq.vocabulary import Algorithm, PlanKind, Via
+from clwl_spark.mq.vocabulary import Algorithm, Disposition, PlanKind, Via
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow, Step
 from clwl_spark.paths.model import Ending, Hop, Put
@@ -22,20 +22,19 @@ from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, topic_string
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 
-def state_of(ending: Ending) -> str:
+def ending_state(ending: Ending) -> str:
     """Return an ending's colour: `harm`, `unknown`, `ok`, or `warn` if nobody receives it."""
     if ending.is_harm or ending.is_unknown:
         return "harm" if ending.is_harm else "unknown"
     return "ok" if ending.disposition == Disposition.DELIVERED else "warn"
 
 
-def diagram(paths: Paths, flows: Iterable[tuple[Flow, float]]) -> Row:
+def path_diagram(paths: Paths, flows: Iterable[tuple[Flow, float]]) -> Row:
     """Return the `nodes` and `edges` of some flows, each weighted with its share."""
-    drawing, is_publication = _Drawing(paths.ladder.semantics.algorithm), False
+    drawing, is_publication = _Drawing(paths.rule_set.semantics.algorithm), False
     for flow, share in flows:
         drawing.add(flow, share)
         is_publication |= flow.is_publication
@@ -119,7 +118,7 @@ class _Drawing:
     def endings_at(self, node: int) -> list[Row]:
         """Return the endings at a node as JSON, each with its share and state."""
         return [
-            x.to_json() | {"share": round(share, 9), "state": state_of(x)}
+            x.to_json() | {"share": round(share, 9), "state": ending_state(x)}
             for x, share in self._endings[node].items()
         ]
 
@@ -132,7 +131,7 @@ def _describe_decision(hop: Hop, algorithm: Algorithm) -> Row:
     is_same = name == put.object_name and resolved.object_qmgr in ("", put.object_qmgr)
     is_redirected = name == put.object_name
     target = f"on {resolved.object_qmgr}" if is_redirected else resolved.target
-    whys = reasons_why(hop.candidates, put.qmgr, put.via, algorithm)
+    whys = elimination_reasons(hop.candidates, put.qmgr, put.via, algorithm)
     chosen = {x[c.DEST_QMGR] for x in hop.routes}
     losers: dict[tuple[int, str], list[str]] = defaultdict(list)
     for row, why in zip(hop.candidates, whys, strict=True):
@@ -144,7 +143,7 @@ def _describe_decision(hop: Hop, algorithm: Algorithm) -> Row:
         "resolves_to": "" if is_same or not name else target,
         "decision": _choice_label(hop),
         "eliminated": [
-            {"rule": rule, "why": why, "qmgrs": listed(x)} for (rule, why), x in losers.items()
+            {"rule": rule, "why": why, "qmgrs": join_names(x)} for (rule, why), x in losers.items()
         ],
     }
 
@@ -169,7 +168,7 @@ def _choice_label(hop: Hop) -> str:
 Weighted = Sequence[tuple[Flow, float]]
 """Flows, each with its number of messages."""
 
-MOST_NODES: Final = 12
+MAX_NODES: Final = 12
 """So many nodes of a column fit on a laptop's screen."""
 _MAX_CLUSTERS: Final = 4
 _STATES: Final = ("harm", "unknown", "warn", "ok")
@@ -194,8 +193,8 @@ class _Stream(NamedTuple):
     before: float = 0.0
 
 
-def flow_map(
-    network: Network, flows: Weighted, before: Weighted = (), max_nodes: int = MOST_NODES
+def build_flow_map(
+    network: Network, flows: Weighted, before: Weighted = (), max_nodes: int = MAX_NODES
 ) -> Row:
     """Return the map's `columns`, the `links` between them, and each disposition's total.
 
@@ -246,7 +245,7 @@ def _streams(flows: Weighted) -> Iterator[_Stream]:
         is_unsure = flow.assumed or any(x.is_unknown and x not in flow.endings for x in problems)
         failed_copies = ((x, y) for x, y in flow.streamed.items() if x in problems)
         for ending, share in (*flow.endings.items(), *failed_copies):
-            state = state_of(ending)
+            state = ending_state(ending)
             state = "unknown" if is_unsure and state == "ok" else state
             host = _Node(ending.qmgr, "", ending.disposition.value, state)
             nodes = (_Node(put.qmgr), _Node(put.object_name, put.object_type), host)
@@ -326,7 +325,7 @@ def queue_split(name: str, flows: Weighted, algorithm: Algorithm) -> list[Row]:
             if not x[c.IS_LOCAL]:
                 weights[x[c.DEST_QMGR]].add((x[c.CHANNEL], x[c.CLWLWGHT]))
         chosen = {x[c.DEST_QMGR] for x in hop.routes}
-        whys = reasons_why(hop.candidates, put.qmgr, put.via, algorithm)
+        whys = elimination_reasons(hop.candidates, put.qmgr, put.via, algorithm)
         for x, why in zip(hop.candidates, whys, strict=True):
             if why and x[c.DEST_QMGR] not in chosen:
                 losses[x[c.DEST_QMGR]][x[c.ELIMINATED_BY], why].add(put.qmgr)
@@ -338,7 +337,11 @@ def queue_split(name: str, flows: Weighted, algorithm: Algorithm) -> list[Row]:
             "share": round(received[host] / total, _DIGITS),
             "channels": [{c.CHANNEL: x, c.CLWLWGHT: y} for x, y in sorted(weights[host])],
             "eliminated": [
-                {"rule": rule, "why": why, "senders": "" if senders == every else listed(senders)}
+                {
+                    "rule": rule,
+                    "why": why,
+                    "senders": "" if senders == every else join_names(senders),
+                }
                 for (rule, why), senders in sorted(losses[host].items(), key=lambda x: -len(x[1]))
             ],
         }
@@ -357,7 +360,7 @@ _SMALL_GROUP: Final = 4
 _ASPECT: Final = 1.9
 
 
-def layout(
+def layout_clusters(
     clusters: Mapping[str, Sequence[str]], centre: str | None = None
 ) -> tuple[dict[str, Row], list[Row]]:
     """Return the position of each queue manager, and the rectangles around the clusters.

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from rich.console import RenderableType
 from rich.text import Text
 
-from clwl_spark.pipeline.hops.dispositions import DispositionCounts, amount
+from clwl_spark.pipeline.hops.dispositions import DispositionCounts, format_amount
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.wording import counted
 
@@ -15,11 +15,11 @@ def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[Ren
     if not counts.totals:
         return
     heading = "expected messages" if counts.is_expected else "messages"
-    rows = [(x.value.replace("_", " "), amount(y)) for x, y in counts.totals.items()]
+    rows = [(x.value.replace("_", " "), format_amount(y)) for x, y in counts.totals.items()]
     yield from (Text(), Listing(("final disposition", heading), rows, {heading}))
     problems = [
         (
-            amount(n) if n else "",
+            format_amount(n) if n else "",
             ": ".join(filter(None, (x.phrase if n else "not confirmed", x.detail))),
         )
         for x, n in counts.problems[:limit]

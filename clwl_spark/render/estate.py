@@ -13,11 +13,11 @@ from clwl_spark.checks.findings import Finding, Impact
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, QmType
 from clwl_spark.paths.changes.mqsc import SENDING, channel_ends
 from clwl_spark.paths.channels import sender_crossing
-from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import EVERYBODY, FILLED
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER, FILLED_DEFAULTS
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -75,11 +75,11 @@ class Inventory:
         keys = [x for x in table.keys if x not in (c.SNAPSHOT_ID, c.OBSERVER)]
         ranked = sorted(
             rows.to_pylist(),
-            key=lambda x: (x.get(c.OBSERVER) == x[c.QMGR], x.get(c.OBSERVER) == EVERYBODY),
+            key=lambda x: (x.get(c.OBSERVER) == x[c.QMGR], x.get(c.OBSERVER) == DEFAULT_OBSERVER),
         )
         by_key = {tuple(row[x] or "" for x in keys): row for row in ranked}
         return [
-            FILLED.get(table.name, {}) | {x: y for x, y in row.items() if y is not None}
+            FILLED_DEFAULTS.get(table.name, {}) | {x: y for x, y in row.items() if y is not None}
             for _, row in sorted(by_key.items())
         ]
 
@@ -238,7 +238,7 @@ def _group_links(group_of: Mapping[str, _Group], channels: Iterable[Row]) -> lis
     ]
 
 
-@per_network
+@cached_per_network
 def sender_channels(network: Network) -> list[Row]:
     """Return the sender and server channels."""
     network.prefetch(network.defined)

@@ -32,7 +32,7 @@ _DEFBINDS: Final = {
 }
 
 
-def headline(explanation: Explanation) -> str:
+def explanation_headline(explanation: Explanation) -> str:
     """Return a sentence with what the put resolves to, or the reason code that it fails with."""
     plan = explanation.plan
     target = _name_on_qmgr(plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR])
@@ -48,12 +48,12 @@ def headline(explanation: Explanation) -> str:
     return prefix + _describe_destination(explanation)
 
 
-def render(explanation: Explanation) -> RenderableType:
+def render_explanation(explanation: Explanation) -> RenderableType:
     """Render the verdict, the candidates and the routes of an explained put."""
     plan = explanation.plan
     parts: list[RenderableType] = [*verdict_lines(explanation.assessment), Text()]
-    parts.append(Text(headline(explanation), style="bold"))
-    parts += [Text(line) for line in cause_lines(explanation)]
+    parts.append(Text(explanation_headline(explanation), style="bold"))
+    parts += [Text(line) for line in explanation_cause_lines(explanation)]
     parts.append(Text(_resolution_note(plan), style="dim"))
     parts += [Text(text, style="dim") for text in explanation.notes]
     details = tuple(x.detail for x in explanation.flow.endings if x.is_harm)  # shown below
@@ -82,7 +82,7 @@ def _ends_elsewhere(explanation: Explanation) -> bool:
     return bool(flow.problems) or any((x.qmgr, x.queue) not in first_hop for x in flow.endings)
 
 
-def cause_lines(explanation: Explanation) -> Iterator[str]:
+def explanation_cause_lines(explanation: Explanation) -> Iterator[str]:
     """Yield what the headline leaves out: routes that fail, the message's fate, and the fix."""
     for cause in explanation.causes:
         if explanation.plan[c.REASON] == 0:

@@ -9,7 +9,7 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import entry_points
-from clwl_spark.render.diagrams import MOST_NODES, Weighted, flow_map, queue_split
+from clwl_spark.render.diagrams import MAX_NODES, Weighted, build_flow_map, queue_split
 from clwl_spark.rows import Row
 
 _MAX_POSSIBLE: Final = 2_000
@@ -51,7 +51,7 @@ class FlowMap:
         selection: Selection,
         before: Weighted = (),
         queue: str = "",
-        max_nodes: int = MOST_NODES,
+        max_nodes: int = MAX_NODES,
     ) -> "FlowMap":
         """Draw a selection. `before` has its flows before a change, and `queue` gets its split."""
         flows = selection.flows
@@ -59,9 +59,9 @@ class FlowMap:
             "snapshot_id": paths.network.snapshot_id,
             "unit": "message" if selection.is_recorded else "flow",
             "not_followed": selection.not_followed,
-            "split": queue_split(queue, flows, paths.ladder.algorithm) if queue else [],
+            "split": queue_split(queue, flows, paths.rule_set.algorithm) if queue else [],
         }
-        return cls(flow_map(paths.network, flows, before, max_nodes) | facts)
+        return cls(build_flow_map(paths.network, flows, before, max_nodes) | facts)
 
     def to_json(self) -> Row:
         """Return the document of /api/flows."""

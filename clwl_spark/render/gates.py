@@ -7,8 +7,14 @@ from typing import Final
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from clwl_spark.checks.gates.results import GateResult, Severity, ValidationReport, Verdict, ordered
-from clwl_spark.checks.gates.suites import Rule
+from clwl_spark.checks.gates.results import (
+    GateResult,
+    GateVerdict,
+    Severity,
+    ValidationReport,
+    sort_by_urgency,
+)
+from clwl_spark.checks.gates.suites import SqlRule
 from clwl_spark.render.output_files import html_page
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.wording import counted
@@ -66,13 +72,13 @@ th { font-size: .85rem; font-weight: 600; color: var(--dim); }
 """
 
 
-def page(report: ValidationReport) -> str:
+def gates_page(report: ValidationReport) -> str:
     """Return a validation report as an HTML page: failed gates with their rows, then the rest."""
     bad = _not_passed(report)
-    good = report.having(Verdict.PASSED)
+    good = report.having(GateVerdict.PASSED)
     body = [
         f"<h1>{escape(_subject(report))}</h1>",
-        f'<p class="verdict {_report_css_class(report)}">{escape(sentence(report))}</p>',
+        f'<p class="verdict {_report_css_class(report)}">{escape(gates_summary(report))}</p>',
         *(f"<p>{escape(x)}</p>" for x in report.notes),
         _checked_at_html(report),
         _counts_html(report),
@@ -83,10 +89,10 @@ def page(report: ValidationReport) -> str:
     return html_page(f"{escape(_subject(report))}: gates", _STYLE, "".join(body))
 
 
-def sentence(report: ValidationReport) -> str:
+def gates_summary(report: ValidationReport) -> str:
     """Return one line with the snapshot's status and the numbers of gates that did not pass."""
-    errors = len(report.having(Verdict.FAILED, Severity.ERROR))
-    warnings = len(report.having(Verdict.FAILED, Severity.WARN))
+    errors = len(report.having(GateVerdict.FAILED, Severity.ERROR))
+    warnings = len(report.having(GateVerdict.FAILED, Severity.WARN))
     parts = [f"{len(report.results)} gates", f"{errors} failed", f"{warnings} with warnings"]
     if report.broken:
         parts.append(f"{len(report.broken)} not evaluated")
@@ -126,10 +132,10 @@ def _checked_at_html(report: ValidationReport) -> str:
 def _counts_html(report: ValidationReport) -> str:
     """Return tiles with the numbers of failed, warning, unevaluated and passed gates."""
     counts = (
-        ("failed", len(report.having(Verdict.FAILED, Severity.ERROR)), "no"),
-        ("warnings", len(report.having(Verdict.FAILED, Severity.WARN)), "warn"),
+        ("failed", len(report.having(GateVerdict.FAILED, Severity.ERROR)), "no"),
+        ("warnings", len(report.having(GateVerdict.FAILED, Severity.WARN)), "warn"),
         ("not evaluated", len(report.broken), "odd"),
-        ("passed", len(report.having(Verdict.PASSED)), "yes"),
+        ("passed", len(report.having(GateVerdict.PASSED)), "yes"),
     )
     cells = (
         f'<div><b class="{tone if count else "dim"}">{count:,}</b>{name}</div>'
@@ -147,18 +153,18 @@ def _gate_article(result: GateResult) -> str:
         "Error": escape(result.found.error),
     }
     entries = "".join(f"<dt>{name}</dt><dd>{x}</dd>" for name, x in details.items() if x)
-    tone, label = tone_of(result)
+    tone, label = gate_style(result)
     return (
         f'<article class="{tone}"><span class="verdict {tone}">{label}</span> '
         f"<h3>{escape(result.title)}</h3><dl>{entries}</dl>{_failing_rows_html(result)}</article>"
     )
 
 
-def tone_of(result: GateResult) -> tuple[str, str]:
+def gate_style(result: GateResult) -> tuple[str, str]:
     """Return the CSS class and the label, such as FAILED, for a gate's result."""
-    if result.verdict == Verdict.ERROR:
+    if result.verdict == GateVerdict.ERROR:
         return "odd", "NOT EVALUATED"
-    if result.verdict == Verdict.PASSED:
+    if result.verdict == GateVerdict.PASSED:
         return "yes", "PASSED"
     return ("no", "FAILED") if result.severity == Severity.ERROR else ("warn", "WARNING")
 
@@ -209,7 +215,7 @@ _MAX_CAUSES: Final = 3
 _STYLES: Final = {"no": "bold red", "warn": "yellow", "odd": "magenta", "yes": "green"}
 
 
-def report_table(report: ValidationReport) -> RenderableType:
+def gates_table(report: ValidationReport) -> RenderableType:
     """Render the verdict, a line for each gate that needs attention, and the largest causes."""
     rows = [
         (_verdict_label(x), x.gate, f"{x.found.failing:,}", x.title) for x in _not_passed(report)
@@ -222,7 +228,7 @@ def report_table(report: ValidationReport) -> RenderableType:
     return Group(_headline(report), table, *causes, *_notes(report))
 
 
-def explained(report: ValidationReport, *, brief: bool = False) -> list[RenderableType]:
+def explain_failed_gates(report: ValidationReport, *, brief: bool = False) -> list[RenderableType]:
     """Render the verdict, and each gate that needs attention with its failing rows and its fix.
 
     With `brief`, a warning has fewer rows, and no reason.
@@ -239,11 +245,11 @@ def explained(report: ValidationReport, *, brief: bool = False) -> list[Renderab
     if brief and gates:
         parts.append(Text("\nclwl lint --rules explains why each rule matters.", "dim"))
     for other in (x for x in report.others if x.failed or x.broken):
-        parts += ["", *explained(other)]
+        parts += ["", *explain_failed_gates(other)]
     return [*parts, *_notes(report)]
 
 
-def rule_list(rules: Iterable[Rule]) -> RenderableType:
+def rule_list(rules: Iterable[SqlRule]) -> RenderableType:
     """Render the lint rules, each with its reason and its fix."""
     lines: list[RenderableType] = []
     for x in (rule.words for rule in rules):
@@ -256,23 +262,23 @@ def rule_list(rules: Iterable[Rule]) -> RenderableType:
 
 def _headline(report: ValidationReport) -> Text:
     """Return the report's subject and summary in bold."""
-    return Text(f"{report.subject}: {sentence(report)}", "bold")
+    return Text(f"{report.subject}: {gates_summary(report)}", "bold")
 
 
 def _notes(report: ValidationReport) -> Iterator[Text]:
     """Yield the report's notes, and a summary of each other subject that was checked."""
     yield from (Text(x, _STYLES["warn"]) for x in report.notes)
-    yield from (Text(f"Also checked {x.subject}: {sentence(x)}") for x in report.others)
+    yield from (Text(f"Also checked {x.subject}: {gates_summary(x)}") for x in report.others)
 
 
 def _not_passed(report: ValidationReport) -> list[GateResult]:
     """Return the gates that failed or could not be evaluated, in the report's order."""
-    return [x for x in ordered(report.results) if x.verdict != Verdict.PASSED]
+    return [x for x in sort_by_urgency(report.results) if x.verdict != GateVerdict.PASSED]
 
 
 def _verdict_label(result: GateResult) -> Text:
     """Return a gate's verdict as coloured text."""
-    tone, label = tone_of(result)
+    tone, label = gate_style(result)
     return Text(label, _STYLES[tone])
 
 

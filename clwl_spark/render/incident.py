@@ -11,14 +11,14 @@ from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.diagnose import cause_lines
 from clwl_spark.render.dispositions import disposition_lines
-from clwl_spark.render.snapshots import by_object, object_line, place_of
+from clwl_spark.render.snapshots import change_location, group_changes_by_object, object_line
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.render.wording import counted
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 
-def render(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
+def render_incident(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
     """Render the result, most urgent part first. `diff_command` lists any further changes."""
     lost = sum(way.is_lost for x in study.puts for way in x.ways)
     return [
@@ -143,7 +143,7 @@ def _routes_table(puts: Sequence[IncidentPut]) -> Listing:
     ]
     numbers = ("share before", "after", "messages before", "since")
     verb = "put" if puts[1:] else "puts"
-    title = f"{listed(x.qmgr for x in puts)} {verb} to {_describe_target(puts[0])}"
+    title = f"{join_names(x.qmgr for x in puts)} {verb} to {_describe_target(puts[0])}"
     return Listing(("to", "channel", *numbers, "why"), rows, numbers, title)
 
 
@@ -160,10 +160,10 @@ def _topology_changes(study: Incident, limit: int, diff_command: str) -> list[Re
     """Render the topology changes on the routes, and the command that lists the others."""
     if not study.between:
         return []
-    objects = by_object(study.changes)
+    objects = group_changes_by_object(study.changes)
     title = "What changed on these routes" if objects else "Nothing changed on these routes"
     parts: list[RenderableType] = [Text(f"\n{title}", "bold")]
-    parts += (Text("  ") + object_line(x, f" on {place_of(x[0])}") for x in objects[:limit])
+    parts += (Text("  ") + object_line(x, f" on {change_location(x[0])}") for x in objects[:limit])
     if more := sum(map(len, objects[limit:])) + study.other_changes:
         parts.append(Text(f"To see {counted(more, 'more change')}: {diff_command}", "dim"))
     return parts

@@ -7,7 +7,7 @@ from typing import Final
 from rich.text import Text
 
 from clwl_spark.pipeline.maintenance.compaction import Upkeep
-from clwl_spark.pipeline.maintenance.state_export import QmgrMemory
+from clwl_spark.pipeline.maintenance.state_export import QmgrStateSummary
 from clwl_spark.render.terminal import Listing
 from clwl_spark.store.lake import Creation
 from clwl_spark.store.maintenance import TableUpkeep
@@ -24,7 +24,7 @@ _MAINTENANCE_NUMBERS: Final = (
 _UNKNOWN: Final = "?"
 
 
-def upkeep_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
+def maintenance_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
     """Return a table with a row for each table that maintenance changes, and the totals."""
     rows = [_maintenance_row(x) for x in upkeep.tables if _has_changes(x)]
     if upkeep.checkpoints:
@@ -60,7 +60,7 @@ def _maintenance_row(table: TableUpkeep) -> list[str]:
     return [table.table, *cells, "" if version is None else f"version {version}"]
 
 
-def upkeep_notes(upkeep: Upkeep) -> Iterator[Text]:
+def maintenance_notes(upkeep: Upkeep) -> Iterator[Text]:
     """Yield a line for each reason why maintenance was skipped, with the tables it applies to."""
     tables = defaultdict(list)
     for table in upkeep.tables:
@@ -96,7 +96,7 @@ _STATE_NUMBERS: Final = (
 )
 
 
-def state_table(states: Sequence[QmgrMemory]) -> Listing:
+def state_table(states: Sequence[QmgrStateSummary]) -> Listing:
     """Return a table with the routing state of each queue manager."""
     rows = []
     for state in states:

@@ -16,8 +16,8 @@ from clwl_spark.filesystem.locations import is_uri
 from clwl_spark.spark.conf import setting
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import newest_version
-from clwl_spark.store.spark_tables import BUILT_IN
-from clwl_spark.store.table_access import TableAccess, noted
+from clwl_spark.store.spark_tables import BUILT_IN_CATALOG
+from clwl_spark.store.table_access import TableAccess, recording_access
 from clwl_spark.tables import TABLES
 from clwl_spark.version import __version__
 
@@ -32,7 +32,7 @@ _BUCKETS: Final = ("s3", "gs", "wasbs", "abfss")
 
 
 @contextmanager
-def lineage_of(command: str, lake: Lake, reads: Iterable[str]) -> Iterator[None]:
+def reporting_lineage(command: str, lake: Lake, reads: Iterable[str]) -> Iterator[None]:
     """Send OpenLineage events at the start and the end of a command, with the tables it used.
 
     `reads` are the tables that it is known to read; the last event adds any others. If the server
@@ -43,7 +43,7 @@ def lineage_of(command: str, lake: Lake, reads: Iterable[str]) -> Iterator[None]
     """
     emitter = _Emitter(command, lake, tuple(dict.fromkeys(reads)))
     emitter.start()
-    with noted() as used:
+    with recording_access() as used:
         try:
             yield
         except BaseException as error:
@@ -116,11 +116,13 @@ class _Emitter:
 
 def _table_versions(lake: Lake) -> Mapping[str, int | None]:
     """Return each table's latest version, including hop tables; None if missing or in a catalog."""
-    from clwl_spark.pipeline.hops.migration import later_hops  # noqa: PLC0415  (all of routing)
+    from clwl_spark.pipeline.hops.migration import later_hop_lakes  # noqa: PLC0415  (all of routing)
 
     if not lake.backend.shows_files:
         return dict.fromkeys(TABLES)
-    names = dict.fromkeys(source.name_of(x) for source in (lake, *later_hops(lake)) for x in TABLES)
+    names = dict.fromkeys(
+        source.name_of(x) for source in (lake, *later_hop_lakes(lake)) for x in TABLES
+    )
     return {x: newest_version(lake.path(x)) for x in names}
 
 
@@ -128,7 +130,7 @@ def _catalog_server(lake: Lake) -> str:
     """Return host and port of the lake's catalog, or '' if the session's settings lack them."""
     catalog = lake.root.partition(".")[0]
     names = [f"spark.sql.catalog.{catalog}.uri", "spark.databricks.workspaceUrl"]
-    if catalog == BUILT_IN:
+    if catalog == BUILT_IN_CATALOG:
         names = ["spark.hadoop.hive.metastore.uris", "hive.metastore.uris"]
     uri = next(filter(None, (setting(lake.spark, x, "") for x in names)), "").partition(",")[0]
     return urlsplit(uri if "//" in uri else f"//{uri}").netloc.rpartition("@")[2]
@@ -138,7 +140,9 @@ def _dataset_name(lake: Lake, table: str, server: str = "") -> tuple[str, str]:
     """Return a table's namespace and name as OpenLineage's "Naming Conventions" specify them."""
     if lake.in_catalog:
         catalog, _, schema = lake.root.partition(".")
-        kind, within = ("hive", schema) if catalog == BUILT_IN else ("unitycatalog", lake.root)
+        kind, within = (
+            ("hive", schema) if catalog == BUILT_IN_CATALOG else ("unitycatalog", lake.root)
+        )
         return f"{kind}://{server}" if server else kind, f"{within}.{table}"
     location = lake.path(table)
     if not is_uri(location):

@@ -6,10 +6,10 @@ from typing import Final
 from clwl_spark.render.terminal import Listing, count_table
 from clwl_spark.traffic.summary import LoadSummary
 
-MOST_SHOWN: Final = 20
+MAX_LISTED_FILES: Final = 20
 
 
-def load_table(summary: LoadSummary) -> Listing:
+def load_summary_table(summary: LoadSummary) -> Listing:
     """Return a table with the numbers of files, rows and rejects of a load, and its period."""
     rows = {
         "files": summary.files,
@@ -34,6 +34,6 @@ def mapping_lines(mappings: Mapping[str, Mapping[str, str]]) -> list[str]:
         by_mapping.setdefault(renamed, file)
     return [
         f"{file}: " + ", ".join(f"{column} = {name}" for column, name in pairs)
-        for pairs, file in list(by_mapping.items())[:MOST_SHOWN]
+        for pairs, file in list(by_mapping.items())[:MAX_LISTED_FILES]
         if pairs
     ]

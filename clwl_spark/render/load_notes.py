@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from clwl_spark.errors import first_names
-from clwl_spark.render.load import MOST_SHOWN
+from clwl_spark.render.load import MAX_LISTED_FILES
 from clwl_spark.traffic.load import WHEN_WHOLE
-from clwl_spark.traffic.records.reader import TraceNotes
-from clwl_spark.traffic.records.timeline import TimelineSummary
+from clwl_spark.traffic.record_files import TraceNotes
 from clwl_spark.traffic.summary import LoadSummary
+from clwl_spark.traffic.timeline import TimelineSummary
 
 _AFTER_REJECTS: Final = (
     "The records above were skipped; valid ones are not affected. Where no other fix is given, "
@@ -18,13 +18,13 @@ _AFTER_REJECTS: Final = (
 
 def load_notes(summary: LoadSummary) -> Iterator[str]:
     """Yield a line for each rejected record, skipped file and assumption of a load."""
-    for reject in summary.rejects[:MOST_SHOWN]:
+    for reject in summary.rejects[:MAX_LISTED_FILES]:
         yield (
             f"{reject.file}:{reject.line}: {reject.reason}" + (reject.text and f": {reject.text}")
         )
-    if len(summary.rejects) > MOST_SHOWN:
+    if len(summary.rejects) > MAX_LISTED_FILES:
         yield (
-            f"and {len(summary.rejects) - MOST_SHOWN:,} more rejected records; see the "
+            f"and {len(summary.rejects) - MAX_LISTED_FILES:,} more rejected records; see the "
             "load_rejects table"
         )
     if any(not x.reason.endswith(WHEN_WHOLE) for x in summary.rejects):
@@ -74,16 +74,22 @@ def _repeat_notes(summary: LoadSummary) -> Iterator[str]:
 
 def _table_notes(summary: LoadSummary) -> Iterator[str]:
     """Yield the warnings about tables of puts, and their unused fields."""
-    for x in summary.warnings[:MOST_SHOWN]:
+    for x in summary.warnings[:MAX_LISTED_FILES]:
         yield (
             f"{x.file}:{x.line}: {x.message}" + (f" ({x.rows:,} such rows)" if x.rows > 1 else "")
         )
-    if len(summary.warnings) > MOST_SHOWN:
-        yield (f"and {len(summary.warnings) - MOST_SHOWN:,} more warnings: --json lists them all")
+    if len(summary.warnings) > MAX_LISTED_FILES:
+        yield (
+            f"and {len(summary.warnings) - MAX_LISTED_FILES:,} more warnings: --json lists them all"
+        )
     files = {tuple(fields): file for file, fields in reversed([*summary.unused.items()])}
-    for fields, file in [*reversed(files.items())][:MOST_SHOWN]:
-        more = f" and {len(fields) - MOST_SHOWN:,} more" if len(fields) > MOST_SHOWN else ""
-        yield (f"{file}: unused fields: {', '.join(fields[:MOST_SHOWN])}{more}")
+    for fields, file in [*reversed(files.items())][:MAX_LISTED_FILES]:
+        more = (
+            f" and {len(fields) - MAX_LISTED_FILES:,} more"
+            if len(fields) > MAX_LISTED_FILES
+            else ""
+        )
+        yield (f"{file}: unused fields: {', '.join(fields[:MAX_LISTED_FILES])}{more}")
     if summary.renumbered:
         yield (
             f"the sequence numbers of {first_names(summary.renumbered)} restart, so put_seq is "
@@ -109,7 +115,7 @@ def _timeline_notes(timeline: TimelineSummary) -> Iterator[str]:
             f"replaces {timeline.base} before they occur; apply them with `clwl load --timeline "
             f"{timeline.left_to}`"
         )
-    for x in timeline.clocks[:MOST_SHOWN]:
+    for x in timeline.clocks[:MAX_LISTED_FILES]:
         yield (
             f"the clocks of {x.qmgr} and {x.other} differ by {x.seconds:+.0f} seconds, based "
             f"on {x.pairs:,} channel starts; event timestamps are not corrected"
@@ -123,7 +129,7 @@ def _trace_notes(notes: TraceNotes) -> Iterator[str]:
             f"{notes.unopened:,} puts have no MQOPEN options in these files; their bind "
             "option is assumed to be AS_Q_DEF"
         )
-    for qmgr, count in notes.set_back.most_common(MOST_SHOWN):
+    for qmgr, count in notes.set_back.most_common(MAX_LISTED_FILES):
         yield (
             f"{count:,} puts on {qmgr} are earlier than the previous put on their "
             "connection, so the clock was set back; put_seq follows the timestamps"

@@ -17,19 +17,19 @@ from prometheus_client.registry import Collector
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.pipeline.hops.dispositions import count_dispositions
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.runs import DONE, newest_run
 from clwl_spark.pipeline.maintenance.restate import all_stale_causes
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
+from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
 from clwl_spark.tables.runs import RESTATES
-from clwl_spark.tables.timestamps import SECOND, micros, moment_at
+from clwl_spark.tables.timestamps import SECOND, from_epoch_micros, to_epoch_micros
 from clwl_spark.version import __version__
 
 _MIB: Final = 2**20
@@ -64,7 +64,7 @@ class LakeMetric:
 
 
 @dataclass(frozen=True, slots=True)
-class Figures:
+class LakeMetrics:
     """All metrics of a lake that have samples.
 
     Attributes:
@@ -77,7 +77,7 @@ class Figures:
     figures: tuple[LakeMetric, ...]
 
 
-def read_figures(lake: Lake, rule_set: RuleSet | None = None) -> Figures:
+def read_lake_metrics(lake: Lake, rule_set: RuleSet | None = None) -> LakeMetrics:
     """Read a lake's metrics on runs, backlog, staleness, snapshots, gates and dispositions.
 
     `rule_set` is used for expected dispositions; None = the lake's rules, without an exit.
@@ -87,11 +87,11 @@ def read_figures(lake: Lake, rule_set: RuleSet | None = None) -> Figures:
         lambda part: part(lake),
         [_run_metrics, _backlog_metrics, _staleness_metrics, _snapshot_metrics, _gate_metrics],
     )
-    groups.append(_disposition_metrics(lake, rule_set or RuleSet(semantics_of(lake))))
+    groups.append(_disposition_metrics(lake, rule_set or RuleSet(lake_semantics(lake))))
     metrics = tuple(x for part in groups for x in part if x.samples)
     ((since,),) = lake.read_or_empty(RUNS.name).agg(F.unix_micros(F.min("started_at"))).collect()
-    first = None if since is None else moment_at(since)
-    return Figures(datetime.now(UTC), first, metrics)
+    first = None if since is None else from_epoch_micros(since)
+    return LakeMetrics(datetime.now(UTC), first, metrics)
 
 
 def _run_metrics(lake: Lake) -> list[LakeMetric]:
@@ -204,7 +204,7 @@ def _snapshot_metrics(lake: Lake) -> list[LakeMetric]:
     catalog = snapshot_catalog(lake)
     counts = Counter(x.status or "UNKNOWN" for x in catalog.ordered)
     valid = [
-        Sample(x.valid_from / SECOND, {"snapshot_id": x.snapshot_id}) for x in catalog.pins[-1:]
+        Sample(x.valid_from / SECOND, {"snapshot_id": x.snapshot_id}) for x in catalog.refs[-1:]
     ]
     name = "clwl_snapshot_valid_from_timestamp_seconds"
     return [
@@ -254,7 +254,7 @@ def _unit_from_name(name: str) -> str:
 
 def _epoch(time: datetime | None) -> float | None:
     """Convert a datetime to seconds since 1970, and None to None."""
-    return None if time is None else micros(time) / SECOND
+    return None if time is None else to_epoch_micros(time) / SECOND
 
 
 def _collect_dicts(frame: DataFrame) -> list[dict[str, Any]]:
@@ -270,7 +270,7 @@ Document = dict[str, Any]
 class LakeCollector(Collector):
     """A Prometheus collector that reads a lake's metrics again on every scrape."""
 
-    def __init__(self, read: Callable[[], Figures]) -> None:
+    def __init__(self, read: Callable[[], LakeMetrics]) -> None:
         self._read = read
 
     def describe(self) -> list[Metric]:
@@ -282,19 +282,19 @@ class LakeCollector(Collector):
         yield from map(_prometheus_family, self._read().figures)
 
 
-def registry_of(read: Callable[[], Figures]) -> CollectorRegistry:
+def prometheus_registry(read: Callable[[], LakeMetrics]) -> CollectorRegistry:
     """Return a Prometheus registry with a lake's metrics, and none about this process."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(LakeCollector(read))
     return registry
 
 
-def prometheus_text(metrics: Figures) -> str:
+def prometheus_text(metrics: LakeMetrics) -> str:
     """Format metrics in Prometheus' text exposition format."""
-    return generate_latest(registry_of(lambda: metrics)).decode("utf-8")
+    return generate_latest(prometheus_registry(lambda: metrics)).decode("utf-8")
 
 
-def otlp(figures: Figures, lake: str) -> Document:
+def otlp_request(figures: LakeMetrics, lake: str) -> Document:
     """Return metrics as an OTLP ExportMetricsServiceRequest, with `lake` as `clwl.lake`."""
     resource = {"service.name": "clwl", "clwl.lake": lake}
     scope = {"name": "clwl_spark", "version": __version__}
@@ -319,7 +319,7 @@ def _prometheus_family(metric: LakeMetric) -> Metric:
     return family
 
 
-def _otlp_metric(metric: LakeMetric, metrics: Figures) -> Document:
+def _otlp_metric(metric: LakeMetric, metrics: LakeMetrics) -> Document:
     """Convert a metric to OTLP: a cumulative sum for a counter, and otherwise a gauge."""
     points = [_otlp_point(x, metric, metrics) for x in metric.samples]
     data: Document = {"gauge": {"dataPoints": points}}
@@ -331,7 +331,7 @@ def _otlp_metric(metric: LakeMetric, metrics: Figures) -> Document:
     return {"name": metric.name, "description": metric.words, "unit": unit, **data}
 
 
-def _otlp_point(sample: Sample, metric: LakeMetric, metrics: Figures) -> Document:
+def _otlp_point(sample: Sample, metric: LakeMetric, metrics: LakeMetrics) -> Document:
     """Convert a sample to an OTLP data point. A counter's point has a start time too."""
     point = {
         "timeUnixNano": _nanos(metrics.at),
@@ -350,4 +350,4 @@ def _otlp_attributes(labels: Labels) -> list[Document]:
 
 def _nanos(time: datetime) -> str:
     """Return nanoseconds since 1970 as text, which is how OTLP's JSON writes 64-bit numbers."""
-    return str(micros(time) * 1_000)
+    return str(to_epoch_micros(time) * 1_000)

@@ -49,7 +49,7 @@ class HtmlTable:
     strong: Collection[int] = ()
 
 
-def frame_of(rows: Iterable[Mapping[str, Any]], names: Sequence[str]) -> "pd.DataFrame":
+def rows_to_pandas(rows: Iterable[Mapping[str, Any]], names: Sequence[str]) -> "pd.DataFrame":
     """Return rows as a pandas DataFrame with these columns, even if there are no rows.
 
     A column of integers with nulls gets the type Int64, so that they do not become floats.
@@ -77,7 +77,7 @@ def preformatted(text: str) -> str:
     return f'<pre style="overflow-x: auto; white-space: pre">{escape(text)}</pre>'
 
 
-def text_of(*parts: RenderableType) -> str:
+def render_plain_text(*parts: RenderableType) -> str:
     """Return the plain text that a command would print for these parts."""
     console = Console(
         file=StringIO(), width=PIPED_WIDTH, color_system=None, markup=False, emoji=False
@@ -88,7 +88,7 @@ def text_of(*parts: RenderableType) -> str:
     return "\n".join(line.rstrip() for line in captured.get().splitlines())
 
 
-def fragment(answer: str, notes: Sequence[str], tables: Sequence[HtmlTable]) -> str:
+def notebook_html(answer: str, notes: Sequence[str], tables: Sequence[HtmlTable]) -> str:
     """Return a one-sentence answer, notes and tables as HTML. Empty tables are left out."""
     body = [f'<p class="said">{escape(answer)}</p>', *(f"<p>{escape(note)}</p>" for note in notes)]
     body += [_table_html(table) for table in tables if table.rows]

@@ -20,7 +20,7 @@ def html_page(title: str, style: str, body: str) -> str:
     )
 
 
-def write_whole(file: Path, text: str, option: str) -> None:
+def write_output_file(file: Path, text: str, option: str) -> None:
     """Write a file atomically, and create its folder. A pipe or a device is written directly.
 
     `option` is the command-line option that named the file, for errors.

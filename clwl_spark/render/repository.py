@@ -12,14 +12,14 @@ from clwl_spark.analyses.repository.knowledge import Knowledge
 from clwl_spark.analyses.repository.model import Cluster
 from clwl_spark.analyses.repository.view import GONE, OBJECT_TABLES, RepositoryView
 from clwl_spark.mq import commands
-from clwl_spark.mq.attributes import KEYWORDS, default_of
+from clwl_spark.mq.attributes import KEYWORDS, column_default
 from clwl_spark.render.snapshots import attribute_text
 from clwl_spark.render.terminal import Listing
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 
-MOST: Final = 40
+MAX_TABLE_ROWS: Final = 40
 """The rows that a table shows; `--json` has all of them."""
 
 
@@ -27,7 +27,7 @@ _TABLES: Final = {kind.value: table for table, kind, *_ in OBJECT_TABLES}
 _BOOLEANS: Final = {"true": True, "false": False}
 
 
-def render_view(view: RepositoryView) -> RenderableType:
+def render_repository_view(view: RepositoryView) -> RenderableType:
     """Render the cluster objects that a queue manager sees, misses or has out of date."""
     roles = ", ".join(f"{role.lower()} in {name}" for name, role in view.repositories.items())
     others = {row["observer"] for row in view.known if row["qmgr"] != view.qmgr}
@@ -35,7 +35,7 @@ def render_view(view: RepositoryView) -> RenderableType:
     source = " and ".join(labels[x] for x in sorted({y == view.qmgr for y in others}, reverse=True))
     headline = (
         f"{view.qmgr} ({roles or 'in no cluster'}) sees {len(view.known)} objects at "
-        f"{moment_text(view.at, 'seconds')}"
+        f"{format_timestamp(view.at, 'seconds')}"
     )
     parts: list[RenderableType] = [
         Text(headline, style="bold"),
@@ -61,10 +61,10 @@ def render_view(view: RepositoryView) -> RenderableType:
     return Group(*parts)
 
 
-def render_story(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType:
+def render_simulation(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType:
     """Render what each queue manager's repository holds at the end of a simulation."""
     parts: list[RenderableType] = [
-        Text(f"cluster {cluster.name} at {moment_text(cluster.now, 'seconds')}", style="bold")
+        Text(f"cluster {cluster.name} at {format_timestamp(cluster.now, 'seconds')}", style="bold")
     ]
     for knowledge in views:
         role = "full" if knowledge.full else "partial"
@@ -84,13 +84,13 @@ def render_story(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType
             ),
         ):
             parts += _table_with_overflow(headings, list(rows))
-        parts += [Text(row["text"], style="yellow") for row in knowledge.overdue[:MOST]]
+        parts += [Text(row["text"], style="yellow") for row in knowledge.overdue[:MAX_TABLE_ROWS]]
     counts = ", ".join(f"{count:,} {kind}" for kind, count in sorted(cluster.sent.items()))
     parts.append(Text(f"repository messages sent: {counts}", style="dim"))
     return Group(*parts)
 
 
-def render_costs(rows: Sequence[Row], full: int, queues: int) -> RenderableType:
+def render_refresh_costs(rows: Sequence[Row], full: int, queues: int) -> RenderableType:
     """Render how many messages REFRESH CLUSTER sends, for clusters of several sizes."""
     headings = {
         "qmgrs": "queue managers",
@@ -122,15 +122,15 @@ def _table_with_overflow(headings: str, rows: Sequence[Sequence[str]]) -> list[R
     """Return a table with comma-separated `headings`, and a count of the rows that it omits."""
     if not rows:
         return []
-    more = [f"and {len(rows) - MOST:,} more: see --json"] if rows[MOST:] else []
-    return ["", Listing(headings.split(", "), rows[:MOST]), *more]
+    more = [f"and {len(rows) - MAX_TABLE_ROWS:,} more: see --json"] if rows[MAX_TABLE_ROWS:] else []
+    return ["", Listing(headings.split(", "), rows[:MAX_TABLE_ROWS]), *more]
 
 
 def _visible_row(row: Row) -> tuple[str, ...]:
     """Return the cells for an object that the queue manager sees, with its attributes as MQSC."""
     table, parameters = _TABLES[row["kind"]], []
     for name, text in row["attributes"].items():
-        default = default_of(table, name)
+        default = column_default(table, name)
         value = _BOOLEANS[text] if isinstance(default, bool) and text else text
         if text and (str(value) != str(default) or name in (c.QTYPE, c.DEFBIND, c.CLROUTE)):
             parameters.append(

@@ -21,7 +21,7 @@ from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.terminal import printable
 from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.render.wording import counted
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 LIMIT: Final = 3
 """Findings that each section describes in full by default."""
@@ -61,7 +61,7 @@ def review_lines(review: Review, limit: int = LIMIT) -> Iterator[Text]:
             yield Text(heading if is_crowded and at > 1 else f"\n{heading}", style="bold")
         yield from (Text(f"  {printable(x)}") for x in lines)
     hint = f" For details, add --limit {len(review.concerns)}." if is_crowded else ""
-    yield Text(f"\n{totals(review)}{hint}", style="dim")
+    yield Text(f"\n{review_totals(review)}{hint}", style="dim")
 
 
 def review_junit(review: Review) -> str:
@@ -180,7 +180,7 @@ def back_out_lines(undo: BackOut, limit: int) -> list[str]:
         if undo.verified
         else "They do NOT restore everything."
     )
-    head = f"Scripts for {listed(undo.scripts)}. {state}" if undo.scripts else "No script."
+    head = f"Scripts for {join_names(undo.scripts)}. {state}" if undo.scripts else "No script."
     return [head, *first_lines(undo.limits, limit)]
 
 
@@ -220,21 +220,24 @@ def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterato
     """Yield the causes, facts and safe order that follow a finding's summary."""
     yield from first_lines(_cause_lines(concern.causes), limit)
     is_new = ("order", concern.safe_order) not in printed
-    yield from (f"{label}: {text}" for label, text in facts(concern, printed))
+    yield from (f"{label}: {text}" for label, text in finding_facts(concern, printed))
     if is_new and concern.verdict != Verdict.OK:
         steps = [f"{n}. {_cause_line(x)}" for n, x in enumerate(concern.safe_order, 1)]
         yield from (f"  {x}" for x in first_lines(steps, limit * BRIEF_PER_FULL))
 
 
-def facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str, str]]:
+def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str, str]]:
     """Yield (label, text) for a finding's affected puts, path and fix.
 
     `printed` remembers the safe order that findings share, so that its fix appears only once.
     """
     if concern.verdict != Verdict.OK and concern.flows:
-        names, sizes = listed(opened_name(x.put) for x in concern.flows), ", ".join(concern.sizes)
+        names, sizes = (
+            join_names(opened_name(x.put) for x in concern.flows),
+            ", ".join(concern.sizes),
+        )
         if len(concern.flows) > 1 or concern.messages:
-            yield "affects", f"puts on {listed(concern.senders)} to {names} ({sizes})"
+            yield "affects", f"puts on {join_names(concern.senders)} to {names} ({sizes})"
         if concern.path[1:]:
             yield "path", " > ".join(concern.path)
     order = ("order", concern.safe_order)
@@ -249,7 +252,7 @@ def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
     qmgrs: dict[Cause, list[str]] = {}
     for x in causes:
         qmgrs.setdefault(x.origin, []).append(x.qmgr)
-    return [x._replace(qmgr=listed(names)) for x, names in qmgrs.items()]
+    return [x._replace(qmgr=join_names(names)) for x, names in qmgrs.items()]
 
 
 def _cause_lines(causes: Sequence[Cause]) -> list[str]:
@@ -270,7 +273,7 @@ def first_lines(lines: Sequence[str], limit: int) -> list[str]:
     return [*lines[:limit], *more] if len(lines) > limit + 1 else [*lines]
 
 
-def totals(review: Review) -> str:
+def review_totals(review: Review) -> str:
     """Return the closing line, with the numbers of changed objects, flows and earlier problems."""
     changed = sum(x.is_changed for x in review.flows)
     among = "" if review.is_exhaustive else " in those flows"
@@ -330,7 +333,7 @@ def _markdown_blocks(review: Review, limit: int, rows: int, links: SourceLinks) 
             *_markdown_details(others[:rows], first, limit, links),
         )
     undone = back_out_lines(review.back_out, rows)[1:] if review.back_out else []
-    notes = [*first_lines(review.notes, rows * 2), *undone, totals(review)]
+    notes = [*first_lines(review.notes, rows * 2), *undone, review_totals(review)]
     yield from _collapsed_section("Notes", "\n".join(f"- {_markdown_text(x)}" for x in notes))
 
 
@@ -372,7 +375,8 @@ def _markdown_details(
         )
         lines += [f"and {len(causes) - limit - 1:,} more"] if causes[limit + 1 :] else []
         lines += (
-            f"{label.capitalize()}: {_markdown_text(text)}" for label, text in facts(x, printed)
+            f"{label.capitalize()}: {_markdown_text(text)}"
+            for label, text in finding_facts(x, printed)
         )
         if lines:
             yield f"**Finding {number}**"

@@ -12,7 +12,7 @@ from clwl_spark.render.terminal import Listing, count_table
 from clwl_spark.render.wording import counted
 
 
-def summary_table(summary: RunSummary) -> Group:
+def run_summary_table(summary: RunSummary) -> Group:
     """Render a run's counts, its outcomes by reason code, and its speed."""
     reasons = sorted((int(x), count) for x, count in summary.by_reason.items())
     counts = {

@@ -14,7 +14,7 @@ from rich.console import Console, Group, RenderableType
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, SpinnerColumn, TextColumn
 
 from clwl_spark.logs import OnProgress
-from clwl_spark.render.terminal import PIPED_WIDTH, SafeRenderable, diagnostic, printable
+from clwl_spark.render.terminal import PIPED_WIDTH, SafeRenderable, printable, stderr_line
 
 _CONTROLS: Final = re.compile("[\x7f-\x9f]")
 """Control characters that `json` does not escape. U+009B starts a terminal command, like ESC [."""
@@ -102,7 +102,7 @@ class Screen:
 
 def note(line: str) -> None:
     """Print one line on standard error, with any control characters escaped."""
-    sys.stderr.write(diagnostic(line))
+    sys.stderr.write(stderr_line(line))
 
 
 def _progress_logger(event: str) -> OnProgress:

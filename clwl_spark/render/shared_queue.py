@@ -6,7 +6,12 @@ from rich.console import Group, RenderableType
 from rich.padding import Padding
 from rich.text import Text
 
-from clwl_spark.analyses.shared_queue.simulation import HOW, Estimate, MemberResult, SharingResult
+from clwl_spark.analyses.shared_queue.simulation import (
+    GET_CAUSES,
+    Estimate,
+    MemberResult,
+    SharingResult,
+)
 from clwl_spark.render.terminal import Listing
 
 _MEANINGS: Final = {
@@ -21,17 +26,17 @@ _MIN_SHARE: Final = 0.0005
 """A smaller share would be printed as 0.0%."""
 
 
-def headline(result: SharingResult) -> str:
+def shared_queue_headline(result: SharingResult) -> str:
     """Return a sentence on which member gets the most messages, and how most are retrieved."""
     first = max(result.members, key=lambda member: member.share.mean)
-    how, part = max(zip(HOW, result.how, strict=True), key=lambda pair: pair[1].mean)
+    how, part = max(zip(GET_CAUSES, result.how, strict=True), key=lambda pair: pair[1].mean)
     return (
         f"{result.group.queue} in {result.group.name}: {first.qmgr} gets the largest share, "
         f"{first.share.mean:.1%}; {part.mean:.1%} of all messages {_MEANINGS[how]}"
     )
 
 
-def render(result: SharingResult) -> RenderableType:
+def render_shared_queue(result: SharingResult) -> RenderableType:
     """Render each member's share, how messages were retrieved, and the notifications."""
     group = result.group
     subtitle = (
@@ -39,11 +44,11 @@ def render(result: SharingResult) -> RenderableType:
         f"{group.confidence:.0%} confidence intervals; counts are per run"
     )
     parts: list[RenderableType] = [
-        Text(headline(result), style="bold"),
+        Text(shared_queue_headline(result), style="bold"),
         Text(subtitle, style="dim"),
         Padding(_members_table(result), (1, 0, 1, 0)),
     ]
-    for name, part in zip(HOW, result.how, strict=True):
+    for name, part in zip(GET_CAUSES, result.how, strict=True):
         if part.mean >= _MIN_SHARE:
             parts.append(Text(f"{part.mean:6.1%} {_MEANINGS[name]}"))
     parts.append(
@@ -59,7 +64,7 @@ def render(result: SharingResult) -> RenderableType:
 
 def _members_table(result: SharingResult) -> Listing:
     """Return a table with a row for each queue manager of the group."""
-    numbers = ("getters", "share", "", *HOW, "notifications", "found empty")
+    numbers = ("getters", "share", "", *GET_CAUSES, "notifications", "found empty")
     return Listing(("queue manager", *numbers), [*map(_member_row, result.members)], numbers)
 
 

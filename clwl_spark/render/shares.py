@@ -5,9 +5,9 @@ from typing import Any, Final
 
 from rich.console import RenderableType
 
-from clwl_spark.analyses.insights import SENDERS, Insights
-from clwl_spark.analyses.shares.balance import Balance, alike
-from clwl_spark.analyses.shares.expected import MESSAGES_OF, SHARE
+from clwl_spark.analyses.insights import BALANCING_SENDERS, Insights
+from clwl_spark.analyses.shares.balance import Balance, equivalent_weights
+from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, SHARE
 from clwl_spark.mq.algorithm.rules import BY_NUMBER
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm, reason_text
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
@@ -18,7 +18,7 @@ from clwl_spark.tables import columns as c
 _MAX_ROWS: Final = 40
 
 
-def render(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
+def render_shares(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
     """Render the long-run share of each object's routes, and the totals if there are several."""
     several = len(shares.requests) > 1
     rows, parts = [], []
@@ -91,7 +91,7 @@ def _share_notes(shares: Balance) -> list[RenderableType]:
     notes += [
         f"{', '.join(names)} have the same effective weight: MQ uses only the whole part of "
         "1000 / CLWLWGHT"
-        for names in alike(weights)
+        for names in equivalent_weights(weights)
     ]
     if not shares.is_exact:
         notes.append(
@@ -100,7 +100,7 @@ def _share_notes(shares: Balance) -> list[RenderableType]:
     return notes
 
 
-def parts(
+def render_insights(
     findings: Insights, snapshot_id: str, algorithm: Algorithm, limit: int
 ) -> list[RenderableType]:
     """Render the result of `insights`, with one section per kind, including empty ones."""
@@ -109,7 +109,7 @@ def parts(
     idle = [row for row in findings.idle if not row["messages_decided"]]
     other = "MQ 9" if algorithm is Algorithm.V7 else "MQ 7"
     sections = (
-        ("Traffic decided by each rule", rules, ("rule", MESSAGES_OF, "requests"), ""),
+        ("Traffic decided by each rule", rules, ("rule", MESSAGE_COUNT, "requests"), ""),
         (
             "Attributes that are set but have no effect",
             idle,
@@ -119,7 +119,7 @@ def parts(
         (
             "Queues that have several hosts but depend on one",
             findings.illusions,
-            (*put_columns, "hosts", "why", MESSAGES_OF),
+            (*put_columns, "hosts", "why", MESSAGE_COUNT),
             "none",
         ),
         (
@@ -131,14 +131,14 @@ def parts(
         (
             f"Messages that the rules of {other} would route differently",
             findings.releases,
-            (*put_columns, MESSAGES_OF, "moved"),
+            (*put_columns, MESSAGE_COUNT, "moved"),
             "none",
         ),
         (
             f"Messages that {other} would balance differently over the same routes",
             findings.balancing,
-            (*put_columns, MESSAGES_OF, "moved"),
-            f"none (checked the {SENDERS} queue managers with the most puts)",
+            (*put_columns, MESSAGE_COUNT, "moved"),
+            f"none (checked the {BALANCING_SENDERS} queue managers with the most puts)",
         ),
     )
     lines: list[RenderableType] = [f"Snapshot {snapshot_id}, with the lake's messages"]
@@ -149,10 +149,10 @@ def parts(
     return lines
 
 
-def failing(findings: Insights, limit: int) -> list[RenderableType]:
+def render_failing_puts(findings: Insights, limit: int) -> list[RenderableType]:
     """Render the puts that `insights` found to fail, if there are any."""
     rows = [{**x, c.REASON: reason_text(x[c.REASON])} for x in findings.failing]
-    names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, MESSAGES_OF)
+    names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, MESSAGE_COUNT)
     return _section("Messages that fail", rows, names, "", limit) if rows else []
 
 

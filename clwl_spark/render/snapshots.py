@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from rich.text import Text
 
-from clwl_spark.mq.attributes import ATTRIBUTES, effective
+from clwl_spark.mq.attributes import ATTRIBUTES, effective_value
 from clwl_spark.mq.attributes import Text as Syntax
 from clwl_spark.mq.commands import parameter, stored_parameter
 from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
@@ -17,7 +17,7 @@ from clwl_spark.snapshots import diff as d
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.snapshots.definitions import value_text
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import columns as c
 
 _CHANGES: Final = ("added", "removed", "changed")
@@ -91,7 +91,7 @@ def generated_table(summary: dict[str, Any]) -> Listing:
 
 Change = Mapping[str, Any]
 
-OBJECTS_SHOWN: Final = 200
+MAX_DIFF_OBJECTS: Final = 200
 _SUBJECTS: Final = {
     "queue_managers": "QMGR",
     "cluster_channels": "CHANNEL({channel}) CHLTYPE(CLUSRCVR)",
@@ -112,23 +112,28 @@ _NOT_MQSC: Final = {c.QUEUES_COMPLETE: "all queues listed", "whole": "complete"}
 _STYLES: Final = {d.ADDED: "green", d.REMOVED: "red", d.CHANGED: "yellow"}
 
 
-def render(difference: d.SnapshotDiff) -> Iterator[Text]:
+def render_diff(difference: d.SnapshotDiff) -> Iterator[Text]:
     """Render how two snapshots differ: a count, then each queue manager's objects as MQSC."""
-    names, objects = f"{difference.before} and {difference.after}", by_object(difference.changes)
+    names, objects = (
+        f"{difference.before} and {difference.after}",
+        group_changes_by_object(difference.changes),
+    )
     if not objects:
         yield Text(f"{names} have the same topology")
         return
     kinds = Counter(x[0][d.CHANGE] for x in objects)
     counts = ", ".join(f"{kinds[x]:,} {x.lower()}" for x in _STYLES if kinds[x])
     yield Text(f"{names} differ in {counted(len(objects), 'object')}: {counts}", "bold")
-    for at, (location, located) in enumerate(_group_by_location(objects[:OBJECTS_SHOWN]).items()):
+    for at, (location, located) in enumerate(
+        _group_by_location(objects[:MAX_DIFF_OBJECTS]).items()
+    ):
         yield Text(location if at else f"\n{location}", "bold")
         yield from (Text("  ") + object_line(x) for x in located)
-    if more := len(objects[OBJECTS_SHOWN:]):
+    if more := len(objects[MAX_DIFF_OBJECTS:]):
         yield Text(f"and {more:,} more; --json lists them all")
 
 
-def by_object(changes: Iterable[Change]) -> list[list[Change]]:
+def group_changes_by_object(changes: Iterable[Change]) -> list[list[Change]]:
     """Group the changes of attributes by the object that they belong to."""
     objects: dict[object, dict[str, list[Change]]] = defaultdict(lambda: defaultdict(list))
     for x in changes:
@@ -152,15 +157,15 @@ def _merge_cluster_move(rows: list[list[Change]]) -> list[list[Change]]:
         [
             {**moved, d.ATTRIBUTE: x, d.OLD: old.get(x), d.NEW: new.get(x)}
             for x in old | new
-            if x and effective(table, x, old.get(x)) != effective(table, x, new.get(x))
+            if x and effective_value(table, x, old.get(x)) != effective_value(table, x, new.get(x))
         ]
     ]
 
 
-def place_of(change: Change) -> str:
+def change_location(change: Change) -> str:
     """Return the changed object's queue manager, and the observer if that is another one."""
-    qmgr, observer = change[d.KEY].get(c.QMGR), change[d.KEY].get(c.OBSERVER, EVERYBODY)
-    if qmgr and observer not in (EVERYBODY, qmgr):
+    qmgr, observer = change[d.KEY].get(c.QMGR), change[d.KEY].get(c.OBSERVER, DEFAULT_OBSERVER)
+    if qmgr and observer not in (DEFAULT_OBSERVER, qmgr):
         return f"{qmgr}, as {observer} sees it"
     return str(qmgr or observer)
 
@@ -168,8 +173,8 @@ def place_of(change: Change) -> str:
 def _group_by_location(objects: Iterable[list[Change]]) -> dict[str, list[list[Change]]]:
     """Group changed objects by their queue manager and observer, in order of name."""
     groups = defaultdict(list)
-    for x in sorted(objects, key=lambda x: place_of(x[0])):
-        groups[place_of(x[0])].append(x)
+    for x in sorted(objects, key=lambda x: change_location(x[0])):
+        groups[change_location(x[0])].append(x)
     return groups
 
 
@@ -181,7 +186,7 @@ def object_line(changes: Sequence[Change], where: str = "") -> Text:
     names = {**key, c.QTYPE: values.pop(c.QTYPE, "QUEUE")}
     parts = [_SUBJECTS[table].format_map({x: y or "' '" for x, y in names.items()})]
     parts += (parameter(y, key[x]) for x, y in _KEY_KEYWORDS.items() if key.get(x))
-    stated = (x for x in values if x and values[x] not in ("", effective(table, x, None)))
+    stated = (x for x in values if x and values[x] not in ("", effective_value(table, x, None)))
     parts += (attribute_text(table, x, values[x]) for x in stated)
     text = " ".join(parts) + where
     if kind == d.CHANGED:
@@ -194,7 +199,7 @@ def object_line(changes: Sequence[Change], where: str = "") -> Text:
 
 def attribute_text(table: str, column: str, value: object) -> str:
     """Write a stored value as an MQSC parameter. Null becomes the value that it stands for."""
-    attribute, value = ATTRIBUTES.get(table, {}).get(column), effective(table, column, value)
+    attribute, value = ATTRIBUTES.get(table, {}).get(column), effective_value(table, column, value)
     if column in _NOT_MQSC:
         return f"{'' if value else 'not '}{_NOT_MQSC[column]}"
     if attribute and attribute.values is Syntax.NAME:

@@ -35,7 +35,7 @@ _INDENT: Final = re.compile(r" +[A-Za-z]+: +| *(?:- |\d+\. |\d+  )?")
 """Leading blanks, with a list marker or an indented label."""
 
 
-def wrapped(text: str | Text, width: int) -> Iterator[Text]:
+def wrap_text(text: str | Text, width: int) -> Iterator[Text]:
     """Wrap text to a width between words, and yield its lines. Continuations keep the indent.
 
     A name or a command that is wider than `width` gets a line of its own, and is never cut.
@@ -50,7 +50,7 @@ def wrapped(text: str | Text, width: int) -> Iterator[Text]:
         is_continued = plain.endswith(" +")
 
 
-def widths(text: str | Text) -> tuple[int, int]:
+def word_and_line_widths(text: str | Text) -> tuple[int, int]:
     """Return the width of a text's longest word, and of its longest line."""
     lines = str(text).split("\n")
     words = (word for line in lines for word in _WORD.findall(line))
@@ -112,7 +112,7 @@ class Listing:
     def lines(self, width: int) -> Iterator[Text]:
         """Yield the table's lines for a terminal of this width."""
         if self.title:
-            yield from wrapped(Text(self.title, "bold"), width)
+            yield from wrap_text(Text(self.title, "bold"), width)
         used = [x for x in range(len(self.headings)) if any(row[x] for row in self.rows)]
         if sizes := self._column_widths(used, width):
             yield from self._grid_lines(sizes, width)
@@ -132,8 +132,10 @@ class Listing:
         """Return the width of each column, or nothing if they cannot fit."""
         least, sizes = {}, {}
         for x in columns:
-            word, line = map(max, zip(*(widths(row[x]) for row in self.rows), strict=True))
-            heading_word, heading = widths(self.headings[x])
+            word, line = map(
+                max, zip(*(word_and_line_widths(row[x]) for row in self.rows), strict=True)
+            )
+            heading_word, heading = word_and_line_widths(self.headings[x])
             least[x] = max(word, heading_word, min(line, _READABLE))
             sizes[x] = max(line, heading)
         room = width - len(_GAP) * (len(columns) - 1)
@@ -156,13 +158,13 @@ class Listing:
         for row in self.rows:
             yield from self._row_lines(row, sizes)
             if below is not None and row[below]:
-                yield from wrapped(Text(_GAP) + self._labelled_cell(row, below), width)
+                yield from wrap_text(Text(_GAP) + self._labelled_cell(row, below), width)
 
     def _row_lines(
         self, row: Sequence[Cell], sizes: Mapping[int, int], *, is_heading: bool = False
     ) -> Iterator[Text]:
         """Yield the lines of one row, with each cell wrapped and padded to its column's width."""
-        cells = {x: [*wrapped(row[x], size)] for x, size in sizes.items()}
+        cells = {x: [*wrap_text(row[x], size)] for x, size in sizes.items()}
         height = max(map(len, cells.values()))
         for at in range(-height, 0) if is_heading else range(height):
             line = Text()
@@ -191,7 +193,7 @@ def _record_lines(fields: Sequence[Text], width: int) -> Iterator[Text]:
         else:
             lines.append(Text(_GAP) + field)
     for line in lines:
-        yield from wrapped(line, width)
+        yield from wrap_text(line, width)
 
 
 def count_table(title: str, counts: Mapping[str, object]) -> Listing:
@@ -246,24 +248,24 @@ def _renderable_lines(part: RenderableType, width: int) -> Iterator[Text]:
     elif isinstance(part, Listing):
         yield from part.lines(width)
     elif isinstance(part, str | Text):
-        yield from wrapped(part, width)
+        yield from wrap_text(part, width)
     else:
         raise TypeError(f"{type(part).__name__} cannot be wrapped between words")
 
 
-def diagnostic(line: str) -> str:
+def stderr_line(line: str) -> str:
     """Return a printable line for standard error. It is wrapped only on a terminal."""
     line = printable(line, "\t")
     if not sys.stderr.isatty():
         return f"{line}\n"
-    return "".join(f"{x}\n" for x in wrapped(line, Console(stderr=True).width))
+    return "".join(f"{x}\n" for x in wrap_text(line, Console(stderr=True).width))
 
 
-SHOWN_ROWS: Final = 15
+MAX_DOCUMENT_ROWS: Final = 15
 _ROWS: Final = "rows"
 
 
-def entries_of(document: object, path: str = "") -> Iterator[tuple[str, Any]]:
+def flatten_document(document: object, path: str = "") -> Iterator[tuple[str, Any]]:
     """Flatten nested objects into dotted keys. Objects with the same keys become a list of rows."""
     if not isinstance(document, dict):
         yield path or _ROWS, document
@@ -273,16 +275,16 @@ def entries_of(document: object, path: str = "") -> Iterator[tuple[str, Any]]:
         yield path, [{"name": name, **row} for name, row in document.items()]
         return
     for key, value in document.items():
-        yield from entries_of(value, f"{path}.{key}" if path else key)
+        yield from flatten_document(value, f"{path}.{key}" if path else key)
 
 
 def document_parts(document: object) -> Iterator[RenderableType]:
     """Render any JSON document: its single values, then the first rows of each of its tables."""
-    entries = [(x, y) for x, y in entries_of(document) if y not in (None, "")]
+    entries = [(x, y) for x, y in flatten_document(document) if y not in (None, "")]
     tables = {x: y for x, y in entries if y and isinstance(y, list) and isinstance(y[0], dict)}
     yield from (f"{x}: {_json_value_text(y) or 'none'}" for x, y in entries if x not in tables)
     for name, rows in tables.items():
-        first = rows[:SHOWN_ROWS]
+        first = rows[:MAX_DOCUMENT_ROWS]
         columns = list(dict.fromkeys(x for row in first for x in row if _json_value_text(row[x])))
         more = f" (the first {len(first)} of {len(rows):,})" if len(rows) > len(first) else ""
         yield f"{name}{more}:"

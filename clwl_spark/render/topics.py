@@ -24,12 +24,12 @@ from clwl_spark.tables.topics import (
     VALUE,
 )
 
-SHOWN: Final = 20
+MAX_COST_ROWS: Final = 20
 _ROUTES: Final = (ClusterRoute.DIRECT.value, ClusterRoute.TOPICHOST.value)
 _COSTS: Final = tuple(f"{route} {what}" for route in _ROUTES for what in ("proxies", "channels"))
 
 
-def headline(design: TopicDesign) -> str:
+def topics_headline(design: TopicDesign) -> str:
     """Return a sentence with the number of cluster topics, and how many have conflicts."""
     conflicting = {(row[c.CLUSTER], row[c.TOPIC]) for row in design.conflicts}
     text = f"snapshot {design.snapshot_id}: {counted_or_no(len(design.topics), 'cluster topic')}"
@@ -38,9 +38,9 @@ def headline(design: TopicDesign) -> str:
     return text
 
 
-def render(design: TopicDesign) -> RenderableType:
+def render_topics(design: TopicDesign) -> RenderableType:
     """Render the cluster topics' conflicts, costs and scopes as tables."""
-    parts: list[RenderableType] = [Text(headline(design), style="bold")]
+    parts: list[RenderableType] = [Text(topics_headline(design), style="bold")]
     if design.conflicts:
         parts.append(Padding(_conflicts_table(design.conflicts), (1, 0, 0, 0)))
     if design.topics:
@@ -48,8 +48,8 @@ def render(design: TopicDesign) -> RenderableType:
         parts.append(Padding(_costs_table(design.costs), (1, 0, 0, 0)))
     if design.scopes:
         parts.append(Padding(_scopes_table(design.scopes), (1, 0, 0, 0)))
-    if len(design.costs) > SHOWN:
-        parts.append(Text(f"and {len(design.costs) - SHOWN:,} more rows: see --json"))
+    if len(design.costs) > MAX_COST_ROWS:
+        parts.append(Text(f"and {len(design.costs) - MAX_COST_ROWS:,} more rows: see --json"))
     if design.sizes:
         parts.append(Text("\nthe same topics in clusters of other sizes", style="dim"))
         parts.append(_topics_table(design.sizes))
@@ -93,7 +93,7 @@ def _scopes_table(rows: Sequence[dict[str, Any]]) -> Listing:
     numbers = ("subscribed", "kept local", *(f"saved {x}" for x in _ROUTES), "current proxies")
     names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE)
     counts = ("asked", STAYS, "saved_direct", "saved_topichost", "held")
-    cells = [(*(x[y] for y in names), *(f"{x[y]:,}" for y in counts)) for x in rows[:SHOWN]]
+    cells = [(*(x[y] for y in names), *(f"{x[y]:,}" for y in counts)) for x in rows[:MAX_COST_ROWS]]
     return Listing(("cluster", "topic", "PUBSCOPE", "SUBSCOPE", *numbers), cells, numbers)
 
 
@@ -101,7 +101,7 @@ def _costs_table(rows: Sequence[dict[str, Any]]) -> Listing:
     """Return a table of each queue manager's proxy subscriptions and channels, by topic."""
     counts = (SUBSCRIBED, DIRECT_PROXIES, DIRECT_CHANNELS, HOST_PROXIES, HOST_CHANNELS)
     numbers, cells = ("subscribed", *_COSTS), []
-    for row in rows[:SHOWN]:
+    for row in rows[:MAX_COST_ROWS]:
         qmgr = f"{row[c.QMGR]} (host)" if row[IS_HOST] else row[c.QMGR]
         cells.append((row[c.CLUSTER], row[c.TOPIC], qmgr, *(f"{row[x]:,}" for x in counts)))
     return Listing(("cluster", "topic", "queue manager", *numbers), cells, numbers)

@@ -9,19 +9,18 @@ from rich.padding import Padding
 from rich.text import Text
 
 from clwl_spark.analyses.trace import StreamCopy, Trace
-from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via, reason_text
-from clwl_spark.paths.model import Hop, Put, WayEnd
+from clwl_spark.mq.vocabulary import End, ObjectType, PlanKind, Via, reason_text
+from clwl_spark.paths.model import Hop, Put, RouteEnd
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.verdicts import dispositions_table, problem_lines, verdict_lines
 from clwl_spark.render.wording import counted_or_no
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import End
 
 _HEADINGS: Final = ("hop", "at", "put to", "reached by", "share", "next", "via")
 
 
-def headline(trace: Trace) -> str:
+def trace_headline(trace: Trace) -> str:
     """Return a sentence on where a put's messages end, what share is lost, and any loops."""
     what = _ends_text(trace)
     dead = sum(share for x, share in trace.dead_ends() if x.end == End.DEAD_END)
@@ -59,15 +58,15 @@ def _is_published(trace: Trace) -> bool:
     return is_topic or any(x.end == End.TOPIC for x in trace.ends)
 
 
-def _is_remote_copy(ending: WayEnd, hop: Hop) -> bool:
+def _is_remote_copy(ending: RouteEnd, hop: Hop) -> bool:
     """Return whether an ending is a publication's copy that goes to another queue manager."""
     return ending.end is End.TOPIC and ending.qmgr != hop.place.qmgr
 
 
-def render(trace: Trace) -> RenderableType:
+def render_trace(trace: Trace) -> RenderableType:
     """Render a trace's verdict and path, and the paths of its STREAMQ copies and replies."""
     parts: list[RenderableType] = [*verdict_lines(trace.assessment), Text(), _render_path(trace)]
-    others = [(copy_text(x), x.trace) for x in trace.copies]
+    others = [(stream_copy_heading(x), x.trace) for x in trace.copies]
     others += [(f"Reply from {x.request.place.qmgr}:", x) for x, _ in trace.replies]
     for title, other in others:
         parts += [Text(), Text(title), Padding(_render_path(other), (0, 0, 0, 2))]
@@ -78,13 +77,13 @@ def render(trace: Trace) -> RenderableType:
 
 def _render_path(trace: Trace) -> RenderableType:
     """Render one path: its hops, loops, dispositions, subscriptions and notes."""
-    parts: list[RenderableType] = [Text(headline(trace), style="bold")]
+    parts: list[RenderableType] = [Text(trace_headline(trace), style="bold")]
     parts.append(Padding(_hops_table(trace), (1, 0, 1, 0)))
     parts += [Text(words, style="yellow") for words in _loop_lines(trace)]
     parts.append(dispositions_table(trace.flow))
     if _is_published(trace):
         parts.append(Padding(_subscriptions_table(trace), (1, 0, 0, 0)))
-    remarks = [Text(line) for line in cause_lines(trace)]
+    remarks = [Text(line) for line in trace_cause_lines(trace)]
     remarks += [Text(note, style="dim") for note in trace.findings.notes]
     remarks += [Text(f"warning: {x}", style="yellow") for x in trace.findings.warnings]
     if remarks:
@@ -92,7 +91,7 @@ def _render_path(trace: Trace) -> RenderableType:
     return Group(*parts)
 
 
-def cause_lines(trace: Trace) -> Iterator[str]:
+def trace_cause_lines(trace: Trace) -> Iterator[str]:
     """Yield the cause of each failure, what becomes of the message, and the fix."""
     for ending, _ in trace.dead_ends():
         for cause in trace.findings.causes.get(ending, ()):
@@ -102,7 +101,7 @@ def cause_lines(trace: Trace) -> Iterator[str]:
     yield from problem_lines(trace.flow, explained)
 
 
-def copy_text(copy: StreamCopy) -> str:
+def stream_copy_heading(copy: StreamCopy) -> str:
     """Return the heading for the trace of a streaming queue's copies."""
     qmgr = copy.trace.request.place.qmgr
     return f"STREAMQ copies of {copy.queue} on {qmgr} ({copy.share:.1%} of the messages):"
@@ -157,7 +156,7 @@ def _channels_to(hop: Hop, qmgr: str) -> str:
     return ", ".join(dict.fromkeys(x[c.CHANNEL] for x in routes if x[EXPECTED_SHARE]))
 
 
-def _ending_text(ending: WayEnd) -> str:
+def _ending_text(ending: RouteEnd) -> str:
     """Describe how a path ends: on a queue, at subscriptions, at an unknown place, or failing."""
     on = f" on {ending.object_qmgr}" if ending.object_qmgr else ""
     texts = {

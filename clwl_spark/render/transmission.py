@@ -22,16 +22,16 @@ from clwl_spark.analyses.separation import (
     XMITQS,
     Separation,
 )
-from clwl_spark.analyses.xmitq.associations import Association, beside_sentences
+from clwl_spark.analyses.xmitq.associations import Association, shared_xmitq_warnings
 from clwl_spark.analyses.xmitq.switch import SwitchSummary
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.render.terminal import Listing
 from clwl_spark.render.wording import counted
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_at, moment_text
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 
-def render_message__from_where(message: Mapping[str, Any]) -> RenderableType:
+def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
     """Render where one message is, with the state and the reason at each of its hops."""
     put = "{qmgr}:{put_seq}, put {put_time} to {object_name}".format_map(message)
     parts: list[RenderableType] = [Text(f"{put}: {message['summary']}", style="bold")]
@@ -50,7 +50,7 @@ def render_message__from_where(message: Mapping[str, Any]) -> RenderableType:
     return Group(*parts)
 
 
-def render_channels(
+def render_xmitq_channels(
     qmgr: str, snapshot_id: str, channels: Sequence[Association]
 ) -> list[RenderableType]:
     """Render each cluster sender's current and next transmission queue, followed by notes."""
@@ -59,7 +59,7 @@ def render_channels(
     return [
         Listing(headings, [_association_row(x) for x in channels], title=title),
         *(x.text for x in channels if x.text is not None),
-        *beside_sentences((x.channel, x.beside) for x in channels),
+        *shared_xmitq_warnings((x.channel, x.beside) for x in channels),
     ]
 
 
@@ -84,14 +84,14 @@ def _switch_counts_table(summary: SwitchSummary) -> Listing:
 _MAX_EVENTS: Final = 20
 
 
-def events_table(summary: ReallocationSummary) -> Listing:
+def reallocation_table(summary: ReallocationSummary) -> Listing:
     """Return a table of the latest reallocation events with their message counts, and totals."""
     counts = ("waiting", "moved", "still_favoured", "failed", "not_eligible")
     numbers = [name.replace("_", " ") for name in counts]
     rows = []
     for x in summary.events[-_MAX_EVENTS:]:
         what = x.event.what
-        at = moment_text(moment_at(what.at))
+        at = format_timestamp(from_epoch_micros(what.at))
         cells = (f"{x.counts[name]:,}" for name in counts)
         rows.append((at, what.qmgr, what.channel, what.status, *cells))
     if len(summary.events) > 1:
@@ -102,7 +102,7 @@ def events_table(summary: ReallocationSummary) -> Listing:
     return Listing(headings, rows, numbers, "Reallocation of waiting messages")
 
 
-def notes(summary: ReallocationSummary) -> list[str]:
+def reallocation_notes(summary: ReallocationSummary) -> list[str]:
     """Return the first events' notes, such as that no message was waiting."""
     lines = [x.note for x in summary.events if x.note]
     if len(lines) > _MAX_EVENTS:
@@ -113,7 +113,7 @@ def notes(summary: ReallocationSummary) -> list[str]:
     return ["", *lines] if lines else []
 
 
-def render_message(message: Mapping[str, Any]) -> RenderableType:
+def render_message_reallocation(message: Mapping[str, Any]) -> RenderableType:
     """Render what each reallocation event did with one message, and its candidates."""
     head = "{qmgr}, put {put_seq} to {object_name}: {summary}".format_map(message)
     parts: list[RenderableType] = [Text(head, style="bold")]
@@ -141,7 +141,7 @@ def _candidate_verdict(row: Mapping[str, Any]) -> str:
 _NO_CHANNEL: Final = "(set by a definition)"
 
 
-def headline(separation: Separation) -> str:
+def separation_headline(separation: Separation) -> str:
     """Return a line with the snapshot and its number of channels on transmission queues."""
     whose = f"{separation.qmgr}, snapshot" if separation.qmgr else "snapshot"
     count = f"{counted(separation.lines_total, 'channel')} on transmission queues"
@@ -153,9 +153,9 @@ def headline(separation: Separation) -> str:
     return f"{whose} {separation.snapshot_id}: {count}{more}"
 
 
-def render(separation: Separation) -> RenderableType:
+def render_separation(separation: Separation) -> RenderableType:
     """Render which queues share a cluster channel or a transmission queue."""
-    parts: list[RenderableType] = [Text(headline(separation), style="bold")]
+    parts: list[RenderableType] = [Text(separation_headline(separation), style="bold")]
     if separation.lines:
         parts.append(_channels_table(separation.lines, with_qmgr=not separation.qmgr))
     if separation.queues:

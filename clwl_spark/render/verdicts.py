@@ -6,7 +6,7 @@ from typing import Final
 from rich.text import Text
 
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import ranked
+from clwl_spark.paths.model import rank_endings
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.render.terminal import Listing
 
@@ -32,7 +32,7 @@ def dispositions_table(flow: Flow) -> Listing:
 
 def problem_lines(flow: Flow, skip: Container[tuple[str, int, str]] = ()) -> Iterator[str]:
     """Yield the cause and the fix of each problem, unless (qmgr, reason, object) is in `skip`."""
-    for ending, _ in ranked(flow.problems):
+    for ending, _ in rank_endings(flow.problems):
         if (ending.qmgr, ending.reason, ending.object) in skip:
             continue
         yield f"{ending.phrase}: {ending.detail}"

@@ -9,14 +9,14 @@ from rich.text import Text
 
 from clwl_spark.analyses.new_host import DESIGN_TEXTS, NewHost
 from clwl_spark.analyses.shares.advice import REPLAYED, Advice
-from clwl_spark.analyses.sweep import Survival, SweepResult
+from clwl_spark.analyses.sweep import OutageCost, SweepResult
 from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE
 from clwl_spark.analyses.what_if.on_plans import Basis
-from clwl_spark.analyses.what_if.result import MOST_HOSTS, WhatIf
+from clwl_spark.analyses.what_if.result import MAX_NEW_HOSTS, WhatIf
 from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.commands import script
 from clwl_spark.mq.vocabulary import ObjectType, Via
-from clwl_spark.paths.compare import Comparison, Impact
+from clwl_spark.paths.compare import EndingImpact, FlowComparison
 from clwl_spark.paths.model import Ending
 from clwl_spark.paths.verdicts import Verdict, assess
 from clwl_spark.render.terminal import Listing
@@ -24,12 +24,12 @@ from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.render.wording import counted
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _MAX_OBJECTS: Final = 12
 
 
-def render(result: Advice | NewHost) -> Iterator[RenderableType]:
+def render_advice(result: Advice | NewHost) -> Iterator[RenderableType]:
     """Render the result of `advise`: either channel weights, or the definitions for a new host."""
     return new_host_lines(result) if isinstance(result, NewHost) else _weight_advice_parts(result)
 
@@ -140,9 +140,9 @@ def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
         parts += _mqsc_lines(answer, limit)
     for x in answer.new_hosts:
         parts += ["", f"{x.new} as another host of {x.place.object_name}:", *new_host_lines(x)]
-    if len(answer.new_hosts) == MOST_HOSTS:
+    if len(answer.new_hosts) == MAX_NEW_HOSTS:
         parts.append(
-            f"At most {MOST_HOSTS} new hosts are shown; for others, use clwl advise --add-host"
+            f"At most {MAX_NEW_HOSTS} new hosts are shown; for others, use clwl advise --add-host"
         )
     return parts
 
@@ -179,7 +179,7 @@ def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
         yield f"  to find out: {finding.confirm}" if finding.confirm else f"  fix: {finding.fix}"
 
 
-def _disposition_changes(flows: Comparison) -> Iterator[RenderableType]:
+def _disposition_changes(flows: FlowComparison) -> Iterator[RenderableType]:
     """Render the messages by final disposition before and after, if they differ."""
     rows = [_TableLine((x.replace("_", " ").lower(),), *y) for x, y in flows.totals().items()]
     if any(x.before != x.after for x in rows):
@@ -193,7 +193,7 @@ def _disposition_changes(flows: Comparison) -> Iterator[RenderableType]:
 
 
 def _impact_lines(
-    title: str, groups: Sequence[Impact], limit: int, verdict: str
+    title: str, groups: Sequence[EndingImpact], limit: int, verdict: str
 ) -> Iterator[RenderableType]:
     """List endings, each with its number of messages and the first of its puts."""
     if groups:
@@ -272,7 +272,7 @@ def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
     failed = _TableLine(("(the put fails)", ""), *moves.failed)
     others = _remainder_row(("(all others)", ""), moves.before, moves.after, [*rows, failed])
     lost = max(moves.before - moves.after, 0) if answer.down else 0
-    not_put = _TableLine((f"(not put: {listed(answer.down)} down)", ""), 0, lost)
+    not_put = _TableLine((f"(not put: {join_names(answer.down)} down)", ""), 0, lost)
     return [*rows, *(x for x in (others, failed, not_put) if max(x.before, x.after) > _TOLERANCE)]
 
 
@@ -433,7 +433,7 @@ def _failure_cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
         yield f"Failures that affect no messages: {others:,} (--json lists them)"
 
 
-def _peak_load_text(survival: Survival) -> str:
+def _peak_load_text(survival: OutageCost) -> str:
     """Describe the busiest channel, if it gets more messages than before."""
     loads = (survival.busiest_before, survival.busiest_after)
     return (

@@ -4,11 +4,11 @@ from typing import Final
 
 from clwl_spark.render.terminal import printable
 
-LONG: Final = 80
+MAX_NAME_LENGTH: Final = 80
 """Names in sentences are cut here; MQ's have at most 48 characters, topic strings 10,240."""
 
 
-def named(name: str | None, limit: int = LONG) -> str:
+def display_name(name: str | None, limit: int = MAX_NAME_LENGTH) -> str:
     """Return a name as printable text of at most `limit` characters, or "(blank)"."""
     if not name or not name.strip():
         return "(blank)"
@@ -16,19 +16,19 @@ def named(name: str | None, limit: int = LONG) -> str:
     return text if len(text) <= limit else f"{text[: limit - 1]}…"
 
 
-def request(object_name: str, object_qmgr: str) -> str:
+def object_at_qmgr(object_name: str, object_qmgr: str) -> str:
     """Return "OBJECT at QMGR", or only the object if the open named no queue manager."""
-    at = f" at {named(object_qmgr)}" if object_qmgr.strip() else ""
-    return f"{named(object_name)}{at}"
+    at = f" at {display_name(object_qmgr)}" if object_qmgr.strip() else ""
+    return f"{display_name(object_name)}{at}"
 
 
-def way(dest_qmgr: str, channel: str | None) -> str:
+def route_over_channel(dest_qmgr: str, channel: str | None) -> str:
     """Return "QMGR over CHANNEL", or only the queue manager if there is no channel."""
-    over = f" over {named(channel)}" if channel else ""
-    return f"{named(dest_qmgr)}{over}"
+    over = f" over {display_name(channel)}" if channel else ""
+    return f"{display_name(dest_qmgr)}{over}"
 
 
-def count(number: float) -> str:
+def format_count(number: float) -> str:
     """Format a number as a whole one with thousands separators."""
     return f"{number:,.0f}"
 
@@ -43,7 +43,7 @@ def counted_or_no(number: int, noun: str) -> str:
     return f"{number or 'no'} {noun}{'' if number == 1 else 's'}"
 
 
-def percent(share: float) -> str:
+def format_share(share: float) -> str:
     """Format a share from 0 to 1 in percent, without rounding it to 0% or to 100%."""
     if 0 < share < 0.001:  # noqa: PLR2004
         return "<0.1%"

@@ -19,9 +19,9 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
-from clwl_spark.mq.algorithm.transmit import now
+from clwl_spark.mq.algorithm.transmit import current_xmitq
 from clwl_spark.mq.vocabulary import PlanKind, Reason
-from clwl_spark.planning.facts import FACTS, read_document
+from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.blocks import Numbering, to_ipc
 from clwl_spark.routing.bucket_plans import BucketPlans, read_facts
 from clwl_spark.tables import columns as c
@@ -71,7 +71,7 @@ class AnswerCodes:
 
     def __init__(self, plans: BucketPlans) -> None:
         self._plans = plans
-        planned, restored = np.diff(plans.first_own_route), np.diff(plans.first_restored)
+        planned, restored = np.diff(plans.first_planned_route), np.diff(plans.first_restored)
         self._ends = (planned + restored + 1)[plans.sender]
         sizes = 2 * plans.copies * self._ends
         self._code = np.cumsum(sizes) - sizes
@@ -108,7 +108,7 @@ class AnswerCodes:
         is_route = route != NOT_CHOSEN
         sender = self._plans.sender[plan]
         routes = self._plans.routes.num_rows
-        at = np.where(is_route, self._plans.place_of(sender, route), routes + choice)
+        at = np.where(is_route, self._plans.route_indexes(sender, route), routes + choice)
         requests = self._requests.take(pa.array(plan))
         reason = self._put_reasons(plan, at, is_route)
         fails = reason != 0
@@ -159,7 +159,7 @@ class AnswerCodes:
         _, first, of_route = np.unique(pair_codes, return_index=True, return_inverse=True)
         by, at = by[first], at[first]
         names = [
-            now(channel, dest_qmgr, plans.queues[sender][snapshot_id])
+            current_xmitq(channel, dest_qmgr, plans.queues[sender][snapshot_id])
             for channel, dest_qmgr, sender, snapshot_id in zip(
                 plans.routes[c.CHANNEL].take(pa.array(at)).to_pylist(),
                 plans.routes[c.DEST_QMGR].take(pa.array(at)).to_pylist(),
@@ -251,7 +251,7 @@ class Answers:
         self._table = ANSWER_SCHEMA.empty_table()
         self._all: CodedAnswers | None = None
 
-    def of_codes(self, codes: NDArray[np.int64]) -> CodedAnswers:
+    def table_for_codes(self, codes: NDArray[np.int64]) -> CodedAnswers:
         """Return a block's answer table: the whole cache if the block uses most of it."""
         rows = self.decode_new(codes)
         if self._table.num_rows <= _MAX_SURPLUS * len(codes):
@@ -273,22 +273,22 @@ class Answers:
 
 def possible_answers(facts: pa.Table, snapshots: Sequence[str]) -> pa.Table:
     """Return the answer of every route in the facts, and of every choice that has none."""
-    documents = {x[c.QMGR]: read_document(x[FACTS]) for x in facts.to_pylist()}
+    documents = {x[c.QMGR]: parse_facts(x[FACTS]) for x in facts.to_pylist()}
     if not documents:
-        return with_words(ANSWER_SCHEMA.empty_table())
+        return decode_dictionaries(ANSWER_SCHEMA.empty_table())
     plans = read_facts(documents, snapshots)
     routes = np.diff(plans.first_route)
     choice = np.repeat(np.arange(len(routes)), np.maximum(routes, 1))
     plan = np.repeat(np.arange(len(plans.copies), dtype=np.int32), plans.copies)[choice]
     chosen, has_route = np.full(len(choice), NOT_CHOSEN), routes[choice] > 0
-    first = plans.first_own_route[plans.sender[plan[has_route]]]
+    first = plans.first_planned_route[plans.sender[plan[has_route]]]
     chosen[has_route] = np.arange(len(first)) - first
     coder, is_bound = AnswerCodes(plans), np.zeros(len(plan), np.bool_)
     codes = coder.codes(plan, choice - plans.first_choice[plan], chosen, is_bound)
-    return with_words(coder.answers(codes))
+    return decode_dictionaries(coder.answers(codes))
 
 
-def with_words(answers: pa.Table) -> pa.Table:
+def decode_dictionaries(answers: pa.Table) -> pa.Table:
     """Cast the dictionary columns of answers to plain strings."""
     strings = {x.name: pa.string() for x in ANSWER_SCHEMA if x.type == _DICTIONARY}
     schema = pa.schema([(x.name, strings.get(x.name, x.type)) for x in answers.schema])

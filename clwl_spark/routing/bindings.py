@@ -21,18 +21,18 @@ from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN
 from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, BucketPlans
-from clwl_spark.routing.history import (
+from clwl_spark.routing.state import (
     BINDINGS,
     IDS,
     PART_ROWS,
     ROUTE,
-    Part,
+    BindingsPart,
     Route,
     StoredBindings,
     as_tuples,
-    distinct,
+    cut_into_parts,
+    factorize_rows,
     id_ranges,
-    in_parts,
 )
 from clwl_spark.tables import columns as c
 
@@ -76,13 +76,13 @@ class Bindings:
         self._has_several = np.diff(plans.first_route[plans.first_choice]) > 1
         self._keys = _KEYS.empty_table()
         # The kernel numbers a sender's routes: first those of its plans, then the restored ones.
-        planned = np.diff(plans.first_own_route).tolist()
+        planned = np.diff(plans.first_planned_route).tolist()
         self._numbers = [
             {route: number for number, route in enumerate(restored[qmgr], first)}
             for qmgr, first in zip(plans.qmgrs, planned, strict=True)
         ]
 
-    def keys_of(
+    def number_keys(
         self, slices: Sequence[pa.Table], plans: Sequence[NDArray[np.int32]]
     ) -> tuple[NDArray[np.int32], list[int]]:
         """Number the binding keys of the next window, given each slice's keys and plan indexes.
@@ -137,7 +137,7 @@ class Bindings:
         least = max(oldest, np.iinfo(np.int64).min)
         tables = (parts.pop(0).rows() for _ in range(len(parts)))
         return StoredBindings(
-            in_parts(x.filter(pc.greater_equal(x[c.PUT_TIME], least)) for x in tables)
+            cut_into_parts(x.filter(pc.greater_equal(x[c.PUT_TIME], least)) for x in tables)
         )
 
     def _binding_kinds(
@@ -176,7 +176,7 @@ class Bindings:
         """Return the index of each plan's (sender, object_name, object_qmgr), and those rows."""
         names = self._plans.plans.select([c.OBJECT_NAME, c.OBJECT_QMGR])
         rows = names.append_column(_SENDER, pa.array(self._plans.sender, pa.int32()))
-        codes, first = distinct(rows)
+        codes, first = factorize_rows(rows)
         return codes, first.cast(pa.schema(map(_KEYS.field, first.column_names)))
 
     def _take_out(self, used: NDArray[np.int32], bound_to: BoundTo) -> None:
@@ -187,7 +187,7 @@ class Bindings:
             (sender, at)
             for sender in senders
             for at, part in enumerate(self._parts[sender])
-            if part.may_have(ranges)
+            if part.may_contain(ranges)
         ]
         if not parts:
             return
@@ -217,7 +217,7 @@ class Bindings:
         if not both.num_rows:
             return
         row, key = both["row"].to_numpy(), both["key"].to_numpy()
-        codes, routes = distinct(rows.select([_SENDER, *ROUTE]).take(row))
+        codes, routes = factorize_rows(rows.select([_SENDER, *ROUTE]).take(row))
         numbers = np.array([self._numbers[x[0]][x[1:]] for x in as_tuples(routes)])
         bound_to[0][key], bound_to[1][key] = numbers[codes], rows[c.PUT_TIME].to_numpy()[row]
         is_left = np.ones(rows.num_rows, dtype=np.bool_)
@@ -225,7 +225,7 @@ class Bindings:
         masks = np.split(is_left, np.cumsum(counts)[:-1])
         for (sender, at), table, mask in zip(parts, tables, masks, strict=True):
             if not mask.all():
-                self._parts[sender][at] = Part.of(table.filter(mask))
+                self._parts[sender][at] = BindingsPart.of(table.filter(mask))
 
     def _put_back(self, keys: pa.Table, route: NDArray[np.int64], time: NDArray[np.int64]) -> None:
         """Store the bindings that the kernel has updated, as new parts of each sender."""
@@ -235,13 +235,17 @@ class Bindings:
             owner = int(sender[start])
             for first in range(start, end, PART_ROWS):
                 rows = np.arange(first, min(first + PART_ROWS, end))
-                routes = self._plans.routes.take(self._plans.place_of(sender[rows], route[rows]))
+                routes = self._plans.routes.take(
+                    self._plans.route_indexes(sender[rows], route[rows])
+                )
                 cells = [
                     *keys.select(_KEY).take(rows).columns,
                     *routes.columns,
                     pa.array(time[rows]),
                 ]
-                self._parts[owner].append(Part.of(pa.Table.from_arrays(cells, schema=BINDINGS)))
+                self._parts[owner].append(
+                    BindingsPart.of(pa.Table.from_arrays(cells, schema=BINDINGS))
+                )
                 numbers, at = np.unique(route[rows], return_index=True)
                 found = zip(as_tuples(routes.take(at)), numbers.tolist(), strict=True)
                 self._numbers[owner].update(found)

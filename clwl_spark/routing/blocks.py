@@ -136,7 +136,7 @@ OF_TEMPLATE: Final = (TEMPLATE, INSTANCE_NAME)
 
 GATHERED_ROWS: Final = 400_000
 """Rows packed at a time. Each block has a fixed cost, so blocks should be few and large."""
-GATHERED_AT_MOST: Final = 1_600_000
+MAX_GATHERED_ROWS: Final = 1_600_000
 """The same where buckets or plans are many, which would otherwise make blocks small."""
 _ROWS_PER_BLOCK: Final = 20_000
 """Rows at which a block's fixed cost, over all steps, is a small part of the cost of its rows."""
@@ -170,7 +170,7 @@ OPTIONAL_KEYS: Final = {
     c.OPEN_ID: pa.scalar(None, pa.int64()),
     c.GROUP_ID: pa.scalar(None, pa.binary()),
 }
-"""Columns that `pack` fills in, because the JVM takes as long to send a null as a number."""
+"""Columns that `pack_blocks` fills in, because the JVM takes as long to send a null as a number."""
 _NOT_CARRIED: Final = frozenset({c.QMGR, REJECT, *_KEY_COLUMNS, *OF_TEMPLATE})
 _DICTIONARIES: Final = (c.PLAN_ID, c.OPEN_ID, c.GROUP_ID)
 _UNCOMPRESSED: Final = pa.ipc.IpcWriteOptions()
@@ -180,26 +180,26 @@ _COMPRESSED: Final = pa.ipc.IpcWriteOptions(compression=pa.Codec("zstd", 1), use
 _ONE_THREAD: Final = pa.ipc.IpcReadOptions(use_threads=False)
 
 
-TOLD_TO_EXIT: Final = (c.LOGICAL_ORDER, c.VIA, c.PERSISTENT, c.MSG_LENGTH, c.SCOPE)
+EXIT_ONLY_COLUMNS: Final = (c.LOGICAL_ORDER, c.VIA, c.PERSISTENT, c.MSG_LENGTH, c.SCOPE)
 """Columns of messages that only a message exit reads."""
 
 
-def carried_for(message_exit: str, *, rejects_duplicates: bool) -> tuple[str, ...]:
+def extra_payload_columns(message_exit: str, *, rejects_duplicates: bool) -> tuple[str, ...]:
     """Return the message columns that blocks must carry for a message exit or duplicate checks.
 
     Looking them up later would read every file again for every bucket.
     """
     if message_exit:
-        return (c.MESSAGE_ID, *TOLD_TO_EXIT)
+        return (c.MESSAGE_ID, *EXIT_ONLY_COLUMNS)
     return (c.MESSAGE_ID,) if rejects_duplicates else ()
 
 
-def passed_in_payload(_split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
+def columns_from_payload(_split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
     """Select message columns from a payload that carries them; the default `BlockForm.passed`."""
     return payload.select([*names])
 
 
-def documents_in_payload(payload: bytes, rows: NDArray[np.int32]) -> pa.Table | None:
+def reject_documents_from_payload(payload: bytes, rows: NDArray[np.int32]) -> pa.Table | None:
     """Return the reject documents of some rows of a block; None if it lacks any of them."""
     table = from_ipc(payload)
     if DOCUMENT not in table.column_names:
@@ -220,8 +220,8 @@ class BlockForm:
     """
 
     wanted_columns: tuple[str, ...] = ()
-    passed: Callable[[str, pa.Table, Sequence[str]], pa.Table] = passed_in_payload
-    set_aside: Callable[[bytes, NDArray[np.int32]], pa.Table | None] = documents_in_payload
+    passed: Callable[[str, pa.Table, Sequence[str]], pa.Table] = columns_from_payload
+    set_aside: Callable[[bytes, NDArray[np.int32]], pa.Table | None] = reject_documents_from_payload
     compresses: bool = False
 
 
@@ -229,12 +229,12 @@ WITH_IDS: Final = BlockForm(compresses=True)
 """Blocks that carry message IDs and any exit columns, and get all outcome columns back."""
 
 
-def bucket_of(qmgr: str, buckets: int) -> str:
+def bucket_for_qmgr(qmgr: str, buckets: int) -> str:
     """Return the name of a queue manager's bucket. With 0 buckets, each has its own."""
     return str(zlib.crc32(qmgr.encode()) % buckets) if buckets else qmgr
 
 
-def pack(
+def pack_blocks(
     batches: Iterable[pa.RecordBatch],
     buckets: int,
     rows_per_byte: float = 0.0,
@@ -246,15 +246,15 @@ def pack(
     A block has either valid or rejected messages. Valid ones are of one bucket, in put_seq order.
     """
     seen_qmgrs: set[str] = set()
-    for table in gathered((pa.Table.from_batches([batch]) for batch in batches), buckets):
-        routable, rejected = apart(_with_all_keys(table))
+    for table in gather_tables((pa.Table.from_batches([batch]) for batch in batches), buckets):
+        routable, rejected = split_off_rejects(_with_all_keys(table))
         carried = [x for x in table.column_names if x not in _NOT_CARRIED]
         blocks = [*message_blocks(routable, buckets, seen_qmgrs, carried, compress=True)]
         if TEMPLATE in table.column_names:
             blocks += _instance_blocks(routable, buckets)
         if rejected.num_rows:
             qmgr = rejected[c.QMGR][0].as_py() or ""
-            bucket = bucket_of(qmgr, buckets)
+            bucket = bucket_for_qmgr(qmgr, buckets)
             parts = bounded_parts(rejected.select([REJECT, *carried]))
             blocks += [reject_block(bucket, x, compress=True) for x in parts]
         yield from block_rows(blocks, rows_per_byte, has_side_groups=has_side_groups)
@@ -275,10 +275,10 @@ def _instance_blocks(messages: pa.Table, buckets: int) -> Iterator[dict[str, obj
     distinct = rows.group_by(names).aggregate([])
     for qmgr in pc.unique(distinct[c.QMGR]).to_pylist():
         payload = to_ipc(distinct.filter(pc.field(c.QMGR) == qmgr))
-        yield {BUCKET: bucket_of(qmgr, buckets), KIND: KIND_INSTANCES, PAYLOAD: payload}
+        yield {BUCKET: bucket_for_qmgr(qmgr, buckets), KIND: KIND_INSTANCES, PAYLOAD: payload}
 
 
-def gathered(tables: Iterable[pa.Table], buckets: int) -> Iterator[pa.Table]:
+def gather_tables(tables: Iterable[pa.Table], buckets: int) -> Iterator[pa.Table]:
     """Concatenate consecutive tables of messages until they are enough for large blocks.
 
     Many plans need more rows: with 29,500 requests of eight routes each, GATHERED_ROWS gave as many
@@ -292,7 +292,7 @@ def gathered(tables: Iterable[pa.Table], buckets: int) -> Iterator[pa.Table]:
         qmgrs = max(map(_count_distinct, table[c.QMGR].chunks), default=0)
         plans = pc.count_distinct(table[c.PLAN_ID]).as_py()
         needed = max(needed, _ROWS_PER_BLOCK * min(qmgrs, buckets or qmgrs), _ROWS_PER_PLAN * plans)
-        if rows >= min(GATHERED_AT_MOST, max(GATHERED_ROWS, needed)) or size >= _GATHERED_BYTES:
+        if rows >= min(MAX_GATHERED_ROWS, max(GATHERED_ROWS, needed)) or size >= _GATHERED_BYTES:
             yield pa.concat_tables(waiting).unify_dictionaries()
             waiting, rows, size = [], 0, 0
     if waiting:
@@ -306,7 +306,7 @@ def _count_distinct(column: pa.Array) -> int:
     return int(pc.count_distinct(column).as_py())
 
 
-def apart(table: pa.Table) -> tuple[pa.Table, pa.Table]:
+def split_off_rejects(table: pa.Table) -> tuple[pa.Table, pa.Table]:
     """Split messages into those that can be routed and those that are rejected."""
     if table[REJECT].null_count == table.num_rows:
         return table, table.slice(0, 0)
@@ -325,12 +325,12 @@ def block_rows(
         if has_side_groups and size > _SIDE_BYTES and block.get(KIND) != KIND_INSTANCES:
             group = side_key(group, sum(map(zlib.crc32, data)) % _SIDE_GROUPS)
         rows.append({**block, BUCKET: group})
-        rows.extend({BUCKET: group} for _ in range(empty_rows(size, rows_per_byte)))
+        rows.extend({BUCKET: group} for _ in range(padding_rows(size, rows_per_byte)))
     if rows:
         yield pa.RecordBatch.from_pylist(rows, schema=_BLOCK_ARROW)
 
 
-def empty_rows(size: int, rows_per_byte: float) -> int:
+def padding_rows(size: int, rows_per_byte: float) -> int:
     """Return how many empty rows must follow a block of `size` bytes.
 
     Spark limits Arrow batches by rows and not by bytes, so 50,000 blocks would take gigabytes.
@@ -373,7 +373,7 @@ def message_blocks(
     qmgrs = table[c.QMGR].combine_chunks()
     if not pa.types.is_dictionary(qmgrs.type):
         qmgrs = qmgrs.dictionary_encode()
-    qmgr_buckets = [bucket_of(x, buckets) for x in qmgrs.dictionary.to_pylist()]
+    qmgr_buckets = [bucket_for_qmgr(x, buckets) for x in qmgrs.dictionary.to_pylist()]
     yield from _fact_requests(qmgrs, qmgr_buckets, seen_qmgrs)
     qmgr_codes, names = pd.factorize(np.array(qmgr_buckets, dtype=object))
     codes = qmgr_codes.astype(np.int32)[qmgrs.indices.to_numpy()]
@@ -445,10 +445,10 @@ def _block_order(codes: NDArray[np.int32], table: pa.Table) -> NDArray[np.int64]
     same = codes[1:] == codes[:-1]
     if bool(np.all((codes[1:] > codes[:-1]) | (same & (put_seq[1:] > put_seq[:-1])))):
         return None
-    return order_within(codes, put_seq)
+    return argsort_by_group(codes, put_seq)
 
 
-def order_within(codes: NDArray[Any], put_seq: NDArray[np.int64]) -> NDArray[np.int64]:
+def argsort_by_group(codes: NDArray[Any], put_seq: NDArray[np.int64]) -> NDArray[np.int64]:
     """Return the indexes that sort rows stably by group code, which is not negative, and put_seq.
 
     Small codes are sorted as 16 bits, which needs no comparisons. A million rows with 256 codes
@@ -461,7 +461,7 @@ def order_within(codes: NDArray[Any], put_seq: NDArray[np.int64]) -> NDArray[np.
     return order[np.argsort(narrow[order], kind="stable")] if narrow.any() else order
 
 
-def message_order(message_ids: pa.Array | pa.ChunkedArray) -> NDArray[np.int64]:
+def rank_message_ids(message_ids: pa.Array | pa.ChunkedArray) -> NDArray[np.int64]:
     """Rank message IDs by their bytes. A null ranks first, as an empty ID (SEMANTICS P25)."""
     ranks = pc.rank(message_ids.fill_null(b""), tiebreaker="dense")
     return np.array(ranks, dtype=np.int64)

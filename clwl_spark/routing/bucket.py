@@ -17,24 +17,12 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Puts
-from clwl_spark.planning.facts import AVAILABLE, PLANS, read_document
+from clwl_spark.planning.facts import AVAILABLE, PLANS, parse_facts
 from clwl_spark.routing.answers import Answers
 from clwl_spark.routing.bindings import BindingRules, Bindings, BoundTo
 from clwl_spark.routing.blocks import WITH_IDS, BlockForm, to_ipc
-from clwl_spark.routing.bucket_plans import in_force, read_facts
+from clwl_spark.routing.bucket_plans import read_facts, snapshot_schedule
 from clwl_spark.routing.duplicates import DuplicateFilter, RoutedKeys
-from clwl_spark.routing.history import (
-    NO_PUT_SEQ,
-    Availability,
-    RoutingState,
-    Span,
-    StoredBindings,
-    chosen_channels,
-    from_bytes,
-    history_table,
-    table_of,
-    to_bytes,
-)
 from clwl_spark.routing.message_exit import ExitInput, MessageExit, load_message_exit
 from clwl_spark.routing.output import (
     CHANNELS,
@@ -42,11 +30,23 @@ from clwl_spark.routing.output import (
     KIND_MISSING,
     KIND_SAVED,
     TIMES,
-    Pieces,
+    OutcomeCollector,
     RoutedBlock,
 )
 from clwl_spark.routing.sender import Sender
-from clwl_spark.routing.window import Payloads, Slice, Spool, Window, in_order
+from clwl_spark.routing.state import (
+    NO_PUT_SEQ,
+    Availability,
+    RoutingState,
+    Span,
+    StoredBindings,
+    chosen_channels,
+    history_table,
+    parse_state,
+    serialize_state,
+    table_from_tuples,
+)
+from clwl_spark.routing.window import Payloads, Slice, Spool, Window, sort_window
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import SAVED_STATES
 from clwl_spark.tables import columns as c
@@ -113,7 +113,7 @@ class Bucket:
             if not self._spool.blocks:
                 return
             documents = {
-                qmgr: read_document(x) if isinstance(x, str) else x
+                qmgr: parse_facts(x) if isinstance(x, str) else x
                 for qmgr, x in sorted(facts.items())
             }
             missing = self._plan_ids.difference(*(x[PLANS][c.PLAN_ID] for x in documents.values()))
@@ -123,7 +123,7 @@ class Bucket:
                 return
             stored = self._states
             states = {
-                x: from_bytes(stored[x], x) if x in stored else RoutingState() for x in documents
+                x: parse_state(stored[x], x) if x in stored else RoutingState() for x in documents
             }
             batch = _BucketBatch(
                 documents, states, self._refs, self._binding, self._form, self._exit
@@ -131,7 +131,7 @@ class Bucket:
             if earlier is not None:
                 batch.reject_duplicates(earlier)
             yield from batch.route(self._spool)
-            stored |= {x: to_bytes(states[x], chosen) for x, chosen in batch.chosen.items()}
+            stored |= {x: serialize_state(states[x], chosen) for x, chosen in batch.chosen.items()}
             self.routed = frozenset(batch.chosen)
         finally:
             self._spool.close()
@@ -168,12 +168,12 @@ class _BucketBatch:
         self._bindings = Bindings(
             plans, [*stored.values()], restored, shares_null_opens=binding.shares_null_opens
         )
-        self._schedule = in_force(refs)
+        self._schedule = snapshot_schedule(refs)
         self._senders = [
             Sender(plans, at, states[x], snapshots) for at, x in enumerate(plans.qmgrs)
         ]
         self._answers = Answers(plans)
-        self._outcomes = Pieces(self._answers, form, self._schedule)
+        self._outcomes = OutcomeCollector(self._answers, form, self._schedule)
         self._separate_opens: Counter[int] = Counter()
         self._duplicates = DuplicateFilter((), (), None)
 
@@ -215,7 +215,7 @@ class _BucketBatch:
     def _route_window(self, slices: list[Slice], payloads: Payloads) -> Iterator[RoutedBlock]:
         """Sort a window, drop its duplicates and route it. Yield each day's saved states."""
         exit_input = None if self._exit is None else ExitInput(slices, payloads)
-        window = in_order(self._build_window(slices), slices, payloads)
+        window = sort_window(self._build_window(slices), slices, payloads)
         window = self._duplicates.remove_from(window, payloads)
         if self._duplicates.is_asking or not len(window.plan):
             return
@@ -252,10 +252,12 @@ class _BucketBatch:
             if put_seq != NO_PUT_SEQ:
                 self._update_state(at, state, continues=True)
                 oldest, newest = (None if x == FIRST else x for x in (span.oldest, span.newest))
-                rows.append((qmgr, put_seq, newest, span.after, oldest, put_time, to_bytes(state)))
+                rows.append(
+                    (qmgr, put_seq, newest, span.after, oldest, put_time, serialize_state(state))
+                )
             state.span = Span(put_seq, put_time, put_time)
         if rows:
-            yield RoutedBlock(KIND_SAVED, data=to_ipc(table_of(rows, SAVED_SCHEMA)))
+            yield RoutedBlock(KIND_SAVED, data=to_ipc(table_from_tuples(rows, SAVED_SCHEMA)))
 
     def _route_part(self, window: Window, exit_input: ExitInput | None) -> None:
         """Choose routes for sorted messages, and record the outcomes under their blocks."""
@@ -272,7 +274,7 @@ class _BucketBatch:
         """Concatenate slices into an unsorted window, with each message's plan and binding key."""
         keys = [x.keys for x in slices]
         plans = [self._plan_indexes(x) for x in keys]
-        key, separate_opens = self._bindings.keys_of(keys, plans)
+        key, separate_opens = self._bindings.number_keys(keys, plans)
         self._separate_opens.update(
             {x.block: count for x, count in zip(slices, separate_opens, strict=True)}
         )

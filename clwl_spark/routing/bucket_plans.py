@@ -36,7 +36,7 @@ from clwl_spark.planning.facts import (
     STEPS,
 )
 from clwl_spark.planning.names import NAME
-from clwl_spark.routing.history import Route, table_of
+from clwl_spark.routing.state import Route, table_from_tuples
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -69,7 +69,7 @@ class PlanSteps:
         return result
 
 
-def plan_steps(
+def read_plan_steps(
     documents: Sequence[Mapping[str, Sequence[int]] | None], index: Mapping[int, int]
 ) -> PlanSteps:
     """Convert each sender's STEPS (or None) into arrays. `index` maps plan IDs to their indexes."""
@@ -102,7 +102,7 @@ class SnapshotSchedule:
         return pa.DictionaryArray.from_arrays(pa.array(codes.astype(np.int32)), names)
 
 
-def in_force(refs: Sequence[SnapshotRef]) -> SnapshotSchedule | None:
+def snapshot_schedule(refs: Sequence[SnapshotRef]) -> SnapshotSchedule | None:
     """Build the schedule of snapshots; None if they share no plans, so each plan implies one."""
     if not any(x.continues for x in refs):
         return None
@@ -122,7 +122,7 @@ _PLANS: Final = ROUTE_PLANS.arrow(PLAN_COLUMNS)
 _ROUTES: Final = ROUTE_CANDIDATES.arrow(ROUTE_COLUMNS)
 _CHOICE: Final = "place of the choice"
 _ROUTE_ORDER: Final = (_CHOICE, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS)
-ENDS: Final = ROUTE_CANDIDATES.arrow(
+ROUTE_SCHEMA: Final = ROUTE_CANDIDATES.arrow(
     (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CHANNEL_CLUSTER, c.IS_LOCAL)
 )
 """A `Route` as columns."""
@@ -208,7 +208,7 @@ class BucketPlans:
         return found
 
     @cached_property
-    def first_own_route(self) -> NDArray[np.int64]:
+    def first_planned_route(self) -> NDArray[np.int64]:
         """The offset at which each sender's routes begin, not counting restored ones."""
         return self.first_route[self.first_choice[self.first_plan]]
 
@@ -216,7 +216,7 @@ class BucketPlans:
         """Slice out one sender's arrays for the kernel, with all indexes counted from 0."""
         plans = slice(*self.first_plan[sender : sender + 2])
         choices = slice(*self.first_choice[self.first_plan[sender : sender + 2]])
-        routes = slice(*self.first_own_route[sender : sender + 2])
+        routes = slice(*self.first_planned_route[sender : sender + 2])
         choice_start = self.first_choice[plans.start : plans.stop + 1] - choices.start
         route_start = self.first_route[choices.start : choices.stop + 1] - routes.start
         return Choices(
@@ -234,9 +234,11 @@ class BucketPlans:
         first, end = self.first_channel[sender : sender + 2]
         return self.channels[first:end]
 
-    def place_of(self, sender: NDArray[np.int32], route: NDArray[np.int64]) -> NDArray[np.int64]:
+    def route_indexes(
+        self, sender: NDArray[np.int32], route: NDArray[np.int64]
+    ) -> NDArray[np.int64]:
         """Convert the kernel's route numbers, which count per sender, into rows of `routes`."""
-        first = self.first_own_route
+        first = self.first_planned_route
         planned = (first[1:] - first[:-1])[sender]
         restored = self.first_restored[sender] - planned
         indexes: NDArray[np.int64] = route + np.where(route < planned, first[:-1][sender], restored)
@@ -270,7 +272,10 @@ def read_facts(
     choice = routes[_CHOICE].to_numpy()
     bound_routes = [(restored or {}).get(qmgr, ()) for qmgr in documents]
     ends = pa.concat_tables(
-        [routes.select(ENDS.names), table_of([x for routes in bound_routes for x in routes], ENDS)]
+        [
+            routes.select(ROUTE_SCHEMA.names),
+            table_from_tuples([x for routes in bound_routes for x in routes], ROUTE_SCHEMA),
+        ]
     ).combine_chunks()
     first_restored = _offsets([len(x) for x in bound_routes], routes.num_rows)
     of_route = np.repeat(sender, np.diff(first_choice))[choice]
@@ -319,7 +324,7 @@ def read_facts(
         queues=[{at: _transmission_queues(row) for at, row in x.items()} for x in attributes],
         resets=[frozenset(x.get(RESETS) or ()) for x in documents.values()],
         by_factor=[bool(x.get(BY_FACTOR)) for x in documents.values()],
-        steps=plan_steps([x.get(STEPS) for x in documents.values()], index),
+        steps=read_plan_steps([x.get(STEPS) for x in documents.values()], index),
     )
 
 

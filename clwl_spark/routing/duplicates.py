@@ -23,14 +23,14 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.routing.blocks import KIND_REJECTS, WAS_ROUTED, from_ipc, to_ipc
-from clwl_spark.routing.output import KIND_ASKED, RoutedBlock
-from clwl_spark.routing.window import Payloads, Window, beside_equal
+from clwl_spark.routing.output import KIND_LOOKUP, RoutedBlock
+from clwl_spark.routing.window import Payloads, Window, has_tied_neighbour
 from clwl_spark.tables import columns as c
 
 KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
-TOLD: Final = "told"
+IS_LOOKED_UP: Final = "told"
 IS_TWICE: Final = "is_twice"
-ASKED: Final = pa.schema(
+LOOKUP_SCHEMA: Final = pa.schema(
     [
         (c.QMGR, pa.string()),
         (c.PUT_SEQ, pa.int64()),
@@ -85,7 +85,7 @@ RoutedKeys = Mapping[str, Sequence[SpilledKeys] | None]
 """The keys that earlier batches routed, by queue manager that asked. None = see `WAS_ROUTED`."""
 
 
-def by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes]:
+def routed_keys_by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes]:
     """Split a lookup's result into an Arrow stream of routed keys for each sender that asked.
 
     Args:
@@ -134,12 +134,12 @@ class DuplicateFilter:
         if not self._is_rejecting:
             return window
         late = window.put_seq <= self._highest[window.sender]
-        suspects = late | beside_equal(window)
+        suspects = late | has_tied_neighbour(window)
         if not suspects.any():
             return window
         at = np.flatnonzero(suspects)
         suspected, late = window.taken(at), late[at]
-        ids = payloads.ids_of(suspected)
+        ids = payloads.lookup_message_ids(suspected)
         asking = late & ~self._is_looked_up[suspected.sender]
         if asking.any():
             self._request_lookup(
@@ -147,7 +147,7 @@ class DuplicateFilter:
             )
         is_duplicate = _is_repeated(suspected, ids)
         if None in self._earlier.values():
-            marks = payloads.passed_of(suspected, [c.MESSAGE_ID, WAS_ROUTED])
+            marks = payloads.lookup_columns(suspected, [c.MESSAGE_ID, WAS_ROUTED])
             is_duplicate |= late & marks[WAS_ROUTED].to_numpy()
         is_duplicate[late] |= self._were_routed(suspected.taken(late), ids.filter(pa.array(late)))
         self._reject(suspected.taken(is_duplicate), ids.filter(pa.array(is_duplicate)), payloads)
@@ -158,7 +158,7 @@ class DuplicateFilter:
     def drain(self) -> list[RoutedBlock]:
         """Return and clear the queued blocks; only the lookup requests, if any is needed."""
         blocks, self._pending = self._pending, []
-        return [x for x in blocks if x.kind == KIND_ASKED or not self.is_asking]
+        return [x for x in blocks if x.kind == KIND_LOOKUP or not self.is_asking]
 
     def _were_routed(self, window: Window, ids: pa.Array) -> NDArray[np.bool_]:
         """Return whether an earlier batch has routed each message."""
@@ -212,8 +212,8 @@ class DuplicateFilter:
             ids,
             pa.repeat(pa.scalar(is_twice), count),
         ]
-        suspects = pa.Table.from_arrays(cells, schema=ASKED)
-        self._pending.append(RoutedBlock(KIND_ASKED, data=to_ipc(suspects)))
+        suspects = pa.Table.from_arrays(cells, schema=LOOKUP_SCHEMA)
+        self._pending.append(RoutedBlock(KIND_LOOKUP, data=to_ipc(suspects)))
 
 
 def _with_sender_index(sender: int, keys: pa.Table) -> pa.Table:

@@ -21,14 +21,14 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.vocabulary import Bind
+from clwl_spark.mq.vocabulary import Bind, Disposition, End
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import Network, network_of
+from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.put_plans import PutPlan, candidate_order
 from clwl_spark.paths.queues import length_limits
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.legs import Leg, LegEnding, LegResult, evaluate, not_evaluated
+from clwl_spark.routing.legs import Leg, LegEnding, LegResult, evaluate_legs, unevaluated_result
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
@@ -64,18 +64,18 @@ _HEADER_BYTES: Final = 13
 _HEX: Final = 16
 
 
-def place_hash(qmgr: str, object_name: str, object_qmgr: str) -> Column:
+def put_hash(qmgr: str, object_name: str, object_qmgr: str) -> Column:
     """Hash the columns that identify a put into the eight bytes that a trail stores."""
     return _number_to_bytes(F.xxhash64(qmgr, object_name, object_qmgr), _HASH_BYTES)
 
 
-def has_been_at(trail: Column, put: Column, count: int) -> Column:
+def trail_contains(trail: Column, put: Column, count: int) -> Column:
     """True where a trail of `count` hashes contains a put's hash."""
     matches = (_slice_bytes(trail, at * _HASH_BYTES + 1, _HASH_BYTES) == put for at in range(count))
     return reduce(Column.__or__, matches, F.lit(False))
 
 
-def ticket(arrival: Column, names: Mapping[str, str] | None = None) -> Column:
+def pack_ticket(arrival: Column, names: Mapping[str, str] | None = None) -> Column:
     """Pack a message's origin into bytes. `names` can rename the columns that it is read from."""
     fields = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, FIRST_PLAN_ID, TRAIL)
     qmgr, put_seq, message_id, plan, trail = (F.col(names[x] if names else x) for x in fields)
@@ -86,16 +86,16 @@ def ticket(arrival: Column, names: Mapping[str, str] | None = None) -> Column:
         _number_to_bytes(sizes + message_id.isNotNull().cast("int"), 5),
         trail,
         text.cast("binary"),
-        F.coalesce(message_id, no_trail()),
+        F.coalesce(message_id, empty_bytes()),
     )
 
 
 def with_tickets(arrivals: DataFrame) -> DataFrame:
     """Set the `message_id` of arrivals to their tickets."""
-    return arrivals.withColumn(c.MESSAGE_ID, ticket(F.col(ORIGIN[ARRIVAL]), ORIGIN))
+    return arrivals.withColumn(c.MESSAGE_ID, pack_ticket(F.col(ORIGIN[ARRIVAL]), ORIGIN))
 
 
-def unpacked(packed: Column, hop: int) -> dict[str, Column]:
+def unpack_ticket(packed: Column, hop: int) -> dict[str, Column]:
     """Return the qmgr, put_seq, message_id, first_plan_id, `ARRIVAL` and `TRAIL` of a ticket.
 
     The hop gives the trail's length. Sail cuts much faster at positions that are constants.
@@ -117,7 +117,7 @@ def unpacked(packed: Column, hop: int) -> dict[str, Column]:
     }
 
 
-def no_trail() -> Column:
+def empty_bytes() -> Column:
     """Return an empty binary value, such as the trail of a first put."""
     return F.unhex(F.lit(""))
 
@@ -166,7 +166,7 @@ _MAX_HOPS: Final = 64
 _OPEN_SNAPSHOTS: Final = 4
 _LEGS_AT_ONCE: Final = 50_000
 
-PathsOf = Callable[[str], Paths]
+OpenPaths = Callable[[str], Paths]
 
 
 def check_hops(max_hops: int) -> None:
@@ -185,7 +185,7 @@ def timeline_heads(refs: Iterable[SnapshotRef]) -> dict[str, str]:
     return heads
 
 
-def paths_by_snapshot(source: TableSource, rule_set: RuleSet) -> PathsOf:
+def paths_by_snapshot(source: TableSource, rule_set: RuleSet) -> OpenPaths:
     """Return a function that opens a snapshot's `Paths`, and caches the last few for later hops."""
     # Not `lru_cache`, because Spark Connect pickles this function with the stream's callback.
     opened: dict[str, Paths] = {}
@@ -194,9 +194,9 @@ def paths_by_snapshot(source: TableSource, rule_set: RuleSet) -> PathsOf:
     def network(name: str) -> Network:
         """Build a snapshot's network, sharing the tables of its timeline's head if it has one."""
         if not heads and source.exists(SNAPSHOTS.name):
-            heads.update(timeline_heads(snapshot_catalog(source).pins))
+            heads.update(timeline_heads(snapshot_catalog(source).refs))
         if heads.get(name, name) == name:
-            return network_of(source, name)
+            return open_network(source, name)
         # A step of a timeline differs only in channel status, so the other tables are read once.
         base, table = paths_of(heads[name]).network, CHANNEL_STATUS.name
         step = Snapshot.of(source, name)
@@ -216,7 +216,7 @@ def paths_by_snapshot(source: TableSource, rule_set: RuleSet) -> PathsOf:
 
 
 @dataclass(frozen=True, slots=True)
-class Followed:
+class FollowedHop:
     """The outcomes of one hop, and what follows from them.
 
     Attributes:
@@ -236,7 +236,7 @@ class Followed:
     @property
     def depends_on_persistence(self) -> bool:
         """Whether a nonpersistent message can end differently (see `as_nonpersistent`)."""
-        return any(x[j.DISPOSITION] == j.Disposition.BLOCKING for x in self.endings)
+        return any(x[j.DISPOSITION] == Disposition.BLOCKING for x in self.endings)
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,7 +251,7 @@ class HopReader:
     """
 
     lake: TableSource
-    paths_of: PathsOf
+    paths_of: OpenPaths
     hop: int = 1
     is_last: bool = False
     expected: Collection[str] | None = None
@@ -262,7 +262,7 @@ class HopReader:
         limits: Sequence[int] = (),
         passed: Sequence[str] = (),
         possible: DataFrame | None = None,
-    ) -> Followed:
+    ) -> FollowedHop:
         """Add each outcome's disposition, and where its route ends or continues.
 
         Args:
@@ -281,20 +281,20 @@ class HopReader:
         results, endings = self._result_rows((ids[x], x, y) for x, y in self._evaluate_legs(ids))
         legs = frame_from_rows(self.lake.spark, results, _RESULT_TYPES)
         legs = F.broadcast(legs) if len(results) <= BROADCAST_ROWS else legs
-        put = place_hash(j.AT_QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
-        came_back = has_been_at(F.col(TRAIL), put, self.hop - 1)
+        put = put_hash(j.AT_QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+        came_back = trail_contains(F.col(TRAIL), put, self.hop - 1)
         keyed = keyed.withColumn(_LEG_ID, _leg_id())
         rows = legs.join(keyed, _LEG_ID) if possible is None else keyed.join(legs, _LEG_ID, "left")
         rows = rows.withColumns({j.HOP: F.lit(self.hop), j.CAME_BACK: came_back})
         rows = rows.withColumn(TRAIL, F.concat(F.col(TRAIL), put))
         if self.is_last:
-            cut = F.when(F.col(j.CAME_BACK), j.End.LOOP.value).otherwise(j.End.MORE_HOPS.value)
+            cut = F.when(F.col(j.CAME_BACK), End.LOOP.value).otherwise(End.MORE_HOPS.value)
             rows = rows.withColumn(j.ENDS, F.coalesce(j.ENDS, cut))
         rows = rows.select(*HOPS.names, TRAIL, NEXT_ARRIVAL, *NEXT_PUT.values(), *CARRIED, *passed)
         options = [
             x for x in CARRIED if limits or x != c.MSG_LENGTH
         ]  # `_with_leg_key` has cleared it
-        return Followed(rows, endings, any(x[1] is None for x in results), options)
+        return FollowedHop(rows, endings, any(x[1] is None for x in results), options)
 
     def _evaluate_legs(self, legs: Iterable[Leg]) -> Iterator[tuple[Leg, LegResult]]:
         """Yield each leg with the path engine's result, snapshot by snapshot."""
@@ -305,15 +305,19 @@ class HopReader:
         for snapshot_id, group in by_snapshot.items():
             if self.expected is not None and snapshot_id not in self.expected:
                 why = "messages of older snapshots were not followed beyond their first hop"
-                yield from ((x, not_evaluated(x, why, "run clwl route --hops 10")) for x in group)
+                yield from (
+                    (x, unevaluated_result(x, why, "run clwl route --hops 10")) for x in group
+                )
                 continue
             for start in range(0, len(group), _LEGS_AT_ONCE):
                 part = group[start : start + _LEGS_AT_ONCE]
                 plans = self._load_plans({x.plan_id for x in part if x.plan_id})
                 lost = ("the lake has no plan for these messages", "run clwl state verify")
-                yield from ((x, not_evaluated(x, *lost)) for x in part if x.plan_id not in plans)
+                yield from (
+                    (x, unevaluated_result(x, *lost)) for x in part if x.plan_id not in plans
+                )
                 if part := [x for x in part if x.plan_id in plans]:
-                    results = evaluate(self.paths_of(snapshot_id), part, plans, **mode)
+                    results = evaluate_legs(self.paths_of(snapshot_id), part, plans, **mode)
                     yield from zip(part, results, strict=True)
 
     def _load_plans(self, ids: Collection[int]) -> dict[int, PutPlan]:
@@ -373,7 +377,7 @@ class HopReader:
         rows = rows.withColumn(c.MSG_LENGTH, F.when(is_long, length))
         if self.hop > 1:
             return rows.withColumns({x: F.col(y) for x, y in ORIGIN.items()})
-        first = {TRAIL: no_trail(), ARRIVAL: F.lit(""), j.FIRST_PLAN_ID: F.col(c.PLAN_ID)}
+        first = {TRAIL: empty_bytes(), ARRIVAL: F.lit(""), j.FIRST_PLAN_ID: F.col(c.PLAN_ID)}
         return rows.withColumns(first)
 
     def length_limits(self, outcomes: DataFrame) -> list[int]:
@@ -414,12 +418,12 @@ def _ending_rows(endings: Sequence[LegEnding], *, is_expected: bool) -> list[Row
 def _worst_first(one: LegEnding) -> tuple[bool | str, ...]:
     """Return a sort key that puts harmful endings first, then unknown ones, and doubts last."""
     x = one.ending
-    is_plain = x.disposition == j.Disposition.DELIVERED
+    is_plain = x.disposition == Disposition.DELIVERED
     names = (x.qmgr, x.queue, x.cause, x.object, one.subscription or "")
     return not one.copies, not x.is_harm, not x.is_unknown, is_plain, *names
 
 
-def arrivals(found: Followed, after: int, passed: Sequence[str] = ()) -> DataFrame:
+def next_hop_messages(found: FollowedHop, after: int, passed: Sequence[str] = ()) -> DataFrame:
     """Return the next hop's `messages` with their `ORIGIN`, numbered from `after` + 1.
 
     One sender's messages arrive in the order of their put_seq there. Between senders, the greatest
@@ -431,7 +435,7 @@ def arrivals(found: Followed, after: int, passed: Sequence[str] = ()) -> DataFra
     destination does not choose again (SEMANTICS 6).
     """
     # Equal put_seq, which only a first put has: by message_id (SEMANTICS P25), then as routed.
-    in_order = (AT_SEQ, F.coalesce(F.col(c.MESSAGE_ID), no_trail()), c.PUT_TIME, c.PLAN_ID)
+    in_order = (AT_SEQ, F.coalesce(F.col(c.MESSAGE_ID), empty_bytes()), c.PUT_TIME, c.PLAN_ID)
     of_sender = Window.partitionBy(AT_QMGR).orderBy(*in_order)
     arrived = F.max(c.PUT_TIME).over(of_sender.rowsBetween(Window.unboundedPreceding, 0))
     onward = found.rows.where(F.col(NEXT_PUT[c.QMGR]).isNotNull())

@@ -20,11 +20,16 @@ from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.vocabulary import ObjectType, Reach, RejectError
 from clwl_spark.planning.plans import plan_id
 from clwl_spark.routing.blocks import BIND_CODES, DOCUMENT, REJECT, WAS_ROUTED
-from clwl_spark.routing.reject_rules import DEFAULTS, REJECT_RULES, Condition, RejectRule
-from clwl_spark.snapshots.catalog import SnapshotRef, heads_of
+from clwl_spark.routing.reject_rules import (
+    MESSAGE_DEFAULTS,
+    REJECT_RULES,
+    RejectCondition,
+    RejectRule,
+)
+from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.tables import MESSAGES, OUTCOMES, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.require import require, unread
+from clwl_spark.tables.require import conform_to_table, unread
 from clwl_spark.tables.timestamps import FIRST, LAST
 
 JSON_OPTIONS: Final = {
@@ -35,7 +40,7 @@ JSON_OPTIONS: Final = {
 
 
 _STRING_COLUMNS: Final = frozenset(x.name for x in MESSAGES.columns if x.type == "string")
-_NORMALIZED_COLUMNS: Final = (*DEFAULTS, c.SCOPE)
+_NORMALIZED_COLUMNS: Final = (*MESSAGE_DEFAULTS, c.SCOPE)
 """Columns whose value in a request can differ from that in the input."""
 
 _SUSPECT_PREFIX: Final = "set_aside_"
@@ -46,8 +51,8 @@ def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame
 
     `refs` are the valid snapshots, in order. Along a timeline, the snapshot is the timeline's head.
     """
-    defaults = {name: F.coalesce(name, F.lit(value)) for name, value in DEFAULTS.items()}
-    snapshot = _snapshot_at(F.unix_micros(c.PUT_TIME), heads_of(refs))
+    defaults = {name: F.coalesce(name, F.lit(value)) for name, value in MESSAGE_DEFAULTS.items()}
+    snapshot = _snapshot_at(F.unix_micros(c.PUT_TIME), timeline_starts(refs))
     defaulted = messages.withColumns(defaults).withColumn(c.SNAPSHOT_ID, snapshot)
     checked = defaulted.withColumn(c.ERROR, _first_error(messages))
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
@@ -55,7 +60,7 @@ def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame
     return checked.withColumn(c.SCOPE, F.when(is_kept, Reach.QMGR.value))
 
 
-def for_blocks(
+def select_block_columns(
     messages: DataFrame,
     refs: Sequence[SnapshotRef],
     set_aside: DataFrame | None = None,
@@ -124,7 +129,7 @@ def _reject_cell(column: str, put_time: Column) -> Column:
 
 def distinct_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
     """Return the distinct requests of the messages that can be routed."""
-    return each_once(routable_requests(messages, refs))
+    return deduplicate_requests(routable_requests(messages, refs))
 
 
 def routable_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
@@ -132,7 +137,7 @@ def routable_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataF
     return with_requests(messages, refs).where(F.col(c.ERROR).isNull()).select(*REQUEST)
 
 
-def each_once(routable: DataFrame) -> DataFrame:
+def deduplicate_requests(routable: DataFrame) -> DataFrame:
     """Return the distinct requests, with their plan_id.
 
     This groups and counts instead of calling `distinct`, because Spark uses its fast hash map only
@@ -149,11 +154,11 @@ def _first_error(messages: DataFrame) -> Column:
 
 def _violates(messages: DataFrame, rule: RejectRule) -> Column:
     """True where a message meets a reject rule's condition in any of the rule's columns."""
-    forms: dict[Condition, Callable[[str], Column]] = {
-        Condition.EMPTY: lambda x: F.coalesce(x, F.lit("")) == "",
-        Condition.ABSENT: lambda x: F.col(x).isNull() & ~unread(messages, x),
-        Condition.UNKNOWN: lambda x: ~F.col(x).isin(sorted(map(str, rule.words))),
-        Condition.UNREAD: lambda x: _is_unreadable(messages, x),
+    forms: dict[RejectCondition, Callable[[str], Column]] = {
+        RejectCondition.EMPTY: lambda x: F.coalesce(x, F.lit("")) == "",
+        RejectCondition.ABSENT: lambda x: F.col(x).isNull() & ~unread(messages, x),
+        RejectCondition.UNKNOWN: lambda x: ~F.col(x).isin(sorted(map(str, rule.words))),
+        RejectCondition.UNREAD: lambda x: _is_unreadable(messages, x),
     }
     return reduce(or_, map(forms[rule.condition], rule.columns))
 
@@ -234,7 +239,7 @@ class UserFrame:
         contract = [x for x in frame.columns if x.lower() in MESSAGES.names]
         typed = (_typed_column(frame, x).alias(x) for x in contract)
         rows = frame.select(*typed, *(_typed_column(frame, y).alias(x) for x, y in names.items()))
-        return cls(require(rows, MESSAGES, [*names]), frozenset(contract), names)
+        return cls(conform_to_table(rows, MESSAGES, [*names]), frozenset(contract), names)
 
     @property
     def passed(self) -> list[str]:

@@ -9,16 +9,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.rules import deciding_rule
-from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, Via
-from clwl_spark.paths.engine import Paths, hop_of
-from clwl_spark.paths.flows import Step, Transfer, flow_of
-from clwl_spark.paths.model import MOST_HOPS, Ending, Hop, Put, refused, unknown
+from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, End, ObjectType, PlanKind, Via
+from clwl_spark.paths.engine import Paths, build_hop
+from clwl_spark.paths.flows import Step, Transfer, build_flow
+from clwl_spark.paths.model import MAX_HOPS, Ending, Hop, Put, refused_ending, unknown_ending
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, topic_string
-from clwl_spark.paths.queues import as_nonpersistent, dead_lettering
+from clwl_spark.paths.queues import as_nonpersistent, channel_fallback
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition, End
 
 SETTLED: Final = "S"
 """The message has its disposition. Later hops show only where its route leads."""
@@ -82,7 +81,7 @@ class LegResult(NamedTuple):
     deciding_rule: str | None = None
 
 
-def evaluate(
+def evaluate_legs(
     paths: Paths, legs: Sequence[Leg], plans: Mapping[int, PutPlan], *, is_last: bool, expects: bool
 ) -> list[LegResult]:
     """Return how each leg of one snapshot ends, or which put follows it.
@@ -113,7 +112,7 @@ def evaluate(
             ]
         end = branch.end.end if branch.end else None
         rules = {x[c.ELIMINATED_BY] for x in plans[leg.plan_id].candidates}
-        rule = BINDING if leg.bound else deciding_rule(rules, paths.ladder.semantics.algorithm)
+        rule = BINDING if leg.bound else deciding_rule(rules, paths.rule_set.semantics.algorithm)
         results.append(LegResult(tuple(dict.fromkeys(endings)), end, branch.to, arrival, rule))
     return results
 
@@ -123,12 +122,12 @@ def _is_onward(transfer: Transfer) -> bool:
     return bool(transfer.to and transfer.branch) and not (transfer.subscription or transfer.wait)
 
 
-def not_evaluated(leg: Leg, why: str, remedy: str) -> LegResult:
+def unevaluated_result(leg: Leg, why: str, remedy: str) -> LegResult:
     """Build a leg's result from its outcome only, where the path engine cannot be asked."""
     if leg.reason:
-        ending = refused(leg.at_qmgr, leg.reason, "", "", ("", ""))
+        ending = refused_ending(leg.at_qmgr, leg.reason, "", "", ("", ""))
     else:
-        ending = unknown(leg.at_qmgr, "NOT_FOLLOWED", "", why, remedy)
+        ending = unknown_ending(leg.at_qmgr, "NOT_FOLLOWED", "", why, remedy)
     end = End.DEAD_END if leg.reason else End.QUEUE if leg.is_local else End.LEAVES
     return LegResult(() if leg.arrival == SETTLED else (LegEnding(ending),), end)
 
@@ -157,7 +156,7 @@ def _leg_hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
         # The full repositories of any of these clusters can answer the first open.
         others = {x[c.CHANNEL_CLUSTER]: x for x in survivors if x[c.CHANNEL_CLUSTER] != leg.cluster}
         routes += [_route_row(x, 0.0) for x in others.values()]
-    return hop_of(put, plan, routes, network, stored.candidates)
+    return build_hop(put, plan, routes, network, stored.candidates)
 
 
 def _route_row(candidate: Row, share: float) -> Row:
@@ -234,11 +233,11 @@ def _transfer_endings(
     put = step.hop.place
     if ending := transfer.wait or transfer.ending:
         if ending.disposition == Disposition.REFUSED and (leg.arrival or put.via == Via.CLUSTER):
-            fallback = dead_lettering(paths.network, put.qmgr, leg.arrival[1:], put.length)
+            fallback = channel_fallback(paths.network, put.qmgr, leg.arrival[1:], put.length)
             ending = fallback.applied_to(ending)
         return [(ending, 1.0)]
     steps = ChainMap({_START: Step(step.hop, [transfer])}, paths.steps)
-    flow = flow_of(_START, steps, paths.network, MOST_HOPS)
+    flow = build_flow(_START, steps, paths.network, MAX_HOPS)
     # A flow without any copies ends at its start. The caller decides that for the whole leg.
     endings = [(x, share) for x, share in flow.endings.items() if x.qmgr]
     return [*endings, *((x, 0.0) for later in flow.steps[1:] for x in _doubts(later))]
@@ -247,7 +246,7 @@ def _transfer_endings(
 def _hop_limit_ending(paths: Paths, step: Step, onward: Transfer) -> Ending:
     """Return the ending of a message at the hop limit: looping if it has no way out."""
     steps = ChainMap({_START: Step(step.hop, [onward])}, paths.steps)
-    endings = flow_of(_START, steps, paths.network, MOST_HOPS).endings
+    endings = build_flow(_START, steps, paths.network, MAX_HOPS).endings
     if any(x.disposition != Disposition.LOOPING for x in endings):
-        endings = flow_of(_START, steps, paths.network, 1).endings
+        endings = build_flow(_START, steps, paths.network, 1).endings
     return next(iter(endings))

@@ -17,11 +17,11 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.errors import ExitFunctionError
-from clwl_spark.routing.blocks import BIND_CODES, TOLD_TO_EXIT
+from clwl_spark.routing.blocks import BIND_CODES, EXIT_ONLY_COLUMNS
 from clwl_spark.routing.bucket_plans import BucketPlans
 from clwl_spark.routing.sender import ChoiceRows
 from clwl_spark.routing.window import Payloads, Slice, Window
-from clwl_spark.rules.function_references import FAULTS, named_function
+from clwl_spark.rules.function_references import USER_ERRORS, import_function
 from clwl_spark.tables import columns as c
 
 CHOICE: Final = "choice"
@@ -60,7 +60,14 @@ DESTINATIONS: Final = pa.schema(
 """An exit's input: a row per destination of a choice. Choices count from 0 in each table."""
 
 _PLAN: Final = "place of the plan"
-_OF_MESSAGE: Final = (c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, c.OPEN_ID, c.GROUP_ID, *TOLD_TO_EXIT)
+_OF_MESSAGE: Final = (
+    c.PUT_SEQ,
+    c.PUT_TIME,
+    c.MESSAGE_ID,
+    c.OPEN_ID,
+    c.GROUP_ID,
+    *EXIT_ONLY_COLUMNS,
+)
 _OF_KEYS: Final = (c.BIND, c.OPEN_ID, c.GROUP_ID)
 _OF_PLAN: Final = (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.PLAN_ID)
 _OF_ROUTE: Final = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CHANNEL_CLUSTER, c.IS_LOCAL)
@@ -83,7 +90,7 @@ class ExitInput:
         back = np.empty(len(order), dtype=np.int64)
         back[order] = np.arange(len(order))
         keys = pa.concat_tables(parts).take(pa.array(back))
-        passed = self._payloads.passed_of(window, [c.MESSAGE_ID, *TOLD_TO_EXIT])
+        passed = self._payloads.lookup_columns(window, [c.MESSAGE_ID, *EXIT_ONLY_COLUMNS])
         times = pa.array(window.put_time).cast(pa.timestamp("us", "UTC"))
         put_seq = pa.array(window.put_seq)
         names = [c.PUT_SEQ, c.PUT_TIME, _PLAN, *passed.column_names, *_OF_KEYS]
@@ -120,7 +127,7 @@ class MessageExit:
         """
         try:
             returned = self._function(destinations)
-        except FAULTS as error:
+        except USER_ERRORS as error:
             what = f"raised {type(error).__name__}: {error}"
             if isinstance(error, KeyError) and (missing := _NO_COLUMN.search(str(error))):
                 what = (
@@ -186,7 +193,7 @@ class _ExitChooser:
         plans = self._plans
         messages = self._messages.take(pa.array(offered.message))
         of_plan = plans.plans.take(messages[_PLAN].combine_chunks())
-        index = offered.route + int(plans.first_own_route[self._sender])
+        index = offered.route + int(plans.first_planned_route[self._sender])
         routes = plans.routes.take(pa.array(index))
         begins = (np.diff(offered.message, prepend=-1) != 0) | (
             np.diff(offered.copy, prepend=-1) != 0
@@ -211,5 +218,5 @@ class _ExitChooser:
 
 def load_message_exit(reference: str) -> MessageExit | None:
     """Import the exit named `module:function` or `module:function:data`; return None if blank."""
-    function = named_function(reference, "message exit", "a function of an Arrow table")
+    function = import_function(reference, "message exit", "a function of an Arrow table")
     return None if function is None else MessageExit(reference, function)

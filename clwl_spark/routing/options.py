@@ -7,7 +7,7 @@ from typing import Final
 from clwl_spark.mq.algorithm.rules import ANY, SemanticsOptions
 from clwl_spark.mq.vocabulary import Duplicates
 from clwl_spark.settings import Settings
-from clwl_spark.snapshots.catalog import semantics_of
+from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 
 AUTO: Final = "auto"
@@ -47,9 +47,9 @@ class RouteOptions:
     given: frozenset[str] = field(default=frozenset(), compare=False)
 
 
-def of_lake(options: RouteOptions, lake: TableSource) -> RouteOptions:
+def with_lake_semantics(options: RouteOptions, lake: TableSource) -> RouteOptions:
     """Fill in the semantics that the options leave open from those of the lake."""
-    return replace(options, wanted=options.wanted.or_those(semantics_of(lake)).wanted)
+    return replace(options, wanted=options.wanted.or_those(lake_semantics(lake)).wanted)
 
 
 def route_options(settings: Settings) -> RouteOptions:

@@ -15,7 +15,7 @@ from numpy.typing import NDArray
 from pyspark.sql.types import ArrayType, StringType, StructField, StructType
 
 from clwl_spark.errors import InputError
-from clwl_spark.routing.answers import ANSWER_SCHEMA, Answers, with_words
+from clwl_spark.routing.answers import ANSWER_SCHEMA, Answers, decode_dictionaries
 from clwl_spark.routing.blocks import (
     KIND,
     KIND_REJECTS,
@@ -33,10 +33,10 @@ from clwl_spark.tables import columns as c
 
 KIND_OUTCOMES: Final = "OUTCOMES"
 KIND_HISTORY: Final = "HISTORY"
-KIND_MEMORY: Final = "MEMORY"
+KIND_STATE: Final = "MEMORY"
 KIND_SAVED: Final = "SAVED"
 KIND_MISSING: Final = "MISSING"
-KIND_ASKED: Final = "ASKED"
+KIND_LOOKUP: Final = "ASKED"
 ANSWER: Final = "answer"
 ROW: Final = "row"
 CHANNELS: Final = "channels"
@@ -74,7 +74,7 @@ class RoutedBlock:
     split: str = ""
 
 
-class Pieces:
+class OutcomeCollector:
     """Collects each block's outcomes, which can come from several windows."""
 
     def __init__(
@@ -116,7 +116,7 @@ class Pieces:
             parts[0] if len(parts) == 1 else (np.concatenate(x) for x in zip(*parts, strict=True))
         )
         distinct, codes = pd.factorize(code)
-        coded = self._answers.of_codes(codes)
+        coded = self._answers.table_for_codes(codes)
         answer = coded.row[distinct]
         figures = {
             "outcomes": len(answer),
@@ -228,7 +228,7 @@ def _group_by_answer(answers: pa.Table, codes: NDArray[np.integer], messages: pa
     groups = pa.ListArray.from_arrays(
         pa.array(np.append(0, ends), pa.int32()), in_order.to_struct_array().combine_chunks()
     )
-    return with_words(answers).append_column(GROUP, groups)
+    return decode_dictionaries(answers).append_column(GROUP, groups)
 
 
 def _unpack_reject_block(payload: pa.Table, passed: Sequence[str]) -> pa.Table:
@@ -238,7 +238,7 @@ def _unpack_reject_block(payload: pa.Table, passed: Sequence[str]) -> pa.Table:
     def column(name: str, kind: pa.DataType) -> pa.Array:
         return pa.array([x.get(name) for x in documents], kind)
 
-    schema = with_words(ANSWER_SCHEMA.empty_table()).schema
+    schema = decode_dictionaries(ANSWER_SCHEMA.empty_table()).schema
     messages = {
         c.PUT_SEQ: column(c.PUT_SEQ, pa.int64()),
         c.MESSAGE_ID: payload[c.MESSAGE_ID],
@@ -271,7 +271,7 @@ def missing_plan_ids(data: bytes) -> list[int]:
     return ids
 
 
-def figures(text: str) -> dict[str, Any]:
+def parse_figures(text: str) -> dict[str, Any]:
     """Parse the JSON counts of a routed block."""
     counts: dict[str, Any] = json.loads(text)
     return counts

@@ -18,7 +18,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import ObjectType, QueueType, Reach, Via
 from clwl_spark.paths.model import ANY_QUEUE
-from clwl_spark.paths.network import Network, entry_points, known_names, network_of
+from clwl_spark.paths.network import Network, entry_points, open_network, openable_names
 from clwl_spark.planning.facts import (
     CANDIDATE_COLUMNS,
     DOCUMENTS,
@@ -29,10 +29,10 @@ from clwl_spark.planning.facts import (
     sender_groups,
 )
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.history import encoded_changes, table_of
-from clwl_spark.routing.plan_maker import Lines, PlanMaker, PlanStep, ends_of
+from clwl_spark.routing.plan_maker import PlanMaker, PlanStep, PlanTimelines, candidate_channels
+from clwl_spark.routing.state import encode_availability, table_from_tuples
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.snapshots.history_resets import available_channels, neighbours, resets_among
+from clwl_spark.snapshots.history_resets import available_channels, consecutive_pairs, read_resets
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.snapshots.views import VIEWER, check_qmgr
 from clwl_spark.spark.conf import INTERPRETED_REQUESTS, interpreting
@@ -68,7 +68,7 @@ class PlanScope:
     snapshots: Sequence[str]
     plan_ids: frozenset[int] = frozenset()
     by_factor: bool = False
-    lines: Lines | None = None
+    lines: PlanTimelines | None = None
     has_history: bool = True
     available: Mapping[str, Any] | None = None
 
@@ -101,9 +101,9 @@ def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
     plans = _select_plans(plans, scope, steps, lacking)
     snapshots = pc.unique(plans[c.SNAPSHOT_ID]).to_pylist()
     topology = {x: source.scan(x, c.SNAPSHOT_ID, snapshots) for x in SENDER_TABLES}
-    resets = resets_among(source, neighbours(scope.snapshots))
+    resets = read_resets(source, consecutive_pairs(scope.snapshots))
     cells = [(x.request.qmgr, x.plan_id, x.since, x.to) for x in steps]
-    step_rows = table_of(cells, _STEP_ROWS) if steps else None
+    step_rows = table_from_tuples(cells, _STEP_ROWS) if steps else None
     documents = [DOCUMENTS.empty_table()] if not plans.num_rows else []
     for group in sender_groups(plans):
         ids, senders = group[c.PLAN_ID].to_pylist(), pc.unique(group[c.QMGR]).to_pylist()
@@ -138,7 +138,7 @@ def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[
         if row[c.SNAPSHOT_ID] in scope.lines.by_head
         and (not scope.plan_ids or row[c.PLAN_ID] in scope.plan_ids)
     }
-    return scope.lines.steps(requests, ends_of(source, requests))
+    return scope.lines.steps(requests, candidate_channels(source, requests))
 
 
 def _split_off_incomplete(
@@ -174,11 +174,11 @@ _PRIVATE_TABLES: Final = tuple(
     x.name for x in (ROUTE_PLANS, ROUTE_CANDIDATES, SNAPSHOT_RESETS, RUNS)
 )
 """Tables that start empty, even if the source is a lake that has routed."""
-MOST_AHEAD: Final = 500_000
+MAX_STREAM_REQUESTS: Final = 500_000
 """More plans than this take gigabytes in the driver, and slow down every micro-batch."""
 
 
-class HeldPlans:
+class InMemoryPlans:
     """The plans of one rule set, made on demand and kept on the driver. It is thread-safe.
 
     Attributes:
@@ -251,7 +251,7 @@ class HeldPlans:
                     )
             found = {(x.as_py(), y.as_py()): z.values for x, y, z in zip(*rows, strict=True)}
             for x in new:
-                self._available[x] = [*encoded_changes(found.get((y, x), ()) for y in names)]
+                self._available[x] = [*encode_availability(found.get((y, x), ()) for y in names)]
         return self._available
 
 
@@ -260,7 +260,7 @@ def _interpret_if_few(spark: SparkSession, requests: int) -> AbstractContextMana
     return interpreting(spark) if requests <= INTERPRETED_REQUESTS else nullcontext()
 
 
-def requests_ahead(
+def list_possible_requests(
     source: TableSource,
     refs: Sequence[SnapshotRef],
     columns: Collection[str],
@@ -276,18 +276,18 @@ def requests_ahead(
         UnknownQueueManagerError: no snapshot has one of the senders.
         UsageError: there are too many requests.
     """
-    networks = [network_of(source, x.snapshot_id) for x in refs]
+    networks = [open_network(source, x.snapshot_id) for x in refs]
     defined = frozenset[str]().union(*(x.defined for x in networks))
     for sender in senders:
         check_qmgr(sender, defined, refs[-1].snapshot_id)
     requests: list[Request] = []
     for network in networks:
         requests += _possible_requests(network, columns, frozenset(senders) or defined)
-        if len(requests) > MOST_AHEAD:
+        if len(requests) > MAX_STREAM_REQUESTS:
             raise UsageError(
-                f"the topology allows more than {MOST_AHEAD:,} different puts, which is too many "
-                "to plan ahead. Pass the queue managers that send as senders=[...], or use fewer "
-                "snapshots with lake.topology(since=...)"
+                f"the topology allows more than {MAX_STREAM_REQUESTS:,} different puts, which is "
+                "too many to plan ahead. Pass the queue managers that send as senders=[...], or "
+                "use fewer snapshots with lake.topology(since=...)"
             )
     return requests
 
@@ -307,7 +307,7 @@ def _possible_requests(
     )
     names[ObjectType.QUEUE.value].update(models)
     if is_addressed:  # A reply to a queue on the replying queue manager names that one.
-        for owner, _, kind, name, _ in known_names(network):
+        for owner, _, kind, name, _ in openable_names(network):
             if owner in senders and kind == ObjectType.QUEUE and name != ANY_QUEUE:
                 names[kind].add((owner, name, owner))
     vias = [x.value for x in Via if x == Via.LOCAL or c.VIA in columns]

@@ -30,34 +30,39 @@ from clwl_spark.planning.plans import (
     DraftPlans,
     Plans,
     RuleSet,
-    copied,
-    judged_by,
+    copy_for_variants,
+    draft_plans,
+    finish_plans,
     make_plans,
-    patched,
-    unjudged,
+    patch_candidates,
 )
-from clwl_spark.snapshots.catalog import SnapshotRef, heads_of
+from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.snapshots.history_resets import (
-    AVAILABLE,
-    Differences,
-    neighbours,
+    AVAILABLE_TIER,
+    SnapshotDifferences,
+    consecutive_pairs,
+    find_resets,
+    missing_reset_rows,
     pair_rows,
-    recorded,
-    resets,
-    resets_among,
-    unrecorded,
+    read_resets,
+    stored_reset_keys,
 )
-from clwl_spark.snapshots.snapshot import consistent_topology
+from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import TableSource, WritableSource
 from clwl_spark.snapshots.views import (
     VIEWER,
     TopologyFrames,
     channels_in_view,
+    describe_viewers,
     in_clusters,
-    viewers,
 )
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, to_arrow
-from clwl_spark.spark.materialize import Materialize, broadcast_if_small, checkpoint, fitting
+from clwl_spark.spark.materialize import (
+    Materialize,
+    broadcast_if_small,
+    checkpoint,
+    materializer_for,
+)
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     ROUTE_CANDIDATES,
@@ -68,7 +73,7 @@ from clwl_spark.tables import (
     SNAPSHOTS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.topology import ROW_KEY, ROW_VALUES, parsed_row
+from clwl_spark.tables.topology import ROW_KEY, ROW_VALUES, parse_changed_row
 from clwl_spark.version import __version__
 
 
@@ -101,18 +106,18 @@ def is_same_content(topology: TopologyFrames, one: str, other: str) -> bool:
     return not queries or not reduce(DataFrame.union, queries).count()
 
 
-def under_new_ids(rows: pa.Table, new_ids: Mapping[int, int]) -> pa.Table:
+def replace_plan_ids(rows: pa.Table, new_ids: Mapping[int, int]) -> pa.Table:
     """Return rows of plans or candidates with each plan_id replaced."""
     indexes = pc.index_in(rows[c.PLAN_ID], pa.array(new_ids.keys(), pa.int64()))
     ids = pa.array(new_ids.values(), pa.int64()).take(indexes)
     return rows.set_column(rows.schema.get_field_index(c.PLAN_ID), c.PLAN_ID, ids)
 
 
-Written = dict[str, dict[str, Any]]
+SnapshotVersions = dict[str, dict[str, Any]]
 """When each snapshot was written, and whether that is in progress; empty if it does not exist."""
 
 
-def as_written(source: TableSource, snapshot_ids: Iterable[str]) -> Written:
+def read_versions(source: TableSource, snapshot_ids: Iterable[str]) -> SnapshotVersions:
     """Read when each snapshot was last written, to detect a concurrent change later."""
     names = (c.SNAPSHOT_ID, c.LOADED_AT, c.BEING_WRITTEN)
     ids = [*snapshot_ids]
@@ -121,12 +126,12 @@ def as_written(source: TableSource, snapshot_ids: Iterable[str]) -> Written:
     return {x: rows.get(x, {}) for x in ids}
 
 
-def refuse_changed(source: TableSource, versions: Written) -> None:
+def check_unchanged(source: TableSource, versions: SnapshotVersions) -> None:
     """Raise `OtherWriterError` if a snapshot has changed since it was read, or is being written.
 
     Anybody may change a snapshot until it has plans, and stored plans are never corrected.
     """
-    now = as_written(source, versions)
+    now = read_versions(source, versions)
     for name, then in versions.items():
         if now[name] != then or then.get(c.BEING_WRITTEN):
             raise OtherWriterError(
@@ -136,7 +141,7 @@ def refuse_changed(source: TableSource, versions: Written) -> None:
             )
 
 
-End = tuple[str, str]
+RemoteChannel = tuple[str, str]
 """(queue manager, channel): a CLUSRCVR whose status a sender sees."""
 _COLUMNS: Final = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.CHLTYPE, c.REMOTE_QMGR, c.STATUS)
 _WORST: Final = max(v.STATUS_TIERS.values())
@@ -155,7 +160,7 @@ class PlanStep(NamedTuple):
     plan_id: int
     since: int
     request: Request
-    statuses: tuple[tuple[End, str], ...]
+    statuses: tuple[tuple[RemoteChannel, str], ...]
 
     @property
     def to(self) -> int:
@@ -164,21 +169,23 @@ class PlanStep(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class PlanLine:
+class PlanTimeline:
     """A head and the snapshots that continue it, with the channel statuses that change.
 
     `statuses` maps a sender and a channel to (snapshot index, status from there on), starting with
     the head's status.
     """
 
-    pins: tuple[SnapshotRef, ...]
-    statuses: Mapping[str, Mapping[End, Sequence[tuple[int, str]]]]
+    refs: tuple[SnapshotRef, ...]
+    statuses: Mapping[str, Mapping[RemoteChannel, Sequence[tuple[int, str]]]]
 
-    def steps(self, plan_id: int, request: Request, channels: Iterable[End]) -> Iterator[PlanStep]:
+    def steps(
+        self, plan_id: int, request: Request, channels: Iterable[RemoteChannel]
+    ) -> Iterator[PlanStep]:
         """Yield each time that a plan of the head is replaced, given its candidates' channels."""
         visible = self.statuses.get(request.qmgr, {})
         changing = {x: visible[x] for x in sorted(set(channels)) if x in visible}
-        changes: dict[int, list[tuple[End, str]]] = defaultdict(list)
+        changes: dict[int, list[tuple[RemoteChannel, str]]] = defaultdict(list)
         for channel, statuses in changing.items():
             for index, status in statuses[1:]:
                 changes[index].append((channel, status))
@@ -190,36 +197,36 @@ class PlanLine:
             now = tuple(state.items())
             origin = first.setdefault(now, index)
             if origin != current:
-                later = request._replace(snapshot_id=self.pins[origin].snapshot_id)
-                yield PlanStep(plan_id, self.pins[index].valid_from, later, now)
+                later = request._replace(snapshot_id=self.refs[origin].snapshot_id)
+                yield PlanStep(plan_id, self.refs[index].valid_from, later, now)
                 current = origin
 
-    def may_reset(self) -> Iterator[tuple[str, str, str, frozenset[End]]]:
+    def recoveries(self) -> Iterator[tuple[str, str, str, frozenset[RemoteChannel]]]:
         """Yield (sender, snapshot, previous snapshot, channels) where channels become available."""
-        recovered: dict[tuple[str, int], set[End]] = defaultdict(set)
+        recovered: dict[tuple[str, int], set[RemoteChannel]] = defaultdict(set)
         for qmgr, channels in self.statuses.items():
             for channel, statuses in channels.items():
                 for (_, before), (index, now) in pairwise(statuses):
-                    if tier(now) == AVAILABLE != tier(before):
+                    if _status_tier(now) == AVAILABLE_TIER != _status_tier(before):
                         recovered[qmgr, index].add(channel)
         for (qmgr, index), available in sorted(recovered.items()):
-            names = (self.pins[index].snapshot_id, self.pins[index - 1].snapshot_id)
+            names = (self.refs[index].snapshot_id, self.refs[index - 1].snapshot_id)
             yield qmgr, *names, frozenset(available)
 
 
 @dataclass(frozen=True)
-class Lines:
+class PlanTimelines:
     """The timelines among the snapshots of a run."""
 
     lake: TableSource
-    pins: Sequence[SnapshotRef]
+    refs: Sequence[SnapshotRef]
 
     @cached_property
     def heads(self) -> dict[str, str]:
         """The first snapshot of its timeline, for each snapshot that continues one."""
         heads: dict[str, str] = {}
         head = ""
-        for ref in self.pins:
+        for ref in self.refs:
             if ref.continues:
                 heads[ref.snapshot_id] = head
             else:
@@ -227,26 +234,28 @@ class Lines:
         return heads
 
     @cached_property
-    def by_head(self) -> dict[str, PlanLine]:
+    def by_head(self) -> dict[str, PlanTimeline]:
         """The timelines of more than one snapshot, by their first snapshot."""
         heads = self.heads
         if not heads:
             return {}
         refs: dict[str, list[SnapshotRef]] = defaultdict(list)
-        for ref in self.pins:
+        for ref in self.refs:
             refs[heads.get(ref.snapshot_id, ref.snapshot_id)].append(ref)
         changed = self._status_changes()
         head_rows = self._head_statuses(
             {(x[c.QMGR], x[c.CHANNEL]) for rows in changed.values() for x in rows}
         )
         return {
-            head: PlanLine(tuple(line), _status_timelines(line, head_rows.get(head, ()), changed))
+            head: PlanTimeline(
+                tuple(line), _status_timelines(line, head_rows.get(head, ()), changed)
+            )
             for head, line in refs.items()
             if len(line) > 1
         }
 
     def steps(
-        self, requests: Mapping[int, Request], channels: Mapping[int, Collection[End]]
+        self, requests: Mapping[int, Request], channels: Mapping[int, Collection[RemoteChannel]]
     ) -> list[PlanStep]:
         """List when the requests' plans are replaced, ordered by plan and time.
 
@@ -264,7 +273,7 @@ class Lines:
         rows = self.lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, [*self.heads])
         by_snapshot: dict[str, list[dict[str, Any]]] = defaultdict(list)
         for row in rows.to_pylist():
-            values = parsed_row(CHANNEL_STATUS, row[ROW_KEY], row[ROW_VALUES])
+            values = parse_changed_row(CHANNEL_STATUS, row[ROW_KEY], row[ROW_VALUES])
             by_snapshot[row[c.SNAPSHOT_ID]].append({**values, "gone": row[ROW_VALUES] is None})
         return by_snapshot
 
@@ -284,17 +293,19 @@ class Lines:
         return by_snapshot
 
 
-def ends_of(source: TableSource, plan_ids: Iterable[int]) -> dict[int, set[End]]:
+def candidate_channels(
+    source: TableSource, plan_ids: Iterable[int]
+) -> dict[int, set[RemoteChannel]]:
     """Read the (dest_qmgr, channel) of each stored plan's candidates, by plan_id."""
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL)
     rows = source.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, [*plan_ids], names=names)
-    channels: dict[int, set[End]] = defaultdict(set)
+    channels: dict[int, set[RemoteChannel]] = defaultdict(set)
     for plan_id, *channel in zip(*(rows[x].to_pylist() for x in names), strict=True):
         channels[plan_id].add((channel[0], channel[1]))
     return channels
 
 
-def tier(status: str) -> int:
+def _status_tier(status: str) -> int:
     """Return the tier of a channel status; 1 is the best (SEMANTICS 3)."""
     return v.STATUS_TIERS.get(status, _WORST)
 
@@ -303,9 +314,9 @@ def _status_timelines(
     refs: Sequence[SnapshotRef],
     head_rows: Iterable[Mapping[str, Any]],
     changed: Mapping[str, Sequence[Mapping[str, Any]]],
-) -> dict[str, dict[End, list[tuple[int, str]]]]:
+) -> dict[str, dict[RemoteChannel, list[tuple[int, str]]]]:
     """Replay status changes on the head's rows, to give `PlanTimeline.statuses`."""
-    instances: dict[tuple[str, End], dict[tuple[str, str], str]] = defaultdict(dict)
+    instances: dict[tuple[str, RemoteChannel], dict[tuple[str, str], str]] = defaultdict(dict)
     for row in head_rows:
         _apply_status_row(instances, row)
     channels = {
@@ -314,7 +325,7 @@ def _status_timelines(
         for row in changed.get(ref.snapshot_id, ())
         for channel in _status_subject(row)
     }
-    timelines: dict[tuple[str, End], list[tuple[int, str]]] = {
+    timelines: dict[tuple[str, RemoteChannel], list[tuple[int, str]]] = {
         x: [(0, _best_status(instances[x]))] for x in sorted(channels)
     }
     for index, ref in enumerate(refs[1:], 1):
@@ -326,14 +337,14 @@ def _status_timelines(
             now = _best_status(instances[x])
             if now != timelines[x][-1][1]:
                 timelines[x].append((index, now))
-    by_qmgr: dict[str, dict[End, list[tuple[int, str]]]] = defaultdict(dict)
+    by_qmgr: dict[str, dict[RemoteChannel, list[tuple[int, str]]]] = defaultdict(dict)
     for (qmgr, channel), statuses in timelines.items():
         if len(statuses) > 1:
             by_qmgr[qmgr][channel] = statuses
     return by_qmgr
 
 
-def _status_subject(row: Mapping[str, Any]) -> Iterator[tuple[str, End]]:
+def _status_subject(row: Mapping[str, Any]) -> Iterator[tuple[str, RemoteChannel]]:
     """Yield the (viewer, channel) that a status row is about; nothing for a CLUSSDR to itself."""
     is_sender = row[c.CHLTYPE] == v.ChannelType.CLUSSDR.value
     if not is_sender:
@@ -343,7 +354,7 @@ def _status_subject(row: Mapping[str, Any]) -> Iterator[tuple[str, End]]:
 
 
 def _apply_status_row(
-    instances: dict[tuple[str, End], dict[tuple[str, str], str]], row: Mapping[str, Any]
+    instances: dict[tuple[str, RemoteChannel], dict[tuple[str, str], str]], row: Mapping[str, Any]
 ) -> None:
     """Set or remove the status of the channel instance that a row describes."""
     for x in _status_subject(row):
@@ -356,7 +367,7 @@ def _apply_status_row(
 
 def _best_status(instances: Mapping[tuple[str, str], str]) -> str:
     """Return the best status among a channel's instances; ties are broken alphabetically."""
-    best = min(((tier(x), x) for x in instances.values()), default=(0, v.DEFAULT_STATUS))
+    best = min(((_status_tier(x), x) for x in instances.values()), default=(0, v.DEFAULT_STATUS))
     return str(best[1])
 
 
@@ -376,12 +387,12 @@ class PlanMaker:
         self._source = source
         self._refs = refs
         self._rule_set = rule_set
-        self._versions: Written = {}
+        self._versions: SnapshotVersions = {}
         self._topology: TopologyFrames | None = None
-        self._differences_cache: dict[frozenset[tuple[str, ...]], Differences] = {}
+        self._differences_cache: dict[frozenset[tuple[str, ...]], SnapshotDifferences] = {}
         self._same_content: dict[tuple[str, str], bool] = {}
         self._planned: set[int] = set()
-        self.lines = Lines(source, refs)
+        self.lines = PlanTimelines(source, refs)
 
     def make(self, requests: Mapping[int, Request]) -> None:
         """Plan the requests, keyed by plan_id, that have no plan yet."""
@@ -407,7 +418,7 @@ class PlanMaker:
         for plan_id, *request in zip(*(stored[x].to_pylist() for x in names), strict=True):
             new.pop(plan_id, None)
             if requests[plan_id] != tuple(request):
-                raise shared_id(plan_id)
+                raise id_collision_error(plan_id)
         return new
 
     def _reuse_previous_plans(self, new: Mapping[int, Request]) -> bool:
@@ -419,7 +430,9 @@ class PlanMaker:
         if len(snapshots) != 1 or len(new) > _PLANNED_AT_ONCE or self._rule_set.exit_function:
             return False
         (snapshot,) = snapshots
-        earlier = dict(neighbours([x.snapshot_id for x in heads_of(self._refs)])).get(snapshot)
+        earlier = dict(consecutive_pairs([x.snapshot_id for x in timeline_starts(self._refs)])).get(
+            snapshot
+        )
         if earlier is None:
             return False
         ids = {spark_hash(x._replace(snapshot_id=earlier)): new_id for new_id, x in new.items()}
@@ -429,8 +442,8 @@ class PlanMaker:
         if not (self._have_same_content(snapshot, earlier) and has_current_plans(source, earlier)):
             return False
         candidates = source.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, [*ids])
-        source.add_rows(ROUTE_CANDIDATES.name, under_new_ids(candidates, ids))
-        copies, epochs = under_new_ids(plans, ids), self._count_resets(new.values())
+        source.add_rows(ROUTE_CANDIDATES.name, replace_plan_ids(candidates, ids))
+        copies, epochs = replace_plan_ids(plans, ids), self._count_resets(new.values())
         plan_epochs = [epochs.get((x, snapshot), 0) for x in copies[c.QMGR].to_pylist()]
         for name, cells in (
             (c.SNAPSHOT_ID, [snapshot] * len(plan_epochs)),
@@ -438,7 +451,7 @@ class PlanMaker:
         ):
             at, column = copies.schema.get_field_index(name), copies.schema.field(name)
             copies = copies.set_column(at, column, pa.array(cells, column.type))
-        refuse_changed(source, self._versions)
+        check_unchanged(source, self._versions)
         source.add_rows(ROUTE_PLANS.name, copies)
         return True
 
@@ -455,21 +468,21 @@ class PlanMaker:
 
     def _make_variants(self, requests: Mapping[int, Request]) -> None:
         """Create the plans that replace the requests' plans when a channel's status changes."""
-        channels = ends_of(self._source, requests)
+        channels = candidate_channels(self._source, requests)
         steps = {x.to: x for x in self.lines.steps(requests, channels)}
         new = self._unplanned({x: step.request for x, step in steps.items() if x not in requests})
         if not new:
             return
         new_steps = [steps[x] for x in new]
         bases = {x.plan_id: requests[x.plan_id] for x in new_steps}
-        materialize = fitting(len(new))
+        materialize = materializer_for(len(new))
         topology = self.topology(sorted({x.snapshot_id for x in bases.values()}))
         types = {x.object_type for x in bases.values()}
-        base_plans = unjudged(
+        base_plans = draft_plans(
             self._request_frame(bases), topology, self._rule_set, materialize, types
         )
-        plans = judged_by(
-            self._rule_set, after_steps(base_plans, new_steps, materialize), materialize
+        plans = finish_plans(
+            self._rule_set, drafts_for_steps(base_plans, new_steps, materialize), materialize
         )
         self._write(plans, new.values(), materialize)
 
@@ -493,14 +506,14 @@ class PlanMaker:
         """Store the candidates and then their plans, unless a snapshot has changed meanwhile."""
         self._source.add_rows(ROUTE_CANDIDATES.name, planned.candidates)
         plans = materialize(self._with_epochs(planned.plans, requests))
-        refuse_changed(self._source, self._versions)
+        check_unchanged(self._source, self._versions)
         self._source.add_rows(ROUTE_PLANS.name, plans)
 
     def topology(self, snapshot_ids: Sequence[str]) -> TopologyFrames:
         """Return a topology that includes these snapshots. It is small, and cached for the run."""
         if self._topology is None or not set(snapshot_ids) <= self._versions.keys():
-            self._versions = as_written(self._source, snapshot_ids) | self._versions
-            self._topology = consistent_topology(self._source, sorted(self._versions), checkpoint)
+            self._versions = read_versions(self._source, snapshot_ids) | self._versions
+            self._topology = read_checked_topology(self._source, sorted(self._versions), checkpoint)
         return self._topology
 
     def _record_resets(self, requests: Iterable[Request]) -> None:
@@ -514,35 +527,35 @@ class PlanMaker:
         for x in requests:
             reached[x.qmgr] = max(reached.get(x.qmgr, 0), at.get(x.snapshot_id, 0))
         may_reset = {
-            head: [x for x in line.may_reset() if x[0] in reached]
+            head: [x for x in line.recoveries() if x[0] in reached]
             for head, line in self.lines.by_head.items()
         }
         if later := [x[1] for recoveries in may_reset.values() for x in recoveries]:
-            stored = recorded(self._source, later)
+            stored = stored_reset_keys(self._source, later)
             for head, recoveries in may_reset.items():
                 self._record_timeline_resets(head, [x for x in recoveries if x[:3] not in stored])
         neighbouring = self._head_pairs
         counts = {
             x: bisect_right(neighbouring, y, key=lambda z: at[z[0]]) for x, y in reached.items()
         }
-        new = unrecorded(self._source, neighbouring, counts)
+        new = missing_reset_rows(self._source, neighbouring, counts)
         if not new:
             return
         if len({x[1:] for x in new}) == 1 and self._have_same_content(*new[0][1:]):
             unchanged = self._source.arrow_rows(SNAPSHOT_RESETS.name, ((*x, False) for x in new))
-            refuse_changed(self._source, self._versions)
+            check_unchanged(self._source, self._versions)
             self._source.add_rows(SNAPSHOT_RESETS.name, unchanged)
             return
-        materialize = fitting(len(new))
+        materialize = materializer_for(len(new))
         pairs = frame_from_rows(self._source.spark, new, _VIEWED_PAIRS)
         differences = self._differences({(x, y) for _, x, y in new}, materialize)
         with differences.topology.planning(len(new)):
-            rows = resets(pairs, differences, materialize)
-        refuse_changed(self._source, self._versions)
+            rows = find_resets(pairs, differences, materialize)
+        check_unchanged(self._source, self._versions)
         self._source.add_rows(SNAPSHOT_RESETS.name, materialize(rows))
 
     def _record_timeline_resets(
-        self, head: str, recoveries: Sequence[tuple[str, str, str, frozenset[End]]]
+        self, head: str, recoveries: Sequence[tuple[str, str, str, frozenset[RemoteChannel]]]
     ) -> None:
         """Store for each recovered channel whether the sender sees it, which resets its history."""
         if not recoveries:
@@ -553,14 +566,14 @@ class PlanMaker:
             f"{c.SNAPSHOT_ID} string, {VIEWER} string",
         )
         topology = self.topology([head])
-        in_view = channels_in_view(checkpoint(viewers(senders, topology)), topology)
+        in_view = channels_in_view(checkpoint(describe_viewers(senders, topology)), topology)
         rows = in_view.where(in_clusters(c.CLUSTER)).select(VIEWER, c.QMGR, c.CHANNEL).distinct()
         visible = {(x[0], (x[1], x[2])) for x in rows.collect()}
         decided = [
             (qmgr, later, earlier, any((qmgr, x) in visible for x in channels))
             for qmgr, later, earlier, channels in recoveries
         ]
-        refuse_changed(self._source, self._versions)
+        check_unchanged(self._source, self._versions)
         self._source.add_rows(
             SNAPSHOT_RESETS.name, self._source.arrow_rows(SNAPSHOT_RESETS.name, decided)
         )
@@ -575,7 +588,7 @@ class PlanMaker:
 
     def _count_resets(self, requests: Iterable[Request]) -> dict[tuple[str, str], int]:
         """Count the resets up to each (qmgr, snapshot_id), for queue managers that have any."""
-        by_qmgr, at = resets_among(self._source, self._snapshot_pairs), self._snapshot_indexes
+        by_qmgr, at = read_resets(self._source, self._snapshot_pairs), self._snapshot_indexes
         indexes = {qmgr: sorted(at[x] for x in names) for qmgr, names in by_qmgr.items()}
         return {
             (qmgr, snapshot_id): bisect_right(indexes[qmgr], at.get(snapshot_id, -1))
@@ -585,19 +598,19 @@ class PlanMaker:
 
     def _differences(
         self, pairs: Collection[tuple[str, ...]], materialize: Materialize
-    ) -> Differences:
+    ) -> SnapshotDifferences:
         """Return the rows in which pairs of consecutive snapshots differ; cached for the run."""
         key = frozenset(pairs)
         if key not in self._differences_cache:
             topology = self.topology(sorted({x for pair in key for x in pair}))
             rows = pair_rows(self._source.spark, key)
-            self._differences_cache[key] = Differences(rows, topology, materialize)
+            self._differences_cache[key] = SnapshotDifferences(rows, topology, materialize)
         return self._differences_cache[key]
 
     @cached_property
     def _snapshot_pairs(self) -> list[tuple[str, str]]:
         """Each snapshot, paired with the one before it."""
-        return neighbours([ref.snapshot_id for ref in self._refs])
+        return consecutive_pairs([ref.snapshot_id for ref in self._refs])
 
     @cached_property
     def _head_pairs(self) -> list[tuple[str, str]]:
@@ -609,7 +622,7 @@ class PlanMaker:
         return {ref.snapshot_id: at for at, ref in enumerate(self._refs)}
 
 
-def shared_id(plan_id: int) -> LakeStateError:
+def id_collision_error(plan_id: int) -> LakeStateError:
     """Build the error for two different requests with the same plan ID."""
     return LakeStateError(
         f"internal error: two different kinds of put share plan_id {plan_id}. Please report this "
@@ -617,24 +630,24 @@ def shared_id(plan_id: int) -> LakeStateError:
     )
 
 
-def by_plan_id(pairs: Iterable[tuple[int, Request]]) -> dict[int, Request]:
+def index_by_plan_id(pairs: Iterable[tuple[int, Request]]) -> dict[int, Request]:
     """Build a dict from (plan_id, request) pairs. Raise `LakeStateError` if IDs collide."""
     requests: dict[int, Request] = {}
     for plan_id, request in pairs:
         if requests.setdefault(plan_id, request) != request:
-            raise shared_id(plan_id)
+            raise id_collision_error(plan_id)
     return requests
 
 
-def requests_in(rows: DataFrame) -> dict[int, Request]:
+def collect_requests(rows: DataFrame) -> dict[int, Request]:
     """Collect a DataFrame of (plan_id, *REQUEST) into a dict by plan_id."""
     table = to_arrow(rows)
     columns = (table[x].to_pylist() for x in REQUEST)
     requests = (Request(*x) for x in zip(*columns, strict=True))
-    return by_plan_id(zip(table[c.PLAN_ID].to_pylist(), requests, strict=True))
+    return index_by_plan_id(zip(table[c.PLAN_ID].to_pylist(), requests, strict=True))
 
 
-def after_steps(
+def drafts_for_steps(
     bases: DraftPlans, steps: Sequence[PlanStep], materialize: Materialize
 ) -> DraftPlans:
     """Copy draft plans once for each step, with the step's snapshot and channel statuses."""
@@ -644,9 +657,9 @@ def after_steps(
     cells = [(x.to, *end, status) for x in steps for end, status in x.statuses]
     variants = broadcast_if_small(variants, materialize)
     statuses = broadcast_if_small(frame_from_rows(spark, cells, STATUS_EDITS), materialize)
-    plans = copied(bases.plans.drop(c.SNAPSHOT_ID), variants)
+    plans = copy_for_variants(bases.plans.drop(c.SNAPSHOT_ID), variants)
     return replace(
         bases,
         plans=plans,
-        candidates=patched(bases.candidates.drop(c.SNAPSHOT_ID), variants, statuses),
+        candidates=patch_candidates(bases.candidates.drop(c.SNAPSHOT_ID), variants, statuses),
     )

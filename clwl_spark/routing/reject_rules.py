@@ -12,7 +12,7 @@ from typing import Final
 from clwl_spark.mq.vocabulary import Bind, ObjectType, RejectError, Via
 from clwl_spark.tables import columns as c
 
-DEFAULTS: Final = {
+MESSAGE_DEFAULTS: Final = {
     c.OBJECT_TYPE: ObjectType.QUEUE.value,
     c.OBJECT_QMGR: "",
     c.VIA: Via.LOCAL.value,
@@ -21,7 +21,7 @@ DEFAULTS: Final = {
 """The values that replace nulls in messages."""
 
 
-class Condition(Enum):
+class RejectCondition(Enum):
     """What a rule tests in its columns, after the defaults are applied.
 
     Attributes:
@@ -49,30 +49,35 @@ class RejectRule:
     """
 
     error: RejectError
-    condition: Condition
+    condition: RejectCondition
     columns: tuple[str, ...]
     words: frozenset[str] = frozenset()
 
     def rejects(self, value: str | None) -> bool:
         """Return whether a string meets this rule's condition: EMPTY, ABSENT or UNKNOWN."""
-        if self.condition is Condition.UNKNOWN:
+        if self.condition is RejectCondition.UNKNOWN:
             return value not in self.words
-        return value is None if self.condition is Condition.ABSENT else not value
+        return value is None if self.condition is RejectCondition.ABSENT else not value
 
 
 REJECT_RULES: Final = (
-    RejectRule(RejectError.NO_QMGR, Condition.EMPTY, (c.QMGR,)),
-    RejectRule(RejectError.NO_PUT_SEQ, Condition.ABSENT, (c.PUT_SEQ,)),
-    RejectRule(RejectError.NO_PUT_TIME, Condition.ABSENT, (c.PUT_TIME,)),
+    RejectRule(RejectError.NO_QMGR, RejectCondition.EMPTY, (c.QMGR,)),
+    RejectRule(RejectError.NO_PUT_SEQ, RejectCondition.ABSENT, (c.PUT_SEQ,)),
+    RejectRule(RejectError.NO_PUT_TIME, RejectCondition.ABSENT, (c.PUT_TIME,)),
     RejectRule(
-        RejectError.UNKNOWN_OBJECT_TYPE, Condition.UNKNOWN, (c.OBJECT_TYPE,), frozenset(ObjectType)
+        RejectError.UNKNOWN_OBJECT_TYPE,
+        RejectCondition.UNKNOWN,
+        (c.OBJECT_TYPE,),
+        frozenset(ObjectType),
     ),
-    RejectRule(RejectError.NO_OBJECT, Condition.EMPTY, (c.OBJECT_NAME,)),
-    RejectRule(RejectError.UNKNOWN_BIND, Condition.UNKNOWN, (c.BIND,), frozenset(Bind)),
-    RejectRule(RejectError.UNKNOWN_VIA, Condition.UNKNOWN, (c.VIA,), frozenset(Via)),
-    RejectRule(RejectError.BAD_NUMBER, Condition.UNREAD, (c.PUT_SEQ, c.OPEN_ID)),
-    RejectRule(RejectError.BAD_PUT_TIME, Condition.UNREAD, (c.PUT_TIME,)),
-    RejectRule(RejectError.NOT_UTF8, Condition.UNREAD, (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)),
-    RejectRule(RejectError.NO_SNAPSHOT, Condition.ABSENT, (c.SNAPSHOT_ID,)),
+    RejectRule(RejectError.NO_OBJECT, RejectCondition.EMPTY, (c.OBJECT_NAME,)),
+    RejectRule(RejectError.UNKNOWN_BIND, RejectCondition.UNKNOWN, (c.BIND,), frozenset(Bind)),
+    RejectRule(RejectError.UNKNOWN_VIA, RejectCondition.UNKNOWN, (c.VIA,), frozenset(Via)),
+    RejectRule(RejectError.BAD_NUMBER, RejectCondition.UNREAD, (c.PUT_SEQ, c.OPEN_ID)),
+    RejectRule(RejectError.BAD_PUT_TIME, RejectCondition.UNREAD, (c.PUT_TIME,)),
+    RejectRule(
+        RejectError.NOT_UTF8, RejectCondition.UNREAD, (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+    ),
+    RejectRule(RejectError.NO_SNAPSHOT, RejectCondition.ABSENT, (c.SNAPSHOT_ID,)),
 )
 """A message gets the first error that applies. Duplicates are then sought among the rest."""

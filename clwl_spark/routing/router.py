@@ -14,7 +14,7 @@ from pyspark.sql.types import StructField, StructType
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.mq.vocabulary import Bind, DefBind, Duplicates, RejectError
+from clwl_spark.mq.vocabulary import Bind, DefBind, Disposition, Duplicates, End, RejectError
 from clwl_spark.paths.model import ANY_QUEUE
 from clwl_spark.paths.network import with_later_hops
 from clwl_spark.planning.facts import FACTS
@@ -27,17 +27,16 @@ from clwl_spark.routing.blocks import (
     OF_TEMPLATE,
     OPTIONAL_KEYS,
     TEMPLATE,
-    carried_for,
+    extra_payload_columns,
 )
-from clwl_spark.routing.history import MEMORY
 from clwl_spark.routing.hops import (
     OPTIONS,
     ORIGIN,
-    Followed,
+    FollowedHop,
     HopReader,
-    PathsOf,
-    arrivals,
-    no_trail,
+    OpenPaths,
+    empty_bytes,
+    next_hop_messages,
     paths_by_snapshot,
     with_tickets,
 )
@@ -45,31 +44,32 @@ from clwl_spark.routing.intake import (
     PASSED,
     UserFrame,
     distinct_requests,
-    for_blocks,
     routable_requests,
+    select_block_columns,
 )
 from clwl_spark.routing.legs import BINDING
 from clwl_spark.routing.message_exit import load_message_exit
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.output import GROUP, group_results, results_schema
-from clwl_spark.routing.plan_cache import HeldPlans, requests_ahead
-from clwl_spark.routing.plan_maker import by_plan_id, requests_in
+from clwl_spark.routing.plan_cache import InMemoryPlans, list_possible_requests
+from clwl_spark.routing.plan_maker import collect_requests, index_by_plan_id
+from clwl_spark.routing.state import SENDER_STATE
 from clwl_spark.routing.state_frames import HopState, StateFrame
 from clwl_spark.routing.transform import (
     BucketOptions,
     Unpack,
     binding_rules,
     ignores_name,
-    routed_blocks,
+    route_blocks,
 )
 from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.catalog import SnapshotRef, apart
+from clwl_spark.snapshots.catalog import SnapshotRef, without_timelines
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.spark.parallel import cores
+from clwl_spark.spark.parallel import session_cores
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, QUEUE_MANAGERS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
@@ -99,7 +99,7 @@ class Snapshots:
     """
 
     source: TableSource
-    pins: tuple[SnapshotRef, ...]
+    refs: tuple[SnapshotRef, ...]
     is_complete: bool = False
     plans: Memo = field(default_factory=Memo)
     endings: dict[tuple[int, int], Row] = field(default_factory=dict)
@@ -108,7 +108,7 @@ class Snapshots:
 class RoutedHop(NamedTuple):
     """One hop of a batch: what follows from it, its outcomes with `error`, and its messages."""
 
-    found: Followed
+    found: FollowedHop
     outcomes: DataFrame
     messages: DataFrame
 
@@ -125,17 +125,17 @@ class Router:
         load_message_exit(self.options.message_exit)  # fails here, and not later in a worker
 
     @cached_property
-    def pins(self) -> tuple[SnapshotRef, ...]:
+    def refs(self) -> tuple[SnapshotRef, ...]:
         """The snapshots. An exit may look at anything, so with one they share no plans."""
-        refs = self.snapshots.pins
-        return apart(refs) if self.options.exit_function else refs
+        refs = self.snapshots.refs
+        return without_timelines(refs) if self.options.exit_function else refs
 
-    def plans(self, hop: int = 1) -> HeldPlans:
+    def plans(self, hop: int = 1) -> InMemoryPlans:
         """Return the plan cache for a hop. All hops after the first share one."""
         name, source = self.options.exit_function, self.snapshots.source
         return self.snapshots.plans.get(
             (self.semantics, name, hop > 1),
-            lambda: HeldPlans(source, RuleSet(self.semantics, load_exit(name), hop > 1)),
+            lambda: InMemoryPlans(source, RuleSet(self.semantics, load_exit(name), hop > 1)),
         )
 
     def route_batch(
@@ -170,10 +170,10 @@ class Router:
 
     def later_hops(
         self,
-        found: Followed,
+        found: FollowedHop,
         hops: int,
         state: HopState,
-        paths_of: PathsOf,
+        paths_of: OpenPaths,
         passed: Sequence[str] = (),
     ) -> Iterator[RoutedHop]:
         """Route the messages that continue after their first hop, and update `state`.
@@ -187,7 +187,7 @@ class Router:
         for hop in range(2, hops + 1):
             if not found.continues:
                 return
-            arrived = checkpoint(arrivals(found, state.last_arrival(hop), passed))
+            arrived = checkpoint(next_hop_messages(found, state.last_arrival(hop), passed))
             ticketed = with_tickets(arrived)
             incoming = ticketed if self.options.message_exit else arrived
             messages, carried = _with_options(incoming, options, [*passed, *ORIGIN.values()])
@@ -200,7 +200,7 @@ class Router:
 
     def _follow_outcomes(
         self, reader: HopReader, rows: DataFrame, options: Sequence[str], passed: Sequence[str]
-    ) -> Followed:
+    ) -> FollowedHop:
         """Add dispositions and next puts to the outcomes that have no error."""
         routed = _restore_options(rows.where(F.col(c.ERROR).isNull()))
         limits = reader.length_limits(routed) if c.MSG_LENGTH in options else []
@@ -216,11 +216,11 @@ class Router:
         state: HopState,
         amend: _Amend | None = None,
         unpack: Unpack | None = None,
-        paths_of: PathsOf | None = None,
+        paths_of: OpenPaths | None = None,
     ) -> DataFrame:
         """Plan and route one hop. With `paths_of`, the following hops are planned too."""
         spark = messages.sparkSession
-        counted = to_arrow(routable_requests(messages, self.pins).groupBy(*REQUEST).count())
+        counted = to_arrow(routable_requests(messages, self.refs).groupBy(*REQUEST).count())
         requests = _index_requests(map(Request, *(counted[x].to_pylist() for x in REQUEST)))
         names, ahead = {x.snapshot_id for x in requests.values()}, {}
         # An exit must see only the puts that are really made.
@@ -230,18 +230,18 @@ class Router:
             )
         facts = self.plans(hop).facts(
             requests,
-            self.pins,
+            self.refs,
             has_state=state.is_used,
             is_complete=self.snapshots.is_complete,
             ahead=ahead,
         )
         buckets = 1 + (pc.sum(counted["count"]).as_py() or 0) // _MESSAGES_PER_TASK
         if buckets > self.options.state_partitions:
-            buckets = min(buckets, max(self.options.state_partitions, cores(spark)))
-        rows = for_blocks(messages, self.pins, None, self._payload_columns(passed), amend)
+            buckets = min(buckets, max(self.options.state_partitions, session_cores(spark)))
+        rows = select_block_columns(messages, self.refs, None, self._payload_columns(passed), amend)
         rows = rows.drop(*(OPTIONAL_KEYS.keys() - columns))
         inputs = _with_states(frame_from_arrow(spark, facts), state.sender_states(hop))
-        return routed_blocks(rows, inputs, self._bucket_options(self.pins, buckets), unpack)
+        return route_blocks(rows, inputs, self._bucket_options(self.refs, buckets), unpack)
 
     def route_stream(
         self,
@@ -265,23 +265,23 @@ class Router:
                 "duplicates='reject', call dropDuplicatesWithinWatermark on qmgr, put_seq and "
                 "message_id before routing"
             )
-        spark, refs, plans = frame.messages.sparkSession, apart(self.pins), self.plans()
+        spark, refs, plans = frame.messages.sparkSession, without_timelines(self.refs), self.plans()
         requests = self.requests_ahead(frame.columns, senders, examples)
         facts = plans.facts(requests, refs, has_state=True)
         planned = plans.tables.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [*requests])
         options = [x for x in OPTIONS if hops and x in frame.columns]
         messages, passed = _with_options(frame.messages, options, frame.passed)
         amend = partial(_mark_unplanned, self._planned_ids(planned))
-        rows = for_blocks(
+        rows = select_block_columns(
             messages, refs, None, [*self._payload_columns(passed), *OF_TEMPLATE], amend
         )
         inputs = _with_states(frame_from_arrow(spark, facts), state.sender_states(1))
-        inputs = inputs.groupBy(c.QMGR).agg(*(F.max(x).alias(x) for x in (FACTS, MEMORY)))
+        inputs = inputs.groupBy(c.QMGR).agg(*(F.max(x).alias(x) for x in (FACTS, SENDER_STATE)))
         settings = replace(
             self._bucket_options(refs, _STREAM_BUCKETS), operator=self.options.operator
         )
         outcomes = _explode_outcomes(
-            routed_blocks(rows, inputs, settings, _result_unpacker(messages, passed))
+            route_blocks(rows, inputs, settings, _result_unpacker(messages, passed))
         )
         if not hops:
             return frame.result(outcomes, OUTCOMES)
@@ -291,11 +291,11 @@ class Router:
         self, columns: Collection[str], senders: Collection[str], examples: DataFrame | None = None
     ) -> dict[int, Request]:
         """Return the requests to plan for a stream: all possible puts, and the examples' puts."""
-        refs = self.pins
-        requests = requests_ahead(self.snapshots.source, refs, columns, senders)
+        refs = self.refs
+        requests = list_possible_requests(self.snapshots.source, refs, columns, senders)
         if examples is not None:
             at_any_time = [refs[0]._replace(valid_from=-(2**63))]
-            made = requests_in(distinct_requests(examples, at_any_time)).values()
+            made = collect_requests(distinct_requests(examples, at_any_time)).values()
             selected = (x for x in made if not senders or x.qmgr in senders)
             requests += (x._replace(snapshot_id=y.snapshot_id) for x in selected for y in refs)
         return _index_requests(requests)
@@ -319,7 +319,7 @@ class Router:
         self, outcomes: DataFrame, frame: UserFrame, facts: pa.Table, plans: pa.Table
     ) -> DataFrame:
         """Join a stream's outcomes with the expected ending of every route that was planned."""
-        spark, names = outcomes.sparkSession, [x.snapshot_id for x in self.pins]
+        spark, names = outcomes.sparkSession, [x.snapshot_id for x in self.refs]
         reader = HopReader(self.plans().tables, self.paths_of(), expected=names)
         answers = possible_answers(facts, names).filter(pc.field(c.OBJECT_NAME) != ANY_QUEUE)
         possible = _restore_options(
@@ -344,7 +344,7 @@ class Router:
         is_routed, is_known = F.col(c.ERROR).isNull(), F.col(j.ENDING_ID).isNotNull()
         return found.rows.withColumns(
             {
-                j.ENDS: F.when(is_routed, F.coalesce(j.ENDS, F.lit(j.End.MORE_HOPS.value))),
+                j.ENDS: F.when(is_routed, F.coalesce(j.ENDS, F.lit(End.MORE_HOPS.value))),
                 j.DISPOSITION: F.coalesce(j.DISPOSITION, _unrouted_disposition()),
                 c.BOUND: F.col(_WAS_BOUND),
                 j.DECIDING_RULE: F.when(F.col(_WAS_BOUND), BINDING).otherwise(
@@ -354,7 +354,7 @@ class Router:
             }
         )
 
-    def paths_of(self) -> PathsOf:
+    def paths_of(self) -> OpenPaths:
         """Return a function that opens a snapshot's `Paths` with this router's rules."""
         return paths_by_snapshot(self.snapshots.source, self.plans().rule_set)
 
@@ -364,7 +364,10 @@ class Router:
 
     def _payload_columns(self, passed: Sequence[str]) -> list[str]:
         """Return the columns that blocks carry: those for a message exit, and `passed`."""
-        return [*carried_for(self.options.message_exit, rejects_duplicates=False), *passed]
+        return [
+            *extra_payload_columns(self.options.message_exit, rejects_duplicates=False),
+            *passed,
+        ]
 
     def _bucket_options(self, refs: Sequence[SnapshotRef], buckets: int) -> BucketOptions:
         """Build the options of the workers from this router's."""
@@ -376,7 +379,7 @@ class Router:
 
 def _index_requests(requests: Iterable[Request]) -> dict[int, Request]:
     """Key requests by their plan ID."""
-    return by_plan_id((spark_hash(x), x) for x in requests)
+    return index_by_plan_id((spark_hash(x), x) for x in requests)
 
 
 def _result_unpacker(messages: DataFrame, passed: Sequence[str]) -> Unpack:
@@ -402,7 +405,7 @@ def _explode_outcomes(results: DataFrame) -> DataFrame:
 def _with_states(facts: DataFrame, states: DataFrame | None) -> DataFrame:
     """Add the senders' stored routing states to their facts, as further rows."""
     if states is None:
-        return facts.withColumn(MEMORY, F.lit(None).cast("binary"))
+        return facts.withColumn(SENDER_STATE, F.lit(None).cast("binary"))
     return facts.unionByName(states, allowMissingColumns=True)
 
 
@@ -461,7 +464,7 @@ def _unrouted_hops(rows: DataFrame, hop: int) -> DataFrame:
 def _unrouted_disposition() -> Column:
     """Return the disposition of a message with an `error`: rejected, or unknown if not planned."""
     is_invalid = F.col(c.ERROR) != NOT_PLANNED
-    return F.when(is_invalid, _REJECTED).otherwise(j.Disposition.UNKNOWN.value)
+    return F.when(is_invalid, _REJECTED).otherwise(Disposition.UNKNOWN.value)
 
 
 def _mark_unplanned(planned: DataFrame, requests: DataFrame) -> DataFrame:
@@ -485,7 +488,7 @@ def _mark_unplanned(planned: DataFrame, requests: DataFrame) -> DataFrame:
 def _mark_duplicates(earlier: DataFrame | None, requests: DataFrame) -> DataFrame:
     """Reject each message whose key was routed before, earlier in this batch or in `earlier`."""
     key = (c.QMGR, c.PUT_SEQ, "own_id")
-    own_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail())
+    own_id = F.coalesce(F.col(c.MESSAGE_ID), empty_bytes())
     rows, was_routed = requests.withColumn("own_id", own_id), F.lit(False)
     if earlier is not None:
         routed = earlier.where(F.col(c.ERROR).isNull()) if c.ERROR in earlier.columns else earlier

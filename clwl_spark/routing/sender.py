@@ -30,16 +30,16 @@ from clwl_spark.mq.algorithm.choose import (
     Longs,
     Puts,
     Routed,
-    bring_resets,
-    route_as_wanted,
-    route_in_turn,
+    apply_resets,
+    choose_in_order,
+    choose_with_overrides,
 )
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.routing.bucket_plans import BucketPlans
-from clwl_spark.routing.history import RoutingState, Span, balance_array
+from clwl_spark.routing.state import RoutingState, Span, balance_array
 from clwl_spark.tables.timestamps import DAY, FIRST, LAST, SECOND, WRONG_CLOCK
 
-AT_ONCE: Final = 4096
+EXIT_CHUNK_MESSAGES: Final = 4096
 """The most messages that an exit is asked about in one call."""
 
 _NOT_DETERMINISTIC: Final = (
@@ -77,19 +77,19 @@ class Chooser(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Balancing:
-    """A sender's arguments of `route_in_turn`. The history is changed in place."""
+    """A sender's arguments of `choose_in_order`. The history is changed in place."""
 
     choices: Choices
     history: History
     ttl: int
 
 
-def choose_asking(
+def choose_with_exit(
     puts: Puts, balancing: Balancing, chooser: Chooser, chosen: Longs, bound: NDArray[np.bool_]
 ) -> None:
     """Route one sender's messages in order, letting a chooser override each choice.
 
-    The results are written to `chosen` and `bound`, as in `route_in_turn`.
+    The results are written to `chosen` and `bound`, as in `choose_in_order`.
 
     Raises:
         ExitFunctionError: the chooser gives different answers for the same rows.
@@ -116,8 +116,8 @@ def _chunk_slices(puts: Puts) -> Iterator[slice]:
     begins = np.flatnonzero(np.diff(np.maximum.accumulate(puts.snapshot))) + 1
     bounds = [0, *begins.tolist(), len(puts.plan)]
     for start, end in pairwise(bounds):
-        for at in range(start, end, AT_ONCE):
-            yield slice(at, min(at + AT_ONCE, end))
+        for at in range(start, end, EXIT_CHUNK_MESSAGES):
+            yield slice(at, min(at + EXIT_CHUNK_MESSAGES, end))
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +150,7 @@ def _route_until_stable(
         chosen[:] = NOT_CHOSEN
         balancing = part.balancing
         routed = Routed(chosen, bound, overrides, default)
-        route_as_wanted(part.puts, balancing.choices, history, balancing.ttl, routed)
+        choose_with_overrides(part.puts, balancing.choices, history, balancing.ttl, routed)
         offered = np.flatnonzero(default != NOT_CHOSEN)
         if not len(offered):
             return
@@ -170,7 +170,7 @@ def _apply_pending_resets(part: _MessageChunk) -> None:
     """Apply the history resets of a chunk's first message, so that the exit sees their effect."""
     history, snapshot = part.balancing.history, part.puts.snapshot[0]
     if snapshot > history.brought[0]:
-        bring_resets(history.brought[0], snapshot, history.pending, history.balance)
+        apply_resets(history.brought[0], snapshot, history.pending, history.balance)
         history.brought[0] = snapshot
 
 
@@ -348,10 +348,10 @@ class Sender:
         self.newest = max(self.newest, int(puts.put_time.max()))
         history = History(self._counter, self._balance, self._brought, self._pending, *bound_to)
         if chooser is None:
-            route_in_turn(puts, self._choices, history, ttl, chosen, bound)
+            choose_in_order(puts, self._choices, history, ttl, chosen, bound)
         else:
             balancing = Balancing(self._choices, history, ttl)
-            choose_asking(puts, balancing, chooser, chosen, bound)
+            choose_with_exit(puts, balancing, chooser, chosen, bound)
 
     def write_back_history(self) -> None:
         """Copy the balancing arrays into the routing state. Bindings are stored separately."""

@@ -10,14 +10,19 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.routing.blocks import KIND
-from clwl_spark.routing.history import FORM, MEMORY, VERSION, from_state
-from clwl_spark.routing.output import DATA, KIND_MEMORY
+from clwl_spark.routing.output import DATA, KIND_STATE
+from clwl_spark.routing.state import (
+    SENDER_STATE,
+    SENDER_STATE_VERSION,
+    VERSION,
+    unpack_bucket_state,
+)
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import ROUTER_MEMORY
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import BATCH_ID, HOP
-from clwl_spark.tables.require import require
+from clwl_spark.tables.require import conform_to_table
 
 PER_BATCH: Final = 1 << 40
 """A batch numbers its arrivals at a later hop from its own number times this."""
@@ -80,12 +85,12 @@ class StateFrame:
         """Return each sender's serialized state at a hop. A null one is damaged, not absent."""
         if self._before is None:
             return None
-        state = F.coalesce(F.col(_PAYLOAD), F.lit(b"")).alias(MEMORY)
+        state = F.coalesce(F.col(_PAYLOAD), F.lit(b"")).alias(SENDER_STATE)
         return self._before.where(F.col(HOP) == hop).select(c.QMGR, state)
 
     def update(self, hop: int, blocks: DataFrame) -> None:
         """Take the new state from the routed blocks of a hop."""
-        data = blocks.where(F.col(KIND) == KIND_MEMORY).select(DATA)
+        data = blocks.where(F.col(KIND) == KIND_STATE).select(DATA)
         changed = data.mapInArrow(_unpack_state_blocks, f"{c.QMGR} string, {_PAYLOAD} binary")
         self._changes.append(changed.withColumn(HOP, F.lit(hop)))
 
@@ -93,7 +98,7 @@ class StateFrame:
         """Return the whole new state. It no longer depends on the stored one."""
         rows = frame_from_rows(self._spark, [], _SCHEMA)
         changed = reduce(DataFrame.union, self._changes).withColumns(
-            {BATCH_ID: F.lit(self.batch_id).cast("bigint"), _VERSION: F.lit(FORM)}
+            {BATCH_ID: F.lit(self.batch_id).cast("bigint"), _VERSION: F.lit(SENDER_STATE_VERSION)}
         )
         if self._before is not None:
             rows = self._before.join(changed, _KEY, "left_anti")
@@ -103,7 +108,7 @@ class StateFrame:
 def _unpack_state_blocks(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
     """Yield (qmgr, payload) for each sender in the state blocks; runs in `mapInArrow`."""
     for data in (x for batch in batches for x in batch.column(0).to_pylist()):
-        states = from_state("", VERSION, data)
+        states = unpack_bucket_state("", VERSION, data)
         yield pa.record_batch({c.QMGR: [*states], _PAYLOAD: [*states.values()]})
 
 
@@ -112,16 +117,16 @@ def _validate_state(state: object) -> DataFrame:
     if not isinstance(state, DataFrame) or state.isStreaming:
         raise UsageError("state must be the batch DataFrame that an earlier route() returned")
     hop = F.col(HOP).cast("int") if HOP in state.columns else F.lit(1)
-    rows = require(state.withColumn(HOP, hop), ROUTER_MEMORY, [HOP])
+    rows = conform_to_table(state.withColumn(HOP, hop), ROUTER_MEMORY, [HOP])
     # The caller may overwrite the stored state before Spark evaluates the outcomes.
     rows = checkpoint(rows.select(*_KEY, BATCH_ID, _VERSION, _PAYLOAD))
-    is_other = F.max(~F.col(_VERSION).eqNullSafe(FORM)).alias("is_other")
+    is_other = F.max(~F.col(_VERSION).eqNullSafe(SENDER_STATE_VERSION)).alias("is_other")
     by_key = rows.groupBy(*_KEY).agg(F.count(F.lit(1)).alias("rows"), is_other)
     for row in by_key.where("rows > 1 OR is_other").take(1):
         if row["is_other"]:
             raise InputError(
-                f"the state of {row[c.QMGR]} is not in format version {FORM}. Use the clwl "
-                "release that returned it"
+                f"the state of {row[c.QMGR]} is not in format version {SENDER_STATE_VERSION}. Use "
+                "the clwl release that returned it"
             )
         raise InputError(
             f"the state has {row['rows']} rows for {row[c.QMGR]}. Each returned state is complete, "

@@ -33,7 +33,7 @@ from pyspark.sql.types import StructType
 
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import PlanKind, Reason
-from clwl_spark.planning.facts import PLANS, ROUTES, read_document
+from clwl_spark.planning.facts import PLANS, ROUTES, parse_facts
 from clwl_spark.routing.bindings import BindingRules
 from clwl_spark.routing.blocks import (
     BLOCK_SCHEMA,
@@ -50,16 +50,16 @@ from clwl_spark.routing.blocks import (
     WITH_IDS,
     BlockForm,
     bucket_of_side_key,
-    empty_rows,
     from_ipc,
-    pack,
+    pack_blocks,
+    padding_rows,
     to_ipc,
 )
 from clwl_spark.routing.bucket import Bucket
-from clwl_spark.routing.duplicates import TOLD
-from clwl_spark.routing.history import STATE_SCHEMA, from_state, to_state
+from clwl_spark.routing.duplicates import IS_LOOKED_UP
 from clwl_spark.routing.options import TRANSFORM, RouteOptions
-from clwl_spark.routing.output import ANSWERS, DATA, KIND_MEMORY, RoutedBlock
+from clwl_spark.routing.output import ANSWERS, DATA, KIND_STATE, RoutedBlock
+from clwl_spark.routing.state import STATE_SCHEMA, pack_bucket_state, unpack_bucket_state
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.conf import setting
 from clwl_spark.spark.frames import repartition_by_number
@@ -76,7 +76,7 @@ def ignores_name(plan: Mapping[str, Any]) -> bool:
     return is_addressed and plan[c.REASON] != Reason.UNKNOWN_OBJECT_NAME
 
 
-def with_instances(
+def instantiate_templates(
     documents: Mapping[str, Document], instances: Iterable[Mapping[str, Any]]
 ) -> dict[str, Document]:
     """Return the facts of the senders that use templates, with a copy for each queue name."""
@@ -143,7 +143,7 @@ class BucketOptions:
         operator: keeps the state of a stream, APPLY or TRANSFORM; None for a batch.
     """
 
-    pins: Sequence[SnapshotRef]
+    refs: Sequence[SnapshotRef]
     binding: BindingRules
     buckets: int
     memory_mib: int
@@ -158,7 +158,7 @@ def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
     return BindingRules(ttl, semantics.shares_null_opens)
 
 
-def routed_blocks(
+def route_blocks(
     messages: DataFrame, facts: DataFrame, options: BucketOptions, unpack: Unpack | None = None
 ) -> DataFrame:
     """Route a batch or a stream of messages, and return one row for each `RoutedBlock`.
@@ -174,24 +174,26 @@ def routed_blocks(
         arrow_rows / (options.memory_mib * 2**20 * share)
         for share in (_TAKEN_AT_ONCE, _SENT_AT_ONCE)
     )
-    if TOLD not in facts.columns:
-        facts = facts.withColumn(TOLD, F.lit(None).cast("boolean"))
+    if IS_LOOKED_UP not in facts.columns:
+        facts = facts.withColumn(IS_LOOKED_UP, F.lit(None).cast("boolean"))
     if options.operator is None:
-        blocks = packed(messages, options, max(taken, arrow_rows / _BATCH_BYTES))
+        blocks = pack_messages(messages, options, max(taken, arrow_rows / _BATCH_BYTES))
         return _route_batch(blocks, facts, options, unpack)
-    blocks = packed(messages, options, taken)
+    blocks = pack_messages(messages, options, taken)
     rows = blocks.join(F.broadcast(facts), c.QMGR, "left").select(BUCKET, *_Input._fields)
-    routed = _apply_with_state(rows.groupBy(BUCKET), route_bucket(options, sent), options.operator)
+    routed = _apply_with_state(
+        rows.groupBy(BUCKET), bucket_state_function(options, sent), options.operator
+    )
     routed = routed.where(F.col(KIND).isNotNull())
     return routed if unpack is None else routed.mapInArrow(*unpack)
 
 
-def packed(messages: DataFrame, options: BucketOptions, rows_per_byte: float) -> DataFrame:
+def pack_messages(messages: DataFrame, options: BucketOptions, rows_per_byte: float) -> DataFrame:
     """Pack the result of `select_block_columns` into blocks, each followed by its padding."""
     buckets, has_side_groups = options.buckets, options.operator is not None
 
     def pack_all(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        return pack(batches, buckets, rows_per_byte, has_side_groups=has_side_groups)
+        return pack_blocks(batches, buckets, rows_per_byte, has_side_groups=has_side_groups)
 
     return messages.mapInArrow(pack_all, BLOCK_SCHEMA)
 
@@ -242,7 +244,7 @@ def _route_rows(
 ) -> Iterator[RoutedBlock]:
     """Route a bucket's rows, and update `states`. The last block has those that changed."""
     settings = (options.binding, options.memory_mib, form, options.message_exit)
-    bucket = Bucket(states, options.pins, *settings)
+    bucket = Bucket(states, options.refs, *settings)
     documents: dict[str, Mapping[str, Any]] = {}
     instances = []
     looked_up: dict[str, None] = {}
@@ -256,16 +258,16 @@ def _route_rows(
             instances += from_ipc(row.payload).to_pylist()
         elif row.kind == KIND_FACTS:
             if isinstance(row.facts, str) and row.qmgr not in documents:
-                documents[row.qmgr] = read_document(row.facts)
+                documents[row.qmgr] = parse_facts(row.facts)
             if isinstance(row.memory, bytes | bytearray):  # an empty one is damaged
                 states.setdefault(row.qmgr, bytes(row.memory))
             if row.told:
                 looked_up[row.qmgr] = None
-    documents |= with_instances(documents, instances)
+    documents |= instantiate_templates(documents, instances)
     yield from bucket.route(documents, looked_up if options.rejects_duplicates else None)
     if bucket.routed:
-        _, changed = to_state({x: states[x] for x in sorted(bucket.routed)})
-        yield RoutedBlock(KIND_MEMORY, data=changed)
+        _, changed = pack_bucket_state({x: states[x] for x in sorted(bucket.routed)})
+        yield RoutedBlock(KIND_STATE, data=changed)
 
 
 def _block_row(block: RoutedBlock) -> tuple[Any, ...]:
@@ -339,7 +341,7 @@ class _GroupState:
         self._value.update(value)
 
 
-def route_bucket(options: BucketOptions, rows_per_byte: float = 0.0) -> StateFunction:
+def bucket_state_function(options: BucketOptions, rows_per_byte: float = 0.0) -> StateFunction:
     """Return the function that routes one bucket of a stream, and updates the bucket's state.
 
     Blocks are padded in both directions, so that a worker's memory does not grow with the batch.
@@ -353,7 +355,7 @@ def route_bucket(options: BucketOptions, rows_per_byte: float = 0.0) -> StateFun
         if (owner := bucket_of_side_key(key[0])) is not None:
             yield from spilled.spill_side_group(owner, frames, outbox)
             return
-        states = from_state(key[0], *state.get) if state.exists else {}
+        states = unpack_bucket_state(key[0], *state.get) if state.exists else {}
         counts = []
 
         def rows() -> Iterator[_Input]:
@@ -363,8 +365,8 @@ def route_bucket(options: BucketOptions, rows_per_byte: float = 0.0) -> StateFun
             yield from _iter_rows(frames)
 
         for block in _route_rows(options, states, rows(), WITH_IDS):
-            if block.kind == KIND_MEMORY:
-                state.update(to_state(states))
+            if block.kind == KIND_STATE:
+                state.update(pack_bucket_state(states))
             yield from outbox.add(block)
         if counts:
             yield from outbox.add(RoutedBlock(KIND_HELD, -sum(counts)))
@@ -431,7 +433,7 @@ class _OutputBuffer:
         """Buffer a block with its padding, and yield a frame if the buffer is full."""
         row = _block_row(block)
         size = len(block.data) + len(block.answers) + len(block.payload)
-        self._rows += [row, *[(None,) * len(row)] * empty_rows(size, self._rows_per_byte)]
+        self._rows += [row, *[(None,) * len(row)] * padding_rows(size, self._rows_per_byte)]
         self._bytes += size
         if self._bytes >= _FRAME_BYTES:
             yield from self.flush()

@@ -20,7 +20,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from clwl_spark.routing.blocks import BlockForm, from_ipc, message_order, order_within
+from clwl_spark.routing.blocks import BlockForm, argsort_by_group, from_ipc, rank_message_ids
 from clwl_spark.tables import columns as c
 
 BYTES_PER_MESSAGE: Final = 400
@@ -215,11 +215,11 @@ class Payloads:
     spool: Spool
     form: BlockForm
 
-    def ids_of(self, window: Window) -> pa.Array:
+    def lookup_message_ids(self, window: Window) -> pa.Array:
         """Return the IDs of a window's messages. A null ID becomes an empty one (P25)."""
-        return self.passed_of(window, [c.MESSAGE_ID])[c.MESSAGE_ID].combine_chunks()
+        return self.lookup_columns(window, [c.MESSAGE_ID])[c.MESSAGE_ID].combine_chunks()
 
-    def passed_of(self, window: Window, names: Sequence[str]) -> pa.Table:
+    def lookup_columns(self, window: Window, names: Sequence[str]) -> pa.Table:
         """Return some columns of a window's messages, including message_id, which is never null."""
         order = np.argsort(window.block, kind="stable")
         starts = np.flatnonzero(np.diff(window.block[order], prepend=-1))
@@ -247,26 +247,26 @@ class Payloads:
         return self.form.set_aside(self.spool.payload(block), rows)
 
 
-def in_order(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Window:
+def sort_window(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Window:
     """Sort a window that was made from `slices` by sender and put_seq.
 
     Ties are broken by message ID, and then by the other columns that routing reads (P25).
     """
     if is_ascending(window):
         return window
-    order = order_within(window.sender, window.put_seq)
+    order = argsort_by_group(window.sender, window.put_seq)
     ordered = window.taken(order)
     if is_ascending(ordered):
         return ordered
-    is_tied = beside_equal(ordered)
+    is_tied = has_tied_neighbour(ordered)
     at, keys = order[is_tied], [x.keys for x in slices]
     tied = window.taken(at)
     groups = pa.chunked_array([pc.cast(x[c.GROUP_ID].combine_chunks(), pa.binary()) for x in keys])
     by = [
-        message_order(groups.take(pa.array(at))),
+        rank_message_ids(groups.take(pa.array(at))),
         *(_int_column(keys, x)[at] for x in (c.OPEN_ID, c.BIND, c.PLAN_ID)),
         tied.put_time,
-        message_order(payloads.ids_of(tied)),
+        rank_message_ids(payloads.lookup_message_ids(tied)),
         tied.put_seq,
         tied.sender.astype(np.int64),
     ]
@@ -274,7 +274,7 @@ def in_order(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Win
     return window.taken(order)
 
 
-def beside_equal(window: Window) -> NDArray[np.bool_]:
+def has_tied_neighbour(window: Window) -> NDArray[np.bool_]:
     """Return whether each message has the same sender and put_seq as the previous or next one."""
     equal = (window.put_seq[1:] == window.put_seq[:-1]) & (window.sender[1:] == window.sender[:-1])
     is_tied = np.zeros(len(window.put_seq), dtype=np.bool_)

@@ -30,7 +30,7 @@ from clwl_spark.rules.elimination import (
 )
 from clwl_spark.rules.exit import keep_what_exit_keeps
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, keep_one_row_per_route
-from clwl_spark.spark.materialize import alike
+from clwl_spark.spark.materialize import constant_columns
 from clwl_spark.tables import columns as c
 
 BEFORE_EXIT: Final[dict[Algorithm, tuple[Rule, ...]]] = {
@@ -60,7 +60,7 @@ AFTER_EXIT: Final[dict[Algorithm, tuple[Rule, ...]]] = {
 }
 
 
-COMPARED: Final[dict[Rule, tuple[str, ...]]] = {
+COMPARED_COLUMNS: Final[dict[Rule, tuple[str, ...]]] = {
     keep_highest_ranks: (c.CHANNEL_RANK, c.QUEUE_RANK),
     keep_local_queue: (c.USES_LOCAL,),
     keep_resumed: (c.SUSPENDED,),
@@ -72,14 +72,14 @@ COMPARED: Final[dict[Rule, tuple[str, ...]]] = {
     keep_one_row_per_route: (c.CHANNEL_CLUSTER,),
 }
 """The columns that each window rule compares. If all rows agree in them, it eliminates nothing."""
-WITHIN: Final[dict[Rule, tuple[str, ...]]] = {
+COMPARED_WITHIN: Final[dict[Rule, tuple[str, ...]]] = {
     keep_highest_netprty: (c.DEST_QMGR,),
     keep_one_row_per_route: (c.DEST_QMGR, c.CHANNEL),
 }
 """Rules that compare rows only within these groups. Such small groups make the slowest windows."""
 
 
-def eliminate(
+def apply_rules(
     candidates: DataFrame, algorithm: Algorithm, exit_function: Rule | None = None
 ) -> DataFrame:
     """Apply every rule in order, and add `eliminated_by`. Eliminated candidates keep their row.
@@ -95,7 +95,9 @@ def eliminate(
     active = _without_idle_rules(AFTER_EXIT[algorithm], candidates)
     rules = (*BEFORE_EXIT[algorithm], *exit_rule, *active)
     partitioned = (
-        _partition_by_choice(candidates) if not COMPARED.keys().isdisjoint(active) else candidates
+        _partition_by_choice(candidates)
+        if not COMPARED_COLUMNS.keys().isdisjoint(active)
+        else candidates
     )
     unmarked = partitioned.withColumn(c.ELIMINATED_BY, F.lit(None).cast("int"))
     return reduce(lambda frame, rule: frame.transform(rule), rules, unmarked)
@@ -103,15 +105,19 @@ def eliminate(
 
 def _without_idle_rules(rules: Sequence[Rule], candidates: DataFrame) -> list[Rule]:
     """Drop the rules that cannot eliminate anything, because the candidates are known to agree."""
-    same = alike(candidates, sorted({x for names in COMPARED.values() for x in names}))
+    same = constant_columns(
+        candidates, sorted({x for names in COMPARED_COLUMNS.values() for x in names})
+    )
 
     def is_idle(rule: Rule) -> bool:
-        names = COMPARED[rule]
+        names = COMPARED_COLUMNS[rule]
         if same.issuperset(names):
             return True
-        return rule in WITHIN and alike(candidates, names, WITHIN[rule]).issuperset(names)
+        return rule in COMPARED_WITHIN and constant_columns(
+            candidates, names, COMPARED_WITHIN[rule]
+        ).issuperset(names)
 
-    return [x for x in rules if x not in COMPARED or not is_idle(x)]
+    return [x for x in rules if x not in COMPARED_COLUMNS or not is_idle(x)]
 
 
 def _partition_by_choice(candidates: DataFrame) -> DataFrame:

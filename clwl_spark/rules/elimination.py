@@ -13,7 +13,7 @@ from clwl_spark.rules.marking import (
     EXTREME,
     eliminate,
     eliminate_below_best,
-    remote,
+    is_remote,
     with_extreme,
     with_extremes,
 )
@@ -106,7 +106,7 @@ def keep_local_queue(candidates: DataFrame) -> DataFrame:
     Source: SEMANTICS 4, rule 6 and P7 (IBM's algorithm page, rule 6).
     """
     compared = with_extreme(candidates, F.max, F.col(c.USES_LOCAL))
-    return eliminate(compared, remote() & F.col(EXTREME), 6).drop(EXTREME)
+    return eliminate(compared, is_remote() & F.col(EXTREME), 6).drop(EXTREME)
 
 
 def keep_highest_netprty(candidates: DataFrame) -> DataFrame:
@@ -115,7 +115,7 @@ def keep_highest_netprty(candidates: DataFrame) -> DataFrame:
     Source: SEMANTICS 4, rule 12 (IBM's algorithm page, rule 12).
     """
     compared = with_extreme(candidates, F.max, F.col(c.NETPRTY), c.DEST_QMGR)
-    return eliminate(compared, remote() & (F.col(c.NETPRTY) < F.col(EXTREME)), 12).drop(EXTREME)
+    return eliminate(compared, is_remote() & (F.col(c.NETPRTY) < F.col(EXTREME)), 12).drop(EXTREME)
 
 
 def keep_highest_priorities(candidates: DataFrame) -> DataFrame:

@@ -33,9 +33,9 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.algorithm.rules import EXIT
 from clwl_spark.mq.vocabulary import PlanKind
-from clwl_spark.rules.function_references import FAULTS, named_function
+from clwl_spark.rules.function_references import USER_ERRORS, import_function
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, eliminate, in_play
-from clwl_spark.snapshots.views import EVERYBODY, VIEWER, TopologyFrames
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER, VIEWER, TopologyFrames
 from clwl_spark.spark.embedded import missing_jvm_hint
 from clwl_spark.spark.frames import greatest_by
 from clwl_spark.spark.materialize import checkpoint
@@ -100,7 +100,7 @@ def _check_subset(kept: DataFrame, offered: DataFrame) -> None:
         )
 
 
-def seeing_all(
+def with_exit_columns(
     exit_function: Rule, plans: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> Rule:
     """Wrap an exit so that its input also has request, queue manager, channel and queue attributes.
@@ -139,7 +139,7 @@ def load_exit(reference: str) -> Rule | None:
 
     The data corresponds to CLWLDATA and is passed as the function's second argument.
     """
-    function = named_function(reference, "exit", "a function DataFrame -> DataFrame")
+    function = import_function(reference, "exit", "a function DataFrame -> DataFrame")
     return None if function is None else _with_named_errors(reference, function)
 
 
@@ -152,7 +152,7 @@ def _with_named_errors(reference: str, exit_function: Rule) -> Rule:
             if isinstance(kept, DataFrame):
                 # Connect looks for a column no sooner than this.
                 kept.columns  # noqa: B018
-        except FAULTS as error:
+        except USER_ERRORS as error:
             raise _exit_error(reference, error, destinations) from error
         return kept
 
@@ -172,7 +172,7 @@ def _object_attributes(
 
     Grain: one row per (snapshot_id, key), with the key's columns renamed.
     """
-    best = greatest_by(F.struct(*columns), F.col(c.OBSERVER) == EVERYBODY, c.OBSERVER)
+    best = greatest_by(F.struct(*columns), F.col(c.OBSERVER) == DEFAULT_OBSERVER, c.OBSERVER)
     return (
         table.groupBy(c.SNAPSHOT_ID, *(F.col(x).alias(name) for x, name in key.items()))
         .agg(best.alias("told"))

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from clwl_spark.errors import ExitFunctionError
 
-FAULTS: Final = (Exception, SystemExit)
+USER_ERRORS: Final = (Exception, SystemExit)
 """What to catch from a user's function. `sys.exit()` would end a command as if it had succeeded."""
 
 
-def named_function(reference: str, what: str, shape: str) -> Callable[[Any], Any] | None:
+def import_function(reference: str, what: str, shape: str) -> Callable[[Any], Any] | None:
     """Import a user's exit; return None if the reference is blank.
 
     Any data, like a queue manager's CLWLDATA, is passed as the function's second argument.
@@ -34,7 +34,7 @@ def named_function(reference: str, what: str, shape: str) -> Callable[[Any], Any
             f"{what} '{reference}' cannot be imported ({error}). Specify module:function, where "
             f"the module is on the Python path and the name is that of {shape}"
         ) from error
-    except FAULTS as error:
+    except USER_ERRORS as error:
         raise ExitFunctionError(
             f"{what} '{reference}' cannot be imported ({type(error).__name__}: {error}). "
             "Fix the error in its module"

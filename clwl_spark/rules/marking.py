@@ -27,7 +27,7 @@ def in_play() -> Column:
     return F.col(c.ELIMINATED_BY).isNull()
 
 
-def remote() -> Column:
+def is_remote() -> Column:
     """True for rows that leave the putting queue manager."""
     return ~F.col(c.IS_LOCAL)
 
@@ -125,8 +125,8 @@ def keep_most_recently_used(candidates: DataFrame, history: DataFrame) -> DataFr
     """
     numbers = history.select(c.QMGR, c.DEST_QMGR, c.CHANNEL, c.DEST_SEQ_NUMBER)
     used = candidates.join(numbers, [c.QMGR, c.DEST_QMGR, c.CHANNEL], "left")
-    order = Window.partitionBy(*CHOICE_KEY, in_play() & remote()).orderBy(
+    order = Window.partitionBy(*CHOICE_KEY, in_play() & is_remote()).orderBy(
         F.desc(F.coalesce(c.DEST_SEQ_NUMBER, F.lit(0))), *ROUTE_ORDER
     )
-    beyond = remote() & (F.row_number().over(order) > F.col(c.CLWLMRUC))
+    beyond = is_remote() & (F.row_number().over(order) > F.col(c.CLWLMRUC))
     return eliminate(used, beyond, RECENTLY_USED).select(*candidates.columns)

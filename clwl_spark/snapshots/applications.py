@@ -47,7 +47,7 @@ SCHEMA: Final = pa.schema([(name, pa.string()) for name in ApplicationFinding._f
 DDL: Final = ", ".join(f"{name} string" for name in ApplicationFinding._fields)
 
 
-def application_findings(
+def find_unbalanced_applications(
     statuses: Sequence[Row], channels: Iterable[Row], qmgrs: Iterable[Row]
 ) -> list[ApplicationFinding]:
     """Find the applications that a uniform cluster does not spread evenly, ordered by name.

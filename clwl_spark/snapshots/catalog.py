@@ -16,7 +16,7 @@ from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId, SnapshotSta
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import CHANNEL_STATUS, RUNS, SNAPSHOT_REPLACEMENTS, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import micros, moment_at, moment_text
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 
 _MAX_NAMES_IN_ERROR: Final = 10
 _VALID: Final = SnapshotStatus.VALID.value
@@ -42,12 +42,12 @@ class SnapshotRef(NamedTuple):
     continues: bool = False
 
 
-def heads_of(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
+def timeline_starts(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
     """Return the snapshots that messages are planned under: those that continue no earlier one."""
     return tuple(x for x in refs if not x.continues)
 
 
-def apart(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
+def without_timelines(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
     """Give every snapshot its own plans, as an exit requires, since it may read anything."""
     return tuple(x._replace(continues=False) for x in refs)
 
@@ -113,11 +113,11 @@ class SnapshotCatalog:
         return [x for x in self.ordered if x.is_valid]
 
     @cached_property
-    def pins(self) -> tuple[SnapshotRef, ...]:
+    def refs(self) -> tuple[SnapshotRef, ...]:
         """References to the snapshots that routing uses, in order of validity."""
-        return self.pins_of(x.snapshot_id for x in self.valid)
+        return self.refs_for(x.snapshot_id for x in self.valid)
 
-    def pins_of(self, names: Iterable[str]) -> tuple[SnapshotRef, ...]:
+    def refs_for(self, names: Iterable[str]) -> tuple[SnapshotRef, ...]:
         """Return references to the named snapshots that exist, in order, whatever their status."""
         used = set(names)
         heads = [x for x in self.ordered if x.snapshot_id in used]
@@ -129,9 +129,9 @@ class SnapshotCatalog:
 
     def in_force(self, at: int) -> str | None:
         """Return the valid snapshot in force at a microsecond; None if there is none yet (S1)."""
-        return next((x.snapshot_id for x in reversed(self.pins) if x.valid_from <= at), None)
+        return next((x.snapshot_id for x in reversed(self.refs) if x.valid_from <= at), None)
 
-    def in_place_of(self, head: SnapshotHead) -> str | None:
+    def fallback_for(self, head: SnapshotHead) -> str | None:
         """Return the valid snapshot that routing uses instead of an invalid one, or None."""
         valid = [x for x in self.valid if x != head and x.order[:2] <= head.order[:2]]
         return valid[-1].snapshot_id if valid else None
@@ -143,7 +143,7 @@ class SnapshotCatalog:
         """
         valid = [at for at, x in enumerate(self.ordered) if x.is_valid]
         return [
-            (x.snapshot_id, self.in_place_of(x))
+            (x.snapshot_id, self.fallback_for(x))
             for x in self.ordered[valid[-1] + 1 if valid else 0 :]
             if x.status == SnapshotStatus.QUARANTINED.value and not x.being_written
         ]
@@ -160,7 +160,7 @@ class SnapshotCatalog:
                 continue
             if head.is_valid and (since is None or head.valid_from <= since):
                 return
-            if not head.is_valid and (used := self.in_place_of(head)):
+            if not head.is_valid and (used := self.fallback_for(head)):
                 for recorded in _SKIPPED.get():
                     recorded[head] = used
 
@@ -194,14 +194,14 @@ class SnapshotCatalog:
 
         Source: SEMANTICS S1, C1 (order).
         """
-        valid = [(x.snapshot_id, moment_at(x.valid_from)) for x in self.pins]
+        valid = [(x.snapshot_id, from_epoch_micros(x.valid_from)) for x in self.refs]
         starts = {name: since for name, since in valid if at is None or since <= at}
         if starts:
-            self.note_skipped(until=None if at is None else micros(at))
+            self.note_skipped(until=None if at is None else to_epoch_micros(at))
             return starts
         self.chosen(None)
         name, since = valid[0]
-        requested, first = (moment_text(x, "seconds") for x in (at or since, since))
+        requested, first = (format_timestamp(x, "seconds") for x in (at or since, since))
         raise MissingSnapshotError(
             f"{requested} is before the first valid snapshot in {self.root} ({name}, valid "
             f"from {first}). "
@@ -294,7 +294,7 @@ def _with_replacements(heads: Sequence[SnapshotHead], replacements: pa.Table) ->
     return [*map(ranked, heads)]
 
 
-def chosen_snapshot(source: TableSource, name: str | None, at: datetime | None = None) -> str:
+def select_snapshot(source: TableSource, name: str | None, at: datetime | None = None) -> str:
     """Return the snapshot in force at `at`, or else the named one, or else the last valid one.
 
     Raises:
@@ -310,15 +310,15 @@ def require_snapshots(source: TableSource, *snapshot_ids: str) -> None:
     snapshot_catalog(source).require(*snapshot_ids)
 
 
-def semantics_of(source: TableSource) -> Semantics:
+def lake_semantics(source: TableSource) -> Semantics:
     """Return the semantics that a lake is routed with; the newest if it has not been routed."""
     rows = source.greatest(RUNS.name, "batch_id") if source.exists(RUNS.name) else []
     if not rows:
         return NEWEST
-    return semantics_in(rows[0])
+    return run_semantics(rows[0])
 
 
-def semantics_in(row: Mapping[str, Any]) -> Semantics:
+def run_semantics(row: Mapping[str, Any]) -> Semantics:
     """Read the semantics from a row of `runs`. Rows of earlier releases imply the original ones.
 
     Raises:

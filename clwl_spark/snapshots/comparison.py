@@ -20,7 +20,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, TopologyError
-from clwl_spark.mq.attributes import Role, columns_of, effective
+from clwl_spark.mq.attributes import Role, columns_with_role, effective_value
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import is_known_empty
@@ -43,7 +43,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import Column as TableColumn
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.require import require
+from clwl_spark.tables.require import conform_to_table
 
 OLD: Final = "old"
 NEW: Final = "new"
@@ -53,7 +53,7 @@ _BOOKKEEPING: Final = (c.SNAPSHOT_ID, c.SOURCE, c.LOADED_AT, c.BASE_LOADED_AT)
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class RowComparison:
     """Compares two versions of one table's rows.
 
     Attributes:
@@ -127,21 +127,21 @@ class Comparison:
 
 
 @cache
-def stored_values(table: str) -> Comparison:
+def stored_values(table: str) -> RowComparison:
     """Return the comparison of a table's stored values, ignoring where rows were read from."""
     names = [x for x in TABLES[table].names if x not in _BOOKKEEPING]
     keys = TABLES[table].keys or (c.SNAPSHOT_ID, *names)
-    return Comparison(keys, dict.fromkeys(x for x in names if x not in keys))
+    return RowComparison(keys, dict.fromkeys(x for x in names if x not in keys))
 
 
 @cache
-def effective_values(table: str, *, counts: bool = False) -> Comparison:
+def effective_values(table: str, *, counts: bool = False) -> RowComparison:
     """Return the comparison of what a table's rows mean; with `counts`, also depths and handles."""
     stored = stored_values(table)
-    ignored = (c.ALTERED, *(() if counts else columns_of(table, Role.COUNT)))
-    return Comparison(
+    ignored = (c.ALTERED, *(() if counts else columns_with_role(table, Role.COUNT)))
+    return RowComparison(
         [x for x in stored.keys if x != c.SNAPSHOT_ID],
-        {x: effective(table, x, None) for x in stored.columns if x not in ignored},
+        {x: effective_value(table, x, None) for x in stored.columns if x not in ignored},
     )
 
 
@@ -150,11 +150,11 @@ CONTENT: Final = tuple(table.name for table in SNAPSHOT_CONTENT)
 """The tables whose rows are a snapshot's content."""
 
 _NOT_STATE: Final = (QUEUE_STATUS, APPLICATION_STATUS, ACTIONS, CAPTURES, DEFINITIONS)
-STATE: Final = tuple(x.name for x in SNAPSHOT_CONTENT if x not in _NOT_STATE)
+CONFIGURATION_TABLES: Final = tuple(x.name for x in SNAPSHOT_CONTENT if x not in _NOT_STATE)
 """The content tables that describe a cluster, without momentary counts or records of actions."""
 
 WRITABLE: Final = (*CONTENT, INGEST_REJECTS.name)
-OF_SNAPSHOTS: Final = (
+SNAPSHOT_TABLES: Final = (
     *WRITABLE,
     *(x.name for x in (INGESTED_FILES, SNAPSHOT_CHANGES, SNAPSHOT_REPLACEMENTS, SNAPSHOTS)),
 )
@@ -168,7 +168,7 @@ _EMPTY_SUMMARY: Final[Mapping[str, Any]] = {
     "few": False,
 }
 """The summary of a table that has no rows before or after."""
-GONE: Final = "is_gone"
+IS_DELETED: Final = "is_gone"
 """A column of `rows_to_change`: the row must be deleted."""
 
 
@@ -198,7 +198,7 @@ class Inspection:
         return frozenset().union(*(self.changed.get(name, ()) for name in CONTENT))
 
 
-def inspect(
+def inspect_snapshots(
     source: TableSource, snapshot_ids: Sequence[str], tables: Mapping[str, DataFrame]
 ) -> Inspection:
     """Validate frames with all rows of some snapshots, and compare them with the stored rows.
@@ -245,7 +245,7 @@ def inspect_parsed(
         ):
             latest = pa.Table.from_pylist([new or was for was, new in pairs], rows.schema)
             gone = pa.array([new is None for _, new in pairs])
-            edits[name] = frame_at_hand(source.spark, latest.append_column(GONE, gone))
+            edits[name] = frame_at_hand(source.spark, latest.append_column(IS_DELETED, gone))
     frames = {name: frame_at_hand(source.spark, rows) for name, rows in tables.items()}
     counts = {name: rows.num_rows for name, rows in tables.items()}
     return Inspection(frames, counts, replaced, changed, frozenset(edits), edits)
@@ -255,7 +255,7 @@ def inspect_all(
     source: TableSource, snapshot_ids: Sequence[str], frames: Mapping[str, DataFrame]
 ) -> Inspection:
     """Validate all frames and compare them with the stored rows, in one query."""
-    typed = {name: require(frame, TABLES[name]) for name, frame in frames.items()}
+    typed = {name: conform_to_table(frame, TABLES[name]) for name, frame in frames.items()}
     new = {name for name in frames if _has_no_stored_rows(source, name, snapshot_ids)}
     queries = [
         _summarize_changes(source, TABLES[name], frame, snapshot_ids, is_new=name in new)
@@ -278,7 +278,7 @@ def inspect_all(
     )
 
 
-def differences(
+def rows_to_change(
     source: TableSource, table: Table, frame: DataFrame, snapshot_ids: Sequence[str]
 ) -> DataFrame:
     """Return the changes that make a keyed table's rows of some snapshots equal to a frame.
@@ -287,8 +287,8 @@ def differences(
     """
     new = frame.where(F.col(c.SNAPSHOT_ID).isin(list(snapshot_ids)))
     pairs = stored_values(table.name).paired(_stored_rows(source, table, snapshot_ids), new)
-    latest, gone = F.coalesce(NEW, OLD).alias("row"), F.col(NEW).isNull().alias(GONE)
-    return pairs.select(latest, gone).select("row.*", GONE)
+    latest, gone = F.coalesce(NEW, OLD).alias("row"), F.col(NEW).isNull().alias(IS_DELETED)
+    return pairs.select(latest, gone).select("row.*", IS_DELETED)
 
 
 def _has_no_stored_rows(source: TableSource, table: str, snapshot_ids: Sequence[str]) -> bool:

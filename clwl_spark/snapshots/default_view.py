@@ -21,15 +21,15 @@ from clwl_spark.snapshots.qmgr_rows import (
     Inventories,
     Key,
     as_displayed,
-    filled,
+    fill_from_definition,
     is_displayed,
-    is_own,
+    is_self_display,
 )
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 
-TABLES_SHOWN: Final = (CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
+CLUSTER_OBJECT_TABLES: Final = (CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
 """The tables of cluster objects. A row's key is (table, observer, qmgr, name, cluster)."""
 
 SHOWS_IT: Final = " shows it"
@@ -60,12 +60,12 @@ class RepositoryConflict:
     observers: tuple[str, ...]
 
 
-def is_shown(source: str | None) -> bool:
+def is_from_repository(source: str | None) -> bool:
     """Return whether a row's source shows that it comes only from a full repository's DISPLAY."""
     return (source or "").endswith(SHOWS_IT)
 
 
-def filter_of(row: Row) -> str:
+def filter_mark(row: Row) -> str:
     """Return the mark of a filtered DISPLAY in a row's source, or ''."""
     return next((x for x in (FILTERED, BY_NAME) if x in (row.get(c.SOURCE) or "")), "")
 
@@ -75,7 +75,9 @@ def full_repositories(channels: Sequence[Row]) -> set[tuple[str, str]]:
     kinds = {
         (x[c.QMGR], x[c.CLUSTER], x[c.CHANNEL]): x[c.QMTYPE]
         for x in sorted(channels, key=is_displayed)
-        if x[c.OBSERVER] in (EVERYBODY, x[c.QMGR]) and x[c.QMTYPE] is not None and x[c.CLUSTER]
+        if x[c.OBSERVER] in (DEFAULT_OBSERVER, x[c.QMGR])
+        and x[c.QMTYPE] is not None
+        and x[c.CLUSTER]
     }
     return {key[:2] for key, kind in kinds.items() if kind == QmType.REPOS}
 
@@ -105,18 +107,18 @@ class ViewMerge:
         """Complete the default view, and then every other view."""
         was_filled = self._undo_earlier_merge()
         stale = self._drop_stale_objects()
-        if any(key[0] in TABLES_SHOWN for key in self.stated):
+        if any(key[0] in CLUSTER_OBJECT_TABLES for key in self.stated):
             shown = {x: y for x, y in self._repository_rows().items() if x[:4] not in stale}
             self._take_from_repositories(shown)
             self._take_own_suspensions(shown)
-        views = [key for key in self.rows if key[1] != EVERYBODY]
+        views = [key for key in self.rows if key[1] != DEFAULT_OBSERVER]
         for key in sorted(views, key=lambda x: x[1] != x[2]):
-            row, default = self.rows[key], _with_observer(EVERYBODY, key)
+            row, default = self.rows[key], _with_observer(DEFAULT_OBSERVER, key)
             is_affected = key in was_filled or key in self.stated or default in self.stated
             # In a row that another program wrote, null is MQ's default (P1).
-            if is_own(row) or (row[c.SOURCE] and is_affected):
+            if is_self_display(row) or (row[c.SOURCE] and is_affected):
                 known = self.rows.get(default) or self.rows.get(_with_observer(key[2], key), {})
-                self.rows[key] = filled(key[0], row, known)
+                self.rows[key] = fill_from_definition(key[0], row, known)
         self._complete_filtered_views(views)
         self.conflicts.sort()
 
@@ -126,7 +128,7 @@ class ViewMerge:
         for key, row in [*self.rows.items()]:
             if (row[c.SOURCE] or "").endswith(OUTSIDE_FILTER):
                 del self.rows[key]
-            elif key[1] != EVERYBODY and (displayed := as_displayed(key[0], row)) is not row:
+            elif key[1] != DEFAULT_OBSERVER and (displayed := as_displayed(key[0], row)) is not row:
                 self.rows[key] = displayed
                 was_filled.add(key)
         return was_filled
@@ -136,12 +138,14 @@ class ViewMerge:
 
         Other queue managers keep their entries, because they still send to the host.
         """
-        cached = {(x[0], EVERYBODY, *x[2:4]) for x in self.rows if x[0] in TABLES_SHOWN}
+        cached = {
+            (x[0], DEFAULT_OBSERVER, *x[2:4]) for x in self.rows if x[0] in CLUSTER_OBJECT_TABLES
+        }
         stale = {
             x for x in cached - self._defined_objects() if self.inventories.would_list(x[0], *x[2:])
         }
-        for key in [x for x in self.rows if stale and x[1] in (EVERYBODY, x[2])]:
-            if _with_observer(EVERYBODY, key)[:4] in stale:
+        for key in [x for x in self.rows if stale and x[1] in (DEFAULT_OBSERVER, x[2])]:
+            if _with_observer(DEFAULT_OBSERVER, key)[:4] in stale:
                 del self.rows[key]
         return stale
 
@@ -150,7 +154,7 @@ class ViewMerge:
         return {
             x[:4]
             for x, row in self.rows.items()
-            if x[1] == EVERYBODY and not is_shown(row[c.SOURCE])
+            if x[1] == DEFAULT_OBSERVER and not is_from_repository(row[c.SOURCE])
         }
 
     def _repository_rows(self) -> dict[Key, list[Key]]:
@@ -160,8 +164,8 @@ class ViewMerge:
         )
         shown = defaultdict(list)
         for key in self.rows:
-            if key[0] in TABLES_SHOWN and key[1] != key[2] and (key[1], key[4]) in fulls:
-                shown[_with_observer(EVERYBODY, key)].append(key)
+            if key[0] in CLUSTER_OBJECT_TABLES and key[1] != key[2] and (key[1], key[4]) in fulls:
+                shown[_with_observer(DEFAULT_OBSERVER, key)].append(key)
         for keys in shown.values():
             stamps = {x: self.rows[x][c.ALTERED] or "" for x in sorted(keys)}
             current = dict.fromkeys((max(stamps.values()), ""))
@@ -177,11 +181,11 @@ class ViewMerge:
             if old is None and (not is_news or key[:4] in defined):
                 continue
             best = self._merge_attributes(key, views)
-            if old is None or (is_news and is_shown(old[c.SOURCE])):
+            if old is None or (is_news and is_from_repository(old[c.SOURCE])):
                 first = self.rows[views[0]]
-                location = (first[c.SOURCE] or "").removesuffix(filter_of(first))
+                location = (first[c.SOURCE] or "").removesuffix(filter_mark(first))
                 source = f"{location}, as {first[c.OBSERVER]}{SHOWS_IT}"
-                origin = {c.OBSERVER: EVERYBODY, c.SOURCE: source, c.ALTERED: None}
+                origin = {c.OBSERVER: DEFAULT_OBSERVER, c.SOURCE: source, c.ALTERED: None}
                 self.rows[key] = first | best | origin
                 self.completed[key[0]] += 1
                 continue
@@ -223,7 +227,7 @@ class ViewMerge:
     def _take_own_suspensions(self, shown: Mapping[Key, Sequence[Key]]) -> None:
         """Apply a queue manager's own SUSPEND, unless a full repository shows otherwise."""
         for key, row in self.rows.items():
-            default = _with_observer(EVERYBODY, key)
+            default = _with_observer(DEFAULT_OBSERVER, key)
             if key[1] != key[2] or row.get(c.SUSPENDED) is None or default not in self.rows:
                 continue
             before = self.rows[default][c.SUSPENDED]
@@ -238,13 +242,15 @@ class ViewMerge:
     def _complete_filtered_views(self, views: Sequence[Key]) -> None:
         """Add the instances that a WHERE or similar filter left out of a view."""
         marks: dict[Key, dict[str, str]] = defaultdict(dict)
-        for key in (x for x in views if x[0] in TABLES_SHOWN and x[1] != x[2]):
+        for key in (x for x in views if x[0] in CLUSTER_OBJECT_TABLES and x[1] != x[2]):
             for group in (marks[self._lookup_key(key)], marks[key[:1]]):
-                group[key[1]] = min(group.get(key[1], FILTERED), filter_of(self.rows[key]))
+                group[key[1]] = min(group.get(key[1], FILTERED), filter_mark(self.rows[key]))
         members = {(x[2], x[4]) for x in self.rows if x[0] == CLUSTER_CHANNELS.name}
         with_topics = {x[4] for x in self.rows if x[0] == TOPICS.name}
         publishing = {qmgr for qmgr, cluster in members if cluster in with_topics}
-        for key in [x for x in self.rows if x[0] in TABLES_SHOWN and x[1] == EVERYBODY]:
+        for key in [
+            x for x in self.rows if x[0] in CLUSTER_OBJECT_TABLES and x[1] == DEFAULT_OBSERVER
+        ]:
             showing = marks.get(self._lookup_key(key), {})
             observers = [x for x, mark in showing.items() if mark == FILTERED]
             if key[0] == CLUSTER_CHANNELS.name and key[2] in publishing:

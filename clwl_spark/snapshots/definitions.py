@@ -13,7 +13,7 @@ from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, TABLE_OF, Attrib
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.read.security import rule_command
-from clwl_spark.mq.syntax import cook, cook_list, spelled
+from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.rows import Row
 from clwl_spark.tables import TABLES
@@ -38,29 +38,29 @@ class Omission:
         return f"{self.row}{column}: {self.why}"
 
 
-def left_out_of(table: str, row: Mapping[str, Any], column: str, why: str) -> Omission:
+def omission_for(table: str, row: Mapping[str, Any], column: str, why: str) -> Omission:
     """Build the `Omission` of a row, or of one of its attributes."""
-    return Omission(key_of(table, row), column, why)
+    return Omission(row_label(table, row), column, why)
 
 
-def stamp_pairs(row: Mapping[str, Any], prefix: str) -> list[tuple[str, str]]:
+def timestamp_attributes(row: Mapping[str, Any], prefix: str) -> list[tuple[str, str]]:
     """Return when a row was altered as (keyword, value) pairs, such as ALTDATE and ALTTIME."""
     date, _, time = str(row.get(c.ALTERED) or "").partition(" ")
     return [(f"{prefix}{x}", value) for x, value in (("DATE", date), ("TIME", time)) if value]
 
 
-def key_of(table: str, row: Mapping[str, Any]) -> str:
+def row_label(table: str, row: Mapping[str, Any]) -> str:
     """Name a row for a message, such as `queues (*, QM1, APP.Q, K)`."""
     keys = (key for key in TABLES[table].keys if key != c.SNAPSHOT_ID)
     return f"{table} ({', '.join(str(row.get(key)) for key in keys)})"
 
 
-def shown(column: str, value: object) -> str:
+def display_value(column: str, value: object) -> str:
     """Format a value as DISPLAY prints it between parentheses. An empty one is a single blank.
 
     Ingest strips the quotes that some tools add, so a value that is itself quoted gets more.
     """
-    text = values.word_of(column, value)
+    text = values.to_mqsc_value(column, value)
     return f"'{text}'" if text[:1] == text[-1:] == "'" else text or " "
 
 
@@ -123,8 +123,8 @@ def value_text(attribute: Attribute, value: object) -> str | bool:
     if attribute.column == c.TRIGGERED:
         return bool(value)
     if attribute.values is Text.LIST:
-        return ",".join(map(spelled, str(value).split(",")))
-    return next((x for x, meant in attribute.words.items() if meant == value), spelled(value))
+        return ",".join(map(quote_value, str(value).split(",")))
+    return next((x for x, meant in attribute.words.items() if meant == value), quote_value(value))
 
 
 def authority_command(verb: str, row: Row, **authorities: object) -> str:
@@ -165,7 +165,7 @@ class QmgrDefinitions:
         for (kind, name), row in self._stored.items():
             if kind == "namelist":
                 names = self._add_object(kind, "", name, row).values.get("NAMES", "")
-                self._namelists[name] = set(cook_list(str(names)))
+                self._namelists[name] = set(unquote_list(str(names)))
         for table in OBJECT_TABLES:
             for rows in _group_by_definition(table, _definition_rows(tables, table)):
                 self._add_rows(table, rows)
@@ -233,10 +233,10 @@ class QmgrDefinitions:
 
     def _split_topic_string(self, sub: ObjectDefinition) -> None:
         """Remove the part of the stored topic string that the subscription's TOPICOBJ supplies."""
-        topic = cook(str(sub.values.get("TOPICOBJ", "")))
+        topic = unquote_value(str(sub.values.get("TOPICOBJ", "")))
         prefix, string = self._topics.get(topic), sub.row.get(c.TOPICSTR) or ""
         if prefix and f"{string}/".startswith(f"{prefix}/"):
-            sub.values["TOPICSTR"] = spelled(string[len(prefix) + 1 :])
+            sub.values["TOPICSTR"] = quote_value(string[len(prefix) + 1 :])
         elif topic and prefix != "":
             del sub.values["TOPICOBJ"]
             sub.is_whole = False
@@ -245,14 +245,14 @@ class QmgrDefinitions:
         self, owner: ObjectDefinition, single: str, plural: str, clusters: set[str]
     ) -> None:
         """Set CLUSTER or CLUSNL (or REPOS or REPOSNL), keeping the real namelist if it is known."""
-        namelist = cook(str(owner.values.get(plural, "")))
+        namelist = unquote_value(str(owner.values.get(plural, "")))
         members = self._namelists.get(namelist)
         # REPOSNL can also list clusters in which the queue manager has no CLUSRCVR yet.
         if members == clusters or (owner.kind == "qmgr" and members and members > clusters):
             return
         if namelist:
             del owner.values[plural]
-        names = ",".join(map(spelled, sorted(clusters)))
+        names = ",".join(map(quote_value, sorted(clusters)))
         if len(clusters) == 1:
             owner.values[single] = names
         elif clusters:
@@ -285,13 +285,13 @@ class QmgrDefinitions:
         return {x: value for x, value in suspended.items() if x and value is not None}
 
     def _record_omissions(self, table: str, rows: Iterable[Row], column: str, why: str) -> None:
-        self.left_out += [left_out_of(table, x, column, why) for x in rows]
+        self.left_out += [omission_for(table, x, column, why) for x in rows]
 
 
 def _add_implied_attributes(definition: ObjectDefinition) -> None:
     """Add a dump's blank CLUSTER and NOTRIGGER. DEFINE would copy them from the default object."""
     if "CLUSNL" in definition.values:
-        definition.values.setdefault("CLUSTER", spelled(""))
+        definition.values.setdefault("CLUSTER", quote_value(""))
     if "TRIGTYPE" in definition.values and definition.is_whole:
         definition.values.setdefault("TRIGGER", False)
 
@@ -299,7 +299,7 @@ def _add_implied_attributes(definition: ObjectDefinition) -> None:
 def _definition_rows(tables: Tables, table: str) -> list[Row]:
     """Return a table's rows without those of cluster views, in key order."""
     defined = (x for x in tables.get(table, ()) if x.get(c.OBSERVER, EVERYONE) == EVERYONE)
-    return sorted(defined, key=lambda row: key_of(table, row))
+    return sorted(defined, key=lambda row: row_label(table, row))
 
 
 def _group_by_definition(table: str, rows: Iterable[Row]) -> Iterable[list[Row]]:
@@ -427,7 +427,7 @@ def _add_object_commands(
     changed = _changed_keywords(old, new) if old else set()
     fixed = {x for x, rule in syntax.parameters("DEFINE", new.kind).items() if rule.is_fixed}
     if old and old.subtype == new.subtype and changed.isdisjoint(fixed):
-        if "CLROUTE" in changed and cook(str(old.values.get("CLUSTER", ""))):
+        if "CLROUTE" in changed and unquote_value(str(old.values.get("CLUSTER", ""))):
             # MQ changes CLROUTE only while the topic is in no cluster.
             script.commands.append(new.command("ALTER", {"CLUSTER": "' '"}))
             changed.add("CLUSTER")
@@ -475,7 +475,7 @@ def _changed_keywords(old: ObjectDefinition, new: ObjectDefinition) -> set[str]:
         x
         for x in old.values.keys() | new.values.keys()
         if x not in new.secrets
-        and cook_list(str(before.get(x, ""))) != cook_list(str(after.get(x, "")))
+        and unquote_list(str(before.get(x, ""))) != unquote_list(str(after.get(x, "")))
     }
 
 
@@ -501,7 +501,7 @@ def _authority_commands(
     old = {x: row for x, row in old.items() if (row[c.OBJTYPE], row[c.PROFILE]) not in emptied}
     yield from (authority_command("DELETE", row) for key, row in old.items() if key not in new)
     for key, row in new.items():
-        had, has = (set(cook_list(x.get(c.AUTHORITIES) or "")) for x in (old.get(key, {}), row))
+        had, has = (set(unquote_list(x.get(c.AUTHORITIES) or "")) for x in (old.get(key, {}), row))
         if had - has:
             yield authority_command("SET", row, AUTHRMV=sorted(had - has))
         if has - had or key not in old or (row[c.OBJTYPE], row[c.PROFILE]) in created:

@@ -11,7 +11,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.snapshots import comparison
 from clwl_spark.snapshots.catalog import require_snapshots
-from clwl_spark.snapshots.comparison import STATE, effective_values
+from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, effective_values
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import rows_at_hand
 from clwl_spark.tables import TABLES, Table
@@ -41,7 +41,9 @@ class SnapshotDiff:
         """The number of rows added, removed and changed, for each table that has changes."""
         rows = {(x[TABLE], tuple(x[KEY].items()), x[CHANGE]) for x in self.changes}
         counts: dict[str, dict[str, int]] = {}
-        for table, _key, change in sorted(rows, key=lambda x: (STATE.index(x[0]), x[1])):
+        for table, _key, change in sorted(
+            rows, key=lambda x: (CONFIGURATION_TABLES.index(x[0]), x[1])
+        ):
             of_table = counts.setdefault(table, {"added": 0, "removed": 0, "changed": 0})
             of_table[change.lower()] += 1
         return counts
@@ -56,17 +58,19 @@ class SnapshotDiff:
         }
 
 
-def compare(source: TableSource, before: str, after: str) -> SnapshotDiff:
+def compare_snapshots(source: TableSource, before: str, after: str) -> SnapshotDiff:
     """Compare two snapshots and collect the changes. Use `diff_frame` if there may be many."""
-    changes = diff(source, before, after).orderBy(
-        F.array_position(F.array(*map(F.lit, STATE)), F.col(TABLE)), F.map_values(KEY), ATTRIBUTE
+    changes = diff_frame(source, before, after).orderBy(
+        F.array_position(F.array(*map(F.lit, CONFIGURATION_TABLES)), F.col(TABLE)),
+        F.map_values(KEY),
+        ATTRIBUTE,
     )
     return SnapshotDiff(
         before, after, tuple(_with_typed_values(row.asDict()) for row in changes.collect())
     )
 
 
-def diff(source: TableSource, before: str, after: str) -> DataFrame:
+def diff_frame(source: TableSource, before: str, after: str) -> DataFrame:
     """Return the differences between two snapshots in every configuration table, as a DataFrame.
 
     Null equals MQ's default. A row's source, the time of its last change and momentary counts, such
@@ -80,8 +84,12 @@ def diff(source: TableSource, before: str, after: str) -> DataFrame:
         InputError: there is no such snapshot.
     """
     require_snapshots(source, before, after)
-    rows = {x: source.read_or_empty(x, c.SNAPSHOT_ID, [before, after]) for x in STATE}
-    changed = [x for x in STATE if _may_differ(rows[x], TABLES[x], before, after)] or STATE[:1]
+    rows = {
+        x: source.read_or_empty(x, c.SNAPSHOT_ID, [before, after]) for x in CONFIGURATION_TABLES
+    }
+    changed = [
+        x for x in CONFIGURATION_TABLES if _may_differ(rows[x], TABLES[x], before, after)
+    ] or CONFIGURATION_TABLES[:1]
     frames = [_table_changes(rows[x], TABLES[x], before, after) for x in changed]
     return reduce(DataFrame.unionByName, frames)
 

@@ -16,21 +16,21 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.definitions import Omission
-from clwl_spark.snapshots.mqsc_writer import texts_of
+from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
 from clwl_spark.snapshots.qmgr_rows import (
-    OF,
-    ROW,
-    TABLES_DISPLAYED,
-    TEXT_OF,
-    by_table,
+    JSON_COLUMN,
+    OWNER_COLUMN,
+    TABLE_COLUMN,
+    TABLES_WITH_VIEWS,
+    group_by_table,
     is_displayed,
-    is_own,
-    key_of,
-    own_key,
-    owned_rows,
+    is_self_display,
+    row_key,
+    rows_as_json,
+    self_display_key,
 )
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import DEFAULTS
+from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
 
 SUFFIX: Final = ".mqsc"
 _FILES_SCHEMA: Final = (
@@ -55,7 +55,7 @@ class ExportSummary:
     left_out: list[Omission] = field(default_factory=list)
 
 
-def export(
+def export_snapshot(
     source: TableSource, snapshot_id: str, qmgr: str | None, folder: Path | None
 ) -> ExportSummary:
     """Write a snapshot as MQSC and DISPLAY output, which `ingest` reads back to the same rows.
@@ -74,13 +74,15 @@ def export(
         _make_empty_folder(folder)
     exported = ExportSummary()
     with _emptying_on_error(folder):
-        for row in made_texts(source, snapshot_id, qmgr).orderBy(TEXT_OF).toLocalIterator():
+        for row in (
+            _file_contents(source, snapshot_id, qmgr).orderBy(OWNER_COLUMN).toLocalIterator()
+        ):
             exported.rows += row["rows"]
             exported.left_out += [Omission(*omission) for omission in row["left_out"]]
             if folder is None:
-                _add_first_file(exported, row[TEXT_OF], row["texts"])
+                _add_first_file(exported, row[OWNER_COLUMN], row["texts"])
             else:
-                exported.files += _write_files(folder, row[TEXT_OF], row["texts"])
+                exported.files += _write_files(folder, row[OWNER_COLUMN], row["texts"])
     if not exported.files and not exported.texts:
         of_whom = f" for {qmgr}" if qmgr else ""
         raise InputError(
@@ -101,12 +103,14 @@ def _emptying_on_error(folder: Path | None) -> Iterator[None]:
         raise
 
 
-def made_texts(source: TableSource, snapshot_id: str, qmgr: str | None = None) -> DataFrame:
+def _file_contents(source: TableSource, snapshot_id: str, qmgr: str | None = None) -> DataFrame:
     """Return the contents of each queue manager's files, its row count and its omissions."""
-    rows = owned_rows(source, snapshot_id)
+    rows = rows_as_json(source, snapshot_id)
     if qmgr is not None:
-        rows = rows.where(F.col(TEXT_OF) == qmgr)
-    grouped = rows.groupBy(TEXT_OF).agg(F.collect_list(F.struct(OF, ROW)).alias("rows"))
+        rows = rows.where(F.col(OWNER_COLUMN) == qmgr)
+    grouped = rows.groupBy(OWNER_COLUMN).agg(
+        F.collect_list(F.struct(TABLE_COLUMN, JSON_COLUMN)).alias("rows")
+    )
     return grouped.mapInPandas(_generate_files, _FILES_SCHEMA)
 
 
@@ -115,16 +119,16 @@ def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
     for batch in batches:
         records = [
             _generate_qmgr_files(qmgr, rows)
-            for qmgr, rows in zip(batch[TEXT_OF], batch["rows"], strict=True)
+            for qmgr, rows in zip(batch[OWNER_COLUMN], batch["rows"], strict=True)
         ]
-        yield pd.DataFrame(records, columns=[TEXT_OF, "texts", "rows", "left_out"])
+        yield pd.DataFrame(records, columns=[OWNER_COLUMN, "texts", "rows", "left_out"])
 
 
 def _generate_qmgr_files(qmgr: str, rows: Any) -> tuple[str, list[str], int, list[list[str]]]:  # noqa: ANN401
     """Generate one queue manager's row of `_FILES_SCHEMA` from its (table, JSON) rows."""
-    tables = by_table([(row[OF], json.loads(row[ROW])) for row in rows])
+    tables = group_by_table([(row[TABLE_COLUMN], json.loads(row[JSON_COLUMN])) for row in rows])
     _fill_defaults(qmgr, tables)
-    texts, left_out = texts_of(qmgr, tables)
+    texts, left_out = qmgr_file_contents(qmgr, tables)
     omitted = sum(1 for x in left_out if not x.column)
     omissions = [[x.row, x.column, x.why] for x in left_out]
     return qmgr, texts, len(rows) - omitted, omissions
@@ -135,12 +139,14 @@ def _fill_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
 
     Otherwise ingest would fill them from the definitions.
     """
-    for table in TABLES_DISPLAYED:
+    for table in TABLES_WITH_VIEWS:
         rows = tables.get(table, ())
-        defined = {own_key(key_of(table, x), qmgr): x for x in rows if not is_displayed(x)}
-        for row in filter(is_own, rows):
-            definition = defined.get(key_of(table, row), {})
-            for name, default in DEFAULTS[table].items():
+        defined = {
+            self_display_key(row_key(table, x), qmgr): x for x in rows if not is_displayed(x)
+        }
+        for row in filter(is_self_display, rows):
+            definition = defined.get(row_key(table, row), {})
+            for name, default in TOPOLOGY_DEFAULTS[table].items():
                 if row.get(name) is None and definition.get(name) is not None:
                     row[name] = default
 

@@ -17,18 +17,18 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.snapshots.comparison import Comparison
+from clwl_spark.snapshots.comparison import RowComparison
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
-    EVERYBODY,
+    DEFAULT_OBSERVER,
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
     channels_in_view,
+    describe_viewers,
     in_clusters,
-    status_ends,
+    status_key_columns,
     status_tier,
-    viewers,
     with_channel_status,
 )
 from clwl_spark.spark.frames import frame_from_rows, is_known_empty
@@ -45,7 +45,7 @@ def pair_rows(spark: SparkSession, pairs: Collection[tuple[str, ...]]) -> DataFr
     return frame_from_rows(spark, sorted(pairs), ", ".join(f"{x} string" for x in PAIR))
 
 
-class Differences:
+class SnapshotDifferences:
     """The rows in which pairs of consecutive snapshots differ, under the later snapshot's ID."""
 
     def __init__(
@@ -63,7 +63,7 @@ class Differences:
             self._rows[table] = self._materialize(self._changed_rows(getattr(self.topology, table)))
         return self._rows[table]
 
-    def in_pairs(self, table: DataFrame) -> DataFrame:
+    def join_with_pairs(self, table: DataFrame) -> DataFrame:
         """Join a table's rows with each pair that has their snapshot, which becomes `of`."""
         both = self.pairs.select(*PAIR, F.explode(F.array(*PAIR)).alias(_FROM_SNAPSHOT))
         return table.withColumnRenamed(c.SNAPSHOT_ID, _FROM_SNAPSHOT).join(
@@ -75,7 +75,7 @@ class Differences:
         owners = [self.owners(x) for x in tables if x in ("queue_managers", "cluster_channels")]
         observers = [
             self.rows(x)
-            .where(F.col(c.OBSERVER) != EVERYBODY)
+            .where(F.col(c.OBSERVER) != DEFAULT_OBSERVER)
             .select(c.SNAPSHOT_ID, F.col(c.OBSERVER).alias(VIEWER))
             for x in tables
         ]
@@ -89,16 +89,20 @@ class Differences:
         """Return a frame's rows that are in only one snapshot of a pair."""
         content = [x for x in table.columns if x != c.SNAPSHOT_ID]
         is_later = F.col(_FROM_SNAPSHOT) == F.col(c.SNAPSHOT_ID)
-        rows = Comparison([*PAIR, *content], {}).paired_within(self.in_pairs(table), is_later, ())
+        rows = RowComparison([*PAIR, *content], {}).paired_within(
+            self.join_with_pairs(table), is_later, ()
+        )
         return rows.select(c.SNAPSHOT_ID, *content)
 
 
 _KEY = (c.SNAPSHOT_ID, VIEWER, c.QMGR, c.CHANNEL, c.CLUSTER)
 _COMPARED = (c.CLWLRANK, c.CLWLPRTY, c.CLWLWGHT, c.NETPRTY)
-AVAILABLE = 1
+AVAILABLE_TIER = 1
 
 
-def resets(pairs: DataFrame, differences: Differences, materialize: Materialize) -> DataFrame:
+def find_resets(
+    pairs: DataFrame, differences: SnapshotDifferences, materialize: Materialize
+) -> DataFrame:
     """Decide for each (viewer, snapshot_id, previous_id) whether the viewer's history is reset.
 
     Only channels that changed or were unavailable are examined, because others reset nothing.
@@ -111,7 +115,7 @@ def resets(pairs: DataFrame, differences: Differences, materialize: Materialize)
         return pairs.select(F.col(VIEWER).alias(c.QMGR), *PAIR, F.lit(False).alias(c.IS_RESET))
     two = F.explode(F.array(*PAIR)).alias(c.SNAPSHOT_ID)
     targets = broadcast_if_small(touched.select(VIEWER, c.QMGR, two).distinct(), materialize)
-    senders = materialize(viewers(targets.select(*VIEW_KEY).distinct(), topology))
+    senders = materialize(describe_viewers(targets.select(*VIEW_KEY).distinct(), topology))
     in_view = channels_in_view(senders, topology, targets).where(in_clusters(c.CLUSTER))
     with_status = with_channel_status(in_view, topology, targets)
     visible = materialize(with_status.select(*_KEY, *_COMPARED, c.STATUS_TIER))
@@ -123,11 +127,11 @@ def resets(pairs: DataFrame, differences: Differences, materialize: Materialize)
     )
     changed = (
         F.col("before").isNull()
-        | (F.col("tier_before") != AVAILABLE)
+        | (F.col("tier_before") != AVAILABLE_TIER)
         | (F.col("before") != F.struct(*_COMPARED))
     )
     resetting = (
-        touched.join(visible.where(F.col(c.STATUS_TIER) == AVAILABLE), [*VIEW_KEY, c.QMGR])
+        touched.join(visible.where(F.col(c.STATUS_TIER) == AVAILABLE_TIER), [*VIEW_KEY, c.QMGR])
         .join(before, [VIEWER, c.PREVIOUS_ID, *_KEY[2:]], "left")
         .where(changed)
         .select(VIEWER, c.SNAPSHOT_ID, c.PREVIOUS_ID, F.lit(True).alias(c.IS_RESET))
@@ -150,15 +154,15 @@ def available_channels(
 
     Grain: one row per (snapshot_id, viewer) of `senders` that has such channels, with `hashes`.
     """
-    in_view = channels_in_view(materialize(viewers(senders, topology)), topology)
+    in_view = channels_in_view(materialize(describe_viewers(senders, topology)), topology)
     seen = with_channel_status(in_view.where(in_clusters(c.CLUSTER)), topology)
     # As text, because engines may hash numbers of different types differently.
     text = F.concat_ws(" ", *(F.col(x).cast("string") for x in (*_KEY[2:], *_COMPARED)))
-    available = seen.where(F.col(c.STATUS_TIER) == AVAILABLE)
+    available = seen.where(F.col(c.STATUS_TIER) == AVAILABLE_TIER)
     return available.groupBy(*VIEW_KEY).agg(F.collect_list(F.xxhash64(text)).alias("hashes"))
 
 
-def _affected_targets(pairs: DataFrame, differences: Differences) -> DataFrame:
+def _affected_targets(pairs: DataFrame, differences: SnapshotDifferences) -> DataFrame:
     """List the queue managers whose channels may reset a viewer's history.
 
     Changed channels count only in the viewer's clusters, because most queue managers in a large
@@ -167,8 +171,10 @@ def _affected_targets(pairs: DataFrame, differences: Differences) -> DataFrame:
     Grain: one row per (viewer, snapshot_id, previous_id, qmgr).
     """
     topology = differences.topology
-    statuses = topology.channel_status.where(status_tier(F.col(c.STATUS)) != AVAILABLE)
-    unavailable = statuses.select(*status_ends()).withColumnRenamed(c.SNAPSHOT_ID, c.PREVIOUS_ID)
+    statuses = topology.channel_status.where(status_tier(F.col(c.STATUS)) != AVAILABLE_TIER)
+    unavailable = statuses.select(*status_key_columns()).withColumnRenamed(
+        c.SNAPSHOT_ID, c.PREVIOUS_ID
+    )
     in_cluster = (c.SNAPSHOT_ID, c.CLUSTER, c.QMGR)
     members = topology.cluster_channels.select(*in_cluster).distinct()
     viewing = pairs.join(members.withColumnRenamed(c.QMGR, VIEWER), list(VIEW_KEY))
@@ -184,17 +190,19 @@ def _affected_targets(pairs: DataFrame, differences: Differences) -> DataFrame:
     return reduce(DataFrame.union, rows).distinct()
 
 
-def neighbours(snapshots: Sequence[str]) -> list[tuple[str, str]]:
+def consecutive_pairs(snapshots: Sequence[str]) -> list[tuple[str, str]]:
     """Return (snapshot, previous snapshot) for a list of snapshots in order of validity."""
     return [(later, earlier) for earlier, later in pairwise(snapshots)]
 
 
 _POSITION: Final = "position"
-Pair = tuple[str, str]
+ConsecutivePair = tuple[str, str]
 """A snapshot and the valid one before it."""
 
 
-def resets_among(source: TableSource, pairs: Iterable[Pair]) -> Mapping[str, Sequence[str]]:
+def read_resets(
+    source: TableSource, pairs: Iterable[ConsecutivePair]
+) -> Mapping[str, Sequence[str]]:
     """Read which snapshots reset each queue manager's history, among some consecutive pairs."""
     rows = source.in_memory(SNAPSHOT_RESETS.name)
     rows = _filter_to_pairs(rows.filter(rows[c.IS_RESET]), [*pairs])
@@ -203,8 +211,8 @@ def resets_among(source: TableSource, pairs: Iterable[Pair]) -> Mapping[str, Seq
     return dict(zip(lists[c.QMGR].to_pylist(), names.to_pylist(), strict=True))
 
 
-def unrecorded(
-    source: TableSource, pairs: Sequence[Pair], reached: Mapping[str, int]
+def missing_reset_rows(
+    source: TableSource, pairs: Sequence[ConsecutivePair], reached: Mapping[str, int]
 ) -> list[tuple[str, str, str]]:
     """List the (queue manager, snapshot, previous snapshot) that `snapshot_resets` lacks, in order.
 
@@ -220,14 +228,16 @@ def unrecorded(
     return [(qmgrs[x], *pairs[y]) for x, y in np.argwhere(is_missing).tolist()]
 
 
-def recorded(source: TableSource, snapshot_ids: Iterable[str]) -> set[tuple[str, str, str]]:
+def stored_reset_keys(
+    source: TableSource, snapshot_ids: Iterable[str]
+) -> set[tuple[str, str, str]]:
     """Read the (qmgr, snapshot, previous snapshot) stored in `snapshot_resets` for snapshots."""
     rows = source.in_memory(SNAPSHOT_RESETS.name, c.SNAPSHOT_ID, sorted(set(snapshot_ids)))
     columns = (rows[x].to_pylist() for x in (c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID))
     return set(zip(*columns, strict=True))
 
 
-def _filter_to_pairs(rows: pa.Table, pairs: Sequence[Pair]) -> pa.Table:
+def _filter_to_pairs(rows: pa.Table, pairs: Sequence[ConsecutivePair]) -> pa.Table:
     """Keep the rows of some pairs, which differ in their later snapshot, and add their index."""
     later, earlier = (pa.array([x[side] for x in pairs], pa.string()) for side in (0, 1))
     index = pc.index_in(rows[c.SNAPSHOT_ID], later)

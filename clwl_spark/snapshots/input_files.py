@@ -12,21 +12,21 @@ from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.deployments import read_deployment
 from clwl_spark.mq.read.owners import Owners, observer_notes
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
-from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.snapshots.project import (
     Project,
     check_one_environment,
-    environments_of,
+    error_with_proposal,
     find_project,
-    project_of,
-    refusal,
+    infer_environments,
+    project_for_file,
     why_skipped,
 )
 from clwl_spark.spark.machine import map_in_processes
 from clwl_spark.text import limits
-from clwl_spark.text.archives import members
+from clwl_spark.text.archives import read_members
 from clwl_spark.text.encoding import decode
-from clwl_spark.text.limits import LimitError, check_line_length, size_text
+from clwl_spark.text.limits import LimitError, check_line_length, format_limit
 
 if TYPE_CHECKING:  # Every worker imports this module, and logging would double its start-up time.
     from clwl_spark.logs import OnProgress
@@ -60,7 +60,7 @@ class Sources:
         text: standard input, if it is read. It comes last.
         passed: files that cannot be read, such as pipes, with the reason.
         members: members of a uniform cluster -> their connection names, or ''.
-        parse: reads one decoded file, with the arguments of `read_states`.
+        parse: reads one decoded file, with the arguments of `parse_file`.
         projects: the project file of each path that the user specified.
         skipped: files that are deliberately left out, such as backups.
     """
@@ -72,7 +72,7 @@ class Sources:
     text: bytes | None = field(default=None, repr=False)
     passed: tuple[PassedOver, ...] = ()
     members: Mapping[str, str] = field(default_factory=dict)
-    parse: Callable[[str, str, str | None], FileReading] = read_states
+    parse: Callable[[str, str, str | None], FileReading] = parse_file
     projects: tuple[Project, ...] = ()
     skipped: tuple[PassedOver, ...] = ()
 
@@ -82,14 +82,14 @@ class Sources:
         return len(self.files) + (self.text is not None)
 
     @property
-    def are_many(self) -> bool:
+    def needs_workers(self) -> bool:
         """Whether the files are many or large enough to parse in worker processes."""
         if self.text is not None or self.members or len(self.files) <= 1:
             return False
         return len(self.files) > FEW_FILES or sum(map(_file_size, self.files)) > FEW_BYTES
 
 
-def sources_of(
+def find_sources(
     paths: Sequence[Path],
     observer: str | None = None,
     encoding: str | None = None,
@@ -120,7 +120,7 @@ def sources_of(
     return Sources(files, description, observer, encoding, text, tuple(dict.fromkeys(skipped)))
 
 
-def definitions_in(
+def find_definition_sources(
     paths: Sequence[Path],
     observer: str | None = None,
     encoding: str | None = None,
@@ -128,7 +128,7 @@ def definitions_in(
     hidden: Sequence[Path] = (),
 ) -> Sources:
     """List the files as `find_sources` does, with their project file and without backups."""
-    sources = sources_of(paths, observer, encoding, hidden)
+    sources = find_sources(paths, observer, encoding, hidden)
     on_disk = [x for x in paths if str(x) != STANDARD_INPUT]
     folders = {x if x.is_dir() else x.parent for x in on_disk}
     projects = (project,) if project else tuple(map(find_project, sorted(folders)))
@@ -137,7 +137,7 @@ def definitions_in(
         for folder in filter(Path.is_dir, on_disk)
         for file in sources.files
         if file.is_relative_to(folder) and file not in on_disk
-        if (why := why_skipped(file, folder, project_of(projects, str(file))))
+        if (why := why_skipped(file, folder, project_for_file(projects, str(file))))
     }
     return replace(
         sources,
@@ -215,7 +215,7 @@ def _why_unreadable(file: Path, root: Path) -> str:
     )
 
 
-def read_here(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
+def read_sources(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
     """Parse all files and infer their queue managers; `read_with_notes` without the notes."""
     return read_with_notes(sources, on_progress)[0]
 
@@ -228,12 +228,12 @@ def read_with_notes(
     Raises:
         IngestError: a file cannot be read or names no queue manager, or environments are mixed.
     """
-    owners = Owners(read_files(sources, on_progress)).infer(sources.observer, sources.members)
+    owners = Owners(parse_each_file(sources, on_progress)).infer(sources.observer, sources.members)
     if nameless := {x.source: x.error for x in owners.readings if x.error}:
         file, problem = next(iter(nameless.items()))
         projects = [x for x in sources.projects if x.has(file)]
         raise (
-            refusal(problem, [(owners, nameless)], projects[0])
+            error_with_proposal(problem, [(owners, nameless)], projects[0])
             if projects
             else IngestError(problem)
         )
@@ -244,16 +244,18 @@ def read_with_notes(
 def check_environments(readings: Sequence[FileReading], sources: Sources) -> None:
     """Raise `IngestError` if the files would merge two environments."""
     files = [x.source for x in readings if x.states]
-    stated = {x: y for x in files if (y := project_of(sources.projects, x).entry(x).environment)}
-    check_one_environment(readings, environments_of(files) | stated)
+    stated = {
+        x: y for x in files if (y := project_for_file(sources.projects, x).entry(x).environment)
+    }
+    check_one_environment(readings, infer_environments(files) | stated)
 
 
-def read_files(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
+def parse_each_file(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
     """Parse each file by itself. One that names no queue manager has an `error`."""
     readings = []
     read = partial(_read_path, sources=replace(sources, files=()))
     # A caller's own parser can keep state, so it stays in this process.
-    is_parallel = sources.are_many and sources.parse is read_states
+    is_parallel = sources.needs_workers and sources.parse is parse_file
     results = (map_in_processes if is_parallel else map)(read, sources.files)
     for done, of_file in enumerate(results):
         if done % _PROGRESS_EVERY == 0:
@@ -282,7 +284,7 @@ def _read_path(path: Path, sources: Sources) -> list[FileReading]:
 def _read_stream(file: IO[bytes], source: str, sources: Sources) -> list[FileReading]:
     """Read a file, or the members of an archive in the order that they have in a folder."""
     readings = []
-    for name, stream in members(file, source):
+    for name, stream in read_members(file, source):
         if stream is None:
             link = Reject(
                 name, 1, "", "a link or device in an archive; add the actual file instead"
@@ -292,13 +294,13 @@ def _read_stream(file: IO[bytes], source: str, sources: Sources) -> list[FileRea
         text = decode(_read_within_limits(stream, name), sources.encoding)
         if text.count("\n") > limits.DUMP_LINES:
             raise LimitError(f"{name} exceeds the limit of {limits.DUMP_LINES:,} lines; split it")
-        readings += read_text(text, name, sources)
+        readings += parse_text(text, name, sources)
     return sorted(readings, key=lambda reading: Path(reading.source))
 
 
-def read_text(text: str, name: str, sources: Sources) -> list[FileReading]:
+def parse_text(text: str, name: str, sources: Sources) -> list[FileReading]:
     """Fill in a text's template values, and parse it once for each of its queue managers."""
-    project = project_of(sources.projects, name)
+    project = project_for_file(sources.projects, name)
     text = project.fill_variables(text, name)
     qmgrs = () if sources.observer else project.entry(name).qmgrs
     first, *others = (sources.parse(text, name, x) for x in qmgrs or [sources.observer])
@@ -316,13 +318,13 @@ def _read_within_limits(stream: IO[bytes], name: str) -> bytes:
         check_line_length(data, name)
         if len(data) > limits.DUMP_BYTES:
             raise LimitError(
-                f"{name} exceeds the limit of {size_text(limits.DUMP_BYTES)} for one file; "
+                f"{name} exceeds the limit of {format_limit(limits.DUMP_BYTES)} for one file; "
                 "split it by queue manager"
             )
     return bytes(data)
 
 
-def passed_over(readings: Iterable[FileReading]) -> list[PassedOver]:
+def list_skipped(readings: Iterable[FileReading]) -> list[PassedOver]:
     """List files without cluster information, commands not applied, and unknown attributes."""
     skipped: list[PassedOver] = []
     for reading in readings:

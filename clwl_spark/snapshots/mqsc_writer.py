@@ -12,13 +12,13 @@ from collections.abc import Set as AbstractSet
 from typing import Final
 
 from clwl_spark.mq import commands
-from clwl_spark.mq.attributes import KEYWORDS, default_of
+from clwl_spark.mq.attributes import KEYWORDS, column_default
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.display import SECOND_COLUMN
 from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.read.records import BESIDE, PARTIAL, UNIFORM
 from clwl_spark.mq.read.security import rule_command
-from clwl_spark.mq.read.strict import rejection
+from clwl_spark.mq.read.strict import rejection_reason
 from clwl_spark.mq.read.values import INCOMPLETE
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.definitions import (
@@ -27,12 +27,12 @@ from clwl_spark.snapshots.definitions import (
     QmgrDefinitions,
     Tables,
     authority_command,
-    key_of,
-    left_out_of,
-    shown,
-    stamp_pairs,
+    display_value,
+    omission_for,
+    row_label,
+    timestamp_attributes,
 )
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import columns as c
 
 Pairs = list[tuple[str, str]]
@@ -66,26 +66,26 @@ _HEADER_LINES: Final = {
 }
 
 
-def displayed(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, list[Omission]]:
+def display_output(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, list[Omission]]:
     """Format a queue manager's rows as DISPLAY output, and also return what that cannot show."""
     visible = {
         table: _rows_to_display(table, table_rows, qmgr) for table, table_rows in rows.items()
     }
     left_out: list[Omission] = []
     objects: list[tuple[str, Pairs]] = []
-    defined = [x for x in rows.get("queue_managers", ()) if x.get(c.OBSERVER) == EVERYBODY]
+    defined = [x for x in rows.get("queue_managers", ()) if x.get(c.OBSERVER) == DEFAULT_OBSERVER]
     objects += _clusqmgr_records(qmgr, visible, defined[0] if defined else {}, left_out)
     for table in ("queues", "topics"):
         for row in visible.get(table, []):
             unnamed = row.get(c.QTYPE) == "QREMOTE" and row.get(c.RNAME) is None
             if unnamed and row[c.CLUSTER]:
                 why = "DISPLAY does not show RNAME, so ingest will use the queue's name"
-                left_out.append(left_out_of(table, row, c.RNAME, why))
+                left_out.append(omission_for(table, row, c.RNAME, why))
             if row[c.CLUSTER]:
                 objects.append((table, _cluster_object_record(table, row)))
             else:
                 left_out.append(
-                    left_out_of(table, row, "", "DISPLAY output includes only cluster objects")
+                    omission_for(table, row, "", "DISPLAY output includes only cluster objects")
                 )
 
     for table in ("channel_status", "message_channel_status"):
@@ -122,7 +122,7 @@ def _echoed_commands(
             commands[table] = _COMMANDS[table]
         else:
             why = "DISPLAY output can mark a view as complete only if it has cluster objects"
-            left_out.append(left_out_of("views", row, "", why))
+            left_out.append(omission_for("views", row, "", why))
     return commands
 
 
@@ -131,11 +131,11 @@ def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
     is_display_only = table in _DISPLAY_ONLY_TABLES
     visible = [row for row in rows if is_display_only or row.get(c.OBSERVER) == qmgr]
     if not is_display_only and table in KEYS:
-        defined = {_object_key(table, x): x for x in rows if x.get(c.OBSERVER) == EVERYBODY}
+        defined = {_object_key(table, x): x for x in rows if x.get(c.OBSERVER) == DEFAULT_OBSERVER}
         visible = [
             _with_defaults(table, row, defined.get(_object_key(table, row), {})) for row in visible
         ]
-    return sorted(visible, key=lambda row: key_of(table, row))
+    return sorted(visible, key=lambda row: row_label(table, row))
 
 
 def _object_key(table: str, row: Row) -> tuple[object, ...]:
@@ -146,7 +146,7 @@ def _object_key(table: str, row: Row) -> tuple[object, ...]:
 def _with_defaults(table: str, row: Row, defined: Row) -> Row:
     """Replace a displayed row's nulls with MQ's defaults where ingest would use the definition."""
     return {
-        x: default_of(table, x) if value is None and defined.get(x) is not None else value
+        x: column_default(table, x) if value is None and defined.get(x) is not None else value
         for x, value in row.items()
     }
 
@@ -166,32 +166,34 @@ def _clusqmgr_records(
         pairs = [
             *head,
             *_display_attributes(row, KEYWORDS["cluster_channels"]),
-            *stamp_pairs(row, "CLUS"),
+            *timestamp_attributes(row, "CLUS"),
         ]
         records.append((table, pairs))
     for row in visible.get("queue_managers", []):
         if not row.get(c.QMID):
             left_out.append(
-                left_out_of("queue_managers", row, "", "DISPLAY CLUSQMGR shows the QMID")
+                omission_for("queue_managers", row, "", "DISPLAY CLUSQMGR shows the QMID")
             )
             continue
         read = definition if row[c.QMGR] == qmgr else {}
         left_out += [
-            left_out_of("queue_managers", row, name, "DISPLAY CLUSQMGR does not show it")
+            omission_for("queue_managers", row, name, "DISPLAY CLUSQMGR does not show it")
             for name in KEYWORDS["queue_managers"]
             if name != c.QMID and _value_or_default(row, name) != _value_or_default(read, name)
         ]
         # Shown as a manually defined CLUSSDR, since such a one gives no other row.
         head = _clusqmgr_header(row[c.QMGR], "TO.IT", "CLUSTER", "CLUSSDR")
         qmids = filter(None, [row[c.QMID], *(row.get(c.OTHER_QMIDS) or "").split(",")])
-        records += [(table, [*head, ("QMID", x), *stamp_pairs(row, "CLUS")]) for x in qmids]
+        records += [
+            (table, [*head, ("QMID", x), *timestamp_attributes(row, "CLUS")]) for x in qmids
+        ]
     return records
 
 
 def _value_or_default(row: Row, column: str) -> object:
     """Return a queue manager's attribute, or MQ's default if it is null."""
     value = row.get(column)
-    return default_of("queue_managers", column) if value is None else value
+    return column_default("queue_managers", column) if value is None else value
 
 
 def _clusqmgr_header(qmgr: str, channel: str, cluster: str, deftype: str) -> Pairs:
@@ -207,7 +209,7 @@ def _cluster_object_record(table: str, row: Row) -> Pairs:
         head = [("QUEUE", row[c.QUEUE]), *_cluster_type(row)]
         mapping = KEYWORDS["queues"]
     host = [("CLUSQMGR", row[c.QMGR]), ("CLUSTER", row[c.CLUSTER])]
-    return [*head, *host, *_display_attributes(row, mapping), *stamp_pairs(row, "CLUS")]
+    return [*head, *host, *_display_attributes(row, mapping), *timestamp_attributes(row, "CLUS")]
 
 
 def _cluster_type(row: Row) -> Pairs:
@@ -241,13 +243,13 @@ def _apstatus_record(row: Row) -> Pairs:
 
 def _subscription_record(row: Row) -> Pairs:
     pairs = [("SUB", row[c.SUB_NAME]), *_display_attributes(row, KEYWORDS["subscriptions"])]
-    return [*pairs, *stamp_pairs(row, "ALT")]
+    return [*pairs, *timestamp_attributes(row, "ALT")]
 
 
 def _display_attributes(row: Row, mapping: Mapping[str, str]) -> Pairs:
     """Return a row's non-null attributes as (keyword, value), given the keyword of each column."""
     return [
-        (keyword, shown(column, row[column]))
+        (keyword, display_value(column, row[column]))
         for column, keyword in mapping.items()
         if row.get(column) is not None
     ]
@@ -282,7 +284,7 @@ _WARNING: Final = commands.comment(
 )
 
 
-def texts_of(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
+def qmgr_file_contents(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
     """Return the contents of a queue manager's files, and what they cannot express.
 
     There is one file, unless rows contradict each other: a file can define an object only once.
@@ -291,7 +293,9 @@ def texts_of(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
     if not _NAME.fullmatch(qmgr):
         why = f"'{qmgr}' is not a valid queue manager name in MQSC"
         return [], [
-            left_out_of(table, x, "", why) for table, table_rows in rows.items() for x in table_rows
+            omission_for(table, x, "", why)
+            for table, table_rows in rows.items()
+            for x in table_rows
         ]
     defined = QmgrDefinitions(qmgr, rows)
     files: dict[int, list[str]] = defaultdict(list)
@@ -309,10 +313,10 @@ def texts_of(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
         files[0].append(commands.suspend(cluster) if is_suspended else commands.resume(cluster))
     for row in defined.authorities:
         granted = (row.get(c.AUTHORITIES) or "NONE").split(",")
-        files[0].append(commands.wrapped(authority_command("SET", row, AUTHADD=granted)))
-    files[0] += (commands.wrapped(rule_command(x, "REPLACE")) for x in defined.rules.values())
+        files[0].append(commands.wrap_command(authority_command("SET", row, AUTHADD=granted)))
+    files[0] += (commands.wrap_command(rule_command(x, "REPLACE")) for x in defined.rules.values())
     others = [x for x in rows.get("subscriptions", ()) if ("sub", x[c.SUB_NAME]) not in seen]
-    output, left_out = displayed(qmgr, {**rows, "subscriptions": others})
+    output, left_out = display_output(qmgr, {**rows, "subscriptions": others})
     files[0] += [output.rstrip("\n")] if output else []
     head = [f"* Queue manager name: {qmgr}", _WARNING]
     texts = ["\n".join([*head, *lines, ""]) for lines in files.values() if lines]
@@ -322,7 +326,7 @@ def texts_of(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
 def _definition_lines(definition: ObjectDefinition) -> Iterator[str]:
     """Yield an object's command, after the comments that ingest reads with it."""
     row = definition.row
-    if stamp := stamp_pairs(row, "ALT"):
+    if stamp := timestamp_attributes(row, "ALT"):
         yield "* " + " ".join(f"{keyword}({value})" for keyword, value in stamp)
     yield from (f"* {keyword}({row[x]})" for x, keyword in _READ_ONLY.items() if row.get(x))
     if row.get(c.QUEUES_COMPLETE) is False:
@@ -333,6 +337,6 @@ def _definition_lines(definition: ObjectDefinition) -> Iterator[str]:
     verb = "ALTER" if definition.kind == "qmgr" else "DEFINE"
     flags = ["REPLACE"] if definition.can_replace else []
     text = definition.command(verb, definition.values, *flags)
-    if why := rejection(text):
+    if why := rejection_reason(text):
         yield commands.comment(f"Correct this command before you run it: {why}.")
-    yield commands.wrapped(text)
+    yield commands.wrap_command(text)

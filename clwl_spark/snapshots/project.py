@@ -20,12 +20,12 @@ from clwl_spark.mq.read.owners import (
     Owners,
     are_peers,
     defined_in,
+    file_name_words,
+    file_objects,
     name_in_channels,
-    objects_of,
     other_qmgr_in,
-    words_of,
 )
-from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.text.encoding import decode
 from clwl_spark.text.parsers import YamlError, load_yaml
 
@@ -70,13 +70,13 @@ class Project:
 
     def has(self, file: str) -> bool:
         """Return whether a file is below the project's folder."""
-        return absolute(file).is_relative_to(self.root)
+        return absolute_path(file).is_relative_to(self.root)
 
     def entry(self, file: str) -> Entry:
         """Combine the entries that match a file. Later ones override earlier ones."""
         found = Entry()
         if self.entries and self.has(file):
-            relative = absolute(file).relative_to(self.root)
+            relative = absolute_path(file).relative_to(self.root)
             for x in (x for x in self.entries if x.matches(relative)):
                 found = Entry(
                     x.path,
@@ -109,14 +109,14 @@ class Project:
         return Project(root, entries, {**self.values_files, **files})
 
 
-def absolute(path: str | PurePath) -> Path:
+def absolute_path(path: str | PurePath) -> Path:
     """Return a path without `..`. Links stay, because entries match the name that users see."""
     return Path(os.path.abspath(path))  # noqa: PTH100
 
 
 def find_project(path: Path) -> Project:
     """Load the nearest project file, up to the top of the git repository or the working folder."""
-    folder = absolute(path if path.is_dir() else path.parent)
+    folder = absolute_path(path if path.is_dir() else path.parent)
     folders = [folder, *folder.parents]
     top = next((x for x in folders if (x / ".git").exists()), None)
     top = top or (Path.cwd() if Path.cwd() in folders else folder)
@@ -124,7 +124,7 @@ def find_project(path: Path) -> Project:
     return load_project(next(found, folder), needs_values=True)
 
 
-def project_of(projects: Iterable[Project], file: str) -> Project:
+def project_for_file(projects: Iterable[Project], file: str) -> Project:
     """Return the innermost project with entries that contains a file, or else an empty one."""
     containing = (x for x in projects if x.entries and x.has(file))
     return max(containing, key=lambda x: len(x.root.parts), default=Project(Path()))
@@ -255,7 +255,7 @@ _PARENTS: Final = frozenset({"overlays", "environments", "envs", "inventories"})
 _SHARED: Final = frozenset({"all", "base", "common", "shared"})
 
 
-def environments_of(files: Iterable[str]) -> dict[str, str]:
+def infer_environments(files: Iterable[str]) -> dict[str, str]:
     """Infer each file's environment from its path; empty unless the paths show several."""
     paths = {x: PurePath(x) for x in files}
     shared = len(os.path.commonprefix([x.parent.parts for x in paths.values()]))  # noqa: RUF071
@@ -279,7 +279,7 @@ def check_one_environment(readings: Sequence[FileReading], environments: Mapping
     """Raise `IngestError` if two environments have the same queue manager or cluster."""
     seen: dict[str, FileReading] = {}
     for x in (x for x in readings if environments.get(x.source)):
-        clusters = (y.attributes.get("CLUSTER") for y in objects_of(x) if y.subtype == "CLUSRCVR")
+        clusters = (y.attributes.get("CLUSTER") for y in file_objects(x) if y.subtype == "CLUSRCVR")
         names = [f"queue manager {y}" for y in x.qmgrs] + [f"cluster {y}" for y in clusters if y]
         for name in names:
             first = seen.setdefault(name, x).source
@@ -311,7 +311,7 @@ class _Proposal:
         return any(are_peers(x, y) for x in self.files for y in other.files)
 
 
-def refusal(
+def error_with_proposal(
     problem: str, groups: Iterable[tuple[Owners, Collection[str]]], project: Project
 ) -> IngestError:
     """Build an `IngestError` with a note that proposes entries for the project file.
@@ -324,7 +324,7 @@ def refusal(
     for owners, files in groups:
         for file, entry in _propose_entries(owners, files).items():
             if project.has(file):
-                path = absolute(file).relative_to(project.root).as_posix()
+                path = absolute_path(file).relative_to(project.root).as_posix()
                 entries.setdefault(path, {"path": path, **entry})
     if not entries:
         return IngestError(problem)
@@ -346,7 +346,7 @@ def _group_files(owners: Owners, files: Collection[str], default: str) -> list[_
     proposals: list[_Proposal] = []
     for x in (x for x in owners.readings if x.source in files):
         # A shell script can have a variable in place of the name.
-        trial = x if x.states else read_states(x.script, x.source, "%") if x.script else x
+        trial = x if x.states else parse_file(x.script, x.source, "%") if x.script else x
         path = PurePath(x.source)
         proposal = _Proposal([trial], path.parent, path.name.partition(".")[0])
         proposal.qmgr = next(iter(x.qmgrs), "") or _guess_qmgr_name(owners, trial, default)
@@ -365,11 +365,11 @@ def _propose_entries(owners: Owners, files: Collection[str]) -> dict[str, dict[s
     declared = sorted(owners.declared_names())
     default = declared[0] if len(declared) == 1 else ""
     proposals = _group_files(owners, files, default)
-    top = Path(os.path.commonpath([str(absolute(x.folder)) for x in proposals] or ["/"]))
+    top = Path(os.path.commonpath([str(absolute_path(x.folder)) for x in proposals] or ["/"]))
     peers = {id(x) for pair in combinations(proposals, 2) if pair[0].is_peer(pair[1]) for x in pair}
     for x in proposals:
         is_alone = sum(y.folder == x.folder for y in proposals) == 1
-        parts = [*absolute(x.folder).relative_to(top).parts, *([] if is_alone else [x.label])]
+        parts = [*absolute_path(x.folder).relative_to(top).parts, *([] if is_alone else [x.label])]
         x.label = re.sub(r"[^\w.-]", "-", "-".join(parts) or x.label)
         if not x.qmgr and id(x) in peers:
             x.qmgr = re.sub(r"[^A-Z0-9]", "_", x.label.upper())[-48:]
@@ -387,11 +387,11 @@ def _guess_qmgr_name(owners: Owners, script: FileReading, default: str) -> str:
     path = PurePath(script.source)
     near = [x.deployment for x in owners.readings if PurePath(x.source).parent == path.parent]
     names = {y for x in near if x for y in (*x.resources, *x.names)} - {""}
-    words = {*words_of(path), path.parent.name.upper()}
+    words = {*file_name_words(path), path.parent.name.upper()}
     guesses = (
         owners.name_from_senders(script),
         *sorted(x for x in owners.declared_names() if x.upper() in words),
-        name_in_channels(objects_of(script)),
+        name_in_channels(file_objects(script)),
         *(names if len(names) == 1 else ()),
         other_qmgr_in(script.source, default),
     )

@@ -19,15 +19,15 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_of
+from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_with_role
 from clwl_spark.mq.read.captures import DUMP, QUEUE_TYPES, SCRIPT
 from clwl_spark.mq.read.merge import KEYS
-from clwl_spark.mq.read.records import PARTIAL, TextState
+from clwl_spark.mq.read.records import PARTIAL, FileState
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import (
     CAPTURES,
     CLUSTER_CHANNELS,
@@ -39,23 +39,23 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-TEXT_OF: Final = "text_of"
+OWNER_COLUMN: Final = "text_of"
 """The column with a row's `row_owner`."""
 
-OF: Final = "of"
-ROW: Final = "row"
+TABLE_COLUMN: Final = "of"
+JSON_COLUMN: Final = "row"
 
 
-def owner(row: Mapping[str, Any]) -> str:
+def row_owner(row: Mapping[str, Any]) -> str:
     """Return the queue manager whose files a row belongs in: its observer, or else its definer."""
-    observer = row.get(c.OBSERVER, EVERYBODY)
-    return str(row[c.QMGR] if observer == EVERYBODY else observer)
+    observer = row.get(c.OBSERVER, DEFAULT_OBSERVER)
+    return str(row[c.QMGR] if observer == DEFAULT_OBSERVER else observer)
 
 
-def owners_of(rows: pa.Table) -> pa.ChunkedArray:
+def row_owners(rows: pa.Table) -> pa.ChunkedArray:
     """Return the `row_owner` of each row of an Arrow table."""
     first, *second = (rows[x] for x in (c.OBSERVER, c.QMGR) if x in rows.column_names)
-    return pc.if_else(pc.equal(first, EVERYBODY), second[0], first) if second else first
+    return pc.if_else(pc.equal(first, DEFAULT_OBSERVER), second[0], first) if second else first
 
 
 def owner_column(table: Table) -> Column:
@@ -64,10 +64,10 @@ def owner_column(table: Table) -> Column:
         return F.col(c.QMGR)
     if c.QMGR not in table.names:
         return F.col(c.OBSERVER)
-    return F.when(F.col(c.OBSERVER) == EVERYBODY, F.col(c.QMGR)).otherwise(F.col(c.OBSERVER))
+    return F.when(F.col(c.OBSERVER) == DEFAULT_OBSERVER, F.col(c.QMGR)).otherwise(F.col(c.OBSERVER))
 
 
-def owned_rows(source: TableSource, snapshot_id: str) -> DataFrame:
+def rows_as_json(source: TableSource, snapshot_id: str) -> DataFrame:
     """Return all rows of a snapshot's tables in one frame, so that one function can process them.
 
     Grain: one row per row of any table: its owner, its table, and its JSON without nulls.
@@ -76,13 +76,13 @@ def owned_rows(source: TableSource, snapshot_id: str) -> DataFrame:
     for name in CONTENT:
         columns = [column for column in TABLES[name].names if column != c.SNAPSHOT_ID]
         rows = source.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
-        table = F.lit(name).alias(OF)
-        row = F.to_json(F.struct(*columns)).alias(ROW)
-        frames.append(rows.select(owner_column(TABLES[name]).alias(TEXT_OF), table, row))
+        table = F.lit(name).alias(TABLE_COLUMN)
+        row = F.to_json(F.struct(*columns)).alias(JSON_COLUMN)
+        frames.append(rows.select(owner_column(TABLES[name]).alias(OWNER_COLUMN), table, row))
     return reduce(DataFrame.unionByName, frames)
 
 
-def by_table(rows: Sequence[tuple[str, Row]]) -> dict[str, list[Row]]:
+def group_by_table(rows: Sequence[tuple[str, Row]]) -> dict[str, list[Row]]:
     """Group (table name, row) pairs by table name."""
     tables: dict[str, list[Row]] = {}
     for table, row in rows:
@@ -93,7 +93,7 @@ def by_table(rows: Sequence[tuple[str, Row]]) -> dict[str, list[Row]]:
 Key = tuple[Any, ...]
 Tables = Mapping[str, Sequence[Row]]
 
-TABLES_DISPLAYED: Final = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
+TABLES_WITH_VIEWS: Final = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name, TOPICS.name)
 """The tables in which a queue manager's display of its own objects has separate rows."""
 
 _FILLED: Final = ", as defined: "
@@ -105,28 +105,31 @@ _UNDEFINED: Final = frozenset({c.SUSPENDED, c.QMTYPE})
 _ORIGIN_COLUMNS: Final = frozenset({c.SOURCE, c.ALTERED})
 _ADVERTISED: Final = {
     QUEUES.name: [c.QTYPE, c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY, c.DEFBIND],
-    **{x.name: columns_of(x.name, Role.RULE, Role.SETTING) for x in (CLUSTER_CHANNELS, TOPICS)},
+    **{
+        x.name: columns_with_role(x.name, Role.RULE, Role.SETTING)
+        for x in (CLUSTER_CHANNELS, TOPICS)
+    },
 }
 """The attributes that other queue managers learn, and route by."""
 
 
-def key_of(table: str, row: Mapping[str, Any]) -> Key:
+def row_key(table: str, row: Mapping[str, Any]) -> Key:
     """Return a row's table name followed by its key. A missing observer means the default view."""
-    return (table, *map(row.get, KEYS[table], repeat(EVERYBODY)))
+    return (table, *map(row.get, KEYS[table], repeat(DEFAULT_OBSERVER)))
 
 
-def own_key(key: Key, qmgr: str) -> Key:
+def self_display_key(key: Key, qmgr: str) -> Key:
     """Convert a definition's key to that of its owner's DISPLAY of it; () if `qmgr` is not that."""
     of_both = KEYS[key[0]][:2] == (c.OBSERVER, c.QMGR)
-    return (key[0], qmgr, *key[2:]) if of_both and key[1:3] == (EVERYBODY, qmgr) else ()
+    return (key[0], qmgr, *key[2:]) if of_both and key[1:3] == (DEFAULT_OBSERVER, qmgr) else ()
 
 
 def is_displayed(row: Mapping[str, Any]) -> bool:
     """Return whether a row is from one queue manager's view, rather than a definition."""
-    return bool(row.get(c.OBSERVER, EVERYBODY) != EVERYBODY)
+    return bool(row.get(c.OBSERVER, DEFAULT_OBSERVER) != DEFAULT_OBSERVER)
 
 
-def is_own(row: Mapping[str, Any]) -> bool:
+def is_self_display(row: Mapping[str, Any]) -> bool:
     """Return whether a row is a queue manager's display of one of its own objects."""
     return is_displayed(row) and row[c.OBSERVER] == row.get(c.QMGR)
 
@@ -144,20 +147,20 @@ def as_displayed(table: str, row: Row) -> Row:
     return displayed
 
 
-def own_objects(tables: Tables, qmgr: str) -> dict[str, list[Row]]:
+def self_display_as_definitions(tables: Tables, qmgr: str) -> dict[str, list[Row]]:
     """Return a queue manager's display of its own objects as rows of the default view, by table."""
     by_table = {
         table: [
-            {**row, c.OBSERVER: EVERYBODY}
+            {**row, c.OBSERVER: DEFAULT_OBSERVER}
             for row in tables.get(table, ())
-            if is_own(row) and row[c.QMGR] == qmgr
+            if is_self_display(row) and row[c.QMGR] == qmgr
         ]
-        for table in TABLES_DISPLAYED
+        for table in TABLES_WITH_VIEWS
     }
     return {table: rows for table, rows in by_table.items() if rows}
 
 
-def supersede(rows: dict[Key, Row], key: Key, stated: Row, display_key: Key) -> None:
+def supersede_display(rows: dict[Key, Row], key: Key, stated: Row, display_key: Key) -> None:
     """Let the attributes that a later file states override an earlier DISPLAY of the object.
 
     Args:
@@ -187,10 +190,10 @@ def _has_no_rname(displayed: Row) -> bool:
     return is_remote and displayed[c.RNAME] == displayed[c.QUEUE]
 
 
-def filled(table: str, row: Row, definition: Row) -> Row:
+def fill_from_definition(table: str, row: Row, definition: Row) -> Row:
     """Complete a displayed row from the object's definition, and note that in its source."""
-    columns = ATTRIBUTES[table] if is_own(row) else _ADVERTISED.get(table, ())
-    lacks_rname = is_own(row) and _has_no_rname(row)
+    columns = ATTRIBUTES[table] if is_self_display(row) else _ADVERTISED.get(table, ())
+    lacks_rname = is_self_display(row) and _has_no_rname(row)
     taken = {
         x: definition[x]
         for x in columns
@@ -235,7 +238,7 @@ class Inventories:
             return True
         # An object that a cache first shows in a later snapshot was created after the list.
         observers = self._earlier_observers.get((table, qmgr, name), set())
-        return observers.isdisjoint((EVERYBODY, qmgr)) and (self.merging or bool(observers))
+        return observers.isdisjoint((DEFAULT_OBSERVER, qmgr)) and (self.merging or bool(observers))
 
     @cached_property
     def _complete_captures(self) -> set[tuple[str, str]]:
@@ -253,7 +256,7 @@ class Inventories:
 
 
 def note_completeness(
-    rows: dict[Key, Row], states: Sequence[TextState], earlier: Tables, *, merging: bool
+    rows: dict[Key, Row], states: Sequence[FileState], earlier: Tables, *, merging: bool
 ) -> bool:
     """Set `queues_complete` in a queue manager's row, and add the row if it is missing.
 
@@ -269,7 +272,7 @@ def note_completeness(
         Whether these files give the row without stating it.
     """
     qmgr = states[0].qmgr
-    key = (QUEUE_MANAGERS.name, EVERYBODY, qmgr)
+    key = (QUEUE_MANAGERS.name, DEFAULT_OBSERVER, qmgr)
     objects = [(state.source, x) for state in states for x in state.objects.values()]
     scripted = [(file, x) for file, x in objects if not x.shown and not x.implied]
     first = scripted or [(file, x) for file, x in objects if x.shown and x.kind == "queue"]
@@ -278,7 +281,7 @@ def note_completeness(
         if source is None:
             return False
         blank = dict.fromkeys(x for x in QUEUE_MANAGERS.names if x != c.SNAPSHOT_ID)
-        rows[key] = {**blank, c.OBSERVER: EVERYBODY, c.QMGR: qmgr, c.SOURCE: source}
+        rows[key] = {**blank, c.OBSERVER: DEFAULT_OBSERVER, c.QMGR: qmgr, c.SOURCE: source}
     rows[key][c.QUEUES_COMPLETE] = _are_queues_complete(states, earlier, merging=merging)
     is_script = scripted and not any(DUMP in x.captured or x.rejects for x in states)
     if (
@@ -299,7 +302,7 @@ def note_completeness(
 
 
 def _are_queues_complete(
-    states: Sequence[TextState], earlier: Tables, *, merging: bool
+    states: Sequence[FileState], earlier: Tables, *, merging: bool
 ) -> bool | None:
     """Return whether all of a queue manager's queues are known. Earlier releases left it None."""
     objects = [x for state in states for x in state.objects.values() if not x.implied]
@@ -310,7 +313,7 @@ def _are_queues_complete(
     if is_dump or _display_lists_all_queues(states):
         return True
     heads, queues = (
-        [x for x in earlier.get(table.name, ()) if x[c.OBSERVER] == EVERYBODY]
+        [x for x in earlier.get(table.name, ()) if x[c.OBSERVER] == DEFAULT_OBSERVER]
         for table in (QUEUE_MANAGERS, QUEUES)
     )
     before: bool | None = heads[0].get(c.QUEUES_COMPLETE) if heads else None
@@ -321,18 +324,20 @@ def _are_queues_complete(
     return (is_first and _scripts_define_all_queues(states, earlier)) or before
 
 
-def _scripts_define_all_queues(states: Sequence[TextState], earlier: Tables) -> bool:
+def _scripts_define_all_queues(states: Sequence[FileState], earlier: Tables) -> bool:
     """Return whether scripts define every known queue, apart from MQ's own."""
     objects = [x for state in states for x in state.objects.values() if not x.implied]
     scripted = [x for x in objects if not x.shown]
     queues = {x.name for x in objects if x.kind == "queue"}
-    queues |= {x[c.QUEUE] for x in earlier.get(QUEUES.name, ()) if x[c.OBSERVER] == EVERYBODY}
+    queues |= {
+        x[c.QUEUE] for x in earlier.get(QUEUES.name, ()) if x[c.OBSERVER] == DEFAULT_OBSERVER
+    }
     others = queues - {x.name for x in scripted if x.kind == "queue"}
     is_partial = any(PARTIAL in x.attributes for x in scripted)
     return bool(scripted) and not is_partial and all(x.startswith("SYSTEM.") for x in others)
 
 
-def _display_lists_all_queues(states: Sequence[TextState]) -> bool:
+def _display_lists_all_queues(states: Sequence[FileState]) -> bool:
     """Return whether DISPLAY listed all queues, with the USAGE that marks transmission queues."""
     usable = [x for x in states if "queue" not in x.unread and QUEUES.name not in x.refused]
     local = [x for state in usable for x in state.objects.values() if x.subtype == "QLOCAL"]

@@ -21,45 +21,57 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES, OBJECT_TABLES
-from clwl_spark.mq.read.assemble import cluster_topics, rows_of, surroundings, together, with_remote
-from clwl_spark.mq.read.base import earlier_state
+from clwl_spark.mq.read.assemble import (
+    assemble_rows,
+    build_context,
+    cluster_topics,
+    fill_remote_qmgrs,
+    reconcile_files,
+)
+from clwl_spark.mq.read.base import restore_definitions
 from clwl_spark.mq.read.deployments import with_repository_names
-from clwl_spark.mq.read.merge import KEYS, merge
-from clwl_spark.mq.read.mqsc import defined_name, parse
+from clwl_spark.mq.read.merge import KEYS, merge_rows_by_key
+from clwl_spark.mq.read.mqsc import defined_name, parse_command
 from clwl_spark.mq.read.records import (
     IN_PART,
     Definition,
-    PieceRefusedError,
+    FileState,
     Reject,
     Script,
     SourcedRow,
-    TextState,
+    StatementError,
 )
-from clwl_spark.mq.read.values import INCOMPLETE, PREFIX, TABLE, overlaid, stamp
-from clwl_spark.mq.syntax import cook_list
+from clwl_spark.mq.read.values import (
+    DEFINITIONS_TABLE,
+    INCOMPLETE,
+    PREFIX,
+    alteration_time,
+    overlay_definition_rows,
+)
+from clwl_spark.mq.syntax import unquote_list
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, QmType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import (
+    CLUSTER_OBJECT_TABLES,
     NOT_PLACED,
     OUTSIDE_FILTER,
-    TABLES_SHOWN,
-    filter_of,
+    filter_mark,
     full_repositories,
-    is_shown,
+    is_from_repository,
 )
 from clwl_spark.snapshots.qmgr_rows import (
     Key,
     Tables,
     as_displayed,
     is_displayed,
-    is_own,
-    key_of,
+    is_self_display,
     note_completeness,
-    own_key,
-    own_objects,
-    supersede,
+    row_key,
+    self_display_as_definitions,
+    self_display_key,
+    supersede_display,
 )
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
 
@@ -71,7 +83,9 @@ _CHANNELS: Final = {
 """Table -> the types of its channels."""
 
 
-def move(rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, merging: bool) -> None:
+def move_between_clusters(
+    rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, merging: bool
+) -> None:
     """Drop the rows of objects in clusters that the new rows, `merged`, no longer put them in.
 
     A partly stated row takes its other attributes along to its new cluster. So does an earlier
@@ -81,8 +95,8 @@ def move(rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, mergi
         return
     objects: dict[Key, list[SourcedRow]] = {}
     for row in merged:
-        if row.values.get(c.OBSERVER) == EVERYBODY and row.values.get(c.CLUSTER) is not None:
-            objects.setdefault(key_of(row.table, row.values)[:-1], []).append(row)
+        if row.values.get(c.OBSERVER) == DEFAULT_OBSERVER and row.values.get(c.CLUSTER) is not None:
+            objects.setdefault(row_key(row.table, row.values)[:-1], []).append(row)
     earlier: dict[Key, list[Key]] = {}
     for key in rows:
         earlier.setdefault(key[:-1], []).append(key)
@@ -90,7 +104,7 @@ def move(rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, mergi
         clusters = {row.values[c.CLUSTER] for row in new_rows}
         old_keys = earlier.get(name, [])
         if not merging:
-            old_keys = [*old_keys, *earlier.get(own_key(name, qmgr), [])]
+            old_keys = [*old_keys, *earlier.get(self_display_key(name, qmgr), [])]
         elsewhere = [key for key in old_keys if key[-1] not in clusters]
         if not all(row.knows(c.CLUSTER) for row in new_rows):
             continue
@@ -124,17 +138,19 @@ def _join_clusters(
                 rows.setdefault((*key[:-1], cluster), {**rows[key], c.CLUSTER: cluster})
 
 
-def take_out(rows: dict[Key, Row], states: Sequence[TextState], *, merging: bool) -> bool:
+def drop_redefined_channels(
+    rows: dict[Key, Row], states: Sequence[FileState], *, merging: bool
+) -> bool:
     """Drop the rows of channels that left all clusters or changed type; return whether any did."""
     qmgr = states[0].qmgr
-    observers = (EVERYBODY,) if merging else (EVERYBODY, qmgr)
+    observers = (DEFAULT_OBSERVER,) if merging else (DEFAULT_OBSERVER, qmgr)
     channels = _final_channels(states) if rows else {}
     gone = [
         key
         for key, row in rows.items()
         if key[0] in _CHANNELS
         and row[c.QMGR] == qmgr
-        and row.get(c.OBSERVER, EVERYBODY) in observers
+        and row.get(c.OBSERVER, DEFAULT_OBSERVER) in observers
         and _no_longer_belongs(key[0], row, channels.get(row[c.CHANNEL]))
     ]
     for key in gone:
@@ -142,15 +158,15 @@ def take_out(rows: dict[Key, Row], states: Sequence[TextState], *, merging: bool
     return bool(gone)
 
 
-def _final_channels(states: Sequence[TextState]) -> dict[str, Definition]:
+def _final_channels(states: Sequence[FileState]) -> dict[str, Definition]:
     """Return each channel's definition after all files, by name."""
-    definitions = (x for state in together(states) for x in state.objects.values())
+    definitions = (x for state in reconcile_files(states) for x in state.objects.values())
     return {x.name: x for x in definitions if x.kind == "channel"}
 
 
 def _no_longer_belongs(table: str, row: Row, new: Definition | None) -> bool:
     """Return whether a definition, no older than a channel's row, removes it from its table."""
-    if new is None or new.implied or is_newer(row, stamp(new.attributes, "ALT")):
+    if new is None or new.implied or is_newer(row, alteration_time(new.attributes, "ALT")):
         return False
     if new.subtype not in _CHANNELS[table]:
         return bool(new.subtype)
@@ -165,18 +181,18 @@ def is_newer(old: Mapping[str, Any], timestamp: str) -> bool:
     return bool(timestamp) and (old.get(c.ALTERED) or "") > timestamp
 
 
-def say_memberships(rows: Mapping[Key, Row], states: Sequence[TextState]) -> None:
+def fill_memberships(rows: Mapping[Key, Row], states: Sequence[FileState]) -> None:
     """Fill in QMTYPE and SUSPEND on a queue manager's CLUSRCVRs that only DISPLAY shows."""
     displayed = [
         row
         for key, row in rows.items()
         if key[0] == CLUSTER_CHANNELS.name
-        and is_own(row)
-        and (key[0], EVERYBODY, *key[2:]) not in rows
+        and is_self_display(row)
+        and (key[0], DEFAULT_OBSERVER, *key[2:]) not in rows
     ]
     if not displayed:
         return
-    around, _ = surroundings(together(states))
+    around, _ = build_context(reconcile_files(states))
     for row in displayed:
         if row[c.QMTYPE] is None and around.repositories is not None:
             is_full = row[c.CLUSTER] in around.repositories
@@ -185,7 +201,7 @@ def say_memberships(rows: Mapping[Key, Row], states: Sequence[TextState]) -> Non
             row[c.SUSPENDED] = around.suspended.get(row[c.CLUSTER])
 
 
-def seen_of_new_repository(rows: Mapping[Key, Row], earlier: Tables, qmgr: str) -> set[Key]:
+def new_repository_keys(rows: Mapping[Key, Row], earlier: Tables, qmgr: str) -> set[Key]:
     """Return the keys of a queue manager's view of clusters whose full repository it has become.
 
     Those rows then count as newly stated, so that the order of merged files does not matter. This
@@ -197,7 +213,7 @@ def seen_of_new_repository(rows: Mapping[Key, Row], earlier: Tables, qmgr: str) 
     return {
         key
         for key, row in rows.items()
-        if key[0] in TABLES_SHOWN and key[1] == qmgr != key[2] and row[c.CLUSTER] in added
+        if key[0] in CLUSTER_OBJECT_TABLES and key[1] == qmgr != key[2] and row[c.CLUSTER] in added
     }
 
 
@@ -210,7 +226,7 @@ _LISTS: Final = ("CLUSNL", "REPOSNL")
 _SHARED: Final = ("CLUSTER", "REPOS", *_LISTS)
 
 
-def without_use(base: TextState, states: Sequence[TextState]) -> Iterator[Reject]:
+def reject_unlinked_namelists(base: FileState, states: Sequence[FileState]) -> Iterator[Reject]:
     """Reject the namelists that files define while objects in the snapshot may depend on them.
 
     Snapshots of earlier releases do not store which objects use a namelist, so such a definition
@@ -249,22 +265,22 @@ def _namelist_members(definition: Definition) -> set[str]:
     """Return the names in a namelist that is defined, not only displayed; else nothing."""
     if definition.kind != "namelist" or definition.shown:
         return set()
-    return set(cook_list(definition.attributes.get("NAMES", ""))) - {""}
+    return set(unquote_list(definition.attributes.get("NAMES", ""))) - {""}
 
 
-def _object_clusters(definition: Definition, base: TextState) -> list[str]:
+def _object_clusters(definition: Definition, base: FileState) -> list[str]:
     """Return the clusters that an object names, directly or through a namelist in `base`."""
     clusters: list[str] = []
     for keyword in _SHARED:
         value = definition.attributes.get(keyword, "")
         namelist = base.objects.get(("namelist", value)) if keyword in _LISTS else None
         clusters += (
-            cook_list(namelist.attributes["NAMES"]) if namelist else [value] if value else []
+            unquote_list(namelist.attributes["NAMES"]) if namelist else [value] if value else []
         )
     return clusters
 
 
-def _namelists_in_file(state: TextState) -> Iterator[str]:
+def _namelists_in_file(state: FileState) -> Iterator[str]:
     """Yield the namelists that a file's definitions, SUSPEND and RESUME commands refer to."""
     for definition in state.objects.values():
         yield from (definition.attributes[x] for x in _LISTS if x in definition.attributes)
@@ -274,8 +290,8 @@ def _namelists_in_file(state: TextState) -> Iterator[str]:
 def _namelists_in_command(script: Script) -> Iterator[str]:
     """Yield the namelists that one command refers to; none if it cannot be parsed."""
     try:
-        attributes = parse(script.text, lenient=True).attributes
-    except PieceRefusedError:
+        attributes = parse_command(script.text, lenient=True).attributes
+    except StatementError:
         return
     yield from (attributes[x] for x in _LISTS if x in attributes)
 
@@ -285,12 +301,12 @@ _EARLIER: Final = "\0earlier"
 
 _IDENTITY: Final = frozenset({c.QMID, c.QSGNAME, c.UNIFORM_CLUSTER})
 _KINDS: Final = {table: x.kind for table, x in OBJECT_TABLES.items()}
-UNCOUNTED: Final = ("captures", TABLE)
+UNCOUNTED: Final = ("captures", DEFINITIONS_TABLE)
 """Tables that only add detail to other rows, and that summaries leave out."""
 
 
 @dataclass(slots=True)
-class SettledRows:
+class UpdatedRows:
     """The rows of one queue manager after its files were applied.
 
     Attributes:
@@ -326,14 +342,14 @@ class Neighbours:
     topics: dict[tuple[str, str], str] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, base: Mapping[str, pa.Table], states: Iterable[TextState]) -> "Neighbours":
+    def of(cls, base: Mapping[str, pa.Table], states: Iterable[FileState]) -> "Neighbours":
         """Collect receivers and cluster topics from a snapshot's tables and the new files."""
         found = cls()
         for row in base["topics"].to_pylist() if "topics" in base else ():
             if row[c.CLUSTER] and row[c.TOPICSTR] is not None:
                 found.topics[row[c.CLUSTER], row[c.TOPIC]] = row[c.TOPICSTR]
         if "cluster_channels" in base:
-            defined = base["cluster_channels"].filter(pc.field(c.OBSERVER) == EVERYBODY)
+            defined = base["cluster_channels"].filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
             for row in defined.select([c.CHANNEL, c.QMGR, c.CONNAME]).to_pylist():
                 found.receivers.setdefault(row[c.CHANNEL], {})[row[c.QMGR]] = row[c.CONNAME] or ""
         for state in states:
@@ -345,42 +361,42 @@ class Neighbours:
         return found
 
 
-def settle(
+def apply_qmgr_files(
     qmgr: str,
-    states: Sequence[TextState],
+    states: Sequence[FileState],
     earlier: Tables,
     neighbours: Neighbours,
     *,
     merging: bool,
-) -> SettledRows:
+) -> UpdatedRows:
     """Apply a queue manager's parsed files, in order, to its `earlier` rows by table."""
     earlier = {
-        t: [as_displayed(t, row) if is_own(row) else row for row in rows]
+        t: [as_displayed(t, row) if is_self_display(row) else row for row in rows]
         for t, rows in earlier.items()
     }
-    updated = SettledRows({key_of(t, row): {**row} for t, rows in earlier.items() for row in rows})
-    base = earlier_state(earlier, qmgr, _EARLIER)
+    updated = UpdatedRows({row_key(t, row): {**row} for t, rows in earlier.items() for row in rows})
+    base = restore_definitions(earlier, qmgr, _EARLIER)
     states = [with_repository_names(x, neighbours.receivers) for x in states]
     base.cluster_topics.update(neighbours.topics)
     fresh, after, rejects = _run_files_on_base(base, states)
     _apply_commands(updated, _base_rows(base), after, _command_locations(states))
     if not merging:
-        displayed = earlier_state(own_objects(earlier, qmgr), qmgr, _EARLIER)
+        displayed = restore_definitions(self_display_as_definitions(earlier, qmgr), qmgr, _EARLIER)
         rejects = _apply_commands_to_display(updated, displayed, states, rejects)
-    rejects += without_use(base, states)
-    merged, conflicts = merge(_with_remote_qmgrs(fresh, updated, neighbours.receivers))
+    rejects += reject_unlinked_namelists(base, states)
+    merged, conflicts = merge_rows_by_key(_with_remote_qmgrs(fresh, updated, neighbours.receivers))
     updated.rejects += [*rejects, *conflicts]
-    updated.used |= take_out(updated.rows, states, merging=merging)
-    move(updated.rows, qmgr, merged, merging=merging)
+    updated.used |= drop_redefined_channels(updated.rows, states, merging=merging)
+    move_between_clusters(updated.rows, qmgr, merged, merging=merging)
     _drop_replaced_status(updated, qmgr, merged)
     if not merging:
         _drop_unlisted_status(updated, merged)
     _apply_rows(updated, qmgr, merged, merging=merging)
-    say_memberships(updated.rows, states)
+    fill_memberships(updated.rows, states)
     if note_completeness(updated.rows, states, earlier, merging=merging):
         updated.count("queue_managers")
     if merging:
-        updated.stated_keys |= seen_of_new_repository(updated.rows, earlier, qmgr)
+        updated.stated_keys |= new_repository_keys(updated.rows, earlier, qmgr)
     refused = {(x.file, x.line) for x in rejects}
     updated.used = updated.used or any(
         state.suspensions
@@ -394,7 +410,7 @@ def settle(
 
 
 def _apply_rows(
-    updated: SettledRows, qmgr: str, rows: Sequence[SourcedRow], *, merging: bool
+    updated: UpdatedRows, qmgr: str, rows: Sequence[SourcedRow], *, merging: bool
 ) -> None:
     """Apply all rows that the files state, and let later ones override earlier DISPLAY output."""
     # Definitions go first, because DISPLAY output in the same files is at least as new.
@@ -402,29 +418,31 @@ def _apply_rows(
         updated.count(row.table)
         for key, targeted in _target_keys(updated, row):
             stated = _apply_row(updated, row, key, targeted)
-            if not (merging or is_newer(updated.rows.get(own_key(key, qmgr), {}), row.stamp)):
-                supersede(updated.rows, key, stated, own_key(key, qmgr))
+            if not (
+                merging or is_newer(updated.rows.get(self_display_key(key, qmgr), {}), row.stamp)
+            ):
+                supersede_display(updated.rows, key, stated, self_display_key(key, qmgr))
 
 
-def _drop_replaced_status(updated: SettledRows, qmgr: str, rows: Sequence[SourcedRow]) -> None:
+def _drop_replaced_status(updated: UpdatedRows, qmgr: str, rows: Sequence[SourcedRow]) -> None:
     """Drop the records that new output replaces: refused DISPLAYs, and application status."""
     for table in {row.table for row in rows if row.partial}:
         if updated.rows.get(("views", qmgr, table), {}).get(c.WHOLE) is False:
             del updated.rows["views", qmgr, table]
     # Instances come and go, so those of an application or a channel are replaced together.
     tables = ("application_status", "message_channel_status")
-    displayed = {key_of(x.table, x.values) for x in rows if x.table in tables}
+    displayed = {row_key(x.table, x.values) for x in rows if x.table in tables}
     types = {key[:-1] for key in displayed}
     for key in [x for x in updated.rows if x[:-1] in types and x not in displayed]:
         del updated.rows[key]
 
 
-def _drop_unlisted_status(updated: SettledRows, rows: Sequence[SourcedRow]) -> None:
+def _drop_unlisted_status(updated: UpdatedRows, rows: Sequence[SourcedRow]) -> None:
     """Drop the earlier status of whatever a later, complete DISPLAY no longer lists."""
     complete = {x.values[c.SUBJECT] for x in rows if x.table == "captures" and x.values[c.WHOLE]}
     if not complete:
         return
-    listed = {key_of(x.table, x.values) for x in rows}
+    listed = {row_key(x.table, x.values) for x in rows}
     for key, row in [*updated.rows.items()]:
         if key[0].endswith("channel_status") and "CHSTATUS" in complete and key not in listed:
             # DISPLAY CHSTATUS never lists inactive channels; those rows are from CLUSQMGR.
@@ -457,22 +475,22 @@ def _object_name(key: Key) -> str:
 
 
 def _run_files_on_base(
-    base: TextState, states: Sequence[TextState]
+    base: FileState, states: Sequence[FileState]
 ) -> tuple[list[SourcedRow], dict[Key, SourcedRow], list[Reject]]:
     """Return the files' own rows, the base's rows after the files' commands, and the rejects."""
-    rows, rejects = rows_of([base, *states])
+    rows, rejects = assemble_rows([base, *states])
     fresh = [row for row in rows if row.file != _EARLIER]
-    after = {key_of(x.table, x.values): x for x in rows if x.file == _EARLIER}
+    after = {row_key(x.table, x.values): x for x in rows if x.file == _EARLIER}
     return fresh, after, [x for x in rejects if x.file != _EARLIER]
 
 
-def _base_rows(base: TextState) -> dict[Key, SourcedRow]:
+def _base_rows(base: FileState) -> dict[Key, SourcedRow]:
     """Rebuild the base's rows from its definitions, to compare with those after the commands."""
-    rows, _ = rows_of([base])
-    return {key_of(row.table, row.values): row for row in rows}
+    rows, _ = assemble_rows([base])
+    return {row_key(row.table, row.values): row for row in rows}
 
 
-def _command_locations(states: Sequence[TextState]) -> dict[tuple[str, str], str]:
+def _command_locations(states: Sequence[FileState]) -> dict[tuple[str, str], str]:
     """Map each (kind, name) that the files change but do not define to its `file:line`."""
     locations: dict[tuple[str, str], str] = {}
     for state in states:
@@ -480,15 +498,15 @@ def _command_locations(states: Sequence[TextState]) -> dict[tuple[str, str], str
             locations["cluster", name] = f"{state.source}:{line}"
         for script in state.open:
             try:
-                command = parse(script.text, lenient=True)
-            except PieceRefusedError:
+                command = parse_command(script.text, lenient=True)
+            except StatementError:
                 continue
             locations[command.kind, command.name] = f"{state.source}:{script.line}"
     return locations
 
 
 def _apply_commands(
-    updated: SettledRows,
+    updated: UpdatedRows,
     before: Mapping[Key, SourcedRow],
     after: Mapping[Key, SourcedRow],
     locations: Mapping[tuple[str, str], str],
@@ -509,7 +527,7 @@ def _apply_commands(
 
 
 def _apply_commands_to_display(
-    updated: SettledRows, base: TextState, states: Sequence[TextState], rejects: Sequence[Reject]
+    updated: UpdatedRows, base: FileState, states: Sequence[FileState], rejects: Sequence[Reject]
 ) -> list[Reject]:
     """Also apply the files' commands to a queue manager's DISPLAY of its own objects.
 
@@ -526,11 +544,11 @@ def _apply_commands_to_display(
     _, after, refused = _run_files_on_base(base, states)
     before = _base_rows(base)
     for key in before.keys() - after.keys():
-        updated.rows.pop(own_key(key, base.qmgr), None)
+        updated.rows.pop(self_display_key(key, base.qmgr), None)
     locations = _command_locations(states)
     for key, row in after.items():
-        new, display_key = _changed_values(before.get(key), row), own_key(key, base.qmgr)
-        supersede(updated.rows, key, new, display_key)
+        new, display_key = _changed_values(before.get(key), row), self_display_key(key, base.qmgr)
+        supersede_display(updated.rows, key, new, display_key)
         if new and display_key and key not in updated.rows:
             # The object has no definition, so its displayed row must record the change.
             existing = updated.rows.get(display_key, {**new, c.OBSERVER: base.qmgr})
@@ -558,7 +576,7 @@ def _command_location(
 
 
 def _with_remote_qmgrs(
-    fresh: Sequence[SourcedRow], updated: SettledRows, owners: Mapping[str, Iterable[str]]
+    fresh: Sequence[SourcedRow], updated: UpdatedRows, owners: Mapping[str, Iterable[str]]
 ) -> list[SourcedRow]:
     """Fill in the remote queue manager of CLUSSDR statuses that lack it, from known CLUSRCVRs."""
     blank = {
@@ -571,20 +589,20 @@ def _with_remote_qmgrs(
     table = "cluster_channels"
     receivers = [x for key, x in updated.rows.items() if key[0] == table and x[c.CHANNEL] in blank]
     receivers += [
-        {c.OBSERVER: EVERYBODY, c.CHANNEL: channel, c.QMGR: qmgr}
+        {c.OBSERVER: DEFAULT_OBSERVER, c.CHANNEL: channel, c.QMGR: qmgr}
         for channel in sorted(blank & owners.keys())
         for qmgr in owners[channel]
     ]
     helpers = [SourcedRow(table, dict(values), _EARLIER, 0) for values in receivers]
-    return list(with_remote([*fresh, *helpers]))[: len(fresh)]
+    return list(fill_remote_qmgrs([*fresh, *helpers]))[: len(fresh)]
 
 
-def _target_keys(updated: SettledRows, row: SourcedRow) -> list[tuple[Key, Row]]:
+def _target_keys(updated: UpdatedRows, row: SourcedRow) -> list[tuple[Key, Row]]:
     """Return the keys that a new row applies to, each with its values.
 
     A row that omits its cluster applies to the object in all of its clusters.
     """
-    key = key_of(row.table, row.values)
+    key = row_key(row.table, row.values)
     if row.values.get(c.CLUSTER) == "" and not row.knows(c.CLUSTER):
         keys = [x for x in updated.rows if x[:-1] == key[:-1]]
         if keys:
@@ -595,7 +613,7 @@ def _target_keys(updated: SettledRows, row: SourcedRow) -> list[tuple[Key, Row]]
     return [(key, row.values)]
 
 
-def _apply_row(updated: SettledRows, row: SourcedRow, key: Key, values: Row) -> Row:
+def _apply_row(updated: UpdatedRows, row: SourcedRow, key: Key, values: Row) -> Row:
     """Store a new row or merge it into the existing one, and return the attributes that it set."""
     old = updated.rows.get(key)
     if old is not None:
@@ -604,8 +622,8 @@ def _apply_row(updated: SettledRows, row: SourcedRow, key: Key, values: Row) -> 
         is_assumed = (old.get(c.SOURCE) or "").endswith(OUTSIDE_FILTER)
         old = None if is_assumed else as_displayed(row.table, old)
     updated.stated_keys.add(key)
-    if row.table == TABLE and old and row.partial:
-        values = overlaid(old, values)
+    if row.table == DEFINITIONS_TABLE and old and row.partial:
+        values = overlay_definition_rows(old, values)
     columns = _stated_columns(row, values)
     stated = values if columns is None else {x: values[x] for x in values if x in columns}
     location = _new_source(row, values)
@@ -618,7 +636,7 @@ def _apply_row(updated: SettledRows, row: SourcedRow, key: Key, values: Row) -> 
         return stated
     retained = {} if columns is None else old
     altered = row.stamp or retained.get(c.ALTERED)
-    mark = filter_of(old)
+    mark = filter_mark(old)
     source = (_unchanged_source(old, stated) or location).removesuffix(mark) + min(
         mark, row.filtered
     )
@@ -637,7 +655,7 @@ def _unchanged_source(old: Row, stated: Row) -> str | None:
     same = all(old.get(column) == value for column, value in stated.items())
     source: str | None = old.get(c.SOURCE)
     is_open = c.CLUSTER in stated and (source or "").endswith(NOT_PLACED)
-    return source if same and not is_shown(source) and not is_open else None
+    return source if same and not is_from_repository(source) and not is_open else None
 
 
 def _stated_columns(row: SourcedRow, values: Row) -> frozenset[str] | None:

@@ -17,22 +17,22 @@ import pyarrow.compute as pc
 
 from clwl_spark.errors import IngestError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.mq.read.records import PassedOver, Reject, TextState
+from clwl_spark.mq.read.records import FileState, PassedOver, Reject
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT, effective_values
 from clwl_spark.snapshots.default_view import (
+    CLUSTER_OBJECT_TABLES,
     OUTSIDE_FILTER,
     SHOWS_IT,
-    TABLES_SHOWN,
     RepositoryConflict,
     ViewMerge,
 )
-from clwl_spark.snapshots.input_files import Sources, passed_over, read_with_notes, sources_of
-from clwl_spark.snapshots.qmgr_rows import TABLES_DISPLAYED, Inventories, Key, key_of, owners_of
-from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, settle
+from clwl_spark.snapshots.input_files import Sources, find_sources, list_skipped, read_with_notes
+from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, Inventories, Key, row_key, row_owners
+from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, apply_qmgr_files
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import ADMINISTRATION, CAPTURES, INGEST_REJECTS, TABLES
 from clwl_spark.tables import columns as c
 
@@ -45,7 +45,7 @@ _BATCH: Final = 20
 """Queue managers whose rows are Python objects at the same time."""
 
 
-class OwnFiles(NamedTuple):
+class QmgrFiles(NamedTuple):
     """A queue manager's files, and the number of rows that they gave to each table."""
 
     files: list[str]
@@ -82,7 +82,7 @@ class SnapshotContent:
     qmgrs: frozenset[str]
     notes: tuple[str, ...] = ()
     is_separable: bool = False
-    repeatable: Mapping[str, OwnFiles] = field(default_factory=dict)
+    repeatable: Mapping[str, QmgrFiles] = field(default_factory=dict)
 
 
 def read_snapshot(
@@ -106,13 +106,13 @@ def read_snapshot(
     readings, notes = _parse_input(files, on_progress)
     merging = merging or base is None
     earlier = {x: _in_snapshot(x, (base or {}).get(x), snapshot_id) for x in CONTENT}
-    states: dict[str, list[TextState]] = defaultdict(list)
+    states: dict[str, list[FileState]] = defaultdict(list)
     for state in (y for x in readings for y in x.states):
         states[state.qmgr].append(state)
     neighbours = Neighbours.of(earlier, (y for x in readings for y in x.states))
     names = [*states]
     batches = (names[at : at + _BATCH] for at in range(0, len(names), _BATCH))
-    owners = {name: owners_of(rows) for name, rows in earlier.items()}
+    owners = {name: row_owners(rows) for name, rows in earlier.items()}
 
     def rows_of(qmgrs: Collection[str], *, wanted: bool = True) -> Tables:
         """Select the earlier rows that belong to these queue managers, or else to all others."""
@@ -137,12 +137,12 @@ def read_snapshot(
     is_separable = merging and not (notes or any(x.ini for x in readings))
     return SnapshotContent(
         tables={name: rows.combine_chunks() for name, rows in tables.items()},
-        given=reported(sum(map(Counter, given.values()), Counter[str]())),
+        given=reported_counts(sum(map(Counter, given.values()), Counter[str]())),
         rejects=rejects,
         used=any(x.used for x in parts),
-        passed=passed_over(readings),
+        passed=list_skipped(readings),
         changes={} if base is None else count_changes(earlier, tables),
-        shown={x: merge.completed[x] for x in TABLES_SHOWN if merge.completed[x]},
+        shown={x: merge.completed[x] for x in CLUSTER_OBJECT_TABLES if merge.completed[x]},
         disagreements=tuple(merge.conflicts),
         qmgrs=frozenset(names),
         notes=tuple(notes),
@@ -151,7 +151,7 @@ def read_snapshot(
     )
 
 
-def reported(given: Counter[str]) -> dict[str, int]:
+def reported_counts(given: Counter[str]) -> dict[str, int]:
     """Select the row counts that a summary shows."""
     return {x: given[x] for x in _COUNTED if given[x] or x not in ON_DEMAND}
 
@@ -161,18 +161,18 @@ def _repeatable_files(
     given: Mapping[str, dict[str, int]],
     rejects: Sequence[Reject],
     merge: ViewMerge,
-) -> dict[str, OwnFiles]:
+) -> dict[str, QmgrFiles]:
     """Find the queue managers whose files would change and report nothing if merged again."""
     files = defaultdict(list)
-    noisy = {x.file for x in rejects} | {x.file for x in passed_over(readings)}
+    noisy = {x.file for x in rejects} | {x.file for x in list_skipped(readings)}
     # What a view shows is merged into definitions, so neither can be skipped without the other.
-    excluded = {name for key in merge.rows if key[1] != EVERYBODY for name in key[1:3]}
+    excluded = {name for key in merge.rows if key[1] != DEFAULT_OBSERVER for name in key[1:3]}
     for reading in readings:
         for state in reading.states:
             files[state.qmgr].append(reading.source)
             if state.open or reading.states[1:] or reading.source in noisy:
                 excluded.add(state.qmgr)
-    return {x: OwnFiles(names, given[x]) for x, names in files.items() if x not in excluded}
+    return {x: QmgrFiles(names, given[x]) for x, names in files.items() if x not in excluded}
 
 
 def _parse_input(
@@ -182,7 +182,7 @@ def _parse_input(
     if isinstance(files, Sources):
         return read_with_notes(files, on_progress)
     if paths := [x for x in files if not isinstance(x, FileReading)]:
-        return read_with_notes(sources_of(paths), on_progress)
+        return read_with_notes(find_sources(paths), on_progress)
     readings = [x for x in files if isinstance(x, FileReading)]
     for reading in readings:
         if reading.error:
@@ -202,7 +202,7 @@ class _UpdatedBatch:
 
 
 def _update_batch(
-    states: Mapping[str, Sequence[TextState]],
+    states: Mapping[str, Sequence[FileState]],
     base: Tables,
     neighbours: Neighbours,
     *,
@@ -212,13 +212,15 @@ def _update_batch(
     earlier: dict[str, dict[str, list[Row]]] = {x: defaultdict(list) for x in states}
     for name, table in base.items():
         old = table.drop_columns(c.SNAPSHOT_ID).to_pylist()
-        for qmgr, row in zip(owners_of(table).to_pylist(), old, strict=True):
+        for qmgr, row in zip(row_owners(table).to_pylist(), old, strict=True):
             earlier[qmgr][name].append(row)
     part, rows = _UpdatedBatch(), dict[Key, Row]()
     for qmgr, files in states.items():
-        updated = settle(qmgr, files, earlier[qmgr], neighbours, merging=merging)
+        updated = apply_qmgr_files(qmgr, files, earlier[qmgr], neighbours, merging=merging)
         rows |= updated.rows
-        part.stated |= {x for x in updated.stated_keys if x[0] in (*TABLES_SHOWN, CAPTURES.name)}
+        part.stated |= {
+            x for x in updated.stated_keys if x[0] in (*CLUSTER_OBJECT_TABLES, CAPTURES.name)
+        }
         part.given[qmgr] = updated.given
         part.rejects += updated.rejects
         part.used |= updated.used
@@ -233,10 +235,11 @@ def _merge_views(
     inventories = Inventories(tables[CAPTURES.name], earlier, stated, merging)
     merge = ViewMerge({}, stated, merging, inventories)
     if any(
-        pc.any(pc.not_equal(tables[x][c.OBSERVER], EVERYBODY)).as_py() for x in TABLES_DISPLAYED
+        pc.any(pc.not_equal(tables[x][c.OBSERVER], DEFAULT_OBSERVER)).as_py()
+        for x in TABLES_WITH_VIEWS
     ):
         merge.rows = {
-            key_of(x, row): row for x in TABLES_DISPLAYED for row in tables[x].to_pylist()
+            row_key(x, row): row for x in TABLES_WITH_VIEWS for row in tables[x].to_pylist()
         }
         merge.run()
         tables.update(_as_tables(merge.rows))
@@ -291,7 +294,7 @@ def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
     )
 
 
-def standing_rejects(
+def remaining_rejects(
     lake: TableSource, snapshot_id: str, sources: Sources, outcome: SnapshotContent, before: Tables
 ) -> list[Reject]:
     """Return the stored rejects that survive a merge: those in other queue managers' files.
@@ -315,7 +318,7 @@ def standing_rejects(
         for table in before.values()
         if c.SOURCE in table.column_names
         for source, qmgr in zip(
-            table[c.SOURCE].to_pylist(), owners_of(table).to_pylist(), strict=True
+            table[c.SOURCE].to_pylist(), row_owners(table).to_pylist(), strict=True
         )
         if source and not source.endswith((SHOWS_IT, OUTSIDE_FILTER))
     }

@@ -19,14 +19,20 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, Role, columns_of
+from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, Role, columns_with_role
 from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.table_source import TableSource, Values, select_rows
-from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY, FILLED, TopologyFrames, read_topology
+from clwl_spark.snapshots.views import (
+    DEFAULT_OBSERVER,
+    FILLED_DEFAULTS,
+    TOPOLOGY_DEFAULTS,
+    TopologyFrames,
+    read_topology,
+)
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
-from clwl_spark.spark.materialize import Materialize, as_it_is, is_seen_to_differ
+from clwl_spark.spark.materialize import Materialize, is_known_unique, keep_lazy
 from clwl_spark.tables import (
     CLUSTER_CHANNELS,
     MESSAGE_CHANNEL_STATUS,
@@ -42,8 +48,8 @@ from clwl_spark.tables import columns as c
 _MAX_KEYS_IN_ERROR: Final = 3
 
 
-def consistent_topology(
-    source: TableSource, snapshot_ids: Sequence[str], materialize: Materialize = as_it_is
+def read_checked_topology(
+    source: TableSource, snapshot_ids: Sequence[str], materialize: Materialize = keep_lazy
 ) -> TopologyFrames:
     """Read the topology for planning. Raise `LakeStateError` if a table has a duplicate key.
 
@@ -58,8 +64,8 @@ def _check_unique_keys(topology: TopologyFrames) -> None:
     """Raise `LakeStateError` if any topology table has a key twice."""
     unchecked = [
         name
-        for name in DEFAULTS
-        if not is_seen_to_differ(getattr(topology, name), TABLES[name].keys)
+        for name in TOPOLOGY_DEFAULTS
+        if not is_known_unique(getattr(topology, name), TABLES[name].keys)
     ]
     names = _tables_with_repeated_hashes(topology, unchecked)
     if not names:
@@ -111,7 +117,7 @@ def _duplicate_keys(topology: TopologyFrames, name: str) -> DataFrame:
 
 _MAX_CAVEAT_ROWS: Final = 100_000
 _ONLY_PUBLICATIONS: Final = frozenset({c.PSMODE, c.PSCLUS, c.PARENT})
-_OBJECTS: Final = [x for x in OBJECT_TABLES if columns_of(x, Role.CAVEAT)]
+_OBJECTS: Final = [x for x in OBJECT_TABLES if columns_with_role(x, Role.CAVEAT)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +167,7 @@ def caveats_for(
 def _attribute_caveats(source: TableSource, snapshot_id: str, table: str) -> Iterator[Caveat]:
     """Yield a caveat for each unmodelled attribute that an object in a table sets."""
     kind, name_column = OBJECT_TABLES[table].kind.upper(), OBJECT_TABLES[table].name
-    columns = columns_of(table, Role.CAVEAT)
+    columns = columns_with_role(table, Role.CAVEAT)
     names = [*dict.fromkeys((c.QMGR, name_column)), *columns]
     rows = source.few_in_memory(table, c.SNAPSHOT_ID, [snapshot_id], _MAX_CAVEAT_ROWS, names=names)
     if rows is None:
@@ -251,7 +257,7 @@ Condition = Callable[[Callable[[str], Any]], Any]
 
 _Value = TypeVar("_Value")
 
-MOST_HELD: Final = 2_000_000
+MAX_ROWS_IN_MEMORY: Final = 2_000_000
 """Larger tables stay in the lake. In practice these are the statuses of thousands of members."""
 
 _MAX_ROWS_IN_FRAME: Final = 100_000
@@ -269,7 +275,7 @@ def every_row(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
     return col(c.SNAPSHOT_ID) == col(c.SNAPSHOT_ID)
 
 
-def among(column: Any, values: Iterable[str]) -> Any:  # noqa: ANN401
+def is_in(column: Any, values: Iterable[str]) -> Any:  # noqa: ANN401
     """Test whether a Spark or Arrow column has one of the values."""
     # Arrow cannot infer the type of an empty list. No MQ name contains a NUL character.
     return column.isin(sorted(values) or ["\0"])
@@ -385,7 +391,7 @@ class Snapshot(TableSource):
         """Read a table from the source and apply this snapshot's edit; None if it is too large."""
         source, edit, ids = self.source, self.edit, [self.snapshot_id]
         if not isinstance(source, Snapshot):
-            limit = MOST_HELD if source.is_local else _MAX_ROWS_IN_FRAME
+            limit = MAX_ROWS_IN_MEMORY if source.is_local else _MAX_ROWS_IN_FRAME
             rows = source.few_in_memory(table, c.SNAPSHOT_ID, ids, limit)
             if rows is None and not source.reads_directly(table, c.SNAPSHOT_ID, ids):
                 frame = source.read_or_empty(table, c.SNAPSHOT_ID, ids)
@@ -504,14 +510,14 @@ class Snapshot(TableSource):
             frame = self.read_or_empty(table)
             frame = frame.where(name.isin(*values))
             if has_views:
-                owners = (F.lit(EVERYBODY), F.col(c.QMGR))
+                owners = (F.lit(DEFAULT_OBSERVER), F.col(c.QMGR))
                 frame = frame.where(F.col(c.OBSERVER).isin(*([observer] if observer else owners)))
             return to_arrow(frame)
         cells = pc.utf8_upper(in_memory[column]) if any_case else in_memory[column]
         rows = in_memory.filter(pc.is_in(cells, pa.array(values, cells.type)))
         if has_views:
             by = rows[c.OBSERVER]
-            is_owners = pc.or_(pc.equal(by, EVERYBODY), pc.equal(by, rows[c.QMGR]))
+            is_owners = pc.or_(pc.equal(by, DEFAULT_OBSERVER), pc.equal(by, rows[c.QMGR]))
             rows = rows.filter(pc.equal(by, observer) if observer else is_owners)
         return rows
 
@@ -520,7 +526,7 @@ class Snapshot(TableSource):
         if isinstance(self.source, Snapshot):
             self.source.check()
         else:
-            self.memo.get("checked", lambda: bool(consistent_topology(self, [self.snapshot_id])))
+            self.memo.get("checked", lambda: bool(read_checked_topology(self, [self.snapshot_id])))
 
     def topology_for(self, requests: Collection[Request]) -> TopologyFrames:
         """Return the part of the topology that planning these requests can read.
@@ -538,21 +544,21 @@ class Snapshot(TableSource):
         senders = {x.qmgr for x in requests}
 
         def own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-            return among(col(c.QMGR), senders)
+            return is_in(col(c.QMGR), senders)
 
         def seen(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-            return among(col(c.OBSERVER), {EVERYBODY, *senders})
+            return is_in(col(c.OBSERVER), {DEFAULT_OBSERVER, *senders})
 
         # A sender's own view stays whole: whether it has any row decides what the sender sees.
         def viewed(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-            return among(col(c.OBSERVER), senders)
+            return is_in(col(c.OBSERVER), senders)
 
         defined = any_of([lambda col: own(col) & seen(col), lambda col: col(c.QSGDISP) == SHARED])
         names = {name for x in requests for name in (x.object_name, x.object_qmgr)}
         names |= self.names("queue_managers", c.DEFXMITQ, own)
         definitions = self.distinct("queues", (c.TARGTYPE, *LEADS_TO), defined)
         names |= {name for _, *named in definitions for name in named if name}
-        queues = any_of([defined, viewed, lambda col: seen(col) & among(col(c.QUEUE), names)])
+        queues = any_of([defined, viewed, lambda col: seen(col) & is_in(col(c.QUEUE), names)])
         tables: dict[str, Condition] = {"queues": queues, "views": viewed}
         is_alias = any(x[0] == TargetType.TOPIC for x in definitions)
         if is_alias or any(x.object_type == ObjectType.TOPIC for x in requests):
@@ -562,14 +568,14 @@ class Snapshot(TableSource):
         return {
             **tables,
             # A workload exit reads the QMID of each destination.
-            "queue_managers": lambda col: among(col(c.QMGR), hosts) | (col(c.QSGNAME) != ""),
+            "queue_managers": lambda col: is_in(col(c.QMGR), hosts) | (col(c.QSGNAME) != ""),
             "cluster_channels": lambda col: (
                 viewed(col)
-                | seen(col) & (among(col(c.QMGR), hosts) | (col(c.QMTYPE) == QmType.REPOS.value))
+                | seen(col) & (is_in(col(c.QMGR), hosts) | (col(c.QMTYPE) == QmType.REPOS.value))
             ),
             "channel_status": lambda col: (
                 own(col)
-                & (among(col(c.REMOTE_QMGR), hosts) | (col(c.CHLTYPE) != ChannelType.CLUSSDR.value))
+                & (is_in(col(c.REMOTE_QMGR), hosts) | (col(c.CHLTYPE) != ChannelType.CLUSSDR.value))
             ),
             "topics": viewed,
             "subscriptions": lambda col: ~every_row(col),
@@ -633,10 +639,10 @@ class Snapshot(TableSource):
 def _one_row_per_object(table: Table, rows: Iterable[Row]) -> list[Row]:
     """Keep one row per object, with defaults. Its owner's view overrides its definition (S2)."""
     keys = [x for x in table.keys if x != c.OBSERVER]
-    defaults = FILLED.get(table.name, {})
+    defaults = FILLED_DEFAULTS.get(table.name, {})
     by_key = {
         tuple(row[x] or "" for x in keys): row
         | {x: y for x, y in defaults.items() if row[x] is None}
-        for row in sorted(rows, key=lambda x: x.get(c.OBSERVER) != EVERYBODY)
+        for row in sorted(rows, key=lambda x: x.get(c.OBSERVER) != DEFAULT_OBSERVER)
     }
     return [by_key[key] for key in sorted(by_key)]

@@ -23,7 +23,7 @@ from pyspark.sql.types import StructType
 
 from clwl_spark.errors import InputError, near_names
 from clwl_spark.mq import vocabulary as v
-from clwl_spark.mq.attributes import Role, columns_of, default_of
+from clwl_spark.mq.attributes import Role, column_default, columns_with_role
 from clwl_spark.mq.vocabulary import Edition, QmType
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.conf import (
@@ -35,12 +35,12 @@ from clwl_spark.spark.conf import (
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand
 from clwl_spark.spark.materialize import (
     Materialize,
-    alike,
-    as_it_is,
     checkpoint,
-    fitting,
+    constant_columns,
     frame_at_hand,
     inline,
+    keep_lazy,
+    materializer_for,
 )
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import TABLES, TOPOLOGY_TABLES
@@ -48,20 +48,20 @@ from clwl_spark.tables import columns as c
 
 VIEWER: Final = "viewer"
 CLUSTERS: Final = "clusters"
-EVERYBODY: Final = "*"
+DEFAULT_OBSERVER: Final = "*"
 """The observer of definitions, and of what the full repositories know: the default view."""
 QUEUES_SEEN_BY: Final = "queues_seen_by"
 CHANNELS_SEEN_BY: Final = "channels_seen_by"
 TOPICS_SEEN_BY: Final = "topics_seen_by"
 VIEW_KEY: Final = (c.SNAPSHOT_ID, VIEWER)
 
-DEFAULTS: Final[dict[str, dict[str, bool | float | int | str]]] = {
-    table: {x: default_of(table, x) for x in columns_of(table, Role.RULE)}
+TOPOLOGY_DEFAULTS: Final[dict[str, dict[str, bool | float | int | str]]] = {
+    table: {x: column_default(table, x) for x in columns_with_role(table, Role.RULE)}
     for table in TOPOLOGY_TABLES
 }
-FILLED: Final = {
+FILLED_DEFAULTS: Final = {
     table: {name: x for name, x in defaults.items() if name not in (c.USAGE, c.PUB_ENABLED)}
-    for table, defaults in DEFAULTS.items()
+    for table, defaults in TOPOLOGY_DEFAULTS.items()
 }
 """Defaults in `TopologyFrames`. A null usage may be unknown, and a null PUB is ASPARENT."""
 
@@ -78,7 +78,7 @@ _UNUSED: Final = (
     *(
         x
         for name in TOPOLOGY_TABLES
-        for x in columns_of(name, Role.COUNT, Role.CAVEAT, Role.DELIVERY)
+        for x in columns_with_role(name, Role.COUNT, Role.CAVEAT, Role.DELIVERY)
     ),
 )
 """Columns that planning never reads."""
@@ -107,7 +107,7 @@ class TopologyFrames:
         On a JVM, planning 2,400 requests inline takes a tenth of the jobs and half the time.
         """
         if not (capabilities(self.queues.sparkSession).runs_jobs and self._is_in_memory):
-            return fitting(requests)
+            return materializer_for(requests)
         is_few = requests <= INTERPRETED_REQUESTS
         fits = is_few or requests * self._max_candidates() <= _MAX_INLINE_CANDIDATES
         return inline if fits else checkpoint
@@ -115,7 +115,7 @@ class TopologyFrames:
     @property
     def _is_in_memory(self) -> bool:
         """Whether the driver holds the rows of all tables."""
-        return all(rows_at_hand(getattr(self, x)) is not None for x in DEFAULTS)
+        return all(rows_at_hand(getattr(self, x)) is not None for x in TOPOLOGY_DEFAULTS)
 
     def _max_candidates(self) -> int:
         """Estimate the most candidates of a request: a queue's instances, or the subscribers."""
@@ -135,7 +135,7 @@ class TopologyFrames:
 
 
 def read_topology(
-    source: TableSource, snapshot_ids: Sequence[str], materialize: Materialize = as_it_is
+    source: TableSource, snapshot_ids: Sequence[str], materialize: Materialize = keep_lazy
 ) -> TopologyFrames:
     """Read the topology tables of some snapshots, with MQ's defaults. Missing tables are empty.
 
@@ -150,10 +150,12 @@ def read_topology(
         if in_memory is not None:
             return _in_memory_frame(source, name, in_memory)
         rows = source.read_or_empty(name, c.SNAPSHOT_ID, snapshot_ids).drop(*_UNUSED)
-        rows = rows.fillna(FILLED[name])
+        rows = rows.fillna(FILLED_DEFAULTS[name])
         return rows if name == "channel_status" else materialize(rows)
 
-    frames = dict(zip(DEFAULTS, run_parallel(source.spark, read, DEFAULTS), strict=True))
+    frames = dict(
+        zip(TOPOLOGY_DEFAULTS, run_parallel(source.spark, read, TOPOLOGY_DEFAULTS), strict=True)
+    )
     return _with_shared_queues(TopologyFrames(**frames), materialize)
 
 
@@ -171,7 +173,7 @@ def has_row(table: DataFrame, condition: Callable[[Callable[[str], Any]], Any]) 
 
 def group_members(queue_managers: DataFrame) -> DataFrame:
     """Return the members of queue-sharing groups: (snapshot_id, qsgname, qmgr) (SEMANTICS S4)."""
-    members = own_qmgrs(queue_managers).where(F.col(c.QSGNAME) != "")
+    members = effective_qmgr_rows(queue_managers).where(F.col(c.QSGNAME) != "")
     return members.select(c.SNAPSHOT_ID, c.QSGNAME, c.QMGR)
 
 
@@ -183,7 +185,7 @@ def _with_shared_queues(topology: TopologyFrames, materialize: Materialize) -> T
     ):
         return topology
     members = inline(group_members(qmgrs))
-    is_default = F.col(c.OBSERVER) == EVERYBODY
+    is_default = F.col(c.OBSERVER) == DEFAULT_OBSERVER
     defined = queues.where(is_default | (F.col(c.OBSERVER) == F.col(c.QMGR)))
     is_shared = (F.col(c.QSGDISP) == v.SHARED) & (F.col(c.QTYPE) == v.QueueType.QLOCAL.value)
     definer = F.min(c.QMGR).over(Window.partitionBy(c.SNAPSHOT_ID, c.QSGNAME, c.QUEUE))
@@ -196,7 +198,7 @@ def _with_shared_queues(topology: TopologyFrames, materialize: Materialize) -> T
         .drop(c.QMGR)
         .join(members, [c.SNAPSHOT_ID, c.QSGNAME])
         .join(defined.select(*key), key, "left_anti")
-        .withColumn(c.OBSERVER, F.when(is_default, EVERYBODY).otherwise(F.col(c.QMGR)))
+        .withColumn(c.OBSERVER, F.when(is_default, DEFAULT_OBSERVER).otherwise(F.col(c.QMGR)))
     )
     every = queues.unionByName(copies.select(*queues.columns))
     return replace(
@@ -206,21 +208,21 @@ def _with_shared_queues(topology: TopologyFrames, materialize: Materialize) -> T
 
 def _in_memory_frame(source: TableSource, name: str, rows: pa.Table) -> DataFrame:
     """Build a DataFrame from a topology table's Arrow rows, with MQ's defaults for nulls."""
-    schema, defaults = TABLES[name].schema, FILLED[name]
+    schema, defaults = TABLES[name].schema, FILLED_DEFAULTS[name]
     columns = {x.name: rows[x.name] for x in schema if x.name not in _UNUSED}
     for x, default in defaults.items():
         columns[x] = pc.fill_null(columns[x], pa.scalar(default, columns[x].type))
     return frame_at_hand(source.spark, pa.table(columns), StructType([schema[x] for x in columns]))
 
 
-def viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
+def describe_viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Add to each distinct (snapshot_id, viewer) its attributes, clusters and observers to use.
 
     A sender without rows gets MQ's defaults (P1).
     """
-    attributes = own_rows(senders, topology.queue_managers, ()).drop(c.QMGR, c.OBSERVER)
+    attributes = local_rows(senders, topology.queue_managers, ()).drop(c.QMGR, c.OBSERVER)
     clusters = (
-        own_rows(senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER))
+        local_rows(senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER))
         .where(F.col(c.CLUSTER) != "")
         .groupBy(*VIEW_KEY)
         .agg(F.collect_set(c.CLUSTER).alias(CLUSTERS))
@@ -228,7 +230,7 @@ def viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     frame = (
         senders.join(attributes, list(VIEW_KEY), "left")
         .join(clusters, list(VIEW_KEY), "left")
-        .fillna(DEFAULTS["queue_managers"])
+        .fillna(TOPOLOGY_DEFAULTS["queue_managers"])
         .withColumn(CLUSTERS, F.coalesce(CLUSTERS, F.array().cast("array<string>")))
     )
     for name, table in (
@@ -240,7 +242,7 @@ def viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     return frame
 
 
-def observers_of(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> dict[str, str]:
+def observers_by_table(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> dict[str, str]:
     """Return, by table, whose view of remote objects a queue manager uses: its own or the default.
 
     Source: SEMANTICS S2.
@@ -259,7 +261,7 @@ def observers_of(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> dict[
         for name, table in tables.items()
     )
     with_own_view = {row[0] for row in reduce(DataFrame.union, displayed).distinct().collect()}
-    return {name: qmgr if name in with_own_view else EVERYBODY for name in tables}
+    return {name: qmgr if name in with_own_view else DEFAULT_OBSERVER for name in tables}
 
 
 def in_clusters(cluster: str) -> Column:
@@ -267,7 +269,7 @@ def in_clusters(cluster: str) -> Column:
     return F.array_contains(CLUSTERS, F.col(cluster))
 
 
-def own_rows(senders: DataFrame, table: DataFrame, key: Sequence[str]) -> DataFrame:
+def local_rows(senders: DataFrame, table: DataFrame, key: Sequence[str]) -> DataFrame:
     """Return each sender's rows about its own objects. Its own view overrides the default view.
 
     Grain: one row per (snapshot_id, viewer, *key). Source: SEMANTICS S2.
@@ -278,15 +280,17 @@ def own_rows(senders: DataFrame, table: DataFrame, key: Sequence[str]) -> DataFr
     joined = senders.select(*VIEW_KEY).join(rows.withColumn(VIEWER, F.col(c.QMGR)), list(VIEW_KEY))
     if cached is not None:
         return joined.select(*VIEW_KEY, *key, *columns)
-    joined = joined.where(F.col(c.OBSERVER).isin(EVERYBODY) | (F.col(c.OBSERVER) == F.col(VIEWER)))
-    best = F.max_by(F.struct(*columns), F.col(c.OBSERVER) != EVERYBODY)
+    joined = joined.where(
+        F.col(c.OBSERVER).isin(DEFAULT_OBSERVER) | (F.col(c.OBSERVER) == F.col(VIEWER))
+    )
+    best = F.max_by(F.struct(*columns), F.col(c.OBSERVER) != DEFAULT_OBSERVER)
     return joined.groupBy(*VIEW_KEY, *key).agg(best.alias("row")).select(*VIEW_KEY, *key, "row.*")
 
 
-def own_qmgrs(queue_managers: DataFrame) -> DataFrame:
+def effective_qmgr_rows(queue_managers: DataFrame) -> DataFrame:
     """Return one row per (snapshot_id, qmgr), preferring the queue manager's own view of itself."""
     senders = queue_managers.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    return own_rows(senders, queue_managers, ()).drop(VIEWER)
+    return local_rows(senders, queue_managers, ()).drop(VIEWER)
 
 
 def _cached_owner_rows(table: DataFrame, key: tuple[str, ...]) -> DataFrame | None:
@@ -309,9 +313,9 @@ def _owner_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
     Return None if a key is null or still occurs twice.
     """
     observer = rows[c.OBSERVER]
-    defined = rows.filter(pc.equal(observer, EVERYBODY))
+    defined = rows.filter(pc.equal(observer, DEFAULT_OBSERVER))
     displayed = rows.filter(
-        pc.and_(pc.equal(observer, rows[c.QMGR]), pc.not_equal(observer, EVERYBODY))
+        pc.and_(pc.equal(observer, rows[c.QMGR]), pc.not_equal(observer, DEFAULT_OBSERVER))
     )
     if displayed.num_rows:
         numbered = defined.select(keys).append_column(_ROW, pa.array(np.arange(defined.num_rows)))
@@ -323,23 +327,23 @@ def _owner_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
     return owned if has_no_nulls and differ else None
 
 
-def has_own_views(table: DataFrame) -> bool:
+def may_have_views(table: DataFrame) -> bool:
     """Return whether a topology table may have rows of any observer but the default one."""
     rows = rows_at_hand(table)
-    return rows is None or pc.unique(rows[c.OBSERVER]).to_pylist() not in ([], [EVERYBODY])
+    return rows is None or pc.unique(rows[c.OBSERVER]).to_pylist() not in ([], [DEFAULT_OBSERVER])
 
 
-def with_limit(rows: DataFrame, queue_managers: DataFrame) -> DataFrame:
+def with_clwlmruc(rows: DataFrame, queue_managers: DataFrame) -> DataFrame:
     """Add the sender's CLWLMRUC, from `queue_managers`, to rows that have snapshot_id and qmgr."""
     senders = rows.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    limits = own_rows(senders, queue_managers, ()).select(
+    limits = local_rows(senders, queue_managers, ()).select(
         c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC
     )
     limit = F.coalesce(c.CLWLMRUC, F.lit(v.DEFAULT_MRUC))
     return rows.join(limits, [c.SNAPSHOT_ID, c.QMGR], "left").withColumn(c.CLWLMRUC, limit)
 
 
-def others_rows(
+def remote_rows(
     looking: DataFrame, table: DataFrame, seen_by: str, also: Sequence[str] = ()
 ) -> DataFrame:
     """Join viewers with the rows of other queue managers' objects that each of them sees (S2).
@@ -357,20 +361,20 @@ def others_rows(
 
 def _with_observer(senders: DataFrame, table: DataFrame, name: str) -> DataFrame:
     """Add a column with the observer to use for a table: the viewer if it has a view, else `*`."""
-    if not has_own_views(table):
-        return senders.withColumn(name, F.lit(EVERYBODY))
+    if not may_have_views(table):
+        return senders.withColumn(name, F.lit(DEFAULT_OBSERVER))
     having_own = (
         table.where(F.col(c.OBSERVER) != F.col(c.QMGR))
         .select(c.SNAPSHOT_ID, F.col(c.OBSERVER).alias(VIEWER), F.col(c.OBSERVER).alias(name))
         .distinct()
     )
-    return senders.join(having_own, list(VIEW_KEY), "left").fillna({name: EVERYBODY})
+    return senders.join(having_own, list(VIEW_KEY), "left").fillna({name: DEFAULT_OBSERVER})
 
 
 QUEUES_FULL_IN: Final = "queues_full_in"
 CHANNELS_FULL_IN: Final = "channels_full_in"
-QUEUES_SIGHT: Final = (QUEUES_SEEN_BY, QUEUES_FULL_IN)
-CHANNELS_SIGHT: Final = (CHANNELS_SEEN_BY, CHANNELS_FULL_IN)
+QUEUE_VIEW_COLUMNS: Final = (QUEUES_SEEN_BY, QUEUES_FULL_IN)
+CHANNEL_VIEW_COLUMNS: Final = (CHANNELS_SEEN_BY, CHANNELS_FULL_IN)
 _REPOSITORIES: Final = "repositories"
 _WHOLE: Final = "whole_tables"
 _LOOKED_UP: Final = (
@@ -391,12 +395,12 @@ def with_first_opens(
         keys: the same (snapshot_id, viewer), if that frame is cheaper to compute.
     """
     if edition == Edition.FIRST or not (
-        has_own_views(topology.queues) or has_own_views(topology.cluster_channels)
+        may_have_views(topology.queues) or may_have_views(topology.cluster_channels)
     ):
         nobody = F.lit(None).cast("array<string>")
         return senders.withColumns({QUEUES_FULL_IN: nobody, CHANNELS_FULL_IN: nobody})
     repositories = (
-        own_rows(
+        local_rows(
             senders if keys is None else keys, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)
         )
         .where(F.col(c.QMTYPE) == QmType.REPOS.value)
@@ -412,11 +416,11 @@ def with_first_opens(
     for table, seen_by, name in _LOOKED_UP:
         is_whole = F.array_contains(_WHOLE, F.lit(table))
         full_in = F.when(is_whole, F.coalesce(_REPOSITORIES, nowhere)).otherwise(nowhere)
-        frame = frame.withColumn(name, F.when(F.col(seen_by) != EVERYBODY, full_in))
+        frame = frame.withColumn(name, F.when(F.col(seen_by) != DEFAULT_OBSERVER, full_in))
     return frame.drop(_REPOSITORIES, _WHOLE)
 
 
-def without_asking(senders: DataFrame) -> DataFrame:
+def drop_unused_first_opens(senders: DataFrame) -> DataFrame:
     """Drop the columns of `with_first_opens` if the rows are in memory and no sender ever asks."""
     rows = rows_at_hand(senders)
     full = [QUEUES_FULL_IN, CHANNELS_FULL_IN]
@@ -426,15 +430,15 @@ def without_asking(senders: DataFrame) -> DataFrame:
     return frame_from_arrow(senders.sparkSession, rows.drop_columns(full), schema)
 
 
-def sight_of(senders: DataFrame, columns: Sequence[str]) -> tuple[str, ...]:
+def present_view_columns(senders: DataFrame, columns: Sequence[str]) -> tuple[str, ...]:
     """Return those of QUEUE_VIEW_COLUMNS or CHANNEL_VIEW_COLUMNS that the senders still have."""
     return tuple(x for x in columns if x in senders.columns)
 
 
-def repositories_asked(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> list[str]:
+def repositories_to_ask(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> list[str]:
     """Return the names of the other full repositories in a queue manager's clusters, sorted."""
     defined = topology.cluster_channels.where(
-        (F.col(c.SNAPSHOT_ID) == snapshot_id) & F.col(c.OBSERVER).isin(EVERYBODY, qmgr)
+        (F.col(c.SNAPSHOT_ID) == snapshot_id) & F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, qmgr)
     )
     memberships = defined.where((F.col(c.QMGR) == qmgr) & (F.col(c.CLUSTER) != ""))
     full = defined.where((F.col(c.QMTYPE) == QmType.REPOS.value) & (F.col(c.QMGR) != qmgr))
@@ -442,18 +446,18 @@ def repositories_asked(qmgr: str, snapshot_id: str, topology: TopologyFrames) ->
     return sorted(row[c.QMGR] for row in repositories.select(c.QMGR).distinct().collect())
 
 
-def clusters_held(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> set[str]:
+def repository_clusters(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> set[str]:
     """Return the clusters of which a queue manager is a full repository, by its own definitions."""
     channels = topology.cluster_channels.where(
         (F.col(c.SNAPSHOT_ID) == snapshot_id)
         & (F.col(c.QMGR) == qmgr)
-        & F.col(c.OBSERVER).isin(EVERYBODY, qmgr)
+        & F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, qmgr)
         & (F.col(c.QMTYPE) == QmType.REPOS.value)
     )
     return {row[c.CLUSTER] for row in channels.select(c.CLUSTER).distinct().collect()}
 
 
-def partly_shown(
+def incomplete_repository_views(
     qmgr: str, snapshot_id: str, topology: TopologyFrames, view: Mapping[str, str]
 ) -> tuple[str, ...]:
     """Return the tables in which a full repository uses its own view, although that is incomplete.
@@ -461,7 +465,7 @@ def partly_shown(
     `view` is the queue manager's `observers_by_table`.
     """
     displayed = [table for table, observer in view.items() if observer == qmgr]
-    if not displayed or not clusters_held(qmgr, snapshot_id, topology):
+    if not displayed or not repository_clusters(qmgr, snapshot_id, topology):
         return ()
     rows = topology.views.where(
         (F.col(c.SNAPSHOT_ID) == snapshot_id) & (F.col(c.OBSERVER) == qmgr) & F.col(c.WHOLE)
@@ -470,7 +474,7 @@ def partly_shown(
     return tuple(x for x in displayed if x not in complete)
 
 
-def others_asked(
+def remote_rows_after_first_open(
     looking: DataFrame,
     table: DataFrame,
     view_columns: Sequence[str],
@@ -487,17 +491,17 @@ def others_asked(
     Grain: one row per (row of `looking`, row of the table). `first_open` marks the added rows.
     """
     (seen_by, *asks), (name, also) = view_columns, by
-    visible = others_rows(looking.drop(*asks), table, seen_by, also)
+    visible = remote_rows(looking.drop(*asks), table, seen_by, also)
     visible = visible.withColumn(c.FIRST_OPEN, F.lit(False))
     if not asks:
         return visible
     (full_in,) = asks
-    asking = looking.where(F.col(full_in).isNotNull()).withColumn(seen_by, F.lit(EVERYBODY))
+    asking = looking.where(F.col(full_in).isNotNull()).withColumn(seen_by, F.lit(DEFAULT_OBSERVER))
     cached = table.where(F.col(c.OBSERVER) != F.col(c.QMGR)).select(
         c.SNAPSHOT_ID, F.col(c.OBSERVER).alias(VIEWER), name
     )
     looked_up = (
-        others_rows(asking, table, seen_by, also)
+        remote_rows(asking, table, seen_by, also)
         .where(~F.array_contains(full_in, F.col(c.CLUSTER)))
         .drop(full_in)
         .join(cached, [*VIEW_KEY, name], "left_anti")
@@ -528,22 +532,24 @@ def channels_in_view(
     is true if any of the queue manager's channels in the cluster is (P8).
     """
     looking, also = _channel_lookups(senders, (CHANNELS_SEEN_BY,), targets)
-    others = others_rows(looking, topology.cluster_channels, CHANNELS_SEEN_BY, also)
+    others = remote_rows(looking, topology.cluster_channels, CHANNELS_SEEN_BY, also)
     return _combine_channels(
         others, _local_channels(senders, topology, targets), _CHANNEL_COLUMNS, topology
     )
 
 
-def channels_asked(
+def channels_after_first_open(
     senders: DataFrame, topology: TopologyFrames, targets: DataFrame | None = None
 ) -> DataFrame:
     """Return `channels_in_view`, plus the channels that a first open adds, marked `first_open`.
 
     `senders` is the result of `with_first_opens`.
     """
-    view_columns = sight_of(senders, CHANNELS_SIGHT)
+    view_columns = present_view_columns(senders, CHANNEL_VIEW_COLUMNS)
     looking, also = _channel_lookups(senders, view_columns, targets)
-    others = others_asked(looking, topology.cluster_channels, view_columns, (c.QMGR, also))
+    others = remote_rows_after_first_open(
+        looking, topology.cluster_channels, view_columns, (c.QMGR, also)
+    )
     local = _local_channels(senders, topology, targets).withColumn(c.FIRST_OPEN, F.lit(False))
     return _combine_channels(others, local, (*_CHANNEL_COLUMNS, c.FIRST_OPEN), topology)
 
@@ -562,7 +568,7 @@ def _local_channels(
     senders: DataFrame, topology: TopologyFrames, targets: DataFrame | None
 ) -> DataFrame:
     """Return each sender's own CLUSRCVRs; with `targets`, only if it is its own target."""
-    local = own_rows(senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).join(
+    local = local_rows(senders, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).join(
         senders.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
     )
     return local if targets is None else local.join(targets, [*VIEW_KEY, c.QMGR], "left_semi")
@@ -574,7 +580,9 @@ def _combine_channels(
     """Combine remote and local channels. SUSPEND applies per queue manager and cluster (P8)."""
     names = (*VIEW_KEY, CLUSTERS, c.QMGR, *columns)
     together = others.select(*names).union(local.select(*names))
-    if alike(topology.cluster_channels, [c.SUSPENDED], [c.SNAPSHOT_ID, c.QMGR, c.CLUSTER]):
+    if constant_columns(
+        topology.cluster_channels, [c.SUSPENDED], [c.SNAPSHOT_ID, c.QMGR, c.CLUSTER]
+    ):
         return together
     of_cluster = Window.partitionBy(*VIEW_KEY, c.QMGR, c.CLUSTER)
     return together.withColumn(c.SUSPENDED, F.max(c.SUSPENDED).over(of_cluster))
@@ -593,7 +601,7 @@ def with_channel_status(
     is_sender = F.col(c.CHLTYPE) == v.ChannelType.CLUSSDR.value
     instances = topology.channel_status.where(
         ~is_sender | (F.col(c.REMOTE_QMGR) != F.col(c.QMGR))
-    ).select(*status_ends(), c.CHANNEL, c.STATUS)
+    ).select(*status_key_columns(), c.CHANNEL, c.STATUS)
     if targets is not None:
         instances = instances.join(targets, [*VIEW_KEY, c.QMGR], "left_semi")
     tiered = instances.withColumn(c.STATUS_TIER, status_tier(F.col(c.STATUS)))
@@ -607,7 +615,7 @@ def with_channel_status(
     )
 
 
-def status_ends() -> list[Column]:
+def status_key_columns() -> list[Column]:
     """Return a status row's snapshot_id, the `viewer` that has it, and the CLUSRCVR's `qmgr`."""
     is_sender = F.col(c.CHLTYPE) == v.ChannelType.CLUSSDR.value
     to = F.when(is_sender, F.col(c.REMOTE_QMGR)).otherwise(F.col(c.QMGR))
@@ -626,19 +634,19 @@ class UnknownQueueManagerError(InputError):
 
 def defined_qmgrs(topology: TopologyFrames) -> DataFrame:
     """Return the (snapshot_id, qmgr) whose own definitions are known, not only others' views."""
-    is_definition = F.col(c.OBSERVER).isin(EVERYBODY) | (F.col(c.OBSERVER) == F.col(c.QMGR))
+    is_definition = F.col(c.OBSERVER).isin(DEFAULT_OBSERVER) | (F.col(c.OBSERVER) == F.col(c.QMGR))
     rows = (
         table.where(is_definition).select(c.SNAPSHOT_ID, c.QMGR) for table in _qmgr_tables(topology)
     )
     return reduce(DataFrame.union, rows).distinct()
 
 
-def names_defined(topology: TopologyFrames) -> frozenset[str]:
+def defined_qmgr_names(topology: TopologyFrames) -> frozenset[str]:
     """Collect the names of the `defined_qmgrs` in a topology of one snapshot."""
     return frozenset(str(row[c.QMGR]) for row in defined_qmgrs(topology).collect())
 
 
-def is_defined(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> bool:
+def has_qmgr(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> bool:
     """Return whether a snapshot has any row about a queue manager, its channels or its queues."""
     is_about_it = (F.col(c.QMGR) == qmgr) & (F.col(c.SNAPSHOT_ID) == snapshot_id)
     rows = (table.where(is_about_it).select(c.QMGR).limit(1) for table in _qmgr_tables(topology))

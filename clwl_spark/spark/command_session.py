@@ -10,13 +10,13 @@ from py4j.protocol import Py4JError
 from pyspark.sql import SparkSession
 
 from clwl_spark.spark.internals import has_jvm, silence_accumulator_errors
-from clwl_spark.spark.signals import on_stop, repeating
+from clwl_spark.spark.signals import on_stop, repeating_in_background
 
 _CANCEL_SECONDS: Final = 0.2
 
 
 @contextmanager
-def commanded(spark: SparkSession, *, verbose: bool) -> Iterator[None]:
+def stopping_on_signal(spark: SparkSession, *, verbose: bool) -> Iterator[None]:
     """During the block, make a signal cancel Spark's jobs, for which other threads may wait.
 
     Spark's own error logs are turned off, unless `verbose` or `spark.log.level` is set. A session
@@ -38,7 +38,9 @@ def commanded(spark: SparkSession, *, verbose: bool) -> Iterator[None]:
         except BaseException:
             # Cancel from another thread, because this one's JVM connection is in a call.
             stack.enter_context(
-                repeating(context.cancelAllJobs, _CANCEL_SECONDS, (Py4JError, OSError))
+                repeating_in_background(
+                    context.cancelAllJobs, _CANCEL_SECONDS, (Py4JError, OSError)
+                )
             )
             raise
 

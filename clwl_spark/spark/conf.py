@@ -22,7 +22,7 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.spark.embedded import is_embedded
 
-SETTINGS_TAKEN: Final = frozenset(
+SERVERLESS_SETTINGS: Final = frozenset(
     {
         "spark.databricks.execution.timeout",
         "spark.sql.ansi.enabled",
@@ -61,38 +61,38 @@ def capabilities(spark: SparkSession) -> Capabilities:
     return _SAIL if is_embedded(spark) else _SPARK
 
 
-def limit(spark: SparkSession, folder: str) -> None:
+def limit_to_serverless(spark: SparkSession, folder: str) -> None:
     """Use only serverless features from now on, keeping rows in `folder`; '' lifts the limits."""
     if folder:
         setattr(spark, _FOLDER, folder.rstrip("/"))
-    elif limited_to(spark):
+    elif serverless_folder(spark):
         delattr(spark, _FOLDER)
 
 
-def limited_to(spark: SparkSession) -> str:
+def serverless_folder(spark: SparkSession) -> str:
     """Return the folder in which a serverless session keeps rows; '' for any other session."""
     folder: str = getattr(spark, _FOLDER, "")
     return folder
 
 
-def new_folder(spark: SparkSession) -> str:
+def new_serverless_folder(spark: SparkSession) -> str:
     """Return the path of a new folder for a serverless session's rows, without creating it."""
-    return f"{limited_to(spark)}/{uuid.uuid4().hex}"
+    return f"{serverless_folder(spark)}/{uuid.uuid4().hex}"
 
 
-def takes_setting(spark: SparkSession, name: str) -> bool:
+def allows_setting(spark: SparkSession, name: str) -> bool:
     """Return whether the session may read and change a setting."""
-    return not limited_to(spark) or name in SETTINGS_TAKEN
+    return not serverless_folder(spark) or name in SERVERLESS_SETTINGS
 
 
 def setting(spark: SparkSession, name: str, absent: str) -> str:
     """Return a Spark setting's value; `absent` if it is unset or may not be read."""
     # Spark rejects a default that the setting could not have, but accepts None.
-    value = spark.conf.get(name, None) if takes_setting(spark, name) else None
+    value = spark.conf.get(name, None) if allows_setting(spark, name) else None
     return absent if value is None else str(value)
 
 
-MOMENTS_AS_NUMBERS: Final = {"spark.sql.parquet.outputTimestampType": "TIMESTAMP_MICROS"}
+TIMESTAMPS_AS_MICROS: Final = {"spark.sql.parquet.outputTimestampType": "TIMESTAMP_MICROS"}
 """Spark's default is INT96, which most readers take for nanoseconds. They then cannot read the
 years 1 and 9999."""
 
@@ -114,7 +114,7 @@ def with_settings(spark: SparkSession, settings: Mapping[str, str]) -> Iterator[
     try:
         with _CHANGING:
             changed = _LAYERS.setdefault(spark, {})
-            for name in (x for x in settings if takes_setting(spark, x)):
+            for name in (x for x in settings if allows_setting(spark, x)):
                 layers = changed.setdefault(name, {None: None})
                 current = layers[next(reversed(layers))] = spark.conf.get(name, None)
                 layers[block] = settings[name]
@@ -136,7 +136,7 @@ SHARED_SETTINGS: Final[Mapping[str, str]] = {
     "spark.sql.extensions": "io.delta.sql.DeltaSparkSessionExtension",
     "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
     "spark.sql.session.timeZone": "UTC",
-    **MOMENTS_AS_NUMBERS,
+    **TIMESTAMPS_AS_MICROS,
 }
 INTERPRETED: Final = {
     "spark.sql.adaptive.enabled": "false",
@@ -190,7 +190,7 @@ Every broadcast and sort allocates its own memory page, 64 MB by default, howeve
 Without C2, the JVM's code cache defaults to 48 MB, which is too small for Spark's planning.
 """
 
-ROWS_BEYOND_JAVA: Final = {
+PLANNING_WORK: Final = {
     "spark.driver.extraJavaOptions": (
         "-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=240m -XX:+UseParallelGC"
     )
@@ -246,7 +246,7 @@ def max_driver_rows(spark: SparkSession) -> int:
     return EMBEDDED_DRIVER_ROWS if is_embedded(spark) else ONE_TASK_ROWS
 
 
-def small_logs(spark: SparkSession) -> dict[str, str]:
+def small_log_settings(spark: SparkSession) -> dict[str, str]:
     """Return the setting that keeps Delta from replaying a log in 50 tasks, unless it is set."""
     return {_LOG_PARTITIONS: setting(spark, _LOG_PARTITIONS, "2")}
 
@@ -290,4 +290,4 @@ def _with_jvm_settings(
     """Apply settings for a block on Apache Spark; do nothing on the embedded engine."""
     if is_embedded(spark):
         return nullcontext()
-    return with_settings(spark, {**small_logs(spark), **settings})
+    return with_settings(spark, {**small_log_settings(spark), **settings})

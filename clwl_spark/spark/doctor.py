@@ -23,7 +23,7 @@ from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.embedded import (
     embedded_session,
     server_port,
-    why_not_here,
+    why_no_embedded_engine,
 )
 from clwl_spark.spark.libraries import REQUIREMENTS, SAIL, install_command
 from clwl_spark.spark.local import spark_session
@@ -68,7 +68,7 @@ class Check:
     required: bool = True
 
 
-def checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -> list[Check]:
+def run_static_checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -> list[Check]:
     """Run every check that starts no engine. The file of tested versions may be missing."""
     return [
         check_python(sys.version_info[:3]),
@@ -181,7 +181,7 @@ def check_lock(lock: Path) -> Check:
 
 def check_embedded() -> Check:
     """Check that the embedded engine starts and can run a query."""
-    if lacking := why_not_here():
+    if lacking := why_no_embedded_engine():
         problem, _, remedy = lacking.partition(": ")
         return Check("engine embedded", ok=False, found=problem, remedy=remedy)
     try:

@@ -34,7 +34,7 @@ from clwl_spark.spark.machine import (
     with_environment,
 )
 from clwl_spark.spark.private_port import LOOPBACK, private_port
-from clwl_spark.spark.signals import repeating, uninterrupted
+from clwl_spark.spark.signals import repeating_in_background, uninterrupted
 
 _CLIENT: Final = ("grpc", "grpc_status", "google.rpc", "google.protobuf", "zstandard")
 """What PySpark's Connect client imports, apart from pandas and pyarrow."""
@@ -56,7 +56,7 @@ _OF_BLOCK: Final[ContextVar[list[Path] | None]] = ContextVar("folders of a block
 _PLAIN: Final = re.compile(r"[\w./+=-]*", re.ASCII)
 
 
-def why_not_here() -> str:
+def why_no_embedded_engine() -> str:
     """Return why the embedded engine is not available in this Python; '' if it is."""
     try:
         installed = metadata.version("pysail")
@@ -120,7 +120,7 @@ def _connect(port: int, scratch: Path) -> Iterator[SparkSession]:
         setattr(session, _SCRATCH, scratch)
         setattr(session, _PORT, port)
         ping = partial(session.conf.get, "spark.sql.session.timeZone")
-        with private_port(port), repeating(ping, _ALIVE_SECONDS, (PySparkException,)):
+        with private_port(port), repeating_in_background(ping, _ALIVE_SECONDS, (PySparkException,)):
             yield session
     finally:
         if session is not None:

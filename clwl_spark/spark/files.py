@@ -16,7 +16,7 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.errors import EngineError
 from clwl_spark.filesystem import files
-from clwl_spark.spark.conf import limited_to
+from clwl_spark.spark.conf import serverless_folder
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.internals import default_file_system, hadoop_file, has_jvm
 
@@ -78,12 +78,12 @@ def hadoop_path(spark: SparkSession, location: str) -> HadoopPath | None:
     return None if file is None else HadoopPath(*file)
 
 
-def without_patterns(path: str) -> str:
+def escape_glob(path: str) -> str:
     """Escape the characters that Spark would read as a pattern in a path."""
     return "".join(f"\\{x}" if x in _GLOB else x for x in path)
 
 
-def keeps_files_here(spark: SparkSession) -> bool:
+def shares_local_files(spark: SparkSession) -> bool:
     """Return whether a path without a scheme is local for the session too.
 
     A Connect server is assumed to be on another machine.
@@ -91,12 +91,14 @@ def keeps_files_here(spark: SparkSession) -> bool:
     return is_embedded(spark) or default_file_system(spark).startswith("file:")
 
 
-def files_at(spark: SparkSession, location: str, column: Literal["path", "content"]) -> list[str]:
+def read_small_files(
+    spark: SparkSession, location: str, column: Literal["path", "content"]
+) -> list[str]:
     """Return the paths or texts of a small file, or of a folder's files, through a session."""
-    if not limited_to(spark) and (path := hadoop_path(spark, location)):
+    if not serverless_folder(spark) and (path := hadoop_path(spark, location)):
         return [x.read() if column == "content" else x.path.toString() for x in path.files()]
     try:
-        frame = spark.read.format("binaryFile").load(without_patterns(location))
+        frame = spark.read.format("binaryFile").load(escape_glob(location))
         return [x[0] for x in frame.selectExpr(f"CAST({column} AS STRING)").collect()]
     except AnalysisException as error:
         if error.getCondition() != "PATH_NOT_FOUND":
@@ -113,7 +115,7 @@ def delete_folder(spark: SparkSession, folder: str) -> None:
     if is_embedded(spark):
         files.delete_folder(folder)
         return
-    if limited_to(spark) and Path(folder.removeprefix("file:")).is_dir():
+    if serverless_folder(spark) and Path(folder.removeprefix("file:")).is_dir():
         # The driver sees a volume too. The folder's name is random, so it is the same folder.
         files.delete_folder(folder.removeprefix("file:"))
         return
@@ -127,7 +129,7 @@ def delete_folder(spark: SparkSession, folder: str) -> None:
         )
 
 
-def forget_folder(spark: SparkSession, folder: str) -> None:
+def delete_or_warn(spark: SparkSession, folder: str) -> None:
     """Delete a serverless session's temporary folder, or log where it was left."""
     try:
         delete_folder(spark, folder)
@@ -136,7 +138,7 @@ def forget_folder(spark: SparkSession, folder: str) -> None:
         structlog.get_logger().warning("rows kept", left_in=folder, why=why)
 
 
-def refuse_lasting(spark: SparkSession, folder: str) -> None:
+def require_deletable(spark: SparkSession, folder: str) -> None:
     """Raise `EngineError` if a Connect server can write to a folder, but not delete it again."""
     if not is_embedded(spark) and not has_jvm(spark):
         spark.range(1).write.parquet(folder)

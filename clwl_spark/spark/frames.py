@@ -19,12 +19,12 @@ from clwl_spark.spark.embedded import is_embedded, new_scratch_folder
 from clwl_spark.spark.internals import (
     collect_with_schema,
     empty_relation,
-    known_to_have,
     local_relation,
+    set_cached_schema,
 )
 from clwl_spark.tables.declare import from_arrow_schema, to_arrow_schema
 
-MOST_ROWS: Final = 2**31 - 1
+MAX_LIMIT: Final = 2**31 - 1
 """The greatest value that `DataFrame.limit` accepts."""
 
 
@@ -82,7 +82,7 @@ def frame_from_arrow(
     frame = _inline_for_sail(spark, bare, columns) or spark.createDataFrame(
         _without_empty_chunks(bare), columns
     )
-    known_to_have(frame, columns)
+    set_cached_schema(frame, columns)
     return with_rows(frame, bare) if bare.nbytes <= INLINE_BYTES else frame
 
 
@@ -157,7 +157,7 @@ def _to_ipc_stream(table: pa.Table, schema: pa.Schema) -> bytes:
     return bytes(sink.getvalue())
 
 
-def with_one_of(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:
+def where_in(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]) -> DataFrame:
     """Select the rows that have one of the values in a column; all rows if `column` is blank."""
     if not column:
         return frame

@@ -142,7 +142,7 @@ def keeping_active_session() -> Iterator[None]:
 # The Spark Connect client. Each of these saves calls to the server, or memory.
 
 
-def known_to_have(frame: DataFrame, types: StructType) -> None:
+def set_cached_schema(frame: DataFrame, types: StructType) -> None:
     """Set the schema that a Connect frame caches, so that it does not ask the server for it."""
     if hasattr(frame, "_cached_schema"):
         frame._cached_schema = types  # type: ignore[attr-defined]

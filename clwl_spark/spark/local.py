@@ -39,7 +39,7 @@ from clwl_spark.spark.runtime.jars import delta_jars
 from clwl_spark.spark.runtime.java import java_home
 from clwl_spark.spark.signals import uninterrupted
 
-MOST_MEMORY_GIGABYTES: Final = 6
+MAX_MEMORY_GIGABYTES: Final = 6
 
 _JAVA_OPTIONS: Final = "spark.driver.extraJavaOptions"
 _WORKERS_OF: Final = "spark.python.daemon.module"
@@ -218,4 +218,4 @@ def _master_threads(master: str) -> int:
 
 def _memory_gigabytes() -> int:
     """Return half of this machine's memory, but at least one and at most six gigabytes."""
-    return max(1, min(MOST_MEMORY_GIGABYTES, machine_memory_mib() // 2048))
+    return max(1, min(MAX_MEMORY_GIGABYTES, machine_memory_mib() // 2048))

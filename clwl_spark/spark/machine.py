@@ -143,7 +143,7 @@ def map_in_processes(function: Callable[[Task], Done], tasks: Sequence[Task]) ->
         with suppress(OSError, NotImplementedError, BrokenProcessPool):
             pool = ProcessPoolExecutor(count, get_context("spawn"), _init_worker)
             try:
-                with without_program():
+                with without_main_module():
                     size = 1 + len(tasks) // (count * _CHUNKS_PER_PROCESS)
                     results = pool.map(function, tasks, chunksize=size)
                 for result in results:
@@ -161,7 +161,7 @@ def _init_worker() -> None:
 
 
 @contextmanager
-def without_program() -> Iterator[None]:
+def without_main_module() -> Iterator[None]:
     """Hide `__main__` during the block, so that new processes do not rerun the user's script."""
     program = sys.modules[_MAIN]
     sys.modules[_MAIN] = ModuleType(_MAIN)
@@ -202,7 +202,7 @@ class TemporaryFolder:
 
     def __init__(self, prefix: str) -> None:
         """Delete abandoned folders, and create one whose name starts with one of PREFIXES."""
-        sweep()
+        delete_abandoned_folders()
         self.path = Path(tempfile.mkdtemp(prefix=prefix))
         self._lock: int | None = _try_lock(self.path)
 
@@ -214,7 +214,7 @@ class TemporaryFolder:
         self._lock = None
 
 
-def sweep() -> None:
+def delete_abandoned_folders() -> None:
     """Delete the temporary folders that this user's killed processes have left."""
     parent = Path(tempfile.gettempdir())
     with suppress(OSError):

@@ -20,9 +20,9 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
-from clwl_spark.spark.conf import limited_to, new_folder
+from clwl_spark.spark.conf import new_serverless_folder, serverless_folder
 from clwl_spark.spark.embedded import is_embedded, new_scratch_folder, scratch_released
-from clwl_spark.spark.files import forget_folder
+from clwl_spark.spark.files import delete_or_warn
 from clwl_spark.spark.frames import (
     frame_from_arrow,
     frame_from_rows,
@@ -35,10 +35,10 @@ from clwl_spark.tables.declare import from_arrow_schema
 
 Materialize = Callable[[DataFrame], DataFrame]
 
-FEW: Final = 1_000
+MAX_INLINE_ROWS: Final = 1_000
 """Up to this many requests, the rows that belong to them are small enough for the driver."""
 
-ROWS_HERE: Final = 1_000_000
+DRIVER_ROWS: Final = 1_000_000
 """Up to this many rows of plans, about 200 MB, are read and written in this process."""
 
 
@@ -70,7 +70,7 @@ def persisted(frame: DataFrame) -> Iterator[DataFrame]:
     if is_embedded(frame.sparkSession):
         yield checkpoint(frame)
         return
-    if limited_to(frame.sparkSession):
+    if serverless_folder(frame.sparkSession):
         with _stored_for_block(frame) as rows:
             yield rows
         return
@@ -83,7 +83,7 @@ def persisted(frame: DataFrame) -> Iterator[DataFrame]:
         cached.unpersist()
 
 
-def as_it_is(frame: DataFrame) -> DataFrame:
+def keep_lazy(frame: DataFrame) -> DataFrame:
     """Return the frame unchanged: the `Materialize` that computes nothing."""
     return frame
 
@@ -105,7 +105,7 @@ def _compute_and_store(frame: DataFrame, level: StorageLevel | None) -> DataFram
     """Store a frame's rows in the way that its session supports, and return a frame over them."""
     if is_embedded(frame.sparkSession):
         return _store_in_scratch(frame)
-    if limited_to(frame.sparkSession):
+    if serverless_folder(frame.sparkSession):
         return _store_until_released(frame)
     stored = frame.localCheckpoint(storageLevel=level)
     block = _KEPT.get()
@@ -130,7 +130,7 @@ def _store_in_scratch(frame: DataFrame) -> DataFrame:
 def _store_until_released(frame: DataFrame) -> DataFrame:
     """Write a serverless frame to files that last until the `releasing` block ends."""
     spark, block = frame.sparkSession, _KEPT.get()
-    folder = new_folder(spark)
+    folder = new_serverless_folder(spark)
     if block is not None:
         folder = f"{block.folders.setdefault(spark, folder)}/{uuid.uuid4().hex}"
     return _write_and_read(frame, folder)
@@ -139,11 +139,11 @@ def _store_until_released(frame: DataFrame) -> DataFrame:
 @contextmanager
 def _stored_for_block(frame: DataFrame) -> Iterator[DataFrame]:
     """Write a serverless frame to files, yield a frame over them, and then delete them."""
-    folder = new_folder(frame.sparkSession)
+    folder = new_serverless_folder(frame.sparkSession)
     try:
         yield _write_and_read(frame, folder)
     finally:
-        forget_folder(frame.sparkSession, folder)
+        delete_or_warn(frame.sparkSession, folder)
 
 
 def _write_and_read(frame: DataFrame, folder: str) -> DataFrame:
@@ -191,7 +191,7 @@ def releasing() -> Iterator[None]:
         _KEPT.reset(outer)
         clear_is_empty_cache()
         for spark, folder in block.folders.items():
-            forget_folder(spark, folder)
+            delete_or_warn(spark, folder)
         if block.rdds:
             unpersist_rdds(block.rdds)
 
@@ -207,7 +207,7 @@ def inline(frame: DataFrame) -> DataFrame:
     return frame_at_hand(frame.sparkSession, *typed_rows(frame))
 
 
-def mapped(
+def map_batches(
     frame: DataFrame,
     function: Callable[[Iterable[pa.RecordBatch]], Iterator[pa.RecordBatch]],
     schema: pa.Schema,
@@ -233,7 +233,7 @@ def select_at_hand(frame: DataFrame, names: Sequence[str]) -> DataFrame:
     return selected if rows is None else with_rows(selected, rows.select([*names]))
 
 
-def is_seen_to_differ(frame: DataFrame, names: Sequence[str]) -> bool:
+def is_known_unique(frame: DataFrame, names: Sequence[str]) -> bool:
     """Return whether a frame's attached rows show that these columns are a unique key."""
     rows = rows_at_hand(frame)
     if rows is None:
@@ -241,7 +241,9 @@ def is_seen_to_differ(frame: DataFrame, names: Sequence[str]) -> bool:
     return bool(rows.group_by([*names]).aggregate([]).num_rows == rows.num_rows)
 
 
-def alike(frame: DataFrame, names: Sequence[str], within: Sequence[str] = ()) -> frozenset[str]:
+def constant_columns(
+    frame: DataFrame, names: Sequence[str], within: Sequence[str] = ()
+) -> frozenset[str]:
     """Return those of `names` that have one value per group of `within`.
 
     The result is empty unless the frame is materialized. It may omit a column with only nulls.
@@ -272,6 +274,6 @@ def broadcast_if_small(frame: DataFrame, keep: Materialize) -> DataFrame:
     return F.broadcast(stored) if stored.count() <= BROADCAST_ROWS else stored
 
 
-def fitting(rows: int) -> Materialize:
+def materializer_for(rows: int) -> Materialize:
     """Return `inline` for few rows, and otherwise `checkpoint`."""
-    return inline if rows <= FEW else checkpoint
+    return inline if rows <= MAX_INLINE_ROWS else checkpoint

@@ -29,7 +29,7 @@ def run_parallel(
         return [x.result() for x in futures]
 
 
-def cores(spark: SparkSession) -> int:
+def session_cores(spark: SparkSession) -> int:
     """Return how many tasks the session runs at a time."""
     if is_embedded(spark):
         return machine_cores()
@@ -41,7 +41,7 @@ def cores(spark: SparkSession) -> int:
         return int(parts.count())
 
 
-def has_all_cores(spark: SparkSession) -> bool:
+def runs_on_this_machine(spark: SparkSession) -> bool:
     """Return whether the session's tasks run only on this process's own cores."""
     if is_embedded(spark):
         return True

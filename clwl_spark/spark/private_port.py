@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from clwl_spark.errors import SetupError
-from clwl_spark.spark.signals import repeating
+from clwl_spark.spark.signals import repeating_in_background
 
 LOOPBACK: Final = "127.0.0.1"
 
@@ -57,7 +57,7 @@ def private_port(port: int) -> Iterator[None]:
             def admit_own() -> None:
                 _admit(listener, _connecting_ports(port, frozenset(_socket_descriptors())))
 
-            stack.enter_context(repeating(admit_own, _ADMIT_SECONDS, (OSError,)))
+            stack.enter_context(repeating_in_background(admit_own, _ADMIT_SECONDS, (OSError,)))
             if any(x.state == _ESTABLISHED and x.uid != os.geteuid() for x in _sockets(port)):
                 raise SetupError(
                     "another user connected to the embedded engine while it was starting, so clwl "

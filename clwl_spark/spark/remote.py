@@ -14,7 +14,7 @@ _GONE_SECONDS: Final = 60
 """How long a server that has answered before may be unreachable."""
 
 
-def refuse_silent_server(address: str) -> None:
+def require_server(address: str) -> None:
     """Raise `SetupError` if an `sc://` address is invalid, or no server answers there.
 
     PySpark would keep trying for a quarter of an hour. Other addresses start their own server.
@@ -37,7 +37,7 @@ def refuse_silent_server(address: str) -> None:
 
 def remote_session(address: str) -> SparkSession:
     """Return the session of SPARK_REMOTE, whose calls fail soon once its server is gone."""
-    refuse_silent_server(address)
+    require_server(address)
     session = SparkSession.builder.getOrCreate()
     if address.startswith("sc://"):
         session.client.set_retry_policies([_RetryWhileReachable(DefaultChannelBuilder(address))])

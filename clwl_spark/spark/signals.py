@@ -10,7 +10,7 @@ from typing import Final
 
 
 @contextmanager
-def repeating(
+def repeating_in_background(
     do: Callable[[], object], seconds: float, faults: tuple[type[Exception], ...]
 ) -> Iterator[None]:
     """Call a function every `seconds` in a thread during the block, ignoring `faults`.
@@ -109,7 +109,11 @@ def ending_on_signals() -> Iterator[None]:
             signal.pthread_kill(threading.main_thread().ident or 0, lost.pop())
 
     try:
-        with _hiding_dropped_stops(), on_stop(end), repeating(send_again, _LOOK_SECONDS, ()):
+        with (
+            _hiding_dropped_stops(),
+            on_stop(end),
+            repeating_in_background(send_again, _LOOK_SECONDS, ()),
+        ):
             yield
     except Exception as error:
         if received:  # a scheduler also kills the JVM, so stopping it fails

@@ -9,7 +9,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.streaming.listener import StreamingQueryProgress
 
 from clwl_spark.errors import raised_within
-from clwl_spark.spark.conf import limit, limited_to, reading_logs
+from clwl_spark.spark.conf import limit_to_serverless, reading_logs, serverless_folder
 from clwl_spark.spark.internals import has_jvm, keeping_active_session
 
 BatchFunction = Callable[[DataFrame, int], None]
@@ -26,9 +26,9 @@ _STATE_METRICS: Final = (
 """The metrics that are summed over a stream's stateful operators."""
 
 
-def batches_run_here(spark: SparkSession) -> bool:
+def batches_run_in_process(spark: SparkSession) -> bool:
     """Return whether a stream's batch function runs in this process, and so can set variables."""
-    return has_jvm(spark) and not limited_to(spark)
+    return has_jvm(spark) and not serverless_folder(spark)
 
 
 def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict[str, int]:
@@ -54,7 +54,7 @@ def _run_once(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict
     with (
         reading_logs(rows.sparkSession),
         keeping_active_session(),
-        released_callback(function, limited_to(rows.sparkSession)) as callback,
+        released_callback(function, serverless_folder(rows.sparkSession)) as callback,
     ):
         query = (
             rows.writeStream.foreachBatch(callback)
@@ -64,10 +64,10 @@ def _run_once(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict
         )
         query.awaitTermination()
         batches = [x for x in query.recentProgress if x.numInputRows]
-        return figures_of(batches[-1]) if batches else {}
+        return progress_metrics(batches[-1]) if batches else {}
 
 
-def figures_of(progress: StreamingQueryProgress) -> dict[str, int]:
+def progress_metrics(progress: StreamingQueryProgress) -> dict[str, int]:
     """Return a batch's metrics under Spark's names, as a StreamingQueryListener gets them.
 
     These are `numInputRows`, the milliseconds of each step (`durationMs.addBatch`), and sums over
@@ -93,7 +93,7 @@ def released_callback(function: BatchFunction, rows_in: str = "") -> Iterator[Ba
     slot = [function]
 
     def call(frame: DataFrame, batch_id: int) -> None:
-        limit(frame.sparkSession, rows_in)
+        limit_to_serverless(frame.sparkSession, rows_in)
         slot[0](frame, batch_id)
 
     try:

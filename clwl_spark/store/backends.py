@@ -18,22 +18,22 @@ from clwl_spark.filesystem.locations import is_store, is_uri
 from clwl_spark.spark.conf import setting
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.store import local_reads
-from clwl_spark.store.commits import mark_transaction, unwritable
+from clwl_spark.store.commits import mark_transaction, why_unwritable
 from clwl_spark.store.creation import delta_table, has_log
 from clwl_spark.store.maintenance import compact_in_passing
 from clwl_spark.store.protocol import (
     NO_TRANSACTION,
     Transaction,
-    is_odd_place,
+    has_unsafe_name,
     newest_transaction,
-    opened,
+    open_table,
     unknown_features,
 )
 from clwl_spark.store.spark_tables import (
     TableNames,
-    is_appended,
+    has_transaction_by_spark,
     is_only_appended,
-    load_if_there,
+    load_if_exists,
     table_detail,
 )
 from clwl_spark.store.table_access import TableAccess
@@ -63,7 +63,7 @@ class SparkBackend:
 
     def has_table(self, table: str) -> bool:
         """Return whether a table exists. One in a folder need not be readable."""
-        return load_if_there(self.lake, table) is not None
+        return load_if_exists(self.lake, table) is not None
 
     def is_known_absent(self, table: str) -> bool:
         """Return whether a table certainly does not exist, without asking Spark."""
@@ -92,7 +92,7 @@ class SparkBackend:
 
     def probe_transaction(self, table: str, transaction: Transaction) -> bool:
         """Return whether an existing table has a transaction. Spark needs the right to write."""
-        return is_appended(self.lake, TABLES[table], transaction)
+        return has_transaction_by_spark(self.lake, TABLES[table], transaction)
 
     def mark(self, table: str, transaction: Transaction) -> None:
         """Commit a transaction without rows, if it could be read back."""
@@ -144,7 +144,7 @@ class DeltaRsBackend(SparkBackend):
     needs_jobs: ClassVar[bool] = False
 
     def open_log(self, table: str) -> DeltaTable | None:
-        return opened(self.lake.path(table))
+        return open_table(self.lake.path(table))
 
     def has_table(self, table: str) -> bool:
         return has_log(self.lake.path(table))
@@ -170,7 +170,7 @@ class DeltaRsBackend(SparkBackend):
     def newest_transaction(self, table: str, application: str) -> int:
         """Read an application's newest transaction version from the log, even if it has expired."""
         folder = self.lake.path(table)
-        delta = opened(folder)
+        delta = open_table(folder)
         return NO_TRANSACTION if delta is None else newest_transaction(folder, delta, application)
 
     def probe_transaction(self, table: str, transaction: Transaction) -> bool:
@@ -191,7 +191,7 @@ class DeltaRsBackend(SparkBackend):
     def takes_files(self, table: str) -> bool:
         """Return whether the table's protocol, constraints and partitions allow adding files."""
         folder = self.lake.path(table)
-        return not is_odd_place(folder) and not unwritable(folder, TABLES[table])
+        return not has_unsafe_name(folder) and not why_unwritable(folder, TABLES[table])
 
     def unknown_features(self, table: str) -> list[str]:
         """Return the features in the table's protocol that this package does not support."""
@@ -224,5 +224,5 @@ def identity_of(folder: str) -> tuple[str, int] | None:
     """Return the ID and newest version of the table in a folder; None if there is no table."""
     if not has_log(folder):
         return None
-    table = opened(folder) or delta_table(folder)
+    table = open_table(folder) or delta_table(folder)
     return str(table.metadata().id), int(table.version())

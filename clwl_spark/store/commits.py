@@ -11,18 +11,18 @@ from deltalake.transaction import AddAction
 
 from clwl_spark.errors import InputError
 from clwl_spark.filesystem.files import delete_file, parquet_file
-from clwl_spark.filesystem.locations import joined, name_of
+from clwl_spark.filesystem.locations import base_name, join_path
 from clwl_spark.store.creation import CONSTRAINT, delta_table
 from clwl_spark.store.local_writes import CommitOptions, commit
-from clwl_spark.store.maintenance import removal_of
+from clwl_spark.store.maintenance import period_removal
 from clwl_spark.store.periods import Period
 from clwl_spark.store.protocol import (
-    opened,
-    opened_to_write,
+    column_types,
+    open_table,
+    open_to_write,
     partitions_among,
-    types_of,
-    unread_features,
-    unwritten_features,
+    unreadable_features,
+    unwritable_features,
 )
 from clwl_spark.tables import Table
 from clwl_spark.tables.require import wrong_columns
@@ -37,13 +37,13 @@ class DataFile:
     statistics: dict[str, Any]
 
 
-def unreadable(folder: str, table: Table) -> str:
+def why_unreadable(folder: str, table: Table) -> str:
     """Return why a table's Parquet files cannot be read directly; '' if they can."""
-    delta = opened(folder)
+    delta = open_table(folder)
     if delta is None:
         return f"{folder} is not a table in a local folder"
-    needs = [f"needs a Delta reader that supports {x}" for x in unread_features(delta)]
-    wrong = wrong_columns(types_of(delta), table)
+    needs = [f"needs a Delta reader that supports {x}" for x in unreadable_features(delta)]
+    wrong = wrong_columns(column_types(delta), table)
     reasons = (
         *_partition_reasons(partitions_among(delta, table.names)),
         *_type_reasons(wrong),
@@ -52,9 +52,9 @@ def unreadable(folder: str, table: Table) -> str:
     return next((f"{table.name} {x}" for x in reasons), "")
 
 
-def unwritable(folder: str, table: Table) -> str:
+def why_unwritable(folder: str, table: Table) -> str:
     """Return why Parquet files cannot be added to a table directly; '' if they can."""
-    delta = opened(folder)
+    delta = open_table(folder)
     if delta is None:
         return f"{folder} is not a table in a local folder"
     properties = delta.metadata().configuration
@@ -63,7 +63,7 @@ def unwritable(folder: str, table: Table) -> str:
     constraints += [
         f"has an invariant on {x['name']}" for x in fields if "delta.invariants" in x["metadata"]
     ]
-    needs = [f"needs a Delta writer that supports {x}" for x in unwritten_features(delta)]
+    needs = [f"needs a Delta writer that supports {x}" for x in unwritable_features(delta)]
     partitioned = _partition_reasons(delta.metadata().partition_columns)
     reasons = (*partitioned, *_schema_reasons(delta, table), *constraints, *needs)
     return next((f"{table.name} {x}" for x in reasons), "")
@@ -91,7 +91,7 @@ def commit_files(
 
     def append(delta: DeltaTable, options: CommitOptions) -> None:
         _enforce_not_null(folder, delta, files)
-        removal = [] if replacing is None else removal_of(folder, delta, replacing)
+        removal = [] if replacing is None else period_removal(folder, delta, replacing)
         if replacing is not None:
             # In any later version, a compaction may have moved the old rows to other files.
             options["commit_properties"].max_commit_retries = 0
@@ -99,7 +99,7 @@ def commit_files(
 
     commit(
         folder,
-        lambda: opened_to_write(folder) or delta_table(folder),
+        lambda: open_to_write(folder) or delta_table(folder),
         append,
         (application, version),
         conflicts=0 if replacing is None else 3,
@@ -109,15 +109,15 @@ def commit_files(
 def _enforce_not_null(folder: str, delta: DeltaTable, files: Sequence[DataFile]) -> None:
     """Delete the files and raise if they break a NOT NULL, which delta-rs would not check."""
     required = [x.name for x in delta.schema().fields if not x.nullable]
-    paths = [joined(folder, x.name) for x in files] if required else []
+    paths = [join_path(folder, x.name) for x in files] if required else []
     column = next(filter(None, (_first_column_with_null(x, required) for x in paths)), None)
     if column:
         for path in paths:
             delete_file(path)
         raise InputError(
-            f"cannot write to table '{name_of(folder)}': its column {column} is NOT NULL, but the "
-            f"new rows have nulls in it. Run ALTER TABLE ... ALTER COLUMN {column} DROP NOT NULL, "
-            "then run `clwl route` again"
+            f"cannot write to table '{base_name(folder)}': its column {column} is NOT NULL, but "
+            f"the new rows have nulls in it. Run ALTER TABLE ... ALTER COLUMN {column} DROP NOT "
+            "NULL, then run `clwl route` again"
         )
 
 
@@ -147,7 +147,7 @@ def mark_transaction(folder: str, application: str, version: int) -> None:
 
 def _schema_reasons(delta: DeltaTable, table: Table) -> list[str]:
     """Return the differences from the declared schema that rule out adding files directly."""
-    types = types_of(delta)
+    types = column_types(delta)
     wrong = [x.name for x in table.columns if types.get(x.name, x.optional and x.type) != x.type]
     fields = delta.schema().fields
     added = [x.name for x in fields if x.name not in table.names and not x.nullable]

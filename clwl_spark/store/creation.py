@@ -18,8 +18,8 @@ from deltalake import DeltaTable
 
 from clwl_spark.errors import CannotWriteError, StorageError, is_full_disk
 from clwl_spark.filesystem import access
-from clwl_spark.filesystem.files import is_file, refusal, write_new
-from clwl_spark.filesystem.locations import absolute, is_store, joined, name_of
+from clwl_spark.filesystem.files import as_store_error, is_file, write_new
+from clwl_spark.filesystem.locations import absolute, base_name, is_store, join_path
 from clwl_spark.store.retention import RETENTION_PROPERTIES
 from clwl_spark.store.table_access import note_written
 from clwl_spark.tables import Column, Table
@@ -29,7 +29,7 @@ LOG: Final = "_delta_log"
 _PLAIN: Final = re.compile(r"[\w .:+-]*", re.ASCII)
 _FEED: Final = "delta.enableChangeDataFeed"
 CONSTRAINT: Final = "delta.constraints."
-MEANWHILE: Final = "_meanwhile"
+INTERIM_SUFFIX: Final = "_meanwhile"
 """Ends the name of a CHECK that stands in for one that Spark is replacing."""
 _FIRST: Final = f"{0:020}.json"
 _LAST_CHECKPOINT: Final = "_last_checkpoint"
@@ -37,17 +37,20 @@ _LAST_CHECKPOINT: Final = "_last_checkpoint"
 
 def has_log(folder: str) -> bool:
     """Return whether the folder has a Delta log, without listing an object store."""
-    log = joined(folder, LOG)
+    log = join_path(folder, LOG)
     if not is_store(folder):
         return Path(log).is_dir()
     # Log clean-up deletes the first commit, but only once there is a checkpoint.
-    return is_file(joined(log, _FIRST)) or is_file(joined(log, _LAST_CHECKPOINT))
+    return is_file(join_path(log, _FIRST)) or is_file(join_path(log, _LAST_CHECKPOINT))
 
 
 def create_statement(name: str, table: Table) -> str:
     """Return the SQL that creates the table under a name, with its constraints and comments."""
-    columns = ",\n  ".join(map(declared, table.columns))
-    pairs = (f"'{name}' = '{_escape_quotes(value)}'" for name, value in properties(table).items())
+    columns = ",\n  ".join(map(column_definition, table.columns))
+    pairs = (
+        f"'{name}' = '{_escape_quotes(value)}'"
+        for name, value in declared_properties(table).items()
+    )
     listed = ", ".join(pairs)
     return (
         f"CREATE TABLE IF NOT EXISTS {name} (\n  {columns}\n) USING DELTA "
@@ -67,13 +70,13 @@ def tag_statement(name: str, tags: Mapping[str, str]) -> str:
     return f"ALTER TABLE {name} SET TAGS ({pairs})"
 
 
-def declared(column: Column) -> str:
+def column_definition(column: Column) -> str:
     """Return a column's definition in SQL, with its type, NOT NULL and comment."""
     null = " NOT NULL" if column.required else ""
     return f"`{column.name}` {column.type}{null} COMMENT '{_escape_quotes(column.comment)}'"
 
 
-def properties(table: Table) -> dict[str, str]:
+def declared_properties(table: Table) -> dict[str, str]:
     """Return the Delta properties of a table: its CHECKs, change data feed and statistics."""
     values = {_check_property(x): x.check for x in table.columns if x.check is not None}
     if table.change_feed:
@@ -88,7 +91,7 @@ def _check_property(column: Column) -> str:
     return f"{CONSTRAINT}{column.name}_in_range"
 
 
-def has_properties(actual: Mapping[str, str], table: Table) -> bool:
+def has_declared_properties(actual: Mapping[str, str], table: Table) -> bool:
     """Return whether `actual` has exactly the table's declared properties, ignoring blanks.
 
     The CHECK of an optional column may be absent, because adding the column does not add it. The
@@ -96,12 +99,14 @@ def has_properties(actual: Mapping[str, str], table: Table) -> bool:
     may also turn on the change data feed, which every writer here supports.
     """
     later = {_check_property(x) for x in table.columns if x.optional} - {*actual}
-    expected = {x: y.replace(" ", "") for x, y in properties(table).items() if x not in later}
+    expected = {
+        x: y.replace(" ", "") for x, y in declared_properties(table).items() if x not in later
+    }
     free = {*RETENTION_PROPERTIES, *([] if table.change_feed else [_FEED])}
     return {x: y.replace(" ", "") for x, y in actual.items() if x not in free} == expected
 
 
-def old_checks(actual: Mapping[str, str], table: Table) -> dict[str, str]:
+def outdated_checks(actual: Mapping[str, str], table: Table) -> dict[str, str]:
     """Return the declared CHECKs, by name, that differ from those in the properties `actual`.
 
     Blanks are ignored, because Spark stores a CHECK token by token. A CHECK whose replacement was
@@ -109,10 +114,10 @@ def old_checks(actual: Mapping[str, str], table: Table) -> dict[str, str]:
     """
     return {
         name.removeprefix(CONSTRAINT): check
-        for name, check in properties(table).items()
+        for name, check in declared_properties(table).items()
         if name.startswith(CONSTRAINT)
         and (
-            name + MEANWHILE in actual
+            name + INTERIM_SUFFIX in actual
             or actual.get(name, check).replace(" ", "") != check.replace(" ", "")
         )
     }
@@ -125,14 +130,14 @@ def renewal_statements(name: str, actual: Mapping[str, str], table: Table) -> li
     is killed, the table has a CHECK, and the next process sees what is left to do.
     """
     steps = []
-    for check, condition in old_checks(actual, table).items():
-        if CONSTRAINT + check + MEANWHILE not in actual:
-            steps.append(f"ADD CONSTRAINT {check}{MEANWHILE} CHECK ({condition})")
+    for check, condition in outdated_checks(actual, table).items():
+        if CONSTRAINT + check + INTERIM_SUFFIX not in actual:
+            steps.append(f"ADD CONSTRAINT {check}{INTERIM_SUFFIX} CHECK ({condition})")
         if CONSTRAINT + check in actual:
             steps.append(f"DROP CONSTRAINT {check}")
         steps += [
             f"ADD CONSTRAINT {check} CHECK ({condition})",
-            f"DROP CONSTRAINT {check}{MEANWHILE}",
+            f"DROP CONSTRAINT {check}{INTERIM_SUFFIX}",
         ]
     return [f"ALTER TABLE {name} {step}" for step in steps]
 
@@ -154,7 +159,7 @@ def create_in_folder(folder: str, table: Table) -> bool:
     Raises:
         CannotWriteError: the disk or the user's quota is full.
     """
-    first = joined(folder, LOG, _FIRST)
+    first = join_path(folder, LOG, _FIRST)
     if has_log(folder) if is_store(folder) else not _is_blank(Path(folder)):
         return False
     note_written(folder)
@@ -184,7 +189,7 @@ def _is_blank(folder: Path) -> bool:
 def _first_commit(table: Table) -> list[dict[str, Any]]:
     """Return the actions of the commit that creates a table."""
     now = time.time_ns() // 1_000_000
-    configuration = properties(table)
+    configuration = declared_properties(table)
     parameters = {
         "partitionBy": "[]",
         "description": table.comment,
@@ -250,9 +255,9 @@ def delta_table(folder: str, version: int | None = None) -> DeltaTable:
 def _open_in_store(folder: str, version: int | None = None) -> DeltaTable:
     """Open a table in an object store, and turn the store's errors into `StorageError`."""
     try:
-        return DeltaTable(folder, version=version, storage_options=access.options(folder))
+        return DeltaTable(folder, version=version, storage_options=access.delta_options(folder))
     except OSError as error:
-        refused = refusal(folder, error)
+        refused = as_store_error(folder, error)
         if refused is None:
             raise
         raise refused from None
@@ -261,7 +266,7 @@ def _open_in_store(folder: str, version: int | None = None) -> DeltaTable:
 def _await_newest_commit(folder: str, table: DeltaTable) -> DeltaTable:
     """Reopen a table until the store's listing has the newest commit that exists by name."""
     newest = table.version()
-    while is_file(joined(folder, LOG, f"{newest + 1:020}.json")):
+    while is_file(join_path(folder, LOG, f"{newest + 1:020}.json")):
         newest += 1
     for wait in _WAITS:
         if table.version() >= newest:
@@ -271,6 +276,6 @@ def _await_newest_commit(folder: str, table: DeltaTable) -> DeltaTable:
     if table.version() >= newest:
         return table
     raise StorageError(
-        f"the object store does not list the latest commit ({newest}) of table {name_of(folder)} "
+        f"the object store does not list the latest commit ({newest}) of table {base_name(folder)} "
         "yet. Wait a moment and run the command again; it resumes where it stopped"
     )

@@ -17,9 +17,9 @@ from urllib.parse import unquote
 
 from pyspark.sql import SparkSession
 
-from clwl_spark.filesystem.files import files_in, is_file, read_text
-from clwl_spark.filesystem.locations import joined, name_of
-from clwl_spark.spark.files import files_at
+from clwl_spark.filesystem.files import is_file, list_files, read_text
+from clwl_spark.filesystem.locations import base_name, join_path
+from clwl_spark.spark.files import read_small_files
 from clwl_spark.store.creation import LOG
 
 COMPACTION: Final = "clwl maintain: compaction"
@@ -80,7 +80,7 @@ def commit_info(actions: Actions) -> CommitInfo:
     return next((x["commitInfo"] for x in actions if "commitInfo" in x), {})
 
 
-def of_actions(actions: Actions) -> Commit:
+def classify_actions(actions: Actions) -> Commit:
     """Classify a commit by its actions in the log."""
     adds, removes = (
         any(x[kind].get("dataChange", True) for x in actions if kind in x)
@@ -89,7 +89,7 @@ def of_actions(actions: Actions) -> Commit:
     return _classify(commit_info(actions), adds=adds, removes=removes)
 
 
-def of_history(info: CommitInfo) -> Commit:
+def classify_history_row(info: CommitInfo) -> Commit:
     """Classify a commit by its row of DESCRIBE HISTORY, which does not list its files."""
     operation = info.get("operation")
     if operation in _LEAVE_ROWS or info.get("userMetadata") == COMPACTION:
@@ -130,12 +130,12 @@ COMMIT_FILE: Final = re.compile(r"\d{20}\.json")
 _AGAIN: Final = "-again-"
 
 
-def repeating(application: str, table_version: int) -> str:
+def repeat_application(application: str, table_version: int) -> str:
     """Return the application id under which a batch is written to a table a second time."""
     return f"{application}{_AGAIN}{table_version}"
 
 
-def actions_of(commit: str) -> list[dict[str, Any]]:
+def parse_commit(commit: str) -> list[dict[str, Any]]:
     """Parse a commit's JSON into its actions, without the kinds that a writer lists as null."""
     lines = (json.loads(x) for x in commit.split("\n") if x.strip())
     return [{kind: x for kind, x in line.items() if x is not None} for line in lines]
@@ -189,13 +189,13 @@ def undone_by_restore(folder: str, application: str) -> set[int]:
 
 
 def _commits_newest_first(folder: str) -> Iterator[tuple[int, Actions]]:
-    for file in reversed(files_in(joined(folder, LOG))):
+    for file in reversed(list_files(join_path(folder, LOG))):
         if COMMIT_FILE.fullmatch(file.name):
             try:
                 text = read_text(file.place)
             except FileNotFoundError:  # another writer is cleaning up the log
                 return
-            yield int(file.name[:20]), actions_of(text)
+            yield int(file.name[:20]), parse_commit(text)
 
 
 def _transaction_versions(actions: Actions, application: str) -> set[int]:
@@ -267,23 +267,27 @@ class Offsets:
         return str(self._read_json_line("metadata", 0).get("id", ""))
 
     def _has_file(self, name: str) -> bool:
-        file = joined(self.folder, name)
-        return is_file(file) if self.spark is None else bool(files_at(self.spark, file, "path"))
+        file = join_path(self.folder, name)
+        return (
+            is_file(file)
+            if self.spark is None
+            else bool(read_small_files(self.spark, file, "path"))
+        )
 
     def _batch_numbers(self, part: str) -> list[int]:
         """Return the batch numbers that name the files in a subfolder, in ascending order."""
-        folder = joined(self.folder, part)
+        folder = join_path(self.folder, part)
         if self.spark is None:
-            names = [x.name for x in files_in(folder)]
+            names = [x.name for x in list_files(folder)]
         else:
-            names = [*map(name_of, files_at(self.spark, folder, "path"))]
+            names = [*map(base_name, read_small_files(self.spark, folder, "path"))]
         return sorted(int(x) for x in names if x.isdecimal())
 
     def _read_json_line(self, name: str, line: int) -> dict[str, Any]:
         """Parse one line of a checkpoint file as a JSON object; empty if that fails."""
-        file, spark = joined(self.folder, name), self.spark
+        file, spark = join_path(self.folder, name), self.spark
         try:
-            text = read_text(file) if spark is None else files_at(spark, file, "content")[0]
+            text = read_text(file) if spark is None else read_small_files(spark, file, "content")[0]
             parsed = json.loads(text.splitlines()[line])
         except (OSError, ValueError, IndexError):
             return {}

@@ -11,15 +11,15 @@ from pyspark.sql import Row
 
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.files import files_at
+from clwl_spark.spark.files import read_small_files
 from clwl_spark.store.backends import identity_of
 from clwl_spark.store.creation import LOG
-from clwl_spark.store.delta_log import Commit, actions_of, of_actions, of_history
+from clwl_spark.store.delta_log import Commit, classify_actions, classify_history_row, parse_commit
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import commit_actions
 from clwl_spark.store.protocol import log_state
 from clwl_spark.store.spark_tables import table_detail, table_history
-from clwl_spark.tables.timestamps import MILLISECOND, moment_at
+from clwl_spark.tables.timestamps import MILLISECOND, from_epoch_micros
 
 _FIRST_LOOK: Final = 16
 """How many recent commits are searched first for a version."""
@@ -32,26 +32,26 @@ def commits_after(
     last = lake.version(table) if upto is None else upto
     if lake.uses_delta_rs:
         try:
-            return [*map(of_actions, commit_actions(lake.path(table), version + 1, last))]
+            return [*map(classify_actions, commit_actions(lake.path(table), version + 1, last))]
         except (OSError, ValueError):
             return None
     rows = _history_rows(lake, table, range(version + 1, last + 1), last - version)
-    return None if len(rows) < last - version else [of_history(x.asDict()) for x in rows]
+    return None if len(rows) < last - version else [classify_history_row(x.asDict()) for x in rows]
 
 
-def changes_after(lake: Lake, table: str, version: int, upto: int | None = None) -> bool | None:
+def has_changes_after(lake: Lake, table: str, version: int, upto: int | None = None) -> bool | None:
     """Return whether any of `commits_after` changed rows; None if the log has lost some."""
     commits = commits_after(lake, table, version, upto)
     return None if commits is None else any(x.changes_rows for x in commits)
 
 
-def brings_rows(lake: Lake, table: str, version: int) -> bool | None:
+def may_add_rows_after(lake: Lake, table: str, version: int) -> bool | None:
     """Return whether a commit after a version may have added rows; None if the log lost some."""
     commits = commits_after(lake, table, version)
     return None if commits is None else any(x.new_rows != 0 for x in commits)
 
 
-def is_made_after(lake: Lake, table: str, version: int, time: datetime) -> bool:
+def is_committed_after(lake: Lake, table: str, version: int, time: datetime) -> bool:
     """Return whether a version's commit has a later timestamp; False if it has none."""
     try:
         if lake.uses_delta_rs:
@@ -59,7 +59,7 @@ def is_made_after(lake: Lake, table: str, version: int, time: datetime) -> bool:
         else:
             actions = _actions_if_newer(lake, table, version, time)
         timestamp = next(x["commitInfo"]["timestamp"] for x in actions if "commitInfo" in x)
-        return moment_at(int(timestamp) * MILLISECOND) > time
+        return from_epoch_micros(int(timestamp) * MILLISECOND) > time
     except (OSError, ValueError, KeyError, TypeError, StopIteration):
         return False
 
@@ -74,10 +74,12 @@ def _actions_if_newer(lake: Lake, table: str, version: int, time: datetime) -> l
         return []
     detail = table_detail(lake.spark, lake.sql_name(table))
     try:
-        texts = files_at(lake.spark, f"{detail.location}/{LOG}/{version:020}.json", "content")
+        texts = read_small_files(
+            lake.spark, f"{detail.location}/{LOG}/{version:020}.json", "content"
+        )
     except (PySparkException, Py4JJavaError):  # a catalog denies access to its managed files
         return []
-    return [x for text in texts for x in actions_of(text)]
+    return [x for text in texts for x in parse_commit(text)]
 
 
 def _history_rows(lake: Lake, table: str, versions: range, limit: int) -> list[Row]:
@@ -100,10 +102,10 @@ States = tuple[tuple[object, ...] | None, ...]
 """As `Versions`, with a fingerprint that distinguishes the logs of two copies of a table."""
 
 
-def versions_of(lake: TableSource, tables: Iterable[str]) -> Versions | None:
+def table_versions(lake: TableSource, tables: Iterable[str]) -> Versions | None:
     """Return the ID and newest version of each table; None if that would need Spark."""
     if isinstance(lake, Snapshot):
-        return versions_of(lake.source, tables)
+        return table_versions(lake.source, tables)
     if not isinstance(lake, Lake) or lake.memory is not None:  # Tables in memory never change.
         return tuple(None for _ in tables)
     if not lake.uses_delta_rs:
@@ -114,14 +116,14 @@ def versions_of(lake: TableSource, tables: Iterable[str]) -> Versions | None:
         return None
 
 
-def states_of(lake: TableSource, tables: Sequence[str]) -> States | None:
+def table_states(lake: TableSource, tables: Sequence[str]) -> States | None:
     """As `table_versions`, for caches that must notice when the lake is replaced by a copy.
 
     Copies of a table have its ID, and can reach the same version by other commits.
     """
     if isinstance(lake, Snapshot):
-        return states_of(lake.source, tables)
-    versions = versions_of(lake, tables)
+        return table_states(lake.source, tables)
+    versions = table_versions(lake, tables)
     if versions is None or not isinstance(lake, Lake):
         return versions
     return tuple(

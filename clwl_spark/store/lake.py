@@ -22,25 +22,25 @@ from clwl_spark.filesystem.files import copy_into
 from clwl_spark.filesystem.locations import is_store, is_uri
 from clwl_spark.snapshots.table_source import TableSource, WritableSource
 from clwl_spark.spark.embedded import new_scratch_folder, scratch_released
-from clwl_spark.spark.files import delete_folder, keeps_files_here
+from clwl_spark.spark.files import delete_folder, shares_local_files
 from clwl_spark.spark.frames import (
     frame_from_arrow,
     frame_from_rows,
     rows_at_hand,
     to_arrow,
-    with_one_of,
+    where_in,
 )
-from clwl_spark.spark.materialize import ROWS_HERE, rows_in_files
+from clwl_spark.spark.materialize import DRIVER_ROWS, rows_in_files
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store import local_reads
 from clwl_spark.store.backends import DeltaRsBackend, SparkBackend
 from clwl_spark.store.commits import DataFile, commit_files
 from clwl_spark.store.creation import (
     LOG,
+    column_definition,
     create_in_folder,
     create_statement,
-    declared,
-    old_checks,
+    outdated_checks,
     renewal_statements,
     spark_one_of,
 )
@@ -51,50 +51,50 @@ from clwl_spark.store.local_writes import (
     append_rows,
     change_rows,
     clear_rows,
-    deletable,
     delete_rows,
     expire_rows,
     merge_rows,
+    needs_spark_writer,
     one_of,
+    open_if_deletable,
     renew_checks,
     replace_rows,
-    takes_spark,
     update_rows,
 )
 from clwl_spark.store.periods import OneOf, Period, time_literal
 from clwl_spark.store.protocol import (
     Transaction,
-    as_of,
-    is_odd_place,
-    odd_place,
-    opened,
-    rows_of,
-    types_of,
-    unread_features,
+    arrow_dataset,
+    column_types,
+    describe_unsafe_name,
+    has_unsafe_name,
+    open_table,
+    query_version,
+    unreadable_features,
 )
 from clwl_spark.store.spark_tables import (
     after_replace,
     append_frame,
     change_frame,
     clear_by_spark,
-    ddl_named,
     delete_by_spark,
-    load_if_there,
+    explaining_ddl_errors,
+    load_if_exists,
     load_table,
     merge_frame,
     name_in_catalog,
     name_of_folder,
+    read_small_table,
     replace_frame,
-    small_table,
     table_version,
     update_frame,
     was_small,
     writing_through,
 )
-from clwl_spark.store.stored_changes import StoredChange, steps_among, with_steps
+from clwl_spark.store.stored_changes import StoredChange, timeline_steps, with_steps
 from clwl_spark.tables import MESSAGES, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.require import refuse_wrong, require
+from clwl_spark.tables.require import check_column_types, conform_to_table
 from clwl_spark.tables.timestamps import FIRST, LAST
 
 CHECKPOINTS: Final = "_checkpoints"
@@ -192,7 +192,12 @@ class Lake(WritableSource):
             return False
         if is_store(self.root):
             return self.is_embedded
-        return not is_uri(self.root) and keeps_files_here(self.spark)
+        return not is_uri(self.root) and shares_local_files(self.spark)
+
+    @property
+    def is_here(self) -> bool:
+        """The earlier name of `uses_delta_rs`, which programs reach through `OpenLake.tables`."""
+        return self.uses_delta_rs
 
     @property
     def is_local(self) -> bool:
@@ -214,8 +219,8 @@ class Lake(WritableSource):
 
     def _require_spark(self, table: str) -> None:
         """Raise if there is no Apache Spark to do what delta-rs cannot do with a table."""
-        if self.is_embedded and is_odd_place(self.path(table)):
-            why = odd_place(self.path(table))
+        if self.is_embedded and has_unsafe_name(self.path(table)):
+            why = describe_unsafe_name(self.path(table))
             raise EngineError(
                 f"the embedded engine cannot write to this lake: {why}; use --engine spark"
             )
@@ -246,7 +251,9 @@ class Lake(WritableSource):
         if self.memory is not None:
             return self.memory.exists(table)
         delta = self.backend.open_log(table)
-        return (delta is not None and not unread_features(delta)) or self._load(table) is not None
+        return (delta is not None and not unreadable_features(delta)) or self._load(
+            table
+        ) is not None
 
     def read(
         self,
@@ -271,7 +278,9 @@ class Lake(WritableSource):
         frame = self._load(table) if like else self._load_cached(table)
         if frame is None:
             raise MissingLakeError(table, f"lake {self.root}")
-        return self._select_with_steps(table, require(frame, like or TABLES[table]), column, values)
+        return self._select_with_steps(
+            table, conform_to_table(frame, like or TABLES[table]), column, values
+        )
 
     def _without_left_out(self, table: str, rows: DataFrame) -> DataFrame:
         """Drop the messages of the queue managers in `left_out`."""
@@ -282,24 +291,24 @@ class Lake(WritableSource):
     def read_from(self, table: str, at_least: AtLeast) -> DataFrame:
         """As `read`, but skip the files whose values are all below `at_least`."""
         frame = None if table in _CONTENT else self._load(table, at_least)
-        return self.read(table) if frame is None else require(frame, TABLES[table])
+        return self.read(table) if frame is None else conform_to_table(frame, TABLES[table])
 
     def read_period(self, table: str, period: Period, version: int | None = None) -> DataFrame:
         """Return the rows of a period. Only Apache Spark can read an earlier `version`."""
         if version is None:
             rows = self.read_from(table, period.at_least)
         else:
-            rows = require(self.frame_as_of(table, version), TABLES[table])
+            rows = conform_to_table(self.frame_as_of(table, version), TABLES[table])
         is_valid = F.unix_micros(c.PUT_TIME).between(FIRST, LAST)
         return rows.where(F.expr(period.sql(spark_one_of)) & is_valid)
 
     def expect(self, table: str) -> None:
         """Check that a table exists and has its columns, from its log alone if possible."""
         delta = self.backend.open_log(table)
-        if delta is None or unread_features(delta):
+        if delta is None or unreadable_features(delta):
             self.read(table)
             return
-        refuse_wrong(types_of(delta), TABLES[table])
+        check_column_types(column_types(delta), TABLES[table])
 
     def read_or_empty(
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
@@ -308,14 +317,16 @@ class Lake(WritableSource):
         frame = self._load_cached(table)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
-        return self._select_with_steps(table, require(frame, TABLES[table]), column, values)
+        return self._select_with_steps(
+            table, conform_to_table(frame, TABLES[table]), column, values
+        )
 
     def stored(self, table: str) -> DataFrame:
         """As `read_or_empty`, without the rows of snapshots that are stored as changes."""
         frame = self._load_cached(table)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
-        return require(frame, TABLES[table])
+        return conform_to_table(frame, TABLES[table])
 
     def steps(self) -> dict[str, StoredChange]:
         """Return the snapshots that are stored as changes, by name, in timeline order."""
@@ -328,7 +339,7 @@ class Lake(WritableSource):
             return {}
         if not self.exists(SNAPSHOT_CHANGES.name):
             return {}
-        return steps_among(_stored_as_changes(self.in_memory(SNAPSHOTS.name)).to_pylist())
+        return timeline_steps(_stored_as_changes(self.in_memory(SNAPSHOTS.name)).to_pylist())
 
     def _selected_steps(self, table: str, column: str, values: Sequence[Any]) -> list[StoredChange]:
         """Return the snapshots stored as changes that a selection of a table's rows includes."""
@@ -352,7 +363,7 @@ class Lake(WritableSource):
             names = [x.snapshot_id for x in timeline]
             changes = self.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, names)
             frame = with_steps(frame, TABLES[table], selected, changes, timeline)
-        return with_one_of(frame, column, values)
+        return where_in(frame, column, values)
 
     def _is_absent(self, table: str) -> bool:
         return self.backend.is_known_absent(table) if self.uses_delta_rs else not self.exists(table)
@@ -380,7 +391,11 @@ class Lake(WritableSource):
                 if self._selected_steps(table, column, values)
                 else self._read_small_or_empty(table)
             )
-            rows = None if rows is None else local_reads.among(rows, columns, (column, wanted))
+            rows = (
+                None
+                if rows is None
+                else local_reads.select_in_memory(rows, columns, (column, wanted))
+            )
         elif (source := self.dataset(table, column, values)) is not None:
             rows = local_reads.scan(self.path(table), source, columns, (column, wanted), most)
         else:
@@ -427,7 +442,7 @@ class Lake(WritableSource):
             transactions = transactions_of_files(self.path(table), without.application)
             left_out = {name for name, at in transactions.items() if at == without.version}
         optional = {x.name for x in TABLES[table].columns if x.optional}
-        return local_reads.dataset_of(self.path(table), schema, version, left_out, optional)
+        return local_reads.open_dataset(self.path(table), schema, version, left_out, optional)
 
     def scan(self, table: str, column: str, values: Sequence[str]) -> Dataset | DataFrame:
         """Return at least the selected rows, to search; from their files if possible."""
@@ -438,7 +453,7 @@ class Lake(WritableSource):
 
     def read_files(self, table: str, files: Sequence[tuple[str, int]]) -> DataFrame:
         """Return the rows of some of a table's Parquet files, each given as (path, rows)."""
-        return local_reads.frame_of_files(self.spark, self.path(table), files, TABLES[table].schema)
+        return local_reads.files_frame(self.spark, self.path(table), files, TABLES[table].schema)
 
     def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
         """Return the rows that have the greatest number in a column, as dicts like `rows`."""
@@ -475,12 +490,14 @@ class Lake(WritableSource):
         frame = (
             reader.table(self.sql_name(table)) if self.in_catalog else reader.load(self.path(table))
         )
-        return require(frame, TABLES[table])
+        return conform_to_table(frame, TABLES[table])
 
     def rows_as_of(self, table: str, version: int) -> DataFrame | pa.Table:
         """Return the rows of a version of a table; in memory if delta-rs can read it."""
         files = (
-            as_of(self.path(table), version, _dataset_if_readable) if self.uses_delta_rs else None
+            query_version(self.path(table), version, _dataset_if_readable)
+            if self.uses_delta_rs
+            else None
         )
         if files is not None:
             schema = self.arrow_schema(table)
@@ -515,7 +532,7 @@ class Lake(WritableSource):
     def count(self, table: str) -> int:
         """Count the rows of a table, from its log if possible."""
         delta = self.backend.open_log(table)
-        if delta is None or unread_features(delta):
+        if delta is None or unreadable_features(delta):
             return self.read_or_empty(table).count()
         return local_reads.count_rows(self.path(table), delta)
 
@@ -550,10 +567,10 @@ class Lake(WritableSource):
         """
         if self.uses_delta_rs or TABLES[table].by_anyone:
             return None
-        rows = small_table(
+        rows = read_small_table(
             self.spark,
             self.sql_name(table),
-            lambda: require(load_table(self, table), TABLES[table]),
+            lambda: conform_to_table(load_table(self, table), TABLES[table]),
         )
         schema = pa.schema([x.with_nullable(True) for x in self.arrow_schema(table)])
         return None if rows is None else rows.cast(schema)
@@ -566,12 +583,14 @@ class Lake(WritableSource):
         """
         if self.uses_delta_rs:
             folder = self.path(table)
-            delta = opened(folder)
+            delta = open_table(folder)
             if delta is None and (self.is_embedded or local_reads.is_absent(folder)):
                 return None
-            lacks = [] if delta is None else unread_features(delta)
+            lacks = [] if delta is None else unreadable_features(delta)
             if delta is not None and not lacks:
-                frame = local_reads.frame_of(self.spark, delta, folder, at_least, TABLES.get(table))
+                frame = local_reads.table_frame(
+                    self.spark, delta, folder, at_least, TABLES.get(table)
+                )
                 if frame is not None:
                     return frame
             if self.is_embedded:
@@ -579,7 +598,7 @@ class Lake(WritableSource):
                     f"table '{table}' in lake {self.root} uses Delta features that the embedded "
                     f"engine cannot read ({', '.join(lacks)}); use --engine spark"
                 )
-        return load_if_there(self, table)
+        return load_if_exists(self, table)
 
     # Writing.
 
@@ -600,7 +619,7 @@ class Lake(WritableSource):
         """
         tables = [*tables]
         for table in tables:
-            if self.is_embedded and takes_spark(self.path(table), TABLES[table]):
+            if self.is_embedded and needs_spark_writer(self.path(table), TABLES[table]):
                 self._require_spark(table)
             self._require_writable_folder(table)
         if deletes:
@@ -617,7 +636,7 @@ class Lake(WritableSource):
                 )
             if not self.uses_delta_rs:  # only an attempt shows the user's rights
                 delete_by_spark(self, TABLES[table], "false")
-            elif deletable(self.path(table)) is None:
+            elif open_if_deletable(self.path(table)) is None:
                 self._require_spark(table)
 
     def _require_writable_folder(self, table: str) -> None:
@@ -637,7 +656,9 @@ class Lake(WritableSource):
         if existing is None:
             return None
         absent = tuple(x.name for x in table.columns if x.optional and x.name not in existing)
-        return SchemaGap(table.name, absent, tuple(old_checks(self.properties(table.name), table)))
+        return SchemaGap(
+            table.name, absent, tuple(outdated_checks(self.properties(table.name), table))
+        )
 
     def side_by_side(self, write: Callable[[str], None], tables: Iterable[str]) -> None:
         """Call `write` for several tables in parallel, since a remote commit takes seconds."""
@@ -647,7 +668,7 @@ class Lake(WritableSource):
         """Create or upgrade a table. If a catalog rejects that, say which SQL to run."""
         if not self.in_catalog:
             return self._create_or_upgrade(table)
-        with ddl_named(self.root, table.name, self.name_of(table.name)):
+        with explaining_ddl_errors(self.root, table.name, self.name_of(table.name)):
             return self._create_or_upgrade(table)
 
     def _create_or_upgrade(self, table: Table) -> Creation:
@@ -664,7 +685,7 @@ class Lake(WritableSource):
             if not add_columns(self.path(table.name), table):
                 self._require_spark(table.name)
         elif absent:
-            columns = ", ".join(map(declared, absent))
+            columns = ", ".join(map(column_definition, absent))
             self.spark.sql(f"ALTER TABLE {self.sql_name(table.name)} ADD COLUMNS ({columns})")
         return Creation(table.name, is_new=False, added=tuple(x.name for x in absent))
 
@@ -732,7 +753,7 @@ class Lake(WritableSource):
         `describe`. `append` would read them back so that delta-rs can check and write them again,
         which takes three times as long. On Spark, and for an altered table, this is `append`.
         """
-        if not self.is_embedded or takes_spark(self.path(table), TABLES[table]):
+        if not self.is_embedded or needs_spark_writer(self.path(table), TABLES[table]):
             self.append(table, rows, once)
             return
         if self.has_transaction(table, once):
@@ -932,7 +953,7 @@ def _as_tuple(transaction: Transaction | None) -> tuple[str, int] | None:
 
 def _are_few(rows: DataFrame, max_rows: int | None) -> bool:
     """Return whether a frame is known to have so few rows that this process can hold them."""
-    return rows_at_hand(rows) is not None or (max_rows is not None and max_rows <= ROWS_HERE)
+    return rows_at_hand(rows) is not None or (max_rows is not None and max_rows <= DRIVER_ROWS)
 
 
 def _stored_as_changes(snapshots: pa.Table) -> pa.Table:
@@ -942,4 +963,4 @@ def _stored_as_changes(snapshots: pa.Table) -> pa.Table:
 
 
 def _dataset_if_readable(table: DeltaTable) -> Dataset | None:
-    return None if unread_features(table) else rows_of(table)
+    return None if unreadable_features(table) else arrow_dataset(table)

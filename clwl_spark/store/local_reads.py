@@ -27,34 +27,34 @@ from pyspark.sql.types import StructField, StructType
 
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.files import first_missing, parquet_file, parquet_source, read_text
-from clwl_spark.filesystem.locations import is_store, is_uri, joined
+from clwl_spark.filesystem.locations import is_store, is_uri, join_path
 from clwl_spark.spark.embedded import is_embedded, plain_path
-from clwl_spark.spark.files import without_patterns
+from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.creation import LOG, has_log
-from clwl_spark.store.delta_log import actions_of, of_actions
+from clwl_spark.store.delta_log import classify_actions, parse_commit
 from clwl_spark.store.protocol import (
-    SPARKS_TIMES,
+    INT96_AS_MICROS,
     add_actions,
-    as_of,
+    arrow_dataset,
     cached_rows,
     files_reaching,
     has_long_lists,
-    opened,
+    open_table,
     partitions_among,
-    rows_of,
-    unread_features,
+    query_version,
+    unreadable_features,
 )
 from clwl_spark.store.table_access import note_read
 from clwl_spark.tables import Table
-from clwl_spark.tables.cells import with_readable_texts
+from clwl_spark.tables.cells import with_valid_utf8
 from clwl_spark.tables.declare import to_arrow_schema
 
 _FEW_COMMITS: Final = 100
 _AN_ADD: Final = {"dataChange": True}
 
 
-def dataset_of(
+def open_dataset(
     folder: str,
     schema: pa.Schema,
     version: int | None = None,
@@ -74,7 +74,7 @@ def dataset_of(
     note_read(folder)
     if is_absent(folder):
         return dataset(schema.empty_table())
-    rows = as_of(folder, version, partial(_dataset_if_complete, folder))
+    rows = query_version(folder, version, partial(_dataset_if_complete, folder))
     if rows is None:
         return None
     present = set(rows.schema.names)
@@ -92,7 +92,7 @@ def _dataset_if_complete(folder: str, table: DeltaTable) -> FileSystemDataset | 
     if first_missing(_file_paths(folder, table)):
         return None
     try:
-        return rows_of(table)
+        return arrow_dataset(table)
     except (DeltaError, OSError, pa.ArrowException):
         return None
 
@@ -105,17 +105,17 @@ def scan(
     max_rows: int | None,
 ) -> pa.Table | None:
     """As `read_selected`, but cache a small table's rows; None if a file cannot be read."""
-    table = opened(folder)
+    table = open_table(folder)
     try:
-        rows = cached_rows(table) if table is not None and rows_of(table) is source else None
+        rows = cached_rows(table) if table is not None and arrow_dataset(table) is source else None
         if rows is not None:
-            return among(rows, columns, one_of)
-        return read_among(source, columns, one_of, max_rows)
+            return select_in_memory(rows, columns, one_of)
+        return read_selected(source, columns, one_of, max_rows)
     except (OSError, pa.ArrowException):
         return None
 
 
-def read_among(
+def read_selected(
     source: Dataset,
     columns: Sequence[str],
     one_of: tuple[str, pa.Array | None],
@@ -151,10 +151,12 @@ def searchable(source: Dataset, column: str, values: Sequence[str]) -> Dataset:
     files = source.get_fragments(pc.field(column).isin(wanted))
     if not any(pa.string_view() in x.physical_schema.types for x in files):
         return source
-    return dataset(read_among(source, source.schema.names, (column, wanted)))
+    return dataset(read_selected(source, source.schema.names, (column, wanted)))
 
 
-def among(rows: pa.Table, columns: Sequence[str], one_of: tuple[str, pa.Array | None]) -> pa.Table:
+def select_in_memory(
+    rows: pa.Table, columns: Sequence[str], one_of: tuple[str, pa.Array | None]
+) -> pa.Table:
     """As `read_selected`, for a table in memory."""
     (column, values), selected = one_of, rows.select(columns)
     return selected if values is None else selected.filter(pc.is_in(rows[column], values))
@@ -171,7 +173,7 @@ def greatest_rows(folder: str, column: str) -> pa.Table | None:
     Only the files whose statistics allow that value are opened.
     """
     note_read(folder)
-    table = opened(folder)
+    table = open_table(folder)
     if table is None:
         return None
     name = f"max.{column}"
@@ -182,7 +184,7 @@ def greatest_rows(folder: str, column: str) -> pa.Table | None:
         if name not in files.column_names or files[name].null_count:
             return None
         greatest = pc.field(column) == pc.max(files[name])
-        return rows_of(table).to_table(filter=greatest)
+        return arrow_dataset(table).to_table(filter=greatest)
     except (DeltaError, OSError, pa.ArrowException):
         return None
 
@@ -214,17 +216,17 @@ def active_files(
 
     The result is None if the log lacks the version, or the table has deletion vectors.
     """
-    return as_of(folder, version, partial(_active_files, folder, at_least=at_least))
+    return query_version(folder, version, partial(_active_files, folder, at_least=at_least))
 
 
 def _active_files(
     folder: str, table: DeltaTable, at_least: Mapping[str, int] | None = None
 ) -> list[tuple[str, int]] | None:
     """As `active_files`, for a table that is open."""
-    if "deletionVectors" in unread_features(table):
+    if "deletionVectors" in unreadable_features(table):
         return None
     files = files_reaching(table, at_least or {})
-    paths = (joined(folder, x) for x in files["name"].to_pylist())
+    paths = (join_path(folder, x) for x in files["name"].to_pylist())
     try:
         return sorted(map(_with_row_count, paths, files["num_records"].to_pylist()))
     except (OSError, pa.ArrowException):
@@ -254,7 +256,7 @@ def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
     files = NewFiles([], [])
     try:
         for actions in commit_actions(folder, after + 1, upto):
-            commit = of_actions(actions)
+            commit = classify_actions(actions)
             if commit.hides_rows or commit.is_append:
                 (files.appended if commit.is_append else files.changed).extend(
                     _added_files(folder, actions)
@@ -283,8 +285,8 @@ def is_only_appended(folder: str) -> bool:
 def commit_actions(folder: str, first: int, last: int) -> Iterator[list[dict[str, Any]]]:
     """Yield the actions of each commit in a range. Raise OSError if the log has lost one."""
     for version in range(first, last + 1):
-        commit = read_text(joined(folder, LOG, f"{version:020}.json"))
-        yield actions_of(commit)
+        commit = read_text(join_path(folder, LOG, f"{version:020}.json"))
+        yield parse_commit(commit)
 
 
 def _added_files(folder: str, actions: Sequence[dict[str, Any]]) -> Iterator[tuple[str, int]]:
@@ -294,17 +296,17 @@ def _added_files(folder: str, actions: Sequence[dict[str, Any]]) -> Iterator[tup
             if added.get("deletionVector") or is_uri(added["path"]):
                 raise ValueError(added["path"])
             rows = json.loads(added.get("stats") or "{}").get("numRecords")
-            yield _with_row_count(joined(folder, unquote(added["path"])), rows)
+            yield _with_row_count(join_path(folder, unquote(added["path"])), rows)
 
 
 def newest_version(folder: str) -> int | None:
     """Return the newest version of the table in a folder; None if delta-rs cannot open it."""
-    delta = opened(folder)
+    delta = open_table(folder)
     return None if delta is None else int(delta.version())
 
 
 def _file_paths(folder: str, table: DeltaTable) -> list[str]:
-    return [joined(folder, x) for x in add_actions(table)["name"].to_pylist()]
+    return [join_path(folder, x) for x in add_actions(table)["name"].to_pylist()]
 
 
 INLINE_ROWS: Final = 20_000
@@ -314,7 +316,7 @@ AtLeast = Mapping[str, int]
 """By column, the lowest integer, or timestamp in microseconds, that the needed rows have."""
 
 
-def frame_of(
+def table_frame(
     spark: SparkSession,
     table: DeltaTable,
     folder: str,
@@ -338,15 +340,13 @@ def frame_of(
         elif some is None:
             rows = _read_all_rows(table).select(types.names)
         else:
-            rows = _read_parquet([joined(folder, x) for x in names], types)
+            rows = _read_parquet([join_path(folder, x) for x in names], types)
     except (DeltaError, OSError, pa.ArrowException):
         if is_embedded(spark):
             raise
         return None
     if rows is not None:
-        return frame_from_arrow(
-            spark, with_readable_texts(rows) if is_embedded(spark) else rows, types
-        )
+        return frame_from_arrow(spark, with_valid_utf8(rows) if is_embedded(spark) else rows, types)
     if not is_embedded(spark):
         return None
     return _read_by_sail(spark, folder, names, types)
@@ -381,10 +381,10 @@ def _is_inlined(spark: SparkSession, table: DeltaTable, files: pa.Table, types: 
 
 def _read_all_rows(table: DeltaTable) -> pa.Table:
     cached = cached_rows(table)
-    return rows_of(table).to_table() if cached is None else cached
+    return arrow_dataset(table).to_table() if cached is None else cached
 
 
-def frame_of_files(
+def files_frame(
     spark: SparkSession, folder: str, files: Sequence[tuple[str, int]], types: StructType
 ) -> DataFrame:
     """Return a frame over some of a table's (path, rows) files. Missing columns are null."""
@@ -394,7 +394,7 @@ def frame_of_files(
     if is_embedded(spark):
         names = [x.removeprefix(f"{folder.rstrip('/')}/") for x, _ in files]
         return _read_by_sail(spark, folder, names, nullable)
-    return spark.read.schema(nullable).parquet(*(without_patterns(x) for x, _ in files))
+    return spark.read.schema(nullable).parquet(*(escape_glob(x) for x, _ in files))
 
 
 def _read_parquet(files: Sequence[str], types: StructType) -> pa.Table:
@@ -402,10 +402,10 @@ def _read_parquet(files: Sequence[str], types: StructType) -> pa.Table:
     schema = to_arrow_schema(types)
     if not files:
         return schema.empty_table()
-    parquet = ParquetFileFormat(SPARKS_TIMES)
+    parquet = ParquetFileFormat(INT96_AS_MICROS)
     if is_store(files[0]):
-        store, _ = access.within(files[0])
-        paths = [access.within(x)[1] for x in files]
+        store, _ = access.arrow_location(files[0])
+        paths = [access.arrow_location(x)[1] for x in files]
         return dataset(paths, schema=schema, format=parquet, filesystem=store).to_table()
     return dataset([*files], schema=schema, format=parquet).to_table()
 
@@ -440,7 +440,7 @@ def _group_by_schema(folder: str, sail_folder: str, names: Iterable[str]) -> lis
     """
     groups: dict[str, list[str]] = defaultdict(list)
     for name in names:
-        schema = pq.read_metadata(parquet_source(joined(folder, name))).schema
+        schema = pq.read_metadata(parquet_source(join_path(folder, name))).schema
         types = [(x.name, str(x.type)) for x in schema.to_arrow_schema()]
         paths = [schema.column(x).path for x in range(len(schema))]
         groups[json.dumps([types, paths])].append(f"{sail_folder}/{name}")

@@ -38,24 +38,30 @@ from pyarrow.dataset import Dataset
 
 from clwl_spark.errors import InputError, OtherWriterError
 from clwl_spark.filesystem import access
-from clwl_spark.filesystem.files import is_file, is_late, read_text, refusal, store_error
-from clwl_spark.filesystem.locations import is_store, joined, name_of
+from clwl_spark.filesystem.files import (
+    as_store_error,
+    is_file,
+    is_put_timeout,
+    read_text,
+    store_error,
+)
+from clwl_spark.filesystem.locations import base_name, is_store, join_path
 from clwl_spark.store.creation import (
     CONSTRAINT,
+    INTERIM_SUFFIX,
     LOG,
-    MEANWHILE,
     delta_table,
-    has_properties,
-    old_checks,
+    has_declared_properties,
+    outdated_checks,
 )
 from clwl_spark.store.protocol import (
+    cache_table,
     has_transaction,
-    is_odd_place,
-    keep_opened,
-    opened,
-    opened_to_write,
+    has_unsafe_name,
+    open_table,
+    open_to_write,
     unknown_features,
-    unwritten_features,
+    unwritable_features,
 )
 from clwl_spark.store.retention import LOG_RETENTION, cleans_log
 from clwl_spark.store.table_access import note_written
@@ -121,13 +127,13 @@ def commit(
             if _has_commit(folder, tried_after, token):
                 return True
             lost += isinstance(error, CommitFailedError)
-            late += is_late(error)
+            late += is_put_timeout(error)
             _raise_unless_retryable(folder, error, conflicts - lost, late)
             _wait(lost)
             continue
         if is_store(folder):
             _spare_later_listings(table, tried_after)
-        keep_opened(folder, table)
+        cache_table(folder, table)
         return True
 
 
@@ -172,7 +178,7 @@ def _has_commit(folder: str, after: int | None, token: str) -> bool:
     if after is None or not token:
         return False
     version = after + 1
-    while is_file(file := joined(folder, LOG, f"{version:020}.json")):
+    while is_file(file := join_path(folder, LOG, f"{version:020}.json")):
         if token in read_text(file):
             return True
         version += 1
@@ -187,14 +193,14 @@ def _raise_unless_retryable(
         if conflicts_left >= 0:
             return
         raise OtherWriterError(
-            f"could not write to table {name_of(folder)} of lake {folder.rpartition('/')[0]}, "
+            f"could not write to table {base_name(folder)} of lake {folder.rpartition('/')[0]}, "
             "because another process kept writing to it at the same time. Run the command again; "
             "it resumes where it stopped"
         ) from error
-    refused = refusal(folder, error) if is_store(folder) else None
+    refused = as_store_error(folder, error) if is_store(folder) else None
     if refused is None:
         raise error
-    if not is_late(error) or timeouts > access.in_use().retries:
+    if not is_put_timeout(error) or timeouts > access.current_storage().retries:
         raise refused from None
 
 
@@ -302,8 +308,8 @@ def update_rows(
 
 def add_columns(folder: str, table: Table) -> bool:
     """Add the optional columns that a table lacks; False = Spark must."""
-    delta = opened(folder)
-    if delta is None or unwritten_features(delta):
+    delta = open_table(folder)
+    if delta is None or unwritable_features(delta):
         return False
     existing = {field.name for field in delta.schema().fields}
     missing = {x.name for x in table.columns if x.optional} - existing
@@ -323,12 +329,12 @@ def renew_checks(folder: str, table: Table) -> bool:
     Raises:
         InputError: an existing row breaks the new CHECK. The table keeps the old one.
     """
-    delta = opened(folder)
-    if delta is None or is_odd_place(folder) or unwritten_features(delta):
+    delta = open_table(folder)
+    if delta is None or has_unsafe_name(folder) or unwritable_features(delta):
         return False
     properties = delta.metadata().configuration
     set_property = partial(TableAlterer.set_table_properties, raise_if_not_exists=False)
-    for name, check in old_checks(properties, table).items():
+    for name, check in outdated_checks(properties, table).items():
         unfit = f"SELECT 1 FROM t WHERE ({check}) IS NOT TRUE LIMIT 1"  # noqa: S608  (the contract's)
         if QueryBuilder().register("t", delta).execute(unfit).read_all().num_rows:
             raise InputError(
@@ -337,8 +343,8 @@ def renew_checks(folder: str, table: Table) -> bool:
                 "the command again"
             )
         _alter_table(folder, set_property, {CONSTRAINT + name: check})
-        if CONSTRAINT + name + MEANWHILE in properties:
-            _alter_table(folder, TableAlterer.drop_constraint, name + MEANWHILE)
+        if CONSTRAINT + name + INTERIM_SUFFIX in properties:
+            _alter_table(folder, TableAlterer.drop_constraint, name + INTERIM_SUFFIX)
     return True
 
 
@@ -364,14 +370,14 @@ def delete_rows(folder: str, table: Table, condition: str) -> bool:
 
 def expire_rows(folder: str, condition: str) -> bool:
     """As `delete_rows`, also from a table with a user's own columns, partitions or properties."""
-    opening = partial(deletable, folder)
+    opening = partial(open_if_deletable, folder)
     return commit(folder, opening, lambda delta, options: delta.delete(condition, **options))
 
 
-def deletable(folder: str) -> DeltaTable | None:
+def open_if_deletable(folder: str) -> DeltaTable | None:
     """Return the table if `expire_rows` can delete from it."""
-    delta = opened_to_write(folder)
-    return None if delta is None or is_odd_place(folder) or unknown_features(delta) else delta
+    delta = open_to_write(folder)
+    return None if delta is None or has_unsafe_name(folder) or unknown_features(delta) else delta
 
 
 def clear_rows(folder: str, table: Table, columns: Sequence[str], condition: str) -> bool:
@@ -414,20 +420,20 @@ def _explaining_violations(table: Table) -> Iterator[None]:
 
 def _open_if_declared(folder: str, table: Table) -> DeltaTable | None:
     """Open a table for writing if it matches its declaration; otherwise return None."""
-    delta = opened_to_write(folder)
-    if delta is None or is_odd_place(folder):
+    delta = open_to_write(folder)
+    if delta is None or has_unsafe_name(folder):
         return None
     return delta if _is_as_declared(delta, table, delta.metadata().configuration) else None
 
 
-def takes_spark(folder: str, table: Table) -> bool:
+def needs_spark_writer(folder: str, table: Table) -> bool:
     """Return whether only Spark can write a table, even with current columns and CHECKs."""
-    delta = opened(folder)
+    delta = open_table(folder)
     if delta is None:
         return False
     properties = delta.metadata().configuration
-    renewed = {x: y for x, y in properties.items() if not x.endswith(MEANWHILE)}
-    renewed |= {CONSTRAINT + x: y for x, y in old_checks(properties, table).items()}
+    renewed = {x: y for x, y in properties.items() if not x.endswith(INTERIM_SUFFIX)}
+    renewed |= {CONSTRAINT + x: y for x, y in outdated_checks(properties, table).items()}
     later = {x.name for x in table.columns if x.optional} - {x.name for x in delta.schema().fields}
     return not _is_as_declared(delta, table, renewed, later)
 
@@ -438,7 +444,7 @@ def _is_as_declared(
     """Return whether a table with these properties is as declared, ignoring columns `but_for`."""
     if unknown_features(delta):
         return False
-    if delta.metadata().partition_columns or not has_properties(properties, table):
+    if delta.metadata().partition_columns or not has_declared_properties(properties, table):
         return False
     # Columns that a table was given later are its last ones.
     actual, declared = (

@@ -36,20 +36,20 @@ from deltalake.transaction import AddAction, RemoveAction
 from clwl_spark.errors import ClwlError, EngineError, OtherWriterError
 from clwl_spark.filesystem.files import (
     FileEntry,
-    answers,
     copy_into,
     delete_file,
-    files_in,
+    explaining_store_errors,
+    file_size,
     is_file,
+    list_files,
     parquet_source,
     read_text,
-    size_of,
-    unfinished_in,
+    unfinished_files,
 )
-from clwl_spark.filesystem.locations import is_store, is_uri, joined, name_of
+from clwl_spark.filesystem.locations import base_name, is_store, is_uri, join_path
 from clwl_spark.spark.machine import TemporaryFolder
 from clwl_spark.store.creation import LOG, delta_table
-from clwl_spark.store.delta_log import COMMIT_FILE, COMPACTION, actions_of
+from clwl_spark.store.delta_log import COMMIT_FILE, COMPACTION, parse_commit
 from clwl_spark.store.local_reads import commit_actions
 from clwl_spark.store.local_writes import CommitOptions, commit
 from clwl_spark.store.periods import Period
@@ -57,12 +57,12 @@ from clwl_spark.store.protocol import (
     FEW_VALUES,
     add_actions,
     files_reaching,
-    is_odd_place,
-    most_values,
-    opened,
+    has_unsafe_name,
+    max_column_values,
+    open_table,
     unknown_features,
 )
-from clwl_spark.store.retention import LOG_RETENTION, Retention, retention_of
+from clwl_spark.store.retention import LOG_RETENTION, Retention, effective_retention
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY
 
@@ -82,7 +82,7 @@ File = dict[str, Any]
 """A row of `add_actions`."""
 
 
-def small_neighbours(table: DeltaTable, enough_rows: int = _NO_LIMIT) -> list[list[File]]:
+def group_small_files(table: DeltaTable, enough_rows: int = _NO_LIMIT) -> list[list[File]]:
     """Group each partition's small files, oldest first, into groups that each become one file."""
     name, default = _TARGET_SIZE
     configured = table.metadata().configuration.get(name, "")
@@ -136,10 +136,10 @@ def compact_in_passing(folder: str) -> None:
 
     A failure is only logged, because no row depends on it and the next call tries again.
     """
-    table = opened(folder)
-    if table is None or is_odd_place(folder) or unknown_features(table):
+    table = open_table(folder)
+    if table is None or has_unsafe_name(folder) or unknown_features(table):
         return
-    if groups := [x for x in small_neighbours(table, _ENOUGH_ROWS) if len(x) >= _AT_A_TIME]:
+    if groups := [x for x in group_small_files(table, _ENOUGH_ROWS) if len(x) >= _AT_A_TIME]:
         try:
             compact(folder, table, groups)
         except (ClwlError, DeltaError, OSError) as error:
@@ -147,7 +147,7 @@ def compact_in_passing(folder: str) -> None:
                 f"the table's small files could not be compacted ({error}). No data is lost, "
                 "and clwl will try again later"
             )
-            structlog.get_logger().warning("not compacted", table=name_of(folder), why=why)
+            structlog.get_logger().warning("not compacted", table=base_name(folder), why=why)
 
 
 def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) -> None:
@@ -190,11 +190,13 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
         commit(folder, lambda: delta_table(folder), swap, conflicts=_CONFLICTS)
     except OtherWriterError:
         for file in added:
-            delete_file(joined(folder, file.path))
+            delete_file(join_path(folder, file.path))
         raise
 
 
-def removal_of(folder: str, table: DeltaTable, period: Period) -> list[AddAction | RemoveAction]:
+def period_removal(
+    folder: str, table: DeltaTable, period: Period
+) -> list[AddAction | RemoveAction]:
     """Return the actions that delete a period from an unpartitioned table.
 
     Only files that also have other rows are rewritten, a batch at a time.
@@ -204,14 +206,14 @@ def removal_of(folder: str, table: DeltaTable, period: Period) -> list[AddAction
     actions: list[AddAction | RemoveAction] = []
     for file in files_reaching(table, period.at_least).to_pylist():
         batches = _read_batches(
-            _path_or_bytes(joined(folder, file["name"])), file, keys, _BATCH_ROWS
+            _path_or_bytes(join_path(folder, file["name"])), file, keys, _BATCH_ROWS
         )
         inside = pa.chunked_array(map(period.mask, batches), pa.bool_())
         if not pc.any(inside).as_py():
             continue
         if not is_removable(file["path"], file["name"]):
             raise EngineError(
-                f"cannot replace the file {file['path']} of table {name_of(folder)}, because of "
+                f"cannot replace the file {file['path']} of table {base_name(folder)}, because of "
                 "its name. Run OPTIMIZE on the table with Spark, then run the command again"
             )
         actions.append(RemoveAction(file["name"], True, now, file["size_bytes"], {}))
@@ -229,7 +231,7 @@ def _rewrite_files(
     skipping = {x: y for x, y in metadata.configuration.items() if "dataSkipping" in x}
     failures: list[str] = []
     # Download first: the readers for Azure and Google cannot run while delta-rs waits for rows.
-    sources = [_path_or_bytes(joined(folder, x["name"])) for x in group]
+    sources = [_path_or_bytes(join_path(folder, x["name"])) for x in group]
     at_a_time = _row_group_size(sources)
 
     def batches() -> Iterator[pa.RecordBatch]:
@@ -265,7 +267,7 @@ def _row_group_size(sources: Sequence[str | pa.Buffer]) -> int | None:
     for source in sources:
         with suppress(OSError, pa.ArrowException):  # reading its rows reports the error
             file = pq.read_metadata(source)
-            width = max(width, most_values(file) // max(file.num_rows, 1))
+            width = max(width, max_column_values(file) // max(file.num_rows, 1))
     return max(FEW_VALUES // width, 1) if width * _BATCH_ROWS > FEW_VALUES else None
 
 
@@ -273,7 +275,7 @@ def _path_or_bytes(file: str) -> str | pa.Buffer:
     """Return a local file's path, or download a store's file. A group's files fit in memory."""
     if not is_store(file):
         return file
-    with answers(file), parquet_source(file) as source:
+    with explaining_store_errors(file), parquet_source(file) as source:
         return pa.py_buffer(source.read())
 
 
@@ -366,13 +368,13 @@ def maintain_folder(
     delta-rs must support all of its features. The table's properties can extend `keep`.
     """
     table = delta_table(folder)
-    log = files_in(joined(folder, LOG))
-    retention = retention_of(table.metadata().configuration, keep)
+    log = list_files(join_path(folder, LOG))
+    retention = effective_retention(table.metadata().configuration, keep)
     unneeded, orphans = (
         _unneeded_files(folder, table, log, retention.files) if permission.vacuum else ([], 0)
     )
     logs = _expired_log_files(log, retention.log, permission.log_from) if permission.vacuum else []
-    freed = sum(map(size_of, unneeded)) + sum(x.size for x in logs)
+    freed = sum(map(file_size, unneeded)) + sum(x.size for x in logs)
     allowed = _protect_log(retention, log, permission, logs)
     before = len(add_actions(table))
     after, note = _compact_all(folder, table, dry_run=dry_run) if allowed.compact else (before, "")
@@ -384,7 +386,7 @@ def maintain_folder(
         for file in (*unneeded, *(x.place for x in logs)):
             delete_file(file)
     return TableUpkeep(
-        name_of(folder),
+        base_name(folder),
         before,
         after,
         len(unneeded),
@@ -426,7 +428,7 @@ def _files_before_checkpoint(
 
 def _compact_all(folder: str, table: DeltaTable, *, dry_run: bool) -> tuple[int, str]:
     """Compact a table. Return its number of data files, and a note on what was left undone."""
-    groups, files = small_neighbours(table), add_actions(table)
+    groups, files = group_small_files(table), add_actions(table)
     is_plain = all(map(is_removable, files["path"].to_pylist(), files["name"].to_pylist()))
     why = "" if is_plain else "files with an absolute or unusual path in the log were not compacted"
     if dry_run or not groups:
@@ -446,17 +448,17 @@ def _unneeded_files(
     candidates = [
         x for x in _vacuum_candidates(table, retention, full=True) if x.endswith(".parquet")
     ]
-    candidates += [x.name for x in unfinished_in(folder) if x.changed_at <= _now() - retention]
+    candidates += [x.name for x in unfinished_files(folder) if x.changed_at <= _now() - retention]
     if not candidates:
         return [], 0
     logged, removed_since = _files_in_log(log, _now() - retention)
     # delta-rs takes a live file for an orphan if the log spells its path differently.
     needed = {*removed_since, *map(_listed_name, add_actions(table)["path"].to_pylist())}
-    unneeded = (x for x in candidates if needed.isdisjoint((x, name_of(x))))
-    existing = [x for x in unneeded if is_file(joined(folder, x))]
+    unneeded = (x for x in candidates if needed.isdisjoint((x, base_name(x))))
+    existing = [x for x in unneeded if is_file(join_path(folder, x))]
     logged |= set(_vacuum_candidates(table, retention, full=False))
     orphans = [x for x in existing if x not in logged and not x.startswith(_FEED)]
-    return [joined(folder, x) for x in existing], len(orphans)
+    return [join_path(folder, x) for x in existing], len(orphans)
 
 
 def _vacuum_candidates(table: DeltaTable, keep: timedelta, *, full: bool) -> list[str]:
@@ -480,7 +482,7 @@ def _files_in_log(log: Sequence[FileEntry], since: datetime) -> tuple[set[str], 
 
 def _file_actions(commit: str) -> Iterator[tuple[str, str]]:
     """Yield (action, file name) for each add, remove and cdc action in a commit's text."""
-    for actions in actions_of(commit):
+    for actions in parse_commit(commit):
         for kind in ("add", "remove", "cdc"):
             if action := actions.get(kind):
                 yield kind, _listed_name(action["path"])
@@ -493,7 +495,7 @@ def _listed_name(path: str) -> str:
     returned. That protects every file of that name.
     """
     name = posixpath.normpath(unquote(path))
-    return name_of(name) if is_uri(path) or name.startswith(("/", "../")) else name
+    return base_name(name) if is_uri(path) or name.startswith(("/", "../")) else name
 
 
 def _protect_log(

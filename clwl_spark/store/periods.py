@@ -9,7 +9,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_at, moment_text
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 OneOf = Callable[[str, Sequence[str]], str]
 """Builds `column IN (values)`. Spark and delta-rs quote strings differently."""
@@ -96,7 +96,7 @@ def _is_later(rows: pa.RecordBatch, positions: Sequence[tuple[str, int]]) -> pa.
 
 def time_literal(microseconds: int) -> str:
     """Return a time that both SQL dialects compare with a timestamp, in any session time zone."""
-    return f"'{moment_text(moment_at(microseconds))}'"
+    return f"'{format_timestamp(from_epoch_micros(microseconds))}'"
 
 
 def _join_with_or(conditions: Sequence[str]) -> str:

@@ -29,7 +29,7 @@ from pyspark.sql.types import StructType
 
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.files import fingerprint, is_file
-from clwl_spark.filesystem.locations import is_plain_uri, is_store, is_uri, joined, name_of
+from clwl_spark.filesystem.locations import base_name, is_plain_uri, is_store, is_uri, join_path
 from clwl_spark.store.creation import LOG, delta_table, has_log
 from clwl_spark.store.delta_log import logged_transactions
 from clwl_spark.store.retention import TRANSACTION_RETENTION
@@ -37,7 +37,7 @@ from clwl_spark.tables.timestamps import SECOND
 
 Fact = TypeVar("Fact")
 
-SPARKS_TIMES: Final = ParquetReadOptions(coerce_int96_timestamp_unit="us")
+INT96_AS_MICROS: Final = ParquetReadOptions(coerce_int96_timestamp_unit="us")
 """Spark writes timestamps as INT96, whose range does not fit Arrow's nanoseconds."""
 NO_TRANSACTION: Final = -1
 """Comes before the version of any transaction."""
@@ -77,7 +77,7 @@ class Transaction:
     version: int
 
 
-def is_odd_place(folder: str) -> bool:
+def has_unsafe_name(folder: str) -> bool:
     """Return whether a folder's name makes delta-rs panic, or write to the wrong place.
 
     Reading the folder, and committing existing files, either works or fails cleanly.
@@ -87,7 +87,7 @@ def is_odd_place(folder: str) -> bool:
     return _ODD.search(str(Path(folder).absolute())) is not None
 
 
-def odd_place(folder: str) -> str:
+def describe_unsafe_name(folder: str) -> str:
     """Explain to the user why delta-rs cannot write to a folder with this name."""
     if is_store(folder):
         return (
@@ -114,7 +114,7 @@ class _OpenTable:
 
 _NEWEST: Final[dict[str, _OpenTable]] = {}
 """Tables by folder. A log takes milliseconds to read, and a run asks 40 times for eight of them."""
-MOST_KEPT: Final = 100
+MAX_CACHED_TABLES: Final = 100
 SMALL_FILES: Final = 16
 SMALL_ROWS: Final = 5_000
 SMALL_BYTES: Final = 2**19
@@ -125,7 +125,7 @@ _OPENING: Final[dict[str, threading.Lock]] = {}
 """Held while a table of an object store is opened, by folder."""
 
 
-def opened(folder: str) -> DeltaTable | None:
+def open_table(folder: str) -> DeltaTable | None:
     """Return a table's newest version, cached while its log is unchanged; None if unreadable."""
     if not is_store(folder):
         return _open_cached(folder)
@@ -134,12 +134,14 @@ def opened(folder: str) -> DeltaTable | None:
         return _open_cached(folder)
 
 
-def as_of(folder: str, version: int | None, ask: Callable[[DeltaTable], Fact]) -> Fact | None:
+def query_version(
+    folder: str, version: int | None, ask: Callable[[DeltaTable], Fact]
+) -> Fact | None:
     """Call `ask` on a version of a table (None = the newest); None if delta-rs cannot open it.
 
     The result must not hold the table object, because a writer may take it over.
     """
-    table = opened(folder)
+    table = open_table(folder)
     if table is not None and version in (None, table.version()):
         answer = ask(table)
         if version in (None, table.version()):  # no thread has written through it meanwhile
@@ -152,13 +154,13 @@ def _open_cached(folder: str) -> DeltaTable | None:
     seen = _NEWEST.get(folder)
     if seen is not None and seen.is_newest(folder):
         return seen.table
-    table = opened_to_write(folder)
+    table = open_to_write(folder)
     if table is not None:
-        keep_opened(folder, table)
+        cache_table(folder, table)
     return table
 
 
-def opened_to_write(folder: str) -> DeltaTable | None:
+def open_to_write(folder: str) -> DeltaTable | None:
     """As `open_table`, but the caller owns the object, because a write through it changes it.
 
     Reading a log again costs more than a small write, so the cached object is handed over.
@@ -169,9 +171,9 @@ def opened_to_write(folder: str) -> DeltaTable | None:
     return _open_uncached(folder, None)
 
 
-def keep_opened(folder: str, table: DeltaTable) -> None:
+def cache_table(folder: str, table: DeltaTable) -> None:
     """Cache a table object that was just read or written, for `open_table`."""
-    if len(_NEWEST) >= MOST_KEPT:
+    if len(_NEWEST) >= MAX_CACHED_TABLES:
         _NEWEST.clear()
     _NEWEST[folder] = _OpenTable(table, log_state(folder, table.version()))
 
@@ -186,7 +188,7 @@ def _open_uncached(folder: str, version: int | None) -> DeltaTable | None:
         return None
 
 
-def once_a_version(function: Callable[[DeltaTable], Fact]) -> Callable[[DeltaTable], Fact]:
+def cached_per_version(function: Callable[[DeltaTable], Fact]) -> Callable[[DeltaTable], Fact]:
     """Decorate a function of a table, to cache its result until the table's version changes."""
 
     @wraps(function)
@@ -200,7 +202,7 @@ def once_a_version(function: Callable[[DeltaTable], Fact]) -> Callable[[DeltaTab
     return cached
 
 
-@once_a_version
+@cached_per_version
 def add_actions(table: DeltaTable) -> pa.Table:
     """Return a table's data files.
 
@@ -236,38 +238,38 @@ def partitions_among(table: DeltaTable, columns: Container[str]) -> list[str]:
     return [x for x in table.metadata().partition_columns if x in columns]
 
 
-def files_elsewhere(folder: str) -> str:
+def why_files_elsewhere(folder: str) -> str:
     """Say that a table has files outside its folder, which only Spark reads; '' if it has none."""
-    table = opened(folder)
+    table = open_table(folder)
     if table is None or not _has_absolute_paths(table):
         return ""
-    return f"table '{name_of(folder)}' refers to files in another folder, as a shallow clone does"
+    return f"table '{base_name(folder)}' refers to files in another folder, as a shallow clone does"
 
 
-@once_a_version
+@cached_per_version
 def _has_absolute_paths(table: DeltaTable) -> bool:
     return any(is_uri(x) or x.startswith("/") for x in add_actions(table)["path"].to_pylist())
 
 
-def types_of(table: DeltaTable) -> dict[str, str]:
+def column_types(table: DeltaTable) -> dict[str, str]:
     """Return the Spark SQL type of each of a table's columns."""
     fields = StructType.fromJson(json.loads(table.schema().to_json()))
     return {x.name: x.dataType.simpleString() for x in fields}
 
 
-@once_a_version
-def rows_of(table: DeltaTable) -> FileSystemDataset:
+@cached_per_version
+def arrow_dataset(table: DeltaTable) -> FileSystemDataset:
     """Return a table as a lazy dataset on Arrow's own file systems."""
     uri, files = table.table_uri, None
     if is_plain_uri(uri):
         local = (LocalFileSystem(), uri.removeprefix("file://"))
-        store, path = access.within(uri) if is_store(uri) else local
+        store, path = access.arrow_location(uri) if is_store(uri) else local
         files = SubTreeFileSystem(path, store)
     try:
-        rows = table.to_pyarrow_dataset(filesystem=files, parquet_read_options=SPARKS_TIMES)
+        rows = table.to_pyarrow_dataset(filesystem=files, parquet_read_options=INT96_AS_MICROS)
     except DeltaProtocolError:
         # delta-rs builds no dataset for some features that change no row (vacuumProtocolCheck).
-        if unread_features(table) or (files is None and is_store(uri)):
+        if unreadable_features(table) or (files is None and is_store(uri)):
             raise
         folder = unquote(uri.removeprefix("file://"))
         return _dataset_from_files(table, files or SubTreeFileSystem(folder, LocalFileSystem()))
@@ -276,7 +278,7 @@ def rows_of(table: DeltaTable) -> FileSystemDataset:
 
 def _dataset_from_files(table: DeltaTable, files: FileSystem) -> FileSystemDataset:
     """Build the dataset from the table's list of files."""
-    schema, parquet = pa.schema(table.schema().to_arrow()), ParquetFileFormat(SPARKS_TIMES)
+    schema, parquet = pa.schema(table.schema().to_arrow()), ParquetFileFormat(INT96_AS_MICROS)
     names = table.metadata().partition_columns
     parts = [schema.field(x) for x in names]
     listed = add_actions(table).select(["name", *(f"partition.{x}" for x in names)])
@@ -334,7 +336,7 @@ def _files_without_bounds(files: pa.Table) -> set[str]:
     return unbounded
 
 
-@once_a_version
+@cached_per_version
 def cached_rows(table: DeltaTable) -> pa.Table | None:
     """Read and cache all rows of a small table; None if it is not small."""
     files = add_actions(table)
@@ -343,10 +345,10 @@ def cached_rows(table: DeltaTable) -> pa.Table | None:
     rows, size = files["num_records"].to_pylist(), sum(files["size_bytes"].to_pylist())
     if None in rows or sum(rows) > SMALL_ROWS or size > SMALL_BYTES:
         return None
-    return None if has_long_lists(table) else rows_of(table).to_table().combine_chunks()
+    return None if has_long_lists(table) else arrow_dataset(table).to_table().combine_chunks()
 
 
-@once_a_version
+@cached_per_version
 def has_long_lists(table: DeltaTable) -> bool:
     """Return whether a table's lists hold far more values than its rows and bytes suggest.
 
@@ -354,10 +356,13 @@ def has_long_lists(table: DeltaTable) -> bool:
     """
     if not any(x.type.type == "array" for x in table.schema().fields):
         return False
-    return sum(most_values(x.metadata) for x in rows_of(table).get_fragments()) > FEW_VALUES
+    return (
+        sum(max_column_values(x.metadata) for x in arrow_dataset(table).get_fragments())
+        > FEW_VALUES
+    )
 
 
-def most_values(file: pq.FileMetaData) -> int:
+def max_column_values(file: pq.FileMetaData) -> int:
     """Return the number of values in a Parquet file's fullest column, counting list elements."""
     groups = [file.row_group(x) for x in range(file.num_row_groups)]
     lists = [x for x in range(file.num_columns) if file.schema.column(x).max_repetition_level]
@@ -367,14 +372,14 @@ def most_values(file: pq.FileMetaData) -> int:
 
 def log_state(folder: str, version: int) -> tuple[object, ...]:
     """Return a fingerprint of the log; () if `version` is not its newest."""
-    log = joined(folder, LOG)
-    newest = fingerprint(joined(log, f"{version:020}.json"))
-    if newest is None or is_file(joined(log, f"{version + 1:020}.json")):
+    log = join_path(folder, LOG)
+    newest = fingerprint(join_path(log, f"{version:020}.json"))
+    if newest is None or is_file(join_path(log, f"{version + 1:020}.json")):
         return ()
     return (newest, None if is_store(folder) else fingerprint(log))
 
 
-def unread_features(table: DeltaTable) -> list[str]:
+def unreadable_features(table: DeltaTable) -> list[str]:
     """Return the table's features that keep us from reading its Parquet files as they are."""
     protocol = table.protocol()
     if protocol.min_reader_version == 1:
@@ -384,7 +389,7 @@ def unread_features(table: DeltaTable) -> list[str]:
     return sorted(set(protocol.reader_features or ()) - _READABLE)
 
 
-def unwritten_features(table: DeltaTable) -> list[str]:
+def unwritable_features(table: DeltaTable) -> list[str]:
     """Return the table's writer features that this package does not support."""
     protocol = table.protocol()
     if protocol.min_writer_version <= _LEGACY_WRITER:
@@ -399,7 +404,7 @@ def unwritten_features(table: DeltaTable) -> list[str]:
 
 def unknown_features(table: DeltaTable) -> list[str]:
     """Return the features that keep this package from reading a table's rows and rewriting them."""
-    return [*unread_features(table), *unwritten_features(table)]
+    return [*unreadable_features(table), *unwritable_features(table)]
 
 
 def newest_transaction(folder: str, table: DeltaTable, application: str) -> int:

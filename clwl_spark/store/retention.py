@@ -41,7 +41,7 @@ class Retention:
     delta_log: timedelta
 
 
-def retention_of(properties: Mapping[str, str], keep: timedelta) -> Retention:
+def effective_retention(properties: Mapping[str, str], keep: timedelta) -> Retention:
     """Combine a table's properties with `--keep`."""
     files = _parse_interval(properties, FILE_RETENTION, timedelta(0))
     log = _parse_interval(properties, LOG_RETENTION, _DEFAULT_LOG)

@@ -13,24 +13,24 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.errors import EngineError
 from clwl_spark.filesystem.access import spark_settings
-from clwl_spark.filesystem.locations import absolute, is_store, is_uri, joined, name_of
+from clwl_spark.filesystem.locations import absolute, base_name, is_store, is_uri, join_path
 from clwl_spark.settings import SERVERLESS, Settings
-from clwl_spark.spark.conf import limit
-from clwl_spark.spark.embedded import embedded_session, is_embedded, why_not_here
+from clwl_spark.spark.conf import limit_to_serverless
+from clwl_spark.spark.embedded import embedded_session, is_embedded, why_no_embedded_engine
 from clwl_spark.spark.libraries import warn_if_untested
 from clwl_spark.store.creation import has_log
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import count_rows
-from clwl_spark.store.local_writes import takes_spark
+from clwl_spark.store.local_writes import needs_spark_writer
 from clwl_spark.store.protocol import (
-    files_elsewhere,
-    is_odd_place,
-    odd_place,
-    opened,
+    describe_unsafe_name,
+    has_unsafe_name,
+    open_table,
     partitions_among,
-    unread_features,
+    unreadable_features,
+    why_files_elsewhere,
 )
-from clwl_spark.store.spark_tables import refuse_forgotten
+from clwl_spark.store.spark_tables import require_permanent_catalog
 from clwl_spark.tables import TABLES
 
 _LAUNCHED: Final = ("PYSPARK_GATEWAY_PORT", "SPARK_REMOTE")
@@ -80,7 +80,7 @@ def session_engine(spark: SparkSession) -> Engine:
     return Engine.EMBEDDED if is_embedded(spark) else Engine.SPARK
 
 
-def is_given() -> bool:
+def is_session_given() -> bool:
     """Return whether a session is running, or spark-submit or a Connect server has prepared one."""
     return not os.environ.keys().isdisjoint(_LAUNCHED) or running_session() is not None
 
@@ -94,7 +94,7 @@ def is_left_to_spark(settings: Settings) -> bool:
         return bool(_why_location_needs_spark(settings))
     if (running := running_session()) is not None:
         return not is_embedded(running)
-    return is_given() if settings.engine == "auto" else settings.engine != _EMBEDDED
+    return is_session_given() if settings.engine == "auto" else settings.engine != _EMBEDDED
 
 
 def choose_engine(
@@ -120,8 +120,10 @@ def choose_engine(
     if (running := running_session()) is not None:
         return _choice_for_running(running, name, only_spark)
     if name in ("spark", "arrow"):
-        return EngineChoice(Engine.SPARK, f"engine {name} was requested", rows_in(settings, tables))
-    if name == "auto" and is_given():
+        return EngineChoice(
+            Engine.SPARK, f"engine {name} was requested", count_logged_rows(settings, tables)
+        )
+    if name == "auto" and is_session_given():
         return EngineChoice(Engine.SPARK, "a Spark session was supplied")
     embedded = _try_embedded(settings, tables, only_spark)
     if not embedded.why and name != _EMBEDDED:
@@ -131,7 +133,7 @@ def choose_engine(
         return embedded
     if name == _EMBEDDED:
         raise EngineError(f"the embedded engine cannot be used: {embedded.why}; use --engine spark")
-    return replace(embedded, engine=Engine.SPARK, rows=rows_in(settings, tables))
+    return replace(embedded, engine=Engine.SPARK, rows=count_logged_rows(settings, tables))
 
 
 def _try_embedded(
@@ -141,7 +143,7 @@ def _try_embedded(
     reason = only_spark or _why_location_needs_spark(settings)
     if reason:
         return EngineChoice(Engine.EMBEDDED, reason)
-    if lacking := why_not_here():
+    if lacking := why_no_embedded_engine():
         return EngineChoice(Engine.EMBEDDED, lacking, is_lacking=True)
     survey = _survey_tables(settings, tables or ())
     reason = survey.reason
@@ -155,13 +157,15 @@ def _try_embedded(
 
 def _why_cannot_write(settings: Settings, tables: Iterable[str]) -> str:
     """Return why the embedded engine cannot write the tables; '' if it can."""
-    name = next((x for x in tables if takes_spark(joined(settings.lake, x), TABLES[x])), "")
+    name = next(
+        (x for x in tables if needs_spark_writer(join_path(settings.lake, x), TABLES[x])), ""
+    )
     return name and f"table '{name}' has columns, properties or features that only Spark writes"
 
 
 def _why_cannot_scan(settings: Settings, tables: Sequence[str]) -> str:
     """Return why the embedded engine cannot scan the tables. It loads partitioned ones whole."""
-    deltas = {x: opened(joined(settings.lake, x)) for x in tables}
+    deltas = {x: open_table(join_path(settings.lake, x)) for x in tables}
     loaded = [
         x for x, y in deltas.items() if y is not None and partitions_among(y, TABLES[x].names)
     ]
@@ -180,17 +184,17 @@ def session_for(
         with embedded_session(settings.embedded_memory_mib) as session:
             yield session
         return
-    if not is_given():
-        refuse_forgotten(settings.catalog, settings.spark)
+    if not is_session_given():
+        require_permanent_catalog(settings.catalog, settings.spark)
     # PySpark's JVM modules take 0.2 s to import, and the embedded engine does not need them.
     from clwl_spark.spark.local import spark_session  # noqa: PLC0415
 
-    storage = spark_settings(settings.lake, is_prepared=is_given())
+    storage = spark_settings(settings.lake, is_prepared=is_session_given())
     with spark_session({**suited, **storage, **settings.spark}, app_name) as session:
         yield session
 
 
-def lake_of(spark: SparkSession, settings: Settings) -> Lake:
+def lake_from_settings(spark: SparkSession, settings: Settings) -> Lake:
     """Return the lake that the settings name, and apply their profile to the session."""
     warn_if_untested(pyspark.__version__)
     if settings.catalog:
@@ -200,7 +204,7 @@ def lake_of(spark: SparkSession, settings: Settings) -> Lake:
         root, checkpoints = (x and absolute(x) for x in (settings.lake, settings.checkpoints))
         lake = Lake(spark, root, checkpoints=checkpoints)
     is_limited = settings.profile == SERVERLESS and not lake.is_embedded
-    limit(spark, f"{lake.checkpoint_root}/{_ROWS}" if is_limited else "")
+    limit_to_serverless(spark, f"{lake.checkpoint_root}/{_ROWS}" if is_limited else "")
     return lake
 
 
@@ -243,9 +247,9 @@ def _why_location_needs_spark(settings: Settings) -> str:
     return ""
 
 
-def rows_in(settings: Settings, tables: Iterable[str] | None) -> int | None:
+def count_logged_rows(settings: Settings, tables: Iterable[str] | None) -> int | None:
     """Count the rows of a lake's tables from their logs; None if this process cannot."""
-    if tables is None or is_given() or is_left_to_spark(settings):
+    if tables is None or is_session_given() or is_left_to_spark(settings):
         return None
     survey = _survey_tables(settings, tables)
     return None if survey.reason else survey.rows
@@ -253,7 +257,7 @@ def rows_in(settings: Settings, tables: Iterable[str] | None) -> int | None:
 
 def _survey_tables(settings: Settings, tables: Iterable[str]) -> _TableSurvey:
     """Count the tables' rows in parallel, and find the first that needs Spark."""
-    folders = [joined(settings.lake, x) for x in dict.fromkeys(tables)]
+    folders = [join_path(settings.lake, x) for x in dict.fromkeys(tables)]
     with ThreadPoolExecutor() as pool:
         surveys: Sequence[_TableSurvey] = list(pool.map(_survey_table, folders))
     return _TableSurvey(
@@ -265,14 +269,14 @@ def _survey_table(folder: str) -> _TableSurvey:
     """Count a table's rows from its log, or say why only Spark can read it."""
     if not has_log(folder):
         return _TableSurvey()
-    table = opened(folder)
-    if table is None and is_odd_place(folder):
-        return _TableSurvey(reason=odd_place(folder))
+    table = open_table(folder)
+    if table is None and has_unsafe_name(folder):
+        return _TableSurvey(reason=describe_unsafe_name(folder))
     if table is None:
-        return _TableSurvey(reason=f"delta-rs cannot read the log of table '{name_of(folder)}'")
-    if lacks := unread_features(table):
+        return _TableSurvey(reason=f"delta-rs cannot read the log of table '{base_name(folder)}'")
+    if lacks := unreadable_features(table):
         return _TableSurvey(
-            reason=f"table '{name_of(folder)}' uses Delta features that only Spark can read "
+            reason=f"table '{base_name(folder)}' uses Delta features that only Spark can read "
             f"({', '.join(lacks)})"
         )
-    return _TableSurvey(count_rows(folder, table), files_elsewhere(folder))
+    return _TableSurvey(count_rows(folder, table), why_files_elsewhere(folder))

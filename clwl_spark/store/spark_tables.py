@@ -26,18 +26,18 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
 from clwl_spark.spark.conf import (
-    MOMENTS_AS_NUMBERS,
+    TIMESTAMPS_AS_MICROS,
+    allows_setting,
     in_one_task,
     interpreting,
     reading_logs,
     setting,
-    small_logs,
-    takes_setting,
+    small_log_settings,
     with_settings,
 )
 from clwl_spark.spark.frames import named_frame, rows_at_hand
-from clwl_spark.store.delta_log import of_history
-from clwl_spark.store.protocol import MOST_KEPT, SMALL_ROWS, Transaction
+from clwl_spark.store.delta_log import classify_history_row
+from clwl_spark.store.protocol import MAX_CACHED_TABLES, SMALL_ROWS, Transaction
 from clwl_spark.tables import Table
 from clwl_spark.tables.declare import to_arrow_schema
 
@@ -135,7 +135,7 @@ def load_table(lake: TableNames, table: str) -> DataFrame:
     return lake.spark.read.format("delta").load(lake.path(table))
 
 
-def load_if_there(lake: TableNames, table: str) -> DataFrame | None:
+def load_if_exists(lake: TableNames, table: str) -> DataFrame | None:
     """As `load_table`, but return None if there is no such table."""
     try:
         frame = load_table(lake, table)
@@ -154,7 +154,9 @@ def was_small(spark: SparkSession, name: str) -> bool:
     return before is not None and before.rows is not None
 
 
-def small_table(spark: SparkSession, name: str, load: Callable[[], DataFrame]) -> pa.Table | None:
+def read_small_table(
+    spark: SparkSession, name: str, load: Callable[[], DataFrame]
+) -> pa.Table | None:
     """Return the current rows of a small table, cached or from `load`; None if it is not small.
 
     The table or view must exist, or be one that `was_small`.
@@ -185,7 +187,7 @@ def cached_version(spark: SparkSession, name: str) -> tuple[pa.Table, int] | Non
     return (cached.rows, version) if version is not None and is_current else None
 
 
-def keep_rows(spark: SparkSession, name: str, rows: pa.Table, version: int) -> None:
+def cache_rows(spark: SparkSession, name: str, rows: pa.Table, version: int) -> None:
     """Cache the rows that a version of a table has, if it is still the newest."""
     state = _describe(spark, name) if rows.num_rows <= SMALL_ROWS else None
     if state is not None and _reported_version(spark, name) == version:
@@ -235,7 +237,9 @@ def table_history(spark: SparkSession, name: str, limit: int) -> list[Row]:
 def is_only_appended(spark: SparkSession, name: str) -> bool:
     """Whether a table's recent history is its whole life, with nothing but appends."""
     *later, first = table_history(spark, name, _RECENT)
-    is_append = (x.operation == "WRITE" and of_history(x.asDict()).is_append for x in later)
+    is_append = (
+        x.operation == "WRITE" and classify_history_row(x.asDict()).is_append for x in later
+    )
     return first.version == 0 and first.operation == "CREATE TABLE" and all(is_append)
 
 
@@ -256,7 +260,7 @@ def _read_through_cache(
         since = before.since
     is_certain = state.millis % 1000 != 0 or time.monotonic() - since > _COARSEST_SECONDS
     fresh = _CachedTable(state, since, read(), is_certain)
-    if len(cache) >= MOST_KEPT:
+    if len(cache) >= MAX_CACHED_TABLES:
         cache.clear()
     cache[key] = fresh
     return fresh
@@ -306,7 +310,7 @@ def writing_through(
     """
     new = rows_at_hand(frame)
     is_known = new is not None and new.num_rows > 0
-    is_provable = not may_be_skipped or takes_setting(spark, _LAST_COMMIT)
+    is_provable = not may_be_skipped or allows_setting(spark, _LAST_COMMIT)
     before = cached_version(spark, name) if is_known and is_provable else None
     if new is None or before is None:
         yield
@@ -323,7 +327,7 @@ def writing_through(
     except (pa.ArrowException, KeyError, ValueError):
         return
     if (kept := remaining(old, new)) is not None:
-        keep_rows(spark, name, pa.concat_tables([kept, new]), version + 1)
+        cache_rows(spark, name, pa.concat_tables([kept, new]), version + 1)
 
 
 def after_append(old: pa.Table, _new: pa.Table) -> pa.Table:
@@ -364,7 +368,7 @@ def append_frame(
             writer.save(lake.path(table.name))
 
 
-def is_appended(lake: TableNames, table: Table, transaction: Transaction) -> bool:
+def has_transaction_by_spark(lake: TableNames, table: Table, transaction: Transaction) -> bool:
     """Return whether a table has a transaction or a later one. This needs the right to write.
 
     Spark's SQL does not show transactions. But Delta skips an append that it knows without
@@ -464,7 +468,7 @@ def clear_by_spark(lake: TableNames, table: Table, columns: Sequence[str], condi
 
 def write_settings(spark: SparkSession) -> AbstractContextManager[None]:
     """Apply the settings of every write, such as a timestamp type that all readers support."""
-    return with_settings(spark, MOMENTS_AS_NUMBERS | small_logs(spark))
+    return with_settings(spark, TIMESTAMPS_AS_MICROS | small_log_settings(spark))
 
 
 @contextmanager
@@ -500,7 +504,7 @@ def _table_writer(table: Table, frame: DataFrame, mode: str) -> DataFrameWriter:
     return writer
 
 
-BUILT_IN: Final = "spark_catalog"
+BUILT_IN_CATALOG: Final = "spark_catalog"
 _METASTORES: Final = (
     "spark.hadoop.javax.jdo.option.ConnectionURL",
     "spark.hadoop.hive.metastore.uris",
@@ -509,7 +513,7 @@ _WAREHOUSE: Final = "spark.sql.warehouse.dir"
 _HIVE: Final = ("spark.sql.catalogImplementation", "hive")
 
 
-def refuse_forgotten(schema: str, settings: Mapping[str, str]) -> None:
+def require_permanent_catalog(schema: str, settings: Mapping[str, str]) -> None:
     """Fail if a session that we start would not know the catalog, or would lose its tables.
 
     Spark's built-in catalog is in memory, with its files in a temporary folder, unless the settings
@@ -519,18 +523,19 @@ def refuse_forgotten(schema: str, settings: Mapping[str, str]) -> None:
     if not schema or "SPARK_CONF_DIR" in os.environ:
         return
     catalog = schema.partition(".")[0]
-    if catalog != BUILT_IN and f"spark.sql.catalog.{catalog}" not in settings:
+    if catalog != BUILT_IN_CATALOG and f"spark.sql.catalog.{catalog}" not in settings:
         raise UsageError(
             f"catalog {catalog} is not configured in clwl's Spark session. Set "
             f"sql.catalog.{catalog} in the [spark] section of the --config file, or run clwl in a "
             "Spark session that has the catalog"
         )
     is_kept = settings.get(_HIVE[0]) == _HIVE[1] and any(x in settings for x in _METASTORES)
-    if catalog == BUILT_IN and not (is_kept and _WAREHOUSE in settings):
+    if catalog == BUILT_IN_CATALOG and not (is_kept and _WAREHOUSE in settings):
         raise UsageError(
-            f"the catalog {BUILT_IN} has no metastore, so its tables would be lost when the Spark "
-            "session ends. Run clwl in a session that has a permanent catalog, or configure one "
-            "in the [spark] section of the --config file: set sql.catalogImplementation = "
+            f"the catalog {BUILT_IN_CATALOG} has no metastore, so its tables would be lost when "
+            "the Spark session ends. Run clwl in a session that has a permanent catalog, or "
+            "configure one in the [spark] section of the --config file: set "
+            "sql.catalogImplementation = "
             '"hive", sql.warehouse.dir, and either hadoop.hive.metastore.uris or '
             "hadoop.javax.jdo.option.ConnectionURL"
         )
@@ -546,17 +551,17 @@ def require_schema(spark: SparkSession, schema: str, *, makes: bool) -> None:
     if not makes:
         raise MissingSchemaError(schema)
     try:
-        spark.sql(create_schema(schema))
+        spark.sql(create_schema_statement(schema))
     except (PySparkException, Py4JJavaError) as error:
         raise MissingSchemaError(schema, _error_summary(error)) from error
 
 
-def create_schema(schema: str) -> str:
+def create_schema_statement(schema: str) -> str:
     return f"CREATE SCHEMA IF NOT EXISTS {'.'.join(f'`{x}`' for x in schema.split('.'))}"
 
 
 @contextmanager
-def ddl_named(schema: str, table: str, name: str) -> Iterator[None]:
+def explaining_ddl_errors(schema: str, table: str, name: str) -> Iterator[None]:
     """If a catalog rejects creating or changing a table, say who can do it, and with which SQL.
 
     `name` is the stored name of `table`. They differ for later hops, which `clwl ddl` does not

@@ -17,7 +17,7 @@ from pyspark.sql import functions as F
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.tables import Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.topology import ROW_KEY, ROW_VALUES, parsed_row
+from clwl_spark.tables.topology import ROW_KEY, ROW_VALUES, parse_changed_row
 
 _ROOT: Final = "root_"
 _PLACE: Final = "place_"
@@ -37,7 +37,7 @@ class StoredChange:
     place: int
 
 
-def steps_among(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChange]:
+def timeline_steps(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChange]:
     """Return the snapshots that are stored as changes, by name, each after its base."""
     following = {x[c.BASE]: x[c.SNAPSHOT_ID] for x in snapshots if x[c.CHANGED_TABLES] is not None}
     later = set(following.values())
@@ -94,7 +94,7 @@ def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange])
         if table_name != table.name or snapshot_id not in steps:
             continue
         step = steps[snapshot_id]
-        row = parsed_row(table, row_key, values)
+        row = parse_changed_row(table, row_key, values)
         by_key[step.root, row_key].append((step.place, row, values is None))
     rows = []
     for (root, _), history in by_key.items():

@@ -18,7 +18,7 @@ _RECORDINGS: Final[list[TableAccess]] = []
 
 
 @contextmanager
-def noted() -> Iterator[TableAccess]:
+def recording_access() -> Iterator[TableAccess]:
     """Record the tables that any thread reads or writes during the block."""
     used = TableAccess()
     _RECORDINGS.append(used)

@@ -12,12 +12,12 @@ from deltalake.exceptions import DeltaError
 from pyspark.errors import PySparkException
 
 from clwl_spark.errors import InputError
-from clwl_spark.filesystem.files import refusal
+from clwl_spark.filesystem.files import as_store_error
 from clwl_spark.filesystem.locations import is_store
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.maintenance import LOG_AT_RISK, Permission, TableUpkeep, maintain_folder
-from clwl_spark.store.retention import FILE_RETENTION, Retention, retention_of
+from clwl_spark.store.retention import FILE_RETENTION, Retention, effective_retention
 
 _OBEY_RETAIN: Final = {
     "spark.databricks.delta.retentionDurationCheck.enabled": "false",
@@ -62,7 +62,7 @@ def _explaining_damage(lake: Lake, folder: str) -> Iterator[None]:
     try:
         yield
     except (DeltaError, OSError) as error:
-        if is_store(folder) and (refused := refusal(folder, error)):
+        if is_store(folder) and (refused := as_store_error(folder, error)):
             raise refused from None
         if isinstance(error, OSError):
             raise
@@ -98,7 +98,7 @@ def _optimize_and_vacuum(
     """Run OPTIMIZE and VACUUM as far as they are allowed, and report what they did."""
     name = lake.sql_name(table)
     before = _count_files(lake, name)
-    retention = retention_of(lake.properties(table), keep)
+    retention = effective_retention(lake.properties(table), keep)
     permission = _within_retention(lake, name, permission, retention)
     after: int | None = before
     if permission.compact:

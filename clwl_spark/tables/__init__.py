@@ -16,14 +16,6 @@ from clwl_spark.tables.administration import (
     MESSAGE_CHANNELS,
     QUEUE_STATUS,
 )
-from clwl_spark.tables.analyses import (
-    CHANNEL_EVENTS,
-    REALLOCATION_CHOICES,
-    REALLOCATION_EVENTS,
-    REALLOCATIONS,
-    SWITCHED_MESSAGES,
-    SWITCHES,
-)
 from clwl_spark.tables.declare import Column, Table
 from clwl_spark.tables.gates import GATE_FAILURES, GATE_RESULTS
 from clwl_spark.tables.hops import (
@@ -74,6 +66,14 @@ from clwl_spark.tables.topology import (
     SUBSCRIPTIONS,
     TOPICS,
     VIEWS,
+)
+from clwl_spark.tables.waiting import (
+    CHANNEL_EVENTS,
+    REALLOCATION_CHOICES,
+    REALLOCATION_EVENTS,
+    REALLOCATIONS,
+    SWITCHED_MESSAGES,
+    SWITCHES,
 )
 
 __all__ = [

@@ -32,7 +32,7 @@ _MICROS: Final = {"s": SECOND, "ms": MILLISECOND, "us": 1}
 _NANOS: Final = 1_000
 
 
-def in_type(
+def convert_cells(
     cells: pa.Array, target: pa.DataType, *, as_words: bool = False
 ) -> tuple[pa.Array, Unread]:
     """Convert an array to a declared type, and flag the cells that cannot be converted.
@@ -53,7 +53,7 @@ def in_type(
     return cells if as_words else cells.dictionary_decode(), unread
 
 
-def with_readable_texts(table: pa.Table) -> pa.Table:
+def with_valid_utf8(table: pa.Table) -> pa.Table:
     """Replace invalid UTF-8 in a table's text columns by U+FFFD, because Arrow rejects it."""
     for at, field in enumerate(table.schema):
         if _is_text(field.type):

@@ -7,8 +7,7 @@ CONTRACT, `clwl trace`. The contract does not have `hops`.
 from dataclasses import replace
 from typing import Final
 
-from clwl_spark.mq.vocabulary import Disposition as Disposition  # noqa: PLC0414
-from clwl_spark.mq.vocabulary import End as End  # noqa: PLC0414
+from clwl_spark.mq.vocabulary import Disposition, End
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, flag, key, text, word
 from clwl_spark.tables.runs import OLDEST_PUT_TIME, SAVED_STATES, STALE_FROM

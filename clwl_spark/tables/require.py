@@ -35,7 +35,7 @@ _FLAGGED_COLUMNS: Final = (c.PUT_SEQ, c.PUT_TIME, c.OPEN_ID)
 """The columns in which an unreadable cell must not be mistaken for a missing value."""
 
 
-def require(frame: DataFrame, table: Table, also: Sequence[str] = ()) -> DataFrame:
+def conform_to_table(frame: DataFrame, table: Table, also: Sequence[str] = ()) -> DataFrame:
     """Select a table's columns in their declared order and types; missing optional ones are null.
 
     Integers may be wider, and timestamps without a zone are taken as UTC. A `by_anyone` table also
@@ -43,7 +43,7 @@ def require(frame: DataFrame, table: Table, also: Sequence[str] = ()) -> DataFra
     `MissingColumnsError` if a column is missing or has an incompatible type.
     """
     dtypes = dict(frame.dtypes)
-    refuse_wrong(dtypes, table)
+    check_column_types(dtypes, table)
     if [*dtypes.items()] == [(x.name, x.type) for x in table.columns]:
         return frame
     columns = [_cast_to_declared(x, dtypes.get(x.name), table).alias(x.name) for x in table.columns]
@@ -62,7 +62,7 @@ def require(frame: DataFrame, table: Table, also: Sequence[str] = ()) -> DataFra
     return frame.select(*columns, *lost, *also)
 
 
-def refuse_wrong(dtypes: Mapping[str, str], table: Table) -> None:
+def check_column_types(dtypes: Mapping[str, str], table: Table) -> None:
     """Raise `MissingColumnsError` if `dtypes` lacks a column or has an incompatible type for it."""
     if wrong := wrong_columns(dtypes, table):
         types = {x.name: x.type for x in table.columns if x.name in wrong}

@@ -34,21 +34,21 @@ SPELLED: Final = ("date", "T", "time", "seconds", "fraction", "hours", ":", "min
 """The groups and separators of a timestamp that is written in full."""
 
 
-def micros(at: datetime) -> int:
+def to_epoch_micros(at: datetime) -> int:
     """Convert a datetime with a zone to microseconds since 1970."""
     return (at - EPOCH) // timedelta(microseconds=1)
 
 
-def moment_at(microseconds: int) -> datetime:
+def from_epoch_micros(microseconds: int) -> datetime:
     """Convert microseconds since 1970 to a UTC datetime, clamped to the years 1 to 9999."""
     return EPOCH + timedelta(microseconds=min(max(microseconds, FIRST), LAST))
 
 
-def moment_text(at: datetime, precision: str = "auto") -> str:
+def format_timestamp(at: datetime, precision: str = "auto") -> str:
     """Format a datetime as 2026-09-14T06:00:00Z. `precision` is `isoformat`'s timespec."""
     return at.astimezone(UTC).isoformat(timespec=precision).replace("+00:00", "Z")
 
 
-FIRST: Final = micros(datetime.min.replace(tzinfo=UTC))
-LAST: Final = micros(datetime.max.replace(tzinfo=UTC))
+FIRST: Final = to_epoch_micros(datetime.min.replace(tzinfo=UTC))
+LAST: Final = to_epoch_micros(datetime.max.replace(tzinfo=UTC))
 """The first microsecond of year 1 and the last of year 9999; Delta's tables have no others."""

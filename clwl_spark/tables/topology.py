@@ -236,7 +236,7 @@ SNAPSHOT_CHANGES: Final = Table(
 )
 
 
-def parsed_row(table: Table, row_key: str, row_values: str | None) -> dict[str, Any]:
+def parse_changed_row(table: Table, row_key: str, row_values: str | None) -> dict[str, Any]:
     """Decode a row of `snapshot_changes` into `table`'s columns, without snapshot_id."""
     content = [x for x in table.names if x != c.SNAPSHOT_ID]
     keys = [x for x in table.keys if x != c.SNAPSHOT_ID]

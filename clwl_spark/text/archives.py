@@ -18,7 +18,7 @@ from typing import IO, Any, Final, NamedTuple
 
 from clwl_spark.errors import InputError
 from clwl_spark.text import limits
-from clwl_spark.text.limits import LimitError, size_text
+from clwl_spark.text.limits import LimitError, format_limit
 
 HEAD_BYTES: Final = 512
 """The number of leading bytes that `detect_container` needs."""
@@ -64,12 +64,12 @@ class Member(NamedTuple):
     stream: IO[bytes] | None
 
 
-def container_of(head: bytes) -> str:
+def detect_container(head: bytes) -> str:
     """Identify gzip, bzip2, xz, zip or tar from a file's first bytes; '' = none of them."""
     return next((kind for kind, mark in _SIGNATURES.items() if mark.match(head)), "")
 
 
-def members(file: IO[bytes], name: str) -> Iterator[Member]:
+def read_members(file: IO[bytes], name: str) -> Iterator[Member]:
     """Yield the files in a seekable file, in stored order, opening nested containers too.
 
     A plain file yields itself, and so does an Office document, although it is a zip archive.
@@ -94,7 +94,7 @@ class _Unpacker:
     def unpack(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
         """Yield the files in a stream, opening each container in it recursively."""
         head = stream.read(HEAD_BYTES)
-        kind = container_of(head)
+        kind = detect_container(head)
         if depth:
             stream = io.BufferedReader(_PrefixedStream(head, stream.read), _BLOCK)
         else:
@@ -173,7 +173,7 @@ class _Unpacker:
     def _check_size(self, expanded: int, compressed: int) -> None:
         """Raise `LimitError` if the expanded size or the expansion ratio is too high."""
         if expanded > limits.EXPANDED_BYTES:
-            raise self._limit_error(f"{size_text(limits.EXPANDED_BYTES)} when expanded")
+            raise self._limit_error(f"{format_limit(limits.EXPANDED_BYTES)} when expanded")
         if expanded > max(limits.EXPANSION_FREE_BYTES, limits.EXPANSION_RATIO * compressed):
             raise self._limit_error(f"{limits.EXPANSION_RATIO} times its size when expanded")
 

@@ -109,7 +109,7 @@ def clean(text: str, syntax: Syntax = KEYS_AND_VALUES) -> str:
     return text
 
 
-def container_logs(text: str, syntax: Syntax) -> dict[str, tuple[str, list[int]]]:
+def split_container_logs(text: str, syntax: Syntax) -> dict[str, tuple[str, list[int]]]:
     """Separate the interleaved logs of several containers.
 
     Return container -> (its text, the original number of each line). The result is empty for any

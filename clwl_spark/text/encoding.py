@@ -82,9 +82,9 @@ def decode_blocks(head: bytes, rest: IO[bytes], encoding: str | None = None) -> 
 
     `head` holds the bytes that were already read. Later blocks have about the same size.
     """
-    codec = marked(head) or encoding or unmarked(head)
-    ends = [b"\x15", b"\x25"] if ebcdic_page(head) else [b"\n"]
-    if codec and (wide := marked(head) or unmarked(head)) in _WIDE:
+    codec = encoding_from_bom(head) or encoding or encoding_from_content(head)
+    ends = [b"\x15", b"\x25"] if detect_ebcdic_page(head) else [b"\n"]
+    if codec and (wide := encoding_from_bom(head) or encoding_from_content(head)) in _WIDE:
         ends = ["\n".encode(str(wide))]
     data = head
     while more := rest.read(len(head)):
@@ -121,7 +121,7 @@ def _is_unmarked_utf8(data: bytes) -> bool:
     return codecs.BOM_UTF8 not in data
 
 
-def ebcdic_page(data: bytes) -> str | None:
+def detect_ebcdic_page(data: bytes) -> str | None:
     """Return the EBCDIC code page of a file, from its start; None if it is not EBCDIC.
 
     EBCDIC's letters and digits are bytes that ASCII text does not have. Square brackets
@@ -157,7 +157,7 @@ def is_binary(text: str) -> bool:
     return " " not in sample and sample.count("@") > len(sample) / 20
 
 
-def packed(text: str) -> str:
+def detect_compression(text: str) -> str:
     """Name the compression of a file decoded as Latin-1 or by `decode`; '' = none is known."""
     for mark, by in _COMPRESSION_MARKS.items():
         if text.startswith((mark, mark.translate(_WINDOWS))):
@@ -165,27 +165,31 @@ def packed(text: str) -> str:
     return ""
 
 
-def marked(data: bytes) -> str | None:
+def encoding_from_bom(data: bytes) -> str | None:
     """Return the UTF-16 or UTF-32 codec that a byte order mark indicates, or None."""
     return next((x for x in _WIDE if data.startswith("\ufeff".encode(x))), None)
 
 
-def unmarked(data: bytes) -> str | None:
+def encoding_from_content(data: bytes) -> str | None:
     """Recognize UTF-16 or EBCDIC from a file's first bytes; None if it is neither."""
     even, odd = data[:_SAMPLE:2], data[1:_SAMPLE:2]
     if odd.count(0) > _MIN_ZERO_SHARE * len(odd) and even.count(0) == 0:
         return "utf-16-le"
     if even.count(0) > _MIN_ZERO_SHARE * len(even) and odd.count(0) == 0:
         return "utf-16-be"
-    return ebcdic_page(data)
+    return detect_ebcdic_page(data)
 
 
 def _detect_and_decode(data: bytes) -> str:
     """Decode bytes of unknown encoding, which may change within the file."""
-    encoding = None if data.startswith(codecs.BOM_UTF8) else marked(data) or unmarked(data)
+    encoding = (
+        None
+        if data.startswith(codecs.BOM_UTF8)
+        else encoding_from_bom(data) or encoding_from_content(data)
+    )
     if encoding and encoding not in _UTF16_END:
         return _decode_as(data, encoding)
-    if not marked(data) and b"\0" not in data[:4] and _is_utf8_prefix(data[:4]):
+    if not encoding_from_bom(data) and b"\0" not in data[:4] and _is_utf8_prefix(data[:4]):
         encoding = None  # Mostly UTF-16 perhaps, but it begins with 8-bit text.
     if not encoding and b"\0" not in data and b"\xff" not in data:  # No part can be UTF-16.
         return _decode_8bit(data)

@@ -57,7 +57,7 @@ class LimitError(InputError):
     """A file exceeds one of the limits."""
 
 
-def size_text(size: int) -> str:
+def format_limit(size: int) -> str:
     """Format a limit in the largest binary unit that divides it."""
     for shift, unit in ((30, "GiB"), (20, "MiB")):
         if size and size % (1 << shift) == 0:
@@ -77,7 +77,7 @@ def check_line_length(data: bytes | bytearray | mmap, name: str) -> None:
             steps = range(0, start, _STEP)
             line = 1 + sum(data[at : min(at + _STEP, start)].count(b"\n") for at in steps)
             raise LimitError(
-                f"{name}:{line}: the line is longer than the limit of {size_text(LINE_BYTES)}; "
+                f"{name}:{line}: the line is longer than the limit of {format_limit(LINE_BYTES)}; "
                 "check that this is the right file, or split the line"
             )
         start = end + 1

@@ -6,7 +6,7 @@ from typing import Final
 _MAX_NAMES: Final = 5
 
 
-def listed(names: Iterable[str]) -> str:
+def join_names(names: Iterable[str]) -> str:
     """Join distinct names in sorted order: `A, B and C`, or the first few and how many more."""
     items = sorted(set(names))
     if len(items) > _MAX_NAMES:

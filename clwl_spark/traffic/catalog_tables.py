@@ -26,13 +26,13 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.loading import LINE
 from clwl_spark.text import limits
+from clwl_spark.traffic.delta_tables import hash_versions
 from clwl_spark.traffic.ledger import LoadedContents, NewPart
 from clwl_spark.traffic.model import QUOTED_VALUE, CountedFrame, FileOptions, LoadFile, LoadWarning
-from clwl_spark.traffic.tabular.delta_tables import hashes_of
+from clwl_spark.traffic.put_tables import add_table_puts, map_table_fields
 from clwl_spark.traffic.tabular.file_table import LINES, FileTable, LoadReject, UnreadableFileError
-from clwl_spark.traffic.tabular.json_tables import is_of_spans
+from clwl_spark.traffic.tabular.json_tables import is_span_table
 from clwl_spark.traffic.tabular.mapping import COUNT, PUT_DATE
-from clwl_spark.traffic.tabular.put_tables import mapping_of, take_table
 from clwl_spark.traffic.tabular.timestamps import NUMERIC_DATE
 
 SAMPLE_ROWS: Final = 1_000
@@ -52,7 +52,7 @@ _SCHEMA: Final = pa.schema(
 """A row is a put, a rejected row as JSON, or a partition's totals as JSON."""
 
 
-def take_frame(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
+def add_frame_puts(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
     """Convert a DataFrame to puts, and add them to `file`: to its `frames`, if they are many.
 
     Raises:
@@ -61,7 +61,7 @@ def take_frame(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
     """
     sample = rows.limit(SAMPLE_ROWS + 1).toArrow()
     if sample.num_rows <= SAMPLE_ROWS:
-        take_table(file, FileTable(sample), options)
+        add_table_puts(file, FileTable(sample), options)
         return
     (counts,) = rows.agg(*(F.count(_quoted_column(x)) for x in rows.columns)).collect()
     used = [x for x, count in zip(rows.columns, counts, strict=True) if count]
@@ -69,10 +69,10 @@ def take_frame(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
         if sample[name].null_count == sample.num_rows:
             more = rows.where(_quoted_column(name).isNotNull()).limit(SAMPLE_ROWS)
             sample = pa.concat_tables([sample, more.toArrow()])
-    fields = {} if is_of_spans(rows.columns) else mapping_of(FileTable(sample), options)
+    fields = {} if is_span_table(rows.columns) else map_table_fields(FileTable(sample), options)
     if not fields or COUNT in fields:
         # Spans are matched with each other, and series are numbered through the whole table.
-        take_table(file, FileTable(rows.toArrow()), options)
+        add_table_puts(file, FileTable(rows.toArrow()), options)
         return
     file.fields, file.unused = fields, [x for x in used if x not in fields.values()]
     names = [x for x in rows.columns if x in fields.values()]
@@ -121,7 +121,7 @@ class _Converter:
             rows = pa.table(batch).rename_columns([*self.sample.column_names, LINES])
             file, line = LoadFile(self.name, self.part, 0), rows[LINES][0].as_py()
             try:
-                take_table(file, FileTable(rows, earlier=lambda: self.sample), self.options)
+                add_table_puts(file, FileTable(rows, earlier=lambda: self.sample), self.options)
             except UnreadableFileError as problem:
                 error = str(problem)
                 break
@@ -202,7 +202,7 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
     file.frames[MESSAGES.name] = CountedFrame(puts, totals["puts"])
 
 
-def catalog_table(
+def read_catalog_table(
     spark: SparkSession, name: str, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile | None:
     """Return the rows that were appended since the last load; None if there is no new version.
@@ -218,7 +218,7 @@ def catalog_table(
     table = ".".join(f"`{x}`" for x in name.split("."))
     try:
         size = spark.sql(f"DESCRIBE HISTORY {table} LIMIT 1").collect()[0]["version"] + 1
-        hashes = hashes_of(spark.sql(f"DESCRIBE DETAIL {table}").collect()[0]["id"], size)
+        hashes = hash_versions(spark.sql(f"DESCRIBE DETAIL {table}").collect()[0]["id"], size)
         file = LoadFile(name, loaded.new_part(hashes, options.bounds.name), size)
         if file.has_nothing_new:
             return None
@@ -227,7 +227,7 @@ def catalog_table(
             rows = _appended_rows(
                 name, spark.read.option("versionAsOf", start - 1).table(table), rows
             )
-        take_frame(file, rows, options)
+        add_frame_puts(file, rows, options)
     except PythonException:
         raise  # An executor failed, which says nothing about the table.
     except PySparkException as error:

@@ -24,8 +24,8 @@ from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.files import check_snapshot_name
 from clwl_spark.pipeline.ledger.run_record import RunSummary
 from clwl_spark.pipeline.ledger.runs import outcomes_of_run
-from clwl_spark.pipeline.snapshots.write import Snapshot, commit, snapshot_row
-from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect
+from clwl_spark.pipeline.snapshots.write import SnapshotRow, commit_snapshots, snapshot_frame
+from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect_snapshots
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
@@ -43,10 +43,15 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.tables.require import require, unread_name
-from clwl_spark.time_options import Moment, moment_of
-from clwl_spark.traffic.frames import NewPuts, new_puts, survey
-from clwl_spark.traffic.ledger import current_loads, known_contents, load_id_of, once
+from clwl_spark.tables.require import conform_to_table, unread_name
+from clwl_spark.time_options import TimeOption, parse_time_option
+from clwl_spark.traffic.frames import NewPuts, prepare_new_puts, survey_senders
+from clwl_spark.traffic.ledger import (
+    current_loads,
+    derive_load_id,
+    load_transaction,
+    read_loaded_contents,
+)
 from clwl_spark.traffic.overlap import IDENTITY
 from clwl_spark.traffic.writing import write_rows
 
@@ -104,7 +109,7 @@ class FrameLoadResult:
 
 @releasing()
 def ingest_frames(
-    lake: Lake, tables: Mapping[str, Frame], snapshot: str, valid_from: Moment | None = None
+    lake: Lake, tables: Mapping[str, Frame], snapshot: str, valid_from: TimeOption | None = None
 ) -> FrameIngestResult:
     """Make a snapshot consist of exactly these rows. Everything is checked before it is written.
 
@@ -122,9 +127,9 @@ def ingest_frames(
         LakeStateError: routing has used the snapshot, and it would change.
     """
     check_snapshot_name(snapshot)
-    start = None if valid_from is None else moment_of("valid_from", valid_from)
+    start = None if valid_from is None else parse_time_option("valid_from", valid_from)
     inspection = checked_frames(lake, tables, snapshot)
-    head = Snapshot(snapshot, datetime.now(UTC), _SOURCE)
+    head = SnapshotRow(snapshot, datetime.now(UTC), _SOURCE)
     changed = bool(inspection.changed_content)
     for old in lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot]).to_pylist():
         head = replace(head, valid_from=old[c.VALID_FROM])
@@ -134,14 +139,14 @@ def ingest_frames(
             head = replace(head, status=status, source=old[c.SOURCE])
             head = replace(head, base=old[c.BASE], base_loaded_at=old[c.BASE_LOADED_AT])
     head = replace(head, valid_from=start or head.valid_from)
-    rows = commit(lake, inspection, snapshot_row(lake, head))
+    rows = commit_snapshots(lake, inspection, snapshot_frame(lake, head))
     return FrameIngestResult(snapshot, {x: rows[x] for x in CONTENT if x in rows}, changed)
 
 
 def checked_frames(lake: TableSource, tables: Mapping[str, Frame], snapshot: str) -> Inspection:
     """Check the DataFrames of `ingest_frames`, and compare them with the rows that `lake` has."""
     frames = {name: _topology_frame(lake, name, x, snapshot) for name, x in tables.items()}
-    inspection = inspect(lake, [snapshot], frames)
+    inspection = inspect_snapshots(lake, [snapshot], frames)
     if not any(inspection.rows.values()):
         raise InputError(
             f"cannot create snapshot '{snapshot}', because no rows were supplied. Pass DataFrames "
@@ -167,10 +172,10 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
     """
     data = _spark_frame(lake, MESSAGES, messages)
     unused = tuple(x for x in data.columns if x not in MESSAGES.names)
-    frame = checkpoint(require(data, MESSAGES))
+    frame = checkpoint(conform_to_table(data, MESSAGES))
     unreadable = [x for x in MESSAGES.names if unread_name(x) in frame.columns]
     flags = [F.col(unread_name(x)).cast("int") for x in unreadable]
-    senders = survey(frame, [*flags, *_hash_parts()])
+    senders = survey_senders(frame, [*flags, *_hash_parts()])
     *unread, high, low = (sum(x.sums[at] for x in senders) for at in range(len(flags) + 2))
     for name in compress(unreadable, unread):
         _reject_unreadable(frame, name)
@@ -184,21 +189,23 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
         structlog.get_logger().warning(
             "unused columns", table=MESSAGES.name, columns=unused, why=why
         )
-    if (contents := known_contents(lake)).has(content, 0):
+    if (contents := read_loaded_contents(lake)).has(content, 0):
         return FrameLoadResult(0, already_loaded=True, unused=unused, load_id=contents.ids[content])
     lake.create([MESSAGES, LOADS])
     if not count:
         return FrameLoadResult(0, unused=unused, load_id=_EMPTY_LOAD)
     with interpreting(lake.spark) if count <= ONE_TASK_ROWS else nullcontext():
         puts = frame.select(*MESSAGES.names)
-        new = new_puts(lake, puts, senders, load_id_of(content), keep_repeated=keep_repeated)
+        new = prepare_new_puts(
+            lake, puts, senders, derive_load_id(content), keep_repeated=keep_repeated
+        )
         loaded = _append_load(lake, new, content)
     return replace(loaded, unused=unused)
 
 
 def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
     """Write the repeated puts, the new ones and then the row of `loads`."""
-    load_id = load_id_of(content)
+    load_id = derive_load_id(content)
     # The transaction is named after the content, so it also protects against a concurrent retry.
     # Delta remembers a transaction, so the content needs a new one after each unload.
     earlier = lake.in_memory(LOADS.name, t.CONTENT, [content])
@@ -207,7 +214,7 @@ def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
     if REPEATED_PUTS.name in new.tables:
         lake.create([REPEATED_PUTS])
     for name, rows in new.tables.items():
-        write_rows(lake, name, rows, once(transaction_id))
+        write_rows(lake, name, rows, load_transaction(transaction_id))
     load = {
         t.CONTENT: content, t.BYTES: 0, t.FILE: _SOURCE, t.LOAD_ID: load_id,
         t.TRANSACTION_ID: transaction_id, c.LOADED_AT: datetime.now(UTC),
@@ -219,7 +226,7 @@ def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
     if earlier.num_rows:
         lake.merge(LOADS.name, loads)
     else:  # An append takes Spark far fewer jobs than a MERGE.
-        lake.append(LOADS.name, loads, once(transaction_id))
+        lake.append(LOADS.name, loads, load_transaction(transaction_id))
     return FrameLoadResult(
         new.count(MESSAGES.name),
         reused=new.reused,
@@ -356,7 +363,7 @@ def _arrow_column(values: "pd.Series[Any]", expected: pa.DataType) -> pa.Array:
 
 
 def _reject_unreadable(frame: DataFrame, name: str) -> None:
-    """Report a cell that `require` could not convert, and has replaced with null."""
+    """Report a cell that `conform_to_table` could not convert, and has replaced with null."""
     (row,) = frame.where(unread_name(name)).select(c.QMGR, c.PUT_SEQ).limit(1).collect()
     expected = "an ISO 8601 timestamp" if name == c.PUT_TIME else "a 64-bit integer"
     raise InputError(

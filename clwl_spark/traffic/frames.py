@@ -19,14 +19,14 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LINE, LOAD_ID
 from clwl_spark.tables.timestamps import DAY, HOUR
 from clwl_spark.traffic.model import CountedFrame
-from clwl_spark.traffic.numbering import Last, last_of_lake, prefix_frame
+from clwl_spark.traffic.numbering import LastPuts, prefix_restarted_frame, read_last_puts
 from clwl_spark.traffic.overlap import IS_REPEAT, has_message_id, mark_repeats
 
 _HIGHEST: Final = "highest"
 _NEWEST: Final = "newest"
 
 
-class Sender(NamedTuple):
+class SenderSurvey(NamedTuple):
     """A summary of one queue manager's puts. Times are in microseconds.
 
     Attributes:
@@ -68,7 +68,7 @@ class NewPuts:
     """
 
     tables: Mapping[str, CountedFrame] = field(default_factory=dict)
-    senders: Sequence[Sender] = ()
+    senders: Sequence[SenderSurvey] = ()
     renumbered: Sequence[str] = ()
     reused: int = 0
     guessed: int = 0
@@ -80,7 +80,7 @@ class NewPuts:
         return self.tables[table].num_rows if table in self.tables else 0
 
 
-def survey(puts: DataFrame, summed: Sequence[Column] = ()) -> list[Sender]:
+def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> list[SenderSurvey]:
     """Summarise each queue manager's puts in one query, and total the `summed` integer columns."""
     time = F.unix_micros(c.PUT_TIME)
     with_id = F.when(has_message_id(), time)
@@ -108,15 +108,15 @@ def survey(puts: DataFrame, summed: Sequence[Column] = ()) -> list[Sender]:
         F.max("last_with_id"),
         *map(F.sum, sums),
     )
-    fixed = len(Sender._fields) - 1
+    fixed = len(SenderSurvey._fields) - 1
     rows = map(tuple, by_sender.collect())
-    return [Sender._make((*x[:fixed], [int(y or 0) for y in x[fixed:]])) for x in rows]
+    return [SenderSurvey._make((*x[:fixed], [int(y or 0) for y in x[fixed:]])) for x in rows]
 
 
-def new_puts(
+def prepare_new_puts(
     lake: Lake,
     puts: DataFrame,
-    senders: Sequence[Sender],
+    senders: Sequence[SenderSurvey],
     load_id: str,
     *,
     keep_repeated: bool,
@@ -140,17 +140,17 @@ def new_puts(
             if repeated := repeats.count():
                 tables[REPEATED_PUTS.name] = CountedFrame(repeats, repeated)
                 puts = marked.where(~F.col(IS_REPEAT)).drop(IS_REPEAT, COPIES)
-                senders = survey(puts)
+                senders = survey_senders(puts)
     lowest = {x.qmgr: x.lowest or 0 for x in senders if x.qmgr}
     has_lines = LINE in puts.columns
     needs_numbers = has_lines and any(x.numbered < x.rows for x in senders)
     bound = min(lowest.values()) if lowest and has_lines and not needs_numbers else None
-    last = last_of_lake(lake, [*lowest], bound) if lowest else {}
+    last = read_last_puts(lake, [*lowest], bound) if lowest else {}
     numbered = {x.qmgr for x in senders if x.numbered}
     reusing = {x: y for x, y in last.items() if x in numbered and lowest[x] <= y[0]}
     new = NewPuts(senders=senders)
     if reusing or any(x.may_restart for x in senders):
-        puts, renumbered = prefix_frame(lake, puts, last)
+        puts, renumbered = prefix_restarted_frame(lake, puts, last)
         new = replace(new, renumbered=tuple(renumbered))
     if reusing:
         reused = _join_last_puts(puts, reusing).where(F.col(c.PUT_SEQ) <= F.col(_HIGHEST)).count()
@@ -172,14 +172,14 @@ def _with_order_counts(new: NewPuts, numbered: DataFrame) -> NewPuts:
     return replace(new, guessed=sum(guessed), late=sum(late), late_times=late_times)
 
 
-def _join_last_puts(puts: DataFrame, last: Last) -> DataFrame:
+def _join_last_puts(puts: DataFrame, last: LastPuts) -> DataFrame:
     """Add the lake's highest put_seq and latest time for each put's queue manager."""
     rows = [(qmgr, *x) for qmgr, x in last.items()]
     types = f"{c.QMGR} string, {_HIGHEST} bigint, {_NEWEST} bigint"
     return puts.join(F.broadcast(frame_from_rows(puts.sparkSession, rows, types)), c.QMGR, "left")
 
 
-def _assign_put_seq(puts: DataFrame, last: Last) -> DataFrame:
+def _assign_put_seq(puts: DataFrame, last: LastPuts) -> DataFrame:
     """Number the puts that have no put_seq, as `numbering.assign_put_seq` does for files."""
     sender = Window.partitionBy(c.QMGR)
     in_order = sender.orderBy(c.PUT_TIME, LINE)

@@ -85,12 +85,12 @@ _APPLICATION: Final = "clwl-load-"
 _ID_LENGTH: Final = 16
 
 
-def once(transaction_id: str) -> Transaction:
+def load_transaction(transaction_id: str) -> Transaction:
     """Return the Delta transaction that keeps a load's append from being done twice."""
     return Transaction(f"{_APPLICATION}{transaction_id}", 1)
 
 
-def load_id_of(content: str) -> str:
+def derive_load_id(content: str) -> str:
     """Derive a load's ID from its content's hash, so that a retry gets the same one."""
     return content[:_ID_LENGTH]
 
@@ -189,7 +189,7 @@ def current_loads(lake: Lake) -> list[dict[str, Any]]:
     return [x for x in lake.in_memory(LOADS.name).to_pylist() if x[t.UNLOADED_AT] is None]
 
 
-def known_contents(lake: Lake) -> LoadedContents:
+def read_loaded_contents(lake: Lake) -> LoadedContents:
     """Return what the lake has loaded. A killed load counts only for the tables that it wrote."""
     rows = current_loads(lake)
     missing = _missing_writes(lake, rows)
@@ -239,4 +239,6 @@ def _is_written(lake: Lake, table: str, transaction_id: str) -> bool:
 
     A MERGE on Spark records no transaction, so it is repeated.
     """
-    return lake.exists(table) and lake.backend.probe_transaction(table, once(transaction_id))
+    return lake.exists(table) and lake.backend.probe_transaction(
+        table, load_transaction(transaction_id)
+    )

@@ -14,68 +14,82 @@ import pyarrow as pa
 
 from clwl_spark.errors import InputError
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.mq.read.records import SHOWN_TEXT, PassedOver
-from clwl_spark.mq.traffic.read import Bytes, Refusal, is_recorded, whole_size
-from clwl_spark.snapshots.input_files import Sources, sources_of
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT, PassedOver
+from clwl_spark.mq.traffic.read import Bytes, RejectedRecord, complete_records_size, has_mq_records
+from clwl_spark.snapshots.input_files import Sources, find_sources
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.loading import LOAD_REJECTS
-from clwl_spark.tables.timestamps import moment_at
+from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.text import limits
-from clwl_spark.text.encoding import decode, is_binary, unmarked
+from clwl_spark.text.encoding import decode, encoding_from_content, is_binary
 from clwl_spark.text.limits import LimitError, check_line_length
-from clwl_spark.traffic.catalog_tables import catalog_table
-from clwl_spark.traffic.frames import new_puts, survey
-from clwl_spark.traffic.ledger import LoadedContents, NewPart, known_contents
+from clwl_spark.traffic.catalog_tables import read_catalog_table
+from clwl_spark.traffic.delta_tables import read_delta_folder, separate_delta_tables
+from clwl_spark.traffic.frames import prepare_new_puts, survey_senders
+from clwl_spark.traffic.ledger import LoadedContents, NewPart, read_loaded_contents
 from clwl_spark.traffic.model import QUOTED_VALUE, FileOptions, LoadFile, LoadWarning
 from clwl_spark.traffic.numbering import (
     NumberedPuts,
-    last_of_lake,
+    assign_put_seq,
     mark_late,
-    numbered,
-    prefix_rows,
+    prefix_restarted_rows,
+    read_last_puts,
 )
 from clwl_spark.traffic.overlap import skip_repeats
-from clwl_spark.traffic.records.counters import ReadingCounts, added_up, settled
-from clwl_spark.traffic.records.parts import HEAD_BYTES, FilePart, as_text, contents, parts_of
-from clwl_spark.traffic.records.reader import (
-    TraceNotes,
-    leave_spans_again,
-    link_routes,
-    read_records,
-    take_traces,
-    with_known_opens,
+from clwl_spark.traffic.put_tables import (
+    add_table_puts,
+    duplicate_warning,
+    warn_of_duplicate_put_seq,
 )
-from clwl_spark.traffic.records.timeline import Timeline, TimelineSummary
+from clwl_spark.traffic.record_files import (
+    TraceNotes,
+    add_earlier_opens,
+    add_traced_puts,
+    link_routes,
+    read_record_files,
+    skip_repeated_spans,
+)
+from clwl_spark.traffic.records.counters import (
+    ReadingCounts,
+    resolve_duplicate_counts,
+    sum_accounting_counts,
+)
+from clwl_spark.traffic.records.parts import (
+    HEAD_BYTES,
+    FilePart,
+    convert_to_utf8,
+    read_or_map,
+    split_into_parts,
+)
 from clwl_spark.traffic.spool import releasing_pages
 from clwl_spark.traffic.summary import LoadSummary
-from clwl_spark.traffic.tabular.containers import PlainFile, Unpacking
-from clwl_spark.traffic.tabular.delta_tables import apart, table_of
+from clwl_spark.traffic.tabular.containers import PlainFile, Unpacker
 from clwl_spark.traffic.tabular.file_table import (
     LoadReject,
     TableLimitError,
     UnreadableFileError,
-    writable,
+    replace_surrogates,
 )
 from clwl_spark.traffic.tabular.formats import (
     can_grow,
+    count_line_feeds,
     is_text,
-    lines_of,
-    read_rest,
-    read_table,
+    read_appended_rows,
+    read_file_table,
     start_of_line,
 )
-from clwl_spark.traffic.tabular.put_tables import duplicate_warning, key_warnings, take_table
+from clwl_spark.traffic.timeline import Timeline, TimelineSummary
 from clwl_spark.traffic.writing import (
-    WRITTEN,
-    DerivedPuts,
+    LOADED_TABLES,
+    SyntheticPuts,
+    add_counts_from_readings,
     assign_load_ids,
-    made_of_counts,
-    with_counts,
+    synthesize_new_puts,
     with_load_id,
-    write_contents,
+    write_load,
 )
 
 _STILL_WRITTEN: Final = "if the file is still being written, load it again later"
@@ -83,7 +97,7 @@ WHEN_WHOLE: Final = "it is taken when it is whole"
 """Ends the reason of a reject that may be completed later. Lakes store it, so keep it."""
 
 
-def file_with(
+def read_new_content(
     data: Bytes, index: int, source: PlainFile, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile | None:
     """Return the part of a file that the lake does not have; None if it has all of it.
@@ -110,16 +124,18 @@ def file_with(
 def identifying_bytes(data: Bytes) -> tuple[Bytes, bool]:
     """Return the bytes whose hash identifies a file, and whether it holds MQ's records."""
     head = data[:HEAD_BYTES]
-    has_records = is_text(head) and is_recorded(as_text(data[: 4 * HEAD_BYTES])[:HEAD_BYTES])
-    # Lakes store these hashes, so this condition must not change. `unmarked` is also true for
+    has_records = is_text(head) and has_mq_records(
+        convert_to_utf8(data[: 4 * HEAD_BYTES])[:HEAD_BYTES]
+    )
+    # Lakes store these hashes, so this condition must not change. Its last test is also true for
     # most UTF-16 that has a byte order mark.
-    is_converted = has_records or (is_text(head) and unmarked(head))
-    return (as_text(data) if is_converted else data), has_records
+    is_converted = has_records or (is_text(head) and encoding_from_content(head))
+    return (convert_to_utf8(data) if is_converted else data), has_records
 
 
 def _add_encoding_hint(reject: LoadReject, head: bytes) -> LoadReject:
     """Explain in a reject that the file is EBCDIC or binary, if its first bytes suggest so."""
-    page = unmarked(head) or ""
+    page = encoding_from_content(head) or ""
     if page.startswith("cp"):
         why = (
             f"; the file was read as EBCDIC {page}. If it uses another code page, such as "
@@ -146,11 +162,11 @@ def _read_put_table(
     start, cut_line = file.part.start, 0
     try:
         table = (
-            read_rest(data, start, options.fields)
+            read_appended_rows(data, start, options.fields)
             if start
-            else read_table(original, options.fields)
+            else read_file_table(original, options.fields)
         )
-        take_table(file, table, options)
+        add_table_puts(file, table, options)
         cut_line = table.cut_line
     except TableLimitError as error:
         raise LimitError(f"{name}:{error.line}: {error}") from error
@@ -168,7 +184,7 @@ def _defer_incomplete_record(
     file: LoadFile, data: Bytes, cut_line: int, loaded: LoadedContents, bounds: str
 ) -> None:
     """Do not count a rejected last record as loaded, because the rest of it may still come."""
-    end = 1 + lines_of(data, 0, start_of_line(data, 0))
+    end = 1 + count_line_feeds(data, 0, start_of_line(data, 0))
     last = min(cut_line or end, end)
     whole = start_of_line(data, end - last)
     lines = {x.line for x in file.rejects}
@@ -191,16 +207,16 @@ def _split_record_file(
     index: int, source: PlainFile, data: Bytes, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile:
     """Divide the new, complete records in a file of MQ's records into parts to read."""
-    size = whole_size(data)
+    size = complete_records_size(data)
     file = LoadFile(
         source.name, loaded.part(data, grows=True, size=size, bounds=options.bounds.name), size
     )
     if size < len(data) and not file.has_nothing_new:
-        line = lines_of(data, 0, size) + 1
-        text = data[size : size + SHOWN_TEXT].decode(errors="replace").split("\n", 1)[0]
+        line = count_line_feeds(data, 0, size) + 1
+        text = data[size : size + MAX_REJECT_TEXT].decode(errors="replace").split("\n", 1)[0]
         file.add_rejects(
             [
-                Refusal(
+                RejectedRecord(
                     line,
                     text,
                     f"the last record is incomplete, so load the file again later; {WHEN_WHOLE}",
@@ -214,13 +230,13 @@ def _split_record_file(
         whole = FilePart(
             index, source.path.absolute(), file.name, start, size, 1, False, how, in_memory
         )
-        file.parts = [*parts_of(data, whole)]
+        file.parts = [*split_into_parts(data, whole)]
     return file
 
 
 _REJECTS_IN_ERROR: Final = 3
 _NO_SOURCES: Final = Sources((), "")
-_COUNTED: Final = tuple(x for x in WRITTEN if x != REPEATED_PUTS.name)
+_COUNTED: Final = tuple(x for x in LOADED_TABLES if x != REPEATED_PUTS.name)
 _FILES_PER_PROGRESS: Final = 16
 
 
@@ -249,12 +265,14 @@ def load(
         LimitError: a file exceeds a limit; the lake is unchanged.
     """
     needs_files = options.seed is None and timeline is None and not options.tables
-    sources = sources_of(paths) if paths or needs_files else _NO_SOURCES
-    loaded = known_contents(lake)
+    sources = find_sources(paths) if paths or needs_files else _NO_SOURCES
+    loaded = read_loaded_contents(lake)
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
         inputs = _read_inputs(loaded, sources, Path(folder), options, on_progress)
         for name in options.tables:
-            inputs.add(PlainFile(name, Path()), catalog_table(lake.spark, name, loaded, options))
+            inputs.add(
+                PlainFile(name, Path()), read_catalog_table(lake.spark, name, loaded, options)
+            )
         everything, skipped = inputs.files, [x.name for x in inputs.known]
         files, large = ([x for x in everything if bool(x.frames) == y] for y in (False, True))
         warnings = [x for file in everything for x in file.warnings]
@@ -290,12 +308,12 @@ def load(
         written=is_written,
         timeline=new.grown,
         unused={x.name: x.unused for x in everything if x.unused},
-        warnings=(*warnings, *key_warnings(files, new.messages.restarted)),
+        warnings=(*warnings, *warn_of_duplicate_put_seq(files, new.messages.restarted)),
         reused=new.messages.reused,
         renumbered=new.messages.restarted,
-        loads={x.name: x.load_id for x in files if x.is_of_use},
+        loads={x.name: x.load_id for x in files if x.has_valid_content},
     )
-    for table in (x for x in large if x.is_of_use):
+    for table in (x for x in large if x.has_valid_content):
         on_progress("writing", 0, 1)
         is_first = not (new.has_rows or summary.loads)
         summary = _load_large(lake, table, rejects if is_first else (), options, summary)
@@ -313,8 +331,8 @@ def _load_large(
     """Load a table whose puts stay on the executors, and add its figures to the summary."""
     assign_load_ids([file])
     puts = file.frames[MESSAGES.name].frame
-    new = new_puts(
-        lake, puts, survey(puts), file.load_id,
+    new = prepare_new_puts(
+        lake, puts, survey_senders(puts), file.load_id,
         keep_repeated=options.keep_repeated, earlier_loads=file.part.earlier_loads,
     )  # fmt: skip
     file.frames, file.repeated = dict(new.tables), new.count(REPEATED_PUTS.name)
@@ -323,8 +341,8 @@ def _load_large(
     if not options.dry_run:
         if new.late:
             mark_late(lake, new.late_times)
-        write_contents(lake, [file], file.frames, rejects)
-    times = [moment_at(y) for x in new.senders for y in (x.first, x.last) if y is not None]
+        write_load(lake, [file], file.frames, rejects)
+    times = [from_epoch_micros(y) for x in new.senders for y in (x.first, x.last) if y is not None]
     times += filter(None, (summary.first, summary.last))
     duplicates = (
         duplicate_warning(file.name, 0, x.qmgr, x.duplicate, x.duplicates)
@@ -350,17 +368,21 @@ def _load_large(
     )
 
 
-def read_files(lake: Lake, files: Sequence[PlainFile], options: FileOptions) -> list[LoadFile]:
+def read_traffic_files(
+    lake: Lake, files: Sequence[PlainFile], options: FileOptions
+) -> list[LoadFile]:
     """Read files and the folders of Delta tables as `load` does, without writing their rows."""
     inputs, loaded = _Inputs(), LoadedContents()
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
-        unpacking = Unpacking(Path(folder), options.fields, inputs.passed)
+        unpacking = Unpacker(Path(folder), options.fields, inputs.passed)
         for outer in files:
             if outer.path.is_dir():
-                inputs.add(outer, table_of(outer.path, loaded, options))
+                inputs.add(outer, read_delta_folder(outer.path, loaded, options))
                 continue
             for x in unpacking.files_in(*outer):
-                inputs.add(x, file_with(contents(x.path), len(inputs.files), x, loaded, options))
+                inputs.add(
+                    x, read_new_content(read_or_map(x.path), len(inputs.files), x, loaded, options)
+                )
         _read_and_deduplicate(lake, inputs.files, (), options, ignore_progress)
     return [*inputs.files, *(LoadFile(x.file, NewPart(0, x.file), 0) for x in unpacking.rejects)]
 
@@ -376,7 +398,7 @@ class _NewRows:
 
     files: Sequence[LoadFile]
     tables: Mapping[str, pa.Table]
-    derived: DerivedPuts
+    derived: SyntheticPuts
     from_counters: ReadingCounts
     messages: NumberedPuts
     grown: TimelineSummary | None
@@ -400,11 +422,13 @@ def _prepare_rows(
     timeline: Timeline | None,
 ) -> _NewRows:
     """Combine the files' rows, derive counts and synthetic puts, and assign put_seq."""
-    tables, from_counters = with_counts(lake, _concat_rows_by_table(files))
+    tables, from_counters = add_counts_from_readings(lake, _concat_rows_by_table(files))
     if OBSERVED_COUNTS.name in tables:
         grown_files = {x.name for x in files if x.part.start and not x.part.earlier}
-        tables[OBSERVED_COUNTS.name] = settled(lake, tables[OBSERVED_COUNTS.name], grown_files)
-    synthetic = made_of_counts(lake, tables, loaded, options, from_counters.split)
+        tables[OBSERVED_COUNTS.name] = resolve_duplicate_counts(
+            lake, tables[OBSERVED_COUNTS.name], grown_files
+        )
+    synthetic = synthesize_new_puts(lake, tables, loaded, options, from_counters.split)
     generated = with_load_id(synthetic.puts, synthetic.load_id)
     no_messages = MESSAGES.arrow(MESSAGES.names).empty_table()
     messages = _number_messages(lake, [tables.get(MESSAGES.name, no_messages), generated])
@@ -426,7 +450,7 @@ def _write_rows_and_snapshots(
     if new.messages.late:
         mark_late(lake, new.messages.late_times)
     if new.has_rows:
-        write_contents(lake, new.files, new.tables, rejects, new.derived, new.from_counters.split)
+        write_load(lake, new.files, new.tables, rejects, new.derived, new.from_counters.split)
     if timeline is not None:
         timeline.write_snapshots()
     on_progress("writing", 1, 1)
@@ -441,12 +465,12 @@ def _read_and_deduplicate(
 ) -> TraceNotes:
     """Read the files' records, then drop rows that are out of bounds, repeated or written."""
     earlier = [x.path for x in already_loaded if x.path.is_file()]
-    operations = with_known_opens(read_records(files, on_progress), earlier, options.reading)
-    spans = leave_spans_again(lake, files, options.bounds)
-    notes = take_traces(lake, files, operations)
+    operations = add_earlier_opens(read_record_files(files, on_progress), earlier, options.reading)
+    spans = skip_repeated_spans(lake, files, options.bounds)
+    notes = add_traced_puts(lake, files, operations)
     for file in files:
         if OBSERVED_COUNTS.name in file.rows:
-            file.rows[OBSERVED_COUNTS.name] = added_up(file.rows[OBSERVED_COUNTS.name])
+            file.rows[OBSERVED_COUNTS.name] = sum_accounting_counts(file.rows[OBSERVED_COUNTS.name])
         file.apply_bounds(options.bounds)
     repeats = 0 if options.keep_repeated else skip_repeats(lake, files)
     for file in files:
@@ -534,9 +558,9 @@ def _read_inputs(
 ) -> _Inputs:
     """Find what is new in each source. Archives and workbooks are unpacked into `folder`."""
     inputs = _Inputs()
-    unpacking = Unpacking(folder, options.fields, inputs.passed)
-    paths, tables = apart(sources.files)
-    plain = [PlainFile(writable(str(x)), x) for x in paths]
+    unpacking = Unpacker(folder, options.fields, inputs.passed)
+    paths, tables = separate_delta_tables(sources.files)
+    plain = [PlainFile(replace_surrogates(str(x)), x) for x in paths]
     if sources.text is not None:
         plain.append(PlainFile("standard input", folder / "input"))
         plain[-1].path.write_bytes(sources.text)
@@ -546,10 +570,11 @@ def _read_inputs(
             on_progress("reading", done, total)
         for file in unpacking.files_in(*outer):
             inputs.add(
-                file, file_with(contents(file.path), len(inputs.files), file, loaded, options)
+                file,
+                read_new_content(read_or_map(file.path), len(inputs.files), file, loaded, options),
             )
     for path in tables:
-        inputs.add(PlainFile(str(path), path), table_of(path, loaded, options))
+        inputs.add(PlainFile(str(path), path), read_delta_folder(path, loaded, options))
     inputs.files += [
         LoadFile(x.file, NewPart(0, x.file), 0, rejects=[x]) for x in unpacking.rejects
     ]
@@ -572,7 +597,7 @@ def _check_loadable(
 ) -> None:
     """Raise `NothingLoadedError` if no file is usable, or if `strict` forbids a reject or loss."""
     first = "; ".join(f"{x.file}:{x.line}: {x.reason}" for x in rejects[:_REJECTS_IN_ERROR])
-    if files and not any(x.is_of_use or x.part.written for x in files):
+    if files and not any(x.has_valid_content or x.part.written for x in files):
         raise NothingLoadedError(
             f"no usable records in {len(files)} file(s) ({first or 'no rows found'}). Load a table "
             "of puts (CSV, JSON, Parquet, Arrow or Excel), or MQ traces, events or statistics"
@@ -594,9 +619,9 @@ def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
     rows = pa.concat_tables(messages)
     qmgrs = sorted(set(rows[c.QMGR].unique().to_pylist()))
     lowest = None if rows[c.PUT_SEQ].null_count else pa.compute.min(rows[c.PUT_SEQ]).as_py()
-    last = last_of_lake(lake, qmgrs, lowest) if qmgrs else {}
-    rows, restarted = prefix_rows(lake, rows, last)
-    return replace(numbered(rows, last), restarted=restarted)
+    last = read_last_puts(lake, qmgrs, lowest) if qmgrs else {}
+    rows, restarted = prefix_restarted_rows(lake, rows, last)
+    return replace(assign_put_seq(rows, last), restarted=restarted)
 
 
 def _link_observed_routes(

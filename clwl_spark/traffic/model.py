@@ -14,17 +14,17 @@ import pyarrow as pa
 from numpy.typing import NDArray
 from pyspark.sql import DataFrame
 
-from clwl_spark.mq.read.records import SHOWN_TEXT
-from clwl_spark.mq.traffic.read import Refusal
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT
+from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS
 from clwl_spark.tables.columns import PUT_SEQ
 from clwl_spark.tables.loading import COPIES
 from clwl_spark.traffic.ledger import NewPart, TimeBounds
 from clwl_spark.traffic.records.parts import FilePart
-from clwl_spark.traffic.spool import rows_where, slices, spooled
-from clwl_spark.traffic.tabular.cells import Reading
-from clwl_spark.traffic.tabular.file_table import LoadReject, writable
-from clwl_spark.traffic.tabular.mapping import Mapped
+from clwl_spark.traffic.spool import rows_where, spool_tables, table_slices
+from clwl_spark.traffic.tabular.cells import ReadOptions
+from clwl_spark.traffic.tabular.file_table import LoadReject, replace_surrogates
+from clwl_spark.traffic.tabular.mapping import FieldMapping
 
 QUOTED_VALUE: Final = re.compile(r"'[^']*'|\"[^\"]*\"")
 """Matches a value that a reject's reason or a warning quotes from a file."""
@@ -47,7 +47,7 @@ class FileOptions:
     """
 
     fields: Mapping[str, str] = field(default_factory=dict)
-    reading: Reading = field(default_factory=Reading)
+    reading: ReadOptions = field(default_factory=ReadOptions)
     strict: bool = False
     dry_run: bool = False
     bounds: TimeBounds = field(default_factory=TimeBounds)
@@ -110,7 +110,7 @@ class LoadFile:
     size: int
     rows: dict[str, pa.Table] = field(default_factory=dict)
     rejects: list[LoadReject] = field(default_factory=list)
-    fields: Mapped = field(default_factory=dict)
+    fields: FieldMapping = field(default_factory=dict)
     unused: list[str] = field(default_factory=list)
     warnings: list[LoadWarning] = field(default_factory=list)
     keys: pa.Table | None = None
@@ -141,7 +141,7 @@ class LoadFile:
         return bool(self.keys[PUT_SEQ].null_count == len(self.keys) > 0)
 
     @property
-    def is_of_use(self) -> bool:
+    def has_valid_content(self) -> bool:
         """Whether the file had valid content, even if all its rows were skipped.
 
         A file that grew only by blank lines counts, because its earlier content was valid.
@@ -160,10 +160,15 @@ class LoadFile:
         """Whether all of the file is loaded, apart from an incomplete last record."""
         return self.part.start == self.size > 0
 
-    def add_rejects(self, records: Iterable[Refusal]) -> None:
+    def add_rejects(self, records: Iterable[RejectedRecord]) -> None:
         """Add rejected records, with their text shortened and made valid UTF-8."""
         self.rejects += [
-            LoadReject(self.name, x.line, writable(x.text)[:SHOWN_TEXT], writable(x.reason))
+            LoadReject(
+                self.name,
+                x.line,
+                replace_surrogates(x.text)[:MAX_REJECT_TEXT],
+                replace_surrogates(x.reason),
+            )
             for x in records
         ]
 
@@ -195,9 +200,12 @@ class LoadFile:
         kept_rows: dict[str, NDArray[np.int64]] = {}
         for name, rows in self.rows.items():
             numbered = rows.schema.append(pa.field(_ROW, pa.int64()))
-            within = spooled(
+            within = spool_tables(
                 numbered,
-                (bounds.within(name, _with_row_numbers(at, part)) for at, part in slices(rows)),
+                (
+                    bounds.within(name, _with_row_numbers(at, part))
+                    for at, part in table_slices(rows)
+                ),
             )
             self.outside += rows.num_rows - within.num_rows
             new = self._drop_loaded_before(name, within)

@@ -27,11 +27,11 @@ from clwl_spark.pipeline.ledger.staleness import (
     changing_messages,
     credible_until,
     record_stale,
-    recorded,
+    recorded_changes,
 )
 from clwl_spark.pipeline.maintenance.restate import check_restatement, preview
-from clwl_spark.pipeline.maintenance.state_export import list_memories
-from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, with_one_of
+from clwl_spark.pipeline.maintenance.state_export import list_states
+from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, where_in
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
@@ -39,20 +39,28 @@ from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
 from clwl_spark.tables.runs import ChangeKind
-from clwl_spark.tables.timestamps import DAY, FIRST, HOUR, LAST, MINUTE, micros, moment_at
+from clwl_spark.tables.timestamps import (
+    DAY,
+    FIRST,
+    HOUR,
+    LAST,
+    MINUTE,
+    from_epoch_micros,
+    to_epoch_micros,
+)
 from clwl_spark.traffic.ledger import current_loads
 from clwl_spark.traffic.spool import (
     Gatherer,
     Longs,
     TableSpool,
-    ranges,
+    index_slices,
     repeated_keys,
-    scratch,
-    slices,
-    spooled,
+    scratch_array,
+    spool_tables,
+    table_slices,
 )
 
-Last = Mapping[str, tuple[int, int]]
+LastPuts = Mapping[str, tuple[int, int]]
 """By queue manager, the lake's highest put_seq and latest time."""
 _NONE: Final = np.iinfo(np.int64).min
 
@@ -80,7 +88,7 @@ class NumberedPuts:
     late_times: Sequence[int] = ()
 
 
-def last_of_lake(
+def read_last_puts(
     lake: Lake, qmgrs: list[str], lowest: int | None = None
 ) -> dict[str, tuple[int, int]]:
     """Return the lake's greatest put_seq and put_time (microseconds) by queue manager.
@@ -99,11 +107,11 @@ def last_of_lake(
         return last
     # Retention may have removed all of a sender's messages, but routing still has its number.
     missing = {*qmgrs} - last.keys()
-    routed = {x.qmgr: (x.highest_put_seq or 0, 0) for x in list_memories(lake) if x.qmgr in missing}
+    routed = {x.qmgr: (x.highest_put_seq or 0, 0) for x in list_states(lake) if x.qmgr in missing}
     return last | routed if routed and horizon(lake) else last
 
 
-def numbered(rows: pa.Table, last: Last) -> NumberedPuts:
+def assign_put_seq(rows: pa.Table, last: LastPuts) -> NumberedPuts:
     """Number the messages that have no put_seq in time order, continuing from `last`.
 
     `rows` has the columns of `messages`, in the order of the files.
@@ -113,10 +121,10 @@ def numbered(rows: pa.Table, last: Last) -> NumberedPuts:
     numberer = _Numberer(rows, last)
     order = numberer.order()
     source = Gatherer(rows)
-    put_seq = scratch(len(order))
+    put_seq = scratch_array(len(order))
     done = TableSpool(rows.schema)
     at = rows.schema.get_field_index(c.PUT_SEQ)
-    for part in ranges(len(order)):
+    for part in index_slices(len(order)):
         messages = source.take(order[part])
         numbers = numberer.number(messages, order[part])
         put_seq[order[part]] = numbers
@@ -134,15 +142,15 @@ def numbered(rows: pa.Table, last: Last) -> NumberedPuts:
 class _Numberer:
     """Numbers messages a slice at a time, and keeps the counts that `NumberedPuts` reports."""
 
-    def __init__(self, rows: pa.Table, last: Last) -> None:
+    def __init__(self, rows: pa.Table, last: LastPuts) -> None:
         """Scan all messages for their queue managers, times and highest given put_seq."""
         self.guessed = self.late = self.reused = 0
         self.late_times: dict[int, int] = {}
-        self._code: NDArray[np.int32] = scratch(rows.num_rows, np.int32)
-        self._time = scratch(rows.num_rows)
+        self._code: NDArray[np.int32] = scratch_array(rows.num_rows, np.int32)
+        self._time = scratch_array(rows.num_rows)
         names: dict[str, int] = {}
         given: dict[int, int] = {}
-        for start, part in slices(rows.select((c.QMGR, c.PUT_TIME, c.PUT_SEQ))):
+        for start, part in table_slices(rows.select((c.QMGR, c.PUT_TIME, c.PUT_SEQ))):
             qmgrs = part[c.QMGR].combine_chunks().dictionary_encode()
             numbers = [names.setdefault(x, len(names)) for x in qmgrs.dictionary.to_pylist()]
             codes = np.array(numbers, dtype=np.int32)[qmgrs.indices.to_numpy()]
@@ -160,10 +168,10 @@ class _Numberer:
 
     def order(self) -> Longs:
         """Return the row indices sorted by queue manager and time; ties keep the files' order."""
-        order: Longs = scratch(len(self._code))
+        order: Longs = scratch_array(len(self._code))
         starts = np.cumsum(self._counts) - self._counts
         free = starts.copy()
-        for at in ranges(len(order)):
+        for at in index_slices(len(order)):
             codes = self._code[at]
             rows = np.argsort(codes, kind="stable")
             sizes = np.bincount(codes, minlength=len(free))
@@ -178,7 +186,7 @@ class _Numberer:
         """Sort one queue manager's row indices by put time in place, unless they are in order."""
         if all(
             np.all(np.diff(self._time[rows[at.start : at.stop + 1]]) >= 0)
-            for at in ranges(len(rows))
+            for at in index_slices(len(rows))
         ):
             return
         rows[:] = rows[np.argsort(self._time[rows], kind="stable")]
@@ -238,7 +246,7 @@ _KEYS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME)
 _NEVER: Final = (0, -1)
 
 
-def prefix_rows(lake: Lake, rows: pa.Table, last: Last) -> tuple[pa.Table, list[str]]:
+def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[pa.Table, list[str]]:
     """Prefix put_seq with the put's minute where a queue manager's numbers restart.
 
     Return the messages, and the queue managers that this affects.
@@ -264,10 +272,12 @@ def prefix_rows(lake: Lake, rows: pa.Table, last: Last) -> tuple[pa.Table, list[
         numbers = pc.add(part[c.PUT_SEQ], np.where(is_plain, 0, micros // MINUTE * _PER_MINUTE))
         return part.set_column(part.column_names.index(c.PUT_SEQ), c.PUT_SEQ, numbers)
 
-    return spooled(rows.schema, (prefixed(x) for _, x in slices(rows))), sorted(periods)
+    return spool_tables(rows.schema, (prefixed(x) for _, x in table_slices(rows))), sorted(periods)
 
 
-def prefix_frame(lake: Lake, messages: DataFrame, last: Last) -> tuple[DataFrame, list[str]]:
+def prefix_restarted_frame(
+    lake: Lake, messages: DataFrame, last: LastPuts
+) -> tuple[DataFrame, list[str]]:
     """Prefix restarting put_seq with the put's minute. Return the affected senders too."""
     periods = _find_restarting_senders(lake, messages.select(*_KEYS), last)
     if not periods:
@@ -281,7 +291,9 @@ def prefix_frame(lake: Lake, messages: DataFrame, last: Last) -> tuple[DataFrame
     return joined.withColumn(c.PUT_SEQ, number + prefix).select(*messages.columns), sorted(periods)
 
 
-def _find_restarting_senders(lake: Lake, keys: DataFrame, last: Last) -> dict[str, tuple[int, int]]:
+def _find_restarting_senders(
+    lake: Lake, keys: DataFrame, last: LastPuts
+) -> dict[str, tuple[int, int]]:
     """Find the queue managers whose numbers restart, each with the period of its plain numbers.
 
     Numbers restart if two puts at least an hour apart share one. Puts within the period that the
@@ -325,7 +337,11 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
     Raises:
         LakeStateError: the restatement is not possible; nothing is changed.
     """
-    marks = [micros(x.put_time) for x in recorded(lake, ChangeKind.STALE) if x.reason == _REASON]
+    marks = [
+        to_epoch_micros(x.put_time)
+        for x in recorded_changes(lake, ChangeKind.STALE)
+        if x.reason == _REASON
+    ]
     loads = sorted({x[t.LOAD_ID] for x in current_loads(lake) if x[t.NUMBERED]}) if marks else []
     if not loads:
         return
@@ -334,8 +350,8 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
     tables = [x for x in (OBSERVED_ROUTES, MESSAGES) if lake.exists(x.name)]
     lake.check_writable([x.name for x in tables], deletes=True)
     check_restatement(lake)
-    with changing_messages(lake, moment_at(since), _REASON):
-        rows = with_one_of(lake.read_period(MESSAGES.name, Period(since)), t.LOAD_ID, loads)
+    with changing_messages(lake, from_epoch_micros(since), _REASON):
+        rows = where_in(lake.read_period(MESSAGES.name, Period(since)), t.LOAD_ID, loads)
         rows = rows.where(F.unix_micros(c.PUT_TIME) <= max(credible_until(lake), *marks))
         by_time, by_number = (
             F.row_number().over(Window.partitionBy(c.QMGR).orderBy(*x)).alias("place")

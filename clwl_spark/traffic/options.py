@@ -3,25 +3,25 @@
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from clwl_spark.errors import UsageError
-from clwl_spark.settings import duration
-from clwl_spark.time_options import Moment, span_of
+from clwl_spark.settings import parse_duration
+from clwl_spark.time_options import TimeOption, parse_since_until
 from clwl_spark.traffic.ledger import TimeBounds
-from clwl_spark.traffic.records.timeline import TimelineOptions
-from clwl_spark.traffic.tabular.cells import Reading
+from clwl_spark.traffic.tabular.cells import ReadOptions
 from clwl_spark.traffic.tabular.timestamps import check_time_format
+from clwl_spark.traffic.timeline import TimelineOptions
 
 
-def bounds_of(since: Moment | None, until: Moment | None) -> TimeBounds:
+def parse_time_bounds(since: TimeOption | None, until: TimeOption | None) -> TimeBounds:
     """Parse --since and --until; raise `UsageError` if one is invalid or the period is empty."""
-    bounds = TimeBounds(*span_of(since, until))
+    bounds = TimeBounds(*parse_since_until(since, until))
     if bounds.since is not None and bounds.until is not None and bounds.until <= bounds.since:
         raise UsageError("--until must be later than --since")
     return bounds
 
 
-def timeline_of(base: str | None, step: str) -> TimelineOptions | None:
+def parse_timeline_options(base: str | None, step: str) -> TimelineOptions | None:
     """Parse --timeline and --step; None without --timeline. The step must be whole seconds."""
-    seconds = duration(step).total_seconds()
+    seconds = parse_duration(step).total_seconds()
     if seconds < 1 or seconds != int(seconds):
         raise UsageError(
             f"invalid --step {step}: use a whole number of seconds, minutes or hours, such as 1s, "
@@ -30,14 +30,16 @@ def timeline_of(base: str | None, step: str) -> TimelineOptions | None:
     return None if base is None else TimelineOptions(base, int(seconds))
 
 
-def reading_of(observer: str | None, time_zone: str | None, time_format: str | None) -> Reading:
+def parse_read_options(
+    observer: str | None, time_zone: str | None, time_format: str | None
+) -> ReadOptions:
     """Check --observer, --time-zone and --time-format; raise `UsageError` if one is invalid."""
     if time_format is not None:
         check_time_format(time_format)
-    return Reading(observer, zone_named(time_zone), time_format)
+    return ReadOptions(observer, parse_time_zone(time_zone), time_format)
 
 
-def zone_named(name: str | None) -> ZoneInfo | None:
+def parse_time_zone(name: str | None) -> ZoneInfo | None:
     """Return the zone that --time-zone names; raise `UsageError` if it is unknown."""
     if name is None:
         return None

@@ -24,9 +24,17 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LINE, LOAD_ID
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.traffic.model import LoadFile
-from clwl_spark.traffic.spool import Gatherer, Longs, pieces, rows_alike, scratch, slices, spooled
+from clwl_spark.traffic.spool import (
+    Gatherer,
+    Longs,
+    count_slices,
+    indices_of_duplicates,
+    scratch_array,
+    spool_tables,
+    table_slices,
+)
 
 IDENTITY: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME)
 IS_REPEAT: Final = "is_repeat"
@@ -48,9 +56,11 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
     period = pc.min_max(pa.concat_tables(keys)[c.PUT_TIME]).as_py()
     # The rows that a file had before it grew are its own, so they are not earlier copies.
     own_loads = pa.array([y for x in sources for y in x.part.earlier_loads], pa.string())
-    stored = spooled(
+    stored = spool_tables(
         MESSAGES.arrow((*IDENTITY, LOAD_ID)),
-        stored_rows(lake, MESSAGES.name, (*IDENTITY, LOAD_ID), period["min"], period["max"]),
+        read_rows_in_period(
+            lake, MESSAGES.name, (*IDENTITY, LOAD_ID), period["min"], period["max"]
+        ),
     )
     if not stored.num_rows and len(sources) == 1:
         return 0
@@ -106,15 +116,15 @@ def mark_repeats(
     return checkpoint(joined.select(*puts.columns, *marks), on_disk=True)
 
 
-def stored_rows(
+def read_rows_in_period(
     lake: Lake, table: str, names: Sequence[str], first: datetime, last: datetime
 ) -> Iterator[pa.Table]:
     """Yield some columns of a lake table's rows with a put_time in a period, in batches."""
     schema = pa.schema([(x, lake.arrow_schema(table).field(x).type) for x in names])
     if not lake.exists(table):
         return
-    start, end = (F.timestamp_micros(F.lit(micros(x))) for x in (first, last))
-    rows = lake.read_from(table, {c.PUT_TIME: micros(first)})
+    start, end = (F.timestamp_micros(F.lit(to_epoch_micros(x))) for x in (first, last))
+    rows = lake.read_from(table, {c.PUT_TIME: to_epoch_micros(first)})
     rows = rows.where(F.col(c.PUT_TIME).between(start, end)).select(*names)
     yield from collect_in_parts(rows, schema)
 
@@ -128,11 +138,11 @@ def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
     """For each put that an earlier source has too, count its copies in its own source; else 0."""
     keys = pa.concat_tables(sources)
     ends = np.cumsum([x.num_rows for x in sources])
-    hashes, copies = scratch(keys.num_rows), scratch(keys.num_rows)
-    for start, part in slices(keys):
+    hashes, copies = scratch_array(keys.num_rows), scratch_array(keys.num_rows)
+    for start, part in table_slices(keys):
         hashes[start : start + part.num_rows] = _hash_puts(part)
-    suspects, gatherer = rows_alike(hashes), Gatherer(keys)
-    buckets = hashes[suspects] % max(pieces(len(suspects)), 1)
+    suspects, gatherer = indices_of_duplicates(hashes), Gatherer(keys)
+    buckets = hashes[suspects] % max(count_slices(len(suspects)), 1)
     for bucket in np.unique(buckets):
         rows = suspects[buckets == bucket]
         part = gatherer.take(rows)

@@ -13,8 +13,8 @@ import pyarrow as pa
 
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import micros
-from clwl_spark.traffic.tabular.series import expanded, series_of
+from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.traffic.tabular.series import expand_series, parse_series
 
 
 def samples_folder() -> Path:
@@ -43,12 +43,14 @@ def _expand_puts(series_rows: list[dict[str, str]], day: int) -> Iterator[dict[s
     starts = [datetime.fromisoformat(x["start"]) + timedelta(days=day) for x in series_rows]
     rows = [{**row, c.PUT_TIME: start} for row, start in zip(series_rows, starts, strict=True)]
     series = [
-        series_of(number, row, micros(start))
+        parse_series(number, row, to_epoch_micros(start))
         for number, (row, start) in enumerate(
             zip(series_rows, starts, strict=True), day * len(series_rows) + 1
         )
     ]
-    for puts, _ in expanded(pa.Table.from_pylist(rows, MESSAGES.arrow(MESSAGES.names)), series, ()):
+    for puts, _ in expand_series(
+        pa.Table.from_pylist(rows, MESSAGES.arrow(MESSAGES.names)), series, ()
+    ):
         for put in puts.to_pylist():
             yield put | {c.PUT_TIME: put[c.PUT_TIME].astimezone(UTC)}
 

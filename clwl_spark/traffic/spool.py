@@ -109,7 +109,7 @@ class TableSpool:
         return pa.ipc.open_stream(pa.py_buffer(data)).read_all()
 
 
-def spooled(schema: pa.Schema, parts: Iterable[pa.Table]) -> pa.Table:
+def spool_tables(schema: pa.Schema, parts: Iterable[pa.Table]) -> pa.Table:
     """Concatenate tables into one memory-mapped table."""
     spool = TableSpool(schema)
     for part in parts:
@@ -121,11 +121,11 @@ def rows_where(rows: pa.Table, mask: Mask) -> pa.Table:
     """Filter a table without holding the result in memory."""
     if mask.all():
         return rows
-    parts = (x.filter(pa.array(mask[at : at + x.num_rows])) for at, x in slices(rows))
-    return spooled(rows.schema, parts)
+    parts = (x.filter(pa.array(mask[at : at + x.num_rows])) for at, x in table_slices(rows))
+    return spool_tables(rows.schema, parts)
 
 
-def scratch(size: int, kind: DTypeLike = np.int64) -> NDArray[Any]:
+def scratch_array(size: int, kind: DTypeLike = np.int64) -> NDArray[Any]:
     """Return a writable array of zeros that is backed by a temporary file."""
     if not size:
         return np.zeros(0, kind)
@@ -144,7 +144,7 @@ def one_chunk(rows: pa.Table) -> pa.Table:
     return rows.unify_dictionaries().combine_chunks()
 
 
-def slices(rows: pa.Table) -> Iterator[tuple[int, pa.Table]]:
+def table_slices(rows: pa.Table) -> Iterator[tuple[int, pa.Table]]:
     """Yield a table in slices of up to `SLICE` rows, each with the index of its first row."""
     batches: list[pa.RecordBatch] = []
     start = count = 0
@@ -158,13 +158,13 @@ def slices(rows: pa.Table) -> Iterator[tuple[int, pa.Table]]:
         yield start, one_chunk(pa.Table.from_batches(batches, rows.schema))
 
 
-def ranges(size: int) -> Iterator[slice]:
+def index_slices(size: int) -> Iterator[slice]:
     """Yield slices of up to `SLICE` indices that cover 0 to `size`."""
     for at in range(0, size, SLICE):
         yield slice(at, min(at + SLICE, size))
 
 
-def pieces(size: int) -> int:
+def count_slices(size: int) -> int:
     """Return how many slices of `SLICE` rows it takes to cover `size` rows."""
     return -(-size // SLICE)
 
@@ -194,23 +194,25 @@ class Gatherer:
         return table.take(pa.array(back))
 
 
-def rows_alike(values: Longs) -> Longs:
+def indices_of_duplicates(values: Longs) -> Longs:
     """Return the indices of all values that occur more than once."""
-    ordered = scratch(len(values))
-    for at in ranges(len(values)):
+    ordered = scratch_array(len(values))
+    for at in index_slices(len(values)):
         ordered[at] = values[at]
     ordered.sort()
-    twice = several(ordered)
+    twice = duplicate_values(ordered)
     if not len(twice):
         return np.zeros(0, dtype=np.int64)
-    rows = [at.start + np.flatnonzero(np.isin(values[at], twice)) for at in ranges(len(values))]
+    rows = [
+        at.start + np.flatnonzero(np.isin(values[at], twice)) for at in index_slices(len(values))
+    ]
     return np.concatenate(rows)
 
 
-def several(ordered: Longs) -> Longs:
+def duplicate_values(ordered: Longs) -> Longs:
     """Return the distinct values that occur more than once in a sorted array."""
     repeats = [np.zeros(0, dtype=np.int64)]
-    for at in ranges(len(ordered)):
+    for at in index_slices(len(ordered)):
         window = ordered[at.start : at.stop + 1]
         repeats.append(window[1:][np.diff(window) == 0])
     return np.unique(np.concatenate(repeats))
@@ -232,7 +234,7 @@ def repeated_keys(keys: pa.Table) -> Longs:
 def _is_ascending(keys: pa.Table) -> bool:
     """Return whether each queue manager's put_seq increases. This usual case needs no full sort."""
     last: dict[str, int] = {}
-    for _, part in slices(keys.select((c.QMGR, c.PUT_SEQ))):
+    for _, part in table_slices(keys.select((c.QMGR, c.PUT_SEQ))):
         given = part.drop_null()
         qmgrs = given[c.QMGR].combine_chunks().dictionary_encode()
         order = pc.sort_indices(qmgrs.indices).to_numpy()

@@ -6,12 +6,12 @@ from datetime import datetime
 from typing import Any
 
 from clwl_spark.mq.read.records import PassedOver
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.traffic.model import LoadWarning
-from clwl_spark.traffic.records.reader import TraceNotes
-from clwl_spark.traffic.records.timeline import TimelineSummary
+from clwl_spark.traffic.record_files import TraceNotes
 from clwl_spark.traffic.tabular.file_table import LoadReject
-from clwl_spark.traffic.tabular.mapping import Mapped
+from clwl_spark.traffic.tabular.mapping import FieldMapping
+from clwl_spark.traffic.timeline import TimelineSummary
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,7 @@ class LoadSummary:
     rows: Mapping[str, int]
     rejects: tuple[LoadReject, ...]
     passed: tuple[PassedOver, ...]
-    mappings: Mapping[str, Mapped]
+    mappings: Mapping[str, FieldMapping]
     first: datetime | None
     last: datetime | None
     guessed: int
@@ -88,8 +88,8 @@ class LoadSummary:
             "put_seq_reused": self.reused,
             "put_seq_restarted": [*self.renumbered],
             "loads": dict(self.loads),
-            "from": self.first and moment_text(self.first),
-            "to": self.last and moment_text(self.last),
+            "from": self.first and format_timestamp(self.first),
+            "to": self.last and format_timestamp(self.last),
             "order_guessed": self.guessed,
             "late": self.late,
             "repeated": self.trace.repeated,

@@ -18,22 +18,22 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import LakeStateError, UsageError, first_names
 from clwl_spark.pipeline.ledger.staleness import changing_messages
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.input_files import sources_of
+from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES, OBSERVED_ROUTES, REPEATED_PUTS, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.tables.timestamps import moment_at, moment_text
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.traffic.delta_tables import separate_delta_tables, version_hashes
 from clwl_spark.traffic.ledger import current_loads, prefix_hashes
 from clwl_spark.traffic.load import identifying_bytes
 from clwl_spark.traffic.numbering import PREFIXED
 from clwl_spark.traffic.overlap import IDENTITY
-from clwl_spark.traffic.records.parts import contents
-from clwl_spark.traffic.tabular.containers import Unpacking
-from clwl_spark.traffic.tabular.delta_tables import apart, version_hashes
-from clwl_spark.traffic.tabular.file_table import writable
+from clwl_spark.traffic.records.parts import read_or_map
+from clwl_spark.traffic.tabular.containers import Unpacker
+from clwl_spark.traffic.tabular.file_table import replace_surrogates
 from clwl_spark.traffic.writing import WITH_LOAD_ID
 
 _MAX_LISTED: Final = 5
@@ -92,7 +92,11 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
     if not dry_run:
         lake.check_writable([*WITH_LOAD_ID, LOADS.name, LOAD_REJECTS.name], deletes=True)
         reason = f"{first_names(sorted({y or x for x, y in loads.items()}))} was unloaded"
-        with nullcontext() if first is None else changing_messages(lake, moment_at(first), reason):
+        with (
+            nullcontext()
+            if first is None
+            else changing_messages(lake, from_epoch_micros(first), reason)
+        ):
             _remove_rows(lake, ids, staying if replaced else None, heirs)
         _mark_unloaded(lake, rows, others)
     unchanged = sorted({x[c.TABLE] for x in rows if x[t.ROWS]} - {*WITH_LOAD_ID})
@@ -104,7 +108,7 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
     if by_id := [x for x in loads if x[t.LOAD_ID] == target]:
         return by_id
     path = Path(target)
-    by_name = [x for x in loads if x[t.FILE] == writable(str(path))]
+    by_name = [x for x in loads if x[t.FILE] == replace_surrogates(str(path))]
     if target and path.exists():
         if rows := [*_find_loads_by_content(path, loads)]:
             return rows
@@ -132,14 +136,14 @@ def _find_loads_by_content(path: Path, loads: Sequence[Row]) -> Iterator[Row]:
 
 def _file_hashes(path: Path, sizes: set[int]) -> Iterator[tuple[str, int, set[str]]]:
     """Yield each file's name and size, and the hashes of its first bytes at the given sizes."""
-    files, tables = apart(sources_of([path]).files)
+    files, tables = separate_delta_tables(find_sources([path]).files)
     for folder in tables:
         versions = version_hashes(folder)
         yield str(folder), len(versions), {*versions.values()}
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as scratch:
-        unpacking = Unpacking(Path(scratch), {})
-        for file in (y for x in files for y in unpacking.files_in(writable(str(x)), x)):
-            data = identifying_bytes(contents(file.path))[0]
+        unpacking = Unpacker(Path(scratch), {})
+        for file in (y for x in files for y in unpacking.files_in(replace_surrogates(str(x)), x)):
+            data = identifying_bytes(read_or_map(file.path))[0]
             yield file.name, len(data), {*prefix_hashes(data, sizes).values()}
 
 
@@ -148,7 +152,7 @@ def _describe_loads(rows: Sequence[Row]) -> str:
     times = {(x[t.LOAD_ID], x[t.FILE]): x[c.LOADED_AT] or datetime.now(UTC) for x in rows}
     newest = sorted(times.items(), key=lambda x: x[1], reverse=True)[:_MAX_LISTED]
     return ", ".join(
-        f"{load_id} ({file}, {moment_text(at.replace(microsecond=0))})"
+        f"{load_id} ({file}, {format_timestamp(at.replace(microsecond=0))})"
         for (load_id, file), at in newest
     )
 

@@ -15,7 +15,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.machine import machine_memory_mib
-from clwl_spark.spark.materialize import FEW
+from clwl_spark.spark.materialize import MAX_INLINE_ROWS
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import (
@@ -32,18 +32,18 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.traffic.ledger import LoadedContents, load_id_of, once
+from clwl_spark.traffic.ledger import LoadedContents, derive_load_id, load_transaction
 from clwl_spark.traffic.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.traffic.records.counters import (
     FROM,
     TO,
     ReadingCounts,
-    counted,
-    identity,
-    is_usable,
-    puts_of,
+    count_hash,
+    counts_application_puts,
+    counts_from_readings,
+    synthesize_puts,
 )
-from clwl_spark.traffic.spool import SLICE, ranges
+from clwl_spark.traffic.spool import SLICE, index_slices
 from clwl_spark.traffic.tabular.file_table import LoadReject
 
 _PUTS_PER_MIB: Final = 4_000
@@ -51,7 +51,7 @@ _PUTS_PER_MIB: Final = 4_000
 
 
 @dataclass(frozen=True, slots=True)
-class DerivedPuts:
+class SyntheticPuts:
     """Messages that were generated from counts.
 
     Attributes:
@@ -64,29 +64,29 @@ class DerivedPuts:
     @property
     def load_id(self) -> str:
         """The load ID that these messages are stored with."""
-        return load_id_of(hashlib.sha256(" ".join(sorted(self.counts)).encode()).hexdigest())
+        return derive_load_id(hashlib.sha256(" ".join(sorted(self.counts)).encode()).hexdigest())
 
 
-def with_counts(
+def add_counts_from_readings(
     lake: Lake, tables: Mapping[str, pa.Table]
 ) -> tuple[dict[str, pa.Table], ReadingCounts]:
     """Return a load's tables with the counts from its counter readings added, and those counts."""
     by_table = dict(tables)
     if COUNTER_READINGS.name not in by_table:
         return by_table, ReadingCounts(OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names).empty_table())
-    counts = counted(lake, by_table[COUNTER_READINGS.name])
+    counts = counts_from_readings(lake, by_table[COUNTER_READINGS.name])
     rows = [by_table[OBSERVED_COUNTS.name]] if OBSERVED_COUNTS.name in by_table else []
     by_table[OBSERVED_COUNTS.name] = pa.concat_tables([*rows, counts.rows])
     return by_table, counts
 
 
-def made_of_counts(
+def synthesize_new_puts(
     lake: Lake,
     tables: Mapping[str, pa.Table],
     loaded: LoadedContents,
     options: FileOptions,
     split: Sequence[Row] = (),
-) -> DerivedPuts:
+) -> SyntheticPuts:
     """Generate puts for the new and stored counts that have none yet, if `options.seed` is set.
 
     `split` has the stored counts that a new reading divides. If one already has its puts, its parts
@@ -97,19 +97,19 @@ def made_of_counts(
     """
     rows = tables[OBSERVED_COUNTS.name].to_pylist() if OBSERVED_COUNTS.name in tables else []
     done = {
-        identity(x): 0
-        for x in _counts_within([x for x in split if loaded.has(identity(x), 0)], rows)
+        count_hash(x): 0
+        for x in _counts_within([x for x in split if loaded.has(count_hash(x), 0)], rows)
     }
     if options.seed is None:
-        return DerivedPuts(MESSAGES.arrow(MESSAGES.names).empty_table(), done)
+        return SyntheticPuts(MESSAGES.arrow(MESSAGES.names).empty_table(), done)
     existing = lake.in_memory(OBSERVED_COUNTS.name)
     rows = [*options.bounds.within(OBSERVED_COUNTS.name, existing).to_pylist(), *rows]
-    left_out = {*done, *map(identity, split)}
-    usable = {identity(x): x for x in rows if is_usable(x)}
+    left_out = {*done, *map(count_hash, split)}
+    usable = {count_hash(x): x for x in rows if counts_application_puts(x)}
     fresh = {x: y for x, y in usable.items() if x not in left_out and not loaded.has(x, 0)}
     counts = {name: x["messages"] for name, x in fresh.items()}
     _check_puts_fit_in_memory(sum(counts.values()))
-    return DerivedPuts(puts_of(fresh.values(), options.seed), done | counts)
+    return SyntheticPuts(synthesize_puts(fresh.values(), options.seed), done | counts)
 
 
 def _counts_within(wholes: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
@@ -133,7 +133,7 @@ def _check_puts_fit_in_memory(puts: int) -> None:
         )
 
 
-def last_of_keys(rows: pa.Table, name: str) -> pa.Table:
+def keep_last_per_key(rows: pa.Table, name: str) -> pa.Table:
     """Keep only the last row for each primary key of the table `name`."""
     keys = TABLES[name].keys
     last_at: dict[tuple[Any, ...], int] = {
@@ -142,13 +142,13 @@ def last_of_keys(rows: pa.Table, name: str) -> pa.Table:
     return rows.take(pa.array(sorted(last_at.values()), pa.int64()))
 
 
-WRITTEN: Final = (
+LOADED_TABLES: Final = (
     OBSERVED_ROUTES.name, OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name,
     CONFIG_EVENTS.name, REPEATED_PUTS.name, MESSAGES.name,
 )  # fmt: skip
 """The tables that a load writes, in order: counts before the readings that they come from."""
 WITH_LOAD_ID: Final = (OBSERVED_ROUTES.name, REPEATED_PUTS.name, MESSAGES.name)
-_NOT_DERIVED: Final = DerivedPuts(pa.table({}), {})
+_NOT_DERIVED: Final = SyntheticPuts(pa.table({}), {})
 _GONE: Final = "_gone"
 _KEYED: Final = frozenset(
     {OBSERVED_COUNTS.name, COUNTER_READINGS.name, STATUS_EVENTS.name, CONFIG_EVENTS.name}
@@ -160,7 +160,7 @@ def assign_load_ids(files: Sequence[LoadFile]) -> None:
     """Give each file its load ID, and put it into the file's rows."""
     joint = next((x for x in files if x.is_joint), None)
     for file in files:
-        file.load_id = load_id_of((joint if joint and file.is_joint else file).part.content)
+        file.load_id = derive_load_id((joint if joint and file.is_joint else file).part.content)
         for name in file.rows.keys() & WITH_LOAD_ID:
             file.rows[name] = with_load_id(file.rows[name], file.load_id)
 
@@ -168,17 +168,17 @@ def assign_load_ids(files: Sequence[LoadFile]) -> None:
 def with_load_id(rows: pa.Table, load_id: str) -> pa.Table:
     """Fill the column load_id. Its chunks share one buffer, so it takes almost no memory."""
     chunk = pa.repeat(load_id, min(rows.num_rows, SLICE))
-    chunks = [chunk[: x.stop - x.start] for x in ranges(rows.num_rows)]
+    chunks = [chunk[: x.stop - x.start] for x in index_slices(rows.num_rows)]
     at = rows.schema.get_field_index(t.LOAD_ID)
     return rows.set_column(at, t.LOAD_ID, pa.chunked_array(chunks, pa.string()))
 
 
-def write_contents(
+def write_load(
     lake: Lake,
     files: Sequence[LoadFile],
     tables: Mapping[str, pa.Table | CountedFrame],
     rejects: Sequence[LoadReject],
-    synthetic: DerivedPuts = _NOT_DERIVED,
+    synthetic: SyntheticPuts = _NOT_DERIVED,
     split: Sequence[Row] = (),
 ) -> None:
     """Record the files in `loads`, and write their rejects and rows, each table once.
@@ -186,11 +186,11 @@ def write_contents(
     A row of `loads` has no `loaded_at` until its table is written. The `split` counts are deleted
     before the readings are written, so that a retry finds them again.
     """
-    names = [x for x in WRITTEN if x in tables and (tables[x].num_rows or x == MESSAGES.name)]
+    names = [x for x in LOADED_TABLES if x in tables and (tables[x].num_rows or x == MESSAGES.name)]
     lake.create([*(TABLES[x] for x in names), LOADS, LOAD_REJECTS])
     transaction_id = uuid.uuid4().hex
     rows = [{**x, t.TRANSACTION_ID: transaction_id} for x in _load_rows(files, synthetic)]
-    transaction = once(transaction_id)
+    transaction = load_transaction(transaction_id)
     _write_loads(lake, rows, names)
     _write_rejects(lake, rejects, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
@@ -206,11 +206,11 @@ def write_rows(
     """Write a load's rows to one table, once."""
     if isinstance(rows, CountedFrame):
         # `Lake.append` collects a frame that it knows to be small, which is faster.
-        max_rows = rows.num_rows if rows.num_rows <= FEW else None
+        max_rows = rows.num_rows if rows.num_rows <= MAX_INLINE_ROWS else None
         if rows.num_rows:
             lake.append(table, rows.frame, transaction, max_rows)
     elif table in _KEYED:
-        lake.merge(table, last_of_keys(rows, table), transaction)
+        lake.merge(table, keep_last_per_key(rows, table), transaction)
     else:
         lake.append(table, rows, transaction)
 
@@ -227,10 +227,10 @@ def _write_rejects(lake: Lake, rejects: Sequence[LoadReject], transaction: Trans
         lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, rows), transaction)
 
 
-def _load_rows(files: Sequence[LoadFile], synthetic: DerivedPuts) -> Iterator[Row]:
+def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[Row]:
     """Yield the rows of `loads`: one for each content and table."""
     now = datetime.now(UTC)
-    for at, file in enumerate(x for x in files if x.is_of_use):
+    for at, file in enumerate(x for x in files if x.has_valid_content):
         load = {
             t.CONTENT: file.part.content,
             t.BYTES: file.size,

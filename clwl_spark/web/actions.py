@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from clwl_spark.analyses.lake_paths import snapshot_paths
 from clwl_spark.mq import commands
-from clwl_spark.mq.syntax import named
+from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.paths.network import Network
 from clwl_spark.pipeline.context import Context
@@ -63,7 +63,7 @@ def suggest_actions(context: Context, query: Changeable) -> Actions:
 
 
 def _with_on_clause(qmgr: str, command: str) -> str:
-    return f"{command} ON {named(qmgr)}"
+    return f"{command} ON {quote_name(qmgr)}"
 
 
 def _channel_actions(network: Network, sender: str, channel: str) -> _Actions:
@@ -110,4 +110,4 @@ def _qmgr_actions(network: Network, qmgr: str, receivers: Sequence[Row]) -> _Act
         if cluster:
             yield f"{verb} it in {cluster}", _with_on_clause(qmgr, build(cluster))
     verb, program = ("Start", "STRMQM") if qmgr in network.down else ("End", "ENDMQM")
-    yield f"{verb} the queue manager", f"{program} {named(qmgr)}"
+    yield f"{verb} the queue manager", f"{program} {quote_name(qmgr)}"

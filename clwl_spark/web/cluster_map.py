@@ -10,7 +10,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.pipeline.context import Context
-from clwl_spark.render.diagrams import layout
+from clwl_spark.render.diagrams import layout_clusters
 from clwl_spark.render.estate import IS_SENDER, Document, Inventory
 from clwl_spark.render.report.traffic import first_hop_traffic
 from clwl_spark.rows import Row
@@ -65,7 +65,7 @@ def cluster_map(
         x: [y for y in names if centre in objects.members[y]] or names
         for x, names in clusters.items()
     }
-    positions, outlines = layout(near, centre)
+    positions, outlines = layout_clusters(near, centre)
     nodes = [
         {
             c.QMGR: x,

@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from typing import Any, Final, Generic, TypeVar
 
 from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
-from clwl_spark.analyses.diagnose.recorded import recorded_puts
-from clwl_spark.analyses.explain.explain import Explanation, explain_on
+from clwl_spark.analyses.diagnose.traffic import recorded_puts
+from clwl_spark.analyses.explain.explain import Explanation, explain_with_paths
 from clwl_spark.analyses.explain.explain import explain as explain_uncached
 from clwl_spark.analyses.lake_paths import eventual_steps, flows_through, snapshot_paths
 from clwl_spark.analyses.trace import Trace
@@ -17,15 +17,15 @@ from clwl_spark.commands.explain import ExplainOptions
 from clwl_spark.commands.trace import TraceOptions
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.paths.changes.outages import Outage, OutageKind, components_of, paths_during
+from clwl_spark.paths.changes.outages import Outage, OutageKind, list_components, paths_during
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
-from clwl_spark.paths.model import ARRIVED, Put, ranked
+from clwl_spark.paths.model import ARRIVED, Put, rank_endings
 from clwl_spark.paths.network import entry_points
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
-from clwl_spark.render.diagrams import MOST_NODES, diagram, state_of
+from clwl_spark.render.diagrams import MAX_NODES, ending_state, path_diagram
 from clwl_spark.render.flow_map import FlowMap, Selection, all_flows, flows_of_cause, sample_puts
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import check_qmgr
@@ -76,8 +76,8 @@ class PutPath:
             **assess(flow, self.replies).to_json(),
             **flow.to_json(),
             "before": self.before and self.before.to_json()["dispositions"],
-            "request": diagram(paths, [(flow, 1.0)]),
-            "reply": diagram(paths, self.replies) if self.replies else None,
+            "request": path_diagram(paths, [(flow, 1.0)]),
+            "reply": path_diagram(paths, self.replies) if self.replies else None,
             "reply_queues": [{"reply_to": x, "reply_to_qmgr": y} for x, y in self.reply_queues],
             "failing_variants": [
                 _put_json(x.put) | assess(x).to_json() for x in self.failing_variants
@@ -136,7 +136,9 @@ def explain_change(
     request = replace(before.request, snapshot_id=changed.snapshot_id)
     if request.exit_function is not None:
         return BeforeAndAfter(before, explain_uncached(changed, request))
-    return BeforeAndAfter(before, explain_on(effect.after, lake_version(context).catalog, request))
+    return BeforeAndAfter(
+        before, explain_with_paths(effect.after, lake_version(context).catalog, request)
+    )
 
 
 def trace_change(context: Context, proposal: Proposal, put: TraceOptions) -> BeforeAndAfter[Trace]:
@@ -210,7 +212,7 @@ def find_dependents(
 
 def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> dict[Put, str]:
     """Return what an outage does to each flow, as one of `_OUTAGE_EFFECTS`."""
-    if all(x.name != outage.name for x in components_of(paths.network).outages([outage.part])):
+    if all(x.name != outage.name for x in list_components(paths.network).outages([outage.part])):
         return dict.fromkeys(flows, "unknown")
     effects = dict.fromkeys(flows, "not_put")
     puts = [x for x in flows if (OutageKind.QMGR, x.qmgr) != (outage.part, outage.name)]
@@ -228,15 +230,15 @@ def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> 
 
 def _flow_row(paths: Paths, flow: Flow) -> Row:
     """Describe a flow for the list of dependents: its put, its relays and its worst ending."""
-    endings = [x for x, _ in ranked({**flow.endings, **flow.problems})]
-    worst = min(endings, key=lambda x: state_of(x) == "ok")
+    endings = [x for x, _ in rank_endings({**flow.endings, **flow.problems})]
+    worst = min(endings, key=lambda x: ending_state(x) == "ok")
     later = eventual_steps(paths, flow)[1:]
     relays = {x.hop.place.qmgr for x in later if any(y.crossing for y in x.transfers)}
     return _put_json(flow.put) | {
         "through": sorted(relays),
         "disposition": worst.disposition.value,
         "share": round(flow.share(worst.disposition) / sum(flow.endings.values()), 6) or 1.0,
-        "state": "unknown" if flow.assumed and state_of(worst) == "ok" else state_of(worst),
+        "state": "unknown" if flow.assumed and ending_state(worst) == "ok" else ending_state(worst),
     }
 
 
@@ -258,7 +260,7 @@ def draw_flows(
         change: draw the flows after these changes; without a `kind`, only those that differ.
         unfold: name more nodes, rather than combining them by cluster.
     """
-    snapshot_id, max_nodes = context.snapshot(snapshot), _MAX_UNFOLDED if unfold else MOST_NODES
+    snapshot_id, max_nodes = context.snapshot(snapshot), _MAX_UNFOLDED if unfold else MAX_NODES
     queue = name if kind == c.QUEUE else ""
 
     def draw() -> FlowMap:

@@ -12,7 +12,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
 from clwl_spark.analyses.lake_paths import snapshot_paths
-from clwl_spark.checks.gates.results import Severity, Verdict
+from clwl_spark.checks.gates.results import GateVerdict, Severity
 from clwl_spark.commands import lint
 from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.paths.queues import ReaderState, readers_at
@@ -31,7 +31,7 @@ from clwl_spark.render.report.traffic import first_hop_traffic
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.store.history import states_of
+from clwl_spark.store.history import table_states
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -47,7 +47,7 @@ from clwl_spark.tables import (
     TOPICS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_at, moment_text
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 _MAX_ROWS: Final = 500
 _MAX_MATCHES: Final = 20
@@ -91,7 +91,7 @@ class LakeContents(Document):
 def lake_contents(context: Context) -> LakeContents:
     """Describe the lake, which may be empty. This is cheap enough to poll."""
     lake = context.source
-    states = states_of(lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES)])
+    states = table_states(lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES)])
     ordered = _cached_snapshot_catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
     SnapshotCatalog(lake.root, ordered).note_skipped()
     heads = [x for x in ordered if not x.being_written]
@@ -105,7 +105,7 @@ def lake_contents(context: Context) -> LakeContents:
                 c.SNAPSHOT_ID: x.snapshot_id,
                 c.VALID_FROM: None
                 if x.valid_from is None
-                else moment_text(moment_at(x.valid_from)),
+                else format_timestamp(from_epoch_micros(x.valid_from)),
                 c.STATUS: x.status,
             }
             for x in heads
@@ -299,7 +299,7 @@ def _read_findings(context: Context, snapshot_id: str) -> Findings:
         {name: x[name] for name in _GATE}
         | {"rows": [_objects_of_failure(row) for row in x["rows"]]}
         for x in by_gate.values()
-        if x["verdict"] != Verdict.PASSED
+        if x["verdict"] != GateVerdict.PASSED
     ]
     gates.sort(key=lambda x: x["severity"] != Severity.ERROR)
     return Findings(snapshot_id, bool(stored), gates)

@@ -8,9 +8,9 @@ from typing import Any, Final
 
 from clwl_spark.analyses.review.result import Kind
 from clwl_spark.checks.findings import Impact
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.render.estate import STATES
-from clwl_spark.tables.hops import Disposition
 
 _Shape = dict[str, Any]
 _TYPES: Final[dict[object, str]] = {

@@ -7,7 +7,7 @@ from typing import Final
 
 import pyarrow.compute as pc
 
-from clwl_spark.analyses.where import wanted_message
+from clwl_spark.analyses.where import parse_message_identifier
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.evidence import catalog
 from clwl_spark.mq.syntax import conname_addresses
@@ -38,7 +38,7 @@ def search(context: Context, text: str, snapshot: str | None = None, kind: str =
     objects, upper = snapshot_inventory(context, snapshot), text.upper()
     # Applications log AMQ9202E, and the catalog has no severity letters.
     log_id = _LOG_ID.fullmatch(upper)
-    codes = {log_id[1]: upper} if log_id else catalog.codes()
+    codes = {log_id[1]: upper} if log_id else catalog.searchable_codes()
     rows = (
         *_searchable_names(context, objects),
         *({"kind": "code", "name": x} for x in codes.values()),
@@ -87,7 +87,7 @@ def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
 def _match_message(objects: Inventory, text: str) -> Iterator[Row]:
     """Yield the text if it names a message. `clwl where` then finds out whether that exists."""
     try:
-        message = wanted_message(text, 0)
+        message = parse_message_identifier(text, 0)
     except UsageError:
         return
     if message.qmgr in objects.receivers or len(message.message_id or b"") == _MSGID_BYTES:
@@ -116,11 +116,13 @@ def explain_code(name: str) -> Code:
         reason = catalog.reason_code(catalog.parse_reason(word))
         meaning = reason.meaning or "clwl does not interpret this reason code"
         title, text = f"{reason.code} {reason.name}".strip(), meaning[0].upper() + meaning[1:]
-        return Code(title, f"{text}.", catalog.fill(reason.fix, names), reason.code)
-    known = catalog.meaning_of(word)
+        return Code(title, f"{text}.", catalog.fill_template(reason.fix, names), reason.code)
+    known = catalog.message_meaning(word)
     if not known or known is catalog.UNKNOWN or not known.summary:
         text = "clwl does not report this message as a cause."
-        return Code(word, text, catalog.fill(catalog.UNKNOWN.fix, {"id": word}))
+        return Code(word, text, catalog.fill_template(catalog.UNKNOWN.fix, {"id": word}))
     # Some fixes come from the reason code in the entry.
     names["remedy"] = "Look up the reason code in the log entry."
-    return Code(word, catalog.fill(known.summary, names), catalog.fill(known.fix, names))
+    return Code(
+        word, catalog.fill_template(known.summary, names), catalog.fill_template(known.fix, names)
+    )

@@ -17,12 +17,12 @@ from fastapi.responses import Response
 from fastapi.staticfiles import StaticFiles
 from starlette.exceptions import HTTPException
 
-from clwl_spark.analyses.diagnose.recorded import recorded_puts
+from clwl_spark.analyses.diagnose.traffic import recorded_puts
 from clwl_spark.analyses.lake_paths import snapshot_paths
 from clwl_spark.commands import explain, what_if
 from clwl_spark.errors import UsageError
 from clwl_spark.filesystem.locations import without_secrets
-from clwl_spark.mq.syntax import named
+from clwl_spark.mq.syntax import quote_name
 from clwl_spark.pipeline.context import Context
 from clwl_spark.version import __version__
 from clwl_spark.web.api import Explorer, Workers, router
@@ -94,7 +94,7 @@ def _warm_up(context: Context) -> None:
         qmgr = next(iter(snapshot_inventory(context, None).receivers))
         explain.run(context, explain.ExplainOptions(qmgr, "SYSTEM.DEFAULT.LOCAL.QUEUE"))
         what_if.run(
-            context, what_if.WhatIfOptions(change=[f"ENDMQM {named(qmgr)}"], method="plans")
+            context, what_if.WhatIfOptions(change=[f"ENDMQM {quote_name(qmgr)}"], method="plans")
         )
 
 

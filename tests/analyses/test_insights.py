@@ -9,20 +9,20 @@ from small_worlds import message, qmgr, queue, rcvr, sender, snapshot, topic
 from topology_frames import frames
 from worlds import put_rows
 
-from clwl_spark.analyses.insights import Insights, insights
-from clwl_spark.analyses.repository.view import own_views
+from clwl_spark.analyses.insights import Insights, find_insights
+from clwl_spark.analyses.repository.view import count_view_mismatches
 from clwl_spark.analyses.shares.expected import (
     AS_Q_DEF,
-    MESSAGES_OF,
+    MESSAGE_COUNT,
     PutVolume,
-    bases_of,
-    traffic_of_lake,
+    count_lake_traffic,
+    plan_traffic_for_rule_sets,
 )
 from clwl_spark.cli import main
 from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.planning.plans import RuleSet, plan_id
-from clwl_spark.render.shares import parts
+from clwl_spark.render.shares import render_insights
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import frame_from_rows
 
@@ -85,16 +85,16 @@ COUNTED_PUTS = {("APP", "WIDE"): 20, ("APP", "NARROW"): 10, ("APP", "FREE"): 4,
 
 
 def traffic_from(spark, snapshot_id, puts):
-    """The traffic of some `PutVolume`s, as `traffic_of_lake` would count it."""
+    """The traffic of some `PutVolume`s, as `count_lake_traffic` would count it."""
     rows = [(*x.request(snapshot_id), float(x.messages)) for x in puts]
-    schema = f"{REQUEST_TYPES}, {MESSAGES_OF} double"
+    schema = f"{REQUEST_TYPES}, {MESSAGE_COUNT} double"
     summed = (
         frame_from_rows(spark, rows, schema)
         .groupBy(*REQUEST)
-        .agg(F.sum(MESSAGES_OF).alias(MESSAGES_OF))
+        .agg(F.sum(MESSAGE_COUNT).alias(MESSAGE_COUNT))
     )
-    by_default = F.col(MESSAGES_OF).alias(AS_Q_DEF)
-    return summed.select(plan_id().alias("plan_id"), *REQUEST, MESSAGES_OF, by_default)
+    by_default = F.col(MESSAGE_COUNT).alias(AS_Q_DEF)
+    return summed.select(plan_id().alias("plan_id"), *REQUEST, MESSAGE_COUNT, by_default)
 
 
 def insights_of(spark, root, world, counts):
@@ -103,7 +103,9 @@ def insights_of(spark, root, world, counts):
         lake.append(name, frame)
     puts = [PutVolume(qmgr, name, messages=count) for (qmgr, name), count in counts.items()]
     traffic = traffic_from(spark, "S1", puts)
-    return insights(traffic, read_topology(lake, ["S1"]), RuleSet(), own_views(lake, "S1"))
+    return find_insights(
+        traffic, read_topology(lake, ["S1"]), RuleSet(), count_view_mismatches(lake, "S1")
+    )
 
 
 @pytest.fixture(scope="module")
@@ -121,10 +123,10 @@ def test_planning_a_few_requests_at_a_time_finds_the_same(spark, tmp_path, monke
 
     def counting(traffic, *others):
         planned.append(traffic.count())
-        return bases_of(traffic, *others)
+        return plan_traffic_for_rule_sets(traffic, *others)
 
     monkeypatch.setattr("clwl_spark.analyses.insights._PLANNED_AT_ONCE", 2)
-    monkeypatch.setattr("clwl_spark.analyses.insights.bases_of", counting)
+    monkeypatch.setattr("clwl_spark.analyses.insights.plan_traffic_for_rule_sets", counting)
     assert insights_of(spark, tmp_path, WORLD, PUTS) == found
     assert sum(planned) == len(PUTS) > max(planned)
 
@@ -223,13 +225,13 @@ def test_the_older_balancing_of_ten_billion_messages_is_estimated(spark, tmp_pat
     many = insights_of(spark, tmp_path, COUNTED, counts)
     moved = [(x["object_name"], x["moved"], x["is_exact"]) for x in many.balancing]
     assert moved == [("WIDE", pytest.approx(2e9, rel=1e-3), False)]
-    said = [" ".join(map(str, parts(x, "S1", Algorithm.V9, 10))) for x in (many, counted)]
+    said = [" ".join(map(str, render_insights(x, "S1", Algorithm.V9, 10))) for x in (many, counted)]
     assert ["estimates" in x for x in said] == [True, False]
 
 
 def test_where_nothing_is_set_that_is_what_is_said():
     nothing = Insights([], [], [], [], [], [])
-    text = " ".join(str(x) for x in parts(nothing, "S1", Algorithm.V9, 10))
+    text = " ".join(str(x) for x in render_insights(nothing, "S1", Algorithm.V9, 10))
     assert "no effect: none; all attributes have MQ's defaults" in text
     assert "owners' definitions: none" in text
 
@@ -275,7 +277,9 @@ def test_defbind_counts_only_for_messages_that_leave_it_to_the_queue(spark, tmp_
     puts = [message("APP", "WIDE", at, bind=bind) for at, bind in enumerate(binds, 1)]
     puts += [message("APP", "FREE", at, bind="NOT_FIXED") for at in range(18, 22)]
     put_rows(lake, "messages", puts)
-    found = insights(traffic_of_lake(lake, "S1"), read_topology(lake, ["S1"]), RuleSet(), [])
+    found = find_insights(
+        count_lake_traffic(lake, "S1"), read_topology(lake, ["S1"]), RuleSet(), []
+    )
     held = [(x["object_name"], x["messages"]) for x in found.illusions if "DEFBIND" in x["why"]]
     assert held == [("WIDE", 5.0)]
     idle = {row["attribute"]: row for row in found.idle}
@@ -289,7 +293,7 @@ def test_what_was_set_aside_as_a_duplicate_is_no_traffic(spark, tmp_path):
     kept = message("APP", "FREE", 3)
     put_rows(lake, "messages", [*again, *again, *again, other, kept, kept])
     put_rows(lake, "rejected_messages", [{**x, "error": "DUPLICATE"} for x in again * 2])
-    found = {x.object_name: x.messages for x in traffic_of_lake(lake, "S1").collect()}
+    found = {x.object_name: x.messages for x in count_lake_traffic(lake, "S1").collect()}
     assert found == {"WIDE": 3, "FREE": 2}
 
 

@@ -7,7 +7,7 @@ import pytest
 from analyses.trace.way_files import definitions, lake_of
 from lakes import lake_with
 
-from clwl_spark.analyses.new_host import CurrentWay, copies, membership, new_host
+from clwl_spark.analyses.new_host import CurrentPath, advise_new_host, channel_needs, queue_needs
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
 from clwl_spark.paths.model import Put
@@ -25,7 +25,7 @@ def lake(spark, tmp_path_factory):
 
 
 def needed(lake, name, *put, new="NEW"):
-    found = new_host(lake, Put(*put), new, name, RuleSet()).to_json()
+    found = advise_new_host(lake, Put(*put), new, name, RuleSet()).to_json()
     own = [x["command"] for x in found["on_new_host"]]
     return found, own, {(x["qmgr"], x["command"]) for x in found["on_others"]}
 
@@ -208,12 +208,12 @@ def test_a_queue_that_is_in_one_of_two_clusters_comes_into_the_other(mixed):
 
 
 def test_a_channel_that_the_new_host_has_in_another_cluster_is_not_defined_again(mixed):
-    found = new_host(mixed, Put("QM5", "NORTH"), "QM4", "S", RuleSet(), tries=False)
+    found = advise_new_host(mixed, Put("QM5", "NORTH"), "QM4", "S", RuleSet(), tries=False)
     assert found.on_new[0].command.startswith("DEFINE CHANNEL(TO.QM41) CHLTYPE(CLUSRCVR)")
 
 
 def test_a_name_list_of_two_queues_is_defined_once(mixed):
-    found = new_host(mixed, Put("QM1", "TO.WIDE"), "NEW", "S", RuleSet(), tries=False)
+    found = advise_new_host(mixed, Put("QM1", "TO.WIDE"), "NEW", "S", RuleSet(), tries=False)
     kinds = [x.command.partition("(")[0] for x in found.on_new[-3:]]
     assert kinds == ["DEFINE NAMELIST", "DEFINE QALIAS", "DEFINE QLOCAL"]
 
@@ -240,15 +240,17 @@ def test_a_queue_that_nobody_shares_has_to_be_shared_first(mixed):
 def test_an_attribute_of_local_queues_is_copied_to_no_other(qtype, words):
     """Tables that another program writes may have CLWLUSEQ of an alias, which MQ does not take."""
     row = shared_queue("QM1", qtype=qtype, clwluseq="ANY")
-    way = CurrentWay(frozenset({"QM1"}), frozenset({"Q"}), frozenset())
-    (need,) = copies(way, [row], "NEW")
+    way = CurrentPath(frozenset({"QM1"}), frozenset({"Q"}), frozenset())
+    (need,) = queue_needs(way, [row], "NEW")
     target = " TARGET(T)" if qtype == "QALIAS" else ""
     assert need.command == f"DEFINE {qtype}(Q){target} CLUSTER(K){words}"
 
 
 def test_an_alias_that_leads_elsewhere_on_the_new_host_is_to_lead_where_the_others_do():
     rows = [shared_queue("QM1", qtype="QALIAS"), shared_queue("NEW", qtype="QALIAS", target="X")]
-    (need,) = copies(CurrentWay(frozenset({"QM1"}), frozenset({"Q"}), frozenset()), rows, "NEW")
+    (need,) = queue_needs(
+        CurrentPath(frozenset({"QM1"}), frozenset({"Q"}), frozenset()), rows, "NEW"
+    )
     assert need.command == "ALTER QALIAS(Q) TARGET(T)"
 
 
@@ -259,7 +261,7 @@ def test_a_new_queue_is_ranked_as_high_as_any():
         shared_queue(name, clwlrank=rank, clwlprty=rank)
         for name, rank in zip(hosts, (0, 3, 0), strict=True)
     ]
-    (need,) = copies(CurrentWay(frozenset(hosts), frozenset({"Q"}), frozenset()), rows, "NEW")
+    (need,) = queue_needs(CurrentPath(frozenset(hosts), frozenset({"Q"}), frozenset()), rows, "NEW")
     assert need.command == "DEFINE QLOCAL(Q) CLUSTER(K) CLWLRANK(3) CLWLPRTY(3)"
     assert "differ in CLWLRANK, CLWLPRTY" in need.why
 
@@ -272,21 +274,21 @@ def test_the_best_of_several_channels_is_the_one_that_has_to_be_as_good():
     rank = "ALTER CHANNEL(B) CHLTYPE(CLUSRCVR) CLWLPRTY(3)"
     good = receiver("NEW", "D", clwlrank=6, clwlprty=3)
     for rows in (own, own[::-1]):
-        needs = membership("NEW", ["QM1"], ["K"], [*rows, *hosts])
+        needs = channel_needs("NEW", ["QM1"], ["K"], [*rows, *hosts])
         assert [x.command for x in needs] == [rank, RESUMED]
-        needs = membership("NEW", ["QM1"], ["K"], [good, *rows, *hosts])
+        needs = channel_needs("NEW", ["QM1"], ["K"], [good, *rows, *hosts])
         assert [x.command for x in needs] == [RESUMED]
 
 
 def test_a_cluster_sender_that_the_new_host_has_comes_into_the_cluster():
     """The full repository has one CLUSRCVR for both clusters, whose name a CLUSSDR has to have."""
     channels = [receiver("FR", "TO.FR", qmtype="REPOS"), receiver("NEW", "TO.NEW", cluster="J")]
-    needs = membership("NEW", ["FR"], ["K"], channels, [{"channel": "TO.FR", "cluster": "J"}])
+    needs = channel_needs("NEW", ["FR"], ["K"], channels, [{"channel": "TO.FR", "cluster": "J"}])
     assert [x.command for x in needs[1:]] == [
         "DEFINE NAMELIST(J.K) NAMES(J,K)",
         "ALTER CHANNEL(TO.FR) CHLTYPE(CLUSSDR) CLUSTER(' ') CLUSNL(J.K)",
     ]
-    needs = membership("NEW", ["FR"], ["K"], channels, [{"channel": "TO.FR", "cluster": "K"}])
+    needs = channel_needs("NEW", ["FR"], ["K"], channels, [{"channel": "TO.FR", "cluster": "K"}])
     assert len(needs) == 1
 
 

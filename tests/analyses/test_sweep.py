@@ -20,19 +20,19 @@ from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.paths.changes.outages import (
-    Channels,
+    Components,
     Outage,
     OutageKind,
     UnknownOutageError,
-    components_of,
     down_qmgrs,
+    list_components,
 )
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import Network
 from clwl_spark.planning.plans import RuleSet, make_plans, plan_id
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.snapshots.views import DEFAULTS
+from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
 
@@ -193,13 +193,13 @@ def world(seed, cases):
 
 
 def network_in(spark, tables, snapshot_id):
-    rows = {x: to_arrow(frame(spark, x, tables.get(x, []))) for x in DEFAULTS}
+    rows = {x: to_arrow(frame(spark, x, tables.get(x, []))) for x in TOPOLOGY_DEFAULTS}
     return Network(Snapshot.of(MemoryTables(spark, tables=rows), snapshot_id))
 
 
 def costs_of(spark, tables, puts, cases, ladder):
     network = network_in(spark, tables, next(iter(puts))[0])
-    costs, requests = FirstHopCosts(components_of(network), cases), sorted(puts, key=str)
+    costs, requests = FirstHopCosts(list_components(network), cases), sorted(puts, key=str)
     for batch in (requests[::2], requests[1::2]):
         costs.add(Paths(network, ladder), {Request(*x): puts[x] for x in batch})
     costs.finish()
@@ -235,7 +235,7 @@ def ends_by_request(rows, number):
 @pytest.mark.parametrize(("name", "cases"), [("v9", 8), ("v7", 3), ("exit", 3)])
 def test_failures_at_once_are_what_each_is_by_itself(spark, name, cases):
     tables, puts = world(31, cases)
-    single = components_of(network_in(spark, tables, SNAPSHOT)).outages()
+    single = list_components(network_in(spark, tables, SNAPSHOT)).outages()
     tried = [*dict.fromkeys([(x,) for x in single] + pairs(single, random.Random(5), 6))]
     after = one_by_one(spark, tables, list(puts), tried, LADDERS[name])
     before = {
@@ -358,7 +358,7 @@ def test_what_fails_before_and_after_does_not_move(spark):
 
 # ---- what fails --------------------------------------------------------------------------------
 
-CHANNELS = Channels(
+CHANNELS = Components(
     frozenset(
         {("A", "TO.A", "K"), ("A", "TO.A", "L"), ("B", "TO.B", "K"), ("B", "ANY", ""),
          ("C", "ANY", "L")}
@@ -415,7 +415,7 @@ def test_a_failure_of_what_is_not_there_is_bad_input(outage, said):
 
 
 def test_a_queue_manager_without_a_cluster_channel_can_be_down_too():
-    known = Channels(CHANNELS.rows, frozenset({"A", "ALONE"}))
+    known = Components(CHANNELS.rows, frozenset({"A", "ALONE"}))
     assert known.hits([Outage(OutageKind.QMGR, "ALONE")]) == []
     with pytest.raises(UnknownOutageError):
         known.hits([Outage(OutageKind.CHANNEL, "ALONE")])

@@ -10,9 +10,9 @@ from worlds import put_rows
 
 import clwl_spark as cw
 from clwl_spark.analyses.explain import explain as book_module
-from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_by
+from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
 from clwl_spark.paths import engine
-from clwl_spark.paths.put_plans import planned
+from clwl_spark.paths.put_plans import plan_requests
 from clwl_spark.tables import ROUTE_CANDIDATES
 
 
@@ -23,9 +23,9 @@ def plannings(monkeypatch):
 
     def counted(requests, topology, ladder):
         counts.append(len(requests))
-        return planned(requests, topology, ladder)
+        return plan_requests(requests, topology, ladder)
 
-    monkeypatch.setattr(engine, "planned", counted)
+    monkeypatch.setattr(engine, "plan_requests", counted)
     return counts
 
 
@@ -39,7 +39,7 @@ def test_the_book_says_what_explain_says(routed):
         ExplainRequest("NOBODY", "news", object_type="TOPIC"),
     ]
     plan_cache = PlanCache()
-    found = [explain_by(plan_cache, routed, request) for request in requests]
+    found = [explain_cached(plan_cache, routed, request) for request in requests]
     assert found == [explain(routed, request) for request in requests]
 
 
@@ -67,23 +67,23 @@ def test_the_second_question_plans_nothing_and_a_changed_lake_is_planned_anew(
     assert list(asked.explain("GATE", "Q").routes["dest_qmgr"]) == ["QM1"]
 
 
-@pytest.mark.parametrize("limit", ["MOST_KNOWN", "MOST_AHEAD"])
+@pytest.mark.parametrize("limit", ["MAX_ESTATE_SIZE", "MAX_PLANNED_AHEAD"])
 def test_of_many_queue_managers_each_is_planned_when_it_is_asked_about(
     routed, plannings, monkeypatch, limit
 ):
     monkeypatch.setattr(book_module, limit, 1)
     plan_cache = PlanCache()
     requests = [ExplainRequest("QM2", "Q"), ExplainRequest("GATE", "Q")] * 2
-    found = [explain_by(plan_cache, routed, x) for x in requests]
+    found = [explain_cached(plan_cache, routed, x) for x in requests]
     assert len(plannings) == 2
     assert found == [explain(routed, x) for x in requests]
 
 
 def test_what_an_explanation_is_changed_to_is_not_what_the_next_one_gets(routed):
     plan_cache, request = PlanCache(), ExplainRequest("GATE", "Q")
-    first = explain_by(plan_cache, routed, request)
+    first = explain_cached(plan_cache, routed, request)
     first.routes[0]["dest_qmgr"] = first.candidates[0]["dest_qmgr"] = first.plan["kind"] = "X"
-    assert explain_by(plan_cache, routed, request) == explain(routed, request)
+    assert explain_cached(plan_cache, routed, request) == explain(routed, request)
 
 
 def test_an_exit_is_asked_each_time(lake, plannings):

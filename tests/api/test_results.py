@@ -13,7 +13,7 @@ from clwl_spark import api
 from clwl_spark.api import CheckResult, Result, answers, happened
 from clwl_spark.api.arguments import as_paths, as_text
 from clwl_spark.errors import GateError, UsageError
-from clwl_spark.settings import duration
+from clwl_spark.settings import parse_duration
 
 
 @dataclass
@@ -98,4 +98,4 @@ def test_paths_are_one_or_many():
 
 @pytest.mark.parametrize("seconds", [0, 0.25, 90, 400 * 86_400 + 1.5])
 def test_a_timedelta_keeps_its_length_as_text(seconds):
-    assert duration(as_text(timedelta(seconds=seconds))) == timedelta(seconds=seconds)
+    assert parse_duration(as_text(timedelta(seconds=seconds))) == timedelta(seconds=seconds)

@@ -14,7 +14,7 @@ from worlds import World, put_rows
 from clwl_spark.cli import main
 from clwl_spark.pipeline import run as routing
 from clwl_spark.pipeline.ledger.run_record import RunSummary
-from clwl_spark.render.route import summary_table
+from clwl_spark.render.route import run_summary_table
 from clwl_spark.spark import doctor
 from clwl_spark.spark.doctor import Check
 from clwl_spark.store.lake import Lake
@@ -73,7 +73,7 @@ def test_route_prints_one_document_and_logs_to_standard_error(capsys, lake):
 
 def test_reasons_are_named_in_the_summary():
     summary = RunSummary("r", 7, 7, by_reason={"2085": 4, "0": 3}, seconds=2.0)
-    lines = [x.split() for x in lines_of(summary_table(summary))]
+    lines = [x.split() for x in lines_of(run_summary_table(summary))]
     assert ["0", "MQRC_NONE", "3"] in lines
     assert ["2085", "MQRC_UNKNOWN_OBJECT_NAME", "4"] in lines
 
@@ -209,7 +209,7 @@ def test_doctor_reports_what_it_looked_at(capsys):
 @pytest.mark.core
 @pytest.mark.parametrize(("engine", "exit_code"), [("embedded", 0), ("spark", 3)])
 def test_doctor_needs_spark_only_if_it_is_the_engine(capsys, monkeypatch, engine, exit_code):
-    monkeypatch.setattr(doctor, "checks", list)  # The Java check would start a JVM.
+    monkeypatch.setattr(doctor, "run_static_checks", list)  # The Java check would start a JVM.
     monkeypatch.setattr(doctor, "check_spark", lambda: Check("engine spark", ok=False, found=""))
     found = document(capsys, ["doctor", "--engine", engine], exit_code)
     passed = {check["name"]: check["ok"] for check in found["checks"]}

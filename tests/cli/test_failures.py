@@ -17,8 +17,8 @@ from clwl_spark.errors import (
     SetupError,
     UsageError,
 )
-from clwl_spark.render.output_files import write_whole
-from clwl_spark.snapshots.catalog import semantics_in
+from clwl_spark.render.output_files import write_output_file
+from clwl_spark.snapshots.catalog import run_semantics
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS, TABLES
 
@@ -104,7 +104,7 @@ def test_a_disk_that_takes_nothing_is_told_with_what_to_do(error, sentence):
 
 def test_a_file_is_written_whole_or_not_at_all(tmp_path, monkeypatch):
     file = tmp_path / "new" / "page.html"
-    write_whole(file, "old", "--html")
+    write_output_file(file, "old", "--html")
 
     def half(path, text, encoding):
         path.write_bytes(text[:1].encode(encoding))
@@ -113,10 +113,10 @@ def test_a_file_is_written_whole_or_not_at_all(tmp_path, monkeypatch):
     with monkeypatch.context() as patched:
         patched.setattr(Path, "write_text", half)
         with pytest.raises(CannotWriteError, match=r"write --html .*page\.html: .*disk space"):
-            write_whole(file, "new", "--html")
+            write_output_file(file, "new", "--html")
     assert [x.read_text() for x in file.parent.iterdir()] == ["old"]
     with pytest.raises(UsageError, match="Choose a path"):
-        write_whole(file / "below a file", "new", "--html")
+        write_output_file(file / "below a file", "new", "--html")
 
 
 def test_what_cannot_be_written_or_read_leaves_no_folder(tmp_path, capsys):
@@ -130,10 +130,10 @@ def test_what_cannot_be_written_or_read_leaves_no_folder(tmp_path, capsys):
 
 def test_a_lake_of_a_newer_version_is_told():
     row = {"algorithm": "v9", "edition": 2, "null_open_id": None}
-    assert semantics_in(row).edition == 2
+    assert run_semantics(row).edition == 2
     for newer in ({"edition": 3}, {"algorithm": "v10"}):
         with pytest.raises(LakeStateError, match="Use that version"):
-            semantics_in(row | newer)
+            run_semantics(row | newer)
 
 
 def test_a_failed_worker_is_told_by_the_last_line_of_its_traceback():

@@ -5,10 +5,10 @@ from datetime import UTC, datetime
 import pytest
 
 from clwl_spark.errors import UsageError
-from clwl_spark.tables.timestamps import micros
-from clwl_spark.time_options import micros_before, micros_of, moment_of
+from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.time_options import micros_before, option_micros, parse_time_option
 
-LAST = micros(datetime(2026, 9, 14, 15, tzinfo=UTC))
+LAST = to_epoch_micros(datetime(2026, 9, 14, 15, tzinfo=UTC))
 
 
 @pytest.mark.parametrize(
@@ -25,7 +25,7 @@ LAST = micros(datetime(2026, 9, 14, 15, tzinfo=UTC))
     ],
 )
 def test_a_time_of_day_is_the_last_one_up_to_a_moment(text, moment):
-    assert micros_before("--since", text, LAST) == micros_of("--since", moment)
+    assert micros_before("--since", text, LAST) == option_micros("--since", moment)
 
 
 @pytest.mark.parametrize("text", ["24:00", "14:60", "14", "14:00 CET", "2026-09-14T14:00"])
@@ -35,9 +35,9 @@ def test_what_is_none_is_refused_with_the_option(text):
 
 
 def test_a_time_of_day_in_the_west_may_be_of_the_day_before_yesterday_in_utc():
-    last = micros(datetime(2026, 9, 14, 1, tzinfo=UTC))
+    last = to_epoch_micros(datetime(2026, 9, 14, 1, tzinfo=UTC))
     found = micros_before("--since", "22:00-05:00", last)
-    assert found == micros_of("--since", "2026-09-12T22:00:00-05:00")
+    assert found == option_micros("--since", "2026-09-12T22:00:00-05:00")
 
 
 @pytest.mark.parametrize(
@@ -45,4 +45,4 @@ def test_a_time_of_day_in_the_west_may_be_of_the_day_before_yesterday_in_utc():
     [("0001-01-01T00:00:00+14:00", datetime.min), ("9999-12-31T23:59:59-05:00", datetime.max)],  # noqa: DTZ901
 )
 def test_a_moment_that_its_zone_puts_beyond_the_calendar_is_the_end_of_that(text, moment):
-    assert moment_of("--until", text).astimezone(UTC) == moment.replace(tzinfo=UTC)
+    assert parse_time_option("--until", text).astimezone(UTC) == moment.replace(tzinfo=UTC)

@@ -5,11 +5,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from clwl_spark.analyses.where import wanted_of
+from clwl_spark.analyses.where import make_message_query
 from clwl_spark.cli.parser import _build_options
 from clwl_spark.commands.share_queue import ShareQueueOptions
 from clwl_spark.errors import ClwlError, UsageError
-from clwl_spark.traffic.options import bounds_of, timeline_of, zone_named
+from clwl_spark.traffic.options import parse_time_bounds, parse_time_zone, parse_timeline_options
 
 NOON = "2026-09-14T12:00:00Z"
 GROUP = """
@@ -31,28 +31,28 @@ persistent = 0.5
 
 
 def test_bounds_are_compared_as_moments_whatever_their_zones():
-    bounds = bounds_of("2026-09-14T13:00:00+02:00", datetime(2026, 9, 14, 12, tzinfo=UTC))
+    bounds = parse_time_bounds("2026-09-14T13:00:00+02:00", datetime(2026, 9, 14, 12, tzinfo=UTC))
     assert bounds.until - bounds.since == timedelta(hours=1)
-    assert bounds_of(NOON, None).until is bounds_of(None, NOON).since is None
+    assert parse_time_bounds(NOON, None).until is parse_time_bounds(None, NOON).since is None
 
 
 @pytest.mark.parametrize("until", [NOON, "2026-09-14T13:00:00+02:00"])
 def test_bounds_with_nothing_between_them_are_refused(until):
     with pytest.raises(UsageError, match="--until must be later than --since"):
-        bounds_of(NOON, until)
+        parse_time_bounds(NOON, until)
 
 
 @pytest.mark.parametrize(("step", "seconds"), [("1000ms", 1), ("1h30m", 5400), ("2d", 172_800)])
 def test_a_step_is_whole_seconds_in_any_unit(step, seconds):
-    found = timeline_of("S1", step)
+    found = parse_timeline_options("S1", step)
     assert (found.base, found.step) == ("S1", seconds)
-    assert timeline_of(None, step) is None
+    assert parse_timeline_options(None, step) is None
 
 
 @pytest.mark.parametrize("step", ["0s", "999ms", "1s500ms"])
 def test_a_step_of_nothing_or_with_a_fraction_is_refused(step):
     with pytest.raises(UsageError, match=f"--step {step}: use a whole number"):
-        timeline_of("S1", step)
+        parse_timeline_options("S1", step)
 
 
 @pytest.mark.parametrize(
@@ -60,24 +60,26 @@ def test_a_step_of_nothing_or_with_a_fraction_is_refused(step):
 )
 def test_what_is_no_time_zone_is_refused_with_one_that_is(name):
     with pytest.raises(UsageError, match=r"unknown --time-zone .*Europe/Paris"):
-        zone_named(name)
+        parse_time_zone(name)
 
 
 def test_a_message_is_asked_for_with_who_waits_and_moments_in_microseconds():
-    found = wanted_of("QM1:17", None, "1970-01-01T01:00:02+01:00", "1970-01-01T00:00:01Z", None)
+    found = make_message_query(
+        "QM1:17", None, "1970-01-01T01:00:02+01:00", "1970-01-01T00:00:01Z", None
+    )
     assert (found.qmgr, found.put_seq, found.at, found.since) == ("QM1", 17, 2_000_000, 1_000_000)
-    found = wanted_of("00FF", "QM2", NOON, None, 0)
+    found = make_message_query("00FF", "QM2", NOON, None, 0)
     assert (found.qmgr, found.message_id, found.backlog) == ("QM2", b"\0\xff", 0)
 
 
 def test_a_backlog_below_nothing_is_refused():
     with pytest.raises(UsageError, match="--backlog -1 is out of range"):
-        wanted_of("QM1:17", None, NOON, None, -1)
+        make_message_query("QM1:17", None, NOON, None, -1)
 
 
 def test_since_excludes_even_a_backlog_of_nothing():
     with pytest.raises(UsageError, match="cannot be used together"):
-        wanted_of("QM1:17", None, NOON, NOON, 0)
+        make_message_query("QM1:17", None, NOON, NOON, 0)
 
 
 def parse_options(scenario=None, **flags):

@@ -7,7 +7,7 @@ from pydantic import ValidationError
 
 from clwl_spark.cli import main
 from clwl_spark.errors import SettingsError, UsageError
-from clwl_spark.settings import Settings, duration, moment, read_settings
+from clwl_spark.settings import Settings, parse_duration, parse_timestamp, read_settings
 
 ROOT = Path(__file__).parents[2]
 
@@ -106,23 +106,23 @@ def test_a_file_that_is_not_there_is_named(tmp_path):
     ("text", "seconds"), [("500ms", 0.5), ("5s", 5), ("90m", 5400), ("1h30m", 5400), ("7d", 604800)]
 )
 def test_durations_are_numbers_with_units(text, seconds):
-    assert duration(text).total_seconds() == seconds
+    assert parse_duration(text).total_seconds() == seconds
 
 
 @pytest.mark.parametrize("text", ["", "5", "h", "5 s", "-5s", "5sec", "1.5h", "9999999d"])
 def test_other_texts_are_no_durations(text):
     with pytest.raises(UsageError, match="is not a valid duration"):
-        duration(text)
+        parse_duration(text)
 
 
 def test_a_moment_has_a_zone():
     expected = datetime(2026, 9, 14, 6, tzinfo=UTC)
-    assert moment("2026-09-14T06:00:00Z") == expected
-    assert moment("2026-09-14T08:00:00+02:00") == expected
+    assert parse_timestamp("2026-09-14T06:00:00Z") == expected
+    assert parse_timestamp("2026-09-14T08:00:00+02:00") == expected
     with pytest.raises(UsageError, match="no time zone: add Z"):
-        moment("2026-09-14T06:00:00")
+        parse_timestamp("2026-09-14T06:00:00")
     with pytest.raises(UsageError, match="is not a valid timestamp"):
-        moment("monday")
+        parse_timestamp("monday")
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 from clwl_spark.pipeline.engines import choose, workers
 choose.HERE_ROWS = 0
 from clwl_spark.cli import program
-workers.start_soon = lambda start=workers.start_soon: (start(), time.sleep(120))
+workers.start_fork_server = lambda start=workers.start_fork_server: (start(), time.sleep(120))
 program()
 """
 

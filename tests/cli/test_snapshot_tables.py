@@ -4,8 +4,8 @@ import pytest
 from screens import lines_of
 
 from clwl_spark.pipeline.snapshots.listing import SnapshotEntry
-from clwl_spark.render.snapshots import attribute_text, render, snapshots_table
-from clwl_spark.snapshots.comparison import STATE, WRITABLE, effective_values
+from clwl_spark.render.snapshots import attribute_text, render_diff, snapshots_table
+from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, WRITABLE, effective_values
 from clwl_spark.snapshots.diff import SnapshotDiff
 
 
@@ -39,11 +39,11 @@ def entry(name, rows, **more):
 
 def test_counts_are_of_rows_and_not_of_attributes():
     assert FOUND.counts == {"queues": {"added": 1, "removed": 0, "changed": 1}}
-    assert "2 objects: 1 added, 1 changed" in shown(*render(FOUND))
+    assert "2 objects: 1 added, 1 changed" in shown(*render_diff(FOUND))
 
 
 def test_differences_have_mqsc_keywords_and_values_and_names_are_no_markup():
-    text = shown(*render(FOUND))
+    text = shown(*render_diff(FOUND))
     assert "QUEUE([red]Q): TARGET(' ') -> TARGET(T), CLWLRANK(0) -> CLWLRANK(7)" in text
     assert "QUEUE(B.Q) PUT(DISABLED)" in text
 
@@ -51,17 +51,17 @@ def test_differences_have_mqsc_keywords_and_values_and_names_are_no_markup():
 def test_a_queue_that_leaves_its_cluster_is_one_change():
     changes = [change("Q", "ADDED", x, None, y) for x, y in (("qtype", "QLOCAL"), ("clwlrank", 0))]
     changes.append(change("Q", "REMOVED", "qtype", "QLOCAL", None, cluster="SALES"))
-    text = shown(*render(SnapshotDiff("a", "b", tuple(changes))))
+    text = shown(*render_diff(SnapshotDiff("a", "b", tuple(changes))))
     assert text.endswith("changed: QUEUE(Q): CLUSTER(SALES) -> CLUSTER(' ')")
 
 
-@pytest.mark.parametrize("table", STATE)
+@pytest.mark.parametrize("table", CONFIGURATION_TABLES)
 def test_no_column_name_is_shown(table):
     compared = effective_values(table)
     key = dict.fromkeys(compared.keys, "K")
     head = {"table": table, "key": key, "change": "CHANGED", "old": None, "new": None}
     changes = tuple({**head, "attribute": x} for x in compared.columns)
-    text = shown(*render(SnapshotDiff("a", "b", changes)))
+    text = shown(*render_diff(SnapshotDiff("a", "b", changes)))
     assert "_" not in text
     assert "None" not in text
 

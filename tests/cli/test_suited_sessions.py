@@ -9,7 +9,7 @@ from clwl_spark.commands.base import session
 from clwl_spark.commands.base.options import TableAccess
 from clwl_spark.commands.base.session import _session_settings
 from clwl_spark.errors import UsageError
-from clwl_spark.spark.conf import ROWS_BEYOND_JAVA, SMALL_WORK
+from clwl_spark.spark.conf import PLANNING_WORK, SMALL_WORK
 from clwl_spark.store import sessions
 from clwl_spark.store.sessions import Engine, EngineChoice
 from clwl_spark.tables import ROUTED, TOPOLOGY_TABLES
@@ -17,10 +17,10 @@ from clwl_spark.tables import ROUTED, TOPOLOGY_TABLES
 CASES = {
     "few rows": (100, "snapshots", ROUTED, SMALL_WORK),
     "millions of statuses": (9_000_000, "snapshots", TOPOLOGY_TABLES, {}),
-    "report of millions": (8_000_000, "outcomes", ROUTED, ROWS_BEYOND_JAVA),
+    "report of millions": (8_000_000, "outcomes", ROUTED, PLANNING_WORK),
     "report of a billion": (10**9, "outcomes", ROUTED, {}),
     "report in a catalog": (None, "outcomes", ROUTED, {}),
-    "explain in a catalog": (None, "snapshots", TOPOLOGY_TABLES, ROWS_BEYOND_JAVA),
+    "explain in a catalog": (None, "snapshots", TOPOLOGY_TABLES, PLANNING_WORK),
     "what-if in a catalog": (None, "snapshots", ROUTED, {}),
     "route in a catalog": (None, "messages", TOPOLOGY_TABLES, {}),
     "maintain in a catalog": (None, "snapshots", (), {}),
@@ -103,7 +103,7 @@ def test_messages_that_only_spark_reads_lead_to_spark(tmp_path, capsys, command)
     words = [command, "--lake", str(tmp_path), "--engine", "auto", "--set", "embedded_rows=9"]
     chosen = []
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(sessions, "is_given", lambda: False)
+        patch.setattr(sessions, "is_session_given", lambda: False)
         patch.setattr(session, "_log_engine_choice", chosen.append)
         main(words)
         table = DeltaTable(tmp_path / "messages")
@@ -149,7 +149,7 @@ def test_many_messages_that_would_be_held_in_memory_lead_to_spark(tmp_path, by, 
     write_deltalake(tmp_path / "messages", rows, partition_by=[by])
     chosen = []
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(sessions, "is_given", lambda: False)
+        patch.setattr(sessions, "is_session_given", lambda: False)
         patch.setattr(session, "_log_engine_choice", chosen.append)
         main(["lint", "--lake", str(tmp_path), "--engine", "auto", "--set", "embedded_rows=9"])
     assert [x.engine for x in chosen] == [engine]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.analyses.assertions.parse import FactError, parse
+from clwl_spark.analyses.assertions.parse import FactError, parse_statement
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.commands.advise import AdviseOptions
 from clwl_spark.commands.ask import AskOptions
@@ -39,6 +39,8 @@ def test_an_option_of_a_uri_is_not_a_count():
 
 
 def test_an_assertion_takes_a_quoted_uri():
-    assert parse("reachable('queue://B/Q' from A)") == parse("reachable(Q at B from A)")
+    assert parse_statement("reachable('queue://B/Q' from A)") == parse_statement(
+        "reachable(Q at B from A)"
+    )
     with pytest.raises(FactError):
-        parse("reachable('queue://B/Q' at C from A)")
+        parse_statement("reachable('queue://B/Q' at C from A)")

@@ -97,8 +97,8 @@ def test_a_lake_without_messages_uses_the_possible_puts(context):
 
 
 def test_of_too_many_possible_puts_only_the_touched_ones_count(context, monkeypatch):
-    monkeypatch.setattr(on_plans, "FEW_QMGRS", 2)
-    monkeypatch.setattr(on_plans, "MOST_POSSIBLE", 4)
+    monkeypatch.setattr(on_plans, "SMALL_NETWORK_QMGRS", 2)
+    monkeypatch.setattr(on_plans, "MAX_POSSIBLE_PUTS", 4)
     fresh = Context(context.lake, context.settings)
     result = tried(fresh, "STOP CHANNEL(TO.QM1) ON GATE", puts=())
     assert (result["basis"], result["requests"]["total"]) == ("affected possible puts", 3)
@@ -111,7 +111,7 @@ def test_of_too_many_possible_puts_only_the_touched_ones_count(context, monkeypa
 def test_a_snapshot_that_is_too_large_to_hold_gives_the_same_result(context, monkeypatch):
     changes = ("ALTER QLOCAL(ORDERS) PUT(DISABLED) ON QM2", "STOP CHANNEL(TO.QM1)")
     held = tried(context, *changes)
-    monkeypatch.setattr(held_snapshot, "MOST_HELD", 0)
+    monkeypatch.setattr(held_snapshot, "MAX_ROWS_IN_MEMORY", 0)
     unheld = tried(Context(context.lake, context.settings), *changes)
     assert unheld | {"seconds": 0} == held | {"seconds": 0}
     assert held["waiting"]["after"] == 110

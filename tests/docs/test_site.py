@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli.parser import COMMANDS
-from clwl_spark.mq.algorithm.rules import EXIT, LADDER, ORDER
+from clwl_spark.mq.algorithm.rules import EXIT, ORDER, RULE_DESCRIPTIONS
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm, RejectError
 from clwl_spark.render.questions.sql import all_questions, all_views
 from clwl_spark.settings import Settings
@@ -53,7 +53,7 @@ def test_the_reference_has_all_that_the_code_has(made):
     assert named(made["reference/tables.md"], TABLES) == []
     questions = [f"ask-{x}" for x in all_questions()]
     assert named(made["reference/views.md"], [*all_views(), *questions]) == []
-    gates = [x for scope in Scope for x in load_gates(scope).ids]
+    gates = [x for scope in GateScope for x in load_gates(scope).ids]
     assert named(made["reference/gates.md"], gates, "| `{0}` |") == []
     assert named(made["reference/reasons.md"], [*REASON_TEXTS, *RejectError], "{0}") == []
 
@@ -62,7 +62,7 @@ def test_every_column_option_and_rule_is_there_with_its_meaning(made):
     columns = [x.name for table in TABLES.values() for x in table.columns]
     assert made["reference/tables.md"].count("\n| `") == len(columns)
     assert "`--duplicates` `keep|reject`" in made["reference/commands.md"]
-    assert named(made["reference/rules.md"], [x.title for x in LADDER], "{0}") == []
+    assert named(made["reference/rules.md"], [x.title for x in RULE_DESCRIPTIONS], "{0}") == []
 
 
 def test_the_rules_told_are_the_rules_applied():

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.analyses.incident.incident import remedy
+from clwl_spark.analyses.incident.incident import advice_to_restore_route
 from clwl_spark.mq import commands
-from clwl_spark.mq.read.mqsc import parse
-from clwl_spark.mq.read.scan import scan
-from clwl_spark.paths.changes.parser import UnknownChangeError, understood
+from clwl_spark.mq.read.mqsc import parse_command
+from clwl_spark.mq.read.scan import scan_events
+from clwl_spark.paths.changes.parser import UnknownChangeError, parse_change
 
 NAMES = st.text("ABab09./_%", min_size=1, max_size=48)
 PIECES = [*"aZ/+-*#;,()' é", "   ", "DEFINE QL(X)", "x" * 30, "ON QM1"]
@@ -36,8 +36,8 @@ def test_a_definition_parses_back(name, cluster, string):
     meant = {"TOPICSTR": string, "CLUSTER": cluster}
     script = commands.script([commands.define("TOPIC", name, "REPLACE", **meant)])
     assert as_mq_reads(script) == [("DEFINE", ""), ("TOPIC", name), *meant.items(), ("REPLACE", "")]
-    (event,) = scan(script)
-    command = parse(event.text)
+    (event,) = scan_events(script)
+    command = parse_command(event.text)
     assert (command.name, {x: command.attributes[x] for x in meant}) == (name, meant)
 
 
@@ -62,7 +62,7 @@ def test_every_kind_of_command_parses_back(name, other):
         assert as_mq_reads(commands.script([text])) == [
             x.partition("=")[::2] for x in meant.split()
         ]
-    change = understood(commands.stop_channel(name[:20], to=other))
+    change = parse_change(commands.stop_channel(name[:20], to=other))
     assert (change.channel, change.to, change.status) == (name[:20], other, "INACTIVE")
 
 
@@ -90,10 +90,14 @@ def test_a_script_has_no_secret_and_no_command_from_a_value():
 
 def test_a_change_of_membership_needs_a_cluster():
     with pytest.raises(UnknownChangeError, match="CLUSTER"):
-        understood("SUSPEND QMGR(QM1)")
+        parse_change("SUSPEND QMGR(QM1)")
 
 
 def test_incident_quotes_mixed_case_names():
     row, way = {"channel_cluster": "Mixed", "status": "STOPPED"}, ("QM2", "To.Qm2")
-    assert "CLUSTER('Mixed')" in remedy({**row, "eliminated_by": 7}, way, "QM1", "")
-    assert "CHANNEL('To.Qm2')" in remedy({**row, "eliminated_by": 8}, way, "QM1", "")
+    assert "CLUSTER('Mixed')" in advice_to_restore_route(
+        {**row, "eliminated_by": 7}, way, "QM1", ""
+    )
+    assert "CHANNEL('To.Qm2')" in advice_to_restore_route(
+        {**row, "eliminated_by": 8}, way, "QM1", ""
+    )

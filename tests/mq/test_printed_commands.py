@@ -5,7 +5,7 @@ from pathlib import Path
 
 import clwl_spark
 from clwl_spark.mq import commands, syntax
-from clwl_spark.mq.read.strict import parsed, rejection
+from clwl_spark.mq.read.strict import rejection_reason, split_command
 
 
 def built(call):
@@ -27,7 +27,7 @@ def built(call):
 
 
 def fault(text, *, is_partial):
-    why, command = rejection(text), parsed(text)
+    why, command = rejection_reason(text), split_command(text)
     return "" if is_partial and "needs" in why else why or (command and command.unknown)
 
 

@@ -12,12 +12,12 @@ from post_office import (
     texts,
 )
 
-from clwl_spark.mq.read.texts import read_states
-from clwl_spark.paths.changes.effect import lost_sources
+from clwl_spark.mq.read.texts import parse_file
+from clwl_spark.paths.changes.effect import obstacles_for_outside_senders
 from clwl_spark.paths.channels import sender_crossing
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.queues import as_nonpersistent, dead_lettering, delivery
+from clwl_spark.paths.queues import as_nonpersistent, channel_fallback, delivery_ending
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
@@ -43,7 +43,7 @@ BY_ADDRESS = [f"GATE {BACK_STOP}", rule("ADDRESSMAP", "ADDRESS('10.1.*') USERSRC
 def network(spark):
     def build(lines=(), shown=None, baseline=None):
         files = texts([x.split(" ", 1) for x in lines], shown)
-        content = read_snapshot([read_states(y, x) for x, y in files.items()], "S", None)
+        content = read_snapshot([parse_file(y, x) for x, y in files.items()], "S", None)
         assert not content.rejects
         source = MemoryTables(spark, tables=content.tables)
         return Network(Snapshot.of(source, "S"), baseline=baseline)
@@ -53,7 +53,7 @@ def network(spark):
 
 def crossing(network, length=0):
     found = sender_crossing(network, "SHOP", "GATE", "GATE", length)
-    return found.delivering(network, Put("GATE", "ORDERS.IN", "GATE"))
+    return found.with_put_authority(network, Put("GATE", "ORDERS.IN", "GATE"))
 
 
 def answer(network):
@@ -226,7 +226,7 @@ BANK = "GATE ALTER CHANNEL(BANK.GATE) CHLTYPE(RCVR)"
     ],
 )
 def test_a_change_can_cut_off_senders_that_are_not_in_the_files(network, before, change, names):
-    lost = lost_sources(network([*before, *change], baseline=network(before)))
+    lost = obstacles_for_outside_senders(network([*before, *change], baseline=network(before)))
     assert sorted({x.object for x in lost}) == names.split()
     assert all(x.answer == "unknown" for x in lost)
 
@@ -246,8 +246,11 @@ def test_a_paused_receiver_is_a_doubt(network):
 
 def test_omitted_limits_have_the_defaults_of_mq(network):
     nearly, full = (network([], [("DEPOT", depth("ORDERS", x, 1))]) for x in (4999, 5000))
-    assert [delivery(x, "DEPOT", "ORDERS", 0).reason for x in (nearly, full)] == [0, 2053]
-    assert [delivery(nearly, "DEPOT", "ORDERS", x).reason for x in (4 << 20, 5 << 20)] == [0, 2031]
+    assert [delivery_ending(x, "DEPOT", "ORDERS", 0).reason for x in (nearly, full)] == [0, 2053]
+    assert [delivery_ending(nearly, "DEPOT", "ORDERS", x).reason for x in (4 << 20, 5 << 20)] == [
+        0,
+        2031,
+    ]
 
 
 def test_a_channel_with_maxmsgl_0_has_the_limit_of_its_queue_manager(network):
@@ -270,6 +273,6 @@ def test_a_persistent_and_a_nonpersistent_message_for_a_full_queue(network, line
     full = network(
         [*lines, "GATE DEFINE QLOCAL(FULL) MAXDEPTH(1)"], [("GATE", depth("FULL", 1, 1))]
     )
-    fallback = dead_lettering(full, "GATE", "SHOP.GATE", 0)
-    ending = fallback.applied_to(delivery(full, "GATE", "FULL", 0))
+    fallback = channel_fallback(full, "GATE", "SHOP.GATE", 0)
+    ending = fallback.applied_to(delivery_ending(full, "GATE", "FULL", 0))
     assert [x.disposition for x in (ending, as_nonpersistent(full, ending))] == expected

@@ -6,7 +6,7 @@ import clwl_spark
 from clwl_spark.analyses.fixes import simulate_fixes
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import ANY_QUEUE, Put
-from clwl_spark.paths.network import entry_points, network_of
+from clwl_spark.paths.network import entry_points, open_network
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.store.lake import Lake
 
@@ -146,7 +146,7 @@ def paths(spark, tmp_path_factory):
     for name, text in STATUS.items():
         (files / f"{name}.txt").write_text(f"Starting MQSC for queue manager {name}.\n{text}")
     clwl_spark.lake(root, spark=spark).ingest(files, snapshot="S")
-    paths = Paths(network_of(Lake(spark, str(root)), "S"))
+    paths = Paths(open_network(Lake(spark, str(root)), "S"))
     paths.explore(EXPECTED)
     return paths
 

@@ -15,8 +15,8 @@ from clwl_spark.pipeline.hops.following import follow_messages
 from clwl_spark.pipeline.intake import duplicates as routed_before
 from clwl_spark.pipeline.route_lake import follow_lake
 from clwl_spark.pipeline.run import RouteOptions, route
-from clwl_spark.routing import bindings, duplicates, history, window
-from clwl_spark.routing.history import RoutingState, from_bytes, to_bytes
+from clwl_spark.routing import bindings, duplicates, state, window
+from clwl_spark.routing.state import RoutingState, parse_state, serialize_state
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
@@ -66,9 +66,9 @@ def _result(lake: Lake) -> tuple[pa.Table, list[bytes]]:
 
 @pytest.fixture
 def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (history, bindings):
+    for module in (state, bindings):
         monkeypatch.setattr(module, "PART_ROWS", PART)
-    monkeypatch.setattr(history, "PLAIN_ROWS", 10)
+    monkeypatch.setattr(state, "PLAIN_ROWS", 10)
 
 
 @pytest.fixture
@@ -120,18 +120,18 @@ def test_small_windows_hold_few_keys_and_give_the_same_result(
 def test_many_bindings_are_stored_compressed_and_read_back() -> None:
     bound = {(False, x, "Q", ""): (("QM", "Q", HOSTS[x % 3], "X", False), x) for x in range(20_000)}
     bound[False, None, "Q", ""] = bound[True, b"", "Q", ""] = (("L", "Q", "", "", True), 5)
-    stored = to_bytes(RoutingState(bindings=bound))
+    stored = serialize_state(RoutingState(bindings=bound))
     assert len(stored) < 8 * len(bound)
-    assert from_bytes(stored).bindings == bound
+    assert parse_state(stored).bindings == bound
 
 
 def test_one_plain_stream_of_an_earlier_release_is_cut_into_parts(
     request: pytest.FixtureRequest,
 ) -> None:
     bound = {(False, x, "Q", ""): (("QM", "Q", "TO.QM", "X", False), x) for x in range(600)}
-    stored = to_bytes(RoutingState(bindings=bound))
+    stored = serialize_state(RoutingState(bindings=bound))
     request.getfixturevalue("small_parts")
-    read = history.StoredBindings.of(from_bytes(stored).bindings)
+    read = state.StoredBindings.of(parse_state(stored).bindings)
     assert [x.count for x in read.parts] == [PART, PART, 600 - 2 * PART]
     assert read == bound
 

@@ -8,8 +8,8 @@ import pytest
 from pipeline_lakes import KilledError, Pipeline
 
 from clwl_spark.pipeline import commit
-from clwl_spark.pipeline.ledger.progress import newest
-from clwl_spark.pipeline.ledger.runs import begin
+from clwl_spark.pipeline.ledger.progress import newest_mark
+from clwl_spark.pipeline.ledger.runs import begin_run
 
 pytestmark = pytest.mark.spark
 
@@ -44,7 +44,7 @@ def test_kills_between_the_claim_and_the_finish(spark, tmp_path):
     ):
         pipeline.route()
     assert pipeline.lake.count("outcomes") == 28
-    assert begin(pipeline.lake).upto == newest(pipeline.lake)
+    assert begin_run(pipeline.lake).upto == newest_mark(pipeline.lake)
     for checkpoint in tmp_path.glob("lake/buckets-*"):
         shutil.rmtree(checkpoint)
     pipeline.route()

@@ -14,16 +14,16 @@ from clwl_spark.errors import SplitError
 from clwl_spark.pipeline.intake.by_arrow import (
     Requests,
     Split,
-    keys_of,
-    read_judged,
     read_split,
+    read_with_unreadable,
     rejected_rows,
-    requests_of,
+    routable_request_numbers,
+    routing_keys,
     split_rows,
 )
 from clwl_spark.pipeline.output import _Statistics
 from clwl_spark.tables import MESSAGES
-from clwl_spark.tables.timestamps import FIRST, LAST, micros
+from clwl_spark.tables.timestamps import FIRST, LAST, to_epoch_micros
 
 AT = datetime(2026, 1, 1, 12, tzinfo=UTC)
 NAMES = MESSAGES.arrow(["qmgr"])
@@ -44,7 +44,7 @@ def read(
 ) -> tuple[list[Any], list[bool]]:
     """A column's cells, and which cannot be read."""
     schema = MESSAGES.arrow([name])
-    (found,) = read_judged(split, schema, 1_000, dictionaries)
+    (found,) = read_with_unreadable(split, schema, 1_000, dictionaries)
     batch, unread = found
     column = batch[name]
     if not dictionaries:
@@ -156,7 +156,7 @@ MOMENTS = [
 @pytest.mark.parametrize("unit", ["s", "ms", "us", "int96"])
 def test_moments_of_any_unit(tmp_path: Path, unit: str, zone: str | None) -> None:
     wanted = [x and x.replace(microsecond=0) for x in MOMENTS] if unit == "s" else MOMENTS
-    cells = pa.array([x and micros(x) for x in wanted]).view(pa.timestamp("us"))
+    cells = pa.array([x and to_epoch_micros(x) for x in wanted]).view(pa.timestamp("us"))
     kind = pa.timestamp("us" if unit == "int96" else unit, zone)
     split = split_of(
         tmp_path, {"put_time": cells.cast(kind)}, use_deprecated_int96_timestamps=unit == "int96"
@@ -168,7 +168,7 @@ def test_nanoseconds_are_cut_off(tmp_path: Path) -> None:
     for zone in (None, "UTC", "Asia/Tokyo"):
         cells = pa.array([-1, 0, 1_999, None], INT64).view(pa.timestamp("ns", zone))
         split = split_of(tmp_path, {"put_time": cells})
-        found = [x and micros(x) for x in read(split, "put_time")[0]]
+        found = [x and to_epoch_micros(x) for x in read(split, "put_time")[0]]
         assert found == [-1, 0, 1, None]
 
 
@@ -234,11 +234,11 @@ GOOD = {
 def judged(split: Split) -> tuple[list[str | None], list[dict[str, Any]], int]:
     """Why rows are set aside, what is kept of those, and how many requests the others make."""
     requests = Requests(["S"], np.array([FIRST]))
-    keys = pa.concat_tables(keys_of(split, requests))
+    keys = pa.concat_tables(routing_keys(split, requests))
     reasons = keys["reject"].to_pylist()
     rows = np.flatnonzero(np.array([x is not None for x in reasons])).astype(np.int32)
     kept = rejected_rows(split, rows, keys["reject"].filter(keys["reject"].is_valid()))
-    return reasons, kept.to_pylist(), len(requests_of([split], requests))
+    return reasons, kept.to_pylist(), len(routable_request_numbers([split], requests))
 
 
 @pytest.mark.fault(14)

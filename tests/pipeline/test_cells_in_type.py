@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.tables.cells import in_type, with_readable_texts
+from clwl_spark.tables.cells import convert_cells, with_valid_utf8
 
 MOMENT = pa.timestamp("us", tz="UTC")
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
@@ -17,7 +17,7 @@ FEW = settings(derandomize=True, deadline=None, max_examples=40)
 
 def read(cells, wanted):
     """The values, and the places of those that cannot be read."""
-    found, unread = in_type(cells, wanted)
+    found, unread = convert_cells(cells, wanted)
     assert found.type == wanted
     return found.to_pylist(), [] if unread is None else [at for at, x in enumerate(unread) if x]
 
@@ -64,7 +64,7 @@ def test_flags_may_be_numbers():
 )
 def test_a_column_of_another_type_is_refused_as_a_whole(value, wanted):
     with pytest.raises(pa.ArrowException):
-        in_type(pa.array([value]), wanted)
+        convert_cells(pa.array([value]), wanted)
 
 
 @pytest.mark.parametrize("wanted", [pa.int32(), pa.int64(), pa.string(), pa.bool_(), MOMENT])
@@ -80,7 +80,7 @@ def test_a_moment_is_the_same_in_any_unit_and_zone(unit, zone):
 
 def test_nanoseconds_are_cut_towards_the_past_to_the_ends_of_their_range():
     nanos = [1_999, 0, -1, -1_000, -1_001, 2**63 - 1, -(2**63) + 1, -(2**63)]
-    found, unread = in_type(pa.array(nanos, pa.timestamp("ns")), MOMENT)
+    found, unread = convert_cells(pa.array(nanos, pa.timestamp("ns")), MOMENT)
     assert (found.cast(pa.int64()).to_pylist(), unread) == ([x // 1_000 for x in nanos], None)
 
 
@@ -145,7 +145,7 @@ def test_a_dictionary_and_a_part_of_it_read_as_their_cells_do(values, start):
 
 def test_a_dictionary_stays_one_where_words_are_asked_for():
     cells = pa.array([b"A", None, b"A"]).dictionary_encode()
-    found, _ = in_type(cells, pa.string(), as_words=True)
+    found, _ = convert_cells(cells, pa.string(), as_words=True)
     assert (found.dictionary.to_pylist(), found.indices.to_pylist()) == (["A"], [0, None, 0])
 
 
@@ -156,5 +156,5 @@ def test_an_extension_is_read_as_what_it_stores():
 
 def test_a_tables_texts_become_readable_and_its_bytes_stay():
     names = pa.chunked_array([raw_text(b"A"), raw_text(b"\xff")])
-    found = with_readable_texts(pa.table({"id": [b"\xff", None], "name": names}))
+    found = with_valid_utf8(pa.table({"id": [b"\xff", None], "name": names}))
     assert found.to_pydict() == {"id": [b"\xff", None], "name": ["A", "\ufffd"]}

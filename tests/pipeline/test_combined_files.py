@@ -13,7 +13,7 @@ from waiting_worlds import SECOND, routed_lake
 from clwl_spark.errors import LostMessagesError
 from clwl_spark.pipeline.engines import embedded
 from clwl_spark.pipeline.engines.workers import workers
-from clwl_spark.pipeline.intake.by_arrow import Split, read_judged
+from clwl_spark.pipeline.intake.by_arrow import Split, read_with_unreadable
 from clwl_spark.pipeline.intake.pending import PendingMessages
 from clwl_spark.pipeline.ledger.run_record import IntakeMark
 from clwl_spark.pipeline.run import RouteOptions, route
@@ -44,7 +44,7 @@ def judged(pending: PendingMessages) -> list[tuple[dict, list[str]]]:
     return [
         (row, [x for x, y in unread.items() if y[at]])
         for split in pending.splits
-        for batch, unread in read_judged(split, MESSAGES.arrow(MESSAGES.names), 100)
+        for batch, unread in read_with_unreadable(split, MESSAGES.arrow(MESSAGES.names), 100)
         for at, row in enumerate(batch.to_pylist())
     ]
 
@@ -52,7 +52,7 @@ def judged(pending: PendingMessages) -> list[tuple[dict, list[str]]]:
 def test_cells_of_every_kind_are_judged_as_in_their_own_files(tmp_path):
     pending = pending_of(tmp_path, *(x for x in KINDS.values() for _ in range(3)))
     with workers() as some:
-        together = embedded.put_together(pending, some)
+        together = embedded.combine_small_files(pending, some)
         assert [x.rows for x in together.splits] == [6] * len(KINDS)
         assert judged(together) == judged(pending)
 
@@ -61,15 +61,15 @@ def test_cells_of_every_kind_are_judged_as_in_their_own_files(tmp_path):
 def test_few_files_and_those_without_a_column_stay_where_they_are(tmp_path, files):
     pending = pending_of(tmp_path, *files)
     with workers() as some:
-        assert embedded.put_together(pending, some) == pending
+        assert embedded.combine_small_files(pending, some) == pending
 
 
 def test_a_copy_has_a_bound_and_goes_with_the_next_batch(tmp_path, monkeypatch):
     monkeypatch.setattr(embedded, "GATHERED_ROWS", 20)
     with workers() as some:
-        first = embedded.put_together(pending_of(tmp_path, *[KINDS["plain"]] * 21), some)
+        first = embedded.combine_small_files(pending_of(tmp_path, *[KINDS["plain"]] * 21), some)
         assert [x.rows for x in first.splits] == [20, 20, 2]
-        embedded.put_together(pending_of(tmp_path, *[KINDS["plain"]] * 8), some)
+        embedded.combine_small_files(pending_of(tmp_path, *[KINDS["plain"]] * 8), some)
         assert len([*some.folder.rglob("*.parquet")]) == 1
 
 

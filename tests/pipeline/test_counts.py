@@ -18,7 +18,7 @@ from clwl_spark.pipeline.run import WRITTEN, RouteOptions, route
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, SNAPSHOTS, TOPOLOGY
 from clwl_spark.tables import columns as c
-from clwl_spark.traffic.synthetic.generate import messages, topology
+from clwl_spark.traffic.synthetic.generate import generate_messages, generate_topology
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 pytestmark = pytest.mark.spark
@@ -82,9 +82,9 @@ def runs(
     folder = tmp_path_factory.mktemp("counts")
     lake = Lake(spark, str(folder / "lake"))
     lake.create([SNAPSHOTS, *TOPOLOGY, MESSAGES])
-    for name, frame in topology(spark, SPEC).items():
+    for name, frame in generate_topology(spark, SPEC).items():
         lake.append(name, frame)
-    put = messages(spark, SPEC)
+    put = generate_messages(spark, SPEC)
     is_first = F.col(c.PUT_SEQ) <= FIRST // SENDERS
     found = []
     for number, part in enumerate((put.where(is_first), put.where(~is_first))):

@@ -16,8 +16,8 @@ from clwl_spark.mq.algorithm.rules import NEWEST
 from clwl_spark.pipeline.intake.duplicates import DuplicateNotes, routed_before
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.routing.blocks import KIND_REJECTS, WITH_IDS, from_ipc, to_ipc
-from clwl_spark.routing.duplicates import ASKED, KEY, DuplicateFilter
-from clwl_spark.routing.output import KIND_ASKED
+from clwl_spark.routing.duplicates import KEY, LOOKUP_SCHEMA, DuplicateFilter
+from clwl_spark.routing.output import KIND_LOOKUP
 from clwl_spark.routing.window import Payloads, Spool, Window
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.store.lake import Lake
@@ -29,7 +29,9 @@ KEYS = st.tuples(st.sampled_from(QMGRS), st.integers(1, 4), st.sampled_from([Non
 
 def asking(*keys: Key, twice: tuple[Key, ...] = ()) -> pa.Table:
     rows = [*((*x, False) for x in keys), *((*x, True) for x in twice)]
-    return pa.Table.from_pylist([dict(zip(ASKED.names, x, strict=True)) for x in rows], ASKED)
+    return pa.Table.from_pylist(
+        [dict(zip(LOOKUP_SCHEMA.names, x, strict=True)) for x in rows], LOOKUP_SCHEMA
+    )
 
 
 def tuples(rows: pa.Table) -> list[tuple]:
@@ -59,7 +61,7 @@ def left_by(
 
 def questions(duplicates: DuplicateFilter) -> pa.Table:
     said = duplicates.drain()
-    assert {x.kind for x in said} == {KIND_ASKED}
+    assert {x.kind for x in said} == {KIND_LOOKUP}
     return pa.concat_tables(from_ipc(x.data) for x in said)
 
 

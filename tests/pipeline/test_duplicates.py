@@ -21,7 +21,7 @@ from random_clusters import random_case
 from reference import Reference
 from worlds import World, comparable, put_rows
 
-from clwl_spark.checks.gates.outcomes import account
+from clwl_spark.checks.gates.outcomes import reconcile_lake
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Duplicates
@@ -381,7 +381,7 @@ def test_gates_tell_duplicates_from_messages_that_are_there_twice(
     lake = _lake(spark, tmp_path)
     _route(lake, _message(1), _message(2), _message(2))
     _route(lake, _message(1), _message(1), _message(3))
-    figures = account(lake).figures
+    figures = reconcile_lake(lake).figures
     assert figures["messages"] == 6
     assert {x: figures[x] for x in ("lost", "repeated", "orphan", "wrong", "waiting")} == {
         "lost": 0,
@@ -391,7 +391,7 @@ def test_gates_tell_duplicates_from_messages_that_are_there_twice(
         "waiting": 0,
     }
     _route(lake, _message(3), duplicates="keep")
-    assert account(lake).figures["repeated"] == 1
+    assert reconcile_lake(lake).figures["repeated"] == 1
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ from random_clusters import random_case
 from worlds import World, put_rows
 
 from clwl_spark.errors import EngineError
-from clwl_spark.pipeline.engines.choose import unfit_here
+from clwl_spark.pipeline.engines.choose import why_tables_need_spark
 from clwl_spark.pipeline.intake import pending as asked
 from clwl_spark.pipeline.run import WRITTEN, RouteOptions, RunSummary, route
 from clwl_spark.settings import read_settings
@@ -187,7 +187,7 @@ def test_files_of_another_folder_are_left_to_spark(spark: SparkSession, tmp_path
     for one in (lake, clone):
         settings = read_settings(None, [], {"lake": one.root})
         asking = sessions._try_embedded(settings, ["queues"], "").why
-        routing = unfit_here(one.path("messages"), one.path("outcomes"))
+        routing = why_tables_need_spark(one.path("messages"), one.path("outcomes"))
         assert ["shallow clone" in x for x in (asking, routing)] == [one is clone] * 2
     summary = _routed(clone)
     assert (summary.engine, summary.outcomes) == ("spark", 10)

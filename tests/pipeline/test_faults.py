@@ -25,7 +25,7 @@ from worlds import World, put_rows
 
 import clwl_spark
 from clwl_spark.errors import CannotWriteError, OutOfMemoryError
-from clwl_spark.pipeline.run import faults_named
+from clwl_spark.pipeline.run import explaining_failures
 from clwl_spark.tables import OUTCOMES
 
 CELLS = {"string": "A", "bigint": 1, "int": 0, "boolean": False, "binary": b"1", "timestamp": NOON}
@@ -95,7 +95,10 @@ def test_a_disk_that_spark_fills_is_named_and_its_files_go_later(spark, tmp_path
         cells = {x.name: F.lit(row[x.name]).cast(x.type) for x in OUTCOMES.columns}
         rows = spark.range(300_000, numPartitions=1)
         rows = rows.withColumns(cells | {"put_seq": F.xxhash64("id")}).drop("id")
-        with pytest.raises(CannotWriteError, match=f"disk of {disk} is full"), faults_named(lake):
+        with (
+            pytest.raises(CannotWriteError, match=f"disk of {disk} is full"),
+            explaining_failures(lake),
+        ):
             rows.write.format("delta").mode("append").save(lake.path("outcomes"))
         filler.unlink()
         for file in disk.glob("outcomes/*.parquet"):
@@ -112,7 +115,7 @@ def test_a_sender_that_overflows_sparks_buffer_is_pointed_to_the_other_operator(
         "(requested 2147491080 bytes) SQLSTATE: XX000"
     )
     lake = lake_with(spark, tmp_path, [])
-    with pytest.raises(OutOfMemoryError, match="=transformWithState"), faults_named(lake):
+    with pytest.raises(OutOfMemoryError, match="=transformWithState"), explaining_failures(lake):
         raise overflow
 
 

@@ -14,8 +14,8 @@ from worlds import World
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.pipeline.engines.choose import count_waiting
-from clwl_spark.pipeline.ledger.progress import newest
-from clwl_spark.pipeline.ledger.runs import begin, claim
+from clwl_spark.pipeline.ledger.progress import newest_mark
+from clwl_spark.pipeline.ledger.runs import begin_run, claim
 
 
 def test_messages_are_found_in_newer_files_where_theirs_were_put_together(
@@ -43,7 +43,7 @@ def test_a_killed_batch_that_wrote_nothing_goes_by_key_where_messages_were_made_
 ) -> None:
     world = killed.copy(tmp_path / "lake")
     waiting = count_waiting(world.lake.path("messages"), world.lake.path("runs"))
-    claim(world.lake, replace(begin(world.lake), upto=newest(world.lake)))
+    claim(world.lake, replace(begin_run(world.lake), upto=newest_mark(world.lake)))
     made_anew(world, tmp_path / "old")
     assert world.route().messages == waiting
     assert world.outcomes() == killed.world.outcomes()

@@ -32,7 +32,7 @@ from clwl_spark.planning.facts import (
     SENDER_TABLES,
     SENDERS,
     build_facts,
-    read_document,
+    parse_facts,
 )
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.plan_cache import PlanScope, gather_facts
@@ -56,7 +56,7 @@ def world(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Worl
 
 @pytest.fixture
 def maker(world: World) -> PlanMaker:
-    return PlanMaker(world.lake, snapshot_catalog(world.lake).pins, RuleSet())
+    return PlanMaker(world.lake, snapshot_catalog(world.lake).refs, RuleSet())
 
 
 def _documents(facts: DataFrame | pa.Table) -> list[dict[str, Any]]:
@@ -65,7 +65,7 @@ def _documents(facts: DataFrame | pa.Table) -> list[dict[str, Any]]:
 
 def _said(facts: DataFrame | pa.Table) -> dict[str, dict[str, list[str]]]:
     """By queue manager and list, its rows in any order."""
-    return {row["qmgr"]: _in_order(read_document(row[FACTS])) for row in _documents(facts)}
+    return {row["qmgr"]: _in_order(parse_facts(row[FACTS])) for row in _documents(facts)}
 
 
 def _in_order(document: Mapping[str, Any]) -> dict[str, list[str]]:
@@ -100,14 +100,14 @@ def _through_spark(lake, in_use, plans_at_once=10**6):
 
 
 def test_facts_are_the_same_whoever_gathers_them(world: World) -> None:
-    in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(world.lake).pins])
+    in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(world.lake).refs])
     here = gather_facts(world.lake, in_use)
     by_spark = _through_spark(world.lake, in_use, len(here.plan_ids) // 3)
     assert by_spark.facts[FACTS].num_chunks > 2
     assert here.plan_ids == by_spark.plan_ids
     said = _said(here.facts)
     assert said == _said(by_spark.facts), SEED
-    documents = [read_document(row[FACTS]) for row in _documents(here.facts)]
+    documents = [parse_facts(row[FACTS]) for row in _documents(here.facts)]
     for name in LISTS:
         assert any(x[name] for x in said.values()), (SEED, name)
     for name in (DEFINITIONS, CURRENT):
@@ -124,7 +124,7 @@ def test_facts_are_the_same_of_files_that_say_that_their_texts_are_views(
         other = rows[:1].set_column(0, rows.field(0), pa.array(["gone"]))
         write_deltalake(lake.path(table), pa.concat_tables([rows, other]), mode="overwrite")
         lake.delete(table, "snapshot_id", "gone")
-    in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(lake).pins])
+    in_use = PlanScope([pin.snapshot_id for pin in snapshot_catalog(lake).refs])
     before, after = (gather_facts(x, in_use) for x in (world.lake, lake))
     assert _said(after.facts) == _said(before.facts), SEED
 
@@ -155,14 +155,14 @@ def test_an_association_is_left_out_only_where_definitions_can_give_no_other(
     assert waits_on == {x: ASSOCIATED[x][0] for x in names}
     in_use = PlanScope(["S1"])
     for found in (gather_facts(lake, in_use), _through_spark(lake, in_use)):
-        about = {x["qmgr"]: read_document(x[FACTS])[SENDERS][0] for x in _documents(found.facts)}
+        about = {x["qmgr"]: parse_facts(x[FACTS])[SENDERS][0] for x in _documents(found.facts)}
         assert {x for x in names if not about[x].get(CURRENT)} == {"PLAIN"}
 
 
 def test_plans_that_are_named_are_gathered_alone(world: World) -> None:
     rows = world.lake.rows("route_plans")
     named = frozenset(row["plan_id"] for row in rows[::3])
-    snapshots = [pin.snapshot_id for pin in snapshot_catalog(world.lake).pins]
+    snapshots = [pin.snapshot_id for pin in snapshot_catalog(world.lake).refs]
     here = gather_facts(world.lake, PlanScope(snapshots, named))
     by_spark = _through_spark(world.lake, PlanScope(snapshots, named))
     assert here.plan_ids == by_spark.plan_ids == named
@@ -186,6 +186,6 @@ def test_thousands_of_queue_managers_get_their_own_rows() -> None:
     documents = build_facts(plans, routes, topology).to_pylist()
     assert {row["qmgr"] for row in documents} == set(names)
     for row in documents:
-        document = read_document(row[FACTS])
+        document = parse_facts(row[FACTS])
         assert document[PLANS] == {x: [row["qmgr"]] for x in PLAN_COLUMNS}, SEED
         assert document[ROUTES] == {x: [row["qmgr"]] * 2 for x in ROUTE_COLUMNS}, SEED

@@ -7,9 +7,10 @@ import pytest
 
 import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Ending, Put
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.pipeline.hops import following
 from clwl_spark.pipeline.hops.dispositions import (
     DispositionCounts,
@@ -19,7 +20,6 @@ from clwl_spark.pipeline.hops.dispositions import (
 )
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables.hops import Disposition
 
 MEMBER = """
 * Queue manager name: {0}
@@ -96,7 +96,7 @@ def lake(spark, tmp_path):
 def assert_ends_as_flows(tables, *, is_expected):
     found = count_dispositions(tables, RuleSet())
     assert (found.totals, found.is_expected) == (TOTALS, is_expected)
-    flows = expected_dispositions(Paths(network_of(tables, "S1")), dict.fromkeys(PUTS, 1))
+    flows = expected_dispositions(Paths(open_network(tables, "S1")), dict.fromkeys(PUTS, 1))
     assert dict(found.endings) == dict(flows.endings)
 
 
@@ -167,7 +167,7 @@ def test_spark_gives_the_same_dispositions(lake):
 @pytest.mark.core
 def test_flows_in_parts_end_the_same_and_are_not_kept(lake, monkeypatch):
     monkeypatch.setattr("clwl_spark.paths.engine._FLOWS_AT_ONCE", len(PUTS) // 2)
-    paths = Paths(network_of(lake[1], "S1"))
+    paths = Paths(open_network(lake[1], "S1"))
     assert expected_dispositions(paths, dict.fromkeys(PUTS, 1)).totals == TOTALS
     assert (paths.plans, paths.steps, paths.network.results) == ({}, {}, {})
 

@@ -20,20 +20,25 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import RejectError
-from clwl_spark.pipeline.intake.by_arrow import Requests, Split, keys_of, requests_of
-from clwl_spark.routing.intake import distinct_requests, for_blocks
-from clwl_spark.routing.reject_rules import REJECT_RULES, Condition, RejectRule
+from clwl_spark.pipeline.intake.by_arrow import (
+    Requests,
+    Split,
+    routable_request_numbers,
+    routing_keys,
+)
+from clwl_spark.routing.intake import distinct_requests, select_block_columns
+from clwl_spark.routing.reject_rules import REJECT_RULES, RejectCondition, RejectRule
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.store.commits import DataFile, commit_files, unreadable
+from clwl_spark.store.commits import DataFile, commit_files, why_unreadable
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import active_files, newest_version
 from clwl_spark.tables import MESSAGES
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 UTC_MICROS = pa.timestamp("us", tz="UTC")
 PINS = [
-    SnapshotRef("S1", micros(datetime(2020, 1, 1, tzinfo=UTC))),
-    SnapshotRef("S2", micros(datetime(2026, 1, 1, tzinfo=UTC))),
+    SnapshotRef("S1", to_epoch_micros(datetime(2020, 1, 1, tzinfo=UTC))),
+    SnapshotRef("S2", to_epoch_micros(datetime(2026, 1, 1, tzinfo=UTC))),
 ]
 KEYS = ("qmgr", "put_seq", "put_time", "open_id", "group_id", "plan_id", "bind")
 Column = tuple[pa.DataType, st.SearchStrategy[Any]]
@@ -151,14 +156,14 @@ def _by_arrow(folder: str) -> tuple[list[tuple[Any, ...]], set[Any]]:
     splits = [
         Split(path, 0, rows) for path, rows in active_files(folder, newest_version(folder)) or []
     ]
-    keys = pa.concat_tables(table for split in splits for table in keys_of(split, requests))
-    return _rows(keys, "reject"), requests.of(requests_of(splits, requests))
+    keys = pa.concat_tables(table for split in splits for table in routing_keys(split, requests))
+    return _rows(keys, "reject"), requests.of(routable_request_numbers(splits, requests))
 
 
 def _by_frames(messages: DataFrame) -> tuple[list[tuple[Any, ...]], set[Any]]:
     """The same by Spark's functions."""
     error = F.get_json_object("reject", "$.error").alias("error")
-    found = for_blocks(messages, PINS).select(*KEYS, error).toArrow()
+    found = select_block_columns(messages, PINS).select(*KEYS, error).toArrow()
     asked = distinct_requests(messages, PINS).drop("plan_id").toArrow().to_pylist()
     return _rows(found, "error"), {tuple(x.values()) for x in asked}
 
@@ -169,7 +174,7 @@ def test_both_intakes_say_the_same_of_every_row(spark: SparkSession, messages: p
     with tempfile.TemporaryDirectory() as root:
         lake = Lake(spark, root)
         write_deltalake(lake.path("messages"), messages)
-        assert unreadable(lake.path("messages"), MESSAGES) == ""
+        assert why_unreadable(lake.path("messages"), MESSAGES) == ""
         rows, asked = _by_arrow(lake.path("messages"))
         spark_rows, spark_asked = _by_frames(lake.read("messages"))
     assert rows == spark_rows
@@ -184,14 +189,14 @@ def test_rules_are_looked_for_in_the_order_of_their_reasons() -> None:
 def _broken(rule: RejectRule) -> dict[str, Any]:
     """What a message has in a rule's column that the rule rejects."""
     (column, *_), bad = rule.columns, {
-        Condition.EMPTY: "",
-        Condition.ABSENT: None,
-        Condition.UNKNOWN: "NO.SUCH",
-        Condition.UNREAD: b"\xff",
+        RejectCondition.EMPTY: "",
+        RejectCondition.ABSENT: None,
+        RejectCondition.UNKNOWN: "NO.SUCH",
+        RejectCondition.UNREAD: b"\xff",
     }  # fmt: skip
     if column == "snapshot_id":
         return {"put_time": datetime(2019, 1, 1, tzinfo=UTC)}
-    if rule.condition is Condition.UNREAD and column in ("put_seq", "put_time"):
+    if rule.condition is RejectCondition.UNREAD and column in ("put_seq", "put_time"):
         return {column: {"put_seq": Decimal(2**63), "put_time": "never"}[column]}
     return {column: bad[rule.condition]}
 

@@ -66,9 +66,11 @@ def test_large_blocks_are_routed_like_small_ones(world):
 
 @pytest.mark.spark
 def test_nothing_is_committed_if_a_block_misses_its_bucket(world, monkeypatch):
-    pack = transform.packed
+    pack = transform.pack_messages
     astray = F.when(F.col("bucket") < "0", side_key("none", 0)).otherwise(F.col("bucket"))
-    monkeypatch.setattr(transform, "packed", lambda *x: pack(*x).withColumn("bucket", astray))
+    monkeypatch.setattr(
+        transform, "pack_messages", lambda *x: pack(*x).withColumn("bucket", astray)
+    )
     with pytest.raises(EngineError, match="did not reach"):
         world.route(engine="spark")
     assert not world.outcomes()

@@ -12,11 +12,11 @@ from pyspark.sql import DataFrame
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition, NullOpenId
 from clwl_spark.pipeline.engines.plans import FactsCache
-from clwl_spark.pipeline.ledger.run_record import Note, Run, own_opens, own_opens_notes
+from clwl_spark.pipeline.ledger.run_record import Note, Run, count_own_opens, own_opens_notes
 from clwl_spark.pipeline.ledger.runs import imported_before, imported_semantics, mark_imported
 from clwl_spark.routing.plan_cache import PlanFacts
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.snapshots.history_resets import resets_among
+from clwl_spark.snapshots.history_resets import read_resets
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
 
@@ -41,7 +41,7 @@ def test_of_several_imports_the_last_batch_is_told_and_no_row_is_written(spark, 
 
 
 def test_a_reset_counts_only_behind_the_snapshot_that_it_was_judged_against(spark, tmp_path):
-    assert resets_among(Lake(spark, str(tmp_path)), [("C", "A")]) == {}
+    assert read_resets(Lake(spark, str(tmp_path)), [("C", "A")]) == {}
     lake = lake_with(spark, tmp_path, ["snapshot_resets"])
     judged = [
         ("L", "C", "A", True),
@@ -50,8 +50,8 @@ def test_a_reset_counts_only_behind_the_snapshot_that_it_was_judged_against(spar
         ("M", "C", "B", True),
     ]
     lake.append("snapshot_resets", lake.arrow_rows("snapshot_resets", judged))
-    assert resets_among(lake, [("C", "A")]) == {"L": ["C"]}
-    assert resets_among(lake, iter([("B", "A"), ("C", "B")])) == {"L": ["B"], "M": ["C"]}
+    assert read_resets(lake, [("C", "A")]) == {"L": ["C"]}
+    assert read_resets(lake, iter([("B", "A"), ("C", "B")])) == {"L": ["B"], "M": ["C"]}
 
 
 def test_a_note_has_what_its_own_run_left_last(spark, tmp_path):
@@ -97,8 +97,8 @@ def test_facts_serve_a_later_run_that_asks_for_no_other_plans_in_the_same_form(l
     "pins", [(SnapshotRef("S", 1),), (SnapshotRef("S", 0), SnapshotRef("T", 5))]
 )
 def test_they_serve_no_run_with_other_snapshots(lake, kept, pins):
-    assert kept.plan_ids(replace(RUN, pins=pins)) == set()
-    assert kept.facts_for(lake, replace(RUN, pins=pins), [1], pa.Table) is None
+    assert kept.plan_ids(replace(RUN, refs=pins)) == set()
+    assert kept.facts_for(lake, replace(RUN, refs=pins), [1], pa.Table) is None
 
 
 @pytest.mark.parametrize("name", ["snapshots", "route_plans", "channel_status", "snapshot_resets"])
@@ -116,9 +116,9 @@ def test_facts_that_cannot_be_kept_take_the_older_ones_away(lake, kept):
 
 
 def test_own_opens_are_summed_over_the_runs_that_counted_them(spark, tmp_path):
-    assert own_opens_notes(own_opens(Lake(spark, str(tmp_path)))) == []
+    assert own_opens_notes(count_own_opens(Lake(spark, str(tmp_path)))) == []
     lake = lake_with(spark, tmp_path, ["runs"])
     runs = [{"run_id": str(x), "own_opens": x} for x in (None, 1_000, 234)]
     lake.append("runs", pa.Table.from_pylist(runs, lake.arrow_schema("runs")))
-    (told,) = own_opens_notes(own_opens(lake))
+    (told,) = own_opens_notes(count_own_opens(lake))
     assert "without an open_id: 1,234." in told

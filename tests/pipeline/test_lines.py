@@ -11,11 +11,11 @@ from lakes import lake_with
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.planning.plans import DraftPlans
-from clwl_spark.routing.bucket_plans import in_force, plan_steps
-from clwl_spark.routing.plan_maker import Lines, PlanLine, after_steps
+from clwl_spark.routing.bucket_plans import read_plan_steps, snapshot_schedule
+from clwl_spark.routing.plan_maker import PlanTimeline, PlanTimelines, drafts_for_steps
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.spark.materialize import as_it_is
+from clwl_spark.spark.materialize import keep_lazy
 
 LINE = (SnapshotRef("H", 0), *(SnapshotRef(f"H{x}", 10 * x, continues=True) for x in (1, 2, 3, 4)))
 PINS = (
@@ -56,7 +56,7 @@ def row(key: tuple, status: str | None) -> dict:
 
 
 @pytest.fixture(scope="module")
-def lines(spark, tmp_path_factory) -> Lines:
+def lines(spark, tmp_path_factory) -> PlanTimelines:
     changes = [
         {
             "snapshot_id": name,
@@ -71,12 +71,12 @@ def lines(spark, tmp_path_factory) -> Lines:
     lake = lake_with(spark, tmp_path_factory.mktemp("lines"), tables)
     for name, rows in tables.items():
         lake.append(name, pa.Table.from_pylist(rows, lake.arrow_schema(name)))
-    return Lines(lake, PINS)
+    return PlanTimelines(lake, PINS)
 
 
 def test_a_line_is_a_head_and_what_continues_it(lines):
     assert lines.heads == {"H1": "H", "H2": "H", "H3": "H", "H4": "H", "K1": "K"}
-    assert {x: y.pins for x, y in lines.by_head.items()} == {"H": LINE, "K": PINS[-2:]}
+    assert {x: y.refs for x, y in lines.by_head.items()} == {"H": LINE, "K": PINS[-2:]}
 
 
 def test_a_sender_without_a_row_or_without_a_status_is_inactive(lines):
@@ -102,7 +102,7 @@ def test_each_line_begins_with_its_own_head_and_only_its_requests_have_steps(lin
 
 def test_statuses_that_come_back_bring_back_the_plan_that_had_them_first():
     flapping = [*enumerate(["RUNNING", "STOPPED", "RUNNING", "STOPPED"])]
-    line = PlanLine(LINE, {"L": {A: flapping, B: [(0, "RUNNING"), (4, "RETRYING")]}})
+    line = PlanTimeline(LINE, {"L": {A: flapping, B: [(0, "RUNNING"), (4, "RETRYING")]}})
 
     def steps(*ends: tuple) -> list[tuple]:
         return [(x.since, x.request.snapshot_id) for x in line.steps(1, REQUEST, ends)]
@@ -116,8 +116,8 @@ def test_statuses_that_come_back_bring_back_the_plan_that_had_them_first():
 def test_only_a_channel_that_comes_into_the_first_tier_may_reset():
     a = [(0, "STOPPED"), (1, "RETRYING"), (3, "INACTIVE"), (4, "RUNNING")]
     b = [(0, "RUNNING"), (1, "BINDING"), (3, "RUNNING")]
-    line = PlanLine(LINE, {"M": {B: [(0, "PAUSED"), (1, "RUNNING")]}, "L": {A: a, B: b}})
-    assert [*line.may_reset()] == [("L", "H3", "H2", {A, B}), ("M", "H1", "H", {B})]
+    line = PlanTimeline(LINE, {"M": {B: [(0, "PAUSED"), (1, "RUNNING")]}, "L": {A: a, B: b}})
+    assert [*line.recoveries()] == [("L", "H3", "H2", {A, B}), ("M", "H1", "H", {B})]
 
 
 PLAN_IDS = [2**62, -7, 0, 5]
@@ -132,7 +132,7 @@ def test_a_message_has_the_plan_of_the_last_step_of_its_own_plan_up_to_its_put_t
         {name: [x[at] for x in part] for at, name in enumerate(["plan_id", "since", "to"])}
         for part in (rows[::2], rows[1::2])
     ]
-    found = plan_steps([None, *documents], {x: at for at, x in enumerate(PLAN_IDS)})
+    found = read_plan_steps([None, *documents], {x: at for at, x in enumerate(PLAN_IDS)})
     times = np.arange(-4, 5)
     for at, plan_id in enumerate(PLAN_IDS):
         wanted, now = [], plan_id
@@ -150,9 +150,9 @@ def test_a_snapshot_is_in_force_from_its_very_microsecond_and_the_later_of_two_w
         SnapshotRef("D", 11),
     ]
     times = np.array([2**62, 9, 10, -5, 11, 10])
-    assert in_force(pins).names_at(times).to_pylist() == [*"DACADC"]
-    assert in_force(pins).indexes_at(times).tolist() == [3, 0, 2, 0, 3, 2]
-    assert in_force(pins[2:]) is None
+    assert snapshot_schedule(pins).names_at(times).to_pylist() == [*"DACADC"]
+    assert snapshot_schedule(pins).indexes_at(times).tolist() == [3, 0, 2, 0, 3, 2]
+    assert snapshot_schedule(pins[2:]) is None
 
 
 def test_a_variant_has_all_candidates_of_its_head_with_the_statuses_of_its_own_time(spark):
@@ -161,9 +161,9 @@ def test_a_variant_has_all_candidates_of_its_head_with_the_statuses_of_its_own_t
     rows = [(x, "H", *end, "BINDING", 2) for x in (1, 2) for end in (A, B, ("B", "TO.A"))]
     plans = frame_from_rows(spark, [(1, "H"), (2, "H")], head)
     found = DraftPlans(plans, frame_from_rows(spark, rows, ways), plans, None)
-    line = PlanLine(LINE, {"L": {A: [(0, "BINDING"), (1, "STOPPED"), (3, "RUNNING")]}})
+    line = PlanTimeline(LINE, {"L": {A: [(0, "BINDING"), (1, "STOPPED"), (3, "RUNNING")]}})
     first, second = steps = [*line.steps(1, REQUEST, [A, B])]
-    made = after_steps(found, steps, as_it_is)
+    made = drafts_for_steps(found, steps, keep_lazy)
     names = {x["snapshot_id"]: x["plan_id"] for x in made.plans.collect()}
     assert names == {"H1": first.to, "H3": second.to}
     assert first.to != second.to

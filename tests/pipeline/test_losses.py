@@ -17,9 +17,16 @@ from routed import Routed
 from worlds import World, put_rows
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.ledger.progress import losses, refuse_foreign_checkpoint
-from clwl_spark.pipeline.ledger.runs import after, begin, claim, previous, write_end, write_stream
-from clwl_spark.pipeline.maintenance.compaction import maintain, read_keep
+from clwl_spark.pipeline.ledger.progress import find_losses, require_matching_checkpoint
+from clwl_spark.pipeline.ledger.runs import (
+    begin_run,
+    claim,
+    previous_run,
+    run_after,
+    write_end,
+    write_stream_metrics,
+)
+from clwl_spark.pipeline.maintenance.compaction import maintain, parse_keep
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.store.lake import Lake
 
@@ -44,10 +51,10 @@ def refused(lake: Lake, words: str) -> None:
 
 
 def test_a_whole_lake_has_lost_nothing_and_goes_on(lake: Lake, routed: Routed) -> None:
-    assert losses(lake).batches == []
+    assert find_losses(lake).batches == []
     append(lake, routed.world)
     assert route(lake, RouteOptions()).batch_id == 2
-    assert losses(lake).batches == []
+    assert find_losses(lake).batches == []
 
 
 @pytest.mark.parametrize("is_new", [False, True])
@@ -59,7 +66,7 @@ def test_a_table_that_lost_its_newest_commit_is_refused(
     if is_new:
         append(lake, routed.world)
     refused(lake, f"table {table} of .*{REPAIR}")
-    assert losses(lake).by_table() == {table: (1,)}
+    assert find_losses(lake).by_table() == {table: (1,)}
 
 
 @pytest.mark.parametrize("table", ["outcomes", "rejected_messages", "router_memory"])
@@ -73,7 +80,7 @@ def test_a_table_that_was_deleted_has_lost_all_batches(lake: Lake) -> None:
     shutil.rmtree(lake.path("outcomes"))
     with pytest.raises(LakeStateError, match=r"table outcomes of .* has lost batch 0 .*repair"):
         route(lake, RouteOptions())
-    assert losses(lake).outcomes == (0, 1)
+    assert find_losses(lake).outcomes == (0, 1)
 
 
 def test_an_older_copy_of_runs_is_refused(lake: Lake, routed: Routed) -> None:
@@ -95,9 +102,9 @@ def test_a_run_in_hand_is_no_loss_in_runs_that_delta_rs_has_compacted(
     lake: Lake, routed: Routed
 ) -> None:
     append(lake, routed.world)
-    claim(lake, begin(lake))
+    claim(lake, begin_run(lake))
     DeltaTable(lake.path("runs")).optimize.compact()
-    assert losses(lake).batches == []
+    assert find_losses(lake).batches == []
 
 
 def test_runs_that_are_gone_are_refused(lake: Lake) -> None:
@@ -119,7 +126,7 @@ def test_messages_of_an_older_copy_that_was_appended_to_are_told_by_key(
     append(lake, routed.world)
     append_again = [x | {"put_seq": (x["put_seq"] or 0) + 10**7} for x in routed.world.batch(0)]
     put_rows(lake, "messages", append_again)
-    kept = maintain(lake, read_keep("1h"), dry_run=True, on_progress=lambda *_: None)
+    kept = maintain(lake, parse_keep("1h"), dry_run=True, on_progress=lambda *_: None)
     (note,) = (x.note for x in kept.tables if x.table == "messages")
     assert "its Delta log has lost commits" in note
     summary = route(lake, RouteOptions())
@@ -132,14 +139,14 @@ def test_messages_of_an_older_copy_that_was_appended_to_are_told_by_key(
 def test_an_older_lake_is_a_lake(lake: Lake, routed: Routed) -> None:
     for name in ("messages", *tables(lake), "runs"):
         restore(lake, name, routed.after[0])
-    assert losses(lake).batches == []
+    assert find_losses(lake).batches == []
 
 
 def test_a_run_that_was_killed_is_gone_on_with(lake: Lake, routed: Routed) -> None:
     append(lake, routed.world)
-    run = begin(lake)
+    run = begin_run(lake)
     claim(lake, run)
-    assert losses(lake).batches == []
+    assert find_losses(lake).batches == []
     lose_newest_commit(lake, "outcomes")
     refused(lake, REPAIR)
 
@@ -147,9 +154,9 @@ def test_a_run_that_was_killed_is_gone_on_with(lake: Lake, routed: Routed) -> No
 def test_of_two_runs_one_has_the_batch_though_runs_was_written_between_their_starts(
     lake: Lake,
 ) -> None:
-    first = begin(lake)
-    write_stream(lake, previous(lake, first), {"numInputRows": 1})
-    second = begin(lake)
+    first = begin_run(lake)
+    write_stream_metrics(lake, previous_run(lake, first), {"numInputRows": 1})
+    second = begin_run(lake)
     claim(lake, first)
     with pytest.raises(LakeStateError, match="is being routed by another run"):
         claim(lake, second)
@@ -157,7 +164,7 @@ def test_of_two_runs_one_has_the_batch_though_runs_was_written_between_their_sta
 
 
 def test_who_took_a_live_run_for_killed_changes_neither_its_end_nor_its_counts(lake: Lake) -> None:
-    row, run = newest_run(lake), previous(lake, begin(lake))
+    row, run = newest_run(lake), previous_run(lake, begin_run(lake))
     write_end(lake, run)
     with pytest.raises(LakeStateError, match="is being routed by another run"):
         write_end(lake, replace(run, upto=replace(run.upto, version=9)))
@@ -165,14 +172,14 @@ def test_who_took_a_live_run_for_killed_changes_neither_its_end_nor_its_counts(l
 
 
 def test_maintenance_hides_no_batch(lake: Lake) -> None:
-    maintain(lake, read_keep("1h"), dry_run=False, on_progress=lambda *_: None)
-    assert losses(lake).batches == []
+    maintain(lake, parse_keep("1h"), dry_run=False, on_progress=lambda *_: None)
+    assert find_losses(lake).batches == []
 
 
 def checkpoint(lake: Lake, batches: int, version: int) -> None:
     """Make the newest run one of Spark's, with a checkpoint that has done so many batches."""
     row = newest_run(lake)
-    run = after(row).with_new_checkpoint()
+    run = run_after(row).with_new_checkpoint()
     values = dict(row, checkpoint="buckets-x", snapshots=row["snapshots"])
     table = lake.arrow_rows("runs", [[values[x] for x in values]])
     lake.merge("runs", table)
@@ -192,10 +199,10 @@ def test_a_checkpoint_with_other_batches_is_refused(
     lake: Lake, batches: int, version: int, is_refused: bool
 ) -> None:
     checkpoint(lake, batches, version)
-    run = begin(lake)
+    run = begin_run(lake)
     assert run.checkpoint == "buckets-x"
     if not is_refused:
-        refuse_foreign_checkpoint(lake, run)
+        require_matching_checkpoint(lake, run)
         return
     with pytest.raises(LakeStateError, match=r"checkpoint .*buckets-x and .*table runs. disagree"):
-        refuse_foreign_checkpoint(lake, run)
+        require_matching_checkpoint(lake, run)

@@ -40,7 +40,7 @@ def _append(lake: Lake, lists: dict[int, list[str]]) -> None:
 def _compact(lake: Lake) -> Path:
     folder = lake.path(RUNS.name)
     table = DeltaTable(folder)
-    maintenance.compact(folder, table, maintenance.small_neighbours(table))
+    maintenance.compact(folder, table, maintenance.group_small_files(table))
     return Path(*DeltaTable(folder).file_uris())
 
 
@@ -54,7 +54,7 @@ def lake(spark: SparkSession, tmp_path: Path) -> Lake:
 
 
 def test_a_run_is_written_down_and_found_without_the_files_of_earlier_ones(lake: Lake) -> None:
-    run = runs.after(lake.greatest(RUNS.name, "batch_id")[0])
+    run = runs.run_after(lake.greatest(RUNS.name, "batch_id")[0])
     for file in Path(lake.path(RUNS.name)).glob("*.parquet"):
         file.write_bytes(bytes(file.stat().st_size))
     with pytest.MonkeyPatch.context() as patch:
@@ -62,7 +62,7 @@ def test_a_run_is_written_down_and_found_without_the_files_of_earlier_ones(lake:
         runs.claim(lake, run)
         assert runs.written_end(lake, run) is None
         runs.finish(lake, run, RunSummary(run.run_id, messages=3))
-        assert runs.summary_of(lake, run).messages == 3
+        assert runs.stored_summary(lake, run).messages == 3
         assert lake.in_memory(RUNS.name, "batch_id", [20])["status"].to_pylist() == ["DONE"]
 
 
@@ -82,7 +82,7 @@ def test_few_rows_with_long_lists_are_not_read_before_they_are_asked_for(
     monkeypatch.setattr(protocol, "FEW_VALUES", few)
     table = DeltaTable(lake.path(RUNS.name))
     assert (protocol.cached_rows(table) is not None) is is_held
-    frame = reads.frame_of(lake.spark, table, lake.path(RUNS.name))
+    frame = reads.table_frame(lake.spark, table, lake.path(RUNS.name))
     assert (frame is not None and rows_at_hand(frame) is not None) is is_held
 
 
@@ -106,7 +106,7 @@ def test_lists_that_begin_one_another_are_looked_at_once(
         KnownSnapshots(tuple(HOURS), {x: x + 1 for x in range(20)}),
     ]
     asked: list[Any] = []
-    monkeypatch.setattr(verify, "resets_among", lambda _, pairs: asked.append(pairs))
+    monkeypatch.setattr(verify, "read_resets", lambda _, pairs: asked.append(pairs))
     batches, used = verify._resets_by_batch(lake, [{"batch_id": x} for x in (1, 2, 20)])
     assert [x.snapshots for x in batches.values()] == [("h0", "h1"), ("h0", "h1", "h2"), (*others,)]
     assert (used, len(asked)) == ({*others, "h2"}, 2)
@@ -122,11 +122,11 @@ def _add_snapshots(lake: Lake, hours: Iterable[float]) -> None:
 
 def _run(lake: Lake, *, is_killed: bool = False) -> list[str]:
     """Record a run without messages, and return its snapshots."""
-    run = runs.begin(lake)
+    run = runs.begin_run(lake)
     runs.claim(lake, run)
     if not is_killed:
         runs.finish(lake, run, RunSummary(run.run_id))
-    return [x.snapshot_id for x in run.pins]
+    return [x.snapshot_id for x in run.refs]
 
 
 def _listed(lake: Lake) -> list[list[str]]:
@@ -159,7 +159,7 @@ def test_a_run_lists_only_new_and_recent_snapshots_and_all_can_be_recovered(hour
     assert [*map(len, listed)] == [30, 10, 10, 14, 10, 47, 10, 10]
     assert all(x == y[-len(x) :] for x, y in zip(listed, used, strict=True))
     assert _known(hourly) == dict(enumerate(used))
-    summary = runs.summary_of(hourly, runs.run_of_batch(hourly, 7))
+    summary = runs.stored_summary(hourly, runs.run_of_batch(hourly, 7))
     assert summary.snapshots == used[7]
 
 
@@ -186,7 +186,7 @@ def test_deleted_runs_matter_only_if_older_snapshots_changed_too(hourly: Lake) -
     assert _known(hourly) == {1: used}
     _add_snapshots(hourly, [0.5])
     with pytest.raises(LakeStateError, match="no batch 0"):
-        runs.begin(hourly)
+        runs.begin_run(hourly)
 
 
 def test_a_snapshot_that_a_killed_run_does_not_list_cannot_be_dropped(hourly: Lake) -> None:

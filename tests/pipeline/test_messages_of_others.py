@@ -29,7 +29,7 @@ from clwl_spark.pipeline.run import RouteOptions, RunSummary, route
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
-from clwl_spark.tables.require import require
+from clwl_spark.tables.require import conform_to_table
 from clwl_spark.tables.timestamps import FIRST, LAST
 
 pytestmark = pytest.mark.spark
@@ -353,7 +353,7 @@ def test_a_given_session_writes_moments_as_numbers_too(
     with with_settings(spark, {name: given or "INT96"}):
         if given is None:
             spark.conf.unset(name)
-        lake.append("messages", require(spark.createDataFrame(four_columns(1)), MESSAGES))
+        lake.append("messages", conform_to_table(spark.createDataFrame(four_columns(1)), MESSAGES))
         assert spark.conf.get(name, None) == given
     files = [*Path(lake.path("messages")).glob("*.parquet")]
     assert files

@@ -15,20 +15,20 @@ from small_worlds import at, message, qmgr, queue, rcvr, snapshot
 from small_worlds import tables as tables_of
 from worlds import Row, World, put_rows, random_cases
 
-from clwl_spark.checks.gates.counts import routed_between
-from clwl_spark.checks.gates.outcomes import account
+from clwl_spark.checks.gates.counts import count_routed
+from clwl_spark.checks.gates.outcomes import reconcile_lake
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.algorithm.rules import Semantics, SemanticsOptions
 from clwl_spark.mq.vocabulary import NullOpenId
 from clwl_spark.pipeline.hops.following import follow_messages
-from clwl_spark.pipeline.ledger.runs import begin
+from clwl_spark.pipeline.ledger.runs import begin_run
 from clwl_spark.pipeline.maintenance.repair import repair
-from clwl_spark.pipeline.maintenance.state_export import export_memory, import_memory
+from clwl_spark.pipeline.maintenance.state_export import export_routing_state, import_routing_state
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import RouteOptions, RunSummary, route
-from clwl_spark.pipeline.state import current_rows
-from clwl_spark.routing.history import from_bytes, to_bytes
+from clwl_spark.pipeline.state import current_state_rows
+from clwl_spark.routing.state import parse_state, serialize_state
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
@@ -70,7 +70,7 @@ def routed(spark: SparkSession, folder: Path, seed: int, change: Change, *, shar
 
 
 def memories(world: World) -> dict[str, bytes]:
-    return {x["qmgr"]: x["payload"] for x in current_rows(world.lake).to_pylist()}
+    return {x["qmgr"]: x["payload"] for x in current_state_rows(world.lake).to_pylist()}
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -83,7 +83,7 @@ def test_to_share_an_open_is_to_name_one_that_nobody_else_names(
     assert sharing.outcomes() == naming.outcomes()
     assert sharing.history() == naming.history()
     assert sharing.rejected() == naming.rejected()
-    keys = [key for x in memories(sharing).values() for key in from_bytes(x).bindings]
+    keys = [key for x in memories(sharing).values() for key in parse_state(x).bindings]
     assert any(key[1] is None for key in keys)
     assert verify(sharing.lake).differences == []
 
@@ -155,7 +155,7 @@ def test_runs_say_it_and_another_meaning_is_refused(
     assert main(["route", "--lake", lake.root, "--null-open-id", "shared", "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["own_opens"] == 0
     assert [x["null_open_id"] for x in lake.rows("runs")] == ["shared"]
-    assert begin(lake).semantics.shares_null_opens
+    assert begin_run(lake).semantics.shares_null_opens
     assert main(["route", "--lake", lake.root, "--null-open-id", "own"]) == 2
     said = " ".join(capsys.readouterr().err.split())
     assert "was first routed with algorithm v9, edition 2, null_open_id shared," in said
@@ -184,15 +184,15 @@ def test_accounts_know_what_binds(lake: Lake) -> None:
     put(lake, 1, bind="ON_OPEN")
     put(lake, 5, bind="AS_Q_DEF")
     put(lake, 9, bind="NOT_FIXED")
-    assert {account(lake).figures[x] for x in ("unbound", "wrong", "lost")} == {0}
+    assert {reconcile_lake(lake).figures[x] for x in ("unbound", "wrong", "lost")} == {0}
     moments = [x.put_time for x in lake.read(MESSAGES.name).collect()]
     first, last = (int(x.timestamp() * 1_000_000) for x in (min(moments), max(moments)))
-    opens = routed_between(lake, [first - 1, last + 1]).opens
+    opens = count_routed(lake, [first - 1, last + 1]).opens
     assert opens["largest"].to_list() == [8]
     lake.merge("runs", lake.arrow_rows("runs", [
         list((x | {"null_open_id": None}).values()) for x in lake.rows("runs")
     ]))  # fmt: skip
-    assert account(lake).figures["unbound"] == 7
+    assert reconcile_lake(lake).figures["unbound"] == 7
 
 
 def test_what_was_lost_is_routed_again_and_what_was_changed_is_told(lake: Lake) -> None:
@@ -207,11 +207,11 @@ def test_what_was_lost_is_routed_again_and_what_was_changed_is_told(lake: Lake) 
     assert tables(lake) == expected
     found = verify(lake)
     assert (found.differences, found.bindings) == ([], 1)
-    (row,) = current_rows(lake).to_pylist()
-    memory = from_bytes(row["payload"])
+    (row,) = current_state_rows(lake).to_pylist()
+    memory = parse_state(row["payload"])
     ((key, (way, last)),) = memory.bindings.items()
     memory.bindings = {key: (("QM9", *way[1:]), last)}
-    changed = lake.arrow_rows("router_memory", [[*[*row.values()][:3], to_bytes(memory)]])
+    changed = lake.arrow_rows("router_memory", [[*[*row.values()][:3], serialize_state(memory)]])
     lake.merge("router_memory", changed)
     (told,) = verify(lake).differences
     assert told.what == "binding of the open without an open_id to Q"
@@ -249,13 +249,13 @@ def test_a_memory_says_it_on_its_way_to_another_lake(
 ) -> None:
     put(lake, 1, bind="ON_OPEN")
     file = tmp_path / "memory.parquet"
-    assert export_memory(lake, file).to_json()["null_open_id"] == "shared"
+    assert export_routing_state(lake, file).to_json()["null_open_id"] == "shared"
     other = small_lake(spark, tmp_path / "other")
     with pytest.raises(
         LakeStateError, match=r"created with .*null_open_id shared, but lake .* uses .*edition 2"
     ):
-        import_memory(other, file, replace=False, wanted=OWN)
-    assert import_memory(other, file, replace=False).null_open_id == "shared"
-    assert begin(other).semantics.shares_null_opens
+        import_routing_state(other, file, replace=False, wanted=OWN)
+    assert import_routing_state(other, file, replace=False).null_open_id == "shared"
+    assert begin_run(other).semantics.shares_null_opens
     with pytest.raises(LakeStateError, match="null_open_id shared"):
-        begin(other, OWN)
+        begin_run(other, OWN)

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.hops.migration import lake_at
+from clwl_spark.pipeline.hops.migration import hop_lake_at
 from clwl_spark.pipeline.ledger import lock
 from clwl_spark.pipeline.ledger.lock import (
     HEARTBEAT,
-    OwnPath,
+    DirectPath,
     beating,
     is_another_alive,
     one_runner,
@@ -51,7 +51,7 @@ def assert_told_apart(file, monkeypatch) -> None:
 
 
 def test_a_heartbeat_tells_a_run_that_lives_from_one_that_was_killed(tmp_path, monkeypatch):
-    assert_told_apart(OwnPath(str(tmp_path / HEARTBEAT)), monkeypatch)
+    assert_told_apart(DirectPath(str(tmp_path / HEARTBEAT)), monkeypatch)
 
 
 @pytest.mark.spark
@@ -60,7 +60,7 @@ def test_it_does_through_the_file_systems_of_spark(spark, tmp_path, monkeypatch)
 
 
 def test_who_watches_a_run_end_goes_on(tmp_path):
-    file = OwnPath(str(tmp_path / HEARTBEAT))
+    file = DirectPath(str(tmp_path / HEARTBEAT))
     file.write_new("the last beat")
     ending = threading.Timer(0.1, file.delete)
     ending.start()
@@ -70,7 +70,7 @@ def test_who_watches_a_run_end_goes_on(tmp_path):
 
 
 def test_a_heartbeat_that_cannot_be_written_stops_no_run(tmp_path):
-    file = OwnPath(str(tmp_path / "no folder" / HEARTBEAT))
+    file = DirectPath(str(tmp_path / "no folder" / HEARTBEAT))
     assert not is_another_alive(file)
     with beating(file):
         threading.Event().wait(0.1)
@@ -104,5 +104,5 @@ def test_a_file_system_without_locks_gets_a_heartbeat(spark, tmp_path, monkeypat
 def test_lakes_of_a_catalog_that_share_their_checkpoints_hold_up_only_themselves(spark, tmp_path):
     one, other = (Lake(spark, f"main.{x}", True, str(tmp_path)) for x in ("one", "other"))
     assert_one_at_a_time(one, one)
-    with one_runner(one), one_runner(other), one_runner(lake_at(one, 2)):
+    with one_runner(one), one_runner(other), one_runner(hop_lake_at(one, 2)):
         assert len([*tmp_path.iterdir()]) == 3

@@ -68,7 +68,7 @@ def test_its_rows_stay_in_their_files_until_they_are_asked_for(lake):
     count = reads.INLINE_ROWS * 3
     write(lake, puts(1, count))
     folder = lake.path("messages")
-    frame = reads.frame_of(lake.spark, DeltaTable(folder), folder, like=MESSAGES)
+    frame = reads.table_frame(lake.spark, DeltaTable(folder), folder, like=MESSAGES)
     assert rows_at_hand(frame) is None
     assert lake.read("messages").select("put_seq").distinct().count() == count
 

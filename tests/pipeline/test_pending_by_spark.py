@@ -13,9 +13,9 @@ from worlds import World, comparable, put_rows
 from clwl_spark.errors import DamagedMemoryError, LakeStateError
 from clwl_spark.pipeline.engines import spark
 from clwl_spark.pipeline.engines.plans import PlanProvider
-from clwl_spark.pipeline.ledger.progress import refuse_losses
+from clwl_spark.pipeline.ledger.progress import require_no_losses
 from clwl_spark.pipeline.ledger.run_record import UNKNOWN
-from clwl_spark.pipeline.ledger.runs import begin
+from clwl_spark.pipeline.ledger.runs import begin_run
 from clwl_spark.pipeline.maintenance.compaction import old_checkpoints
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
@@ -117,14 +117,14 @@ def test_messages_whose_files_were_compacted_and_vacuumed_are_routed(world):
 
 def test_spark_alone_tells_tables_that_have_lost_a_commit_from_mere_copies(world, tmp_path):
     copy = by_spark_alone(world.lake, tmp_path / "copy")
-    refuse_losses(copy, may_write=True)
+    require_no_losses(copy, may_write=True)
     assert copy.version("outcomes") == 1
-    assert begin(copy).taken.version == 1
+    assert begin_run(copy).taken.version == 1
     lose_newest_commit(world.lake, "messages")
     put_rows(world.lake, "messages", world.parts[1])
     lose_newest_commit(world.lake, "outcomes")
     damaged = by_spark_alone(world.lake, tmp_path / "damaged")
-    assert begin(damaged).taken.version == UNKNOWN
+    assert begin_run(damaged).taken.version == UNKNOWN
     with pytest.raises(LakeStateError, match=r"table outcomes .* has lost batch 0.* restore"):
         World(damaged).route()
     assert damaged.version("outcomes") == 0

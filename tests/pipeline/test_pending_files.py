@@ -17,8 +17,13 @@ from clwl_spark.pipeline.engines.choose import count_waiting
 from clwl_spark.pipeline.intake import pending as unrouted
 from clwl_spark.pipeline.intake.by_arrow import read_split
 from clwl_spark.pipeline.intake.pending import pending_messages
-from clwl_spark.pipeline.intake.stream import MESSAGE_KEY, by_key, needs_keys, unreadable_messages
-from clwl_spark.pipeline.ledger.progress import newest
+from clwl_spark.pipeline.intake.stream import (
+    MESSAGE_KEY,
+    needs_keys,
+    unreadable_messages,
+    with_checkpoint_by_key,
+)
+from clwl_spark.pipeline.ledger.progress import newest_mark
 from clwl_spark.pipeline.ledger.run_record import UNKNOWN, IntakeMark, Run
 from clwl_spark.routing.options import APPLY
 from clwl_spark.store.lake import Lake
@@ -64,7 +69,7 @@ def lake(spark, tmp_path) -> Lake:
 @pytest.fixture
 def run(lake) -> Run:
     """The run after that."""
-    return replace(FIRST_RUN, batch_id=1, taken=newest(lake))
+    return replace(FIRST_RUN, batch_id=1, taken=newest_mark(lake))
 
 
 def test_appended_rows_are_taken_as_they_came_even_with_a_key_that_was_routed(lake, run):
@@ -78,7 +83,7 @@ def test_appended_rows_are_taken_as_they_came_even_with_a_key_that_was_routed(la
 
 def test_a_batch_ends_where_it_was_begun_to_end(lake, run):
     write(lake, "messages", THREE)
-    begun = replace(run, upto=newest(lake))
+    begun = replace(run, upto=newest_mark(lake))
     write(lake, "messages", ONE, FOUR, mode="overwrite")
     assert pending(lake, begun) == [THREE]
     assert not needs_keys(lake, begun)
@@ -109,7 +114,7 @@ def test_what_a_killed_batch_has_written_of_itself_is_taken_again(lake, run):
     write(lake, "messages", ONE, THREE, FOUR, mode="overwrite")
     rows = pa.Table.from_pylist([{"qmgr": "QM", "put_seq": 3}], lake.arrow_schema("outcomes"))
     lake.append("outcomes", rows, run.once("outcomes"))
-    assert pending(lake, replace(run, resumed=True, upto=newest(lake))) == [THREE, FOUR]
+    assert pending(lake, replace(run, resumed=True, upto=newest_mark(lake))) == [THREE, FOUR]
     assert pending(lake, replace(run, batch_id=2)) == [FOUR]
 
 
@@ -128,7 +133,7 @@ def test_a_table_that_is_behind_what_was_routed_is_refused(lake, run):
 
 def test_rows_of_a_vacuumed_file_are_found_without_those_that_came_after_the_batch(lake, run):
     vacuumed = write(lake, "messages", THREE)
-    begun = replace(run, upto=newest(lake))
+    begun = replace(run, upto=newest_mark(lake))
     compact(lake)
     write(lake, "messages", FOUR)
     vacuumed.unlink()
@@ -148,7 +153,7 @@ def test_a_file_whose_rows_are_nowhere_else_is_named_in_any_batch(lake, run):
 def test_a_run_by_key_keeps_the_versions_before_it_and_needs_keys_no_second_time(lake, run):
     write(lake, "messages", ONE, THREE, mode="overwrite")
     write(lake, "rejected_messages", FOUR)
-    keyed = by_key(lake, run, APPLY)
+    keyed = with_checkpoint_by_key(lake, run, APPLY)
     assert (keyed.keys_as_of, keyed.first_batch) == ((1, 2), 1)
     assert keyed.taken == IntakeMark(run.taken.table_id, UNKNOWN)
     assert not needs_keys(lake, keyed)
@@ -190,7 +195,7 @@ def test_a_file_that_the_table_has_given_up_is_not_missed(lake):
 
 
 def test_rows_taken_from_among_others_leave_no_file_for_each_batch(lake: Lake) -> None:
-    run = replace(FIRST_RUN, batch_id=1, taken=replace(newest(lake), version=UNKNOWN))
+    run = replace(FIRST_RUN, batch_id=1, taken=replace(newest_mark(lake), version=UNKNOWN))
     write(lake, "messages", THREE)
     assert pending(lake, run) == [THREE]
     write(lake, "messages", FOUR)

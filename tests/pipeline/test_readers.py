@@ -20,7 +20,7 @@ from clwl_spark.pipeline.run import WRITTEN, RouteOptions, follow, route
 from clwl_spark.planning.plans import Plans, make_plans
 from clwl_spark.routing import plan_maker
 from clwl_spark.store import maintenance
-from clwl_spark.store.history import versions_of
+from clwl_spark.store.history import table_versions
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import add_actions
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, OUTCOMES, QUEUES, SNAPSHOTS, TABLES
@@ -140,11 +140,11 @@ def test_a_run_with_nothing_new_commits_nothing(spark: SparkSession, tmp_path: P
     lake = Lake(spark, str(tmp_path))
     _fill(lake)
     assert route(lake, RouteOptions(state_partitions=1)).messages == 8
-    before = versions_of(lake, [x.name for x in WRITTEN])
+    before = table_versions(lake, [x.name for x in WRITTEN])
     assert before is not None
     idle = route(lake, RouteOptions(state_partitions=1))
     assert (idle.batch_id, idle.messages) == (None, 0)
-    assert versions_of(lake, [x.name for x in WRITTEN]) == before
+    assert table_versions(lake, [x.name for x in WRITTEN]) == before
     put_rows(lake, "messages", _messages(2, 9))
     assert route(lake, RouteOptions(state_partitions=1)).messages == 2
 

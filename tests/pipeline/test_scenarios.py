@@ -13,12 +13,12 @@ from pyspark.sql import DataFrame, SparkSession
 from scenario_files import START, TABLES, Line, Scenario, counted, read_scenario, scenario_names
 from worlds import frame
 
-from clwl_spark.planning.facts import facts_of_frames
+from clwl_spark.planning.facts import build_facts_from_frames
 from clwl_spark.planning.plans import RuleSet, make_plans
 from clwl_spark.routing.bindings import BindingRules
-from clwl_spark.routing.blocks import KIND_FACTS, KIND_MESSAGES, pack
+from clwl_spark.routing.blocks import KIND_FACTS, KIND_MESSAGES, pack_blocks
 from clwl_spark.routing.bucket import Bucket
-from clwl_spark.routing.intake import distinct_requests, for_blocks
+from clwl_spark.routing.intake import distinct_requests, select_block_columns
 from clwl_spark.routing.output import ANSWERS, DATA, KIND_OUTCOMES, RoutedBlock, unpack_outcomes
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables
@@ -35,7 +35,7 @@ class Scenarios:
 
     def __init__(self, spark: SparkSession) -> None:
         self.all = [read_scenario(name) for name in scenario_names()]
-        self.pins = [
+        self.refs = [
             SnapshotRef(x.name, int((START + at * DAY).timestamp()) * 1_000_000)
             for at, x in enumerate(self.all)
         ]
@@ -44,11 +44,11 @@ class Scenarios:
         )
         tables = MemoryTables(spark, {name: self.table(spark, name).toArrow() for name in TABLES})
         topology = read_topology(tables, [x.name for x in self.all])
-        requests = distinct_requests(messages, self.pins).localCheckpoint()
+        requests = distinct_requests(messages, self.refs).localCheckpoint()
         made = make_plans(requests, topology, RuleSet(), lambda x: x.localCheckpoint())
-        found = facts_of_frames(made.plans, made.candidates, topology)
+        found = build_facts_from_frames(made.plans, made.candidates, topology)
         self.facts = {row["qmgr"]: row["facts"] for row in found.collect()}
-        self.blocks = for_blocks(messages, self.pins).toArrow()
+        self.blocks = select_block_columns(messages, self.refs).toArrow()
 
     def put(self, at: int) -> list[dict[str, Any]]:
         return [row | {"put_time": row["put_time"] + at * DAY} for row in self.all[at].messages]
@@ -59,12 +59,12 @@ class Scenarios:
 
     def outcomes(self, at: int) -> Counter[Line]:
         """What the package says of a folder's messages."""
-        first = self.pins[at].valid_from
+        first = self.refs[at].valid_from
         times = self.blocks["put_time"].to_numpy()
         mine = self.blocks.filter((times >= first) & (times < first + 24 * HOUR))
         rows: list[dict[str, Any]] = []
         for blocks in self.packed(mine, buckets=3).values():
-            bucket = Bucket({}, self.pins, BindingRules(24 * HOUR), 64)
+            bucket = Bucket({}, self.refs, BindingRules(24 * HOUR), 64)
             for block in blocks:
                 if block["kind"] == KIND_MESSAGES:
                     bucket.add(block["keys"], block["payload"])
@@ -78,7 +78,7 @@ class Scenarios:
     def packed(messages: pa.Table, buckets: int) -> dict[str, list[dict[str, Any]]]:
         """The blocks of messages, and what asks for facts, by bucket."""
         found: dict[str, list[dict[str, Any]]] = {}
-        for batch in pack(iter(messages.to_batches()), buckets):
+        for batch in pack_blocks(iter(messages.to_batches()), buckets):
             for block in batch.to_pylist():
                 found.setdefault(block["bucket"], []).append(block)
         return found

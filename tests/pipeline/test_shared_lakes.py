@@ -12,10 +12,10 @@ from shared_lakes import RESULTS, SPARK_ONLY, SharedLake, drawn_steps, killed_af
 from clwl_spark.errors import CannotWriteError, InputError, LakeStateError
 from clwl_spark.pipeline.engines import spark as spark_engine
 from clwl_spark.pipeline.hops.following import follow_messages
-from clwl_spark.pipeline.ledger.progress import losses
+from clwl_spark.pipeline.ledger.progress import find_losses
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import RouteOptions, route
-from clwl_spark.store.commits import unwritable
+from clwl_spark.store.commits import why_unwritable
 from clwl_spark.store.retention import TRANSACTION_RETENTION
 from clwl_spark.tables import OUTCOMES
 
@@ -123,7 +123,7 @@ def test_nor_where_old_outcomes_were_deleted(shared):
     shared.table("outcomes").alter.set_table_properties({TRANSACTION_RETENTION: "interval 0 days"})
     shared.table("outcomes").delete("put_seq = 1")
     forget_transactions(shared)
-    assert losses(shared.lake).batches == []
+    assert find_losses(shared.lake).batches == []
 
 
 @pytest.mark.core
@@ -131,7 +131,7 @@ def test_repair_adds_only_the_rows_that_are_missing_and_overwrites_no_file(share
     shared.table("outcomes").delete("put_seq = 1")
     forget_transactions(shared)
     files = {x: x.stat().st_ino for x in Path(shared.lake.path("outcomes")).glob("*.parquet")}
-    assert losses(shared.lake).outcomes == (0,)
+    assert find_losses(shared.lake).outcomes == (0,)
     play(shared, ["repair"])
     assert {x: x.stat().st_ino for x in files} == files
 
@@ -260,7 +260,7 @@ def test_not_null_on_outcomes_is_enforced(shared):
 def test_an_invariant_on_outcomes_is_enforced_by_spark(shared):
     invariant = json.dumps({"expression": {"expression": "dest_qmgr IS NOT NULL"}})
     edit_column(shared, "dest_qmgr", metadata={"delta.invariants": invariant})
-    assert "invariant" in unwritable(shared.lake.path("outcomes"), OUTCOMES)
+    assert "invariant" in why_unwritable(shared.lake.path("outcomes"), OUTCOMES)
     put_to_unknown_queue(shared)
     with pytest.raises(InputError, match=r"violate a constraint.*dest_qmgr"):
         shared.route("auto")
@@ -290,7 +290,7 @@ def test_the_spark_engine_leaves_no_files_when_the_disk_is_full(shared, monkeypa
     before = {*folder.rglob("*")}
     shared.append()
     with monkeypatch.context() as patched:
-        patched.setattr(spark_engine, "described", full)
+        patched.setattr(spark_engine, "describe_file", full)
         with pytest.raises(CannotWriteError):
             shared.route("spark")
     assert {*folder.rglob("*")} == before

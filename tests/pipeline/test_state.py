@@ -11,7 +11,7 @@ from pyspark.sql import SparkSession
 from worlds import World
 
 from clwl_spark.cli import main
-from clwl_spark.pipeline.maintenance.state_export import list_memories
+from clwl_spark.pipeline.maintenance.state_export import list_states
 
 
 @pytest.fixture(scope="module")
@@ -22,7 +22,7 @@ def world(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> Worl
 def test_a_memory_has_what_was_routed(world: World) -> None:
     outcomes = world.lake.read("outcomes").toArrow().to_pylist()
     history = world.lake.read("balance_history").toArrow().to_pylist()
-    found = list_memories(world.lake)
+    found = list_states(world.lake)
     assert [x.qmgr for x in found] == sorted({x["qmgr"] for x in outcomes})
     for one in found:
         own = [x for x in outcomes if x["qmgr"] == one.qmgr]
@@ -42,7 +42,7 @@ def test_the_command_lists_them_as_json_and_as_a_table(capsys: Any, world: World
     words = ["state", "--lake", world.lake.root]
     assert main([*words, "--json"]) == 0
     document = json.loads(capsys.readouterr().out)
-    found = list_memories(world.lake)
+    found = list_states(world.lake)
     assert document["queue_managers"] == [x.to_json() for x in found]
     assert document["engine"] == "embedded"
     assert main([*words, "--qmgr", found[0].qmgr]) == 0
@@ -57,7 +57,7 @@ def test_a_lake_that_was_never_routed_remembers_nothing(
     capsys: Any, spark: SparkSession, tmp_path: Path
 ) -> None:
     lake = lake_with(spark, tmp_path, ["messages"])
-    assert list_memories(lake) == []
+    assert list_states(lake) == []
     assert main(["state", "--lake", lake.root]) == 0
     assert "state of 0 queue manager(s)" in capsys.readouterr().out
 

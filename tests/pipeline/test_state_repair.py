@@ -13,7 +13,7 @@ from routed import Routed
 
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.ledger.progress import losses
+from clwl_spark.pipeline.ledger.progress import find_losses
 from clwl_spark.pipeline.maintenance.repair import repair
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.store.lake import Lake
@@ -32,10 +32,10 @@ def repaired(lake: Lake, **options: Any) -> list[tuple[int, tuple[str, ...]]]:
 def test_the_newest_batch_of_a_table_comes_back(lake: Lake, routed: Routed, table: str) -> None:
     lose_newest_commit(lake, table)
     assert tables(lake) != routed.expected
-    (batch,) = losses(lake).batches
+    (batch,) = find_losses(lake).batches
     assert repaired(lake) == [(batch, (table,))]
     assert tables(lake) == routed.expected
-    assert losses(lake).batches == []
+    assert find_losses(lake).batches == []
     assert route(lake, RouteOptions()).messages == 0
 
 

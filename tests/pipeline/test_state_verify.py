@@ -13,13 +13,13 @@ from worlds import World, random_cases
 
 from clwl_spark.cli import main
 from clwl_spark.errors import LakeStateError
-from clwl_spark.pipeline.ledger.runs import begin, claim
-from clwl_spark.pipeline.maintenance.compaction import maintain, read_keep
+from clwl_spark.pipeline.ledger.runs import begin_run, claim
+from clwl_spark.pipeline.maintenance.compaction import maintain, parse_keep
 from clwl_spark.pipeline.maintenance.replay import OutcomeParts
-from clwl_spark.pipeline.maintenance.state_export import export_memory, import_memory
+from clwl_spark.pipeline.maintenance.state_export import export_routing_state, import_routing_state
 from clwl_spark.pipeline.maintenance.verify import verify
-from clwl_spark.pipeline.state import current_rows
-from clwl_spark.routing.history import RoutingState, from_bytes, to_bytes
+from clwl_spark.pipeline.state import current_state_rows
+from clwl_spark.routing.state import RoutingState, parse_state, serialize_state
 from clwl_spark.store.lake import Lake
 
 BATCHES = 3
@@ -43,11 +43,13 @@ def test_outcomes_of_random_clusters_lead_to_what_is_remembered(
 
 def changed(lake: Lake, change: Callable[[RoutingState], None]) -> str:
     """Change what one queue manager that has chosen and bound remembers; its name."""
-    for row in current_rows(lake).to_pylist():
-        memory = from_bytes(row["payload"])
+    for row in current_state_rows(lake).to_pylist():
+        memory = parse_state(row["payload"])
         if memory.bindings and len(memory.balance) > 1 and memory.brought:
             change(memory)
-            table = lake.arrow_rows("router_memory", [[*[*row.values()][:3], to_bytes(memory)]])
+            table = lake.arrow_rows(
+                "router_memory", [[*[*row.values()][:3], serialize_state(memory)]]
+            )
             lake.merge("router_memory", table)
             return str(row["qmgr"])
     raise AssertionError
@@ -142,7 +144,7 @@ def test_outcomes_that_are_gone_are_told(lake: Lake, routed: Routed) -> None:
 def test_compaction_hides_batches_only_where_messages_came_late(lake: Lake) -> None:
     late = {x.qmgr for x in lake.read("outcomes").where("out_of_order").collect()}
     whole = verify(lake)
-    maintain(lake, read_keep("1h"), dry_run=False, on_progress=lambda *_: None)
+    maintain(lake, parse_keep("1h"), dry_run=False, on_progress=lambda *_: None)
     found = verify(lake)
     assert found.differences == []
     assert found.untold.keys() == late
@@ -163,11 +165,11 @@ def test_plans_that_are_gone_are_told(lake: Lake) -> None:
 def test_an_imported_memory_is_where_it_begins(
     routed: Routed, spark: SparkSession, tmp_path: Path
 ) -> None:
-    export_memory(routed.after[0], tmp_path / "memory.parquet")
+    export_routing_state(routed.after[0], tmp_path / "memory.parquet")
     fresh = World.made(spark, tmp_path / "fresh", routed.world.cases, "v9")
-    import_memory(fresh.lake, tmp_path / "memory.parquet", replace=False)
+    import_routing_state(fresh.lake, tmp_path / "memory.parquet", replace=False)
     replaced = copied(routed.after[0], tmp_path / "replaced")
-    import_memory(replaced, tmp_path / "memory.parquet", replace=True)
+    import_routing_state(replaced, tmp_path / "memory.parquet", replace=True)
     assert verify(replaced).differences == []
     for lake in (fresh.lake, replaced):
         fresh.lake = lake
@@ -183,7 +185,7 @@ def test_an_imported_memory_is_where_it_begins(
 
 
 def test_a_run_in_hand_is_waited_for(lake: Lake) -> None:
-    claim(lake, begin(lake))
+    claim(lake, begin_run(lake))
     with pytest.raises(LakeStateError, match=r"in progress or was killed.+run clwl route"):
         verify(lake)
 

@@ -11,12 +11,12 @@ from pyspark.sql import SparkSession
 from worlds import World, comparable, random_cases
 
 from clwl_spark.errors import EngineError
-from clwl_spark.pipeline.engines.choose import waiting_messages
+from clwl_spark.pipeline.engines.choose import estimate_workload
 from clwl_spark.pipeline.maintenance.restate import restate
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.settings import read_settings
-from clwl_spark.snapshots.catalog import semantics_of
+from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
 
@@ -73,7 +73,7 @@ def test_it_is_restated_from_its_first_message(spark, tmp_path, version) -> None
     assert restate(world.lake, RouteOptions(state_partitions=1), since).period == Period()
 
     fresh = world_of(spark, tmp_path / "fresh", version)
-    edition = semantics_of(fresh.lake).wanted
+    edition = lake_semantics(fresh.lake).wanted
     for table in ("runs", "outcomes", "rejected_messages", "balance_history"):
         shutil.rmtree(fresh.lake.path(table))
     route(fresh.lake, RouteOptions(edition, engine="embedded"))
@@ -84,6 +84,6 @@ def test_it_is_restated_from_its_first_message(spark, tmp_path, version) -> None
 def test_spark_has_to_take_it_over(spark: SparkSession, tmp_path: Path) -> None:
     world = world_of(spark, tmp_path, 2)
     settings = read_settings(options={"lake": world.lake.root})
-    assert "only in the Spark checkpoint" in waiting_messages(settings).only_spark
+    assert "only in the Spark checkpoint" in estimate_workload(settings).only_spark
     with pytest.raises(EngineError, match="--engine spark"):
         world.route()

@@ -10,12 +10,12 @@ from small_worlds import Definition
 from clwl_spark.mq.algorithm.resolution import REQUEST_TYPES, Request
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.snapshots.views import (
-    FILLED,
+    FILLED_DEFAULTS,
     VIEWER,
     TopologyFrames,
-    viewers,
+    describe_viewers,
+    drop_unused_first_opens,
     with_first_opens,
-    without_asking,
 )
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import frame_at_hand, inline
@@ -28,10 +28,10 @@ class Planning:
 
     def __init__(self, spark: SparkSession, *definitions: Definition) -> None:
         self.spark = spark
-        self.topology = TopologyFrames(**{x: self._table(x, definitions) for x in FILLED})
+        self.topology = TopologyFrames(**{x: self._table(x, definitions) for x in FILLED_DEFAULTS})
 
     def _table(self, name: str, definitions: tuple[Definition, ...]) -> DataFrame:
-        unsaid = {"snapshot_id": "S1", "observer": "*", **FILLED[name]}
+        unsaid = {"snapshot_id": "S1", "observer": "*", **FILLED_DEFAULTS[name]}
         rows = [unsaid | row for table, row in definitions if table == name]
         whole = pa.Table.from_pylist(rows, to_arrow_schema(TABLES[name].schema))
         unused = {"source", "altered", "backlog"}.intersection(whole.column_names)
@@ -43,8 +43,10 @@ class Planning:
     def known(self, *names: str, snapshots: tuple[str, ...] = ("S1",)) -> DataFrame:
         """These queue managers as senders, as the second edition knows them."""
         rows = [(snapshot, name) for snapshot in snapshots for name in names]
-        seen = viewers(self.frame(rows, f"snapshot_id string, {VIEWER} string"), self.topology)
-        return without_asking(inline(with_first_opens(seen, self.topology, Edition(2))))
+        seen = describe_viewers(
+            self.frame(rows, f"snapshot_id string, {VIEWER} string"), self.topology
+        )
+        return drop_unused_first_opens(inline(with_first_opens(seen, self.topology, Edition(2))))
 
     def asked(self, requests: list[Request]) -> DataFrame:
         """Requests, each with its place in the list as plan_id."""

@@ -11,17 +11,17 @@ from worlds import put_rows
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Edition
-from clwl_spark.paths.put_plans import planned
+from clwl_spark.paths.put_plans import plan_requests
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.views import (
+    QUEUE_VIEW_COLUMNS,
     QUEUES_FULL_IN,
-    QUEUES_SIGHT,
     VIEWER,
+    describe_viewers,
+    drop_unused_first_opens,
+    present_view_columns,
     read_topology,
-    sight_of,
-    viewers,
     with_first_opens,
-    without_asking,
 )
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand
 from clwl_spark.spark.materialize import inline
@@ -58,10 +58,10 @@ def test_plans_are_those_of_rows_that_the_engine_reads(spark, tmp_path, monkeypa
     read = read_topology(lake, ["S1"])
     assert rows_at_hand(at_hand.queues).num_rows
     assert rows_at_hand(read.queues) is None
-    expected = planned(asked, read, ladder)
-    assert planned(asked, at_hand, ladder) == expected
+    expected = plan_requests(asked, read, ladder)
+    assert plan_requests(asked, at_hand, ladder) == expected
     for one in rng.sample(asked, 4):
-        assert planned([one], at_hand, ladder)[one] == expected[one]
+        assert plan_requests([one], at_hand, ladder)[one] == expected[one]
 
 
 def topology_of(spark, folder, *definitions):
@@ -77,7 +77,9 @@ def test_who_asks_nobody_has_no_columns_for_it(spark, tmp_path, asks):
     own = seen_by("A", rcvr("B"), queue("B", "Q", "K")) if asks else ()
     topology = topology_of(spark, tmp_path / "lake", *shared, *own)
     of = frame_from_rows(spark, [("S1", "A")], f"snapshot_id string, {VIEWER} string")
-    known = inline(with_first_opens(viewers(of, topology), topology, Edition.SECOND, of))
-    assert (QUEUES_FULL_IN in without_asking(known).columns) is asks
-    assert len(sight_of(without_asking(known), QUEUES_SIGHT)) == (2 if asks else 1)
+    known = inline(with_first_opens(describe_viewers(of, topology), topology, Edition.SECOND, of))
+    assert (QUEUES_FULL_IN in drop_unused_first_opens(known).columns) is asks
+    assert len(present_view_columns(drop_unused_first_opens(known), QUEUE_VIEW_COLUMNS)) == (
+        2 if asks else 1
+    )
     assert known.select("queues_seen_by").collect()[0][0] == ("A" if asks else "*")

@@ -2,9 +2,9 @@
 
 import pytest
 
-from clwl_spark.mq.algorithm.authority import deciding, fits
+from clwl_spark.mq.algorithm.authority import most_specific_profile, profile_matches
 from clwl_spark.mq.vocabulary import SCTQ
-from clwl_spark.planning.put_authority import PutPermission, put_authority
+from clwl_spark.planning.put_authority import PutPermission, put_permissions
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ from clwl_spark.planning.put_authority import PutPermission, put_authority
     ],
 )
 def test_a_profile_applies_as_its_wildcards_say(profile, name, applies):
-    assert fits(profile, name) is applies
+    assert profile_matches(profile, name) is applies
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,11 @@ def test_a_profile_applies_as_its_wildcards_say(profile, name, applies):
     ],
 )
 def test_the_most_specific_profile_decides_whatever_the_order(profiles, name, decides):
-    assert deciding(profiles, name) == deciding(profiles[::-1], name) == decides
+    assert (
+        most_specific_profile(profiles, name)
+        == most_specific_profile(profiles[::-1], name)
+        == decides
+    )
 
 
 def test_a_more_specific_record_that_gives_nothing_decides_all_the_same():
@@ -64,7 +68,7 @@ def test_a_more_specific_record_that_gives_nothing_decides_all_the_same():
         {**about, "entity": "net", "profile": "OTHER", "authorities": "PUT"},
         {**about, "entity": "adm", "profile": "**", "authorities": "PUT", "objtype": "TOPIC"},
     ]
-    assert put_authority(rows, SCTQ) == [
+    assert put_permissions(rows, SCTQ) == [
         PutPermission("QM1", "GROUP", "app", "SYSTEM.CLUSTER.**", False),
         PutPermission("QM1", "GROUP", "ops", "**", True),
     ]

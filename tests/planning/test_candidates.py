@@ -4,12 +4,12 @@ import pytest
 from small_worlds import alias, qmgr, queue, rcvr, receiver, remote, sender
 
 from clwl_spark.planning.candidates import (
-    candidates,
+    build_candidates,
     qmgr_instances,
     queue_instances,
     topic_instances,
 )
-from clwl_spark.snapshots.views import channels_asked, with_channel_status
+from clwl_spark.snapshots.views import channels_after_first_open, with_channel_status
 from clwl_spark.spark.materialize import inline
 
 pytestmark = pytest.mark.core
@@ -118,8 +118,8 @@ def instances(of_all_kinds):
 
 @pytest.fixture(scope="module")
 def rows(world, known, of_all_kinds):
-    channels = with_channel_status(channels_asked(known, world.topology), world.topology)
-    return picker(candidates(of_all_kinds, channels))
+    channels = with_channel_status(channels_after_first_open(known, world.topology), world.topology)
+    return picker(build_candidates(of_all_kinds, channels))
 
 
 def test_instances_of_others_are_clustered_queues_of_any_type_in_any_cluster(instances):

@@ -3,7 +3,12 @@
 import pytest
 from small_worlds import at, rcvr, receiver, seen_by, sender
 
-from clwl_spark.snapshots.history_resets import Differences, neighbours, pair_rows, resets
+from clwl_spark.snapshots.history_resets import (
+    SnapshotDifferences,
+    consecutive_pairs,
+    find_resets,
+    pair_rows,
+)
 from clwl_spark.snapshots.views import channels_in_view, with_channel_status
 from clwl_spark.spark.materialize import inline
 
@@ -103,8 +108,8 @@ def is_reset(spark, planning):
     pairs = [(name, f"before {name}") for name in cases]
     columns = "viewer string, snapshot_id string, previous_id string"
     wanted = world.frame([("L", *pair) for pair in pairs], columns)
-    differences = Differences(pair_rows(spark, pairs), world.topology, inline)
-    rows = resets(wanted, differences, inline).collect()
+    differences = SnapshotDifferences(pair_rows(spark, pairs), world.topology, inline)
+    rows = find_resets(wanted, differences, inline).collect()
     assert len(rows) == len(cases)
     return {x.snapshot_id: x.is_reset for x in rows}
 
@@ -120,5 +125,5 @@ def test_any_other_change_leaves_the_history(is_reset, change):
 
 
 def test_each_snapshot_but_the_first_has_the_one_before_it():
-    assert neighbours(["c", "a", "b"]) == [("a", "c"), ("b", "a")]
-    assert neighbours(["a"]) == neighbours([]) == []
+    assert consecutive_pairs(["c", "a", "b"]) == [("a", "c"), ("b", "a")]
+    assert consecutive_pairs(["a"]) == consecutive_pairs([]) == []

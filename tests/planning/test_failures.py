@@ -5,7 +5,7 @@ from small_worlds import alias, qmgr, queue, rcvr, remote, topic
 
 from clwl_spark.mq.algorithm.resolution import Request, header_qmgr
 from clwl_spark.mq.vocabulary import FailedStep
-from clwl_spark.paths.put_plans import planned
+from clwl_spark.paths.put_plans import plan_requests
 from clwl_spark.planning.plans import RuleSet
 
 DEFINITIONS = (
@@ -57,7 +57,7 @@ FAILURES = {
 @pytest.mark.core
 def test_a_plan_names_the_step_and_the_object_that_failed(planning):
     requests = {x: Request("S1", x[0], "QUEUE", *x[1:]) for x in FAILURES}
-    plans = planned(list(requests.values()), planning(*DEFINITIONS).topology, RuleSet())
+    plans = plan_requests(list(requests.values()), planning(*DEFINITIONS).topology, RuleSet())
     names = ("reason", "failed_step", "failed_object")
     assert {x: tuple(plans[y].plan[z] for z in names) for x, y in requests.items()} == FAILURES
     assert {step for _, step, _ in FAILURES.values()} == {None, *FailedStep}

@@ -5,7 +5,7 @@ from small_worlds import alias, queue, rcvr, remote, seen_by, sender, topic
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Edition, ObjectType
-from clwl_spark.planning.plans import MET_BY, LookupContext
+from clwl_spark.planning.plans import _LOOKUPS, LookupContext
 from clwl_spark.spark.materialize import inline
 
 # L's own view has A, and queues on A and B; of B's and C's channels it knows nothing yet.
@@ -58,7 +58,7 @@ class Found:
         looking = LookupContext(
             known, world.topology, Edition(2), is_onward=False, materialize=inline
         )
-        met = MET_BY[ObjectType(requests[0].object_type)](world.asked(requests), looking)
+        met = _LOOKUPS[ObjectType(requests[0].object_type)](world.asked(requests), looking)
         self.resolved, self.candidates = met.resolved.collect(), met.candidates.collect()
         self.opened = {x.plan_id for x in met.opened.collect()}
 

@@ -4,11 +4,11 @@ import pytest
 from small_worlds import alias, at, qmgr, queue, rcvr, remote, seen_by
 
 from clwl_spark.planning.names import (
-    others_named,
-    own_definitions,
-    resolutions,
-    seen_qmgrs,
-    seen_queues,
+    join_remote_queues,
+    local_queue_definitions,
+    resolve_names,
+    visible_qmgrs,
+    visible_queues,
 )
 from clwl_spark.spark.materialize import inline
 
@@ -90,18 +90,18 @@ def by_name(frame, viewer):
 
 @pytest.fixture(scope="module")
 def own(world, known):
-    return by_name(own_definitions(known, world.topology).collect(), "L")
+    return by_name(local_queue_definitions(known, world.topology).collect(), "L")
 
 
 @pytest.fixture(scope="module")
 def queues(world, known):
-    return seen_queues(known, world.topology).collect()
+    return visible_queues(known, world.topology).collect()
 
 
 @pytest.fixture(scope="module")
 def resolved(world, known):
     asked = world.frame([*ENDS, *REASONS], ASKED)
-    rows = resolutions(asked, known, world.topology, inline).collect()
+    rows = resolve_names(asked, known, world.topology, inline).collect()
     assert len(rows) == len(ENDS) + len(REASONS)
     return {tuple(x[:4]): x for x in rows}
 
@@ -141,7 +141,7 @@ def test_a_name_in_the_own_view_stays_as_it_is_there_and_others_are_asked_for(qu
 
 
 def test_seen_queue_managers_are_members_and_their_aliases_but_not_the_viewer(world, known):
-    rows = seen_qmgrs(known, world.topology).collect()
+    rows = visible_qmgrs(known, world.topology).collect()
     assert set(by_name(rows, "L")) == {"P", "A", "A.B", "B", "ANY.QM"}
     assert set(by_name(rows, "P")) == {"L", "A", "A.B", "B", "ANY.QM"}
 
@@ -149,14 +149,14 @@ def test_seen_queue_managers_are_members_and_their_aliases_but_not_the_viewer(wo
 def test_names_that_one_viewer_asks_for_are_not_looked_up_for_another(world, known):
     rows = [("S1", "L", "B"), ("S1", "L", "FAR"), ("S1", "P", "ANY.QM")]
     names = world.frame(rows, "snapshot_id string, viewer string, name string")
-    found = seen_qmgrs(known, world.topology, names).collect()
+    found = visible_qmgrs(known, world.topology, names).collect()
     assert sorted(map(tuple, found)) == [("S1", "L", "B"), ("S1", "P", "ANY.QM")]
 
 
 def test_rows_of_a_name_say_whether_a_first_open_brought_them(world, known):
     rows = [("S1", "P", "TWICE"), ("S1", "P", "ORDERS"), ("S1", "L", "BOTH")]
     named = world.frame(rows, "snapshot_id string, viewer string, wanted string")
-    found = others_named(named, known, world.topology.queues, "wanted").collect()
+    found = join_remote_queues(named, known, world.topology.queues, "wanted").collect()
     assert sorted((x.wanted, x.qmgr, x.cluster, x.first_open) for x in found) == [
         ("ORDERS", "A", "K", True),
         ("ORDERS", "B", "J", True),

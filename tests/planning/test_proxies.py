@@ -4,7 +4,7 @@ import pytest
 from small_worlds import at, proxy, rcvr, topic
 
 from clwl_spark.mq.vocabulary import Edition
-from clwl_spark.planning.topic_tree import handed_to, subscribed, with_scopes
+from clwl_spark.planning.topic_tree import receiving_subscriptions, subscribed_qmgrs, with_scopes
 from clwl_spark.spark.materialize import inline
 
 
@@ -43,7 +43,7 @@ REACHED = "plan_id long, snapshot_id string, viewer string, object_name string, 
 def wanting(world, edition):
     """The queue managers that want each put, as one text."""
     rows = [(plan, "S1", *put, name) for plan, put in enumerate(PUTS) for name in "ABCDE"]
-    found = subscribed(world.frame(rows, REACHED), world.topology, Edition(edition), inline)
+    found = subscribed_qmgrs(world.frame(rows, REACHED), world.topology, Edition(edition), inline)
     names = {}
     for plan, name in sorted(found.collect()):
         names[PUTS[plan]] = names.get(PUTS[plan], "") + name
@@ -78,7 +78,7 @@ def handed(world):
     arrived = world.frame(
         rows, "snapshot_id string, qmgr string, object_name string, is_local boolean"
     )
-    return handed_to(arrived, world.topology, inline).collect()
+    return receiving_subscriptions(arrived, world.topology, inline).collect()
 
 
 def test_what_is_published_on_a_queue_manager_goes_to_its_users_of_any_scope(handed):

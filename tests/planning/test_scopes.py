@@ -8,8 +8,8 @@ from small_worlds import at, rcvr, seen_by, topic
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.planning.topic_tree import (
     has_no_scope,
-    kept_local,
-    scopes_above,
+    inherited_scopes,
+    local_publications,
     scopes_with_origin,
 )
 
@@ -103,7 +103,7 @@ def test_an_own_view_of_topics_is_all_that_its_queue_manager_goes_by(said):
 
 def test_subscope_is_found_by_itself_and_wildcards_are_plain_levels(world, known):
     strings = [("S1", "L", x) for x in ("sport/golf/#", "sport/+/open", "sport/tennis", "#", "own")]
-    found = scopes_above(world.frame(strings, STRINGS), known, world.topology, "sub_scope")
+    found = inherited_scopes(world.frame(strings, STRINGS), known, world.topology, "sub_scope")
     assert {x.string: x.reach for x in found.collect()} == {
         "sport/golf/#": "QMGR",
         "sport/+/open": "ALL",
@@ -118,14 +118,14 @@ def published(*puts):
 def test_a_publication_stays_where_it_or_its_topic_says_qmgr(world, known):
     staying = [("L", "sport", None), ("L", "sport/tennis", "QMGR"), ("L", "sport", "QMGR")]
     going = [("L", "sport/tennis", None), ("P", "sport", None), ("L", "unknown", None)]
-    found = kept_local(world.asked(published(*staying, *going)), known, world.topology)
+    found = local_publications(world.asked(published(*staying, *going)), known, world.topology)
     assert sorted(x.plan_id for x in found.collect()) == [0, 1, 2]
 
 
 def test_a_publication_s_own_scope_counts_where_no_topic_has_one(planning, known):
     world = planning(rcvr("L"), topic("A", "SPORT", "sport", sub_scope="QMGR"))
     asked = world.asked(published(("L", "sport", None), ("L", "sport", "QMGR")))
-    assert [x.plan_id for x in kept_local(asked, known, world.topology).collect()] == [1]
+    assert [x.plan_id for x in local_publications(asked, known, world.topology).collect()] == [1]
 
 
 def test_that_no_topic_has_a_scope_is_only_said_of_rows_at_hand(planning):

@@ -6,15 +6,15 @@ from small_worlds import proxy, rcvr, seen_by, topic
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.planning.topics import (
-    destinations,
+    direct_publications,
+    drop_local_publications,
     matching_topics,
-    not_kept_local,
-    published,
-    routed_directly,
-    topic_ends,
-    topic_resolutions,
+    possible_topic_targets,
+    resolve_publications,
+    select_publications,
+    topic_destinations,
 )
-from clwl_spark.snapshots.views import channels_asked
+from clwl_spark.snapshots.views import channels_after_first_open
 from clwl_spark.spark.materialize import inline
 
 pytestmark = pytest.mark.core
@@ -85,13 +85,15 @@ class Steps:
     def __init__(self, world):
         self.world, topology = world, world.topology
         self.known = world.known(*"LHABP")
-        self.asked = published(world.asked(PUTS), is_onward=True)
+        self.asked = select_publications(world.asked(PUTS), is_onward=True)
         self.matched = inline(matching_topics(self.asked, self.known, topology))
-        going = inline(not_kept_local(self.asked, self.matched, self.known, topology, Edition(2)))
-        channels = inline(channels_asked(self.known, topology))
-        chosen = inline(destinations(going, channels, topology, Edition(2), inline))
+        going = inline(
+            drop_local_publications(self.asked, self.matched, self.known, topology, Edition(2))
+        )
+        channels = inline(channels_after_first_open(self.known, topology))
+        chosen = inline(topic_destinations(going, channels, topology, Edition(2), inline))
         self.met, self.chosen = self.matched.collect(), chosen.collect()
-        self.resolved = topic_resolutions(self.asked, self.matched, chosen).collect()
+        self.resolved = resolve_publications(self.asked, self.matched, chosen).collect()
 
     def of(self, rows, request):
         return [x for x in rows if PUTS[x.plan_id] == request]
@@ -149,7 +151,7 @@ def test_what_has_arrived_goes_on_from_a_host_alone_and_never_back(steps, one):
 
 def test_no_scope_keeps_a_publication_in_the_first_edition(steps):
     topology = steps.world.topology
-    going = not_kept_local(steps.asked, steps.matched, steps.known, topology, Edition(1))
+    going = drop_local_publications(steps.asked, steps.matched, steps.known, topology, Edition(1))
     assert going.count() == len(steps.met)
 
 
@@ -164,7 +166,10 @@ def test_no_scope_keeps_a_publication_in_the_first_edition(steps):
 )
 def test_channels_are_wanted_of_a_topic_s_owners_or_of_its_clusters_members(steps, one, ends):
     matched = steps.matched.where(steps.matched.plan_id == PUTS.index(one))
-    assert sorted(x.qmgr for x in topic_ends(matched, steps.world.topology).collect()) == ends
+    assert (
+        sorted(x.qmgr for x in possible_topic_targets(matched, steps.world.topology).collect())
+        == ends
+    )
 
 
 @pytest.mark.parametrize(("is_onward", "came_from"), [(True, "A"), (False, None)])
@@ -172,12 +177,12 @@ def test_only_a_received_publication_on_its_way_came_from_somewhere(steps, is_on
     received = put("L", "news", "A")
     others = [received._replace(via="LOCAL"), received._replace(object_qmgr="")]
     asked = steps.world.asked([received, *others, received._replace(object_type="QUEUE")])
-    found = published(asked, is_onward=is_onward).collect()
+    found = select_publications(asked, is_onward=is_onward).collect()
     assert {x.plan_id: x.came_from for x in found} == {0: came_from, 1: None, 2: None}
 
 
 def test_routed_directly_is_what_meets_a_direct_topic_and_is_let_go(steps):
     puts = [put("L", x) for x in ("news", "all", "prices", "quiet", "newsletter")]
     asked = steps.world.asked([*puts, Request("S1", "L", "QUEUE", "news")])
-    found = routed_directly(asked, steps.world.topology, Edition(2), inline)
+    found = direct_publications(asked, steps.world.topology, Edition(2), inline)
     assert sorted(x.plan_id for x in found.collect()) == [0, 1]

@@ -8,7 +8,7 @@ from small_worlds import at, queue, rcvr, seen_by, sender, tables
 from worlds import put_rows
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.snapshots.snapshot import consistent_topology
+from clwl_spark.snapshots.snapshot import read_checked_topology
 
 Q = queue("A", "Q", "K")
 BY_SNAPSHOT = {
@@ -31,12 +31,12 @@ def lake(spark, tmp_path_factory):
 
 def refusal(lake, snapshot_id):
     with pytest.raises(LakeStateError) as refused:
-        consistent_topology(lake, [snapshot_id])
+        read_checked_topology(lake, [snapshot_id])
     return str(refused.value)
 
 
 def test_keys_that_differ_in_any_part_are_fine_whatever_other_snapshots_have(lake):
-    assert consistent_topology(lake, ["FINE", "ALSO FINE"]).queues.count() == 5
+    assert read_checked_topology(lake, ["FINE", "ALSO FINE"]).queues.count() == 5
 
 
 def test_each_key_that_is_repeated_is_named_with_its_count_be_its_rows_alike_or_not(lake):

@@ -27,9 +27,9 @@ def store(request, tmp_path_factory):
         pytest.MonkeyPatch.context() as patched,
     ):
         patched.setenv(found.variable, found.key)
-        access.use(Storage(endpoint=found.endpoint))
+        access.use_storage(Storage(endpoint=found.endpoint))
         yield found
-        access.use(Storage())
+        access.use_storage(Storage())
 
 
 def clwl(store, lake, *words, key=""):

@@ -25,7 +25,7 @@ TOKEN = "planted-access-token"  # noqa: S105
 
 @pytest.fixture(autouse=True)
 def _without_credentials(monkeypatch):
-    for name in access.variables():
+    for name in access.store_variables():
         monkeypatch.delenv(name)
 
 

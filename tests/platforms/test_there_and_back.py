@@ -9,7 +9,7 @@ from damaged_lakes import compact_and_vacuum
 from deltalake import DeltaTable, write_deltalake
 from worlds import World, comparable, put_rows
 
-from clwl_spark.render.metrics import read_figures
+from clwl_spark.render.metrics import read_lake_metrics
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.spark
 
 
 def backlog(lake):
-    (found,) = (x for x in read_figures(lake).figures if x.name == "clwl_backlog_messages")
+    (found,) = (x for x in read_lake_metrics(lake).figures if x.name == "clwl_backlog_messages")
     return found.samples[0].value
 
 

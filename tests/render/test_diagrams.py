@@ -4,7 +4,7 @@ from math import dist
 
 import pytest
 
-from clwl_spark.render.diagrams import layout
+from clwl_spark.render.diagrams import layout_clusters
 
 
 @pytest.mark.parametrize("seed", range(30))
@@ -15,7 +15,7 @@ def test_queue_managers_stand_apart_and_inside_exactly_their_clusters(seed):
         f"QM{n}": sorted(draw.sample(names, draw.randint(0, min(2, len(names)))))
         for n in range(draw.randint(1, 24))
     }
-    positions, outlines = layout(clusters, draw.choice([None, "QM0"]))
+    positions, outlines = layout_clusters(clusters, draw.choice([None, "QM0"]))
     points = {name: (x["x"], x["y"]) for name, x in positions.items()}
     assert all(dist(*pair) >= 80 for pair in combinations(points.values(), 2))
     for name, (x, y) in points.items():
@@ -28,4 +28,4 @@ def test_queue_managers_stand_apart_and_inside_exactly_their_clusters(seed):
 
 
 def test_an_empty_snapshot_has_an_empty_map():
-    assert layout({}) == ({}, [])
+    assert layout_clusters({}) == ({}, [])

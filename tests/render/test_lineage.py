@@ -8,9 +8,9 @@ import pytest
 from deltalake import write_deltalake
 
 from clwl_spark.cli import main
-from clwl_spark.pipeline.hops.migration import lake_at
+from clwl_spark.pipeline.hops.migration import hop_lake_at
 from clwl_spark.render import lineage
-from clwl_spark.render.lineage import lineage_of
+from clwl_spark.render.lineage import reporting_lineage
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 
@@ -63,15 +63,18 @@ def test_outputs_are_what_the_command_wrote_of_hops_too_and_not_what_others_did(
     events, spark, tmp_path
 ):
     lake = Lake(spark, str(tmp_path))
-    with lineage_of("route", lake, ()):
+    with reporting_lineage("route", lake, ()):
         write_deltalake(lake.path("snapshots"), pa.table({"snapshot_id": ["S"]}))
-        lake_at(lake, 2).create([MESSAGES])
+        hop_lake_at(lake, 2).create([MESSAGES])
     outputs = names(events()[1]["outputs"])
     assert outputs == {"messages_hop2"} | (set() if lake.is_embedded else {"snapshots"})
 
 
 def test_a_command_that_is_interrupted_has_not_failed(events, spark, tmp_path):
-    with pytest.raises(KeyboardInterrupt), lineage_of("route", Lake(spark, str(tmp_path)), ()):
+    with (
+        pytest.raises(KeyboardInterrupt),
+        reporting_lineage("route", Lake(spark, str(tmp_path)), ()),
+    ):
         raise KeyboardInterrupt
     assert [x["eventType"] for x in events()] == ["START", "ABORT"]
 

@@ -7,28 +7,28 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from clwl_spark.render.metrics import (
-    Figures,
     LakeMetric,
+    LakeMetrics,
     Sample,
-    otlp,
+    otlp_request,
+    prometheus_registry,
     prometheus_text,
-    registry_of,
 )
 
 AT = datetime(2026, 1, 1, 0, 0, 0, 999_999, tzinfo=UTC)
 SINCE = datetime(1970, 1, 1, 0, 0, 1, tzinfo=UTC)
 COUNTER = LakeMetric("clwl_puts", "Puts.", "", grows=True, samples=(Sample(3, {}),))
 GAUGE = LakeMetric("clwl_age_seconds", "Age.", "seconds", grows=False, samples=(Sample(0.5, {}),))
-BOTH = Figures(AT, SINCE, (COUNTER, GAUGE))
+BOTH = LakeMetrics(AT, SINCE, (COUNTER, GAUGE))
 
 
 def read_back(*figures):
-    families = text_string_to_metric_families(prometheus_text(Figures(AT, None, figures)))
+    families = text_string_to_metric_families(prometheus_text(LakeMetrics(AT, None, figures)))
     return [(x.type, y.name, y.labels, y.value) for x in families for y in x.samples]
 
 
 def metrics_of(found):
-    return otlp(found, "lake")["resourceMetrics"][0]["scopeMetrics"][0]["metrics"]
+    return otlp_request(found, "lake")["resourceMetrics"][0]["scopeMetrics"][0]["metrics"]
 
 
 def test_only_what_grows_is_a_counter_and_nothing_is_told_of_this_process():
@@ -46,8 +46,8 @@ def test_labels_come_back_whatever_their_order_and_their_characters():
 
 
 def test_a_lake_is_read_for_each_scrape_and_not_before():
-    waiting = [Figures(AT, None, (replace(GAUGE, samples=(Sample(n, {}),)),)) for n in (2, 1)]
-    registry = registry_of(waiting.pop)
+    waiting = [LakeMetrics(AT, None, (replace(GAUGE, samples=(Sample(n, {}),)),)) for n in (2, 1)]
+    registry = prometheus_registry(waiting.pop)
     assert [registry.get_sample_value(GAUGE.name) for _ in range(2)] == [1, 2]
 
 
@@ -69,5 +69,5 @@ def test_before_the_first_run_a_sum_has_no_start():
 
 @pytest.mark.parametrize(("unit", "code"), [("seconds", "s"), ("bytes", "By"), ("", "")])
 def test_units_are_those_of_ucum(unit, code):
-    (found,) = metrics_of(Figures(AT, None, (replace(GAUGE, unit=unit),)))
+    (found,) = metrics_of(LakeMetrics(AT, None, (replace(GAUGE, unit=unit),)))
     assert found["unit"] == code

@@ -24,9 +24,9 @@ from worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.commands.metrics import parse_address
 from clwl_spark.errors import UsageError
-from clwl_spark.render.metrics import read_figures
-from clwl_spark.render.questions.running import prepared
-from clwl_spark.render.questions.sql import question_named
+from clwl_spark.render.metrics import read_lake_metrics
+from clwl_spark.render.questions.running import question_sources
+from clwl_spark.render.questions.sql import find_question
 
 CONF = Path(__file__).parents[2] / "conf" / "monitoring"
 WORLD = tables(
@@ -74,7 +74,7 @@ def test_gates_of_the_newest_validation_count(lake, capsys):
     capsys.readouterr()
     results = lake.read("gate_results").collect()
     failing = {x.gate: x.failing for x in results if x.verdict != "PASSED"}
-    found = {x.name: x for x in read_figures(lake).figures}
+    found = {x.name: x for x in read_lake_metrics(lake).figures}
     assert {x.labels["gate"]: x.value for x in found["clwl_gate_failing"].samples} == failing
     assert sum(x.value for x in found["clwl_gates"].samples) == len(results)
 
@@ -164,7 +164,7 @@ def test_alerts_and_the_dashboard_name_figures_that_there_are(lake):
     board = json.loads((CONF / "grafana.json").read_text(encoding="utf-8"))
     asked += [x["expr"] for panel in board["panels"] for x in panel["targets"]]
     page = (CONF.parents[1] / "docs" / "how-to" / "maintain.md").read_text(encoding="utf-8")
-    there = {f"{x.name}_total" if x.grows else x.name for x in read_figures(lake).figures}
+    there = {f"{x.name}_total" if x.grows else x.name for x in read_lake_metrics(lake).figures}
     named = {name for text in asked for name in re.findall(r"clwl_\w+", text)}
     told = set(re.findall(r"`(clwl_\w+)`", page))
     assert named - {"clwl_gate_failing"} <= there
@@ -178,8 +178,8 @@ def panels_of_views(lake, since, until):
     found = {}
     for panel in board["panels"]:
         sql = Template(panel["targets"][0]["rawSql"].replace("${schema}.", "")).substitute(moments)
-        question = replace(question_named("failures"), sql=sql)
-        with prepared(lake, [question]) as named:
+        question = replace(find_question("failures"), sql=sql)
+        with question_sources(lake, [question]) as named:
             rows = comparable(all_rows(named, question))
         found[panel["title"]] = [tuple(x.values()) for x in rows]
     return found

@@ -11,7 +11,7 @@ from rich.text import Text
 from screens import check_fits, lines_of
 
 from clwl_spark.mq.commands import script
-from clwl_spark.render.terminal import Listing, diagnostic, wrapped
+from clwl_spark.render.terminal import Listing, stderr_line, wrap_text
 
 NAMES = st.integers(1, 48).map(lambda size: "Q1.B_C/9%".ljust(size, "7")[:size])
 TEXTS = st.lists(NAMES | st.sampled_from(["on", "the", "waits,"]), max_size=8).map(" ".join)
@@ -60,7 +60,7 @@ def test_a_script_is_left_as_it_is():
 
 
 def test_styles_survive_wrapping():
-    _, second = wrapped(Text.assemble("  plain ", ("red", "red")), 8)
+    _, second = wrap_text(Text.assemble("  plain ", ("red", "red")), 8)
     assert [second.plain[x.start : x.end] for x in second.spans] == ["red"]
 
 
@@ -68,6 +68,6 @@ def test_a_diagnostic_is_one_line_except_on_a_terminal(monkeypatch):
     line = "warning: " + "word " * 20 + "end"
     monkeypatch.setenv("COLUMNS", "40")
     monkeypatch.setattr(sys, "stderr", io.StringIO())
-    assert diagnostic(line) == f"{line}\n"
+    assert stderr_line(line) == f"{line}\n"
     sys.stderr.isatty = lambda: True
-    assert max(map(len, diagnostic(line).splitlines())) <= 40
+    assert max(map(len, stderr_line(line).splitlines())) <= 40

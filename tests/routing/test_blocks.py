@@ -4,7 +4,7 @@ import pyarrow as pa
 import pytest
 
 from clwl_spark.routing import blocks
-from clwl_spark.routing.blocks import gathered
+from clwl_spark.routing.blocks import gather_tables
 
 
 def _tables(qmgrs: int, rows: int, number: int, plans: int = 1) -> list[pa.Table]:
@@ -33,7 +33,7 @@ def test_tables_are_put_together_until_blocks_are_worth_their_cost(
     monkeypatch.setattr(blocks, "GATHERED_ROWS", 100)
     monkeypatch.setattr(blocks, "_ROWS_PER_BLOCK", worth)
     tables = _tables(10, 100, 6)
-    found = [*gathered(tables, 0)]
+    found = [*gather_tables(tables, 0)]
     assert [x.num_rows for x in found] == wanted
     both = [pa.concat_tables(x).unify_dictionaries().to_pylist() for x in (tables, found)]
     assert both[0] == both[1]
@@ -45,26 +45,26 @@ def test_rows_of_many_plans_are_put_together_though_queue_managers_are_few(
     monkeypatch.setattr(blocks, "GATHERED_ROWS", 100)
     monkeypatch.setattr(blocks, "_ROWS_PER_BLOCK", 1)
     monkeypatch.setattr(blocks, "_ROWS_PER_PLAN", 10)
-    assert [x.num_rows for x in gathered(_tables(2, 100, 6, plans=30), 0)] == [300, 300]
+    assert [x.num_rows for x in gather_tables(_tables(2, 100, 6, plans=30), 0)] == [300, 300]
 
 
 def test_no_more_rows_are_put_together_than_fit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blocks, "GATHERED_ROWS", 100)
-    monkeypatch.setattr(blocks, "GATHERED_AT_MOST", 250)
-    assert [x.num_rows for x in gathered(_tables(100, 100, 7), 0)] == [300, 300, 100]
+    monkeypatch.setattr(blocks, "MAX_GATHERED_ROWS", 250)
+    assert [x.num_rows for x in gather_tables(_tables(100, 100, 7), 0)] == [300, 300, 100]
 
 
 def test_names_that_are_no_dictionary_are_counted_too(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blocks, "GATHERED_ROWS", 100)
     monkeypatch.setattr(blocks, "_ROWS_PER_BLOCK", 20)
     plain = [x.set_column(0, "qmgr", x["qmgr"].cast(pa.string())) for x in _tables(10, 100, 6)]
-    found = [*gathered(plain, 0)]
+    found = [*gather_tables(plain, 0)]
     assert [x.num_rows for x in found] == [300, 300]
     assert pa.concat_tables(found).to_pylist() == pa.concat_tables(plain).to_pylist()
 
 
 def test_nothing_gathers_to_nothing() -> None:
-    assert [*gathered([], 0)] == []
+    assert [*gather_tables([], 0)] == []
 
 
 def test_blocks_for_spark_are_compact_and_keep_every_message():
@@ -83,7 +83,7 @@ def test_blocks_for_spark_are_compact_and_keep_every_message():
             "message_id": [b"AMQ QM1".ljust(16) + x.to_bytes(8) for x in numbers],
         }
     )
-    rows = pa.Table.from_batches(blocks.pack(iter(messages.to_batches()), 256)).to_pylist()
+    rows = pa.Table.from_batches(blocks.pack_blocks(iter(messages.to_batches()), 256)).to_pylist()
     (block,) = (x for x in rows if x["kind"] == blocks.KIND_MESSAGES)
     assert len(block["keys"]) + len(block["payload"]) < 15 * len(numbers)
     for part in map(blocks.from_ipc, (block["keys"], block["payload"])):

@@ -14,15 +14,15 @@ from clwl_spark.pipeline.maintenance.replay import (
     AnswerChoices,
     ReplayResult,
     Resets,
-    outcomes_of,
-    replayed,
+    encode_outcomes,
+    replay_outcomes,
 )
-from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, read_document
+from clwl_spark.planning.facts import PLAN_COLUMNS, ROUTE_COLUMNS, parse_facts
 from clwl_spark.routing.answers import Answers
 from clwl_spark.routing.blocks import from_ipc
 from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
-from clwl_spark.routing.history import RoutingState
 from clwl_spark.routing.sender import Sender
+from clwl_spark.routing.state import RoutingState
 from clwl_spark.tables import OUTCOMES
 
 SNAPSHOTS = ["S0", "S1", "S2"]
@@ -48,11 +48,11 @@ def facts(plans: list[dict], routes: list[dict], **more) -> dict:
         "plans": {name: [x.get(name) for x in plans] for name in PLAN_COLUMNS},
         "routes": {name: [x.get(name) for x in routes] for name in ROUTE_COLUMNS},
     }
-    return read_document(json.dumps({**document, "senders": senders[::-1], **more}))
+    return parse_facts(json.dumps({**document, "senders": senders[::-1], **more}))
 
 
 def routes_of(plans, sender: int, count: int) -> list[tuple]:
-    places = plans.place_of(np.full(count, sender, np.int32), np.arange(count))
+    places = plans.route_indexes(np.full(count, sender, np.int32), np.arange(count))
     return [tuple(x.values()) for x in plans.routes.take(places).to_pylist()]
 
 
@@ -99,7 +99,7 @@ def bucket():
     of_n = [plan(5, snapshot_id="S1", object_type="TOPIC", kind="TOPIC", choices=2)]
     documents = {
         "L": facts(of_l, [route(-1, "B", dest_object="P"), route(9, "B"), route(9, "A")]),
-        "M": read_document(None),
+        "M": parse_facts(None),
         "N": facts(of_n, [route(5, "C", choice=1), route(5, "B")], by_factor=True),
     }
     restored = {x: [(f"OLD.{x}", "Q", "TO.OLD", "K", False)] for x in "NM"}
@@ -192,7 +192,7 @@ def test_a_put_seq_that_is_not_above_the_highest_is_late_in_whichever_window():
 def said(answers: Answers, *outcomes: tuple[int, int, int, bool]) -> list[tuple]:
     """Of (place of the plan, copy, route, bound) each: qmgr, reason, and where the message goes."""
     plans, copy, chosen, bound = map(np.array, zip(*outcomes, strict=True))
-    coded = answers.of_codes(answers.codes(plans.astype(np.int32), copy, chosen, bound))
+    coded = answers.table_for_codes(answers.codes(plans.astype(np.int32), copy, chosen, bound))
     rows = [tuple(x.values()) for x in from_ipc(coded.answers).take(coded.row).to_pylist()]
     assert coded.reason[coded.row].tolist() == [x[6] for x in rows]
     return [(x[0], *x[6:]) for x in rows]
@@ -239,9 +239,9 @@ def replay_of(*batches: tuple[int, list[dict]]) -> ReplayResult:
     routes = [route(1, "A", clwlwght=20), route(1, "B"), route(1, "L", is_local=True)]
     plans = read_facts({"L": facts([plan(1)], routes)}, SNAPSHOTS)
     schema = OUTCOMES.arrow((*ANSWER, *ORDER))
-    outcomes = outcomes_of([(at, pa.Table.from_pylist(rows, schema)) for at, rows in batches])
+    outcomes = encode_outcomes([(at, pa.Table.from_pylist(rows, schema)) for at, rows in batches])
     known = dict.fromkeys((0, 1), Resets(tuple(SNAPSHOTS), {"L": ["S1"]}))
-    return replayed(outcomes, AnswerChoices(outcomes.answers, plans, SNAPSHOTS), {}, known)
+    return replay_outcomes(outcomes, AnswerChoices(outcomes.answers, plans, SNAPSHOTS), {}, known)
 
 
 def went(put_seq: int, to: str, **cells) -> dict:
@@ -252,13 +252,13 @@ def went(put_seq: int, to: str, **cells) -> dict:
 
 def test_outcomes_are_replayed_by_put_seq_and_those_that_chose_nothing_move_nothing():
     rows = [went(5, "A", bound=True), went(3, "A"), went(2, "L"), went(1, "A")]
-    (memory,) = replay_of((NOT_KNOWN, [*rows, went(4, "B", reason=2051)])).memories.values()
+    (memory,) = replay_of((NOT_KNOWN, [*rows, went(4, "B", reason=2051)])).sender_states.values()
     assert memory == RoutingState(3, 5, {"S0"}, {("A", "TO.A"): (3, 100), ("L", "TO.L"): (2, 20)})
 
 
 def test_a_late_outcome_is_replayed_in_its_batch_and_takes_no_reset_back():
     first, late = [went(5, "A"), went(6, "B", snapshot_id="S2")], went(1, "B", out_of_order=True)
-    (memory,) = replay_of((1, [late]), (0, first)).memories.values()
+    (memory,) = replay_of((1, [late]), (0, first)).sender_states.values()
     assert memory == RoutingState(
         3, 6, {*SNAPSHOTS}, {("A", "TO.A"): (1, 0), ("B", "TO.B"): (3, 40)}
     )
@@ -275,4 +275,4 @@ def test_a_late_outcome_is_replayed_in_its_batch_and_takes_no_reset_back():
 )
 def test_a_memory_that_cannot_be_told_is_not_guessed(odd, why):
     found = replay_of((0, [went(1, "A")]), (NOT_KNOWN, [odd]))
-    assert (found.memories, why in found.untold["L"]) == ({}, True)
+    assert (found.sender_states, why in found.untold["L"]) == ({}, True)

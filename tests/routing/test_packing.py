@@ -9,7 +9,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from clwl_spark.pipeline.engines.embedded import distinct_requests, rejected_of
+from clwl_spark.pipeline.engines.embedded import packed_requests, write_rejected_file
 from clwl_spark.pipeline.engines.tasks import PackTask, RouteResult, pack
 from clwl_spark.pipeline.intake import by_arrow
 from clwl_spark.pipeline.intake.by_arrow import SPLIT_ROW, Split
@@ -53,7 +53,7 @@ def test_what_was_set_aside_is_said_when_a_message_needs_it(tmp_path: Path) -> N
 
 def test_all_that_was_said_is_known_by_its_id(tmp_path: Path) -> None:
     tasks = task(tmp_path, "4", ("A", "Q1")), task(tmp_path, "5", ("A", "Q1"), ("B", "Q1"))
-    found = distinct_requests(pack(x) for x in tasks)
+    found = packed_requests(pack(x) for x in tasks)
     assert [x.qmgr for x in found.values()] in (["A", "B"], ["B", "A"])
     assert [*found] == sorted(spark_hash(x) for x in found.values())
 
@@ -62,7 +62,7 @@ def test_rejected_messages_wait_on_disk_until_they_are_written(tmp_path: Path) -
     packed = pack(task(tmp_path, "6", ("A", "Q1"), *[("A", None)] * 5_000))
     assert len(pickle.dumps(packed)) < 5_000
     at = datetime(2026, 1, 1, tzinfo=UTC)
-    rows = rejected_of([packed], [], at, str(tmp_path / "rejected")).to_table()
+    rows = write_rejected_file([packed], [], at, str(tmp_path / "rejected")).to_table()
     assert rows["put_seq"].to_pylist() == [*range(1, 5_001)]
     assert rows["rejected_at"].unique().to_pylist() == [at]
 
@@ -76,7 +76,7 @@ def test_duplicates_are_stored_once_each_when_their_file_takes_several_batches(
     blocks = [pa.table({SPLIT_ROW: pa.array(x, pa.int32())}) for x in ([17, 3, 8], [11, 0, 12])]
     routed = RouteResult(duplicates={split.name: blocks})
     at = datetime(2026, 1, 1, tzinfo=UTC)
-    rows = rejected_of([], [routed], at, str(tmp_path / "rejected")).to_table().to_pylist()
+    rows = write_rejected_file([], [routed], at, str(tmp_path / "rejected")).to_table().to_pylist()
     assert sorted((x["put_seq"], x["object_name"], x["error"]) for x in rows) == [
         (x, f"Q{x}", "DUPLICATE") for x in (0, 3, 8, 11, 12, 17)
     ]

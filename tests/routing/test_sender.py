@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts
 from clwl_spark.routing.message_exit import MessageExit
-from clwl_spark.routing.sender import AT_ONCE, Balancing, ChoiceRows, choose_asking
+from clwl_spark.routing.sender import EXIT_CHUNK_MESSAGES, Balancing, ChoiceRows, choose_with_exit
 
 CHANNEL, WEIGHT = [0, 1, 2, 0, 0, 1, 2], [20, 50, 99, 20, 20, 50, 99]
 PLANS = [[[0, 1, 2]], [[3, 4], [5, 6]], [[]]]
@@ -60,7 +60,7 @@ def one_after_another(puts: list[Put], wish: Wish) -> tuple:
 
 
 def at_once(puts: list[Put], wish: Wish, asked: list[int]) -> tuple:
-    """The same by `choose_asking`; `asked` gets the number of choices of each question."""
+    """The same by `choose_with_exit`; `asked` gets the number of choices of each question."""
 
     def asks(standing: ChoiceRows):
         choices: dict[tuple, list[Row]] = {}
@@ -79,7 +79,7 @@ def at_once(puts: list[Put], wish: Wish, asked: list[int]) -> tuple:
     columns = (np.array(x, np.int32) for x in zip(*puts, strict=True))
     messages = Puts(*columns, np.arange(len(puts)), np.cumsum(copies) - copies)
     chosen, bound = np.full(copies.sum(), NOT_CHOSEN), np.zeros(copies.sum(), np.bool_)
-    choose_asking(messages, Balancing(choices, history, TTL), asks, chosen, bound)
+    choose_with_exit(messages, Balancing(choices, history, TTL), asks, chosen, bound)
     outcomes = [*zip(chosen.tolist(), bound.tolist(), strict=True)]
     return outcomes, history.counter[0], history.balance.tolist()
 
@@ -99,9 +99,9 @@ def test_routes_bindings_and_history_are_those_of_asking_each_in_its_turn(wish, 
 
 
 def test_many_messages_are_asked_about_in_parts_and_keep_their_places():
-    puts, wish, asked = [(0, 0, NO_KEY)] * (AT_ONCE + 9), WISHES["by the message"], []
+    puts, wish, asked = [(0, 0, NO_KEY)] * (EXIT_CHUNK_MESSAGES + 9), WISHES["by the message"], []
     assert at_once(puts, wish, asked) == one_after_another(puts, wish)
-    assert {*asked} == {AT_ONCE, 9}
+    assert {*asked} == {EXIT_CHUNK_MESSAGES, 9}
 
 
 def test_who_agrees_is_asked_once_and_not_about_what_is_bound_or_local():

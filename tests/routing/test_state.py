@@ -9,16 +9,16 @@ import pytest
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.pipeline.ledger.run_record import Run
-from clwl_spark.routing.blocks import bucket_of
-from clwl_spark.routing.history import (
+from clwl_spark.routing.blocks import bucket_for_qmgr
+from clwl_spark.routing.state import (
     STATE_SCHEMA,
     RoutingState,
     chosen_channels,
-    from_bytes,
-    from_state,
     history_table,
-    to_bytes,
-    to_state,
+    pack_bucket_state,
+    parse_state,
+    serialize_state,
+    unpack_bucket_state,
 )
 
 FRESH = RoutingState()
@@ -36,24 +36,24 @@ USED = RoutingState(
 
 @pytest.mark.parametrize("memory", [FRESH, USED])
 def test_a_memory_comes_back(memory: RoutingState) -> None:
-    assert from_bytes(to_bytes(memory)) == memory
+    assert parse_state(serialize_state(memory)) == memory
 
 
 def test_a_bucket_keeps_its_queue_managers_apart() -> None:
-    memories = {"QM1": to_bytes(USED), "QM9": to_bytes(FRESH)}
-    found = from_state("17", *to_state(memories))
-    assert {qmgr: from_bytes(x) for qmgr, x in found.items()} == {"QM1": USED, "QM9": FRESH}
+    memories = {"QM1": serialize_state(USED), "QM9": serialize_state(FRESH)}
+    found = unpack_bucket_state("17", *pack_bucket_state(memories))
+    assert {qmgr: parse_state(x) for qmgr, x in found.items()} == {"QM1": USED, "QM9": FRESH}
 
 
 def test_a_state_of_one_queue_manager_is_read_as_it_was_written() -> None:
     """Lakes that were routed before there were buckets go on."""
-    assert from_state("QM1", 1, to_bytes(USED)) == {"QM1": to_bytes(USED)}
+    assert unpack_bucket_state("QM1", 1, serialize_state(USED)) == {"QM1": serialize_state(USED)}
 
 
 @pytest.mark.fault(15)
 def test_a_state_of_a_later_version_is_refused() -> None:
     with pytest.raises(LakeStateError, match="version 3, but this release of clwl uses version 2"):
-        from_state("17", 3, b"")
+        unpack_bucket_state("17", 3, b"")
 
 
 def test_the_schema_of_the_state_never_changes() -> None:
@@ -79,8 +79,8 @@ def test_the_history_has_the_channels_that_were_chosen() -> None:
 def test_the_bucket_of_a_queue_manager_is_the_same_for_ever() -> None:
     """Another would lose its memory."""
     names = ("QM1", "QM2", "", "QM.ÄÖ")
-    assert [bucket_of(x, 256) for x in names] == ["231", "93", "0", "226"]
-    assert bucket_of("QM1", 0) == "QM1"
+    assert [bucket_for_qmgr(x, 256) for x in names] == ["231", "93", "0", "226"]
+    assert bucket_for_qmgr("QM1", 0) == "QM1"
 
 
 @pytest.mark.parametrize(("router_id", "buckets"), [("256-0af", 256), ("0af", 0), ("0-0af", 0)])
@@ -91,5 +91,5 @@ def test_a_checkpoint_says_how_many_buckets_it_has(router_id: str, buckets: int)
 
 def test_a_long_list_of_snapshots_is_stored_compressed() -> None:
     memory = replace(USED, brought={f"2026-snapshot-{x:05}" for x in range(10_000)})
-    assert len(to_bytes(memory)) < 40_000
-    assert from_bytes(to_bytes(memory)) == memory
+    assert len(serialize_state(memory)) < 40_000
+    assert parse_state(serialize_state(memory)) == memory

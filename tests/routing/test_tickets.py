@@ -5,7 +5,7 @@ import struct
 import pytest
 from pyspark.sql import functions as F
 
-from clwl_spark.routing.hops import ticket, unpacked
+from clwl_spark.routing.hops import pack_ticket, unpack_ticket
 from clwl_spark.spark.frames import frame_from_rows
 
 TYPES = (
@@ -17,8 +17,8 @@ TYPES = (
 def test_a_ticket_has_its_documented_layout_and_unpacks(spark, hop):
     trail = b"\xff\x00place." * (hop - 1)
     puts = [("QM", -7, "CTO.Ä", x, y, trail) for x, y in ((-1, None), (0, b""), (2**62, b"\xfe"))]
-    rows = frame_from_rows(spark, puts, TYPES).select(ticket(F.col("arrival")).alias("packed"))
-    found = rows.withColumns(unpacked(F.col("packed"), hop)).orderBy("put_seq").collect()
+    rows = frame_from_rows(spark, puts, TYPES).select(pack_ticket(F.col("arrival")).alias("packed"))
+    found = rows.withColumns(unpack_ticket(F.col("packed"), hop)).orderBy("put_seq").collect()
     assert [x[1:] for x in found] == puts
     text = "QM\x1f-7\x1fCTO.Ä".encode()
     for row in found:

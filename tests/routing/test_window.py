@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from clwl_spark.routing.blocks import WITH_IDS, to_ipc
-from clwl_spark.routing.window import Payloads, Slice, Spool, Window, in_order, is_ascending
+from clwl_spark.routing.window import Payloads, Slice, Spool, Window, is_ascending, sort_window
 
 
 class Message(NamedTuple):
@@ -49,7 +49,7 @@ def ordered(*blocks: list[Message]) -> Iterator[tuple[Window, Payloads]]:
         sender = np.array([x.sender for block in blocks for x in block], np.int32)
         payloads = Payloads(spool, WITH_IDS)
         window = Window.of(slices, sender, plan=sender + 10, key=sender + 20)
-        yield in_order(window, slices, payloads), payloads
+        yield sort_window(window, slices, payloads), payloads
 
 
 def messages_of(window: Window, blocks) -> list[Message]:
@@ -64,7 +64,7 @@ def place(message: Message) -> tuple:
 @given(st.lists(st.lists(MESSAGES, min_size=1, max_size=5), min_size=1, max_size=3))
 def test_each_message_comes_once_in_its_place_with_what_is_its_own(blocks):
     with ordered(*blocks) as (window, payloads):
-        ids = payloads.ids_of(window).to_pylist()
+        ids = payloads.lookup_message_ids(window).to_pylist()
     wanted = sorted(place(x) for block in blocks for x in block)
     assert [*map(place, messages_of(window, blocks))] == wanted
     assert [*zip(window.sender, window.put_seq, ids, window.put_time, strict=True)] == wanted

@@ -15,7 +15,7 @@ from worlds import put_rows
 from clwl_spark.cli import main
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Algorithm
-from clwl_spark.rules import eliminate
+from clwl_spark.rules import apply_rules
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.exit_examples import GOOD, prefer_channel, prefer_qmgr
 from clwl_spark.tables import MESSAGES
@@ -149,7 +149,7 @@ def test_a_put_disabled_or_absent_destination_is_not_preferred_and_one_row_wins(
     assert prefer_qmgr(rows, "QM9").count() == 6
     first = prefer_qmgr(rows, "QM3")
     assert {(row.plan_id, row.channel) for row in first.collect()} == {(1, "SECOND"), (2, "TO.QM3")}
-    judged = eliminate(rows, Algorithm.V9, lambda frame: prefer_qmgr(frame, "QM3"))
+    judged = apply_rules(rows, Algorithm.V9, lambda frame: prefer_qmgr(frame, "QM3"))
     assert {row.channel for row in judged.where("eliminated_by IS NULL").collect()} == {
         "SECOND", "TO.QM3",
     }  # fmt: skip

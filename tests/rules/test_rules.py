@@ -8,9 +8,9 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import ExitFunctionError
-from clwl_spark.mq.algorithm.rules import later_than_put_enabled
+from clwl_spark.mq.algorithm.rules import rules_after_put_enabled
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.rules import AFTER_EXIT, BEFORE_EXIT, eliminate
+from clwl_spark.rules import AFTER_EXIT, BEFORE_EXIT, apply_rules
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.rules.marking import CHOICE_KEY, choice_reason
 from clwl_spark.spark.materialize import Materialize, checkpoint, inline
@@ -130,7 +130,7 @@ def verdicts(spark: SparkSession) -> dict[str, list[int | None]]:
             for at, name in enumerate(named)
             for place, row in enumerate(CASES[name][1])
         ]
-        judged = eliminate(candidates(spark, *rows), algorithm)
+        judged = apply_rules(candidates(spark, *rows), algorithm)
         numbers = {row["status"]: row["eliminated_by"] for row in judged.collect()}
         for at, name in enumerate(named):
             found[name] = [numbers[f"{at}.{place}"] for place in range(len(CASES[name][1]))]
@@ -148,7 +148,7 @@ def test_rules_that_have_nothing_to_compare_are_left_out(
 ) -> None:
     for name, (algorithm, rows, numbers) in CASES.items():
         of = [row | {"status": str(place)} for place, row in enumerate(rows)]
-        judged = eliminate(keep(candidates(spark, *of)), algorithm)
+        judged = apply_rules(keep(candidates(spark, *of)), algorithm)
         found = {row["status"]: row["eliminated_by"] for row in judged.collect()}
         assert [found[str(x)] for x in range(len(rows))] == numbers, name
 
@@ -170,7 +170,7 @@ IN_ANOTHER_CLUSTER = {"instance_cluster": "K2", "channel_cluster": "K2"}
 def test_a_rule_needs_a_window_only_where_rows_that_it_compares_differ(
     spark, algorithm, other, windows, capsys
 ):
-    eliminate(checkpoint(candidates(spark, dest("A"), other)), algorithm).explain()
+    apply_rules(checkpoint(candidates(spark, dest("A"), other)), algorithm).explain()
     assert capsys.readouterr().out.count("WindowAggExec") == windows
 
 
@@ -178,7 +178,7 @@ def test_a_rule_needs_a_window_only_where_rows_that_it_compares_differ(
 @pytest.mark.usefixtures("two_partitions")
 @pytest.mark.parametrize("algorithm", list(Algorithm))
 def test_the_whole_ladder_costs_one_exchange(spark: SparkSession, algorithm: Algorithm) -> None:
-    judged = eliminate(candidates(spark, dest("A"), dest("B")), algorithm)
+    judged = apply_rules(candidates(spark, dest("A"), dest("B")), algorithm)
     plan = judged._jdf.queryExecution().executedPlan().toString()
     plan = plan.split("== Initial Plan ==")[-1]
     assert plan.count("Exchange hashpartitioning") == 1
@@ -193,8 +193,8 @@ def test_every_rule_says_where_it_comes_from() -> None:
 
 
 def _reason(spark: SparkSession, algorithm: Algorithm, *rows: dict[str, Any]) -> int:
-    judged = eliminate(candidates(spark, *rows), algorithm)
-    reason = choice_reason(later_than_put_enabled(algorithm)).alias("reason")
+    judged = apply_rules(candidates(spark, *rows), algorithm)
+    reason = choice_reason(rules_after_put_enabled(algorithm)).alias("reason")
     return int(judged.groupBy(*CHOICE_KEY).agg(reason).first()["reason"])
 
 
@@ -211,7 +211,7 @@ def keep_nothing_on_b(frame: DataFrame) -> DataFrame:
 
 def test_the_exit_takes_rows_away_after_rule_2(spark: SparkSession) -> None:
     rows = candidates(spark, dest("A"), dest("B"), dest("C", channel_cluster="J"))
-    judged = eliminate(rows, V9, keep_nothing_on_b)
+    judged = apply_rules(rows, V9, keep_nothing_on_b)
     found = {row["dest_qmgr"]: row["eliminated_by"] for row in judged.collect()}
     assert found == {"A": None, "B": 100, "C": 2}
 
@@ -220,5 +220,5 @@ def test_an_exit_that_cannot_be_used_is_refused(spark: SparkSession) -> None:
     with pytest.raises(ExitFunctionError, match="cannot be imported"):
         load_exit("no.such.module:f")
     with pytest.raises(ExitFunctionError, match="must return a DataFrame"):
-        eliminate(candidates(spark, dest("A")), V9, lambda frame: frame.select("plan_id"))
+        apply_rules(candidates(spark, dest("A")), V9, lambda frame: frame.select("plan_id"))
     assert load_exit("") is None

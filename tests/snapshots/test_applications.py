@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.snapshots.applications import application_findings
+from clwl_spark.snapshots.applications import find_unbalanced_applications
 from clwl_spark.tables import APPLICATION_STATUS
 
 MEMBERS = [{"cluster": "U", "qmgr": x} for x in "ABC"]
@@ -37,6 +37,6 @@ def summary(count, balanced, cluster="U", **more):
     ],
 )
 def test_findings(rows, kinds, part):
-    findings = application_findings(rows, MEMBERS, [])
+    findings = find_unbalanced_applications(rows, MEMBERS, [])
     assert [x.kind for x in findings] == kinds
     assert part in " ".join(x.detail for x in findings)

@@ -5,13 +5,13 @@ from datetime import UTC, datetime
 import pytest
 from mq.read.mqsc_texts import HEADER
 
-from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_by
+from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
 from clwl_spark.checks.gates.lint import lint_snapshot
-from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.snapshots.diff import compare
+from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
@@ -69,7 +69,7 @@ def lake(spark, tmp_path_factory):
 def authority(lake, object_name, object_qmgr="", **more):
     request = ExplainRequest("QM1", object_name, object_qmgr, snapshot_id="S1", **more)
     notes = [x for x in explain(lake, request).notes if x.startswith("put authority")]
-    assert [x for x in explain_by(PlanCache(), lake, request).notes if x in notes] == notes
+    assert [x for x in explain_cached(PlanCache(), lake, request).notes if x in notes] == notes
     return notes
 
 
@@ -97,7 +97,7 @@ def test_what_no_application_puts_has_no_such_note(lake):
 
 
 def test_lint_says_who_may_put_anywhere_and_which_record_has_no_effect(lake):
-    gates = load_gates(Scope.TOPOLOGY).only_lint()
+    gates = load_gates(GateScope.TOPOLOGY).only_lint()
     found = {x.gate: x.found.rows for x in lint_snapshot(lake, "S1", gates).results}
     (everywhere,) = found["put-to-every-cluster-object"]
     assert (everywhere["entity"], everywhere["detail"]) == (
@@ -122,7 +122,7 @@ def test_a_change_adds_to_the_records_of_its_base_and_deletes_them(lake, tmp_pat
     assert summary.changes == {"authorities": {"added": 0, "removed": 1, "changed": 2}}
     told = [
         (x["key"]["profile"], x["change"], x["old"], x["new"])
-        for x in compare(lake, "S1", "S2").changes
+        for x in compare_snapshots(lake, "S1", "S2").changes
     ]
     assert told == [
         ("APP.Q", "CHANGED", "PUT", "GET,PUT"),
@@ -139,7 +139,7 @@ def test_export_says_them_and_ingest_reads_them_back(lake, tmp_path, capsys):
     assert main(words) == 0
     capsys.readouterr()
     ingest(lake, [tmp_path / "out"], "S3", IngestOptions(NOON.replace(hour=14)))
-    assert compare(lake, "S1", "S3").changes == ()
+    assert compare_snapshots(lake, "S1", "S3").changes == ()
 
 
 def test_a_lake_without_authorities_has_no_such_table(spark, tmp_path):

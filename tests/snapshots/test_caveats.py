@@ -6,7 +6,7 @@ import pytest
 from mq.read.mqsc_texts import session
 
 from clwl_spark.errors import IngestError
-from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_of
+from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_with_role
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.snapshots import snapshot as module
 from clwl_spark.snapshots.snapshot import caveats_for, read_caveats
@@ -54,7 +54,7 @@ def test_every_attribute_that_is_not_modelled_yields_a_caveat(lake, tmp_path, mo
     assert (
         len({x.attribute for x in caveats})
         == len(caveats)
-        == len({y for x in ATTRIBUTES for y in columns_of(x, Role.CAVEAT)}) + 1
+        == len({y for x in ATTRIBUTES for y in columns_with_role(x, Role.CAVEAT)}) + 1
     )
 
     def chosen(kind, name, object_type="QUEUE"):

@@ -9,12 +9,12 @@ from deltalake import DeltaTable
 from small_worlds import qmgr, queue, rcvr
 from topology_frames import frames, write_snapshot
 
-from clwl_spark.pipeline.snapshots.write import Snapshot
+from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUES, TOPOLOGY
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
-HEAD = Snapshot("S1", NOON, "test")
+HEAD = SnapshotRow("S1", NOON, "test")
 QUEUE_NUMBERS = range(400)
 
 
@@ -65,7 +65,7 @@ def test_every_table_of_the_topology_keeps_its_feed(lake):
 
 def test_another_snapshot_costs_little(lake, spark):
     before = data_bytes(lake, "queues")
-    write_snapshot(lake, Snapshot("S2", NOON, "test"), frames(spark, *world(7)))
+    write_snapshot(lake, SnapshotRow("S2", NOON, "test"), frames(spark, *world(7)))
     # Its 400 rows compress well, since they come in the order of the keys.
     assert data_bytes(lake, "queues") - before < 400 * 40
 

@@ -3,9 +3,13 @@
 import pytest
 
 from clwl_spark.mq.read.records import SourcedRow
-from clwl_spark.mq.read.texts import read_states
-from clwl_spark.snapshots.qmgr_rows import key_of
-from clwl_spark.snapshots.qmgr_update import move, say_memberships, seen_of_new_repository
+from clwl_spark.mq.read.texts import parse_file
+from clwl_spark.snapshots.qmgr_rows import row_key
+from clwl_spark.snapshots.qmgr_update import (
+    fill_memberships,
+    move_between_clusters,
+    new_repository_keys,
+)
 from clwl_spark.snapshots.reading import as_table, count_changes
 
 MONDAY, TUESDAY = "2026-09-14 08.00.00", "2026-09-15 08.00.00"
@@ -22,7 +26,7 @@ def channel(cluster, observer="*", **more):
 
 
 def keyed(*rows):
-    return {key_of(table, row): row for table, row in rows}
+    return {row_key(table, row): row for table, row in rows}
 
 
 def told(row, **how):
@@ -31,7 +35,7 @@ def told(row, **how):
 
 def moved(before, *later, merging=False):
     rows = keyed(*before)
-    move(rows, "QM1", later, merging=merging)
+    move_between_clusters(rows, "QM1", later, merging=merging)
     return rows
 
 
@@ -86,7 +90,7 @@ def test_neither_a_display_nor_a_text_that_does_not_show_the_cluster_moves_anyth
 
 def memberships(text, *channels):
     rows = keyed(*channels)
-    say_memberships(rows, read_states(text, "qm1.mqsc", "QM1").states)
+    fill_memberships(rows, parse_file(text, "qm1.mqsc", "QM1").states)
     return [(row["qmtype"], row["suspended"]) for row in rows.values()]
 
 
@@ -127,8 +131,8 @@ FULL, PARTIAL = channel("K", qmtype="REPOS"), channel("K", qmtype="NORMAL")
 def test_a_new_repository_speaks_for_what_it_shows_of_others_in_that_cluster(before, after, is_new):
     shown = queue("K", "QM1", qmgr="QM2")
     rows = keyed(*after, shown, queue("J", "QM1", qmgr="QM2"), queue("K", "QM1"), queue("K"))
-    found = seen_of_new_repository(rows, {"cluster_channels": [x for _, x in before]}, "QM1")
-    assert found == ({key_of(*shown)} if is_new else set())
+    found = new_repository_keys(rows, {"cluster_channels": [x for _, x in before]}, "QM1")
+    assert found == ({row_key(*shown)} if is_new else set())
 
 
 def changed(before, after):

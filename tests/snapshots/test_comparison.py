@@ -8,8 +8,8 @@ import pytest
 
 from clwl_spark.mq.attributes import ATTRIBUTES, Role
 from clwl_spark.paths.changes.scope import changed_rows
-from clwl_spark.snapshots.comparison import STATE, effective_values, stored_values
-from clwl_spark.snapshots.diff import compare
+from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, effective_values, stored_values
+from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
@@ -27,7 +27,7 @@ def random_value(rng, attribute):
 @pytest.mark.parametrize("in_memory", [pytest.param(True, marks=pytest.mark.core), False])
 def test_diff_and_what_if_agree_on_random_changes(spark, monkeypatch, in_memory):
     rng, tables, expected = Random(SEED), {}, set()
-    for table in (x for x in STATE if x in ATTRIBUTES):
+    for table in (x for x in CONFIGURATION_TABLES if x in ATTRIBUTES):
         rows = []
         for at, attribute in enumerate([*ATTRIBUTES[table].values()] * 8):
             row = dict.fromkeys(TABLES[table].keys, str(at))
@@ -54,11 +54,11 @@ def test_diff_and_what_if_agree_on_random_changes(spark, monkeypatch, in_memory)
             min(x["key"].values()),
             x["attribute"] if x["change"] == "CHANGED" else x["change"],
         )
-        for x in compare(lake, "a", "b").changes
+        for x in compare_snapshots(lake, "a", "b").changes
     }
     by_what_if = {
         (x.table, min(x.to_json()["key"].values()), what)
-        for x in changed_rows(*(Snapshot.of(lake, side) for side in "ab"), STATE)
+        for x in changed_rows(*(Snapshot.of(lake, side) for side in "ab"), CONFIGURATION_TABLES)
         for what in (x.columns if x.before and x.after else ["ADDED" if x.after else "REMOVED"])
     }
     assert by_diff == by_what_if == expected, f"CLWL_SEED={SEED}"

@@ -6,10 +6,10 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 from readings import read_text
 
-from clwl_spark.mq.attributes import effective
-from clwl_spark.mq.syntax import cook_list
+from clwl_spark.mq.attributes import effective_value
+from clwl_spark.mq.syntax import unquote_list
 from clwl_spark.snapshots.definitions import DEFINING_TABLES, change_scripts
-from clwl_spark.snapshots.mqsc_writer import texts_of
+from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
 
 START = """ALTER QMGR REPOS(K) DEADQ(DLQ) CHLAUTH(ENABLED)
 DEFINE NAMELIST('Both') NAMES(K,'l') DESCR('it''s (two)')
@@ -63,8 +63,10 @@ def rows_of(*scripts):
 def meaning(tables):
     def value(table, column, stored):
         if column == "attributes":
-            return {x: y for x, text in json.loads(stored).items() if (y := cook_list(str(text)))}
-        return effective(table, column, stored)
+            return {
+                x: y for x, text in json.loads(stored).items() if (y := unquote_list(str(text)))
+            }
+        return effective_value(table, column, stored)
 
     return {
         repr((table, sorted((x, value(table, x, y)) for x, y in row.items() if x not in PLACES)))
@@ -85,7 +87,7 @@ def test_a_script_turns_either_snapshot_into_the_other(changes):
 
 
 def test_an_export_is_whole_without_secrets_and_fits_z_os():
-    (text,), left_out = texts_of("QM1", rows_of(START))
+    (text,), left_out = qmgr_file_contents("QM1", rows_of(START))
     assert (meaning(rows_of(text)), left_out) == (meaning(rows_of(START)), [])
     assert "hunter2" not in text
     assert max(map(len, text.splitlines())) <= 72
@@ -100,7 +102,7 @@ def test_a_partly_captured_channel_never_has_its_tls_reset():
         script = change_scripts(secured, partial)["QM1"]
         assert script.commands == []
         assert any("SSLCIPH" in x for x in script.limits)
-        (text,), _ = texts_of("QM1", partial)
+        (text,), _ = qmgr_file_contents("QM1", partial)
         assert "DEFINE CHANNEL(C) CHLTYPE(RCVR)" in text.splitlines()
         partial = rows_of(text)
 

@@ -8,8 +8,8 @@ from topology_frames import frames, write_snapshot
 
 from clwl_spark.errors import InputError, MissingLakeError
 from clwl_spark.pipeline.snapshots.listing import list_snapshots
-from clwl_spark.pipeline.snapshots.write import Snapshot
-from clwl_spark.snapshots.diff import compare, diff
+from clwl_spark.pipeline.snapshots.write import SnapshotRow
+from clwl_spark.snapshots.diff import compare_snapshots, diff_frame
 from clwl_spark.store.lake import Lake
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
@@ -33,8 +33,8 @@ AFTER = (
 @pytest.fixture(scope="module")
 def lake(spark, tmp_path_factory):
     lake = Lake(spark, str(tmp_path_factory.mktemp("diff") / "lake"))
-    write_snapshot(lake, Snapshot("S2", NOON, "b", base="S1"), frames(spark, *AFTER))
-    write_snapshot(lake, Snapshot("S1", NOON.replace(hour=11), "a"), frames(spark, *BEFORE))
+    write_snapshot(lake, SnapshotRow("S2", NOON, "b", base="S1"), frames(spark, *AFTER))
+    write_snapshot(lake, SnapshotRow("S1", NOON.replace(hour=11), "a"), frames(spark, *BEFORE))
     return lake
 
 
@@ -43,7 +43,7 @@ def queue_key(name, cluster):
 
 
 def test_every_attribute_that_changed_is_told_with_both_values(lake):
-    document = compare(lake, "S1", "S2").to_json()
+    document = compare_snapshots(lake, "S1", "S2").to_json()
     assert (document["from"], document["to"]) == ("S1", "S2")
     assert document["counts"] == {
         "queue_managers": {"added": 0, "removed": 0, "changed": 1},
@@ -67,15 +67,15 @@ def test_every_attribute_that_changed_is_told_with_both_values(lake):
 
 
 def test_a_snapshot_does_not_differ_from_itself(lake):
-    assert diff(lake, "S2", "S2").isEmpty()
-    assert compare(lake, "S1", "S1").to_json()["counts"] == {}
+    assert diff_frame(lake, "S2", "S2").isEmpty()
+    assert compare_snapshots(lake, "S1", "S1").to_json()["counts"] == {}
 
 
 def test_unknown_snapshots_are_refused_with_those_there_are(lake, spark, tmp_path):
     with pytest.raises(InputError, match=r"no snapshot 'S3'.*available: S1, S2"):
-        diff(lake, "S1", "S3")
+        diff_frame(lake, "S1", "S3")
     with pytest.raises(MissingLakeError):
-        diff(Lake(spark, str(tmp_path / "none")), "S1", "S2")
+        diff_frame(Lake(spark, str(tmp_path / "none")), "S1", "S2")
 
 
 def test_snapshots_are_listed_with_their_sizes_in_order_of_validity(lake):

@@ -8,11 +8,11 @@ from hypothesis import strategies as st
 from random_clusters import random_case
 from readings import read_texts
 
-from clwl_spark.mq.attributes import default_of
+from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.read.merge import KEYS
-from clwl_spark.snapshots.definitions import key_of
-from clwl_spark.snapshots.mqsc_writer import texts_of
-from clwl_spark.snapshots.qmgr_rows import owner
+from clwl_spark.snapshots.definitions import row_label
+from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
+from clwl_spark.snapshots.qmgr_rows import row_owner
 
 MQ_NAMES = st.text("ABCabc019./_%", min_size=1, max_size=20)
 STRINGS = st.text("ab/+#*() '-\"&<>[]{}=,;:é", max_size=30).map(lambda x: " ".join(x.split()))
@@ -25,10 +25,10 @@ def told(tables):
     by_owner = {}
     for table, rows in tables.items():
         for row in rows:
-            by_owner.setdefault(owner(row), {}).setdefault(table, []).append(row)
+            by_owner.setdefault(row_owner(row), {}).setdefault(table, []).append(row)
     sources, left_out = [], []
     for qmgr in sorted(by_owner):
-        texts, missing = texts_of(qmgr, by_owner[qmgr])
+        texts, missing = qmgr_file_contents(qmgr, by_owner[qmgr])
         sources += [(f"{qmgr}~{at}.mqsc", text) for at, text in enumerate(texts)]
         left_out += missing
     return sources, left_out
@@ -44,13 +44,13 @@ def differences(tables, reading):
             want[key] = got[key]
         if key[:2] == ("queue_managers", "*"):
             want[key] = {x: y if x in KEYS[key[0]] else None for x, y in got[key].items()}
-    found = {(key_of(key[0], {**want, **got}[key]), "") for key in want.keys() ^ got.keys()}
+    found = {(row_label(key[0], {**want, **got}[key]), "") for key in want.keys() ^ got.keys()}
     for key in want.keys() & got.keys():
         for column in want[key].keys() & got[key].keys():
-            default = default_of(key[0], column)
+            default = column_default(key[0], column)
             sides = {default if x[key][column] is None else x[key][column] for x in (want, got)}
             if len(sides) > 1 and column not in ("source", "altered"):
-                found.add((key_of(key[0], want[key]), column))
+                found.add((row_label(key[0], want[key]), column))
     return found
 
 
@@ -114,7 +114,7 @@ def test_when_an_object_was_altered_comes_back():
 )
 def test_what_no_text_can_say_is_named(table, row, column):
     _, (missing,) = told({table: [{"qmgr": "QM1", **row}]})
-    assert (missing.column, missing.row) == (column, key_of(table, {"qmgr": "QM1", **row}))
+    assert (missing.column, missing.row) == (column, row_label(table, {"qmgr": "QM1", **row}))
     assert str(missing).startswith(missing.row)
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from clwl_spark.errors import IngestError
 from clwl_spark.snapshots import input_files
-from clwl_spark.snapshots.input_files import read_here, sources_of
+from clwl_spark.snapshots.input_files import find_sources, read_sources
 from clwl_spark.snapshots.qmgr_update import Neighbours
 
 QUEUE = "DEFINE QLOCAL(APP.Q)\n"
@@ -34,16 +34,16 @@ def told():
 
 
 def qmgrs(sources, told):
-    found = read_here(sources, lambda *progress: told.append(progress))
+    found = read_sources(sources, lambda *progress: told.append(progress))
     return [name for file in found for name in file.qmgrs]
 
 
 def test_files_come_once_and_those_of_a_folder_in_order(folder):
     first = folder / "b" / "QM2.mqsc"
-    sources = sources_of([first, folder, folder])
+    sources = find_sources([first, folder, folder])
     assert sources.files == (first, folder / "a" / "QM1.mqsc")
     assert sources.named == f"{first}; {folder}; {folder}"
-    assert (sources.count, sources.are_many) == (2, False)
+    assert (sources.count, sources.needs_workers) == (2, False)
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ def test_files_come_once_and_those_of_a_folder_in_order(folder):
     ],
 )
 def test_an_observer_may_be_made_of_the_file_s_path(folder, told, observer, names):
-    assert qmgrs(sources_of([folder], observer), told) == names
+    assert qmgrs(find_sources([folder], observer), told) == names
     assert told == [("reading", 0, 2), ("reading", 2, 2)]
 
 
@@ -67,30 +67,30 @@ def test_standard_input_comes_last_and_has_no_name_to_make_an_observer_of(
         monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(text.encode())))
 
     type_in("Starting MQSC for queue manager QM9.\n" + QUEUE)
-    sources = sources_of([Path("-"), folder, Path("-")], "{stem}")
+    sources = find_sources([Path("-"), folder, Path("-")], "{stem}")
     assert (sources.count, sources.named) == (3, f"standard input; {folder}; standard input")
     assert qmgrs(sources, told) == ["QM1", "QM2", "QM9"]
     type_in(QUEUE)
     with pytest.raises(IngestError, match="standard input: the file does not name"):
-        qmgrs(sources_of([Path("-")], "{stem}"), told)
+        qmgrs(find_sources([Path("-")], "{stem}"), told)
     type_in(QUEUE)
-    assert qmgrs(sources_of([Path("-")], "QM1"), told) == ["QM1"]
+    assert qmgrs(find_sources([Path("-")], "QM1"), told) == ["QM1"]
 
 
 def test_files_in_ebcdic_are_read_by_their_name_for_it(tmp_path, told):
     path = tmp_path / "CSQ1.txt"
     path.write_bytes(QUEUE.replace("\n", "\x85").encode("cp037"))
-    assert qmgrs(sources_of([path], "{stem}", "cp037"), told) == ["CSQ1"]
+    assert qmgrs(find_sources([path], "{stem}", "cp037"), told) == ["CSQ1"]
     for none_of_texts in ("klingon", "hex", "undefined"):
         with pytest.raises(IngestError, match=f"unknown encoding '{none_of_texts}'"):
-            sources_of([path], encoding=none_of_texts)
+            find_sources([path], encoding=none_of_texts)
 
 
 def test_what_is_not_there_is_refused(tmp_path):
     with pytest.raises(IngestError, match=r"no such file or folder: .*gone"):
-        sources_of([tmp_path / "gone"])
+        find_sources([tmp_path / "gone"])
     with pytest.raises(IngestError, match="no files in"):
-        sources_of([tmp_path])
+        find_sources([tmp_path])
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="permissions")
@@ -103,18 +103,18 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path, told):
 
 
 def test_many_files_or_large_ones_are_for_the_workers(folder, monkeypatch):
-    sources = sources_of([folder])
+    sources = find_sources([folder])
     monkeypatch.setattr(input_files, "FEW_BYTES", 2 * len(QUEUE) - 1)
-    assert sources.are_many
+    assert sources.needs_workers
     monkeypatch.undo()
     monkeypatch.setattr(input_files, "FEW_FILES", 1)
-    assert sources.are_many
+    assert sources.needs_workers
     # One file cannot be shared out, and standard input is here alone.
-    assert not sources_of([folder / "a"]).are_many
+    assert not find_sources([folder / "a"]).needs_workers
 
 
 def test_only_receivers_tell_whose_a_channel_is():
-    (state,) = input_files.read_states(RECEIVERS, "x", "QM1").states
+    (state,) = input_files.parse_file(RECEIVERS, "x", "QM1").states
     assert [*Neighbours.of({}, [state]).receivers] == ["TO.QM1"]
     assert len(pickle.dumps(state)) < 2000
 
@@ -124,7 +124,7 @@ def test_a_file_whose_name_is_no_utf_8_is_passed_over_and_the_others_are_read(tm
     good, bad = tmp_path / "gr\u00fcn.mqsc", tmp_path / "gr\udcfcn.mqsc"
     for file in (good, bad):
         file.write_text(QUEUE)
-    found = sources_of([good, bad])
+    found = find_sources([good, bad])
     (passed,) = found.passed
     assert found.files == (good,)
     assert passed.file == str(tmp_path / "gr\ufffdn.mqsc")

@@ -6,12 +6,12 @@ import pytest
 from mq.read.mqsc_texts import HEADER
 
 from clwl_spark.checks.gates.lint import lint_snapshot
-from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
-from clwl_spark.paths.changes.apply import changed_by_words
+from clwl_spark.paths.changes.apply import apply_changes
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.snapshots.diff import compare
+from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
@@ -74,7 +74,7 @@ def test_a_change_alters_the_channels_of_its_base_and_deletes_them(lake, tmp_pat
     assert "OUT.2 is already defined as a SVR in the base" in refused["reason"]
     told = [
         (x["key"]["channel"], x["change"], x["attribute"], x["old"], x["new"])
-        for x in compare(lake, "S1", "S2").changes
+        for x in compare_snapshots(lake, "S1", "S2").changes
     ]
     assert ("OUT", "CHANGED", "xmitq", "FAR", "OTHER") in told
     assert {x[:2] for x in told} == {("OUT", "CHANGED"), ("BACK", "REMOVED"), ("NEW", "ADDED")}
@@ -93,7 +93,7 @@ def test_a_display_of_some_attributes_leaves_the_others(lake, tmp_path):
 
 def test_what_if_alters_them(lake, tmp_path):
     (folder,) = written(tmp_path, "script", QM1="ALTER CHANNEL(OUT) CHLTYPE(SDR) XMITQ(OTHER)\n")
-    sides = changed_by_words(lake, "S1", (), [folder / "QM1.mqsc"])
+    sides = apply_changes(lake, "S1", (), [folder / "QM1.mqsc"])
     before, after = (
         {x["channel"]: x["xmitq"] for x in side[TABLE].collect()}
         for side in (sides.before, sides.after)
@@ -106,12 +106,12 @@ def test_export_says_them_and_ingest_reads_them_back(lake, tmp_path, capsys):
     assert main(words) == 0
     capsys.readouterr()
     ingest(lake, [tmp_path / "out"], "S4", IngestOptions(NOON.replace(hour=15)))
-    assert compare(lake, "S1", "S4").changes == ()
+    assert compare_snapshots(lake, "S1", "S4").changes == ()
     assert rows(lake, "S4") == rows(lake, "S1")
 
 
 def test_lint_says_who_is_on_whose_queue(lake):
-    gates = load_gates(Scope.TOPOLOGY).only_lint()
+    gates = load_gates(GateScope.TOPOLOGY).only_lint()
     found = {x.gate: x.found.rows for x in lint_snapshot(lake, "S1", gates).results}
     (beside,) = found["sender-beside-cluster-senders"]
     (shared,) = found["senders-share-xmitq"]

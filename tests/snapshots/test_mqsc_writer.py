@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from clwl_spark.snapshots.mqsc_writer import displayed
+from clwl_spark.snapshots.mqsc_writer import display_output
 
 
 def queue(name="Q", observer="L", **more):
@@ -18,17 +18,17 @@ def channel(qmgr, **more):
 
 def objects(**rows):
     """The attributes of each object that L displays."""
-    shown = re.split(r"^AMQ.*\n", displayed("L", rows)[0], flags=re.MULTILINE)[1:]
+    shown = re.split(r"^AMQ.*\n", display_output("L", rows)[0], flags=re.MULTILINE)[1:]
     return [dict(re.findall(r"(\w+)\(([^)]*)\)", x)) for x in shown]
 
 
 def left_out(**rows):
-    return [(x.row, x.column) for x in displayed("L", rows)[1]]
+    return [(x.row, x.column) for x in display_output("L", rows)[1]]
 
 
 def test_definitions_and_what_others_see_are_not_displayed():
-    assert displayed("L", {"queues": [queue(observer="*"), queue(observer="B")]}) == ("", [])
-    assert displayed("L", {}) == ("", [])
+    assert display_output("L", {"queues": [queue(observer="*"), queue(observer="B")]}) == ("", [])
+    assert display_output("L", {}) == ("", [])
 
 
 def test_objects_stand_in_the_order_of_their_keys():
@@ -40,7 +40,7 @@ def test_objects_stand_in_the_order_of_their_keys():
 @pytest.mark.parametrize(("length", "lines"), [(32, 3), (33, 4), (48, 4)])
 def test_attributes_stand_in_two_columns_and_a_long_one_in_a_line_of_its_own(length, lines):
     name = "Q" * length
-    text, _ = displayed("L", {"queues": [queue(name, clwlrank=1)]})
+    text, _ = display_output("L", {"queues": [queue(name, clwlrank=1)]})
     shown = text.splitlines()[1:]
     assert len(shown) == lines
     assert {x.start() for line in shown for x in re.finditer(r"\S+", line)} == {3, 43}
@@ -99,13 +99,13 @@ def view(table, whole):
 
 def test_the_command_of_a_whole_view_stands_once_before_its_first_object():
     rows = {"cluster_channels": [channel("A")], "queues": [queue("M"), queue("N")]}
-    text, _ = displayed("L", {**rows, "views": [view("queues", whole=True)]})
+    text, _ = display_output("L", {**rows, "views": [view("queues", whole=True)]})
     heads = re.findall(r"^(AMQ\d+|DISPLAY.*)", text, flags=re.MULTILINE)
     assert heads == ["AMQ8441", "DISPLAY QCLUSTER(*) ALL", "AMQ8409", "AMQ8409"]
 
 
 def test_a_view_that_is_not_whole_or_has_no_object_is_named_as_left_out():
     views = [view("queues", whole=False), view("cluster_channels", whole=True)]
-    text, missing = displayed("L", {"queues": [queue()], "views": views})
+    text, missing = display_output("L", {"queues": [queue()], "views": views})
     assert "DISPLAY" not in text
     assert [x.row for x in missing] == ["views (L, cluster_channels)", "views (L, queues)"]

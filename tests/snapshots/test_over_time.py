@@ -14,7 +14,7 @@ from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.pipeline.snapshots.listing import list_snapshots
 from clwl_spark.pipeline.snapshots.write import DROPPED, withdraw
 from clwl_spark.snapshots import input_files
-from clwl_spark.snapshots.diff import compare
+from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUES, SNAPSHOTS
 
@@ -68,7 +68,7 @@ def test_a_change_alone_makes_a_snapshot_of_its_base(lake, folder):
     options = IngestOptions(observer="QM1", base="S1")
     summary = ingest(lake, [folder / "change.mqsc"], "S2", options)
     assert (summary.rejects, summary.rows["queues"], summary.rows["cluster_channels"]) == ((), 1, 1)
-    assert told(compare(lake, "S1", "S2")) == {
+    assert told(compare_snapshots(lake, "S1", "S2")) == {
         ("APP.Q", "CHANGED", "clwlrank", 7),
         ("OLD.Q", "REMOVED"),
         ("TO.QM1", "CHANGED", "suspended", True),
@@ -84,7 +84,7 @@ def test_another_change_to_the_base_is_merged_into_what_was_made_of_it(lake, fol
     other.write_text("ALTER QLOCAL(APP.Q) PUT(DISABLED)\n")
     for script in (folder / "change.mqsc", other):
         ingest(lake, [script], "S3", IngestOptions(observer="QM1", base="S1"))
-    assert told(compare(lake, "S2", "S3")) == {("APP.Q", "CHANGED", "put_enabled", False)}
+    assert told(compare_snapshots(lake, "S2", "S3")) == {("APP.Q", "CHANGED", "put_enabled", False)}
     with pytest.raises(InputError, match="no snapshot 'S9'"):
         ingest(lake, [other], "S4", IngestOptions(observer="QM1", base="S9"))
 
@@ -97,7 +97,7 @@ def test_workers_read_many_files_to_the_same_rows_and_rejects(lake, folder, monk
     own = dict.fromkeys(("snapshot_id", "notes"))  # The notes name the snapshots that it replaces.
     assert spread.to_json() | own == here.to_json() | own
     assert [reject.line for reject in spread.rejects] == [5]
-    assert compare(lake, "here", "spread").changes == ()
+    assert compare_snapshots(lake, "here", "spread").changes == ()
     sources = {row.source for row in lake.read("queues").where("snapshot_id = 'spread'").collect()}
     assert f"{folder / 'whole' / 'QM1' / 'dump [1].mqsc'}:3" in sources
     before = versions(lake)

@@ -8,7 +8,7 @@ from mq.read.mqsc_texts import clusqmgr, queue, session
 from worlds import put_rows
 
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.snapshots.export import export
+from clwl_spark.snapshots.export import export_snapshot
 
 NOON = datetime(2024, 5, 6, 12, tzinfo=UTC)
 DUMP = """* Queue manager name: {0}
@@ -244,7 +244,7 @@ def test_a_null_that_another_program_displays_is_exported_as_the_default(world):
     defined = {**head, "observer": "*", "clwlrank": 5, "put_enabled": False}
     put_rows(world.lake, "queues", [defined, {**head, "observer": "QM1", "clwlprty": 4}])
     put_rows(world.lake, "snapshots", [{"snapshot_id": "S", "valid_from": NOON, "status": "VALID"}])
-    (text,) = export(world.lake, "S", None, None).texts
+    (text,) = export_snapshot(world.lake, "S", None, None).texts
     world.take(text, snapshot="BACK")
     (row,) = world.queue(snapshot="BACK")
     assert (row["clwlrank"], row["put_enabled"], row["clwlprty"]) == (0, True, 4)
@@ -252,5 +252,5 @@ def test_a_null_that_another_program_displays_is_exported_as_the_default(world):
 
 def test_a_queue_manager_that_begins_with_a_dot_is_exported_to_a_file_that_is_read(world, tmp_path):
     world.take(DUMP.format("../QM", ""))
-    files = export(world.lake, "S", None, tmp_path / "out").files
+    files = export_snapshot(world.lake, "S", None, tmp_path / "out").files
     assert [x.name for x in files] == ["%2E.%2FQM.mqsc"]

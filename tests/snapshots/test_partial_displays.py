@@ -9,7 +9,7 @@ import pytest
 from mq.read.mqsc_texts import session, two_columns
 from reference import Reference
 
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.tables import MESSAGES, TOPOLOGY_TABLES
 
@@ -22,7 +22,7 @@ HEADS = {
 
 
 def read(*texts, base=None, merging=False):
-    files = [read_states(text, f"file{at}") for at, text in enumerate(texts)]
+    files = [parse_file(text, f"file{at}") for at, text in enumerate(texts)]
     content = read_snapshot(files, "S", base, merging=merging)
     assert content.rejects == []
     return content.tables
@@ -231,9 +231,9 @@ def test_a_recreated_queue_manager_keeps_both_qmids_and_its_current_channel(orde
 @pytest.mark.parametrize(("cluster", "strings"), [("K", ["news/x"]), ("J", []), ("' '", [])])
 def test_a_subscription_can_name_a_topic_that_is_shared_in_its_cluster(cluster, strings):
     dump = f"{DUMP}DEFINE TOPIC(T) TOPICSTR('news') CLUSTER({cluster})"
-    sub = read_states("DEFINE SUB(S) TOPICOBJ(T) TOPICSTR('x') DEST(Q)", "sub", "B")
+    sub = parse_file("DEFINE SUB(S) TOPICOBJ(T) TOPICSTR('x') DEST(Q)", "sub", "B")
     for content in (
-        read_snapshot([sub, read_states(dump, "d")]),
+        read_snapshot([sub, parse_file(dump, "d")]),
         read_snapshot([sub], base=read(dump)),
     ):
         assert content.tables["subscriptions"]["topicstr"].to_pylist() == strings

@@ -2,9 +2,9 @@
 
 import pytest
 
-from clwl_spark.mq.read.texts import read_states
-from clwl_spark.snapshots.qmgr_rows import by_table
-from clwl_spark.snapshots.qmgr_update import Neighbours, settle
+from clwl_spark.mq.read.texts import parse_file
+from clwl_spark.snapshots.qmgr_rows import group_by_table
+from clwl_spark.snapshots.qmgr_update import Neighbours, apply_qmgr_files
 from clwl_spark.tables import TABLES
 
 BASE = """
@@ -42,10 +42,10 @@ class World:
         states = [
             state
             for at, text in enumerate(texts)
-            for state in read_states(text, f"file{at}.txt", "QM1").states
+            for state in parse_file(text, f"file{at}.txt", "QM1").states
         ]
-        settled = settle(
-            "QM1", states, by_table(self.rows), Neighbours(self.owners), merging=merging
+        settled = apply_qmgr_files(
+            "QM1", states, group_by_table(self.rows), Neighbours(self.owners), merging=merging
         )
         self.rows = [
             (key[0], {name: row.get(name) for name in TABLES[key[0]].names})
@@ -57,7 +57,7 @@ class World:
         self.rows = [x for x in self.rows if x[0] != "definitions"]
 
     def table(self, name):
-        return by_table(self.rows).get(name, [])
+        return group_by_table(self.rows).get(name, [])
 
     def queue(self, name, *columns):
         """Values of a queue's rows by cluster."""

@@ -7,12 +7,12 @@ import pytest
 from mq.read.mqsc_texts import HEADER, session, two_columns
 
 from clwl_spark.checks.gates.lint import lint_snapshot
-from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
-from clwl_spark.paths.changes.apply import NothingHitError, changed_to
+from clwl_spark.paths.changes.apply import NothingHitError, sides_from_snapshots
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.snapshots.diff import diff
+from clwl_spark.snapshots.diff import diff_frame
 from clwl_spark.store.lake import Lake
 
 COMMANDS = "SYSTEM.CLUSTER.COMMAND.QUEUE"
@@ -20,7 +20,7 @@ DEFINED = HEADER.format(qmgr="QM1") + (
     "DEFINE CHANNEL(TO.QM1) CHLTYPE(CLUSRCVR) CLUSTER(K) CONNAME('one')\n"
     "REFRESH CLUSTER(K) REPOS(NO)\n"
 )
-LINT = load_gates(Scope.TOPOLOGY).only_lint()
+LINT = load_gates(GateScope.TOPOLOGY).only_lint()
 
 
 def shown(depth, handles=1):
@@ -57,12 +57,12 @@ def test_counts_of_a_moment_make_no_snapshot_another_one(lake, tmp_path):
     ingest(lake, [texts(tmp_path, "a", 5)], "S1", at(10))
     ingest(lake, [texts(tmp_path, "b", 9)], "S2", at(11))
     assert lake.read("queue_status").count() == 2
-    assert diff(lake, "S1", "S2").isEmpty()
+    assert diff_frame(lake, "S1", "S2").isEmpty()
     with pytest.raises(NothingHitError):
-        changed_to(lake, "S1", "S2")
+        sides_from_snapshots(lake, "S1", "S2")
     for name, depth, handles in (("full", 5000, 1), ("unread", 5, 0)):
         ingest(lake, [texts(tmp_path, name, depth, handles)], name, at(12 + handles))
-        assert changed_to(lake, "S1", name).changed.snapshot_id == name
+        assert sides_from_snapshots(lake, "S1", name).changed.snapshot_id == name
 
 
 def test_a_depth_that_does_not_fall_is_told_and_one_that_falls_is_not(lake, tmp_path):

@@ -6,7 +6,7 @@ import pytest
 from mq.read.mqsc_texts import queue, session, two_columns
 
 import clwl_spark as cw
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.snapshots.reading import read_snapshot
 
 RECEIVER = "DEFINE CHANNEL(TO.{0}) CHLTYPE(CLUSRCVR) CONNAME('{0}') CLUSTER(K)\n"
@@ -42,10 +42,10 @@ def display(what, name="OTHER"):
 
 def read(*texts, base=None, merging=False):
     files = [
-        read_states(x, f"{at}.txt", "SRV" if x == SCRIPT else None) for at, x in enumerate(texts)
+        parse_file(x, f"{at}.txt", "SRV" if x == SCRIPT else None) for at, x in enumerate(texts)
     ]
     return read_snapshot(
-        [read_states(FULL, "FR.mqsc", "FR"), *files], "S", base, merging=merging
+        [parse_file(FULL, "FR.mqsc", "FR"), *files], "S", base, merging=merging
     ).tables
 
 

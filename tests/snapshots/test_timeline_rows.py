@@ -12,14 +12,14 @@ from worlds import put_rows
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.pipeline.maintenance.deletion import drop_snapshot
 from clwl_spark.pipeline.snapshots.write import (
-    Moment,
     RowChange,
-    Snapshot,
+    SnapshotRow,
+    TimelineStep,
     first_used,
-    line_of,
-    refuse_followed,
-    refuse_steps,
-    write_moments,
+    read_timeline,
+    require_no_later_steps,
+    require_no_timeline,
+    write_timeline,
 )
 
 CHANNEL = {"observer": "*", "qmgr": "A", "channel": "TO.A", "cluster": "K"}
@@ -30,7 +30,7 @@ GONE = RowChange("channel_status", STATUS, "REMOVED", "events.json:2")
 
 
 def moment(name, hours, *changes):
-    return Moment(name, NOON + timedelta(hours=hours), changes)
+    return TimelineStep(name, NOON + timedelta(hours=hours), changes)
 
 
 def rooted(spark, folder):
@@ -49,8 +49,8 @@ def rooted(spark, folder):
 def with_line(spark, folder):
     """Z, M and B follow S1, written in two parts; their names are not in their order."""
     lake = rooted(spark, folder)
-    write_moments(lake, line_of(lake, "S1"), [moment("Z", 1, STOP), moment("M", 2, WEIGHT)])
-    write_moments(lake, line_of(lake, "S1"), [moment("B", 3, WEIGHT, GONE)])
+    write_timeline(lake, read_timeline(lake, "S1"), [moment("Z", 1, STOP), moment("M", 2, WEIGHT)])
+    write_timeline(lake, read_timeline(lake, "S1"), [moment("B", 3, WEIGHT, GONE)])
     return lake
 
 
@@ -64,15 +64,15 @@ def of(lake, table, snapshot_id):
 
 
 def test_a_line_ends_with_the_last_that_was_written_or_else_with_its_root(lake):
-    line = line_of(lake, "S1")
+    line = read_timeline(lake, "S1")
     assert (line.root.snapshot_id, line.last) == ("S1", "B")
-    assert line.last_from - line_of(lake, "APART").last_from == timedelta(hours=4)
-    assert line_of(lake, "APART").last == "APART"
+    assert line.last_from - read_timeline(lake, "APART").last_from == timedelta(hours=4)
+    assert read_timeline(lake, "APART").last == "APART"
 
 
 def test_a_line_is_not_begun_in_its_middle(lake):
     with pytest.raises(UsageError, match="timeline starts from, 'S1'"):
-        line_of(lake, "M")
+        read_timeline(lake, "M")
 
 
 def test_each_has_the_one_before_as_its_base_as_that_was_loaded(lake):
@@ -105,29 +105,29 @@ def test_a_snapshot_is_read_with_all_changes_up_to_it(lake):
 
 def test_changes_that_a_killed_run_left_without_a_head_are_written_anew(spark, tmp_path):
     lake = rooted(spark, tmp_path)
-    write_moments(lake, line_of(lake, "S1"), [moment("Z", 1, STOP)])
+    write_timeline(lake, read_timeline(lake, "S1"), [moment("Z", 1, STOP)])
     lake.delete("snapshots", "snapshot_id", "Z")
-    write_moments(lake, line_of(lake, "S1"), [moment("Z", 1, WEIGHT)])
+    write_timeline(lake, read_timeline(lake, "S1"), [moment("Z", 1, WEIGHT)])
     assert [x["table"] for x in of(lake, "snapshot_changes", "Z")] == ["cluster_channels"]
 
 
 @pytest.mark.parametrize("name", ["S1", "M", "B"])
 def test_no_snapshot_of_a_line_may_change_but_any_other(lake, name):
-    refuse_steps(lake, ["APART", "NEW"])
+    require_no_timeline(lake, ["APART", "NEW"])
     with pytest.raises(LakeStateError, match=f"snapshot '{name}' .* another snapshot name"):
-        refuse_steps(lake, ["APART", name])
+        require_no_timeline(lake, ["APART", name])
 
 
 @pytest.mark.parametrize(("name", "later"), [("S1", 3), ("Z", 2), ("M", 1)])
 def test_what_is_followed_says_by_how_many_and_which_to_drop_first(lake, name, later):
     with pytest.raises(LakeStateError, match=f"because {later} .* the last, 'B'"):
-        refuse_followed(lake, name)
+        require_no_later_steps(lake, name)
 
 
 def test_the_end_of_a_line_is_dropped_with_its_changes_and_others_stay(spark, tmp_path):
     lake = with_line(spark, tmp_path)
     assert drop_snapshot(lake, "B") == drop_snapshot(lake, "APART") == []
-    assert line_of(lake, "S1").last == "M"
+    assert read_timeline(lake, "S1").last == "M"
     assert of(lake, "snapshot_changes", "B") == of(lake, "cluster_channels", "APART") == []
     assert len(of(lake, "cluster_channels", "M")) == 2
 
@@ -149,5 +149,5 @@ def test_a_snapshot_on_either_side_of_a_reset_stays(spark, tmp_path, column):
     with pytest.raises(
         LakeStateError, match="cannot be changed, because messages were already routed"
     ):
-        write_snapshot(lake, Snapshot("S1", NOON, "emptied"), {})
+        write_snapshot(lake, SnapshotRow("S1", NOON, "emptied"), {})
     assert len(of(lake, "cluster_channels", "S1")) == 2

@@ -2,7 +2,7 @@
 
 from clwl_spark.pipeline.snapshots.ingest import ingest
 from clwl_spark.snapshots import input_files
-from clwl_spark.snapshots.diff import compare
+from clwl_spark.snapshots.diff import compare_snapshots
 from clwl_spark.store.lake import Lake
 
 
@@ -21,11 +21,11 @@ def test_only_changed_files_are_read_again(spark, tmp_path, monkeypatch):
     def files_read(path=folder):
         summaries = []
         for snapshot, are_many in (("whole", False), ("quick", True)):
-            monkeypatch.setattr(input_files.Sources, "are_many", are_many)
+            monkeypatch.setattr(input_files.Sources, "needs_workers", are_many)
             read.clear()
             summaries.append(ingest(lake, [path], snapshot).to_json() | {"snapshot_id": ""})
         assert summaries[0] == summaries[1]
-        assert compare(lake, "whole", "quick").changes == ()
+        assert compare_snapshots(lake, "whole", "quick").changes == ()
         return " ".join(sorted(read))
 
     monkeypatch.setattr(input_files, "map_in_processes", recording)
@@ -40,7 +40,7 @@ def test_only_changed_files_are_read_again(spark, tmp_path, monkeypatch):
     assert files_read() == "A B C"
     write("B2", "DEFINE QLOCAL(Q)")
     assert files_read() == "A B B2 C"
-    monkeypatch.setattr(input_files.Sources, "are_many", False)
+    monkeypatch.setattr(input_files.Sources, "needs_workers", False)
     for snapshot in ("whole", "quick"):
         ingest(lake, [write("B", "ALTER QLOCAL(Q) PUT(DISABLED)", tmp_path)], snapshot)
     assert files_read() == "A B B2 C"

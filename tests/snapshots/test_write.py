@@ -13,7 +13,7 @@ from clwl_spark.errors import (
     MissingColumnsError,
     TopologyError,
 )
-from clwl_spark.pipeline.snapshots.write import Snapshot, write_topology
+from clwl_spark.pipeline.snapshots.write import SnapshotRow, write_topology
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import ROUTE_PLANS
 
@@ -37,7 +37,7 @@ def lake(spark, tmp_path_factory):
 def written(lake, spark):
     """Two snapshots of one world, the second with a name that SQL could stumble over."""
     for name in ("S1", ODD_NAME):
-        counts = write_snapshot(lake, Snapshot(name, NOON, "test"), frames(spark, *WORLD))
+        counts = write_snapshot(lake, SnapshotRow(name, NOON, "test"), frames(spark, *WORLD))
     return counts
 
 
@@ -56,7 +56,7 @@ def test_a_snapshot_has_the_rows_that_were_written(written, lake):
 @pytest.mark.usefixtures("written")
 def test_the_same_rows_again_change_nothing(lake, spark):
     before = versions(lake)
-    write_snapshot(lake, Snapshot(ODD_NAME, NOON, "elsewhere"), frames(spark, *WORLD))
+    write_snapshot(lake, SnapshotRow(ODD_NAME, NOON, "elsewhere"), frames(spark, *WORLD))
     assert versions(lake) == before
 
 
@@ -65,7 +65,7 @@ def test_other_rows_replace_only_the_snapshot_s_own(lake, spark):
     others = rows_of(lake, "cluster_channels", "S1")
     before = versions(lake)
     fewer = frames(spark, *WORLD[:2], *WORLD[3:])
-    write_snapshot(lake, Snapshot(ODD_NAME, NOON, "test"), fewer)
+    write_snapshot(lake, SnapshotRow(ODD_NAME, NOON, "test"), fewer)
     after = versions(lake)
     assert len(rows_of(lake, "cluster_channels", ODD_NAME)) == 1
     assert rows_of(lake, "cluster_channels", "S1") == others
@@ -74,7 +74,7 @@ def test_other_rows_replace_only_the_snapshot_s_own(lake, spark):
         "cluster_channels": 1,
         "snapshots": 2,
     }
-    write_snapshot(lake, Snapshot(ODD_NAME, NOON, "test"), frames(spark, *WORLD))
+    write_snapshot(lake, SnapshotRow(ODD_NAME, NOON, "test"), frames(spark, *WORLD))
 
 
 REFUSED = {
@@ -103,7 +103,7 @@ def test_rows_that_mq_could_not_have_are_refused_and_nothing_is_written(what, la
     definition, table, column, value, reason = REFUSED[what]
     before = versions(lake)
     with pytest.raises(TopologyError) as refused:
-        write_snapshot(lake, Snapshot("BAD", NOON, "test"), frames(spark, *WORLD, definition))
+        write_snapshot(lake, SnapshotRow("BAD", NOON, "test"), frames(spark, *WORLD, definition))
     error = refused.value
     assert (error.table, error.column, error.value) == (table, column, value)
     owner = definition[1]["qmgr"]
@@ -117,24 +117,24 @@ def test_a_wide_integer_is_refused_as_out_of_range(lake, spark):
     wide = frames(spark, *WORLD)
     wide["queues"] = wide["queues"].withColumn("clwlrank", F.lit(9999999999))
     with pytest.raises(TopologyError, match="'9999999999' is out of range"):
-        write_snapshot(lake, Snapshot("BAD", NOON, "test"), wide)
+        write_snapshot(lake, SnapshotRow("BAD", NOON, "test"), wide)
 
 
 @pytest.mark.usefixtures("written")
 def test_frames_that_are_no_topology_are_refused(lake, spark):
-    snapshot = Snapshot("BAD", NOON, "test")
+    snapshot = SnapshotRow("BAD", NOON, "test")
     good = frames(spark, *WORLD)
     with pytest.raises(InputError, match="messages"):
         write_snapshot(lake, snapshot, {"messages": good["queues"]})
     with pytest.raises(MissingColumnsError, match="clwlprty"):
         write_snapshot(lake, snapshot, {"queues": good["queues"].drop("clwlprty")})
     with pytest.raises(TopologyError, match="status"):
-        write_snapshot(lake, Snapshot("BAD", NOON, "test", "GOOD"), good)
+        write_snapshot(lake, SnapshotRow("BAD", NOON, "test", "GOOD"), good)
 
 
 @pytest.mark.usefixtures("written")
 def test_a_snapshot_that_routing_used_stays_as_it_is(lake, spark):
-    snapshot = Snapshot("USED", NOON, "test")
+    snapshot = SnapshotRow("USED", NOON, "test")
     write_snapshot(lake, snapshot, frames(spark, *WORLD))
     plan = {"plan_id": 1, "snapshot_id": "USED"}
     row = tuple(plan.get(name) for name in ROUTE_PLANS.names)
@@ -144,7 +144,7 @@ def test_a_snapshot_that_routing_used_stays_as_it_is(lake, spark):
     write_snapshot(lake, snapshot, frames(spark, *WORLD))
     with pytest.raises(LakeStateError, match=r"'USED'.*already routed with it"):
         write_snapshot(lake, snapshot, frames(spark, *WORLD[1:]))
-    later = Snapshot("USED", NOON + timedelta(hours=1), "test")
+    later = SnapshotRow("USED", NOON + timedelta(hours=1), "test")
     with pytest.raises(LakeStateError, match="already routed with it"):
         write_snapshot(lake, later, frames(spark, *WORLD))
     assert versions(lake) == before

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from clwl_spark.spark.command_session import commanded
+from clwl_spark.spark.command_session import stopping_on_signal
 from clwl_spark.spark.signals import on_stop
 
 
@@ -26,7 +26,7 @@ def test_a_signal_cancels_what_other_threads_wait_for(spark):
             threading.Timer(1, os.kill, (os.getpid(), signal.SIGTERM)).start()
             jobs[0].result()
 
-    with pytest.raises(SystemExit), on_stop(end), commanded(spark, verbose=True):
+    with pytest.raises(SystemExit), on_stop(end), stopping_on_signal(spark, verbose=True):
         work()
     assert all("cancel" in str(x.exception()) for x in jobs)
     assert spark.range(3).count() == 3

@@ -6,7 +6,7 @@ import pyarrow as pa
 import pytest
 
 from clwl_spark.spark.frames import INLINE_BYTES, frame_from_arrow
-from clwl_spark.spark.materialize import alike, checkpoint, inline
+from clwl_spark.spark.materialize import checkpoint, constant_columns, inline
 
 COPIES = 20
 MOST_OF_A_PLAN = 128 * 2**20
@@ -29,17 +29,17 @@ def test_columns_are_alike_in_rows_that_are_kept(spark):
     rows = {"a": [1, 1], "b": [1, 2], "c": ["x", None], "d": [None, None], "e": [True, True]}
     table = pa.table(rows | {"d": pa.nulls(2, pa.int64())})
     frame = frame_from_arrow(spark, table)
-    assert alike(inline(frame), [*rows]) == {"a", "d", "e"}
-    assert {"a", "e"} <= alike(checkpoint(frame), [*rows]) <= {"a", "d", "e"}
-    assert alike(spark.range(1), ["id"]) == frozenset()
+    assert constant_columns(inline(frame), [*rows]) == {"a", "d", "e"}
+    assert {"a", "e"} <= constant_columns(checkpoint(frame), [*rows]) <= {"a", "d", "e"}
+    assert constant_columns(spark.range(1), ["id"]) == frozenset()
 
 
 @pytest.mark.parametrize("keep", [inline, checkpoint])
 def test_columns_are_alike_within_groups(spark, keep):
     rows = {"of": [1, 1, 2], "a": [5, 5, 6], "b": [5, 6, 6], "c": ["x", None, "x"]}
     kept = keep(frame_from_arrow(spark, pa.table(rows)))
-    assert alike(kept, ["a", "b", "c"], ["of"]) == {"a"}
-    assert not alike(kept, ["a", "b", "c"])
+    assert constant_columns(kept, ["a", "b", "c"], ["of"]) == {"a"}
+    assert not constant_columns(kept, ["a", "b", "c"])
 
 
 @pytest.mark.parametrize("rows", [0, 2])

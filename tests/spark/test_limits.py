@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.spark.conf import limit, limited_to, setting, with_settings
+from clwl_spark.spark.conf import limit_to_serverless, serverless_folder, setting, with_settings
 from clwl_spark.spark.materialize import checkpoint, persisted, releasing
 
 pytestmark = pytest.mark.spark
@@ -14,10 +14,10 @@ TAKEN, REFUSED = "spark.sql.shuffle.partitions", "spark.sql.codegen.wholeStage"
 def rows(spark, tmp_path):
     """The folder that a limited session keeps rows in."""
     folder = tmp_path / "rows"
-    limit(spark, f"{folder}/")
+    limit_to_serverless(spark, f"{folder}/")
     yield folder
-    limit(spark, "")
-    assert limited_to(spark) == ""
+    limit_to_serverless(spark, "")
+    assert serverless_folder(spark) == ""
 
 
 def in_memory(spark):

@@ -26,7 +26,7 @@ from clwl_spark.commands.base.failures import describe_failure, explaining_engin
 from clwl_spark.errors import EngineError, MissingLakeError, PlanRefusedError
 from clwl_spark.settings import read_settings
 from clwl_spark.spark import embedded
-from clwl_spark.spark.embedded import SAIL, plain_path, why_not_here
+from clwl_spark.spark.embedded import SAIL, plain_path, why_no_embedded_engine
 from clwl_spark.store import sessions
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.sessions import Engine, choose_engine
@@ -156,8 +156,8 @@ def test_without_sail_or_with_another_one_spark_answers_and_one_line_says_so(fol
 
     for version, said in ((absent, "not installed"), (lambda _: "0.0.1", "pysail is 0.0.1")):
         monkeypatch.setattr(embedded.metadata, "version", version)
-        assert said in why_not_here()
-        assert f"pip install pysail=={SAIL}" in why_not_here()
+        assert said in why_no_embedded_engine()
+        assert f"pip install pysail=={SAIL}" in why_no_embedded_engine()
         choice = choose_engine(settings(folder), [TABLE])
         assert choice.engine is Engine.SPARK
         assert choice.is_lacking

@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from clwl_spark.spark.signals import repeating
+from clwl_spark.spark.signals import repeating_in_background
 
 PATIENCE = 60
 """Seconds after which a test gives up; none that passes waits for them."""
@@ -18,21 +18,21 @@ def test_a_turn_that_fails_as_it_may_is_followed_by_the_next():
             raise faults.pop()
         done.set()
 
-    with repeating(turn, 0, (OSError, KeyError)):
+    with repeating_in_background(turn, 0, (OSError, KeyError)):
         assert done.wait(PATIENCE)
 
 
 def test_any_other_failure_is_not_hushed_up(monkeypatch):
     told, done = [], threading.Event()
     monkeypatch.setattr(threading, "excepthook", lambda x: (told.append(x.exc_type), done.set()))
-    with repeating(lambda: 1 / 0, 0, (OSError,)):
+    with repeating_in_background(lambda: 1 / 0, 0, (OSError,)):
         assert done.wait(PATIENCE)
     assert told == [ZeroDivisionError]
 
 
 def test_a_short_block_has_no_turn_and_does_not_wait_for_one():
     turns = []
-    with repeating(lambda: turns.append(1), 24 * 3600, ()):
+    with repeating_in_background(lambda: turns.append(1), 24 * 3600, ()):
         pass
     assert turns == []
 
@@ -46,7 +46,7 @@ def test_the_thread_has_ended_when_a_block_that_fails_is_left():
         leaving.wait(PATIENCE)
 
     def block() -> None:
-        with repeating(turn, 0, (OSError,)):
+        with repeating_in_background(turn, 0, (OSError,)):
             assert begun.wait(PATIENCE)
             leaving.set()
             raise InterruptedError

@@ -15,7 +15,7 @@ from py4j.protocol import unescape_new_line
 
 from clwl_spark.errors import SetupError
 from clwl_spark.spark import remote
-from clwl_spark.spark.remote import refuse_silent_server
+from clwl_spark.spark.remote import require_server
 
 JOB = """
 import sys
@@ -38,7 +38,7 @@ def test_a_server_that_answers_is_let_through():
         port = server.add_insecure_port("127.0.0.1:0")
         server.start()
         try:
-            refuse_silent_server(f"sc://127.0.0.1:{port}/;user_id=me")
+            require_server(f"sc://127.0.0.1:{port}/;user_id=me")
         finally:
             server.stop(None).wait()
 
@@ -52,7 +52,7 @@ def test_a_port_where_no_server_answers_is_named_without_the_token(monkeypatch, 
             silent.listen()
         end = f"127.0.0.1:{silent.getsockname()[1]}"
         with pytest.raises(SetupError, match=f"answers at {end}: start it there, or unset") as told:
-            refuse_silent_server(f"sc://{end}/;token=SECRET")
+            require_server(f"sc://{end}/;token=SECRET")
     assert "SECRET" not in str(told.value)
 
 
@@ -61,13 +61,13 @@ def test_a_port_where_no_server_answers_is_named_without_the_token(monkeypatch, 
 )
 def test_an_address_that_is_none_is_told_with_its_form_and_not_repeated(address):
     with pytest.raises(SetupError, match=r"SPARK_REMOTE .* sc://HOST:PORT") as told:
-        refuse_silent_server(address)
+        require_server(address)
     assert "SECRET" not in "".join(format_exception(told.value))
 
 
 @pytest.mark.parametrize("address", ["local", "local[2]"])
 def test_an_address_that_starts_its_own_server_is_not_asked(address):
-    refuse_silent_server(address)
+    require_server(address)
 
 
 def serve_as_java(door: socket.socket, calls: list[list[str]]) -> None:

@@ -9,7 +9,7 @@ from pyspark.sql.streaming import StreamingQueryListener
 from clwl_spark.errors import LakeStateError, MissingLakeError, raised_within
 from clwl_spark.pipeline.engines.spark import PlansMissingError
 from clwl_spark.spark import streams
-from clwl_spark.spark.streams import figures_of, run_batches
+from clwl_spark.spark.streams import progress_metrics, run_batches
 
 CONNECT = """\
 [STREAM_FAILED] Query terminated with exception: [PYTHON_EXCEPTION] Found error:
@@ -84,7 +84,7 @@ class Listener(StreamingQueryListener):
         self.told = Queue()
 
     def onQueryProgress(self, event):  # noqa: N802
-        self.told.put(figures_of(event.progress))
+        self.told.put(progress_metrics(event.progress))
 
     onQueryStarted = onQueryTerminated = lambda *_: None  # noqa: N815
 

@@ -68,10 +68,10 @@ def test_what_is_not_ours_or_young_stays(place: Path, monkeypatch: pytest.Monkey
     (place / f"{PREFIXES[0]}link").symlink_to(place / "elsewhere")
     (place / f"{PREFIXES[0]}file").write_text("x")
     before = {*place.iterdir()}
-    machine.sweep()
+    machine.delete_abandoned_folders()
     assert {*place.iterdir()} == before
     mine.close()
     monkeypatch.setattr(machine, "_YOUNG_SECONDS", 60)
     (place / f"{PREFIXES[1]}young").mkdir()
-    machine.sweep()
+    machine.delete_abandoned_folders()
     assert (place / f"{PREFIXES[1]}young").is_dir()

@@ -8,9 +8,9 @@ import pytest
 from pyspark.errors import PySparkException
 
 from clwl_spark.errors import LakeStateError, MissingSchemaError, UsageError
-from clwl_spark.pipeline.hops.migration import lake_at
+from clwl_spark.pipeline.hops.migration import hop_lake_at
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.spark_tables import refuse_forgotten
+from clwl_spark.store.spark_tables import require_permanent_catalog
 from clwl_spark.tables import MESSAGES
 
 KEPT = {
@@ -32,9 +32,11 @@ def test_a_session_of_its_own_refuses_what_it_would_forget(tmp_path):
 @pytest.mark.parametrize("lacking", KEPT)
 def test_the_built_in_catalog_needs_a_metastore_and_a_folder(monkeypatch, lacking):
     monkeypatch.delenv("SPARK_CONF_DIR", raising=False)
-    refuse_forgotten("spark_catalog.mq", KEPT)
+    require_permanent_catalog("spark_catalog.mq", KEPT)
     with pytest.raises(UsageError, match=r"sql\.warehouse\.dir"):
-        refuse_forgotten("spark_catalog.mq", {x: y for x, y in KEPT.items() if x != lacking})
+        require_permanent_catalog(
+            "spark_catalog.mq", {x: y for x, y in KEPT.items() if x != lacking}
+        )
 
 
 def test_another_catalog_has_to_be_known(monkeypatch):
@@ -42,11 +44,11 @@ def test_another_catalog_has_to_be_known(monkeypatch):
     with pytest.raises(
         UsageError, match=r"catalog main is not configured.* Set sql\.catalog\.main"
     ):
-        refuse_forgotten("main.mq", KEPT)
-    refuse_forgotten("main.mq", {"spark.sql.catalog.main": "org.example.Catalog"})
-    refuse_forgotten("", {})
+        require_permanent_catalog("main.mq", KEPT)
+    require_permanent_catalog("main.mq", {"spark.sql.catalog.main": "org.example.Catalog"})
+    require_permanent_catalog("", {})
     monkeypatch.setenv("SPARK_CONF_DIR", "/etc/spark")
-    refuse_forgotten("main.mq", {})
+    require_permanent_catalog("main.mq", {})
 
 
 def test_a_table_of_a_later_hop_that_cannot_be_made_is_told_by_its_own_name(spark, monkeypatch):
@@ -55,7 +57,7 @@ def test_a_table_of_a_later_hop_that_cannot_be_made_is_told_by_its_own_name(spar
     with pytest.raises(LakeStateError, match=r"main\.mq\.messages cannot .* prints$"):
         lake.create([MESSAGES])
     with pytest.raises(LakeStateError, match=r"mq\.messages_hop2 cannot .* for table messages, "):
-        lake_at(lake, 2).create([MESSAGES])
+        hop_lake_at(lake, 2).create([MESSAGES])
 
 
 def test_a_schema_that_is_not_there_is_told_with_its_sql():

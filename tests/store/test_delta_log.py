@@ -12,15 +12,21 @@ from deltalake import DeltaTable, write_deltalake
 from clwl_spark.store import creation
 from clwl_spark.store.commits import mark_transaction
 from clwl_spark.store.creation import create_in_folder
-from clwl_spark.store.delta_log import of_actions, of_history, transactions_of_files
+from clwl_spark.store.delta_log import classify_actions, classify_history_row, transactions_of_files
 from clwl_spark.store.maintenance import Permission, maintain_folder
-from clwl_spark.store.protocol import as_of, newest_transaction, opened, rows_of, unread_features
+from clwl_spark.store.protocol import (
+    arrow_dataset,
+    newest_transaction,
+    open_table,
+    query_version,
+    unreadable_features,
+)
 from clwl_spark.store.retention import (
     FILE_RETENTION,
     FOREVER,
     LOG_CLEANUP,
     TRANSACTION_RETENTION,
-    retention_of,
+    effective_retention,
 )
 from clwl_spark.tables import SNAPSHOTS
 
@@ -66,7 +72,7 @@ def test_maintenance_keeps_a_log_whose_cleanup_is_disabled(folder):
     ],
 )
 def test_files_stay_for_the_longer_of_keep_and_the_property(interval, days):
-    assert retention_of({FILE_RETENTION: interval}, timedelta(days=3)).files.days == days
+    assert effective_retention({FILE_RETENTION: interval}, timedelta(days=3)).files.days == days
 
 
 def test_a_table_in_a_store_is_not_created_again_after_log_cleanup(folder, monkeypatch):
@@ -82,7 +88,7 @@ def test_a_transaction_is_found_in_the_log_after_it_has_expired(folder):
     DeltaTable(folder).alter.set_table_properties({TRANSACTION_RETENTION: "interval 1 days"})
     grow_older(folder, 2)
     assert DeltaTable(folder).transaction_version("test") is None
-    assert newest_transaction(folder, opened(folder), "test") == 1
+    assert newest_transaction(folder, open_table(folder), "test") == 1
 
 
 def test_a_log_compaction_file_is_not_a_commit(folder):
@@ -106,8 +112,8 @@ def test_a_log_compaction_file_is_not_a_commit(folder):
 )
 def test_log_and_history_agree_on_a_commit_that_only_adds_files(operation, mode, is_append):
     info = {"operation": operation, "operationParameters": {"mode": mode}}
-    commit = of_actions([{"commitInfo": info}, {"add": {"dataChange": True}}])
-    assert commit == of_history(info)
+    commit = classify_actions([{"commitInfo": info}, {"add": {"dataChange": True}}])
+    assert commit == classify_history_row(info)
     assert (commit.is_append, commit.hides_rows) == (is_append, not is_append)
 
 
@@ -119,22 +125,27 @@ def test_features_that_change_no_row_need_no_spark(tmp_path, feature):
     protocol |= {"readerFeatures": [feature], "writerFeatures": [feature]}
     (folder / "_delta_log" / f"{1:020}.json").write_text(json.dumps({"protocol": protocol}))
     table = DeltaTable(folder)
-    assert unread_features(table) == []
-    assert rows_of(table).to_table().sort_by("x").to_pylist() == rows
+    assert unreadable_features(table) == []
+    assert arrow_dataset(table).to_table().sort_by("x").to_pylist() == rows
 
 
 def test_the_newest_version_is_not_read_again_for_its_number(folder):
-    assert as_of(folder, 1, id) == id(opened(folder))
-    assert [as_of(folder, x, DeltaTable.version) for x in (0, 1, None, 2)] == [0, 1, 1, None]
+    assert query_version(folder, 1, id) == id(open_table(folder))
+    assert [query_version(folder, x, DeltaTable.version) for x in (0, 1, None, 2)] == [
+        0,
+        1,
+        1,
+        None,
+    ]
 
 
 def test_a_writer_that_goes_on_with_the_object_changes_no_answer(folder):
-    shared = opened(folder)
+    shared = open_table(folder)
 
     def beside_a_writer(table):
         if table is shared:
             table.alter.set_table_description("written")
         return table.version()
 
-    assert as_of(folder, 1, beside_a_writer) == 1
+    assert query_version(folder, 1, beside_a_writer) == 1
     assert shared.version() == 2

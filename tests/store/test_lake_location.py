@@ -4,7 +4,7 @@ import pytest
 
 from clwl_spark.errors import EngineError, LakeStateError, UsageError
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.protocol import opened
+from clwl_spark.store.protocol import open_table
 from clwl_spark.store.spark_tables import name_in_catalog, name_of_folder
 from clwl_spark.tables import RUNS
 
@@ -27,7 +27,7 @@ def test_checkpoints_are_where_the_setting_says(spark, root, in_catalog):
 def test_a_relative_folder_may_have_a_colon(spark, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Lake(spark, str(tmp_path / "lake-06:00")).create([RUNS])
-    assert opened("lake-06:00/runs") is not None
+    assert open_table("lake-06:00/runs") is not None
 
 
 def test_a_catalog_has_no_folder_for_checkpoints_and_names_the_setting(spark):

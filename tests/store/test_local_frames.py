@@ -11,7 +11,7 @@ from deltalake import DeltaTable, write_deltalake
 from pyspark.sql.types import LongType, StringType, StructField, StructType, TimestampType
 
 from clwl_spark.spark.frames import rows_at_hand
-from clwl_spark.store.local_reads import INLINE_ROWS, frame_of, frame_of_files
+from clwl_spark.store.local_reads import INLINE_ROWS, files_frame, table_frame
 
 TYPES = StructType([StructField("n", LongType(), False), StructField("word", StringType(), False)])
 SIZES = [3, INLINE_ROWS + 1]
@@ -26,7 +26,7 @@ def with_words(rows: pa.Table, *words: str | None) -> pa.Table:
 
 
 def whole(spark, folder: Path):
-    return frame_of(spark, DeltaTable(folder), str(folder))
+    return table_frame(spark, DeltaTable(folder), str(folder))
 
 
 def pairs(frame) -> list[tuple]:
@@ -80,7 +80,7 @@ def test_a_table_whose_log_counts_no_rows_is_read(spark, tmp_path):
 
 
 def test_no_files_are_no_rows_with_all_columns(spark, tmp_path):
-    frame = frame_of_files(spark, str(tmp_path), [], TYPES)
+    frame = files_frame(spark, str(tmp_path), [], TYPES)
     assert frame.dtypes == [("n", "bigint"), ("word", "string")]
     assert frame.count() == 0
 
@@ -96,7 +96,7 @@ def test_named_files_alone_are_read_in_the_types_asked_for(spark, tmp_path, coun
         file_of(folder / "later.parquet", later.select(["more", "word", "n"])),
     ]
     file_of(folder / "other.parquet", numbers(0, 5))
-    frame = frame_of_files(spark, f"{folder}/", files, TYPES)
+    frame = files_frame(spark, f"{folder}/", files, TYPES)
     assert frame.dtypes == [("n", "bigint"), ("word", "string")]
     assert pairs(frame) == [(-1, "w"), *((x, None) for x in range(count))]
 
@@ -108,5 +108,5 @@ def test_moments_in_sparks_old_type_keep_the_years_1_and_9999(spark, tmp_path):
         tmp_path / "old.parquet", rows, use_deprecated_int96_timestamps=True, store_schema=False
     )
     types = StructType([StructField("at", TimestampType())])
-    found = frame_of_files(spark, str(tmp_path), [file], types).toArrow()
+    found = files_frame(spark, str(tmp_path), [file], types).toArrow()
     assert found["at"].cast(pa.int64()).to_pylist() == rows["at"].cast(pa.int64()).to_pylist()

@@ -16,11 +16,11 @@ from worlds import frame
 from clwl_spark.errors import MissingColumnsError, MissingLakeError
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import (
-    dataset_of,
     greatest_rows,
     is_only_appended,
     new_files,
     newest_version,
+    open_dataset,
 )
 from clwl_spark.tables import SNAPSHOTS, TABLES
 
@@ -176,8 +176,8 @@ def test_a_column_that_a_table_may_lack_is_null(tmp_path):
     rows = pa.table({"qmgr": ["QM1"], "channel": ["TO.QM2"]})
     write_deltalake(tmp_path / "t", rows)
     wanted = pa.schema([*rows.schema, pa.field("backlog", pa.int64())])
-    assert dataset_of(str(tmp_path / "t"), wanted) is None
-    found = dataset_of(str(tmp_path / "t"), wanted, optional={"backlog"})
+    assert open_dataset(str(tmp_path / "t"), wanted) is None
+    found = open_dataset(str(tmp_path / "t"), wanted, optional={"backlog"})
     only = pc.field("qmgr") == "QM1"
     assert found.to_table(["backlog", "qmgr"], filter=only).to_pylist() == [
         {"backlog": None, "qmgr": "QM1"}
@@ -186,14 +186,14 @@ def test_a_column_that_a_table_may_lack_is_null(tmp_path):
 
 @pytest.mark.parametrize("folder", ["hdfs://host/lake/snapshots", "file:/lake/snapshots"])
 def test_other_places_are_left_to_spark(folder):
-    assert dataset_of(folder, WANTED) is None
+    assert open_dataset(folder, WANTED) is None
 
 
 def test_a_folder_that_is_no_delta_table_is_left_to_spark(tmp_path):
     (tmp_path / "_delta_log").mkdir()
-    assert dataset_of(str(tmp_path), WANTED) is None
+    assert open_dataset(str(tmp_path), WANTED) is None
     (tmp_path / "_delta_log" / f"{0:020}.json").write_text("{}\n")
-    assert dataset_of(str(tmp_path), WANTED) is None
+    assert open_dataset(str(tmp_path), WANTED) is None
 
 
 @pytest.mark.spark

@@ -12,7 +12,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.store.creation import (
     create_in_folder,
     create_statement,
-    properties,
+    declared_properties,
     renewal_statements,
 )
 from clwl_spark.store.lake import Lake
@@ -21,7 +21,7 @@ from clwl_spark.tables import REJECTED_MESSAGES, SNAPSHOTS, Table
 
 NAME = REJECTED_MESSAGES.name
 CHECK = "delta.constraints.error_in_range"
-NEW = properties(REJECTED_MESSAGES)[CHECK]
+NEW = declared_properties(REJECTED_MESSAGES)[CHECK]
 OLD = "error IS NULL OR error IN ('NO_QMGR', 'NO_SNAPSHOT')"
 
 
@@ -45,7 +45,7 @@ def test_a_check_is_renewed_by_one_commit_and_in_the_contracts_very_words(tmp_pa
     folder = with_check(tmp_path, SNAPSHOTS, "status IS NULL OR status = 'VALID'")
     assert renew_checks(folder, SNAPSHOTS)
     found = DeltaTable(folder)
-    assert (found.version(), found.metadata().configuration) == (1, properties(SNAPSHOTS))
+    assert (found.version(), found.metadata().configuration) == (1, declared_properties(SNAPSHOTS))
 
 
 def test_a_table_keeps_its_check_where_a_row_does_not_fit_the_contracts(tmp_path: Path) -> None:

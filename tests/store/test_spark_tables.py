@@ -123,7 +123,7 @@ def test_to_read_it_again_takes_no_job_and_no_look_whether_it_is_there(
 ):
     committed_at(here, 1_700_000_000.5)
     rows = elsewhere.in_memory("snapshots")
-    monkeypatch.setattr("clwl_spark.store.lake.load_if_there", pytest.fail)
+    monkeypatch.setattr("clwl_spark.store.lake.load_if_exists", pytest.fail)
     scheduler = spark.sparkContext._jsc.sc().dagScheduler()
     jobs = scheduler.numTotalJobs()
     assert (elsewhere.in_memory("snapshots"), elsewhere.steps()) == (rows, {})
@@ -158,7 +158,7 @@ def test_a_larger_one_is_left_to_spark(here, elsewhere, readings, monkeypatch):
 def test_so_is_a_view(spark):
     spark.sql("CREATE VIEW of_others AS SELECT 1 AS id")
     try:
-        assert spark_tables.small_table(spark, "of_others", pytest.fail) is None
+        assert spark_tables.read_small_table(spark, "of_others", pytest.fail) is None
     finally:
         spark.sql("DROP VIEW of_others")
 
@@ -170,7 +170,7 @@ def test_a_store_is_left_to_spark_whose_missing_connector_is_named(lake, capsys)
     try:
         assert main(["route", "--lake", lake, *nobody]) == 2
     finally:
-        access.use(access.Storage())
+        access.use_storage(access.Storage())
     assert "add its JARs to spark.jars" in capsys.readouterr().err
 
 

@@ -47,7 +47,7 @@ def test_an_append_takes_the_tables_columns_by_name_and_no_others(lake):
 
 
 def test_to_ask_for_a_transaction_that_is_not_there_writes_nothing(lake):
-    assert not writes.is_appended(lake, HISTORY, Transaction("routing", 0))
+    assert not writes.has_transaction_by_spark(lake, HISTORY, Transaction("routing", 0))
     assert lake.version(HISTORY.name) == 1
 
 
@@ -56,7 +56,9 @@ def test_another_failure_is_not_taken_for_a_transaction_that_is_not_there(spark,
     log.mkdir(parents=True)
     (log / f"{0:020}.json").write_text("no commit")
     with pytest.raises(PySparkException):
-        writes.is_appended(Lake(spark, str(tmp_path)), HISTORY, Transaction("routing", 0))
+        writes.has_transaction_by_spark(
+            Lake(spark, str(tmp_path)), HISTORY, Transaction("routing", 0)
+        )
 
 
 def test_a_replacement_takes_all_rows_of_its_condition_and_leaves_the_others(lake):

@@ -36,7 +36,7 @@ with atheris.instrument_imports(
     from traffic.loading_laws import check_loading
     from traffic.reader_samples import SAMPLES
 
-    from clwl_spark.text.archives import ArchiveError, members
+    from clwl_spark.text.archives import ArchiveError, read_members
     from clwl_spark.text.limits import LimitError
 
 LONGEST = 20_000
@@ -46,7 +46,7 @@ SLOWEST_SECONDS = 20
 def check_ingest(data: bytes) -> None:
     """Check the file, or each of its members. A damaged or excessive archive may be rejected."""
     try:
-        files = [x.stream.read(LONGEST) for x in members(io.BytesIO(data), "f") if x.stream]
+        files = [x.stream.read(LONGEST) for x in read_members(io.BytesIO(data), "f") if x.stream]
     except (ArchiveError, LimitError):
         return
     for file in files:

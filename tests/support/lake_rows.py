@@ -28,7 +28,11 @@ OF_A_RUN = {
 def rows_of(lake, table):
     """The rows of a lake's table as text, how often each is there."""
     place = f"{lake}/{table}"
-    found = DeltaTable(place, storage_options=access.options(place)).to_pyarrow_dataset().to_table()
+    found = (
+        DeltaTable(place, storage_options=access.delta_options(place))
+        .to_pyarrow_dataset()
+        .to_table()
+    )
     kept = found.select([x for x in found.column_names if x not in OF_A_RUN])
     return Counter(map(repr, kept.to_pylist())) if kept.num_rows < 5_000 else kept
 
@@ -60,7 +64,11 @@ def _comparable(lake, table):
     if table != "runs":
         return rows_of(lake, table)
     place = f"{lake}/{table}"
-    found = DeltaTable(place, storage_options=access.options(place)).to_pyarrow_dataset().to_table()
+    found = (
+        DeltaTable(place, storage_options=access.delta_options(place))
+        .to_pyarrow_dataset()
+        .to_table()
+    )
     return Counter(map(repr, found.select(COUNTED).to_pylist()))
 
 

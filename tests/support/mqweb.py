@@ -19,8 +19,8 @@ from urllib.parse import unquote
 
 import trustme
 
-from clwl_spark.mq.read.texts import read_states
-from clwl_spark.mq.read.values import interpreted
+from clwl_spark.mq.read.texts import parse_file
+from clwl_spark.mq.read.values import interpreted_attributes
 
 USER, PASSWORD = "clwl", "s3cr3t-pä$$ #word"
 DEMO = Path(__file__).parents[2] / "data" / "samples" / "topology"
@@ -108,11 +108,11 @@ def demo_cluster():
     """The queue managers that the demo's files describe."""
     qmgrs = {}
     for path in sorted(DEMO.iterdir()):
-        for state in read_states(path.read_text(), path.name).states:
+        for state in parse_file(path.read_text(), path.name).states:
             qmgr = qmgrs.setdefault(state.qmgr, Qmgr(state.qmgr))
             for x in state.objects.values():
                 attributes = {
-                    **interpreted(x.attributes),
+                    **interpreted_attributes(x.attributes),
                     **({"TYPE": x.subtype} if x.kind == "queue" else {}),
                 }
                 if "NAMES" in attributes:

@@ -6,10 +6,10 @@ from typing import Any
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.merge import KEYS
-from clwl_spark.mq.read.records import Reject, TextState
-from clwl_spark.mq.read.texts import FileReading, read_states
-from clwl_spark.snapshots.qmgr_rows import owner
-from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, SettledRows, settle
+from clwl_spark.mq.read.records import FileState, Reject
+from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.snapshots.qmgr_rows import row_owner
+from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, UpdatedRows, apply_qmgr_files
 
 Rows = dict[str, list[dict[str, Any]]]
 
@@ -39,7 +39,7 @@ def read_text(text: str, source: str, observer: str | None = None) -> Reading:
 
 
 def read_texts(sources: Iterable[tuple[str, str]], observer: str | None = None) -> Reading:
-    return combine([read_states(text, source, observer) for source, text in sources])
+    return combine([parse_file(text, source, observer) for source, text in sources])
 
 
 def combine(files: Iterable[FileReading]) -> Reading:
@@ -79,8 +79,8 @@ def apply_changes(
     for table, rows in before.items():
         for row in rows:
             known = {x: row.get(x) for x in (*row, "altered") if x != "snapshot_id"}
-            earlier.setdefault(owner(row), {}).setdefault(table, []).append(known)
-    settled, rejects = _settled([read_states(text, source, observer)], earlier, merging=False)
+            earlier.setdefault(row_owner(row), {}).setdefault(table, []).append(known)
+    settled, rejects = _settled([parse_file(text, source, observer)], earlier, merging=False)
     changes = Changes(rejects=rejects, qmgrs=tuple(settled))
     for name, one in settled.items():
         old = {_key(table, x): x for table, rows in earlier.get(name, {}).items() for x in rows}
@@ -97,9 +97,9 @@ def apply_changes(
 
 def _settled(
     files: list[FileReading], earlier: Mapping[str, Rows], *, merging: bool = True
-) -> tuple[dict[str, SettledRows], list[Reject]]:
+) -> tuple[dict[str, UpdatedRows], list[Reject]]:
     """The rows of each queue manager, and what is refused, in the order of the files."""
-    states: dict[str, list[TextState]] = {}
+    states: dict[str, list[FileState]] = {}
     for file in files:
         if file.error:
             raise IngestError(file.error)
@@ -107,7 +107,7 @@ def _settled(
             states.setdefault(state.qmgr, []).append(state)
     owners = Neighbours.of({}, (y for x in files for y in x.states))
     settled = {
-        name: settle(name, own, earlier.get(name, {}), owners, merging=merging)
+        name: apply_qmgr_files(name, own, earlier.get(name, {}), owners, merging=merging)
         for name, own in states.items()
     }
     order = {file.source: at for at, file in reversed(list(enumerate(files)))}

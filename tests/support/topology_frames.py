@@ -3,8 +3,8 @@
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 
-from clwl_spark.pipeline.snapshots.write import commit, snapshot_row
-from clwl_spark.snapshots.comparison import inspect
+from clwl_spark.pipeline.snapshots.write import commit_snapshots, snapshot_frame
+from clwl_spark.snapshots.comparison import inspect_snapshots
 from clwl_spark.tables import CLUSTER_SENDERS, SNAPSHOTS, TABLES, TOPOLOGY
 
 
@@ -27,7 +27,9 @@ def write_snapshot(lake, snapshot, tables):
     """Make a snapshot consist of exactly these frames, and return its rows by table."""
     name = F.lit(snapshot.snapshot_id)
     named = {table: frame.withColumn("snapshot_id", name) for table, frame in tables.items()}
-    return commit(lake, inspect(lake, [snapshot.snapshot_id], named), snapshot_row(lake, snapshot))
+    return commit_snapshots(
+        lake, inspect_snapshots(lake, [snapshot.snapshot_id], named), snapshot_frame(lake, snapshot)
+    )
 
 
 def versions(lake):

@@ -22,7 +22,7 @@ from e2e.connect.sides import comparable, rows, tables
 from clwl_spark.filesystem import access
 from clwl_spark.settings import read_settings
 from clwl_spark.spark.conf import SMALL_WORK
-from clwl_spark.store.sessions import choose_engine, lake_of, session_for
+from clwl_spark.store.sessions import choose_engine, lake_from_settings, session_for
 from clwl_spark.tables import TABLES
 
 TESTS = Path(__file__).parents[1]
@@ -114,7 +114,7 @@ def _anywhere(document: Any, place: str) -> Any:
 
 def _type(assignments: list[str]) -> None:
     settings = read_settings(None, assignments, {})
-    access.use(settings.storage)
+    access.use_storage(settings.storage)
     options = [word for x in assignments for word in ("--set", x)]
     few = {"spark.sql.shuffle.partitions": "1", "spark.databricks.delta.snapshotPartitions": "1"}
     with (
@@ -126,7 +126,7 @@ def _type(assignments: list[str]) -> None:
             code, out, err = answer([*split(command), *options, "--json", "--verbose"])
             told = {"command": command.strip(), "code": code, "out": out, "err": err}
             print(json.dumps(told | {"seconds": time.monotonic() - began}), file=answers)
-        lake = lake_of(session, settings)
+        lake = lake_from_settings(session, settings)
         for table in filter(lake.exists, TABLES):
             write_deltalake(Path("tables", table), lake.in_memory(table))
 

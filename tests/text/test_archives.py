@@ -10,7 +10,7 @@ import zipfile
 import pytest
 
 from clwl_spark.text import limits
-from clwl_spark.text.archives import ArchiveError, members
+from clwl_spark.text.archives import ArchiveError, read_members
 from clwl_spark.text.limits import LimitError
 
 FILES = {"a/QM1.mqsc": b"DEFINE QLOCAL(A)\n" * 90, "QM2.mqsc": b"DEFINE QLOCAL(B)\n", "empty": b""}
@@ -41,7 +41,7 @@ def tar_gz(files):
 
 
 def contents(data, name="x"):
-    return {x.name: x.stream and x.stream.read() for x in members(io.BytesIO(data), name)}
+    return {x.name: x.stream and x.stream.read() for x in read_members(io.BytesIO(data), name)}
 
 
 @pytest.mark.parametrize("pack", [zipped, tarred, tar_gz, lambda x: gzip.compress(zipped(x))])
@@ -107,4 +107,4 @@ def test_a_zip_member_without_a_name_is_read():
     with zipfile.ZipFile(out, "w") as archive:
         archive.writestr("NAME", b"text")
     damaged = io.BytesIO(out.getvalue().replace(b"NAME", b"\0AME"))
-    assert [x.stream.read() for x in members(damaged, "a.zip")] == [b"text"]
+    assert [x.stream.read() for x in read_members(damaged, "a.zip")] == [b"text"]

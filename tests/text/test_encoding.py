@@ -10,7 +10,14 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.text.encoding import decode, ebcdic_page, is_binary, packed, to_utf8, unmarked
+from clwl_spark.text.encoding import (
+    decode,
+    detect_compression,
+    detect_ebcdic_page,
+    encoding_from_content,
+    is_binary,
+    to_utf8,
+)
 
 SCRIPT = "DEFINE QLOCAL(ORDERS) +\n  DESCR('[new] orders')\n"
 OPEN_SYSTEMS = SCRIPT.encode("cp037").translate(bytes.maketrans(b"\xba\xbb\x25", b"\xad\xbd\x15"))
@@ -26,18 +33,18 @@ OPEN_SYSTEMS = SCRIPT.encode("cp037").translate(bytes.maketrans(b"\xba\xbb\x25",
     ],
 )
 def test_square_brackets_tell_the_page_of_ebcdic(data, page):
-    assert ebcdic_page(data) == page
+    assert detect_ebcdic_page(data) == page
     assert decode(data) == SCRIPT
 
 
 def test_without_a_pair_of_brackets_the_page_is_1047():
-    assert ebcdic_page("DEFINE QLOCAL(ORDERS)".encode("cp037")) == "cp1047"
-    assert ebcdic_page("DEFINE QLOCAL(ORDERS) DESCR('[')".encode("cp037")) == "cp1047"
+    assert detect_ebcdic_page("DEFINE QLOCAL(ORDERS)".encode("cp037")) == "cp1047"
+    assert detect_ebcdic_page("DEFINE QLOCAL(ORDERS) DESCR('[')".encode("cp037")) == "cp1047"
 
 
 def test_fewer_than_sixteen_bytes_tell_of_no_ebcdic():
     data = "DEFINE QLOCAL(A)".encode("cp037")
-    assert (ebcdic_page(data), ebcdic_page(data[:15])) == ("cp1047", None)
+    assert (detect_ebcdic_page(data), detect_ebcdic_page(data[:15])) == ("cp1047", None)
 
 
 @pytest.mark.parametrize(
@@ -53,7 +60,7 @@ def test_fewer_than_sixteen_bytes_tell_of_no_ebcdic():
     ids=["empty", "at signs", "UTF-8", "UTF-8 that is cut", "Latin-1", "all bytes"],
 )
 def test_other_bytes_are_taken_for_neither_ebcdic_nor_utf_16(data):
-    assert unmarked(data) is None
+    assert encoding_from_content(data) is None
 
 
 @pytest.mark.parametrize("length", [80, 121, 133])
@@ -138,7 +145,7 @@ def test_many_control_characters_or_blanks_of_ebcdic_make_a_file_binary(text, ex
     [(gzip.compress, "gzip"), (bz2.compress, "bzip2"), (lzma.compress, "xz"), (bytes, "")],
 )
 def test_a_packed_file_tells_what_packed_it(pack, by):
-    assert packed(decode(pack(SCRIPT.encode()))) == by
+    assert detect_compression(decode(pack(SCRIPT.encode()))) == by
 
 
 PARTS = [

@@ -15,7 +15,7 @@ def test_the_manual_lists_every_limit():
     assert len(values) > 10
     for name, value in values.items():
         is_size = name.endswith(("BYTES", "MEMORY"))
-        assert (limits.size_text(value) if is_size else f"{value:,}") in page, name
+        assert (limits.format_limit(value) if is_size else f"{value:,}") in page, name
 
 
 def test_a_line_may_reach_the_limit_and_a_longer_one_is_named(monkeypatch):

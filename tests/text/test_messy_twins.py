@@ -15,12 +15,12 @@ from seed import SEED
 from clwl_spark.analyses.assertions.files import load_assertions
 from clwl_spark.checks.gates.suites import read_yaml
 from clwl_spark.logs import ignore_progress
-from clwl_spark.paths.changes.parser import understood
-from clwl_spark.small_files import read_small_text, read_toml
-from clwl_spark.snapshots.input_files import read_here, sources_of
+from clwl_spark.paths.changes.parser import parse_change
+from clwl_spark.snapshots.input_files import find_sources, read_sources
 from clwl_spark.text import limits
 from clwl_spark.text.encoding import decode
 from clwl_spark.text.limits import LimitError
+from clwl_spark.text.small_files import read_small_text, read_toml
 
 ROOT = Path(__file__).parents[2]
 SAMPLES = sorted((ROOT / "data" / "samples" / "topology").iterdir())
@@ -121,7 +121,7 @@ def test_typographic_quotes_work_in_assertions_and_changes(tmp_path):
     clean.write_text(text.format("'", "'"), "utf-8")
     pasted.write_text(text.format("\u2018", "\u2019"), "utf-16")
     assert load_assertions([pasted.parent])[0].statement == load_assertions([clean])[0].statement
-    change = understood("ALTER\u00a0QLOCAL(\u2018a\u2019) PUT(DISABLED) ON QM1")
+    change = parse_change("ALTER\u00a0QLOCAL(\u2018a\u2019) PUT(DISABLED) ON QM1")
     assert (change.command.name, change.on) == ("a", "QM1")
 
 
@@ -210,7 +210,7 @@ def test_a_wrapper_with_several_responses_is_not_merged_into_one_queue_manager()
 
 
 def ingested(path):
-    return result(combine(read_here(sources_of([path], "{stem}"), ignore_progress)))
+    return result(combine(read_sources(find_sources([path], "{stem}"), ignore_progress)))
 
 
 def test_an_archive_gives_the_rows_of_its_folder(tmp_path):

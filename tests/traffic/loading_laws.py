@@ -3,28 +3,28 @@
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
-from clwl_spark.mq.read.records import SHOWN_TEXT
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.tables import TABLES
 from clwl_spark.text.limits import LimitError
 from clwl_spark.traffic.ledger import LoadedContents
-from clwl_spark.traffic.load import file_with
+from clwl_spark.traffic.load import read_new_content
 from clwl_spark.traffic.model import FileOptions
-from clwl_spark.traffic.records.reader import read_records
-from clwl_spark.traffic.records.trace_puts import traced
-from clwl_spark.traffic.tabular.cells import Reading
+from clwl_spark.traffic.record_files import read_record_files
+from clwl_spark.traffic.records.trace_puts import derive_traced_puts
+from clwl_spark.traffic.tabular.cells import ReadOptions
 from clwl_spark.traffic.tabular.containers import PlainFile
 
-OPTIONS = FileOptions(reading=Reading("QM9", ZoneInfo("UTC")))
+OPTIONS = FileOptions(reading=ReadOptions("QM9", ZoneInfo("UTC")))
 FILE = PlainFile("folder/file", Path("folder/file"))
 NOTHING = LoadedContents()
 
 
 def read(data, known=NOTHING, options=OPTIONS):
     """What `clwl load` reads of a file with these bytes; its rows by table, as they are written."""
-    found = file_with(data, 0, FILE, known, options)
+    found = read_new_content(data, 0, FILE, known, options)
     if found is None:
         return None, []
-    traces = traced(read_records([found], lambda *_: None), [found.name])
+    traces = derive_traced_puts(read_record_files([found], lambda *_: None), [found.name])
     told = [("messages", traces.messages), ("observed_routes", traces.routes)]
     return found, [*found.rows.items(), *((x, y) for x, y in told if y.num_rows)]
 
@@ -45,13 +45,13 @@ def check_loading(data):
 
 def _check_growing(data):
     found = _check(data)
-    if found is not None and found.is_of_use:
+    if found is not None and found.has_valid_content:
         again, rows = read(data, _known(found))
         is_line_of_end = again is not None and len(again.rows.get("messages", ())) <= 1
         assert not rows or is_line_of_end
     half = data[: len(data) // 2]
     before, _ = read(half)
-    if before is not None and before.is_of_use:
+    if before is not None and before.has_valid_content:
         _check(data, _known(before))
     return found
 
@@ -74,7 +74,7 @@ def _check(data, known=NOTHING):
         rows.validate(full=True)
     for reject in found.rejects:
         assert reject.reason.strip()
-        assert len(reject.text) <= SHOWN_TEXT
+        assert len(reject.text) <= MAX_REJECT_TEXT
         assert (reject.text + reject.reason).encode()
         assert 0 <= reject.line <= len(data) + 1
     return found

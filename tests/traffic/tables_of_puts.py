@@ -5,9 +5,9 @@ from zoneinfo import ZoneInfo
 from traffic.loading_laws import FILE, NOTHING
 
 from clwl_spark.traffic.ledger import LoadedContents
-from clwl_spark.traffic.load import file_with
+from clwl_spark.traffic.load import read_new_content
 from clwl_spark.traffic.model import FileOptions
-from clwl_spark.traffic.tabular.cells import Reading
+from clwl_spark.traffic.tabular.cells import ReadOptions
 
 AT = "2026-09-14T08:00:00Z"
 
@@ -15,8 +15,10 @@ AT = "2026-09-14T08:00:00Z"
 def table(text, *, after=None, fields=None, zone="UTC", **reading):
     """Read a file. `after` is an earlier result for a file that has grown since."""
     known = LoadedContents({after.size: frozenset([after.part.content])}) if after else NOTHING
-    options = FileOptions(fields or {}, Reading(zone=zone and ZoneInfo(zone), **reading))
-    return file_with(text.encode() if isinstance(text, str) else text, 0, FILE, known, options)
+    options = FileOptions(fields or {}, ReadOptions(zone=zone and ZoneInfo(zone), **reading))
+    return read_new_content(
+        text.encode() if isinstance(text, str) else text, 0, FILE, known, options
+    )
 
 
 def column(file, name):

@@ -32,14 +32,15 @@ from traffic.reader_samples import (
 from traffic.tool_texts import ALL
 
 from clwl_spark.mq import traffic
-from clwl_spark.mq.traffic.read import is_recorded, records_of
+from clwl_spark.mq.traffic.read import has_mq_records, parse_mq_records
 from clwl_spark.text.encoding import decode
+from clwl_spark.traffic import delta_tables
 from clwl_spark.traffic.ledger import LoadedContents
-from clwl_spark.traffic.records.parts import recorded
+from clwl_spark.traffic.records.parts import rows_from_records
 from clwl_spark.traffic.spool import mapped_bytes
-from clwl_spark.traffic.tabular import cells, delta_tables, json_tables, series
+from clwl_spark.traffic.tabular import cells, json_tables, series
 from clwl_spark.traffic.tabular import formats as files
-from clwl_spark.traffic.tabular.cells import Reading
+from clwl_spark.traffic.tabular.cells import ReadOptions
 
 PARTLY = {"activity trace, amqsact"}
 """Its line for an MQPUT1 names no object."""
@@ -153,7 +154,7 @@ def test_a_delta_table_that_is_damaged_gives_rows_or_rejects(tmp_path_factory, c
         write_deltalake(str(folder), typed_puts(), mode="append")
     victim = data.draw(st.sampled_from(sorted(x for x in folder.rglob("*") if x.is_file())))
     victim.write_bytes(altered_bytes(victim.read_bytes(), changes))
-    found = delta_tables.table_of(folder, NOTHING, OPTIONS)
+    found = delta_tables.read_delta_folder(folder, NOTHING, OPTIONS)
     assert found.rejects or found.rows["messages"].num_rows
     assert all(x.reason for x in found.rejects)
 
@@ -185,7 +186,7 @@ def test_every_reader_is_met(tmp_path):
 
     folder = tmp_path / "delta"
     write_deltalake(str(folder), typed_puts())
-    whole = delta_tables.table_of(folder, NOTHING, OPTIONS)
+    whole = delta_tables.read_delta_folder(folder, NOTHING, OPTIONS)
     write_deltalake(str(folder), typed_puts(1), mode="append")
     sys.setprofile(note)
     try:
@@ -199,8 +200,10 @@ def test_every_reader_is_met(tmp_path):
         line = b'{"qmgr": "QM1", "put_time": "2026-09-14T08:00:00Z", "queue": "STOCK"}\n'
         check_loading(line * (json_tables.WINDOW_BYTES // len(line) + 10))
         assert delta_tables.version_hashes(folder)[1] == whole.part.content
-        delta_tables.apart([folder / "part.parquet"])
-        delta_tables.table_of(folder, LoadedContents({1: frozenset([whole.part.content])}), OPTIONS)
+        delta_tables.separate_delta_tables([folder / "part.parquet"])
+        delta_tables.read_delta_folder(
+            folder, LoadedContents({1: frozenset([whole.part.content])}), OPTIONS
+        )
     finally:
         sys.setprofile(None)
     missing = {
@@ -216,8 +219,8 @@ def test_every_reader_is_met(tmp_path):
 @pytest.mark.parametrize("name", ALL)
 def test_a_text_may_be_in_any_unicode(name, encoding):
     data = ALL[name].encode(encoding)
-    assert is_recorded(data)
-    assert records_of(decode(data)) == records_of(ALL[name])
+    assert has_mq_records(data)
+    assert parse_mq_records(decode(data)) == parse_mq_records(ALL[name])
 
 
 @pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
@@ -307,28 +310,30 @@ def test_a_table_of_spans_is_what_the_collector_s_lines_are(lake, load, tmp_path
         rows = lake.rows(name)
         less = {x: y for x, y in rows[0].items() if x not in ("put_seq", "source", "load_id")}
         found[name] = {x: y for x, y in less.items() if y is not None}
-    lines = recorded(json.dumps(spans()), "file", OPTIONS.reading).rows
+    lines = rows_from_records(json.dumps(spans()), "file", OPTIONS.reading).rows
     for name, row in found.items():
         expected = lines[name].to_pylist()[0]
         assert {x: y for x, y in expected.items() if y is not None and x != "source"} == row
 
 
 def test_times_without_a_zone_and_names_that_are_not_there_are_told_apart():
-    why = {x.reason for x in recorded(TEXTS["amqsmon"], "file", Reading()).refused}
+    why = {x.reason for x in rows_from_records(TEXTS["amqsmon"], "file", ReadOptions()).refused}
     assert why == {"the timestamps have no time zone: use --time-zone"}
     text = TEXTS["CHSTATUS"].replace("Starting MQSC for queue manager QM1.", "")
-    found = recorded(text, "file", Reading(zone=ZoneInfo("UTC")))
+    found = rows_from_records(text, "file", ReadOptions(zone=ZoneInfo("UTC")))
     assert [x.reason for x in found.refused] == [
         "the record does not name a queue manager: specify one with --observer"
     ]
-    rows = recorded(text, "file", OPTIONS.reading).rows["counter_readings"]
+    rows = rows_from_records(text, "file", OPTIONS.reading).rows["counter_readings"]
     assert rows["qmgr"].to_pylist() == ["QM9"]
 
 
 def test_a_count_over_the_hour_that_comes_twice_ends_after_it_began():
     text = TEXTS["amqsmon"].replace("2026-09-14", "2026-10-25")
     text = text.replace("'10.00.00'", "'02.55.00'").replace("'10.15.00'", "'02.05.00'")
-    rows = recorded(text, "file", Reading(zone=ZoneInfo("Europe/Paris"))).rows["observed_counts"]
+    rows = rows_from_records(text, "file", ReadOptions(zone=ZoneInfo("Europe/Paris"))).rows[
+        "observed_counts"
+    ]
     times = {tuple(f"{row[x]:%H:%M}" for x in ("from_time", "to_time")) for row in rows.to_pylist()}
     assert ("00:55", "01:05") in times
     assert all(begin < end for begin, end in times)
@@ -346,7 +351,9 @@ def test_statistics_of_the_hour_that_comes_twice_are_each_of_their_own_time(minu
         created = {"epoch": int(both[1].timestamp()) + 1}
         event = {"eventType": {"value": 165}, "eventCreation": created, "eventData": data}
         text += json.dumps(event)
-    rows = recorded(text, "file", Reading(zone=zone)).rows["observed_counts"].to_pylist()
+    rows = (
+        rows_from_records(text, "file", ReadOptions(zone=zone)).rows["observed_counts"].to_pylist()
+    )
     assert [(x["from_time"], x["to_time"]) for x in rows] == times
 
 

@@ -7,14 +7,14 @@ import pytest
 from traffic.loading_laws import read
 from traffic.tool_texts import AMQSMON, SMF_WQ, chstatus
 
-from clwl_spark.mq.read.records import BrokenPiece
+from clwl_spark.mq.read.records import UnreadableText
 from clwl_spark.mq.traffic.read import (
-    beginnings,
-    documents_of,
+    complete_records_size,
+    decode_records,
     is_truncated_document,
-    records_of,
-    text_of,
-    whole_size,
+    parse_mq_records,
+    record_start_pattern,
+    split_json_documents,
 )
 from clwl_spark.traffic.ledger import LoadedContents
 
@@ -35,50 +35,60 @@ def test_a_document_on_one_line_waits_until_its_last_brace_has_come():
     lines = [json.dumps({"n": [x, AWKWARD]}, ensure_ascii=False).encode() + b"\n" for x in range(3)]
     data, start = b"".join(lines), 0
     for end in accumulate(map(len, lines)):
-        assert {whole_size(data[:x]) for x in range(start, end - 1)} == {start}
-        assert (whole_size(data[: end - 1]), whole_size(data[:end])) == (end - 1, end)
+        assert {complete_records_size(data[:x]) for x in range(start, end - 1)} == {start}
+        assert (complete_records_size(data[: end - 1]), complete_records_size(data[:end])) == (
+            end - 1,
+            end,
+        )
         start = end
 
 
 def test_a_document_over_many_lines_waits_though_its_lines_are_whole():
     one = json.dumps({"eventSource": {"queueMgr": AWKWARD}, "eventData": {}}, indent=0).encode()
     known = one.index(b":") + 1
-    sizes = {whole_size(one + b"\n" + one[:x]) for x in range(known, len(one))}
+    sizes = {complete_records_size(one + b"\n" + one[:x]) for x in range(known, len(one))}
     assert sizes == {len(one) + 1}
 
 
 def test_the_beginning_of_a_record_of_megabytes_is_found():
     first = b'{"n": 1}\n'
-    assert whole_size(first + b'{"n":' + b" " * (2 << 20)) == len(first)
+    assert complete_records_size(first + b'{"n":' + b" " * (2 << 20)) == len(first)
 
 
 def test_a_last_document_that_is_broken_does_not_wait():
     data = b'{"n": 1}\n{"n": oops}\n'
-    assert whole_size(data) == len(data)
+    assert complete_records_size(data) == len(data)
 
 
 def test_a_record_of_amqsact_waits_for_the_blank_line_behind_its_rule():
     first, second = activity(0).encode(), activity(1).encode()
     known = second.index(b"\n")
-    assert {whole_size(first + second[:x]) for x in range(known, len(second))} == {len(first)}
-    assert whole_size(first + second) == len(first + second)
-    assert [x.start() for x in beginnings(first).finditer(first + second)] == [0, len(first)]
+    assert {complete_records_size(first + second[:x]) for x in range(known, len(second))} == {
+        len(first)
+    }
+    assert complete_records_size(first + second) == len(first + second)
+    assert [x.start() for x in record_start_pattern(first).finditer(first + second)] == [
+        0,
+        len(first),
+    ]
 
 
 def test_counts_of_amqsmon_wait_for_the_blank_line_behind_them():
     first, second, *_ = (f"{x}\n\n".encode() for x in AMQSMON.split("\n\n"))
     known = second.index(b"\n")
-    assert {whole_size(first + second[:x]) for x in range(known, len(second))} == {len(first)}
+    assert {complete_records_size(first + second[:x]) for x in range(known, len(second))} == {
+        len(first)
+    }
     for whole in (first + second, first[:-1] + b"1 Records Processed.\n"):
-        assert whole_size(whole) == len(whole)
+        assert complete_records_size(whole) == len(whole)
 
 
 @pytest.mark.parametrize("blank", [b"", b"\n \r\n"])
 def test_a_line_of_smf_waits_until_it_has_all_fields(blank):
     head, row, *_ = SMF_WQ.encode().splitlines(keepends=True)
     head = blank + head
-    assert {whole_size(head + row[:x]) for x in range(len(row) - 1)} == {len(head)}
-    assert whole_size(head + row[:-1]) == len(head + row) - 1
+    assert {complete_records_size(head + row[:x]) for x in range(len(row) - 1)} == {len(head)}
+    assert complete_records_size(head + row[:-1]) == len(head + row) - 1
 
 
 @pytest.mark.parametrize(
@@ -93,21 +103,21 @@ def test_a_line_of_smf_waits_until_it_has_all_fields(blank):
 )
 def test_a_line_that_is_cut_takes_with_it_what_it_needs_above_it(whole, cut):
     data = (whole + cut).encode()
-    assert beginnings(data) is None
-    assert whole_size(data) == len(whole)
-    assert whole_size(data + b"\n") == len(data) + 1
+    assert record_start_pattern(data) is None
+    assert complete_records_size(data) == len(whole)
+    assert complete_records_size(data + b"\n") == len(data) + 1
 
 
 @pytest.mark.parametrize("data", [b"", b"AMQ8417I: Display Channel Status details.\n  MSGS(1"])
 def test_where_nothing_tells_of_a_cut_all_is_whole(data):
-    assert whole_size(data) == len(data)
+    assert complete_records_size(data) == len(data)
 
 
 def test_the_rest_of_a_file_gets_the_names_of_its_fields_only_where_it_needs_them():
     head, first, second, _ = SMF_WQ.split("\n")
-    assert text_of(SMF_WQ.encode()) == SMF_WQ
-    assert text_of(SMF_WQ.encode(), len(head + first) + 2) == f"{head}\n{second}\n"
-    assert text_of((activity(0) + activity(1)).encode(), len(activity(0))) == activity(1)
+    assert decode_records(SMF_WQ.encode()) == SMF_WQ
+    assert decode_records(SMF_WQ.encode(), len(head + first) + 2) == f"{head}\n{second}\n"
+    assert decode_records((activity(0) + activity(1)).encode(), len(activity(0))) == activity(1)
 
 
 @pytest.mark.parametrize("zone", ["Z", "+02:00", ""])
@@ -115,9 +125,9 @@ def test_metrics_that_grew_by_any_lines_have_the_type_and_the_moment_that_stand_
     typeless, gauge = scrape(1, 25).replace(TYPE, ""), scrape(2, 3).replace("counter", "gauge")
     text = scrape(0, 10) + typeless + gauge + scrape(3, 4).replace(TYPE, "")
     data = text.replace("Z", zone).encode()
-    whole = records_of(data.decode()).records
+    whole = parse_mq_records(data.decode()).records
     for line, start in enumerate(accumulate(map(len, data.splitlines(keepends=True))), 1):
-        rest = records_of(text_of(data, start))
+        rest = parse_mq_records(decode_records(data, start))
         assert [x for _, x in rest.records] == [x for at, x in whole if at > line]
     assert [x.values["since_last"] for _, x in whole] == [False, False, True, True]
 
@@ -132,8 +142,8 @@ def test_brackets_within_texts_do_not_count(text, expected):
 
 def items(text):
     return [
-        (x.offset, "broken" if isinstance(x.item, BrokenPiece) else x.item)
-        for x in documents_of(text)
+        (x.offset, "broken" if isinstance(x.item, UnreadableText) else x.item)
+        for x in split_json_documents(text)
     ]
 
 
@@ -165,7 +175,7 @@ def test_operations_of_a_broken_trace_are_not_taken_for_documents():
     ids=["JSON", "metrics"],
 )
 def test_lines_of_a_part_count_from_the_one_that_it_begins_with(text, taken, refused):
-    found = records_of(text, 101)
+    found = parse_mq_records(text, 101)
     assert ([x for x, _ in found.records], [x.line for x in found.refused]) == (taken, refused)
 
 
@@ -197,7 +207,12 @@ def test_a_reject_in_a_file_that_grew_has_its_line_in_the_file(load, tmp_path, t
 def test_a_file_may_grow_by_a_run_of_its_tool_that_found_nothing(text, more):
     before, _ = read(text.encode())
     found, rows = read((text + more).encode(), LoadedContents({len(text): {before.part.content}}))
-    assert (found.part.start, found.rejects, rows, found.is_of_use) == (len(text), [], [], True)
+    assert (found.part.start, found.rejects, rows, found.has_valid_content) == (
+        len(text),
+        [],
+        [],
+        True,
+    )
 
 
 def test_a_counter_whose_type_was_loaded_before_counts_by_its_differences(lake, load, tmp_path):
@@ -211,6 +226,6 @@ def test_a_counter_whose_type_was_loaded_before_counts_by_its_differences(lake, 
 
 def test_blank_lines_may_stand_before_the_names_of_the_fields_of_smf():
     text = "\n \r\n" + SMF_WQ
-    assert records_of(text) == records_of(SMF_WQ, 3)
+    assert parse_mq_records(text) == parse_mq_records(SMF_WQ, 3)
     head, _, second, _ = SMF_WQ.split("\n")
-    assert text_of(text.encode(), text.index(second)) == f"{head}\n{second}\n"
+    assert decode_records(text.encode(), text.index(second)) == f"{head}\n{second}\n"

@@ -9,8 +9,8 @@ import pytest
 from deltalake import DeltaTable, write_deltalake
 from deltalake.transaction import AddAction
 
-from clwl_spark.store.protocol import rows_of
-from clwl_spark.traffic.tabular import delta_tables
+from clwl_spark.store.protocol import arrow_dataset
+from clwl_spark.traffic import delta_tables
 
 BEGIN = datetime(2026, 9, 14, 8, tzinfo=UTC)
 
@@ -137,7 +137,7 @@ def test_a_far_time_as_spark_writes_it_is_not_taken_for_another(lake, puts, load
         DeltaTable.create(puts, rows.schema).create_write_transaction(
             [added], "append", rows.schema
         )
-        assert rows_of(DeltaTable(puts)).to_table()["put_time"].to_pylist() == [far]
+        assert arrow_dataset(DeltaTable(puts)).to_table()["put_time"].to_pylist() == [far]
     load(puts, "--time-zone", "UTC")
     assert lake.read("messages").toArrow()["put_time"].to_pylist() == [far]
 

@@ -20,7 +20,7 @@ from clwl_spark.traffic.ledger import LoadedContents
 from clwl_spark.traffic.load import load as load_files
 from clwl_spark.traffic.model import FileOptions
 from clwl_spark.traffic.samples import sample_messages, samples_folder
-from clwl_spark.traffic.tabular.cells import Reading, messages_of
+from clwl_spark.traffic.tabular.cells import ReadOptions, convert_to_messages
 
 PUTS = """qmgr,put_time,object_name,bind,open_id,message_id,persistent,msg_length
 QM1,2026-09-14T08:00:00Z,ORDERS,NOT_FIXED,,0A0B,true,100
@@ -290,8 +290,8 @@ def test_whole_seconds_in_json_lines_keep_their_time_zone(lake, load, tmp_path):
 def test_a_moment_is_in_its_zone_whatever_it_looks_like(zone, text, moment):
     """A day alone ends like an offset; an hour that a zone leaves out keeps its minutes."""
     puts = pa.table({"put_time": [text], "qmgr": ["QM1"], "object_name": ["ORDERS"]})
-    how = Reading(zone=ZoneInfo(zone) if zone else None)
-    cells = messages_of(puts, {x: x for x in puts.column_names}, how)
+    how = ReadOptions(zone=ZoneInfo(zone) if zone else None)
+    cells = convert_to_messages(puts, {x: x for x in puts.column_names}, how)
     found = cells.rows["put_time"][0]
     assert (moment and f"{moment}.000000Z") == found.cast(pa.string()).as_py()
     assert (moment is None) == bool(cells.reasons)
@@ -322,7 +322,7 @@ def test_bytes_of_any_width_are_identifiers_and_names(kind):
             "message_id": pa.array([b"AMQ " * 6, None], kind),
         }
     )
-    cells = messages_of(puts, {x: x for x in puts.column_names}, Reading())
+    cells = convert_to_messages(puts, {x: x for x in puts.column_names}, ReadOptions())
     assert not cells.reasons
     assert cells.rows["object_name"].to_pylist() == [name.decode()] * 2
     assert cells.rows["message_id"].to_pylist() == [b"AMQ " * 6, None]
@@ -374,11 +374,11 @@ def test_a_run_that_was_killed_is_gone_on_with_where_spark_alone_reads(
 ):
     asked = []
 
-    def is_appended(_lake, table, transaction):
+    def has_transaction_by_spark(_lake, table, transaction):
         asked.append(table.name)
         return lake.has_transaction(table.name, transaction)
 
-    monkeypatch.setattr("clwl_spark.store.backends.is_appended", is_appended)
+    monkeypatch.setattr("clwl_spark.store.backends.has_transaction_by_spark", is_appended)
     file = tmp_path / "puts.csv"
     file.write_text(PUTS)
     given = ([file], FileOptions(), ignore_progress)

@@ -19,7 +19,7 @@ import sys
 from clwl_spark.cli import main
 from clwl_spark.traffic import spool
 from clwl_spark.traffic.records import parts
-parts.HERE_BYTES = 1 << 40
+parts.IN_PROCESS_BYTES = 1 << 40
 parts.PART_BYTES = 1 << 20
 spool.SLICE = 4096
 sys.exit(main(sys.argv[1:]))

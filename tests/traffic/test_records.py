@@ -8,7 +8,7 @@ import pytest
 
 from clwl_spark.cli import main
 from clwl_spark.mq.traffic import events
-from clwl_spark.mq.traffic.read import records_of
+from clwl_spark.mq.traffic.read import parse_mq_records
 
 CREATED = {"timeStamp": "2026-09-14T08:00:05Z", "epoch": 1789372805}
 AT = datetime(2026, 9, 14, 8, 0, 5, tzinfo=UTC)
@@ -50,7 +50,7 @@ def span(name, operation="MQPUT", qmgr="QM1", nanos="1789372805000123456", **tol
 
 
 def values(*documents):
-    found = records_of("\n".join(map(json.dumps, documents)))
+    found = parse_mq_records("\n".join(map(json.dumps, documents)))
     assert not found.refused
     return [(x.table, x.values) for _, x in found.records]
 
@@ -115,7 +115,7 @@ def test_a_span_of_a_put_is_a_message_and_where_it_went():
 
 
 def test_a_channel_event_of_another_reason_is_refused():
-    found = records_of(json.dumps(channel_event(9999)))
+    found = parse_mq_records(json.dumps(channel_event(9999)))
     assert [why for _, _, why in found.refused] == [
         (
             "the MQ channel event has the unknown reason code 9999, so clwl cannot determine the "
@@ -146,7 +146,7 @@ def test_what_cannot_be_used_is_told_with_its_line_and_the_rest_is_taken():
     good = json.dumps(channel_event(2282))
     bad = event(46, 2282, {})
     later = json.dumps(bad, indent=1)
-    found = records_of(f"{good}\n{later}\n[1]\n{good}\n" + good[:40])
+    found = parse_mq_records(f"{good}\n{later}\n[1]\n{good}\n" + good[:40])
     assert len(found.records) == 2
     lines = later.count("\n") + 1
     assert [(line, why) for line, _, why in found.refused] == [
@@ -156,7 +156,7 @@ def test_what_cannot_be_used_is_told_with_its_line_and_the_rest_is_taken():
     ]
     documents = [event(164, 0, {}, "Statistics MQI"), event(43, 2368, {}, "Config Event")]
     blocked = event(46, 2577, {"connectionName": "10.0.0.7"}, "Channel Event")
-    needless = records_of("\n".join(map(json.dumps, [*documents, blocked]))).needless
+    needless = parse_mq_records("\n".join(map(json.dumps, [*documents, blocked]))).needless
     assert dict(needless) == {
         "Statistics MQI, Some Reason": 1,
         "Config Event, Some Reason": 1,

@@ -14,10 +14,10 @@ from hypothesis import strategies as st
 
 from clwl_spark.tables import MESSAGES
 from clwl_spark.traffic import spool
-from clwl_spark.traffic.numbering import numbered
-from clwl_spark.traffic.records.parts import recorded
-from clwl_spark.traffic.records.trace_puts import FILE, traced
-from clwl_spark.traffic.tabular.cells import Reading
+from clwl_spark.traffic.numbering import assign_put_seq
+from clwl_spark.traffic.records.parts import rows_from_records
+from clwl_spark.traffic.records.trace_puts import FILE, derive_traced_puts
+from clwl_spark.traffic.tabular.cells import ReadOptions
 
 START = datetime(2026, 9, 14, 8, tzinfo=UTC)
 WORDS = st.sampled_from(["QM1", "QM2", "QM3", None])
@@ -45,13 +45,13 @@ def test_rows_come_back_as_they_were_written_and_from_wherever_they_are(parts, s
     spool.SLICE = size
     tables = [table_of(x) for x in parts]
     schema = table_of([]).schema
-    found = spool.spooled(schema, tables)
+    found = spool.spool_tables(schema, tables)
     plain = pa.concat_tables([schema.empty_table(), *tables]).to_pylist()
     assert found.to_pylist() == plain
-    places = [at + x for at, part in spool.slices(found) for x in range(part.num_rows)]
+    places = [at + x for at, part in spool.table_slices(found) for x in range(part.num_rows)]
     assert places == [*range(len(plain))]
-    assert [x for _, part in spool.slices(found) for x in part.to_pylist()] == plain
-    assert all(part.num_rows <= size for _, part in spool.slices(found))
+    assert [x for _, part in spool.table_slices(found) for x in part.to_pylist()] == plain
+    assert all(part.num_rows <= size for _, part in spool.table_slices(found))
     wanted = data.draw(st.lists(st.integers(0, len(plain) - 1))) if plain else []
     taken = spool.Gatherer(found).take(np.array(wanted, dtype=np.int64))
     assert taken.to_pylist() == [plain[x] for x in wanted]
@@ -85,7 +85,7 @@ def test_messages_are_numbered_in_put_order_on_from_where_the_lake_ends(puts, si
     ]
     table = pa.Table.from_pylist(rows, MESSAGES.arrow(MESSAGES.names))
     moment = int(START.timestamp()) * 1_000_000 + newest
-    found = numbered(table, {"QM2": (seq, moment)})
+    found = assign_put_seq(table, {"QM2": (seq, moment)})
     expected = plainly_numbered(puts, {"QM2": (seq, moment)})
     assert found.put_seq.tolist() == expected
     qmgrs = [*dict.fromkeys(x for x, _, _ in puts)]
@@ -130,7 +130,7 @@ def operations_of(events):
         source = {"objectName": "SYSTEM.ADMIN.TRACE.ACTIVITY.QUEUE"}
         kind = {"name": "Activity Trace", "value": 209}
         text = json.dumps({"eventSource": source, "eventType": kind, "eventData": data})
-        found = recorded(text, "trace", Reading(None, ZoneInfo("UTC"))).operations
+        found = rows_from_records(text, "trace", ReadOptions(None, ZoneInfo("UTC"))).operations
         tables.append(found.append_column(FILE, pa.array([at] * found.num_rows, pa.int32())))
     return pa.concat_tables(tables)
 
@@ -149,9 +149,9 @@ def test_a_trace_tells_the_same_in_slices_of_any_size(events, size):
     operations = operations_of(events)
     names = [f"file {at}" for at in range(len(events))]
     spool.SLICE = 1 << 16
-    whole = traced(operations, names)
+    whole = derive_traced_puts(operations, names)
     spool.SLICE = size
-    assert plain(traced(operations, names)) == plain(whole)
+    assert plain(derive_traced_puts(operations, names)) == plain(whole)
 
 
 @settings(deadline=None, max_examples=200)
@@ -160,7 +160,7 @@ def test_a_put_belongs_to_the_mqopen_before_it_in_its_connection(events, size):
     """As a loop finds it that knows nothing of slices."""
     spool.SLICE = size
     operations = operations_of(events)
-    found = traced(operations, ["file"] * len(events))
+    found = derive_traced_puts(operations, ["file"] * len(events))
     rows = operations.to_pylist()
     binds = Counter(_bind(x) for x in _puts(rows))
     assert Counter(x["bind"] for x in found.messages.to_pylist()) == binds

@@ -12,14 +12,14 @@ from seed import SEED
 from worlds import put_rows
 
 from clwl_spark.cli import main
-from clwl_spark.mq.traffic.read import records_of
+from clwl_spark.mq.traffic.read import parse_mq_records
 from clwl_spark.pipeline.snapshots.write import write_topology
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, ROUTE_CANDIDATES, SNAPSHOT_CHANGES, SNAPSHOTS, TOPOLOGY
 from clwl_spark.tables import columns as c
-from clwl_spark.traffic.records.timeline import Definitions, clock_differences, out_of_order
-from clwl_spark.traffic.synthetic.generate import messages, topology
+from clwl_spark.traffic.synthetic.generate import generate_messages, generate_topology
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
+from clwl_spark.traffic.timeline import Definitions, clock_differences, find_out_of_order
 
 START = datetime(2026, 3, 2, 8, tzinfo=UTC)
 REASONS = {
@@ -70,8 +70,8 @@ def spec_of(seed):
 
 def generated(lake, spec):
     lake.create((SNAPSHOTS, *TOPOLOGY, MESSAGES))
-    write_topology(lake, topology(lake.spark, spec))
-    lake.append("messages", messages(lake.spark, spec))
+    write_topology(lake, generate_topology(lake.spark, spec))
+    lake.append("messages", generate_messages(lake.spark, spec))
 
 
 def drawn(lake, rnd, number):
@@ -512,7 +512,7 @@ def test_an_event_costs_no_more_where_there_are_more_objects():
 )
 def test_a_configuration_event_that_cannot_be_used_is_refused(data, why):
     document = config(1, "QM1", "Queue", queueType="Local", **data)
-    found = records_of(json.dumps(document))
+    found = parse_mq_records(json.dumps(document))
     assert [why in reason for _, _, reason in found.refused] == [True]
 
 
@@ -526,7 +526,7 @@ FIELDS = st.dictionaries(
 @settings(deadline=None)
 @given(st.sampled_from(["Queue", "Channel", "Queue Mgr", "Topic"]), st.integers(2366, 2371), FIELDS)
 def test_any_configuration_event_gives_a_row_or_a_reason_or_nothing(kind, reason, data):
-    found = records_of(json.dumps(config(1, "QM1", kind, reason, **data)))
+    found = parse_mq_records(json.dumps(config(1, "QM1", kind, reason, **data)))
     assert len(found.records) + len(found.refused) + found.needless.total() == 1
 
 
@@ -551,7 +551,7 @@ MOMENTS = st.lists(st.integers(0, 40).map(lambda x: START + timedelta(seconds=x)
 @settings(deadline=None)
 @given(MOMENTS)
 def test_what_is_left_is_in_order_and_no_fewer_would_do(moments):
-    refused = {x.at for x in out_of_order(moments)}
+    refused = {x.at for x in find_out_of_order(moments)}
     kept = [x for at, x in enumerate(moments) if at not in refused]
     assert kept == sorted(kept)
     best = [1] * len(moments)

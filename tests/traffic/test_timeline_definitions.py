@@ -5,7 +5,7 @@ import json
 import pytest
 
 from clwl_spark.tables import TABLES
-from clwl_spark.traffic.records.timeline import Definitions
+from clwl_spark.traffic.timeline import Definitions
 
 
 def row(table, **cells):

@@ -10,7 +10,7 @@ import served_lakes
 from estates import Estate
 from evidence_texts import amqsbcg, attempt, header
 
-from clwl_spark.mq.evidence.catalog import codes
+from clwl_spark.mq.evidence.catalog import searchable_codes
 from clwl_spark.web.search import explain_code
 
 
@@ -115,7 +115,7 @@ def test_a_code_is_explained_or_rejected(client):
 
 
 def test_every_known_code_has_a_complete_explanation():
-    for code in map(explain_code, codes()):
+    for code in map(explain_code, searchable_codes()):
         assert "not named" not in code.meaning + code.fix, code
 
 

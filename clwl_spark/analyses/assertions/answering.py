@@ -9,44 +9,43 @@ from clwl_spark.analyses.assertions.model import (
     ChannelStopped,
     Destination,
     DownClause,
-    Hit,
     Inventory,
     KnownChannel,
+    OutageClause,
     PutClause,
     PutQuestion,
     RouteShare,
-    WholeWay,
+    WholePath,
     XmitqLine,
 )
-from clwl_spark.analyses.separation import Leg, legs_of
-from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Usage, Via
+from clwl_spark.analyses.separation import Leg, possible_legs
+from clwl_spark.mq.vocabulary import Disposition, ObjectType, PlanKind, Usage, Via
 from clwl_spark.paths.changes.outages import (
-    Case,
-    Channels,
+    Components,
     Outage,
+    OutageCase,
     OutageKind,
-    components_of,
+    list_components,
     paths_during,
 )
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, Step, walk
-from clwl_spark.paths.model import MOST_HOPS, Put
+from clwl_spark.paths.flows import Flow, Step, walk_hops
+from clwl_spark.paths.model import MAX_HOPS, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.paths.queues import InstanceReaders, ReaderState, readers_at
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import Disposition
 
 
 class SnapshotAnswers:
     """Answers questions of assertions about one snapshot."""
 
-    def __init__(self, network: Network, ladder: RuleSet) -> None:
+    def __init__(self, network: Network, rules: RuleSet) -> None:
         self._network = network
-        self._rules = ladder
-        self._channels: Channels = components_of(network)
+        self._rules = rules
+        self._channels: Components = list_components(network)
 
     def network(self) -> Inventory:
         """Return the snapshot's queue managers, queues and channels."""
@@ -85,7 +84,7 @@ class SnapshotAnswers:
             x: [(back.flow(put), share) for put, share in reply_puts[x].items()]
             for x, back in _paths_by_question(base, reply_puts).items()
         }
-        legs = legs_of([puts[x] for x in questions if x.is_lines], self._network, self._rules)
+        legs = possible_legs([puts[x] for x in questions if x.is_lines], self._network, self._rules)
         return {
             x: _build_answer(
                 flow,
@@ -102,19 +101,19 @@ def _paths_by_question(
     base: Paths, puts: Mapping[PutQuestion, Iterable[Put]]
 ) -> dict[PutQuestion, Paths]:
     """Return the paths of each question's case, with these puts planned."""
-    by_case: dict[Case, list[Put]] = defaultdict(list)
+    by_case: dict[OutageCase, list[Put]] = defaultdict(list)
     for question, question_puts in puts.items():
         by_case[_outages(question)] += question_puts
     paths = paths_during(base, by_case)
     return {x: paths[_outages(x)] for x in puts}
 
 
-def _outages(question: PutQuestion) -> Case:
+def _outages(question: PutQuestion) -> OutageCase:
     """Return a question's conditions as sorted outages for the path engine."""
     return tuple(sorted(_to_outage(hit) for hit in question.case))
 
 
-def _to_outage(hit: Hit) -> Outage:
+def _to_outage(hit: OutageClause) -> Outage:
     """Convert an assertion's condition to the path engine's `Outage`."""
     if isinstance(hit, DownClause):
         return Outage(OutageKind.QMGR, hit.qmgr)
@@ -131,7 +130,7 @@ def _to_put(request: PutClause) -> Put:
     )
 
 
-def _build_answer(flow: Flow, path: WholeWay | None, legs: Iterable[Leg] | None) -> Answer:
+def _build_answer(flow: Flow, path: WholePath | None, legs: Iterable[Leg] | None) -> Answer:
     """Build the answer from a flow's first hop: its route shares, or its reason code."""
     hop = flow.steps[0].hop
     is_refused = all(x.disposition == Disposition.REFUSED for x in flow.endings)
@@ -156,7 +155,7 @@ def _build_answer(flow: Flow, path: WholeWay | None, legs: Iterable[Leg] | None)
 
 def _summarize_path(
     flow: Flow, replies: Sequence[tuple[Flow, float]] | None, snapshot: Snapshot
-) -> WholeWay:
+) -> WholePath:
     """Summarize a flow's whole path. With `replies`, an arriving message ends as its reply does."""
     ends = [*_destinations(flow, 1.0)]
     total = sum(flow.endings.values())
@@ -176,9 +175,9 @@ def _summarize_path(
     arrived = (
         (x.qmgr, x.queue, share / total) for x, share in flow.endings.items() if x.has_arrived
     )
-    levels, odds = walk(flow.put, lambda x: onward.get(x, ()), MOST_HOPS)
+    levels, odds = walk_hops(flow.put, lambda x: onward.get(x, ()), MAX_HOPS)
     loop = next((x.places for x in odds.loops if x.share > 0), ())
-    return WholeWay(
+    return WholePath(
         ends=tuple(ends),
         hops=_longest_path(flow.put, onward),
         clusters=frozenset(

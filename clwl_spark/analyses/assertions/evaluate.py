@@ -20,10 +20,10 @@ from clwl_spark.analyses.assertions.model import (
     Answerer,
     AnyDown,
     Assertion,
-    Case,
+    CaseClauses,
     ChannelStopped,
     ClusterDown,
-    Comparison,
+    ComparisonOperator,
     Condition,
     ConsumedFact,
     CountFact,
@@ -31,9 +31,9 @@ from clwl_spark.analyses.assertions.model import (
     DownClause,
     Fact,
     GoesToFact,
-    Hit,
     Inventory,
     KnownChannel,
+    OutageClause,
     PutClause,
     PutQuestion,
     ReachableFact,
@@ -41,18 +41,18 @@ from clwl_spark.analyses.assertions.model import (
     SeparateFact,
     ShareFact,
     Statement,
-    WholeWay,
+    WholePath,
     XmitqLine,
-    case_words,
-    condition_words,
-    fraction_of,
-    requests_of,
+    case_text,
+    condition_text,
+    parse_share,
+    put_clauses,
 )
 from clwl_spark.analyses.assertions.results import (
     AssertionReport,
+    AssertionResult,
     AssertionVerdict,
     CaseResult,
-    Result,
 )
 from clwl_spark.errors import ClwlError, did_you_mean, first_names
 from clwl_spark.mq.vocabulary import Reason, reason_text
@@ -61,7 +61,7 @@ from clwl_spark.paths.queues import ReaderState, instances_text, share_with
 Lines = Collection[XmitqLine]
 
 
-def shared_words(one: Lines, other: Lines) -> str:
+def shared_lines_text(one: Lines, other: Lines) -> str:
     """Describe the channels and transmission queues that two puts share, and the fix; or ""."""
     qmgrs = sorted({x.qmgr for x in one} & {x.qmgr for x in other})
     clauses = (
@@ -70,7 +70,7 @@ def shared_words(one: Lines, other: Lines) -> str:
     return "; ".join(filter(None, clauses))
 
 
-def apart_words(fact: SeparateFact, one: Lines, other: Lines) -> str:
+def separate_lines_text(fact: SeparateFact, one: Lines, other: Lines) -> str:
     """Describe the transmission queues of two puts that share nothing."""
     parts = (
         f"{put.object_name} on {first_names(sorted({x.xmitq for x in lines})) or 'none'}"
@@ -124,24 +124,24 @@ def _separate_xmitqs_advice(qmgr: str, one: Lines, other: Lines) -> str:
     return f"define a transmission queue on {qmgr} whose CLCHNAME matches only one queue's channels"
 
 
-NOISE: Final = 1e-9
+SHARE_TOLERANCE: Final = 1e-9
 """Shares that differ by less are equal: they are sums of floating-point numbers."""
 
 _MAX_LISTED: Final = 8
-_OPERATORS: Final[dict[Comparison, Callable[[float, float], bool]]] = {
-    Comparison.EQUAL: operator.eq,
-    Comparison.UNEQUAL: operator.ne,
-    Comparison.LESS: operator.lt,
-    Comparison.AT_MOST: operator.le,
-    Comparison.MORE: operator.gt,
-    Comparison.AT_LEAST: operator.ge,
+_OPERATORS: Final[dict[ComparisonOperator, Callable[[float, float], bool]]] = {
+    ComparisonOperator.EQUAL: operator.eq,
+    ComparisonOperator.UNEQUAL: operator.ne,
+    ComparisonOperator.LESS: operator.lt,
+    ComparisonOperator.AT_MOST: operator.le,
+    ComparisonOperator.MORE: operator.gt,
+    ComparisonOperator.AT_LEAST: operator.ge,
 }
 
 
-class Demand(NamedTuple):
+class Requirement(NamedTuple):
     """The comparison that a measured value must satisfy."""
 
-    comparison: Comparison
+    comparison: ComparisonOperator
     target: Fraction
 
 
@@ -161,61 +161,61 @@ class UnansweredError(ClwlError):
         )
 
 
-def demand_of(statement: Statement) -> Demand:
+def required_value(statement: Statement) -> Requirement:
     """Return the comparison that a statement requires, with its negation applied.
 
     `reachable` requires all messages to arrive and `not reachable` none, so neither holds if only
     some arrive.
     """
     fact = statement.fact
-    comparison, target = Comparison.EQUAL, Fraction(1)
+    comparison, target = ComparisonOperator.EQUAL, Fraction(1)
     match fact:
         case ShareFact():
-            comparison, target = fact.comparison, fraction_of(fact.figure)
+            comparison, target = fact.comparison, parse_share(fact.figure)
         case CountFact():
             comparison, target = fact.comparison, Fraction(fact.count)
         case ReasonIs():
             comparison, target = fact.comparison, Fraction(fact.reason)
         case _:
-            return Demand(comparison, Fraction(0) if statement.is_negated else target)
-    return Demand(comparison.negated if statement.is_negated else comparison, target)
+            return Requirement(comparison, Fraction(0) if statement.is_negated else target)
+    return Requirement(comparison.negated if statement.is_negated else comparison, target)
 
 
-def is_met(figure: Measurement, demand: Demand) -> bool:
+def is_met(figure: Measurement, demand: Requirement) -> bool:
     """Return whether a measurement satisfies a requirement. One without a value never does."""
     return figure.value is not None and _OPERATORS[demand.comparison](
         _difference_from_target(figure.value, demand), 0.0
     )
 
 
-def excess(figure: Measurement, demand: Demand) -> float:
+def violation_size(figure: Measurement, demand: Requirement) -> float:
     """Return how far a measurement is on the wrong side of a requirement, to rank the cases."""
     if figure.value is None:
         return float("inf")
     above = _difference_from_target(figure.value, demand)
     match demand.comparison:
-        case Comparison.EQUAL:
+        case ComparisonOperator.EQUAL:
             return abs(above)
-        case Comparison.UNEQUAL:
+        case ComparisonOperator.UNEQUAL:
             return -abs(above)
-        case Comparison.LESS | Comparison.AT_MOST:
+        case ComparisonOperator.LESS | ComparisonOperator.AT_MOST:
             return above
-        case Comparison.MORE | Comparison.AT_LEAST:
+        case ComparisonOperator.MORE | ComparisonOperator.AT_LEAST:
             return -above
 
 
-def _difference_from_target(value: float, demand: Demand) -> float:
+def _difference_from_target(value: float, demand: Requirement) -> float:
     """Return the value minus the required one, or 0 if that is only rounding error."""
     above = value - float(demand.target)
-    return 0.0 if abs(above) <= NOISE else above
+    return 0.0 if abs(above) <= SHARE_TOLERANCE else above
 
 
-def needs_whole_way(fact: Fact) -> bool:
+def needs_whole_path(fact: Fact) -> bool:
     """Return whether a fact depends on hops after the first."""
     return fact.kind in ("hops", "reachable", "consumed", "crosses", "goes to")
 
 
-def figure_of(fact: Fact, answer: Answer, other: Answer | None = None) -> Measurement:
+def measure_fact(fact: Fact, answer: Answer, other: Answer | None = None) -> Measurement:
     """Measure the value that a fact is about. `other` answers the second put of `separate`.
 
     Raises:
@@ -225,11 +225,11 @@ def figure_of(fact: Fact, answer: Answer, other: Answer | None = None) -> Measur
         return _measure_separation(fact, answer, other)
     if isinstance(fact, ReasonIs):
         return Measurement(answer.reason, f"the put returns {reason_text(answer.reason)}")
-    if answer.way and answer.way.unknown and needs_whole_way(fact):
+    if answer.way and answer.way.unknown and needs_whole_path(fact):
         return _measure_unknown_path(fact, answer.way, is_refused=bool(answer.reason))
     if answer.reason:
         return _measure_failed_put(fact, answer.reason)
-    if not needs_whole_way(fact):
+    if not needs_whole_path(fact):
         return (
             _measure_share(fact, answer)
             if isinstance(fact, ShareFact)
@@ -247,7 +247,7 @@ def _measure_failed_put(fact: Fact, reason: int) -> Measurement:
     return Measurement(0.0 if has_figure else None, explanation)
 
 
-def _measure_unknown_path(fact: Fact, path: WholeWay, *, is_refused: bool) -> Measurement:
+def _measure_unknown_path(fact: Fact, path: WholePath, *, is_refused: bool) -> Measurement:
     """Measure a fact on a partly unknown path, which cannot show whether messages arrive."""
     found = _measure_path(fact, path)
     if is_refused or isinstance(fact, ReachableFact | ConsumedFact):
@@ -268,8 +268,10 @@ def _measure_separation(fact: SeparateFact, one: Answer, other: Answer | None) -
             )
     if one.lines is None or other.lines is None:
         raise UnansweredError(f"the routes of {fact.request} and {fact.other}")
-    shared = shared_words(one.lines, other.lines)
-    return Measurement(float(not shared), shared or apart_words(fact, one.lines, other.lines))
+    shared = shared_lines_text(one.lines, other.lines)
+    return Measurement(
+        float(not shared), shared or separate_lines_text(fact, one.lines, other.lines)
+    )
 
 
 def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
@@ -282,8 +284,10 @@ def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
     parts = Counter[str]()
     for x in answer.routes:
         parts[(fact.over and x.channel) or x.dest_qmgr] += x.share  # type: ignore[assignment]
-    breakdown = first_names([f"{name} {percent(part)}" for name, part in parts.most_common()])
-    return Measurement(share, f"the share is {percent(share)} ({breakdown})")
+    breakdown = first_names(
+        [f"{name} {precise_percent(part)}" for name, part in parts.most_common()]
+    )
+    return Measurement(share, f"the share is {precise_percent(share)} ({breakdown})")
 
 
 def _measure_destinations(answer: Answer) -> Measurement:
@@ -294,7 +298,7 @@ def _measure_destinations(answer: Answer) -> Measurement:
     )
 
 
-def _measure_path(fact: Fact, path: WholeWay) -> Measurement:
+def _measure_path(fact: Fact, path: WholePath) -> Measurement:
     """Measure a fact that depends on the whole path of a put."""
     match fact:
         case ReachableFact():
@@ -311,48 +315,48 @@ def _measure_path(fact: Fact, path: WholeWay) -> Measurement:
             return _measure_hops(path)
 
 
-def _measure_hops(path: WholeWay) -> Measurement:
+def _measure_hops(path: WholePath) -> Measurement:
     """Measure the hops on the longest path. There is no value if messages loop."""
     if path.loop:
         return Measurement(None, f"messages loop: {_loop_text(path)}")
     return Measurement(path.hops, _count_text(path.hops, "hop"))
 
 
-def _measure_reachable(path: WholeWay, put: PutClause) -> Measurement:
+def _measure_reachable(path: WholePath, put: PutClause) -> Measurement:
     """Measure the share of the messages that arrive."""
     arriving = sum(x.share for x in path.ends if not x.missed)
     goal = "the end of their path (with or without subscribers)" if put.is_topic else "a queue"
     goal = "a queue and get their reply back" if put.reply_to else goal
-    clauses = [f"{percent(arriving)} of the messages reach {goal}"]
+    clauses = [f"{precise_percent(arriving)} of the messages reach {goal}"]
     return Measurement(arriving, "; ".join([*clauses, *_undelivered_texts(path)]))
 
 
-def _undelivered_texts(path: WholeWay) -> list[str]:
+def _undelivered_texts(path: WholePath) -> list[str]:
     """Describe the first few endings at which messages do not arrive, with their shares."""
-    return [f"{percent(x.share)} {x.missed}" for x in path.ends if x.missed][:_MAX_LISTED]
+    return [f"{precise_percent(x.share)} {x.missed}" for x in path.ends if x.missed][:_MAX_LISTED]
 
 
-def _measure_consumed(path: WholeWay) -> Measurement:
+def _measure_consumed(path: WholePath) -> Measurement:
     """Measure the share that is read. There is no value if some readers are unknown."""
     if not path.readers and any(not x.missed for x in path.ends):
         return Measurement(None, "the messages do not end on an application queue")
     read = sum(share_with(x, path.readers) for x in (ReaderState.READ, ReaderState.TRIGGERED))
-    clauses = [f"{percent(read)} of the messages are known to reach a queue with a reader"]
+    clauses = [f"{precise_percent(read)} of the messages are known to reach a queue with a reader"]
     if unread := share_with(ReaderState.NO_READER, path.readers):
         instances = instances_text(ReaderState.NO_READER, path.readers)
-        clauses.append(f"{percent(unread)} go to an instance without a reader: {instances}")
+        clauses.append(f"{precise_percent(unread)} go to an instance without a reader: {instances}")
     if unknown := instances_text(ReaderState.UNKNOWN, path.readers):
         clauses.append(f"the readers of {unknown} are unknown, so ingest DISPLAY QSTATUS")
     clauses += _undelivered_texts(path)
     return Measurement(None if unknown else read, "; ".join(clauses))
 
 
-def percent(share: float) -> str:
+def precise_percent(share: float) -> str:
     """Format a share as a percentage with at most six significant digits."""
     return f"{100 * share:.6g}%"
 
 
-def _loop_text(path: WholeWay) -> str:
+def _loop_text(path: WholePath) -> str:
     """Format one round of a path's loop, such as `QM1 > QM2 > QM1`."""
     return " > ".join((*path.loop, path.loop[0]))
 
@@ -362,11 +366,11 @@ def _count_text(count: int, noun: str) -> str:
     return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
-MOST_CASES: Final = 10_000
+MAX_CASES: Final = 10_000
 """The limit for one assertion. It allows all pairs of 100 channels."""
 
 
-def cases_of(statement: Statement, network: Inventory) -> tuple[list[Case], list[str]]:
+def expand_cases(statement: Statement, network: Inventory) -> tuple[list[CaseClauses], list[str]]:
     """Return the distinct outage cases in which a statement must hold, and its naming errors.
 
     The cases are sorted by their text. One of the two lists is empty.
@@ -380,20 +384,20 @@ def cases_of(statement: Statement, network: Inventory) -> tuple[list[Case], list
         return [], problems
     choices = [_expand_condition(x, statement, network) for x in statement.conditions]
     count = prod(map(len, choices))
-    if count > MOST_CASES:
+    if count > MAX_CASES:
         problem = (
             f"the 'when' conditions of this assertion describe {count:,} combinations of outages, "
-            f"but the limit is {MOST_CASES:,}"
+            f"but the limit is {MAX_CASES:,}"
         )
         return [], [f"{problem}. Replace an 'any' with a specific name"]
     together = {frozenset(hit for part in parts for hit in part) for parts in product(*choices)}
-    cases = [tuple(sorted(hits, key=condition_words)) for hits in together]
-    return sorted(cases, key=lambda case: [condition_words(hit) for hit in case]), []
+    cases = [tuple(sorted(hits, key=condition_text)) for hits in together]
+    return sorted(cases, key=lambda case: [condition_text(hit) for hit in case]), []
 
 
 def _expand_condition(
     condition: Condition, statement: Statement, network: Inventory
-) -> list[tuple[Hit, ...]]:
+) -> list[tuple[OutageClause, ...]]:
     """List the sets of outages that a condition stands for. Only `any` has more than one."""
     match condition:
         case AnyDown(kind="channel"):
@@ -448,7 +452,7 @@ def _unknown_name_errors(statement: Statement, network: Inventory) -> Iterator[s
         if cluster not in network.clusters:
             yield f"unknown cluster {cluster}: {did_you_mean(cluster, network.clusters)}"
     if not _allows_unknown_name(statement):
-        for request in requests_of(statement.fact):
+        for request in put_clauses(statement.fact):
             yield from _unknown_object_errors(request, network)
 
 
@@ -460,7 +464,10 @@ def _allows_unknown_name(statement: Statement) -> bool:
     unknown = Reason.UNKNOWN_OBJECT_NAME
     if fact.request.object_qmgr:
         unknown = Reason.UNKNOWN_REMOTE_Q_MGR
-    return demand_of(statement).comparison is Comparison.EQUAL or fact.reason in (0, unknown)
+    return required_value(statement).comparison is ComparisonOperator.EQUAL or fact.reason in (
+        0,
+        unknown,
+    )
 
 
 def _unknown_object_errors(request: PutClause, network: Inventory) -> Iterator[str]:
@@ -528,9 +535,9 @@ def _stopped_channel_errors(condition: ChannelStopped, network: Inventory) -> It
     """Yield errors for a `channel ... stopped` condition that matches no channel."""
     if _matching_senders(condition, network):
         return
-    similar = sorted(condition_words(x) for x in network.senders if x.channel == condition.channel)
+    similar = sorted(condition_text(x) for x in network.senders if x.channel == condition.channel)
     if similar and not _matching_cluster_channels(condition, network):
-        yield f"'{condition_words(condition)}' matches no channel. Did you mean '{similar[0]}'?"
+        yield f"'{condition_text(condition)}' matches no channel. Did you mean '{similar[0]}'?"
     if condition.to:
         yield from _wrong_destination_errors(condition.channel, condition.to, network)
     clusters = {x.cluster for x in network.channels if x.channel == condition.channel}
@@ -549,7 +556,7 @@ def _stopped_channel_errors(condition: ChannelStopped, network: Inventory) -> It
 def _mentioned_qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
     """Yield the queue managers in a statement that must exist in the snapshot."""
     fact = statement.fact
-    yield from dict.fromkeys(x.sender for x in requests_of(fact))
+    yield from dict.fromkeys(x.sender for x in put_clauses(fact))
     if isinstance(fact, ShareFact) and fact.to and fact.to not in network.beyond:
         yield fact.to
     if isinstance(fact, GoesToFact):
@@ -575,7 +582,7 @@ def _mentioned_clusters(statement: Statement) -> Iterable[str]:
     return crossed + [x.cluster for x in statement.conditions if isinstance(x, ClusterDown)]
 
 
-_Questions = Mapping[tuple[Case, PutClause], PutQuestion]
+_Questions = Mapping[tuple[CaseClauses, PutClause], PutQuestion]
 
 
 @dataclass(frozen=True, slots=True)
@@ -583,11 +590,11 @@ class _AssertionCases:
     """An assertion with either its outage cases or its naming errors."""
 
     assertion: Assertion
-    cases: Sequence[Case]
+    cases: Sequence[CaseClauses]
     problems: Sequence[str]
 
 
-def judge(assertions: Sequence[Assertion], answers: Answerer) -> AssertionReport:
+def evaluate_assertions(assertions: Sequence[Assertion], answers: Answerer) -> AssertionReport:
     """Evaluate assertions in order, with at most one call to the engine for all their questions.
 
     Raises:
@@ -595,7 +602,7 @@ def judge(assertions: Sequence[Assertion], answers: Answerer) -> AssertionReport
     """
     started = time.monotonic()
     network = answers.network()
-    prepared = [_AssertionCases(x, *cases_of(x.statement, network)) for x in assertions]
+    prepared = [_AssertionCases(x, *expand_cases(x.statement, network)) for x in assertions]
     questions = _distinct_questions(prepared)
     answered = answers.answer(list(questions.values())) if questions else {}
     results = tuple(_evaluate_assertion(x, questions, answered) for x in prepared)
@@ -604,11 +611,11 @@ def judge(assertions: Sequence[Assertion], answers: Answerer) -> AssertionReport
 
 def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
     """Build one question per put and case, covering what all the assertions need from it."""
-    questions: dict[tuple[Case, PutClause], PutQuestion] = {}
+    questions: dict[tuple[CaseClauses, PutClause], PutQuestion] = {}
     for one in prepared:
         fact = one.assertion.statement.fact
-        is_whole_way, is_lines = needs_whole_way(fact), isinstance(fact, SeparateFact)
-        for case, request in product(one.cases, requests_of(fact)):
+        is_whole_way, is_lines = needs_whole_path(fact), isinstance(fact, SeparateFact)
+        for case, request in product(one.cases, put_clauses(fact)):
             before = questions.get((case, request), PutQuestion(case=case, request=request))
             more = {
                 "is_whole_way": is_whole_way or before.is_whole_way,
@@ -620,30 +627,32 @@ def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
 
 def _evaluate_assertion(
     one: _AssertionCases, questions: _Questions, answered: Mapping[PutQuestion, Answer]
-) -> Result:
+) -> AssertionResult:
     """Measure an assertion in each of its cases, and return its verdict and its worst case."""
     if one.problems:
-        return Result(one.assertion, AssertionVerdict.ERROR, error="; ".join(one.problems))
+        return AssertionResult(one.assertion, AssertionVerdict.ERROR, error="; ".join(one.problems))
     statement = one.assertion.statement
-    demand = demand_of(statement)
+    demand = required_value(statement)
     outcomes: list[tuple[bool, float, CaseResult]] = []
     for case in one.cases:
-        outages = case_words(case)
-        answers = [_answer_to(questions[case, x], answered) for x in requests_of(statement.fact)]
+        outages = case_text(case)
+        answers = [_answer_to(questions[case, x], answered) for x in put_clauses(statement.fact)]
         error = next((x.error for x in answers if x.error), "")
         if error:
-            return Result(one.assertion, AssertionVerdict.ERROR, error=f"{error} (when {outages})")
-        figure = figure_of(statement.fact, *answers)
+            return AssertionResult(
+                one.assertion, AssertionVerdict.ERROR, error=f"{error} (when {outages})"
+            )
+        figure = measure_fact(statement.fact, *answers)
         holds = is_met(figure, demand)
-        outcomes.append((holds, excess(figure, demand), CaseResult(outages, figure.text)))
+        outcomes.append((holds, violation_size(figure, demand), CaseResult(outages, figure.text)))
     outcomes.sort(key=lambda x: (x[0], -x[1]))
     failing = tuple(x for holds, _, x in outcomes if not holds)
     verdict = AssertionVerdict.FAILED if failing else AssertionVerdict.PASSED
-    return Result(one.assertion, verdict, len(outcomes), outcomes[0][2], failing)
+    return AssertionResult(one.assertion, verdict, len(outcomes), outcomes[0][2], failing)
 
 
 def _answer_to(question: PutQuestion, answered: Mapping[PutQuestion, Answer]) -> Answer:
     """Return the answer to a question, or raise UnansweredError."""
     if question not in answered:
-        raise UnansweredError(f"{question.request} when {case_words(question.case)}")
+        raise UnansweredError(f"{question.request} when {case_text(question.case)}")
     return answered[question]

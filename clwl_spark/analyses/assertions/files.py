@@ -12,12 +12,12 @@ import yaml
 from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
 from pydantic_core import ErrorDetails
 
-from clwl_spark.analyses.assertions.model import Assertion, Statement, statement_words
-from clwl_spark.analyses.assertions.parse import FactError, parse
+from clwl_spark.analyses.assertions.model import Assertion, Statement, statement_text
+from clwl_spark.analyses.assertions.parse import FactError, parse_statement
 from clwl_spark.errors import InputError, did_you_mean
-from clwl_spark.small_files import read_small_text
 from clwl_spark.text.cleaning import straighten_names
 from clwl_spark.text.parsers import YamlError, load_yaml
+from clwl_spark.text.small_files import read_small_text
 
 YamlPath = tuple[str | int, ...]
 """The keys and list positions that lead from the root to a value."""
@@ -26,18 +26,18 @@ _MAX_DEPTH = 3
 """Assertion files have no deeper values, and YAML aliases could expand to any number of them."""
 
 
-class Spot(NamedTuple):
+class LineColumn(NamedTuple):
     """Line and column in a file, from 1."""
 
     line: int
     column: int
 
 
-class Problem(NamedTuple):
+class FileProblem(NamedTuple):
     """An error in a file, which prints as `file:line:column: message`."""
 
     file: str
-    spot: Spot
+    spot: LineColumn
     message: str
 
     def __str__(self) -> str:
@@ -58,16 +58,16 @@ class YamlFile:
     text: str
     content: Any = None
     nodes: dict[YamlPath, yaml.Node] = field(default_factory=dict)
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[FileProblem, ...] = ()
 
-    def spot(self, path: YamlPath) -> Spot:
+    def spot(self, path: YamlPath) -> LineColumn:
         """Return the position of a value, or of its nearest existing parent."""
         while path and path not in self.nodes:
             path = path[:-1]
         node = self.nodes.get(path)
-        return _mark_position(node.start_mark) if node else Spot(1, 1)
+        return _mark_position(node.start_mark) if node else LineColumn(1, 1)
 
-    def spot_within(self, path: YamlPath, offset: int) -> Spot:
+    def spot_within(self, path: YamlPath, offset: int) -> LineColumn:
         """Return the position in the file of the character at `offset` in a string value."""
         node = self.nodes[path]
         if not isinstance(node, yaml.ScalarNode):
@@ -76,12 +76,12 @@ class YamlFile:
         return _index_position(self.text, at)
 
 
-def read_written(text: str, name: str) -> YamlFile:
+def parse_yaml_file(text: str, name: str) -> YamlFile:
     """Parse one YAML document. Errors go into the result's `problems` and are not raised."""
     try:
         node, content = load_yaml(text, as_text=True)
     except YamlError as error:
-        problem = Problem(name, Spot(error.line, error.column), str(error))
+        problem = FileProblem(name, LineColumn(error.line, error.column), str(error))
         return YamlFile(name, text, problems=(problem,))
     if node is None:
         return YamlFile(name, text)
@@ -90,7 +90,7 @@ def read_written(text: str, name: str) -> YamlFile:
     for path, child in _walk_nodes(node, ()):
         if path in nodes and path[-1] == "":
             message = f"duplicate key {path[-2]!r}. Remove one"
-            problems.append(Problem(name, _mark_position(child.start_mark), message))
+            problems.append(FileProblem(name, _mark_position(child.start_mark), message))
         nodes[path] = child
     return YamlFile(name, text, content, nodes, tuple(problems))
 
@@ -109,15 +109,15 @@ def _walk_nodes(node: yaml.Node, path: YamlPath) -> Iterator[tuple[YamlPath, yam
             yield from _walk_nodes(value, (*path, str(key.value)))
 
 
-def _mark_position(mark: yaml.Mark) -> Spot:
+def _mark_position(mark: yaml.Mark) -> LineColumn:
     """Convert a YAML mark to a line and column that count from 1."""
-    return Spot(mark.line + 1, mark.column + 1)
+    return LineColumn(mark.line + 1, mark.column + 1)
 
 
-def _index_position(text: str, at: int) -> Spot:
+def _index_position(text: str, at: int) -> LineColumn:
     """Convert an index into a text to a line and column."""
     line_start = text.rfind("\n", 0, at) + 1
-    return Spot(text.count("\n", 0, at) + 1, at - line_start + 1)
+    return LineColumn(text.count("\n", 0, at) + 1, at - line_start + 1)
 
 
 def _source_index(text: str, node: yaml.ScalarNode, offset: int) -> int:
@@ -165,7 +165,7 @@ _Text = Annotated[str, StringConstraints(strip_whitespace=True, min_length=1)]
 class AssertionFilesError(InputError):
     """Invalid assertion files. `problems` has every error, in the order of the files."""
 
-    def __init__(self, problems: Sequence[Problem]) -> None:
+    def __init__(self, problems: Sequence[FileProblem]) -> None:
         self.problems = tuple(problems)
         head = f"{len(problems)} errors in assertions:\n" if len(problems) > 1 else ""
         super().__init__(head + "\n".join(map(str, problems)))
@@ -187,16 +187,16 @@ def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
     Raises:
         AssertionFilesError: a file is unreadable, empty or invalid, or repeats a name.
     """
-    problems: list[Problem] = []
+    problems: list[FileProblem] = []
     assertions: list[Assertion] = []
     for path in _expand_folders(paths):
         try:
             text = read_small_text(path)
         except OSError as error:
             problem = f"cannot be read: {error.strerror}. Specify a YAML file or a folder of them"
-            problems.append(Problem(str(path), Spot(1, 1), problem))
+            problems.append(FileProblem(str(path), LineColumn(1, 1), problem))
         else:
-            assertions += _read_assertions(read_written(text, str(path)), problems)
+            assertions += _read_assertions(parse_yaml_file(text, str(path)), problems)
     if problems:
         raise AssertionFilesError(problems)
     return tuple(assertions)
@@ -212,12 +212,14 @@ def _expand_folders(paths: Iterable[Path]) -> dict[Path, None]:
     return files
 
 
-def _read_assertions(file: YamlFile, problems: list[Problem]) -> list[Assertion]:
+def _read_assertions(file: YamlFile, problems: list[FileProblem]) -> list[Assertion]:
     """Return a file's valid assertions, and append its errors to `problems`."""
     problems += file.problems
     if file.content is None:
         if not file.problems:
-            problems.append(Problem(file.name, Spot(1, 1), f"the file is empty. Add {_HINT}"))
+            problems.append(
+                FileProblem(file.name, LineColumn(1, 1), f"the file is empty. Add {_HINT}")
+            )
         return []
     items = _read_items(file, problems)
     by_index = {
@@ -229,26 +231,26 @@ def _read_assertions(file: YamlFile, problems: list[Problem]) -> list[Assertion]
     return list(by_index.values())
 
 
-def _read_items(file: YamlFile, problems: list[Problem]) -> list[Any]:
+def _read_items(file: YamlFile, problems: list[FileProblem]) -> list[Any]:
     """Return the list under the key `assertions`, and append any errors to `problems`."""
     content = file.content
     if not isinstance(content, dict):
-        problems.append(Problem(file.name, file.spot(()), f"expected {_HINT}"))
+        problems.append(FileProblem(file.name, file.spot(()), f"expected {_HINT}"))
         return []
     for key in content:
         if key != _LIST:
             message = f"unknown key {key!r}: {did_you_mean(str(key), [_LIST])}"
-            problems.append(Problem(file.name, file.spot((str(key), "")), message))
+            problems.append(FileProblem(file.name, file.spot((str(key), "")), message))
     items = content.get(_LIST, [])
     if isinstance(items, list) and items:
         return items
     if _LIST in content or len(content) == 0:
-        problems.append(Problem(file.name, file.spot((_LIST,)), f"expected {_HINT}"))
+        problems.append(FileProblem(file.name, file.spot((_LIST,)), f"expected {_HINT}"))
     return []
 
 
 def _read_assertion(
-    file: YamlFile, at: int, item: object, problems: list[Problem]
+    file: YamlFile, at: int, item: object, problems: list[FileProblem]
 ) -> Assertion | None:
     """Convert a list item to an assertion, or append its errors to `problems` and return None."""
     path: YamlPath = (_LIST, at)
@@ -264,7 +266,7 @@ def _read_assertion(
     if fields is None or statement is None:
         return None
     return Assertion(
-        name=fields.name or statement_words(statement),
+        name=fields.name or statement_text(statement),
         statement=statement,
         why=fields.why,
         file=file.name,
@@ -273,20 +275,20 @@ def _read_assertion(
 
 
 def _read_statement(
-    file: YamlFile, path: YamlPath, text: object, problems: list[Problem]
+    file: YamlFile, path: YamlPath, text: object, problems: list[FileProblem]
 ) -> Statement | None:
     """Parse an item's fact. Return None if it is not a string, or after recording its error."""
     if not isinstance(text, str) or not text.strip():
         return None
     try:
-        return parse(straighten_names(text))
+        return parse_statement(straighten_names(text))
     except FactError as error:
         spot = file.spot_within(path, error.offset)
-        problems.append(Problem(file.name, spot, str(error)))
+        problems.append(FileProblem(file.name, spot, str(error)))
         return None
 
 
-def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> Problem:
+def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> FileProblem:
     """Convert a pydantic error about a list item to a message with its position."""
     path: YamlPath = (*item, *error["loc"])
     key = str(path[-1])
@@ -297,21 +299,21 @@ def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> 
                 "this assertion contains ': ', which YAML reads as a key. Put the assertion in "
                 "double quotes"
             )
-        return Problem(file.name, file.spot((*path, "")), message)
+        return FileProblem(file.name, file.spot((*path, "")), message)
     if error["type"] == "missing":
-        return Problem(file.name, file.spot(item), f"required key {key!r} is missing")
+        return FileProblem(file.name, file.spot(item), f"required key {key!r} is missing")
     if error["loc"]:
         message = f"{key}: expected a non-empty string"
-        return Problem(file.name, file.spot(path), message)
+        return FileProblem(file.name, file.spot(path), message)
     message = (
         "this entry is not an assertion. Write one such as `- reachable(ORDERS from APP1)`, or a "
         "mapping with the key `fact` and optionally `name` and `why`"
     )
-    return Problem(file.name, file.spot(item), message)
+    return FileProblem(file.name, file.spot(item), message)
 
 
 def _check_unique_names(
-    file: YamlFile, by_index: Mapping[int, Assertion], problems: list[Problem]
+    file: YamlFile, by_index: Mapping[int, Assertion], problems: list[FileProblem]
 ) -> None:
     """Report assertions with the same name, which CI results could not distinguish."""
     first: dict[str, Assertion] = {}
@@ -322,4 +324,4 @@ def _check_unique_names(
                 f"duplicate assertion {assertion.name!r} (first on line {other.line}). "
                 "Remove it or give it a different `name`"
             )
-            problems.append(Problem(file.name, file.spot((_LIST, at)), message))
+            problems.append(FileProblem(file.name, file.spot((_LIST, at)), message))

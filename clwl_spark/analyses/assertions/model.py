@@ -32,12 +32,12 @@ ReasonCode = Annotated[int, AfterValidator(_check_reason)]
 
 def _check_share(figure: str) -> str:
     """Reject a share that is greater than 1."""
-    if fraction_of(figure) > 1:
+    if parse_share(figure) > 1:
         raise ValueError(figure)
     return figure
 
 
-def fraction_of(figure: str) -> Fraction:
+def parse_share(figure: str) -> Fraction:
     """Return the value of a share that is written as `0.4`, `40%` or `5/7`."""
     if figure.endswith("%"):
         return Fraction(figure.removesuffix("%")) / 100
@@ -52,13 +52,13 @@ ShareFigure = Annotated[
 """A share of at most 1, as it is written. `parse_share` gives its value."""
 
 
-class Value(BaseModel):
+class FrozenModel(BaseModel):
     """The base of all values here, which are hashable and compare by content."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
 
-class Comparison(StrEnum):
+class ComparisonOperator(StrEnum):
     EQUAL = "="
     UNEQUAL = "!="
     LESS = "<"
@@ -67,24 +67,24 @@ class Comparison(StrEnum):
     AT_LEAST = ">="
 
     @property
-    def negated(self) -> "Comparison":
+    def negated(self) -> "ComparisonOperator":
         """The operator that holds exactly where this one does not."""
         return _NEGATED[self]
 
 
-Equality = Literal[Comparison.EQUAL, Comparison.UNEQUAL]
+Equality = Literal[ComparisonOperator.EQUAL, ComparisonOperator.UNEQUAL]
 
 _NEGATED: Final = {
-    Comparison.EQUAL: Comparison.UNEQUAL,
-    Comparison.UNEQUAL: Comparison.EQUAL,
-    Comparison.LESS: Comparison.AT_LEAST,
-    Comparison.AT_MOST: Comparison.MORE,
-    Comparison.MORE: Comparison.AT_MOST,
-    Comparison.AT_LEAST: Comparison.LESS,
+    ComparisonOperator.EQUAL: ComparisonOperator.UNEQUAL,
+    ComparisonOperator.UNEQUAL: ComparisonOperator.EQUAL,
+    ComparisonOperator.LESS: ComparisonOperator.AT_LEAST,
+    ComparisonOperator.AT_MOST: ComparisonOperator.MORE,
+    ComparisonOperator.MORE: ComparisonOperator.AT_MOST,
+    ComparisonOperator.AT_LEAST: ComparisonOperator.LESS,
 }
 
 
-class PutClause(Value):
+class PutClause(FrozenModel):
     """The put that an assertion is about.
 
     Attributes:
@@ -99,27 +99,27 @@ class PutClause(Value):
     reply_to: tuple[ObjectName, ObjectName | Literal[""]] | None = None
 
 
-class ShareFact(Value):
+class ShareFact(FrozenModel):
     """Share of the sender's messages that go to a queue manager, over a channel, or both."""
 
     kind: Literal["share"] = "share"
     request: PutClause
     to: ObjectName | None = None
     over: ChannelName | None = None
-    comparison: Comparison
+    comparison: ComparisonOperator
     figure: ShareFigure
 
 
-class CountFact(Value):
+class CountFact(FrozenModel):
     """The number of first-hop destinations, or of hops on the longest path."""
 
     kind: Literal["destinations", "hops"]
     request: PutClause
-    comparison: Comparison
+    comparison: ComparisonOperator
     count: Annotated[int, Field(ge=0)]
 
 
-class ReasonIs(Value):
+class ReasonIs(FrozenModel):
     """The reason code that the put returns; 0 if it succeeds."""
 
     kind: Literal["reason"] = "reason"
@@ -128,21 +128,21 @@ class ReasonIs(Value):
     reason: ReasonCode
 
 
-class ReachableFact(Value):
+class ReachableFact(FrozenModel):
     """Every message finally reaches a queue or subscriptions; negated: no message does."""
 
     kind: Literal["reachable"] = "reachable"
     request: PutClause
 
 
-class ConsumedFact(Value):
+class ConsumedFact(FrozenModel):
     """Every message ends on a queue instance that has a reader; negated: no message does."""
 
     kind: Literal["consumed"] = "consumed"
     request: PutClause
 
 
-class CrossesFact(Value):
+class CrossesFact(FrozenModel):
     """Some message uses a channel of the cluster on its path."""
 
     kind: Literal["crosses"] = "crosses"
@@ -150,7 +150,7 @@ class CrossesFact(Value):
     cluster: ObjectName
 
 
-class GoesToFact(Value):
+class GoesToFact(FrozenModel):
     """Some message passes through the queue manager, or ends there."""
 
     kind: Literal["goes to"] = "goes to"
@@ -158,7 +158,7 @@ class GoesToFact(Value):
     qmgr: ObjectName
 
 
-class SeparateFact(Value):
+class SeparateFact(FrozenModel):
     """The two puts share no channel and no transmission queue, whatever the channel statuses."""
 
     kind: Literal["separate"] = "separate"
@@ -178,18 +178,18 @@ Fact = (
 )
 
 
-def requests_of(fact: Fact) -> tuple[PutClause, ...]:
+def put_clauses(fact: Fact) -> tuple[PutClause, ...]:
     """Return the one or two puts that a fact is about."""
     return (fact.request, fact.other) if isinstance(fact, SeparateFact) else (fact.request,)
 
 
-class DownClause(Value):
+class DownClause(FrozenModel):
     """A queue manager is down: no channel to it or from it runs."""
 
     qmgr: ObjectName
 
 
-class ChannelStopped(Value):
+class ChannelStopped(FrozenModel):
     """A cluster, sender or server channel is stopped.
 
     Attributes:
@@ -202,28 +202,28 @@ class ChannelStopped(Value):
     on: ObjectName | None = None
 
 
-class ClusterDown(Value):
+class ClusterDown(FrozenModel):
     """All channels of a cluster are stopped."""
 
     cluster: ObjectName
 
 
-class AnyDown(Value):
+class AnyDown(FrozenModel):
     """Each component of one kind is down in turn."""
 
     kind: Literal["channel", "queue manager", "cluster"]
 
 
-Hit = DownClause | ChannelStopped | ClusterDown
+OutageClause = DownClause | ChannelStopped | ClusterDown
 """A specific component that is down."""
 
-Condition = Hit | AnyDown
+Condition = OutageClause | AnyDown
 
-Case = tuple[Hit, ...]
+CaseClauses = tuple[OutageClause, ...]
 """The components that are down together, sorted by their text. It is empty if none is down."""
 
 
-class Statement(Value):
+class Statement(FrozenModel):
     """A fact, its negation, and the conditions under which it must hold.
 
     `never crosses` and `never goes to` are negated facts. The conditions are not negated.
@@ -234,7 +234,7 @@ class Statement(Value):
     conditions: tuple[Condition, ...] = ()
 
 
-class Assertion(Value):
+class Assertion(FrozenModel):
     """A statement with its name, its purpose and its location. The default name is its text."""
 
     name: str
@@ -281,18 +281,18 @@ KEYWORDS: Final = frozenset(
 _BARE: Final = re.compile(r"[A-Za-z0-9._/%]+")
 
 
-def statement_words(statement: Statement) -> str:
+def statement_text(statement: Statement) -> str:
     """Format a statement as one line that parses back to the same value."""
     text = _fact_text(statement.fact)
     if statement.is_negated:
         is_about_path = isinstance(statement.fact, CrossesFact | GoesToFact)
         text = f"{'never' if is_about_path else 'not'} {text}"
     if statement.conditions:
-        text += " when " + " and ".join(condition_words(x) for x in statement.conditions)
+        text += " when " + " and ".join(condition_text(x) for x in statement.conditions)
     return text
 
 
-def condition_words(condition: Condition) -> str:
+def condition_text(condition: Condition) -> str:
     """Format a condition, such as `queue manager QM2 down`."""
     match condition:
         case DownClause():
@@ -307,9 +307,9 @@ def condition_words(condition: Condition) -> str:
             return f"any {condition.kind} down"
 
 
-def case_words(case: Case) -> str:
+def case_text(case: CaseClauses) -> str:
     """Format the outages of a case, or `as it is` if there are none."""
-    return " and ".join(condition_words(hit) for hit in case) or "as it is"
+    return " and ".join(condition_text(hit) for hit in case) or "as it is"
 
 
 def _fact_text(fact: Fact) -> str:
@@ -325,7 +325,7 @@ def _fact_text(fact: Fact) -> str:
         case ReasonIs():
             return f"reason({put}) {fact.comparison} {fact.reason}"
         case ReachableFact() | ConsumedFact() | SeparateFact():
-            return f"{fact.kind}({', '.join(map(_put_text, requests_of(fact)))})"
+            return f"{fact.kind}({', '.join(map(_put_text, put_clauses(fact)))})"
         case CrossesFact():
             return f"crosses cluster {_quote_if_needed(fact.cluster)} ({put})"
         case GoesToFact():
@@ -354,11 +354,11 @@ def _quoted(text: str) -> str:
     return "'" + text.replace("'", "''") + "'"
 
 
-Part = Annotated[float, Field(ge=0, le=1 + 1e-9)]
+ShareValue = Annotated[float, Field(ge=0, le=1 + 1e-9)]
 """A share of the messages of a put, from 0 to 1."""
 
 
-class KnownChannel(Value):
+class KnownChannel(FrozenModel):
     """A CLUSRCVR in one of its clusters: a row of `cluster_channels`."""
 
     channel: str
@@ -366,7 +366,7 @@ class KnownChannel(Value):
     cluster: str
 
 
-class Inventory(Value):
+class Inventory(FrozenModel):
     """The names in a snapshot, which validate assertions and expand `any ... down`.
 
     Attributes:
@@ -391,7 +391,7 @@ class Inventory(Value):
         return frozenset(x.cluster for x in self.channels if x.qmgr == qmgr)
 
 
-class PutQuestion(Value):
+class PutQuestion(FrozenModel):
     """One put to plan while the components in `case` are down.
 
     Attributes:
@@ -400,13 +400,13 @@ class PutQuestion(Value):
         is_lines: `Answer.lines` is needed too.
     """
 
-    case: Case
+    case: CaseClauses
     request: PutClause
     is_whole_way: bool = False
     is_lines: bool = False
 
 
-class RouteShare(Value):
+class RouteShare(FrozenModel):
     """A first-hop route and its long-run share. The shares of a put sum to 1.
 
     `channel` and `cluster` are None for a local route, or if a definition names the XMITQ.
@@ -415,21 +415,21 @@ class RouteShare(Value):
     dest_qmgr: str
     channel: str | None = None
     cluster: str | None = None
-    share: Part
+    share: ShareValue
 
 
-class Destination(Value):
+class Destination(FrozenModel):
     """A queue manager on which a share of the messages ends.
 
     `missed` is blank if they arrive. Otherwise it is like `dead-lettered on QM2 with 2085`.
     """
 
     qmgr: str
-    share: Part
+    share: ShareValue
     missed: str = ""
 
 
-class WholeWay(Value):
+class WholePath(FrozenModel):
     """The path of a put across all queue managers, as in `clwl trace`.
 
     Attributes:
@@ -451,7 +451,7 @@ class WholeWay(Value):
     unknown: str = ""
 
 
-class XmitqLine(Value):
+class XmitqLine(FrozenModel):
     """A transmission queue and channel that messages can take under some channel statuses.
 
     Attributes:
@@ -467,7 +467,7 @@ class XmitqLine(Value):
     is_lasting: bool = True
 
 
-class Answer(Value):
+class Answer(FrozenModel):
     """The result of a `PutQuestion`.
 
     Attributes:
@@ -479,7 +479,7 @@ class Answer(Value):
 
     routes: tuple[RouteShare, ...] = ()
     reason: int = 0
-    way: WholeWay | None = None
+    way: WholePath | None = None
     lines: frozenset[XmitqLine] | None = None
     error: str = ""
 

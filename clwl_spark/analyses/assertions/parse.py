@@ -15,7 +15,7 @@ from clwl_spark.errors import InputError, UsageError, did_you_mean
 from clwl_spark.mq import jms
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH, REASON_TEXTS, ObjectType
 
-Made = tuple[m.Fact, bool]
+ParsedFact = tuple[m.Fact, bool]
 """A fact, and whether `never` is written before it."""
 
 _OBJECT: Final = TypeAdapter[str](m.ObjectName)
@@ -34,7 +34,7 @@ class OutOfRangeError(InputError):
         super().__init__(f"expected {expected}, found {token}")
 
 
-class ToValues(Transformer[Token, m.Statement]):
+class StatementBuilder(Transformer[Token, m.Statement]):
     """Builds a `Statement` while parsing. An omitted optional part arrives as None.
 
     Each method is named after a rule in `grammar.lark`.
@@ -46,7 +46,7 @@ class ToValues(Transformer[Token, m.Statement]):
         is_negated = (negation is not None) != is_never
         return m.Statement(fact=fact, is_negated=is_negated, conditions=conditions or ())
 
-    def share(self, parts: Sequence[Any]) -> Made:
+    def share(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse `share(...) <= 40%`."""
         request, (to, over), comparison, token = parts
         figure = re.sub(r"\s", "", token)
@@ -55,20 +55,20 @@ class ToValues(Transformer[Token, m.Statement]):
         except ValidationError:
             meant = f"; perhaps {figure}%" if figure.isdigit() else ""
             raise OutOfRangeError(token, f"a share of at most 1 (100%){meant}") from None
-        sign = m.Comparison(comparison)
+        sign = m.ComparisonOperator(comparison)
         return m.ShareFact(request=request, to=to, over=over, comparison=sign, figure=figure), False
 
-    def destinations(self, parts: Sequence[Any]) -> Made:
+    def destinations(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse `destinations(...) >= 2`."""
         request, sign, count = parts
         return _count_fact("destinations", request, sign, count), False
 
-    def hops(self, parts: Sequence[Any]) -> Made:
+    def hops(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse `hops(...) <= 1`."""
         request, sign, count = parts
         return _count_fact("hops", request, sign, count), False
 
-    def reason(self, parts: Sequence[Any]) -> Made:
+    def reason(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse `reason(...) = 2085`, where the reason can also be an MQRC name."""
         request, comparison, token = parts
         codes = {text: code for code, text in REASON_TEXTS.items()}
@@ -79,10 +79,12 @@ class ToValues(Transformer[Token, m.Statement]):
                 f"a reason code that clwl can predict ({did_you_mean(token.upper(), allowed)})"
             )
             raise OutOfRangeError(token, expected)
-        sign: m.Equality = m.Comparison.EQUAL if comparison == "=" else m.Comparison.UNEQUAL
+        sign: m.Equality = (
+            m.ComparisonOperator.EQUAL if comparison == "=" else m.ComparisonOperator.UNEQUAL
+        )
         return m.ReasonIs(request=request, comparison=sign, reason=code), False
 
-    def reachable(self, parts: Sequence[Any]) -> Made:
+    def reachable(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse `reachable(...)`."""
         request, reply_to = parts
         return m.ReachableFact(request=request.model_copy(update={"reply_to": reply_to})), False
@@ -91,21 +93,21 @@ class ToValues(Transformer[Token, m.Statement]):
         """Parse `reply to ANSWERS at QM1`."""
         return self.qmgr(parts), parts[1] or ""
 
-    def consumed(self, parts: Sequence[Any]) -> Made:
+    def consumed(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse `consumed(...)`."""
         return m.ConsumedFact(request=parts[0]), False
 
-    def crosses(self, parts: Sequence[Any]) -> Made:
+    def crosses(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse `never crosses cluster K (...)`."""
         never, cluster, request = parts
         return m.CrossesFact(request=request, cluster=cluster), never is not None
 
-    def goes_to(self, parts: Sequence[Any]) -> Made:
+    def goes_to(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse `never goes to queue manager QM (...)`."""
         never, qmgr, request = parts
         return m.GoesToFact(request=request, qmgr=qmgr), never is not None
 
-    def separate(self, parts: Sequence[Any]) -> Made:
+    def separate(self, parts: Sequence[Any]) -> ParsedFact:
         """Parse `separate(A from QM1, B from QM1)`."""
         request, other = parts
         return m.SeparateFact(request=request, other=other), False
@@ -123,7 +125,7 @@ class ToValues(Transformer[Token, m.Statement]):
         """Parse `ORDERS at QM9 from APP1`, where the queue can also be a JMS URI."""
         token, at, sender = parts
         try:
-            name, at, kind = jms.destination(token, at or "")
+            name, at, kind = jms.parse_destination(token, at or "")
         except UsageError:
             raise OutOfRangeError(token, "'queue://QMGR/QUEUE' without `at`") from None
         if kind == ObjectType.TOPIC:
@@ -202,7 +204,7 @@ def _count_fact(
     kind: Literal["destinations", "hops"], request: m.PutClause, sign: str, count: str
 ) -> m.Fact:
     """Build a fact that compares the number of destinations or hops with `count`."""
-    comparison = m.Comparison(sign)
+    comparison = m.ComparisonOperator(sign)
     return m.CountFact(kind=kind, request=request, comparison=comparison, count=int(count))
 
 
@@ -261,7 +263,7 @@ class FactError(InputError):
         )
 
 
-def parse(text: str) -> Statement:
+def parse_statement(text: str) -> Statement:
     """Parse the text of one assertion. Raise FactError if it is invalid."""
     try:
         return _parser().parse(text)  # type: ignore[return-value]
@@ -276,7 +278,11 @@ def parse(text: str) -> Statement:
 def _parser() -> Lark:
     """Build the parser from `grammar.lark`, once."""
     return Lark.open(
-        "grammar.lark", rel_to=__file__, parser="lalr", lexer="contextual", transformer=ToValues()
+        "grammar.lark",
+        rel_to=__file__,
+        parser="lalr",
+        lexer="contextual",
+        transformer=StatementBuilder(),
     )
 
 

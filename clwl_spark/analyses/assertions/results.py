@@ -10,8 +10,8 @@ from pathlib import PurePath
 from typing import Any, Final
 from xml.etree import ElementTree as ET
 
-from clwl_spark.analyses.assertions.model import Assertion, statement_words
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.analyses.assertions.model import Assertion, statement_text
+from clwl_spark.tables.timestamps import format_timestamp
 
 
 class AssertionVerdict(StrEnum):
@@ -31,7 +31,7 @@ class CaseResult:
 
 
 @dataclass(frozen=True, slots=True)
-class Result:
+class AssertionResult:
     """The verdict on one assertion.
 
     Attributes:
@@ -66,7 +66,7 @@ class Result:
         """Return an element of `results` in `clwl assert --json`."""
         return {
             "name": self.assertion.name,
-            "assertion": statement_words(self.assertion.statement),
+            "assertion": statement_text(self.assertion.statement),
             "why": self.assertion.why,
             "file": self.assertion.file,
             "line": self.assertion.line,
@@ -81,11 +81,11 @@ class Result:
 class AssertionReport:
     """The results of all assertions in file order, with the time (UTC) and duration of the run."""
 
-    results: tuple[Result, ...]
+    results: tuple[AssertionResult, ...]
     judged_at: datetime
     seconds: float = 0.0
 
-    def having(self, verdict: AssertionVerdict) -> list[Result]:
+    def having(self, verdict: AssertionVerdict) -> list[AssertionResult]:
         """Return the results that have a given verdict."""
         return [x for x in self.results if x.verdict == verdict]
 
@@ -102,7 +102,7 @@ class AssertionReport:
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl assert --json`."""
         return {
-            "judged_at": moment_text(self.judged_at),
+            "judged_at": format_timestamp(self.judged_at),
             "seconds": self.seconds,
             "assertions": len(self.results),
             "passed": len(self.having(AssertionVerdict.PASSED)),
@@ -137,7 +137,7 @@ def junit_xml(report: AssertionReport) -> str:
     )
 
 
-def _junit_totals(results: Sequence[Result], each: float) -> dict[str, str]:
+def _junit_totals(results: Sequence[AssertionResult], each: float) -> dict[str, str]:
     """Return the tests, failures, errors and time attributes of a JUnit element."""
     verdicts = [x.verdict for x in results]
     return {
@@ -148,7 +148,7 @@ def _junit_totals(results: Sequence[Result], each: float) -> dict[str, str]:
     }
 
 
-def _add_testcase(suite: ET.Element, result: Result, seconds: float) -> None:
+def _add_testcase(suite: ET.Element, result: AssertionResult, seconds: float) -> None:
     """Append an assertion's `testcase` element to a JUnit suite."""
     assertion = result.assertion
     attributes = {
@@ -168,12 +168,12 @@ def _add_testcase(suite: ET.Element, result: Result, seconds: float) -> None:
     )
 
 
-def _failure_details(result: Result) -> str:
+def _failure_details(result: AssertionResult) -> str:
     """Describe a failed assertion: its location, purpose, result and failing cases."""
     assertion = result.assertion
     lines = [
         f"{assertion.file}:{assertion.line}",
-        f"expected:  {statement_words(assertion.statement)}",
+        f"expected:  {statement_text(assertion.statement)}",
     ]
     lines += [f"why:       {assertion.why}"] if assertion.why else []
     lines += [f"found:     {result.said}"]

@@ -17,10 +17,10 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.conform.evidence import SEEN
+from clwl_spark.analyses.conform.evidence import SEEN_COLUMNS
 from clwl_spark.analyses.conform.hypotheses import (
+    InitialCounters,
     MismatchCause,
-    Start,
     Supposition,
     Trial,
     TrialResult,
@@ -29,10 +29,10 @@ from clwl_spark.analyses.conform.model import Conformity, Disagreement
 from clwl_spark.analyses.conform.observed_sender import (
     ObservedSender,
     OtherWeight,
-    alterations,
-    least_start,
+    find_weight_changes,
+    infer_initial_counters,
 )
-from clwl_spark.analyses.explain.wording import reasons_why, verdict_text
+from clwl_spark.analyses.explain.wording import elimination_reasons, verdict_text
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.replay import DIFFERS
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, MAX_WEIGHT, Via, reason_text
@@ -43,7 +43,7 @@ from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT
-from clwl_spark.tables.timestamps import moment_at, moment_text
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 _SCREENING_MESSAGES: Final = 2_000
 """The number of messages that are used to shortlist other weights."""
@@ -96,7 +96,7 @@ class Hypothesis:
     also: list[str] = field(default_factory=list)
 
 
-class Trials:
+class HypothesisSearch:
     """Tests and ranks all hypotheses about one queue manager."""
 
     def __init__(self, sender: ObservedSender) -> None:
@@ -148,7 +148,7 @@ class Trials:
 
     def _initial_history_hypotheses(self) -> Iterator[Hypothesis]:
         """Test whether the history before the first message differed from the known one."""
-        start = None if self._sender.begin else least_start(self._sender)
+        start = None if self._sender.begin else infer_initial_counters(self._sender)
         if start is None:
             return
         numbers = int(np.count_nonzero(start.number))
@@ -178,7 +178,7 @@ class Trials:
             rows = strays[which].sort_values(c.PUT_TIME, kind="stable")
             if not len(rows):
                 continue
-            records = zip(*(rows[x] for x in (*SEEN, c.PUT_TIME)), strict=True)
+            records = zip(*(rows[x] for x in (*SEEN_COLUMNS, c.PUT_TIME)), strict=True)
             stray_pattern = self._sender.stray_pattern
             patterns = np.array([stray_pattern(x, at) for *x, at in records], np.int32)
             trial = Trial(strays=(patterns, rows[c.PUT_TIME].to_numpy(dtype=np.int64)))
@@ -209,7 +209,7 @@ class Trials:
             trial = Trial(weight=(other.channel, other.weight))
             cost = self._weight_bits() + (1 if other.weight != DEFAULT_WEIGHT else 0)
             yield self._test_weight(other, trial, cost)
-        for other, trial in alterations(self._sender, self._baseline.verdict, others):
+        for other, trial in find_weight_changes(self._sender, self._baseline.verdict, others):
             ends = log2(len(self._baseline.verdict) + 1)
             yield self._test_weight(other, trial, self._weight_bits() + ends)
 
@@ -315,7 +315,7 @@ def _best_spans(before: NDArray[np.int32], after: NDArray[np.int32]) -> list[tup
 _NO_BETTER_FIT: Final = "none of the tested hypotheses fits better than the original prediction"
 
 
-def words(x: Hypothesis) -> str:
+def hypothesis_text(x: Hypothesis) -> str:
     """Describe a hypothesis and the number of messages that match it, in one sentence."""
     claim = x.claim or _NO_BETTER_FIT
     if x.span is not None:
@@ -323,7 +323,7 @@ def words(x: Hypothesis) -> str:
     return f"{claim}: {x.fits:,} of {x.seen:,} messages match"
 
 
-def settles(x: Hypothesis, qmgr: str) -> str:
+def confirmation_advice(x: Hypothesis, qmgr: str) -> str:
     """Return what to collect or run in order to confirm a hypothesis."""
     host, channel = x.of or ("*", "*")
     if x.claim.endswith(" suspended"):
@@ -370,7 +370,7 @@ def settles(x: Hypothesis, qmgr: str) -> str:
     return advice[x.cause]
 
 
-def lacking(disagreement: Disagreement) -> str:
+def missing_definitions_advice(disagreement: Disagreement) -> str:
     """Return what to ingest if a put succeeded although it was predicted to fail, or else ""."""
     if not disagreement.predicted[c.REASON] or disagreement.seen[c.REASON]:
         return ""
@@ -382,7 +382,7 @@ def lacking(disagreement: Disagreement) -> str:
     )
 
 
-def narrowed(disagreement: Disagreement) -> str:
+def skipped_channels_note(disagreement: Disagreement) -> str:
     """Return a note if only some of the channels were tested, or else ""."""
     if disagreement.suspects is None:
         return ""
@@ -400,7 +400,7 @@ def narrowed(disagreement: Disagreement) -> str:
     )
 
 
-def summary(conformity: Conformity) -> str:
+def conformity_summary(conformity: Conformity) -> str:
     """Return one sentence on how many messages went where predicted."""
     if not conformity.seen:
         return f"no records of individual messages; {len(conformity.counts):,} channel counts"
@@ -420,7 +420,7 @@ def _agreement_percent(conformity: Conformity) -> str:
     return f" ({'<0.01%' if percent == '0.00%' and conformity.agree else percent})"
 
 
-def end(outcome: Mapping[str, Any]) -> str:
+def destination_text(outcome: Mapping[str, Any]) -> str:
     """Describe where a message went or why it failed, from the fields that are known."""
     if outcome[c.REASON]:
         return reason_text(int(outcome[c.REASON]))
@@ -440,13 +440,15 @@ _CANDIDATE_COLUMNS: Final = (
 )  # fmt: skip
 
 
-def with_events(lake: TableSource, disagreements: Sequence[Disagreement]) -> list[Disagreement]:
+def with_status_events(
+    lake: TableSource, disagreements: Sequence[Disagreement]
+) -> list[Disagreement]:
     """Add to each disagreement the channel status events within an hour of its put."""
     events = _status_events(lake, disagreements)
     return [replace(x, status_events=events.get(x.qmgr, ())) for x in disagreements]
 
 
-def explained(
+def with_best_hypothesis(
     disagreement: Disagreement, sender: ObservedSender, tried: Sequence[Hypothesis]
 ) -> Disagreement:
     """Add a disagreement's cause, advice and evidence. `tried` has the best hypothesis first."""
@@ -457,12 +459,13 @@ def explained(
     return replace(
         disagreement,
         cause=best.cause.value,
-        why=words(best),
+        why=hypothesis_text(best),
         fits=best.fits,
         of=best.seen,
         changes=best.changes,
         hypotheses=[_hypothesis_json(x) for x in tried[:_MAX_REPORTED]],
-        settle=(lacking(disagreement) if is_lost else "") or settles(best, disagreement.qmgr),
+        settle=(missing_definitions_advice(disagreement) if is_lost else "")
+        or confirmation_advice(best, disagreement.qmgr),
         statuses=_channel_statuses(rows),
         history=_history_json(sender, message, best),
         candidates=_candidates_json(rows, sender),
@@ -481,7 +484,7 @@ def _suspects_json(sender: ObservedSender) -> list[Row] | None:
 def _hypothesis_json(x: Hypothesis) -> Row:
     return {
         "cause": x.cause.value,
-        "told": words(x),
+        "told": hypothesis_text(x),
         "fits": x.fits,
         "of": x.seen,
         "changes": x.changes,
@@ -502,7 +505,7 @@ def _message_candidates(sender: ObservedSender, message: int) -> list[dict[str, 
 def _candidates_json(rows: Sequence[dict[str, Any]], sender: ObservedSender) -> list[Row]:
     """Return each candidate's attributes, and the reason why it was eliminated."""
     x = sender.evidence
-    whys = reasons_why(rows, x.qmgr, Via.LOCAL.value, x.semantics.algorithm)
+    whys = elimination_reasons(rows, x.qmgr, Via.LOCAL.value, x.semantics.algorithm)
     return [
         {**{name: row[name] for name in _CANDIDATE_COLUMNS}, "why": verdict_text(row, why)}
         for row, why in zip(rows, whys, strict=True)
@@ -522,7 +525,7 @@ def _history_json(sender: ObservedSender, message: int, best: Hypothesis) -> lis
     return _counters_json(sender, balance.tolist())
 
 
-def _initial_counters_json(sender: ObservedSender, start: Start | None) -> list[Row]:
+def _initial_counters_json(sender: ObservedSender, start: InitialCounters | None) -> list[Row]:
     if start is None:
         return []
     both = zip(start.number.tolist(), start.factor.tolist(), strict=True)
@@ -557,7 +560,7 @@ def _status_events(
     micros_of = F.unix_micros(AT).alias("micros")
     names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
     for row in rows.select(micros_of, *names).orderBy("micros", *names).collect():
-        at = moment_text(moment_at(row["micros"]))
+        at = format_timestamp(from_epoch_micros(row["micros"]))
         if _is_near(at, put[row[c.QMGR]]):
             event = {AT: at, **{x: row[x] for x in names[1:]}}
             by_qmgr.setdefault(row[c.QMGR], []).append(event)

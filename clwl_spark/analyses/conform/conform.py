@@ -6,24 +6,33 @@ from typing import Any, Final, cast
 
 import pandas as pd
 
-from clwl_spark.analyses.conform.causes import Trials, explained, with_events
-from clwl_spark.analyses.conform.evidence import TTL, gathered, in_parts, with_suspects
-from clwl_spark.analyses.conform.hypotheses import supposed
+from clwl_spark.analyses.conform.causes import (
+    HypothesisSearch,
+    with_best_hypothesis,
+    with_status_events,
+)
+from clwl_spark.analyses.conform.evidence import (
+    DEFAULT_BINDING_TTL,
+    evidence_batches,
+    gather_evidence,
+    with_suspects,
+)
+from clwl_spark.analyses.conform.hypotheses import build_suppositions
 from clwl_spark.analyses.conform.match import (
     AGREES,
-    ALL,
+    ALL_RECORDS,
     FIRST_SEQ,
     FIRST_TIME,
-    GROUP,
-    MESSAGES_OF,
-    TOLD,
+    RECORD_COUNT,
+    ROUTE_FIELDS,
+    TALLY_KEY,
     WHY_NOT,
     RecordFilter,
     SkipReason,
-    counted,
-    lost,
-    matched,
-    tallied,
+    compare_channel_counts,
+    count_without_message,
+    match_records,
+    tally_matches,
 )
 from clwl_spark.analyses.conform.model import Conformity, Disagreement
 from clwl_spark.analyses.conform.observed_sender import ObservedSender
@@ -32,14 +41,17 @@ from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 
-LOOKED_INTO: Final = 20
+DEFAULT_EXPLAINED: Final = 20
 """The default number of queue managers whose first disagreement is explained."""
 
 
 def conform(
-    lake: Lake, wanted: RecordFilter, most: int = LOOKED_INTO, binding_ttl: timedelta = TTL
+    lake: Lake,
+    selection: RecordFilter,
+    most: int = DEFAULT_EXPLAINED,
+    binding_ttl: timedelta = DEFAULT_BINDING_TTL,
 ) -> Conformity:
     """Compare the predicted destinations with the ones that MQ recorded.
 
@@ -61,11 +73,11 @@ def conform(
         raise InputError(
             f"lake {lake.root} has no predictions to compare yet: run clwl route first"
         )
-    counts = counted(lake, wanted)
+    counts = compare_channel_counts(lake, selection)
     if not has_routes:
         return Conformity(0, 0, 0, [], [], [], [], [], counts)
-    pairs = matched(lake, wanted)
-    tally = _with_nones(tallied(pairs).toPandas())
+    pairs = match_records(lake, selection)
+    tally = _with_nones(tally_matches(pairs).toPandas())
     compared = tally[tally[WHY_NOT].isna()]
     return Conformity(
         seen=_count_records(tally),
@@ -74,7 +86,7 @@ def conform(
         by_object=_agreement_by(compared, [c.QMGR, c.OBJECT_NAME]),
         by_queue_manager=_agreement_by(compared, [c.QMGR]),
         by_channel=_agreement_by_channel(compared),
-        not_compared=_count_skip_reasons(tally, lambda: lost(lake, pairs)),
+        not_compared=_count_skip_reasons(tally, lambda: count_without_message(lake, pairs)),
         first_disagreements=_explain_disagreements(
             lake, _first_disagreements(compared), most, binding_ttl
         ),
@@ -82,7 +94,7 @@ def conform(
     )
 
 
-def agreement(lake: Lake) -> list[Row]:
+def agreement_by_qmgr(lake: Lake) -> list[Row]:
     """Count the comparable and the agreeing records, without explaining disagreements.
 
     Grain: one row per queue manager with comparable records, the most disagreements first.
@@ -92,7 +104,7 @@ def agreement(lake: Lake) -> list[Row]:
     """
     if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
         return []
-    tally = _with_nones(tallied(matched(lake, ALL)).toPandas())
+    tally = _with_nones(tally_matches(match_records(lake, ALL_RECORDS)).toPandas())
     return _agreement_by(tally[tally[WHY_NOT].isna()], [c.QMGR])
 
 
@@ -104,14 +116,14 @@ def _with_nones(tally: pd.DataFrame) -> pd.DataFrame:
 
 def _count_records(rows: pd.DataFrame) -> int:
     """Sum the record counts in some rows of the tally."""
-    return int(rows[MESSAGES_OF].sum())
+    return int(rows[RECORD_COUNT].sum())
 
 
 def _agreement_by(compared: pd.DataFrame, by: list[str]) -> list[Row]:
     """Sum the compared and agreeing records by some columns, the most disagreements first."""
-    rows = compared.assign(agree=compared[MESSAGES_OF].where(compared[AGREES].astype(bool), 0))
-    sums = rows.groupby(by, dropna=False)[[MESSAGES_OF, "agree"]].sum().reset_index()
-    sums = sums.rename(columns={MESSAGES_OF: "compared"})
+    rows = compared.assign(agree=compared[RECORD_COUNT].where(compared[AGREES].astype(bool), 0))
+    sums = rows.groupby(by, dropna=False)[[RECORD_COUNT, "agree"]].sum().reset_index()
+    sums = sums.rename(columns={RECORD_COUNT: "compared"})
     documents = [
         {**{x: _none_if_na(row[x]) for x in by}, **{x: int(row[x]) for x in ("compared", "agree")}}
         for row in sums.to_dict("records")
@@ -138,13 +150,13 @@ def _agreement_by_channel(compared: pd.DataFrame) -> list[Row]:
                 entry = entries.setdefault(
                     (row[c.QMGR], value), {**key, "predicted": 0, "seen": 0, "agree": 0}
                 )
-                entry[name] += int(row[MESSAGES_OF])
+                entry[name] += int(row[RECORD_COUNT])
     return [entries[key] for key in sorted(entries)]
 
 
 def _count_skip_reasons(tally: pd.DataFrame, count_missing: Callable[[], int]) -> list[Row]:
     """Count the records that were not compared, by reason, the most frequent first."""
-    sums = tally[tally[WHY_NOT].notna()].groupby(WHY_NOT)[MESSAGES_OF].sum().to_dict()
+    sums = tally[tally[WHY_NOT].notna()].groupby(WHY_NOT)[RECORD_COUNT].sum().to_dict()
     missing = SkipReason.NO_OUTCOME.value
     if missing in sums:
         unknown = count_missing()
@@ -162,11 +174,11 @@ def _first_disagreements(compared: pd.DataFrame) -> list[dict[str, Any]]:
     rows = compared[~compared[AGREES].astype(bool)]
     if rows.empty:
         return []
-    sums = rows.groupby(c.QMGR)[MESSAGES_OF].sum()
+    sums = rows.groupby(c.QMGR)[RECORD_COUNT].sum()
     first: dict[str, dict[str, Any]] = {}
     # The copies of a publication have one put_seq.
     records = cast("list[dict[str, Any]]", rows.to_dict("records"))
-    for row in sorted(records, key=lambda x: (x[FIRST_SEQ], *(str(x[y]) for y in GROUP))):
+    for row in sorted(records, key=lambda x: (x[FIRST_SEQ], *(str(x[y]) for y in TALLY_KEY))):
         first.setdefault(row[c.QMGR], row)
     return [first[x] for x in sorted(first, key=lambda x: (-sums[x], x))]
 
@@ -177,13 +189,15 @@ def _explain_disagreements(
     """Build the `Disagreement`s, and find the likely cause of the first `limit` of them."""
     looked_into = first[:limit]
     seqs = {x[c.QMGR]: int(x[FIRST_SEQ]) for x in looked_into}
-    evidence = gathered(lake, seqs, binding_ttl) if seqs else []
+    evidence = gather_evidence(lake, seqs, binding_ttl) if seqs else []
     by_qmgr = {x[c.QMGR]: _unexplained_disagreement(x) for x in first}
-    for part in in_parts([with_suspects(x, seqs[x.qmgr]) for x in evidence]):
-        for x, suppositions in zip(part, supposed(lake.spark, part), strict=True):
+    for part in evidence_batches([with_suspects(x, seqs[x.qmgr]) for x in evidence]):
+        for x, suppositions in zip(part, build_suppositions(lake.spark, part), strict=True):
             sender = ObservedSender(x, suppositions, seqs[x.qmgr])
-            by_qmgr[x.qmgr] = explained(by_qmgr[x.qmgr], sender, Trials(sender).ranked())
-    return with_events(lake, [*by_qmgr.values()])
+            by_qmgr[x.qmgr] = with_best_hypothesis(
+                by_qmgr[x.qmgr], sender, HypothesisSearch(sender).ranked()
+            )
+    return with_status_events(lake, [*by_qmgr.values()])
 
 
 def _unexplained_disagreement(row: Mapping[str, Any]) -> Disagreement:
@@ -192,10 +206,10 @@ def _unexplained_disagreement(row: Mapping[str, Any]) -> Disagreement:
     return Disagreement(
         qmgr=row[c.QMGR],
         put_seq=int(row[FIRST_SEQ]),
-        put_time=None if at is None or pd.isna(at) else moment_text(_aware_datetime(at)),
+        put_time=None if at is None or pd.isna(at) else format_timestamp(_aware_datetime(at)),
         object_name=row[c.OBJECT_NAME],
-        predicted={x: _json_value(row[x]) for x in TOLD},
-        seen={x: _json_value(row[f"seen_{x}"]) for x in TOLD},
+        predicted={x: _json_value(row[x]) for x in ROUTE_FIELDS},
+        seen={x: _json_value(row[f"seen_{x}"]) for x in ROUTE_FIELDS},
         cause="",
         why="",
     )

@@ -19,31 +19,31 @@ from numpy.typing import NDArray
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.conform.match import TOLD, WHY_NOT, matched, within
+from clwl_spark.analyses.conform.match import ROUTE_FIELDS, WHY_NOT, match_records, within_bounds
 from clwl_spark.mq.algorithm.choose import Choices
 from clwl_spark.mq.algorithm.rules import Semantics
-from clwl_spark.mq.algorithm.transmit import TransmissionQueues, now
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues, current_xmitq
 from clwl_spark.mq.vocabulary import PlanKind, Reason
 from clwl_spark.paths.put_plans import CANDIDATE_ORDER
-from clwl_spark.pipeline.maintenance.verify import first_memories
-from clwl_spark.planning.facts import PLAN_COLUMNS, senders
-from clwl_spark.routing.bucket_plans import BucketPlans, SnapshotSchedule, in_force
-from clwl_spark.routing.history import RoutingState
+from clwl_spark.pipeline.maintenance.verify import imported_states
+from clwl_spark.planning.facts import PLAN_COLUMNS, sender_attributes
+from clwl_spark.routing.bucket_plans import BucketPlans, SnapshotSchedule, snapshot_schedule
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
-from clwl_spark.snapshots.history_resets import neighbours, resets_among
+from clwl_spark.routing.state import RoutingState
+from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
+from clwl_spark.snapshots.history_resets import consecutive_pairs, read_resets
 from clwl_spark.snapshots.views import VIEWER, read_topology
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-BEHIND: Final = 10_000
+MESSAGES_AFTER: Final = 10_000
 """The approximate number of messages that are read after the first disagreement."""
-MOST: Final = 1_000_000
+MAX_MESSAGES: Final = 1_000_000
 """The largest number of messages that are read for one queue manager."""
-TTL: Final = RouteOptions().binding_ttl
-SEEN: Final = tuple(f"seen_{name}" for name in TOLD)
+DEFAULT_BINDING_TTL: Final = RouteOptions().binding_ttl
+SEEN_COLUMNS: Final = tuple(f"seen_{name}" for name in ROUTE_FIELDS)
 IS_SEEN: Final = "is_seen"
 BY_PLAN: Final = [(x, "ascending") for x in (c.PLAN_ID, *CANDIDATE_ORDER)]
 """The sort order of candidates: by plan, and then in route order."""
@@ -52,7 +52,7 @@ _PUT: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.PLAN_ID)
 
 
 @dataclass(frozen=True, slots=True)
-class Evidence:
+class SenderEvidence:
     """Everything that is needed to repeat one queue manager's choices.
 
     Attributes:
@@ -77,7 +77,7 @@ class Evidence:
     resets: Sequence[str]
     semantics: Semantics
     in_force: SnapshotSchedule | None = None
-    binding_ttl: timedelta = TTL
+    binding_ttl: timedelta = DEFAULT_BINDING_TTL
     routing_state: RoutingState = field(default_factory=RoutingState)
     suspects: frozenset[tuple[str, str]] | None = None
 
@@ -91,7 +91,9 @@ class Evidence:
         return [name in resets for name in self.snapshots]
 
 
-def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> list[Evidence]:
+def gather_evidence(
+    lake: Lake, first: Mapping[str, int], binding_ttl: timedelta
+) -> list[SenderEvidence]:
     """Load the evidence for each queue manager in `first`, in that order.
 
     `first` maps a queue manager to the put_seq of its first disagreement. A queue manager is left
@@ -100,20 +102,20 @@ def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> li
     bounds = {x: up_to for x, up_to in _put_seq_bounds(lake, first).items() if first[x] <= up_to}
     if not bounds:
         return []
-    semantics = semantics_of(lake)
+    semantics = lake_semantics(lake)
     puts = _read_puts(lake, bounds, semantics)
-    near = matched(lake, bounds=bounds)
-    seen = _to_pandas(near.where(F.col(WHY_NOT).isNull()).select(c.QMGR, c.PUT_SEQ, *SEEN))
+    near = match_records(lake, bounds=bounds)
+    seen = _to_pandas(near.where(F.col(WHY_NOT).isNull()).select(c.QMGR, c.PUT_SEQ, *SEEN_COLUMNS))
     strays = _stray_records(near, puts)
     ids = sorted({int(x) for x in puts[c.PLAN_ID].unique()})
     plans, candidates = _read_plans(lake, ids)
     used = sorted(set(plans[c.SNAPSHOT_ID].to_pylist()))
     rows = _read_senders(lake, plans)
     catalog = snapshot_catalog(lake)
-    snapshot_ids = [x.snapshot_id for x in catalog.pins]
+    snapshot_ids = [x.snapshot_id for x in catalog.refs]
     snapshots = [*snapshot_ids, *(x for x in used if x not in snapshot_ids)]
-    resets = resets_among(lake, neighbours(snapshot_ids))
-    states = first_memories(lake)
+    resets = read_resets(lake, consecutive_pairs(snapshot_ids))
+    states = imported_states(lake)
     joined = puts.merge(
         _one_per_put_seq(seen).assign(**{IS_SEEN: True}),
         on=[c.QMGR, c.PUT_SEQ],
@@ -124,7 +126,7 @@ def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> li
     owner = dict(zip(plans[c.PLAN_ID].to_pylist(), plans[c.QMGR].to_pylist(), strict=True))
     plan_rows, candidate_rows = _split_by_qmgr(plans, owner), _split_by_qmgr(candidates, owner)
     return [
-        Evidence(
+        SenderEvidence(
             qmgr=qmgr,
             puts=by_qmgr[qmgr].sort_values(c.PUT_SEQ, kind="stable").reset_index(drop=True),
             strays=strays[strays[c.QMGR] == qmgr].reset_index(drop=True),
@@ -134,7 +136,7 @@ def gathered(lake: Lake, first: Mapping[str, int], binding_ttl: timedelta) -> li
             snapshots=snapshots,
             resets=resets.get(qmgr, ()),
             semantics=semantics,
-            in_force=in_force(catalog.pins),
+            in_force=snapshot_schedule(catalog.refs),
             binding_ttl=binding_ttl,
             routing_state=states.get(qmgr, RoutingState()),
         )
@@ -154,13 +156,13 @@ def _put_seq_bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
     bounds = {}
     for qmgr, least, greatest, count in spread.collect():
         pace = max((greatest - least) / count, 1)
-        bounds[qmgr] = int(min(first[qmgr] + BEHIND * pace, least + MOST * pace))
+        bounds[qmgr] = int(min(first[qmgr] + MESSAGES_AFTER * pace, least + MAX_MESSAGES * pace))
     return bounds
 
 
 def _read_puts(lake: Lake, bounds: Mapping[str, int], semantics: Semantics) -> pd.DataFrame:
     """Read each routed message within the bounds once, with its binding columns."""
-    near = within(lake.read(OUTCOMES.name).select(*_PUT), bounds).distinct()
+    near = within_bounds(lake.read(OUTCOMES.name).select(*_PUT), bounds).distinct()
     messages = lake.read_or_empty(MESSAGES.name)
     present = [x for x in _BINDING if x in messages.columns]
     bindings = messages.select(
@@ -170,7 +172,7 @@ def _read_puts(lake: Lake, bounds: Mapping[str, int], semantics: Semantics) -> p
     )
     bound = [F.col(x).isNotNull() for x in present if x != c.BIND or semantics.shares_null_opens]
     if bound:
-        by = within(bindings.where(reduce(or_, bound)), bounds)
+        by = within_bounds(bindings.where(reduce(or_, bound)), bounds)
         near = near.join(by, [c.QMGR, c.PUT_SEQ], "left")
     puts = _to_pandas(near)
     for name in _BINDING:
@@ -190,9 +192,13 @@ def _one_per_put_seq(rows: pd.DataFrame) -> pd.DataFrame:
 def _stray_records(near: DataFrame, puts: pd.DataFrame) -> pd.DataFrame:
     """Return the records that match no message, up to the time of the last put that was read."""
     unmatched = near.where(F.col(WHY_NOT).isNotNull() & F.col(c.PUT_TIME).isNotNull())
-    with_route = unmatched.where(F.col(SEEN[1]).isNotNull() | F.col(SEEN[2]).isNotNull())
-    strays = _to_pandas(with_route.select(c.QMGR, c.OBJECT_NAME, c.PUT_TIME, *SEEN).limit(MOST))
-    strays = strays.sort_values([c.PUT_TIME, c.QMGR, c.OBJECT_NAME, *SEEN], kind="stable")
+    with_route = unmatched.where(
+        F.col(SEEN_COLUMNS[1]).isNotNull() | F.col(SEEN_COLUMNS[2]).isNotNull()
+    )
+    strays = _to_pandas(
+        with_route.select(c.QMGR, c.OBJECT_NAME, c.PUT_TIME, *SEEN_COLUMNS).limit(MAX_MESSAGES)
+    )
+    strays = strays.sort_values([c.PUT_TIME, c.QMGR, c.OBJECT_NAME, *SEEN_COLUMNS], kind="stable")
     last = strays[c.QMGR].map(puts.groupby(c.QMGR)[c.PUT_TIME].max())
     return strays[(strays[c.PUT_TIME] <= last).fillna(value=False).astype(bool)]
 
@@ -233,7 +239,7 @@ def _read_senders(lake: Lake, plans: pa.Table) -> list[Mapping[str, Any]]:
         lake.spark, sorted(keys), f"{c.SNAPSHOT_ID} string, {VIEWER} string"
     )
     topology = read_topology(lake, sorted({x for x, _ in keys}))
-    return [x.asDict(recursive=True) for x in senders(key_frame, topology).collect()]
+    return [x.asDict(recursive=True) for x in sender_attributes(key_frame, topology).collect()]
 
 
 _MAX_PAIRS: Final = 150_000
@@ -242,7 +248,7 @@ _MIN_SUSPECTS: Final = 4
 _CHANNEL: Final = [c.DEST_QMGR, c.CHANNEL]
 
 
-def with_suspects(evidence: Evidence, first: int) -> Evidence:
+def with_suspects(evidence: SenderEvidence, first: int) -> SenderEvidence:
     """Limit the channels to test, if a queue manager has too many channels and candidates.
 
     Every message before the first disagreement went as predicted. The cause therefore concerns a
@@ -252,7 +258,7 @@ def with_suspects(evidence: Evidence, first: int) -> Evidence:
     if _count_pairs(evidence) <= _MAX_PAIRS:
         return evidence
     put = evidence.puts.iloc[int(evidence.puts[c.PUT_SEQ].searchsorted(first))]
-    seen = {y for y in (put[SEEN[1]], put[SEEN[2]]) if isinstance(y, str)}
+    seen = {y for y in (put[SEEN_COLUMNS[1]], put[SEEN_COLUMNS[2]]) if isinstance(y, str)}
     rows = evidence.candidates.filter(pc.field(c.PLAN_ID) == int(put[c.PLAN_ID])).to_pylist()
     rows.sort(key=lambda y: (seen.isdisjoint(y[z] for z in _CHANNEL), bool(y[c.ELIMINATED_BY])))
     channels = dict.fromkeys((y[c.DEST_QMGR], y[c.CHANNEL]) for y in rows)
@@ -261,9 +267,9 @@ def with_suspects(evidence: Evidence, first: int) -> Evidence:
     return fewer if _count_pairs(fewer) < _count_pairs(evidence) else evidence
 
 
-def in_parts(evidence: Sequence[Evidence]) -> Iterator[list[Evidence]]:
+def evidence_batches(evidence: Sequence[SenderEvidence]) -> Iterator[list[SenderEvidence]]:
     """Yield consecutive groups of queue managers whose hypotheses fit in memory together."""
-    part: list[Evidence] = []
+    part: list[SenderEvidence] = []
     pairs = 0
     for x in evidence:
         if part and pairs + _count_pairs(x) > _MAX_PAIRS:
@@ -275,7 +281,7 @@ def in_parts(evidence: Sequence[Evidence]) -> Iterator[list[Evidence]]:
         yield part
 
 
-def _count_pairs(x: Evidence) -> int:
+def _count_pairs(x: SenderEvidence) -> int:
     """Return the number of channels to test times the number of candidates."""
     channels = x.candidates.group_by(_CHANNEL).aggregate([]) if x.suspects is None else x.suspects
     return len(channels) * len(x.candidates)
@@ -295,7 +301,7 @@ _NO_ROUTE_REASONS: Final = (
 """The reason codes that a put can return when the rules leave no route."""
 
 
-def queue_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[np.int64]]:
+def xmitq_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[np.int64]]:
     """Return a sender's distinct sets of transmission queues, and each plan's index into them."""
     sets: list[TransmissionQueues] = []
     number: dict[str, int] = {}
@@ -306,12 +312,12 @@ def queue_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[n
     return sets, np.array([number[x] for x in bucket.plans[c.SNAPSHOT_ID].to_pylist()], np.int64)
 
 
-def comparable(record: Sequence[Any]) -> tuple[Any, ...]:
+def hashable_record(record: Sequence[Any]) -> tuple[Any, ...]:
     """Convert a record's fields to a hashable tuple, with None for nulls. The reason is first."""
     return tuple(None if pd.isna(x) else int(x) if at == 0 else x for at, x in enumerate(record))
 
 
-def fitting(kinds: Mapping[tuple[int, tuple[Any, ...]], int], ends: Ends) -> NDArray[np.bool_]:
+def match_matrix(kinds: Mapping[tuple[int, tuple[Any, ...]], int], ends: Ends) -> NDArray[np.bool_]:
     """Return a (kinds, ends) matrix of whether a distinct record is consistent with an end."""
     distinct: dict[tuple[Any, ...], int] = {}
     positions = [distinct.setdefault(x, len(distinct)) for x in ends]
@@ -341,7 +347,7 @@ def route_ends(bucket: BucketPlans, sets: Sequence[TransmissionQueues]) -> Ends:
         if reason
         else (0, dest, None, none)
         if local
-        else (0, dest, channel, tuple(now(channel, dest, x) for x in sets))
+        else (0, dest, channel, tuple(current_xmitq(channel, dest, x) for x in sets))
         for dest, channel, local, reason in zip(*names, bucket.put_reason.tolist(), strict=True)
     ]
 

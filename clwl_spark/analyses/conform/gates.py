@@ -10,22 +10,22 @@ import pandas as pd
 import pyarrow as pa
 from pyspark.sql import DataFrame
 
-from clwl_spark.analyses.conform.conform import agreement
-from clwl_spark.checks.gates.counts import EDGE_MICROS, compare, routed_between
+from clwl_spark.analyses.conform.conform import agreement_by_qmgr
+from clwl_spark.checks.gates.counts import EDGE_MICROS, compare_counts, count_routed
 from clwl_spark.checks.gates.evaluate import GateInput
-from clwl_spark.checks.gates.expectations import check_words, data_docs
-from clwl_spark.checks.gates.results import Scope, ValidationReport
+from clwl_spark.checks.gates.expectations import check_expectation_arguments, data_docs
+from clwl_spark.checks.gates.results import GateScope, ValidationReport
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.checks.gates.validate import (
     ValidateOptions,
-    expected_tables,
-    notes_of,
-    recorded,
-    report_of,
-    results_of,
+    build_report,
+    record_report,
+    run_expectations_and_rules,
+    tables_for_expectations,
+    unevaluated_gate_notes,
 )
-from clwl_spark.checks.gates.views import SnapshotRows, pandas_of
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.checks.gates.views import SnapshotRows, to_nullable_pandas
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES
@@ -62,12 +62,12 @@ def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> Valida
         SettingsError: a suite is invalid.
         MissingLakeError: the lake has neither observed table, or has no outcomes.
     """
-    gates = load_gates(Scope.OBSERVED, options.gates, options.suite_table)
-    check_words(gates.expectations)
+    gates = load_gates(GateScope.OBSERVED, options.gates, options.suite_table)
+    check_expectation_arguments(gates.expectations)
     started = time.monotonic()
     counts = _read_counts(lake).toArrow()
     tables = _gate_tables(lake, counts, options.least_agreement)
-    rows = expected_tables(lake, SnapshotRows({OBSERVED_COUNTS.name: counts}, {}), gates)
+    rows = tables_for_expectations(lake, SnapshotRows({OBSERVED_COUNTS.name: counts}, {}), gates)
     inputs = GateInput(
         lake,
         tables,
@@ -77,9 +77,16 @@ def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> Valida
         read_table=lake.read_or_empty,
     )
     with data_docs(options.data_docs) as keep:
-        results = results_of(gates, rows, inputs, keep)
-    return recorded(
-        lake, report_of(Scope.OBSERVED, "observed counts", results, started, notes_of(lake, gates))
+        results = run_expectations_and_rules(gates, rows, inputs, keep)
+    return record_report(
+        lake,
+        build_report(
+            GateScope.OBSERVED,
+            "observed counts",
+            results,
+            started,
+            unevaluated_gate_notes(lake, gates),
+        ),
     )
 
 
@@ -91,34 +98,34 @@ def _read_counts(lake: Lake) -> DataFrame:
 
 def _gate_tables(lake: Lake, counts: pa.Table, least: float) -> dict[str, pa.Table]:
     """Build the tables that the gates refer to, by name."""
-    agreeing = conformity(lake, least)
+    agreeing = agreement_table(lake, least)
     compared = agreeing["compared"][0].as_py() if agreeing.num_rows else 0
     row_counts = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: compared}
     return {
-        COMPARISONS: comparisons(lake, counts),
+        COMPARISONS: count_comparisons(lake, counts),
         CONFORMITY: agreeing,
         _ROWS: pa.table([[*row_counts], [*row_counts.values()]], schema=_ROW_COUNTS),
     }
 
 
-def conformity(lake: Lake, least: float) -> pa.Table:
+def agreement_table(lake: Lake, least: float) -> pa.Table:
     """Count the comparable and the agreeing records. `least` is the share that must agree.
 
     Grain: a total row with qmgr `*`, and then one row per queue manager with comparable records.
     """
-    by_qmgr = agreement(lake)
+    by_qmgr = agreement_by_qmgr(lake)
     sums = {x: sum(row[x] for row in by_qmgr) for x in ("compared", "agree")}
-    rows = [{c.QMGR: EVERYBODY, **sums}, *by_qmgr] if by_qmgr else []
+    rows = [{c.QMGR: DEFAULT_OBSERVER, **sums}, *by_qmgr] if by_qmgr else []
     return pa.Table.from_pylist([{**x, "least": least} for x in rows], schema=_AGREEMENT)
 
 
-def comparisons(lake: Lake, counts: pa.Table) -> pa.Table:
+def count_comparisons(lake: Lake, counts: pa.Table) -> pa.Table:
     """Compare each observed count with its expected range, and name the cause of a difference.
 
     Grain: one row per complete count, with expected, lowest, highest, cause and detail.
     """
-    usable = _complete_counts(pandas_of(counts))
-    table = compare(usable, routed_between(lake, _interval_edges(usable)))
+    usable = _complete_counts(to_nullable_pandas(counts))
+    table = compare_counts(usable, count_routed(lake, _interval_edges(usable)))
     for name in _TIMES:
         table[name] = pd.to_datetime(table[name], unit="us").dt.strftime("%Y-%m-%dT%H:%M:%SZ")
     table = table.astype(dict.fromkeys(_COUNT_COLUMNS, "int64"))

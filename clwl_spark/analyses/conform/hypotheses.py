@@ -19,12 +19,12 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 from pyspark.sql import SparkSession
 
-from clwl_spark.analyses.conform.evidence import SEEN, Evidence
+from clwl_spark.analyses.conform.evidence import SEEN_COLUMNS, SenderEvidence
 from clwl_spark.mq.algorithm.replay import DIFFERS
 from clwl_spark.mq.algorithm.rules import EXIT
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Algorithm, PlanKind
-from clwl_spark.planning.plans import BASE_ID, NEW, patched
-from clwl_spark.rules import eliminate
+from clwl_spark.planning.plans import BASE_ID, NEW, patch_candidates
+from clwl_spark.rules import apply_rules
 from clwl_spark.rules.marking import CHOICE_KEY, in_play
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import columns as c
@@ -35,7 +35,7 @@ _UNUSED_BY_RULES: Final = (c.STATUS, c.CLWLWGHT, c.ELIMINATED_BY)
 _ROW: Final = "row"
 
 
-def survive(spark: SparkSession, rows: pa.Table, algorithm: Algorithm) -> pa.Table:
+def surviving_candidates(spark: SparkSession, rows: pa.Table, algorithm: Algorithm) -> pa.Table:
     """Apply the rules afresh to rows of `route_candidates`, and return the survivors by plan_id.
 
     Most choices are equivalent, because a supposition changes few of them and a cluster's queues
@@ -48,7 +48,7 @@ def survive(spark: SparkSession, rows: pa.Table, algorithm: Algorithm) -> pa.Tab
     frame = frame_from_arrow(
         spark, inputs.take(representatives).append_column(_ROW, representatives)
     )
-    left = to_arrow(eliminate(frame, algorithm).where(in_play()).select(_ROW))
+    left = to_arrow(apply_rules(frame, algorithm).where(in_play()).select(_ROW))
     survivors = rows.filter(np.isin(stands_for, left[_ROW].to_numpy()))
     at = survivors.schema.get_field_index(c.ELIMINATED_BY)
     return survivors.set_column(
@@ -86,7 +86,7 @@ class MismatchCause(StrEnum):
     UNKNOWN = "UNKNOWN"
 
 
-Key = tuple[str, str]
+ChannelTo = tuple[str, str]
 """(dest_qmgr, channel)."""
 _WORST_TIER: Final = max(STATUS_TIERS.values())
 _RANKING_COLUMNS: Final = (c.CHANNEL_RANK, c.QUEUE_RANK, c.NETPRTY, c.CHANNEL_PRTY, c.QUEUE_PRTY)
@@ -116,7 +116,7 @@ class Supposition:
 
     cause: MismatchCause
     claim: str
-    of: Key | None
+    of: ChannelTo | None
     routes: pa.Table
     changes: int = 1
     by_factor: bool | None = None
@@ -129,13 +129,15 @@ class _CellChange:
 
     cause: MismatchCause
     claim: str
-    of: Key
+    of: ChannelTo
     column: str
     rows: NDArray[np.bool_]
     value: int
 
 
-def supposed(spark: SparkSession, evidence: Sequence[Evidence]) -> list[list[Supposition]]:
+def build_suppositions(
+    spark: SparkSession, evidence: Sequence[SenderEvidence]
+) -> list[list[Supposition]]:
     """Return the suppositions to test for each queue manager. The first assumes no change."""
     changes, unknown = (
         [[*_possible_changes(x)] for x in evidence],
@@ -150,7 +152,9 @@ def supposed(spark: SparkSession, evidence: Sequence[Evidence]) -> list[list[Sup
             first += x.plans.num_rows
     if any(changes):
         tables.append(_changed_candidates(spark, zip(evidence, changes, starts, strict=True)))
-    survivors = survive(spark, pa.concat_tables(tables), evidence[0].semantics.algorithm)
+    survivors = surviving_candidates(
+        spark, pa.concat_tables(tables), evidence[0].semantics.algorithm
+    )
     other = _survivors_in_other_order(spark, evidence)
     per_qmgr, first = [], 0
     for x, cell_changes, new, version in zip(evidence, changes, unknown, other, strict=True):
@@ -175,7 +179,7 @@ def supposed(spark: SparkSession, evidence: Sequence[Evidence]) -> list[list[Sup
     return per_qmgr
 
 
-def _other_version_supposition(x: Evidence, routes: pa.Table) -> Supposition:
+def _other_version_supposition(x: SenderEvidence, routes: pa.Table) -> Supposition:
     """Suppose that the queue manager applies the rules in the other MQ version's order."""
     is_v7 = x.semantics.algorithm == Algorithm.V9
     claim = f"the queue manager applies the rules in {'v7' if is_v7 else 'v9'} order"
@@ -188,7 +192,9 @@ def _other_algorithm(algorithm: Algorithm) -> Algorithm:
     return Algorithm.V7 if algorithm == Algorithm.V9 else Algorithm.V9
 
 
-def _distinct_suppositions(x: Evidence, suppositions: Sequence[Supposition]) -> list[Supposition]:
+def _distinct_suppositions(
+    x: SenderEvidence, suppositions: Sequence[Supposition]
+) -> list[Supposition]:
     """Return the unchanged plans, and then one supposition for each other set of routes."""
     unchanged = Supposition(
         MismatchCause.UNKNOWN, "", None, _renumber_plans(_not_eliminated(x.candidates), x, 0)
@@ -212,12 +218,12 @@ def _not_eliminated(rows: pa.Table) -> pa.Table:
     return rows.filter(pc.is_null(rows[c.ELIMINATED_BY]))
 
 
-def _possible_changes(x: Evidence) -> Iterator[_CellChange]:
+def _possible_changes(x: SenderEvidence) -> Iterator[_CellChange]:
     """Yield each status, suspension and attribute change to test on the suspect channels."""
     candidates = _left_by_exit(x.candidates)
     rows = candidates.filter(pc.invert(candidates[c.IS_LOCAL]))
     names = (c.DEST_QMGR, c.CHANNEL, c.ELIMINATED_BY)
-    eliminated_by: dict[Key, set[int | None]] = {}
+    eliminated_by: dict[ChannelTo, set[int | None]] = {}
     for dest, channel, by in zip(*(rows[n].to_pylist() for n in names), strict=True):
         eliminated_by.setdefault((dest, channel), set()).add(by)
     keys = sorted(filter(x.is_suspect, eliminated_by))
@@ -236,7 +242,7 @@ def _possible_changes(x: Evidence) -> Iterator[_CellChange]:
         yield from _attribute_changes(key, of_channel, dest == key[0], is_queue)
 
 
-def _queue_instance_mask(x: Evidence, candidates: pa.Table) -> NDArray[np.bool_]:
+def _queue_instance_mask(x: SenderEvidence, candidates: pa.Table) -> NDArray[np.bool_]:
     """Mark the candidates that are queue instances, as rules 4 and 14 apply only to those."""
     kinds = dict(zip(*(x.plans[n].to_pylist() for n in (c.PLAN_ID, c.KIND)), strict=True))
     plan_ids = candidates[c.PLAN_ID].to_pylist()
@@ -244,7 +250,7 @@ def _queue_instance_mask(x: Evidence, candidates: pa.Table) -> NDArray[np.bool_]
 
 
 def _status_changes(
-    key: Key, of_channel: NDArray[np.bool_], eliminated_by: set[int | None]
+    key: ChannelTo, of_channel: NDArray[np.bool_], eliminated_by: set[int | None]
 ) -> Iterator[_CellChange]:
     """Yield "was down" if the channel has a route, and "was up" if it has an eliminated one."""
     name, cause = f"{key[1]} to {key[0]}", MismatchCause.STATUS_KNOWN_LATE
@@ -255,7 +261,7 @@ def _status_changes(
 
 
 def _suspension_changes(
-    key: Key, host: NDArray[np.bool_], each: Sequence[set[int | None]]
+    key: ChannelTo, host: NDArray[np.bool_], each: Sequence[set[int | None]]
 ) -> Iterator[_CellChange]:
     """Yield the suppositions that a host was or was not suspended, on all of its channels."""
     by, cause = set().union(*each), MismatchCause.STATUS_KNOWN_LATE
@@ -266,7 +272,10 @@ def _suspension_changes(
 
 
 def _attribute_changes(
-    key: Key, of_channel: NDArray[np.bool_], host: NDArray[np.bool_], is_queue: NDArray[np.bool_]
+    key: ChannelTo,
+    of_channel: NDArray[np.bool_],
+    host: NDArray[np.bool_],
+    is_queue: NDArray[np.bool_],
 ) -> Iterator[_CellChange]:
     """Yield changes of PUT, rank, priority and CLWLUSEQ for one channel and its host."""
     cause = MismatchCause.WEIGHT
@@ -283,7 +292,7 @@ def _attribute_changes(
 
 
 def _changed_candidates(
-    spark: SparkSession, senders: Iterable[tuple[Evidence, Sequence[_CellChange], int]]
+    spark: SparkSession, senders: Iterable[tuple[SenderEvidence, Sequence[_CellChange], int]]
 ) -> pa.Table:
     """Return each sender's candidates once per change, with plans numbered from the given start."""
     bases, variants, edits = [], [], []
@@ -300,7 +309,7 @@ def _changed_candidates(
     tables = (pa.concat_tables(x, promote_options="default") for x in (bases, variants, edits))
     candidates, *others = (frame_from_arrow(spark, x.combine_chunks()) for x in tables)
     # The rules take no negative values, so this makes 0 lower than any in the snapshot.
-    frame = patched(
+    frame = patch_candidates(
         candidates.withColumns({x: candidates[x] + 1 for x in _RANKING_COLUMNS}), *others
     )
     found = to_arrow(frame).sort_by(_ROW)
@@ -314,13 +323,15 @@ def _left_by_exit(candidates: pa.Table) -> pa.Table:
     return candidates.filter(pc.or_kleene(pc.is_null(by), pc.not_equal(by, EXIT)).fill_null(True))
 
 
-def _unknown_destinations(x: Evidence) -> list[tuple[int, str, str]]:
+def _unknown_destinations(x: SenderEvidence) -> list[tuple[int, str, str]]:
     """Return each recorded (plan_id, dest_qmgr, channel) that is not a candidate of its plan."""
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL)
     candidates = set(zip(*(x.candidates[n].to_pylist() for n in names), strict=True))
     hosts = {(plan, dest) for plan, dest, _ in candidates}
     plans = {plan for plan, _ in hosts}
-    recorded = zip(*(x.puts[n].tolist() for n in (c.PLAN_ID, SEEN[1], SEEN[2])), strict=True)
+    recorded = zip(
+        *(x.puts[n].tolist() for n in (c.PLAN_ID, SEEN_COLUMNS[1], SEEN_COLUMNS[2])), strict=True
+    )
     seen = {y for y in recorded if isinstance(y[1], str) and y[0] in plans and y[1] != x.qmgr}
     unknown = []
     for plan, dest, channel in sorted(seen, key=repr):
@@ -338,7 +349,9 @@ def _partial_view_text(unknown: Sequence[tuple[int, str, str]]) -> str:
     return f"MQ can also choose {', '.join(routes)}, which the snapshot does not show"
 
 
-def _with_unknown_destinations(x: Evidence, unknown: Sequence[tuple[int, str, str]]) -> pa.Table:
+def _with_unknown_destinations(
+    x: SenderEvidence, unknown: Sequence[tuple[int, str, str]]
+) -> pa.Table:
     """Return the candidates, plus a copy of a plan's best one for each unknown destination."""
     base = _left_by_exit(x.candidates)
     by_plan: dict[int, dict[str, Any]] = {}
@@ -354,7 +367,7 @@ def _with_unknown_destinations(x: Evidence, unknown: Sequence[tuple[int, str, st
     return pa.concat_tables([base, pa.Table.from_pylist(rows, base.schema)]) if rows else base
 
 
-def _renumber_plans(rows: pa.Table, x: Evidence, first: int) -> pa.Table:
+def _renumber_plans(rows: pa.Table, x: SenderEvidence, first: int) -> pa.Table:
     """Replace each plan_id with the plan's position, counted from `first`."""
     position = {plan: at for at, plan in enumerate(x.plans[c.PLAN_ID].to_pylist(), first)}
     number = [position[y] for y in rows[c.PLAN_ID].to_pylist()]
@@ -362,12 +375,14 @@ def _renumber_plans(rows: pa.Table, x: Evidence, first: int) -> pa.Table:
     return rows.set_column(at, c.PLAN_ID, pa.array(number, pa.int64()))
 
 
-def _survivors_in_other_order(spark: SparkSession, evidence: Sequence[Evidence]) -> list[pa.Table]:
+def _survivors_in_other_order(
+    spark: SparkSession, evidence: Sequence[SenderEvidence]
+) -> list[pa.Table]:
     """Return each queue manager's routes under the other MQ version's order of the rules."""
     sizes = np.cumsum([0, *(x.plans.num_rows for x in evidence)])
     numbers = zip(evidence, sizes.tolist(), strict=False)
     tables = [_renumber_plans(_left_by_exit(x.candidates), x, first) for x, first in numbers]
-    rows = survive(
+    rows = surviving_candidates(
         spark, pa.concat_tables(tables), _other_algorithm(evidence[0].semantics.algorithm)
     )
     return [_slice_plans(rows, int(a), int(b - a)) for a, b in pairwise(sizes)]
@@ -383,7 +398,7 @@ def _slice_plans(rows: pa.Table, first: int, size: int) -> pa.Table:
 
 
 @dataclass(frozen=True, slots=True)
-class Start:
+class InitialCounters:
     """Each channel's dest_seq_number and dest_seq_factor before the first known message."""
 
     number: NDArray[np.int64]
@@ -413,7 +428,7 @@ class Trial:
     span: tuple[int, int] | None = None
     weight: tuple[int, int] | None = None
     resets: bool = False
-    start: Start | None = None
+    start: InitialCounters | None = None
     max_extra: int = 0
     strays: tuple[NDArray[np.int32], NDArray[np.int64]] | None = None
 

@@ -22,25 +22,25 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_at, moment_text
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 AGREES: Final = "agrees"
 UP_TO: Final = "up_to"
 _MAX_LITERAL_BOUNDS: Final = 40
 WHY_NOT: Final = "why_not"
-MESSAGES_OF: Final = "records"
+RECORD_COUNT: Final = "records"
 FIRST_SEQ: Final = "first_seq"
 FIRST_TIME: Final = "first_time"
-TOLD: Final = (c.REASON, c.DEST_QMGR, c.CHANNEL, c.XMITQ)
+ROUTE_FIELDS: Final = (c.REASON, c.DEST_QMGR, c.CHANNEL, c.XMITQ)
 """The fields of a message's route that a record can contain."""
-_SEEN: Final = {name: f"seen_{name}" for name in TOLD}
+_SEEN: Final = {name: f"seen_{name}" for name in ROUTE_FIELDS}
 _RECORDED_PUT: Final = {name: f"told_{name}" for name in (c.OBJECT_NAME, c.PUT_TIME)}
 _ROUTED_SEQ: Final = "routed_seq"
 _LAST_SEQ: Final = "last_seq"
-GROUP: Final = (
+TALLY_KEY: Final = (
     c.QMGR,
     c.OBJECT_NAME,
-    *TOLD,
+    *ROUTE_FIELDS,
     *_SEEN.values(),
     AGREES,
     WHY_NOT,
@@ -79,17 +79,23 @@ class RecordFilter:
             passes = passes & F.coalesce(F.col(c.OBJECT_NAME) == self.object_name, F.lit(True))
         put_time = F.col(c.PUT_TIME)
         if self.since is not None:
-            passes = passes & F.coalesce(put_time >= F.lit(moment_at(self.since)), F.lit(True))
+            passes = passes & F.coalesce(
+                put_time >= F.lit(from_epoch_micros(self.since)), F.lit(True)
+            )
         if self.until is not None:
-            passes = passes & F.coalesce(put_time <= F.lit(moment_at(self.until)), F.lit(True))
+            passes = passes & F.coalesce(
+                put_time <= F.lit(from_epoch_micros(self.until)), F.lit(True)
+            )
         return passes
 
 
-ALL: Final = RecordFilter()
+ALL_RECORDS: Final = RecordFilter()
 
 
-def matched(
-    lake: TableSource, selection: RecordFilter = ALL, bounds: Mapping[str, int] | None = None
+def match_records(
+    lake: TableSource,
+    selection: RecordFilter = ALL_RECORDS,
+    bounds: Mapping[str, int] | None = None,
 ) -> DataFrame:
     """Join MQ's records with the predicted outcomes of their messages.
 
@@ -100,13 +106,13 @@ def matched(
     record. `ROUTE_FIELDS` are predicted (for one copy of a publication), and `seen_*` are recorded.
     `agrees` is null where `why_not` is set, and message_id is null after a match by put_seq.
     """
-    records = within(_read_records(lake, selection), bounds)
-    outcomes = within(lake.read(OUTCOMES.name), bounds).select(
+    records = within_bounds(_read_records(lake, selection), bounds)
+    outcomes = within_bounds(lake.read(OUTCOMES.name), bounds).select(
         c.QMGR,
         F.col(c.PUT_SEQ).alias(_ROUTED_SEQ),
         c.MESSAGE_ID,
         *(F.col(x).alias(f"own_{x}") for x in (c.OBJECT_NAME, c.PUT_TIME)),
-        *TOLD,
+        *ROUTE_FIELDS,
     )
     parts = [
         part
@@ -122,19 +128,19 @@ def matched(
     return pairs.where(selection.condition())
 
 
-def tallied(pairs: DataFrame) -> DataFrame:
+def tally_matches(pairs: DataFrame) -> DataFrame:
     """Count the rows of `match_records` by prediction, observation and verdict.
 
     Grain: one row per `TALLY_KEY`, with the number of records and their first put_seq and put_time.
     """
-    return pairs.groupBy(*GROUP).agg(
-        F.count(F.lit(1)).alias(MESSAGES_OF),
+    return pairs.groupBy(*TALLY_KEY).agg(
+        F.count(F.lit(1)).alias(RECORD_COUNT),
         F.min(c.PUT_SEQ).alias(FIRST_SEQ),
         F.min(c.PUT_TIME).alias(FIRST_TIME),
     )
 
 
-def lost(lake: TableSource, pairs: DataFrame) -> int:
+def count_without_message(lake: TableSource, pairs: DataFrame) -> int:
     """Count the records without an outcome that also have no row in `messages`."""
     without = pairs.where(F.col(WHY_NOT) == SkipReason.NO_OUTCOME.value)
     messages = lake.read_or_empty(MESSAGES.name)
@@ -144,7 +150,7 @@ def lost(lake: TableSource, pairs: DataFrame) -> int:
     return without.count()
 
 
-def within(rows: DataFrame, bounds: Mapping[str, int] | None) -> DataFrame:
+def within_bounds(rows: DataFrame, bounds: Mapping[str, int] | None) -> DataFrame:
     """Keep each queue manager's rows up to its put_seq in `bounds`; None keeps all rows.
 
     Rows with a null put_seq stay. A few bounds become literals, so that the scan can skip files.
@@ -166,7 +172,7 @@ def _read_records(lake: TableSource, selection: RecordFilter) -> DataFrame:
     """Read the selected `observed_routes`, with blank names as null."""
     rows = lake.read(OBSERVED_ROUTES.name).where(selection.condition())
     blank = {x: F.nullif(F.col(x), F.lit("")) for x in (c.DEST_QMGR, c.CHANNEL, c.XMITQ)}
-    seen_columns = {_SEEN[x]: blank.get(x, F.col(x)) for x in TOLD}
+    seen_columns = {_SEEN[x]: blank.get(x, F.col(x)) for x in ROUTE_FIELDS}
     return rows.select(
         c.QMGR,
         c.PUT_SEQ,
@@ -179,7 +185,7 @@ def _read_records(lake: TableSource, selection: RecordFilter) -> DataFrame:
 def _has_result() -> Column:
     """True where a record shows where its message went, or why the put failed."""
     failed = F.coalesce(F.col(_SEEN[c.REASON]) != 0, F.lit(False))
-    ends = [F.col(_SEEN[x]).isNotNull() for x in TOLD[1:]]
+    ends = [F.col(_SEEN[x]).isNotNull() for x in ROUTE_FIELDS[1:]]
     return reduce(Column.__or__, ends, failed)
 
 
@@ -231,7 +237,7 @@ _COLUMNS: Final = (
     c.MESSAGE_ID,
     c.OBJECT_NAME,
     c.PUT_TIME,
-    *TOLD,
+    *ROUTE_FIELDS,
     *_SEEN.values(),
     AGREES,
     WHY_NOT,
@@ -255,7 +261,7 @@ def _agrees() -> Column:
     reason = F.coalesce(F.col(_SEEN[c.REASON]), F.lit(0))
     ends = [
         F.col(_SEEN[x]).isNull() | F.coalesce(F.col(_SEEN[x]) == F.col(x), F.lit(False))
-        for x in TOLD[1:]
+        for x in ROUTE_FIELDS[1:]
     ]
     goes = reduce(Column.__and__, ends, F.lit(True))
     return (F.col(c.REASON) == reason) & ((reason != 0) | goes)
@@ -270,7 +276,7 @@ def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
     """
     agree = F.coalesce(AGREES, F.lit(False)).alias(AGREES)
     is_there = F.coalesce(F.col(_SEEN[c.DEST_QMGR]) == F.col(c.DEST_QMGR), F.lit(False))
-    copy = F.struct(agree, is_there.alias("is_there"), *TOLD, WHY_NOT, *_RECORDED_PUT)
+    copy = F.struct(agree, is_there.alias("is_there"), *ROUTE_FIELDS, WHY_NOT, *_RECORDED_PUT)
     by = dict.fromkeys((*_RECORD_COLUMNS, key))
     best = pairs.groupBy(*by).agg(
         F.min(_ROUTED_SEQ).alias(_ROUTED_SEQ),
@@ -283,7 +289,7 @@ def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
     if key == c.MESSAGE_ID:
         marked = marked.withColumn(c.PUT_SEQ, F.when(~several, F.col(_ROUTED_SEQ)))
     agrees = F.when(F.col(WHY_NOT).isNull(), F.col(f"copy.{AGREES}"))
-    columns = {x: F.col(f"copy.{x}") for x in (*TOLD, *_RECORDED_PUT)} | {AGREES: agrees}
+    columns = {x: F.col(f"copy.{x}") for x in (*ROUTE_FIELDS, *_RECORDED_PUT)} | {AGREES: agrees}
     return marked.withColumns(columns).select(*_COLUMNS)
 
 
@@ -305,7 +311,7 @@ def _unmatchable_records(records: DataFrame) -> DataFrame:
         F.col(c.PUT_SEQ).isNotNull() | F.col(c.MESSAGE_ID).isNotNull()
     )
     why = F.when(~_has_result(), SkipReason.UNTOLD.value).when(~is_named, SkipReason.NAMELESS.value)
-    nothing = {x: F.lit(None).cast("int" if x == c.REASON else "string") for x in TOLD}
+    nothing = {x: F.lit(None).cast("int" if x == c.REASON else "string") for x in ROUTE_FIELDS}
     put_columns = {x: F.col(recorded) for x, recorded in _RECORDED_PUT.items()}
     apart = records.withColumn(WHY_NOT, why).where(F.col(WHY_NOT).isNotNull())
     return apart.withColumns(
@@ -319,7 +325,7 @@ _CHANNEL = "CHANNEL"
 _INTERVAL = (c.QMGR, c.CHANNEL, _FROM, _TO)
 
 
-def counted(lake: TableSource, selection: RecordFilter) -> list[Row]:
+def compare_channel_counts(lake: TableSource, selection: RecordFilter) -> list[Row]:
     """Return MQ's message counts per channel next to the predicted ones, largest gap first.
 
     The result is empty if an object is selected, because channels are not counted by object.
@@ -332,9 +338,9 @@ def counted(lake: TableSource, selection: RecordFilter) -> list[Row]:
     if selection.qmgr is not None:
         rows = rows.where(F.col(c.QMGR) == selection.qmgr)
     if selection.since is not None:
-        rows = rows.where(F.col(_FROM) >= F.lit(moment_at(selection.since)))
+        rows = rows.where(F.col(_FROM) >= F.lit(from_epoch_micros(selection.since)))
     if selection.until is not None:
-        rows = rows.where(F.col(_TO) <= F.lit(moment_at(selection.until)))
+        rows = rows.where(F.col(_TO) <= F.lit(from_epoch_micros(selection.until)))
     # A duplicate count is used once, as in `clwl validate --observed`.
     keyed = rows.fillna({c.REMOTE_QMGR: ""}).groupBy(*OBSERVED_COUNTS.keys)
     once = keyed.agg(F.max(_MESSAGES).alias(_MESSAGES))
@@ -346,8 +352,8 @@ def counted(lake: TableSource, selection: RecordFilter) -> list[Row]:
         {
             c.QMGR: row[c.QMGR],
             c.CHANNEL: row[c.CHANNEL],
-            "from": moment_text(row[_FROM].astimezone()),
-            "to": moment_text(row[_TO].astimezone()),
+            "from": format_timestamp(row[_FROM].astimezone()),
+            "to": format_timestamp(row[_TO].astimezone()),
             "counted": int(row[_COUNTED] or 0),
             "predicted": max(int(row[_PREDICTED]), 0),
         }

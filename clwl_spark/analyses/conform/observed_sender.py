@@ -17,24 +17,24 @@ from numpy.typing import NDArray
 
 from clwl_spark.analyses.conform.evidence import (
     IS_SEEN,
-    SEEN,
-    Evidence,
-    comparable,
-    fitting,
+    SEEN_COLUMNS,
+    SenderEvidence,
+    hashable_record,
+    match_matrix,
     plan_ends,
-    queue_sets,
     route_ends,
+    xmitq_sets,
 )
-from clwl_spark.analyses.conform.hypotheses import Start, Supposition, Trial, TrialResult
+from clwl_spark.analyses.conform.hypotheses import InitialCounters, Supposition, Trial, TrialResult
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Ints, Puts
 from clwl_spark.mq.algorithm.replay import (
     DIFFERS,
     NOT_SEEN,
-    Seen,
+    ObservedChoices,
     Verdicts,
-    follow,
-    weighted,
-    wrong_of,
+    compare_choices,
+    count_mismatches_by_weight_change,
+    with_channel_weight,
 )
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP, STATUS_TIERS, PlanKind
 from clwl_spark.planning.facts import (
@@ -49,12 +49,12 @@ from clwl_spark.planning.facts import (
     SENDERS,
 )
 from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, NO_BINDING, read_facts
-from clwl_spark.routing.history import balance_array
+from clwl_spark.routing.state import balance_array
 from clwl_spark.tables import columns as c
 
-LOOKED_AT: Final = 10_000
+TRIAL_MESSAGES: Final = 10_000
 """The number of messages against which each hypothesis is tested."""
-BEFORE: Final = 2_000
+MESSAGES_BEFORE: Final = 2_000
 """How many of them come before the first disagreement."""
 Longs = NDArray[np.int64]
 _Messages = tuple[NDArray[np.int32], NDArray[np.int32], NDArray[np.int32], NDArray[np.int64]]
@@ -73,7 +73,7 @@ class ObservedSender:
         fits: (patterns, routes) whether a record is consistent with a route.
     """
 
-    evidence: Evidence
+    evidence: SenderEvidence
     variants: Sequence[Supposition]
     first: int
     channels: list[tuple[str, str]] = field(init=False)
@@ -118,7 +118,7 @@ class ObservedSender:
 
     def run_trial(self, trial: Trial, limit: int | None = None) -> TrialResult:
         """Repeat up to `limit` choices under a trial, and compare each with its record."""
-        size = min(limit or LOOKED_AT, LOOKED_AT, len(self.plan) - self.begin)
+        size = min(limit or TRIAL_MESSAGES, TRIAL_MESSAGES, len(self.plan) - self.begin)
         unchanged, pattern, key, time = self._message_arrays(self.begin, self.begin + size)
         plan = unchanged + trial.variant * self._plans
         if trial.span is not None:
@@ -152,7 +152,7 @@ class ObservedSender:
     def _skip_early_messages(self) -> History | None:
         """Set `begin` to the first message to test, and return the history there, or None at 0."""
         first = int(self.evidence.puts[c.PUT_SEQ].searchsorted(self.first))
-        begin = max(0, first - BEFORE) if len(self.plan) > LOOKED_AT else 0
+        begin = max(0, first - MESSAGES_BEFORE) if len(self.plan) > TRIAL_MESSAGES else 0
         if not begin:
             return None
         history = self._initial_history(Trial())
@@ -174,7 +174,7 @@ class ObservedSender:
         snapshot = self._snapshot_indexes(plan, time)
         verdicts = Verdicts(np.zeros(size, np.int32), np.zeros(size, np.int64))
         puts = Puts(plan, np.maximum.accumulate(snapshot), key, time, time)
-        seen = Seen(pattern, self.fits, self._fits_end)
+        seen = ObservedChoices(pattern, self.fits, self._fits_end)
         before = history or self._initial_history(trial)
         for number, (begin, end, choices) in enumerate(self._weight_ranges(trial, size)):
             if number and trial.resets:
@@ -182,7 +182,7 @@ class ObservedSender:
             some = Puts._make(x[begin:end] for x in puts)
             seen_part = seen._replace(pattern=pattern[begin:end])
             results = Verdicts._make(x[begin:end] for x in verdicts)
-            follow(some, choices, before, seen_part, (self._ttl, trial.max_extra), results)
+            compare_choices(some, choices, before, seen_part, (self._ttl, trial.max_extra), results)
         return verdicts.verdict, verdicts.extra
 
     def _weight_ranges(self, trial: Trial, size: int) -> Iterator[tuple[int, int, Choices]]:
@@ -191,7 +191,7 @@ class ObservedSender:
         if trial.weight is None:
             yield 0, size, choices
             return
-        other = weighted(choices, *trial.weight)
+        other = with_channel_weight(choices, *trial.weight)
         begin, end = (min(x, size) for x in trial.span or (0, size))
         for first, last, in_force in (
             (0, begin, choices),
@@ -221,13 +221,13 @@ class ObservedSender:
             plan, np.maximum.accumulate(self._snapshot_indexes(plan, time)), key, time, time
         )
         choices = self.choices._replace(by_factor=self.uses_factor(0))
-        initial = choices if weight is None else weighted(choices, *weight)
+        initial = choices if weight is None else with_channel_weight(choices, *weight)
         relative = altered - np.array([rows.start, 0, 0, 0])
-        wrong: Longs = wrong_of(
+        wrong: Longs = count_mismatches_by_weight_change(
             puts,
             initial,
             history,
-            Seen(pattern, self.fits, self._fits_end),
+            ObservedChoices(pattern, self.fits, self._fits_end),
             (self._ttl, 0),
             relative,
         )
@@ -301,32 +301,32 @@ class ObservedSender:
     def _number_records(self) -> dict[tuple[Any, ...], int]:
         """Number the distinct records, and set `pattern` and the routes and ends that each fits."""
         kinds: dict[tuple[Any, ...], int] = {}
-        sets, plan_sets = queue_sets(self._bucket)
+        sets, plan_sets = xmitq_sets(self._bucket)
         self._own_set = plan_sets[self.plan]
         puts = self.evidence.puts
         self.pattern = np.full(len(puts), NOT_SEEN, np.int32)
         copies = np.diff(self.choices.choice_start)[self.plan]
         seen = puts[IS_SEEN].to_numpy(dtype=bool) & (copies == 1)
-        records = puts.loc[seen, list(SEEN)].assign(own=self._own_set[seen])
+        records = puts.loc[seen, list(SEEN_COLUMNS)].assign(own=self._own_set[seen])
         alike = records.groupby(list(records), dropna=False, sort=False).ngroup().to_numpy()
         first = records.iloc[np.unique(alike, return_index=True)[1]]
         for *record, one in zip(*(first[x] for x in first), strict=True):
-            kinds.setdefault((int(one), comparable(record)), len(kinds))
+            kinds.setdefault((int(one), hashable_record(record)), len(kinds))
         self.pattern[seen] = alike
         for *record, at in zip(
-            *(self.evidence.strays[x] for x in (*SEEN, c.PUT_TIME)), strict=True
+            *(self.evidence.strays[x] for x in (*SEEN_COLUMNS, c.PUT_TIME)), strict=True
         ):
             kinds.setdefault(self._stray_key(record, at), len(kinds))
         routes = route_ends(self._bucket, sets)
         ends = plan_ends(self._bucket, self.choices, self.evidence.qmgr, len(sets))
-        self.fits = fitting(kinds, routes)
-        self._fits_end = fitting(kinds, ends)
+        self.fits = match_matrix(kinds, routes)
+        self._fits_end = match_matrix(kinds, ends)
         return kinds
 
     def _stray_key(self, record: Sequence[Any], at: int) -> tuple[int, tuple[Any, ...]]:
         """Return the key of a record without a message, with the previous message's xmitqs."""
         before = max(int(np.searchsorted(self.time, at, side="right")) - 1, 0)
-        return int(self._own_set[before]), comparable(record)
+        return int(self._own_set[before]), hashable_record(record)
 
     def stray_pattern(self, record: Sequence[Any], at: int) -> int:
         """Return the pattern number of a record without a message, which was put at `at`."""
@@ -348,7 +348,7 @@ _NO_CONSTRAINT: Final = np.iinfo(np.int64).min // 4
 _UNUSED: Final = -1
 
 
-def least_start(sender: ObservedSender) -> Start | None:
+def infer_initial_counters(sender: ObservedSender) -> InitialCounters | None:
     """Return the smallest initial counters that explain as many early choices as possible.
 
     The result is None if those are the known, empty ones.
@@ -410,7 +410,7 @@ def _choices_before_reset(sender: ObservedSender) -> Iterator[_ObservedChoice]:
 
 def _fit_counters(
     choices: list[_ObservedChoice], channels: int, *, has_ties: bool
-) -> tuple[int, Start]:
+) -> tuple[int, InitialCounters]:
     """Return how many choices no initial counters explain, and the smallest that fit the rest."""
     zeros = np.zeros(channels, np.int64)
     histories = [
@@ -428,7 +428,9 @@ def _fit_counters(
         if not fitting:
             break
         histories, done = sorted(fitting, key=_PossibleHistory.total)[:_MAX_HISTORIES], at + 1
-    return len(choices) - done, Start(histories[0].numbers.least, histories[0].factors.least)
+    return len(choices) - done, InitialCounters(
+        histories[0].numbers.least, histories[0].factors.least
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -522,7 +524,7 @@ class OtherWeight:
     verdict: NDArray[np.int32]
 
 
-def alterations(
+def find_weight_changes(
     sender: ObservedSender, baseline: NDArray[np.int32], others: Sequence[OtherWeight]
 ) -> Iterator[tuple[OtherWeight, Trial]]:
     """Yield trials for the CLWLWGHT changes between two messages that explain the most.

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from clwl_spark.checks.findings import Depth, Finding, Impact
 from clwl_spark.mq import commands
-from clwl_spark.mq.evidence.catalog import fill
-from clwl_spark.mq.evidence.error_logs import LogEvent, time_text
+from clwl_spark.mq.evidence.catalog import fill_template
+from clwl_spark.mq.evidence.error_logs import LogEvent, format_log_time
 
 NOT_AUTHORIZED: Final = 2035
 
@@ -27,7 +27,7 @@ _Key = tuple[str, str, str, str]
 """Queue manager, kind, user, and the object or channel."""
 
 
-def denial(qmgr: str, name: str, user: str = "") -> tuple[str, ...]:
+def denial_subject(qmgr: str, name: str, user: str = "") -> tuple[str, ...]:
     """Return the subject that merges 2035 findings. `name` is '' for a connect, * if unknown."""
     return "denied", qmgr, name, user
 
@@ -49,11 +49,11 @@ def authority_findings(
             kind,
             qmgr,
             (user if is_connect and kind != "chlauth" else name) or user or values.get("host", ""),
-            fill(meaning.summary, values),
-            fill(meaning.fix, values),
+            fill_template(meaning.summary, values),
+            fill_template(meaning.fix, values),
             Impact.HARM if is_known else Impact.SUSPECTED,
             established=kind != "user-rejected",
-            confirm=fill(meaning.confirm, values),
+            confirm=fill_template(meaning.confirm, values),
             evidence=tuple(x.evidence for x in group),
             entries=sum(x.count for x in group),
             may_be_deliberate=kind in ("chlauth", "not-authorized", "tool-not-authorized"),
@@ -70,11 +70,11 @@ def authority_findings(
         if not time:
             found = replace(found, impact=Impact.SUSPECTED, established=False)
         elif is_old(latest):
-            summary = f"{found.summary} The log shows no such entry after {time_text(time)}."
+            summary = f"{found.summary} The log shows no such entry after {format_log_time(time)}."
             found = replace(found, summary=summary, impact=Impact.SUSPECTED, established=False)
         users = {"", user, values.get("login", "")}
         targets = ("" if is_connect else name, "*")
-        denials = [denial(x, y, z) for x in {qmgr, ""} for y in targets for z in users]
+        denials = [denial_subject(x, y, z) for x in {qmgr, ""} for y in targets for z in users]
         links = (("status", qmgr, channel), ("channel", channel)) if channel else ()
         # Findings of one kind merge through `subjects`, and users must stay apart.
         yield replace(found, subjects=() if user else links, explains=(*denials, *links))

@@ -13,7 +13,7 @@ from clwl_spark.analyses.diagnose.files import EvidenceFiles
 from clwl_spark.analyses.diagnose.logs import log_findings
 from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.analyses.diagnose.sources import Estate, PutDiagnosis
-from clwl_spark.checks.findings import ranked
+from clwl_spark.checks.findings import merge_and_rank
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.evidence.catalog import parse_reason
 from clwl_spark.mq.evidence.failed_calls import Call
@@ -110,7 +110,7 @@ def diagnose_evidence(
         failed_calls=files.calls.count + len(symptom.calls()),
         message_ids=dict(sorted(files.logs.ids.items())),
     )
-    merged = ranked(findings)
+    merged = merge_and_rank(findings)
     rest = (examined, files.damage, snapshot_id, found.assumption, files.skipped)
     if split := estate.split:
         merged.sort(key=lambda x: not x.concerns(split.put))

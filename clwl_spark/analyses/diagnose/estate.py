@@ -5,22 +5,26 @@ from dataclasses import replace
 
 from clwl_spark.analyses.diagnose.diagnose import Symptom, diagnose_evidence
 from clwl_spark.analyses.diagnose.files import EvidenceFiles, evidence_files
-from clwl_spark.analyses.diagnose.logs import StatusOf
-from clwl_spark.analyses.diagnose.recorded import recorded_puts
+from clwl_spark.analyses.diagnose.logs import StatusLookup
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
 from clwl_spark.analyses.diagnose.sources import Estate
-from clwl_spark.analyses.diagnose.split import split_findings, split_of
-from clwl_spark.analyses.diagnose.traffic import event_findings, failed_puts, puts_in_files
-from clwl_spark.checks.channels import channel_status
-from clwl_spark.checks.findings import ranked
+from clwl_spark.analyses.diagnose.split import predict_split, split_findings
+from clwl_spark.analyses.diagnose.traffic import (
+    count_puts_in_files,
+    event_findings,
+    failed_puts,
+    recorded_puts,
+)
+from clwl_spark.checks.channels import worst_channel_status
+from clwl_spark.checks.findings import merge_and_rank
 from clwl_spark.checks.gates.evaluate import risk_findings
-from clwl_spark.checks.snapshot import snapshot_findings, usage_of
+from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.mq.read.owners import unconfirmed_names
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, network_of
-from clwl_spark.paths.verdicts import assumption_of
+from clwl_spark.paths.network import Network, open_network
+from clwl_spark.paths.verdicts import describe_assumptions
 from clwl_spark.pipeline.context import TRAFFIC_TABLES, Context
 from clwl_spark.pipeline.files import FILES_SNAPSHOT_ID
 from clwl_spark.pipeline.snapshots.ingest import snapshot_tables
@@ -29,9 +33,9 @@ from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
-from clwl_spark.traffic.load import read_files
+from clwl_spark.traffic.load import read_traffic_files
 from clwl_spark.traffic.model import FileOptions, LoadFile
-from clwl_spark.traffic.options import reading_of
+from clwl_spark.traffic.options import parse_read_options
 from clwl_spark.traffic.tabular.containers import PlainFile
 
 
@@ -58,7 +62,7 @@ def examine_estate(
     """Follow the puts of the lake and the files through the definitions of both."""
     loaded = _read_traffic(context, files, observer) if files.traffic else []
     recorded = recorded_puts(context, by_persistence=True)
-    traffic = recorded + puts_in_files(context.source.spark, loaded)
+    traffic = recorded + count_puts_in_files(context.source.spark, loaded)
     estate = Estate(
         Diagnosis((), Examined(messages=traffic.total())),
         events=[*event_findings(loaded)],
@@ -83,7 +87,7 @@ def examine_estate(
         paths=paths,
         status_of=_current_status(context, network, files),
         guesses=guesses,
-        split=split_of(network, paths.flow(put_to_explain), rule_set.algorithm)
+        split=predict_split(network, paths.flow(put_to_explain), rule_set.algorithm)
         if put_to_explain
         else None,
     )
@@ -92,14 +96,14 @@ def examine_estate(
 def diagnose_paths(paths: Paths, traffic: Mapping[Put, float]) -> Diagnosis:
     """Diagnose a snapshot for a caller that has its own engine and its own selection of traffic."""
     found = _diagnose_unranked(paths, traffic)
-    return replace(found, findings=ranked(found.findings))
+    return replace(found, findings=merge_and_rank(found.findings))
 
 
 def _diagnose_unranked(
     paths: Paths, traffic: Mapping[Put, float], put_to_explain: Put | None = None
 ) -> Diagnosis:
     """Run all checks on a snapshot and its traffic, without merging or ranking the findings."""
-    usage, network = usage_of(paths, traffic, put_to_explain), paths.network
+    usage, network = follow_usage(paths, traffic, put_to_explain), paths.network
     findings = [*snapshot_findings(usage), *risk_findings(network.snapshot)]
     examined = Examined(
         qmgrs=len(network.defined),
@@ -111,7 +115,7 @@ def _diagnose_unranked(
         [*findings, *(split_findings(usage, put_to_explain, findings) if put_to_explain else ())],
         examined,
         snapshot_id=network.snapshot_id,
-        assumption=assumption_of(usage.flows[x] for x in usage.traffic or usage.flows),
+        assumption=describe_assumptions(usage.flows[x] for x in usage.traffic or usage.flows),
     )
 
 
@@ -119,32 +123,34 @@ def _read_traffic(context: Context, files: EvidenceFiles, observer: str | None) 
     """Read the files that no other reader recognized, and return those that are traffic."""
     observer = None if "{" in (observer or "") else observer
     # Times do not matter here, so those without a zone need not be rejected.
-    file_options = FileOptions(reading=reading_of(observer, "UTC", None))
+    file_options = FileOptions(reading=parse_read_options(observer, "UTC", None))
     plain = [PlainFile(*x) for x in files.traffic]
-    loaded = read_files(Lake.of(MemoryTables(context.source.spark, {})), plain, file_options)
+    loaded = read_traffic_files(
+        Lake.of(MemoryTables(context.source.spark, {})), plain, file_options
+    )
     for file in loaded:
-        if not file.is_of_use:
+        if not file.has_valid_content:
             # The reader's reason can quote the file, which may be a message body.
             files.not_recognized(file.name, "; if it is traffic, clwl load --dry-run shows why")
-        for x in file.rejects if file.is_of_use else ():
+        for x in file.rejects if file.has_valid_content else ():
             files.damage.add(x.file, x.line, x.reason)
-    return [x for x in loaded if x.is_of_use]
+    return [x for x in loaded if x.has_valid_content]
 
 
 def _open_network(context: Context, snapshot_id: str | None, files: EvidenceFiles) -> Network:
     """Open the lake's snapshot, with the files applied to it in memory."""
     lake, name = context.lake, snapshot_id or FILES_SNAPSHOT_ID
     if not files.readings:
-        return network_of(lake, name)
+        return open_network(lake, name)
     base = snapshot_tables(lake, name) if snapshot_id else None
     content = read_snapshot(files.readings, name, base)
     for x in content.rejects:
         files.damage.add(x.file, x.line, x.reason)
     tables = {**content.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
-    return network_of(MemoryTables(lake.spark, tables=tables), name)
+    return open_network(MemoryTables(lake.spark, tables=tables), name)
 
 
-def _current_status(context: Context, network: Network, files: EvidenceFiles) -> StatusOf:
+def _current_status(context: Context, network: Network, files: EvidenceFiles) -> StatusLookup:
     """Return channel statuses, except stored ones that may be older than the logs."""
     heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [network.snapshot_id])
     log_end = max(files.logs.latest.values(), default="9999")
@@ -152,7 +158,7 @@ def _current_status(context: Context, network: Network, files: EvidenceFiles) ->
     sources = tuple(f"{x.source}:" for x in files.readings)
 
     def status_of(qmgr: str, channel: str) -> str | None:
-        status = channel_status(network, qmgr, channel, "" if is_recent else sources)
+        status = worst_channel_status(network, qmgr, channel, "" if is_recent else sources)
         # A status whose queue manager was guessed may be that of the channel's other end.
         is_guess = qmgr in files.guessed or (files.guessed and not qmgr)
         return "" if status and is_guess else status

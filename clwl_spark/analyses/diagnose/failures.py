@@ -8,12 +8,12 @@ from dataclasses import replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from clwl_spark.analyses.diagnose.authority import NOT_AUTHORIZED, denial
+from clwl_spark.analyses.diagnose.authority import NOT_AUTHORIZED, denial_subject
 from clwl_spark.analyses.diagnose.logs import is_long_before
-from clwl_spark.checks.findings import Depth, Finding, Impact, sentence
+from clwl_spark.checks.findings import Depth, Finding, Impact, as_sentence
 from clwl_spark.mq import commands
 from clwl_spark.mq.evidence.browsed import BrowsedMessages
-from clwl_spark.mq.evidence.catalog import client_cause, fill, reason_code
+from clwl_spark.mq.evidence.catalog import client_cause, fill_template, reason_code
 from clwl_spark.mq.evidence.failed_calls import Call, FailedCalls, Occurrences
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
@@ -79,7 +79,7 @@ def failure_findings(failures: Sequence[Failure], paths: Paths | None) -> Iterat
     for x in combined.values():
         found = _waiting_finding(x) if x.reason is None else _failed_put_finding(x, x.reason)
         if paths and x.put in flows and not _is_deleted_dynamic_queue(x):
-            found = with_definitions(found, x, paths.network, flows[x.put])
+            found = replay_failure(found, x, paths.network, flows[x.put])
         yield found
 
 
@@ -118,7 +118,7 @@ def _failed_put_finding(failure: Failure, code: int) -> Finding:
     else:
         count, verb = ("1 message", "was") if is_one else (f"{failure.messages:,} messages", "were")
         summary = f"{count} for {put.target} {verb} dead-lettered with {reason}."
-    fix = fill(reason.fix, {"queue": name})
+    fix = fill_template(reason.fix, {"queue": name})
     if _is_deleted_dynamic_queue(failure):
         summary += " The name is that of a dynamic queue, which was deleted before the reply came."
         fix = (
@@ -139,14 +139,14 @@ def _failed_put_finding(failure: Failure, code: int) -> Finding:
         evidence=(failure.evidence,),
         held=failure.messages,
         depth=Depth.HINT if is_denied else Depth.ERROR,
-        subjects=(denial(put.qmgr, name),) if is_denied else (),
+        subjects=(denial_subject(put.qmgr, name),) if is_denied else (),
         explains=()
         if failure.queue is None
         else (("dead letters", put.qmgr), ("dead letters", "")),
     )
 
 
-def with_definitions(found: Finding, failure: Failure, network: Network, flow: Flow) -> Finding:
+def replay_failure(found: Finding, failure: Failure, network: Network, flow: Flow) -> Finding:
     """Repeat the put in the snapshot, to find the fault and the outcome of a retry."""
     # Without definitions, a diagnosis must not import the path engine.
     from clwl_spark.checks.dead_ends import ending_finding, spelling_hint  # noqa: PLC0415
@@ -156,7 +156,7 @@ def with_definitions(found: Finding, failure: Failure, network: Network, flow: F
         fault = ending_finding(network, flow, same)
         if failure.reason is None:
             return replace(fault, evidence=(*found.evidence, *fault.evidence), held=found.held)
-        detail = sentence(same.detail) + spelling_hint(network, same)
+        detail = as_sentence(same.detail) + spelling_hint(network, same)
         return replace(
             fault,
             summary=f"{found.summary} {detail} A retry would fail again.",
@@ -170,7 +170,7 @@ def with_definitions(found: Finding, failure: Failure, network: Network, flow: F
         return found
     if harms:
         text = f"A retry would not arrive either, for another reason: {harms[0].detail}."
-        fix = sentence(harms[0].fix)
+        fix = as_sentence(harms[0].fix)
         return replace(found, summary=f"{found.summary} {text}", fix=fix, retry="fails")
     if flow.problems or not _can_be_checked(failure.reason, network, flow):
         text = "The snapshot does not show whether a retry would succeed."
@@ -271,7 +271,7 @@ def _call_finding(call: Call, evidence: Evidence) -> Finding:
     else:
         target = "{queue}" if call.name else "a queue"
         what = f"An application could not {action} {target}[ on {{qmgr}}]"
-    summary = fill(what + "[ at {host}][ over channel {channel}]", values)
+    summary = fill_template(what + "[ at {host}][ over channel {channel}]", values)
     summary += f"{f' as user {call.user}' if call.user else ''}: {reason}. {cause.meaning}"
     fix, confirm = cause.fix or reason.fix, reason.confirm
     if call.reason == NOT_AUTHORIZED:
@@ -287,16 +287,16 @@ def _call_finding(call: Call, evidence: Evidence) -> Finding:
     subjects: tuple[tuple[str, ...], ...] = ()
     if call.reason == NOT_AUTHORIZED:
         target = "" if call.verb == "connect" else call.name or "*"
-        subjects = (denial(call.qmgr, target, call.user),)
+        subjects = (denial_subject(call.qmgr, target, call.user),)
     return Finding(
         f"reason-{call.reason}",
         call.qmgr,
         call.name or call.channel or call.user or call.host,
         summary.strip(),
-        fill(fix, values),
+        fill_template(fix, values),
         Impact.SUSPECTED,
         established=False,
-        confirm=fill(confirm, values),
+        confirm=fill_template(confirm, values),
         evidence=(evidence,),
         depth=Depth.HINT if subjects else Depth.ERROR,
         subjects=subjects,
@@ -345,7 +345,7 @@ def _check_against_definitions(found: Finding, call: Call, paths: Paths) -> Find
     kind = ObjectType.TOPIC if call.is_topic else ObjectType.QUEUE
     put = Put(qmgr, call.name, call.object_qmgr, object_type=kind.value)
     failure = Failure(put, call.reason, found.entries, found.evidence[0])
-    replayed = with_definitions(found, failure, network, paths.flows([put])[put])
+    replayed = replay_failure(found, failure, network, paths.flows([put])[put])
     if call.verb != "put" and replayed.depth != Depth.CONFIRMED:
         return found  # The open may have been for a get.
     is_certain = bool(call.qmgr) and found.impact == Impact.HARM and replayed.retry != "succeeds"

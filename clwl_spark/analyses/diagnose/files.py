@@ -19,19 +19,19 @@ from clwl_spark.mq.evidence.error_logs import FDC_TITLE, ErrorLogs
 from clwl_spark.mq.evidence.failed_calls import FailedCalls
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.read.owners import Owners
-from clwl_spark.mq.read.texts import FileReading, observer_of, read_states
+from clwl_spark.mq.read.texts import FileReading, expand_observer, parse_file
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.traffic import counters
-from clwl_spark.mq.traffic.read import is_recorded
+from clwl_spark.mq.traffic.read import has_mq_records
 from clwl_spark.snapshots.input_files import (
     STANDARD_INPUT,
     Sources,
     check_environments,
-    definitions_in,
-    read_text,
+    find_definition_sources,
+    parse_text,
 )
 from clwl_spark.text import limits
-from clwl_spark.text.archives import ArchiveError, container_of, members
+from clwl_spark.text.archives import ArchiveError, detect_container, read_members
 from clwl_spark.text.encoding import decode, decode_blocks, is_binary
 
 _BLOCK: Final = 1 << 20
@@ -140,16 +140,16 @@ class _Sorter:
 
     def add_paths(self, paths: Sequence[Path]) -> None:
         """Read files and folders. Delta tables among them are noted as traffic."""
-        self.sources = definitions_in(paths, self.observer, self.encoding)
+        self.sources = find_definition_sources(paths, self.observer, self.encoding)
         for x in self.sources.passed:
             self.found.damage.add(x.file, 0, f"skipped, because it is {x.why}")
         for x in self.sources.skipped:
             self.found.skipped.add(x.file, 0, x.why)
         files: Sequence[Path] = self.sources.files
         if any(x.suffix == ".parquet" or "_delta_log" in x.parts for x in files):
-            from clwl_spark.traffic.tabular.delta_tables import apart  # noqa: PLC0415  (slow)
+            from clwl_spark.traffic.delta_tables import separate_delta_tables  # noqa: PLC0415  (slow)
 
-            files, tables = apart(files)
+            files, tables = separate_delta_tables(files)
             self.found.traffic += [(str(x), x) for x in tables]
         for path in files:
             self._add_path(path, str(path))
@@ -157,7 +157,7 @@ class _Sorter:
     def add_standard_input(self) -> None:
         """Read the evidence on standard input, which can be an archive."""
         head = sys.stdin.buffer.read(_BLOCK)
-        if container_of(head):  # An archive is not read in order, so it needs a copy.
+        if detect_container(head):  # An archive is not read in order, so it needs a copy.
             self._add_path(self._copy_to_temporary_file(head, sys.stdin.buffer), "standard input")
         else:
             self._add_stream(head, sys.stdin.buffer, "standard input", None)
@@ -191,7 +191,7 @@ class _Sorter:
         """Read a file or each member of an archive, and record errors as damage."""
         try:
             with path.open("rb") as file:
-                for name, stream in members(file, source):
+                for name, stream in read_members(file, source):
                     if stream is None:
                         self.found.damage.add(name, 0, "skipped, because it is a link or a device")
                     else:
@@ -225,7 +225,7 @@ class _Sorter:
             is_table = lower.endswith(_TABLES) or (
                 is_binary(text) and head.startswith(_TABLE_STARTS)
             )
-            is_records = is_recorded(head) and not counters.SIGN__from_statuses.search(text)
+            is_records = has_mq_records(head) and not counters.CHSTATUS_SIGN.search(text)
             if (is_table and not envelopes.export_header(text)[1]) or is_records:
                 self.found.traffic.append((name, path))
                 return
@@ -245,7 +245,7 @@ class _Sorter:
         """Pass each part of a text to the readers, and return whether any recognized something."""
         folder = _QMGR_FOLDER.search(name)
         # In the name of a queue manager's folder, MQ writes ! for a period.
-        qmgr = folder[1].replace("!", ".") if folder else observer_of(self.observer, name)
+        qmgr = folder[1].replace("!", ".") if folder else expand_observer(self.observer, name)
         unwrapper = envelopes.Unwrapper(Source(name, qmgr=qmgr or ""), self.found.damage)
         line, is_recognized, definitions = 1, False, _Definitions(name)
         try:
@@ -267,7 +267,7 @@ class _Sorter:
             self.found.recognized += is_recognized
         if text := "".join(definitions.parts):
             how = replace(self.sources, observer=self.observer, parse=_read_configuration)
-            readings = read_text(text, name, how)
+            readings = parse_text(text, name, how)
             if readings[0].error:
                 self.unnamed[name] = text
             self.found.readings += readings
@@ -310,7 +310,7 @@ class _Definitions:
         self.size += len(text)
         if self.size > limits.DUMP_BYTES or line + text.count("\n") > limits.DUMP_LINES:
             raise limits.LimitError(
-                f"{self.name} exceeds the limit of {limits.size_text(limits.DUMP_BYTES)} or "
+                f"{self.name} exceeds the limit of {limits.format_limit(limits.DUMP_BYTES)} or "
                 f"{limits.DUMP_LINES:,} lines for a file with definitions; split it"
             )
 
@@ -344,8 +344,8 @@ def _split_export(blocks: Iterable[str], name: str) -> Iterator[str]:
             continue
         if is_document and any(map(log_entries.is_log, parts)):
             raise limits.LimitError(
-                f"{name} exceeds the limit of {limits.size_text(limits.EXPORT_BYTES)} for one JSON "
-                "document of logs; export it as CSV or JSON Lines"
+                f"{name} exceeds the limit of {limits.format_limit(limits.EXPORT_BYTES)} for one "
+                "JSON document of logs; export it as CSV or JSON Lines"
             )
         if is_document:  # Probably puts, which have no such limit.
             return
@@ -363,13 +363,13 @@ def _reads_as_configuration(text: str, name: str) -> bool:
     """Return whether the ingest parser recognizes a text, such as a qm.ini or a REST response."""
     if '"commandResponse"' in text:
         return True
-    probe = read_states(text, name)
+    probe = parse_file(text, name)
     return bool(probe.states or probe.ini or probe.error or probe.needless)
 
 
 def _read_configuration(text: str, name: str, observer: str | None) -> FileReading:
     """Parse definitions as ingest does, without rejecting the log entries among them."""
-    reading = read_states(text, name, observer)
+    reading = parse_file(text, name, observer)
     return replace(
         reading, rejects=tuple(x for x in reading.rejects if not log_entries.is_log(x.text))
     )

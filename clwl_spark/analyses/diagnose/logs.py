@@ -9,12 +9,12 @@ from typing import Final
 
 from clwl_spark.analyses.diagnose.authority import authority_findings
 from clwl_spark.checks.findings import Depth, Finding, Impact
-from clwl_spark.mq.evidence.catalog import errno_text, fill, reason_code
-from clwl_spark.mq.evidence.error_logs import ErrorLogs, LogEvent, Order, time_text
+from clwl_spark.mq.evidence.catalog import errno_text, fill_template, reason_code
+from clwl_spark.mq.evidence.error_logs import ErrorLogs, LogEvent, Order, format_log_time
 from clwl_spark.mq.evidence.log_entries import Log
 from clwl_spark.mq.evidence.passages import Evidence
 
-StatusOf = Callable[[str, str], str | None]
+StatusLookup = Callable[[str, str], str | None]
 """Returns the status of a queue manager's message channel: '' = not captured, None = no channel."""
 
 _DEPTHS: Final = {
@@ -56,7 +56,7 @@ class _History:
     worked_elsewhere: str
 
 
-def log_findings(logs: ErrorLogs, status_of: StatusOf) -> Iterator[Finding]:
+def log_findings(logs: ErrorLogs, status_of: StatusLookup) -> Iterator[Finding]:
     """Yield a finding for each problem in the error logs, with whether it still continues."""
     histories: dict[tuple[Log, str], list[LogEvent]] = defaultdict(list)
     worked = _latest_normal_ends(logs)
@@ -263,7 +263,7 @@ def _assess_failure(errors: Sequence[LogEvent], history: _History) -> tuple[Impa
         (
             is_long_before(failed[0], log_end),
             Impact.SUSPECTED,
-            f"The log shows neither a failure nor a recovery after {time_text(failed[0])}.",
+            f"The log shows neither a failure nor a recovery after {format_log_time(failed[0])}.",
         ),
     )
     return next(((impact, note) for applies, impact, note in cases if applies), (Impact.HARM, ""))
@@ -298,7 +298,7 @@ def _error_finding(errors: Sequence[LogEvent]) -> Finding:
     errno, reason = (int(values.pop(x, 0)) for x in ("errno", "reason"))
     values |= {"errno": errno_text(errno)} if errno else {}
     values |= {"reason": str(reason_code(reason))} if reason else {}
-    values["remedy"] = fill(reason_code(reason).fix, values)
+    values["remedy"] = fill_template(reason_code(reason).fix, values)
     channel, queue = values.get("channel", ""), cause.values.get("queue", "")
     subjects: list[tuple[str, ...]] = [("queue", cause.qmgr, queue)] if queue else []
     if channel:
@@ -311,10 +311,10 @@ def _error_finding(errors: Sequence[LogEvent]) -> Finding:
         meaning.kind,
         cause.qmgr,
         queue or channel or values.get("name") or values["host"],
-        fill(meaning.summary, values),
-        fill(meaning.fix, values),
+        fill_template(meaning.summary, values),
+        fill_template(meaning.fix, values),
         established=meaning.role in ("failure", "problem", "risk"),
-        confirm=fill(meaning.confirm, values),
+        confirm=fill_template(meaning.confirm, values),
         evidence=tuple(x.evidence for x in errors),
         entries=sum(x.count for x in errors),
         may_be_deliberate=meaning.kind in ("stopped", "chlauth"),

@@ -5,10 +5,10 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Final
 
-from clwl_spark.checks.findings import MOST_LISTED, Finding, Impact
+from clwl_spark.checks.findings import MAX_LISTED, Finding, Impact
 from clwl_spark.mq.evidence.passages import Damage
 from clwl_spark.paths.verdicts import Assessment, Verdict
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _NOUNS: Final = {
     "files": ("file", "files"),
@@ -120,7 +120,7 @@ class Diagnosis:
                 {
                     "impact": impact.name.lower(),
                     "count": len(found),
-                    "examples": [x.to_json() for x in found[:MOST_LISTED]],
+                    "examples": [x.to_json() for x in found[:MAX_LISTED]],
                 }
                 for impact, found in self.folded.items()
             ],
@@ -157,7 +157,7 @@ class Guesses:
         names += self.unconfirmed if found.kind in _NAME_KINDS else ()
         if not names:
             return found
-        guessed = f"names {listed(names)} were" if names[1:] else f"name {names[0]} was"
+        guessed = f"names {join_names(names)} were" if names[1:] else f"name {names[0]} was"
         return replace(
             found,
             summary=f"{found.summary} This may be wrong: the queue manager {guessed} guessed.",

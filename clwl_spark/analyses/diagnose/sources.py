@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from clwl_spark.analyses.diagnose.failures import Failure
-from clwl_spark.analyses.diagnose.logs import StatusOf
+from clwl_spark.analyses.diagnose.logs import StatusLookup
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined, Guesses
 from clwl_spark.checks.findings import Finding
 from clwl_spark.paths.model import Put
@@ -82,7 +82,7 @@ class Estate:
 
     found: Diagnosis = field(default_factory=lambda: Diagnosis((), Examined()))
     paths: "Paths | None" = None
-    status_of: StatusOf = field(default_factory=lambda: lambda _qmgr, _channel: None)
+    status_of: StatusLookup = field(default_factory=lambda: lambda _qmgr, _channel: None)
     events: Sequence[Finding] = ()
     failures: Sequence[Failure] = ()
     has_traffic: bool = False

@@ -6,29 +6,29 @@ from dataclasses import replace
 from typing import Final
 
 from clwl_spark.analyses.diagnose.sources import Destination, Split
-from clwl_spark.analyses.explain.wording import reasons_why
+from clwl_spark.analyses.explain.wording import elimination_reasons
 from clwl_spark.checks.dead_ends import definition_text
-from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, sentence
+from clwl_spark.checks.findings import Depth, Finding, Impact, as_sentence, evidence_in
 from clwl_spark.checks.starvation import is_lopsided
-from clwl_spark.checks.usage import Usage
+from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import RECENTLY_USED
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, Algorithm, DefBind, PlanKind, Via
-from clwl_spark.paths.causes import exclusions
+from clwl_spark.paths.causes import excluded_instances
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, object_text
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, describe_queue
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _USE_LOCAL: Final = 6
 _BY_STATUS: Final = (8, 9, 10, 11)
 _BY_NETPRTY: Final = 12
 
 
-def split_of(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
+def predict_split(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
     """Return where a put's messages arrive, and the hosts that the rules leave out."""
     shares: dict[tuple[str, str], float] = defaultdict(float)
     for ending, share in flow.endings.items():
@@ -37,7 +37,7 @@ def split_of(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
     left_out: dict[tuple[str, str], str] = {}
     for hop, _ in _deciding_hops(network, flow):
         used = {x[c.DEST_QMGR] for x in _routes_in_use(hop)}
-        whys = reasons_why(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
+        whys = elimination_reasons(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
         for x, why in zip(hop.candidates, whys, strict=True):
             if x[c.DEST_QMGR] not in used:
                 left_out[x[c.DEST_QMGR], x[c.DEST_OBJECT]] = why or "CLWLMRUC leaves it out"
@@ -46,7 +46,7 @@ def split_of(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
     return Split(flow.put, sorted(destinations, key=lambda x: (-x.share, x)), flow.is_publication)
 
 
-def split_findings(usage: Usage, put: Put, known: Sequence[Finding]) -> Iterator[Finding]:
+def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iterator[Finding]:
     """Yield the ordinary settings that make a put's split uneven. They are reported on request.
 
     `known` has the findings about the whole snapshot, which are not repeated.
@@ -110,7 +110,7 @@ def _local_preference_findings(
         fact = f"{name} on {qmgr} has CLWLUSEQ(LOCAL)"
         if row.get(c.CLWLUSEQ) != "LOCAL":
             fact += ", which it inherits from its queue manager"
-        effect = f"all messages stay on {qmgr}, and none go to {listed(others)}"
+        effect = f"all messages stay on {qmgr}, and none go to {join_names(others)}"
         fix = f"run {commands.alter('QLOCAL', name, CLWLUSEQ='ANY')} on {qmgr}"
         yield _diverted_finding("local-queue-preferred", row, name, fact, effect, fix)
 
@@ -160,7 +160,7 @@ def _uneven_channel_findings(network: Network, hop: Hop) -> Iterator[Finding]:
         yield replace(found, qmgr=host)
     for host in (x for x, count in counts.items() if count > min(counts.values())):
         first, *others = sorted(x[c.CHANNEL] for x in routes if x[c.DEST_QMGR] == host)
-        fact = f"{host} has {counts[host]} CLUSRCVRs in use ({listed([first, *others])})"
+        fact = f"{host} has {counts[host]} CLUSRCVRs in use ({join_names([first, *others])})"
         effect = "it gets a share for each: MQ balances over channels, not queue managers"
         row = network.channel(host, first)
         netprty = min((row.get(c.NETPRTY) or 0) + 1, 9)
@@ -190,7 +190,7 @@ def _excluded_instance_findings(
     snapshot, qmgr = planned.index, planned.qmgr
     seen = set(reached)
     for name in dict.fromkeys(name for name, _ in planned.path if (qmgr, name) not in reported):
-        for x in exclusions(planned, name):
+        for x in excluded_instances(planned, name):
             hosts = [
                 host
                 for host in x.hosts
@@ -201,17 +201,17 @@ def _excluded_instance_findings(
             if not hosts:
                 continue
             seen.update(hosts)
-            fix, row = sentence(x.fix), snapshot.queue(hosts[0], name) or {}
+            fix, row = as_sentence(x.fix), snapshot.queue(hosts[0], name) or {}
             remotes = (y for y in planned.definitions if y[c.RNAME] == name and y[c.RQMNAME])
             if x.is_by_name and (remote := next(remotes, None)):
                 row = remote
-                fix = f"Replace {object_text(row)} on {qmgr} by a QALIAS whose TARGET is {name}."
+                fix = f"Replace {describe_queue(row)} on {qmgr} by a QALIAS whose TARGET is {name}."
             yield Finding(
                 "named-queue-manager" if x.is_by_name else "not-a-candidate",
                 qmgr if x.is_by_name else hosts[0],
                 name,
-                f"{name} on {listed(hosts)} gets no messages from {qmgr}, because {x.why}. This "
-                "may be deliberate.",
+                f"{name} on {join_names(hosts)} gets no messages from {qmgr}, because {x.why}. "
+                "This may be deliberate.",
                 fix,
                 Impact.DIVERTED,
                 evidence=evidence_in(row, definition_text(row)) if row else (),
@@ -240,7 +240,7 @@ def _bind_on_open_findings(network: Network, hop: Hop, planned: PlannedPut) -> I
         hop.place.object_name,
         f"Puts to {hop.place.target} on {hop.place.qmgr} bind on open by default. MQ then balances "
         "opens, not messages: a handle that stays open sends everything to one of "
-        f"{listed(hosts)}.",
+        f"{join_names(hosts)}.",
         "Unless the messages must stay together, "
         + (f"run {fix}, and reopen the queue" if fix else "open it with MQOO_BIND_NOT_FIXED")
         + ". A bind option in the application overrides DEFBIND.",
@@ -251,7 +251,7 @@ def _bind_on_open_findings(network: Network, hop: Hop, planned: PlannedPut) -> I
         evidence=tuple(
             y
             for x in bound
-            for y in evidence_in(x, f"{object_text(x)} DEFBIND(OPEN) on {x[c.QMGR]}")
+            for y in evidence_in(x, f"{describe_queue(x)} DEFBIND(OPEN) on {x[c.QMGR]}")
         ),
         may_be_deliberate=True,
         depth=Depth.HINT,

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import pyarrow as pa
@@ -11,12 +12,13 @@ from pyspark.sql import SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.diagnose.failures import Failure
-from clwl_spark.checks.channels import DOWN, status_finding
+from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
 from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.vocabulary import Bind, ObjectType
 from clwl_spark.paths.model import Put
+from clwl_spark.pipeline.context import Context
 from clwl_spark.routing.intake import with_requests
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
@@ -32,7 +34,7 @@ _WARNINGS: Final = (0, 2049, 2104)
 """Reason codes of puts that succeed."""
 
 
-def puts_in(lake: TableSource, *, by_persistence: bool = True) -> Counter[Put]:
+def count_puts(lake: TableSource, *, by_persistence: bool = True) -> Counter[Put]:
     """Count a lake's messages by put. Lengths within a factor of 16 count as the greatest."""
     puts: Counter[Put] = Counter()
     if lake.exists(MESSAGES.name):
@@ -46,10 +48,11 @@ def puts_in(lake: TableSource, *, by_persistence: bool = True) -> Counter[Put]:
         for *request, bind, persistent, _, longest, count in rows:
             put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
             puts[replace(put, is_persistent=persistent is not False or not by_persistence)] += count
-    return puts
+    # Engines return groups in any order, and a finding shows its first put as the example.
+    return Counter(dict(sorted(puts.items())))
 
 
-def puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Put]:
+def count_puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Put]:
     """Count by put the messages of files that were read, but not loaded into a lake."""
     tables = [x.rows[MESSAGES.name] for x in files if MESSAGES.name in x.rows]
     if not tables:
@@ -58,7 +61,7 @@ def puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[P
     # Only a load numbers the puts, and their order does not matter here.
     at = rows.column_names.index(c.PUT_SEQ)
     rows = rows.set_column(at, c.PUT_SEQ, rows[c.PUT_SEQ].fill_null(1))
-    return puts_in(MemoryTables(spark, tables={MESSAGES.name: rows}))
+    return count_puts(MemoryTables(spark, tables={MESSAGES.name: rows}))
 
 
 def failed_puts(files: Sequence["LoadFile"]) -> Iterator[Failure]:
@@ -86,4 +89,10 @@ def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:
         for row in x.rows[STATUS_EVENTS.name].to_pylist()
     )
     latest = {(x[c.QMGR], x[c.CHANNEL]): x for x in sorted(events, key=lambda x: x[AT])}
-    return (status_finding([x]) for x in latest.values() if x[c.STATUS] in DOWN)
+    return (status_finding([x]) for x in latest.values() if x[c.STATUS] in DOWN_STATUSES)
+
+
+def recorded_puts(context: Context, *, by_persistence: bool = False) -> Counter[Put]:
+    """Count the lake's messages by put, whether or not they have been routed."""
+    count = partial(count_puts, context.source, by_persistence=by_persistence)
+    return context.cached(("puts", by_persistence), [MESSAGES.name], count)

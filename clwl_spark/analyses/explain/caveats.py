@@ -15,7 +15,7 @@ from pyspark.sql.types import LongType, StringType, StructField, StructType
 
 from clwl_spark.checks.findings import Finding, Impact
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
-from clwl_spark.mq.syntax import named
+from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import (
     QSG_TRANSMIT_QUEUE,
     SCTQ,
@@ -31,16 +31,28 @@ from clwl_spark.mq.vocabulary import (
     Via,
     WildcardOperation,
 )
-from clwl_spark.paths.causes import exclusions, instances
+from clwl_spark.paths.causes import excluded_instances, queues_named
 from clwl_spark.paths.opens import repository_problem
-from clwl_spark.paths.put_plans import UNKNOWN_NAMES, PlannedPut, PutPlan, object_text, topic_string
-from clwl_spark.planning.put_authority import PutPermission, put_authority
+from clwl_spark.paths.put_plans import (
+    UNKNOWN_NAME_REASONS,
+    PlannedPut,
+    PutPlan,
+    describe_queue,
+    topic_string,
+)
+from clwl_spark.planning.put_authority import PutPermission, put_permissions
 from clwl_spark.planning.topic_tree import REACH, STRING, scopes_with_origin
-from clwl_spark.planning.topics import matching_topics, published
+from clwl_spark.planning.topics import matching_topics, select_publications
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import Caveat, caveats_for
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import EVERYBODY, VIEW_KEY, VIEWER, TopologyFrames, viewers
+from clwl_spark.snapshots.views import (
+    DEFAULT_OBSERVER,
+    VIEW_KEY,
+    VIEWER,
+    TopologyFrames,
+    describe_viewers,
+)
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import (
     AUTHORITIES,
@@ -52,7 +64,7 @@ from clwl_spark.tables import (
     TOPICS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 
 def authority_note(lake: TableSource, put: Request, answer: PutPlan) -> str:
@@ -71,7 +83,7 @@ def authority_note(lake: TableSource, put: Request, answer: PutPlan) -> str:
     if not records:
         return ""
     name, why = _authority_object(lake, put, answer)
-    profiles = _profiles_text(put_authority(records, name))
+    profiles = _profiles_text(put_permissions(records, name))
     return f"put authority is checked on {name}, {why}: {profiles}"
 
 
@@ -96,7 +108,7 @@ def _defines_queue(lake: TableSource, put: Request) -> bool:
     own = (
         (F.col(c.QMGR) == put.qmgr)
         & (F.col(c.QUEUE) == put.object_name)
-        & F.col(c.OBSERVER).isin(EVERYBODY, put.qmgr)
+        & F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, put.qmgr)
     )
     queues = lake.read_or_empty(QUEUES.name, c.SNAPSHOT_ID, [put.snapshot_id])
     return not queues.where(own & ~F.coalesce(is_alias, F.lit(False))).isEmpty()
@@ -123,7 +135,9 @@ _PUBLICATION_SCHEMA: Final = StructType(
 )
 
 
-def stays_note(put: Request, answer: PutPlan, topology: TopologyFrames, edition: Edition) -> str:
+def local_publication_note(
+    put: Request, answer: PutPlan, topology: TopologyFrames, edition: Edition
+) -> str:
     """Explain why a publication stays on its queue manager; "" if it leaves, or for a queue.
 
     Source: SEMANTICS 9, P17, P18, P38, P39.
@@ -136,12 +150,14 @@ def stays_note(put: Request, answer: PutPlan, topology: TopologyFrames, edition:
     if edition != Edition.FIRST and put.scope == Reach.QMGR:
         return f"scope QMGR: only subscribers on {put.qmgr} receive the publication"
     publication = frame_from_rows(topology.queues.sparkSession, [(0, *put)], _PUBLICATION_SCHEMA)
-    views = viewers(publication.select(*VIEW_KEY), topology)
+    views = describe_viewers(publication.select(*VIEW_KEY), topology)
     if edition != Edition.FIRST and put.via == Via.LOCAL:
         note = _pubscope_note(put, publication, views, topology)
         if note:
             return note
-    return _no_route_note(put, matching_topics(published(publication), views, topology).collect())
+    return _no_route_note(
+        put, matching_topics(select_publications(publication), views, topology).collect()
+    )
 
 
 def _pubscope_note(
@@ -187,7 +203,7 @@ _MAX_HOSTS: Final = 20
 Check = Callable[[PlannedPut], Iterator[Finding]]
 
 
-def caveats_of(
+def collect_caveats(
     puts: Iterable[PlannedPut], checks: Sequence[Check] | None = None
 ) -> tuple[list[str], list[str]]:
     """Return the distinct notes and warnings about some puts; by default from all checks."""
@@ -265,7 +281,7 @@ def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
         )
     down = [x for x in routes if STATUS_TIERS[x[c.STATUS]] >= TIER_OF_WAITING]
     if down:
-        statuses = listed(f"{x[c.CHANNEL]} is {x[c.STATUS]}" for x in down)
+        statuses = join_names(f"{x[c.CHANNEL]} is {x[c.STATUS]}" for x in down)
         yield _caveat(
             put, f"messages wait on a transmission queue of {put.qmgr}: {statuses}", is_warning=True
         )
@@ -277,7 +293,7 @@ def _check_suspended(put: PlannedPut) -> Iterator[Finding]:
     if hosts:
         yield _caveat(
             put,
-            f"{put.qmgr} sends to suspended {listed(hosts)}, because no other destination is "
+            f"{put.qmgr} sends to suspended {join_names(hosts)}, because no other destination is "
             "left. SUSPEND QMGR only diverts messages that can go elsewhere",
             is_warning=True,
         )
@@ -285,17 +301,18 @@ def _check_suspended(put: PlannedPut) -> Iterator[Finding]:
 
 def _check_excluded_instances(put: PlannedPut) -> Iterator[Finding]:
     """Explain why some instances of the queue are not candidates for the put."""
-    if put.is_publication or put.is_delivery or put.reason in UNKNOWN_NAMES:
+    if put.is_publication or put.is_delivery or put.reason in UNKNOWN_NAME_REASONS:
         return
     is_choice = put.plan[c.KIND] == PlanKind.QUEUE and bool(put.candidates)
     # A put that names a queue manager has said where it wants to go.
     for name in dict.fromkeys(name for name, qmgr in put.path if not qmgr):
-        shared = {x[c.QMGR] for x in instances(put, name) if x[c.CLUSTER] and x[c.QUEUE] == name}
-        for hosts, why, *_ in exclusions(put, name):
+        shared = {x[c.QMGR] for x in queues_named(put, name) if x[c.CLUSTER] and x[c.QUEUE] == name}
+        for hosts, why, *_ in excluded_instances(put, name):
             if (is_choice and name == put.name) or shared.intersection(hosts):
                 yield _caveat(
                     put,
-                    f"{name} on {listed(hosts)} is not a candidate for {put.qmgr}, because {why}",
+                    f"{name} on {join_names(hosts)} is not a candidate for {put.qmgr}, because "
+                    f"{why}",
                 )
 
 
@@ -303,12 +320,12 @@ def _check_letter_case(put: PlannedPut) -> Iterator[Finding]:
     """Report objects whose names differ from the put's names only in letter case."""
     for kind, name, rows in _names_in_any_case(put):
         for other in sorted({x[1] for x in rows} - {name}):
-            hosts = listed(x[0] for x in rows if x[1] == other and x[0] != other)
+            hosts = join_names(x[0] for x in rows if x[1] == other and x[0] != other)
             yield _caveat(
                 put,
-                f"{kind} {named(other)}{' on ' + hosts if hosts else ''} differs from "
-                f"{named(name)} only in letter case. Names are case-sensitive, and runmqsc folds "
-                "unquoted names to upper case",
+                f"{kind} {quote_name(other)}{' on ' + hosts if hosts else ''} differs from "
+                f"{quote_name(name)} only in letter case. Names are case-sensitive, and runmqsc "
+                "folds unquoted names to upper case",
             )
 
 
@@ -320,19 +337,19 @@ def _names_in_any_case(put: PlannedPut) -> Iterator[tuple[str, str, list[tuple[s
             yield "topic string", string, [(x[c.QMGR], x[c.TOPICSTR]) for x in topics]
         return
     if put.candidates and not put.is_delivery:
-        yield "queue", put.name, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, put.name)]
+        yield "queue", put.name, [(x[c.QMGR], x[c.QUEUE]) for x in queues_named(put, put.name)]
     failed = put.plan[c.FAILED_OBJECT]
     if failed and put.plan[c.KIND] == PlanKind.TOPIC:
         topics = put.index.lookup(TOPICS, c.TOPIC, [failed], any_case=True)
         yield "topic", failed, [(x[c.QMGR], x[c.TOPIC]) for x in topics]
     elif failed:
-        yield "queue", failed, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, failed)]
+        yield "queue", failed, [(x[c.QMGR], x[c.QUEUE]) for x in queues_named(put, failed)]
     qmgr = put.named_qmgr
     if qmgr and qmgr != put.qmgr and (put.reason or put.plan[c.KIND] == PlanKind.XMITQ):
         members = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr], any_case=True)
         members += put.index.lookup(QUEUE_MANAGERS, c.QMGR, [qmgr], any_case=True)
         yield "queue manager", qmgr, [(x[c.QMGR], x[c.QMGR]) for x in members]
-        yield "queue", qmgr, [(x[c.QMGR], x[c.QUEUE]) for x in instances(put, qmgr)]
+        yield "queue", qmgr, [(x[c.QMGR], x[c.QUEUE]) for x in queues_named(put, qmgr)]
 
 
 def _check_blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
@@ -341,8 +358,9 @@ def _check_blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
         if topic[c.WILDCARD] == WildcardOperation.BLOCK and topic[c.TOPICSTR]:
             yield _caveat(
                 put,
-                f"TOPIC({named(topic[c.TOPIC])}) on {topic[c.QMGR]} has WILDCARD(BLOCK): where it "
-                f"applies, subscriptions with a wildcard above {topic[c.TOPICSTR]} get nothing",
+                f"TOPIC({quote_name(topic[c.TOPIC])}) on {topic[c.QMGR]} has WILDCARD(BLOCK): "
+                f"where it applies, subscriptions with a wildcard above {topic[c.TOPICSTR]} get "
+                "nothing",
             )
 
 
@@ -365,7 +383,7 @@ def _check_incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
         else f"the queues of {put.qmgr} come only from a filtered DISPLAY"
     )
     xmitq = None if put.reason or is_complete else put.plan[c.XMITQ]
-    if put.reason in UNKNOWN_NAMES and is_complete is False:
+    if put.reason in UNKNOWN_NAME_REASONS and is_complete is False:
         yield _caveat(put, f"{partial}, so it may define the missing name", is_warning=True)
     elif xmitq and not xmitq.startswith("SYSTEM.") and put.own(xmitq) is None:
         yield _caveat(
@@ -389,7 +407,7 @@ def _check_intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
     if peers:
         yield _caveat(
             put,
-            f"{put.qmgr} has IGQ(ENABLED): messages for {listed(peers)} in queue-sharing group "
+            f"{put.qmgr} has IGQ(ENABLED): messages for {join_names(peers)} in queue-sharing group "
             f"{own[c.QSGNAME]} go through {QSG_TRANSMIT_QUEUE} if they fit on it, and only "
             "otherwise over a channel",
             is_warning=True,
@@ -403,13 +421,13 @@ def _check_local_queue(put: PlannedPut) -> Iterator[Finding]:
     if queue is None:
         return
     if queue[c.QTYPE] == QueueType.QMODEL:
-        yield _caveat(put, f"opening {object_text(queue)} on {put.qmgr} creates a dynamic queue")
+        yield _caveat(put, f"opening {describe_queue(queue)} on {put.qmgr} creates a dynamic queue")
     if queue[c.STREAMQ]:
         is_strict = queue[c.STRMQOS] == StreamQuality.MUSTDUP
         effect = "the put fails if the copy does" if is_strict else "a failed copy is dropped"
         yield _caveat(
             put,
-            f"{object_text(queue)} on {put.qmgr} streams a copy of each message to "
+            f"{describe_queue(queue)} on {put.qmgr} streams a copy of each message to "
             f"{queue[c.STREAMQ]}; {effect}",
         )
 

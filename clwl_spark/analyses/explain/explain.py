@@ -16,25 +16,29 @@ from typing import Any, Final
 from pyspark.sql import functions as F
 from pyspark.sql.types import LongType, StringType, StructField, StructType
 
-from clwl_spark.analyses.explain.caveats import authority_note, caveats_of, stays_note
-from clwl_spark.analyses.explain.wording import reasons_why
+from clwl_spark.analyses.explain.caveats import (
+    authority_note,
+    collect_caveats,
+    local_publication_note,
+)
+from clwl_spark.analyses.explain.wording import elimination_reasons
 from clwl_spark.analyses.fixes import FixCheck, simulate_fixes
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import NEWEST, RECENTLY_USED, Semantics
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Reach, Via
-from clwl_spark.paths.causes import Cause, causes_of
+from clwl_spark.paths.causes import PutFailure, put_failures
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Links, entry_points, network_of, with_later_hops
-from clwl_spark.paths.put_plans import UNKNOWN_NAMES as UNKNOWN_NAMES  # noqa: PLC0414
-from clwl_spark.paths.put_plans import PlannedPut, PutPlan, candidate_order, planned
+from clwl_spark.paths.network import Links, entry_points, open_network, with_later_hops
+from clwl_spark.paths.put_plans import UNKNOWN_NAME_REASONS
+from clwl_spark.paths.put_plans import PlannedPut, PutPlan, candidate_order, plan_requests
 from clwl_spark.paths.queues import (
     InstanceReaders,
     reader_notes,
     reader_warnings,
-    readers_of,
+    readers_for_put,
     unread_share,
 )
 from clwl_spark.paths.verdicts import Assessment, assess
@@ -43,19 +47,19 @@ from clwl_spark.rows import Row
 from clwl_spark.rules.marking import Rule, keep_most_recently_used
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
-from clwl_spark.snapshots.history_resets import neighbours
-from clwl_spark.snapshots.snapshot import Memo, Snapshot, among
+from clwl_spark.snapshots.history_resets import consecutive_pairs
+from clwl_spark.snapshots.snapshot import Memo, Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
-    EVERYBODY,
+    DEFAULT_OBSERVER,
     TopologyFrames,
-    clusters_held,
-    observers_of,
-    partly_shown,
-    repositories_asked,
+    incomplete_repository_views,
+    observers_by_table,
+    repositories_to_ask,
+    repository_clusters,
 )
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.store.history import states_of
+from clwl_spark.store.history import table_states
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     ROUTE_CANDIDATES,
@@ -126,7 +130,7 @@ class Explanation:
     warnings: Sequence[str] = ()
     notes: Sequence[str] = ()
     view: Mapping[str, str] = field(default_factory=dict)
-    causes: Sequence[Cause] = ()
+    causes: Sequence[PutFailure] = ()
     misses_in_cluster: bool = False
     readers: Sequence[InstanceReaders] = ()
     fix_check: FixCheck | None = None
@@ -190,22 +194,24 @@ def explain(lake: TableSource, request: ExplainRequest) -> Explanation:
         MissingLakeError: the lake has no snapshots.
         UsageError: an option of the request is invalid.
     """
-    check_words(words_of(request))
+    check_put_options(enum_options(request))
     catalog = snapshot_catalog(lake)
-    network = network_of(lake, catalog.chosen(request.snapshot_id))
+    network = open_network(lake, catalog.chosen(request.snapshot_id))
     rules = RuleSet(request.semantics, request.exit_function)
-    return explain_on(Paths(network, rules), catalog, request)
+    return explain_with_paths(Paths(network, rules), catalog, request)
 
 
-def explain_on(paths: Paths, catalog: SnapshotCatalog, request: ExplainRequest) -> Explanation:
+def explain_with_paths(
+    paths: Paths, catalog: SnapshotCatalog, request: ExplainRequest
+) -> Explanation:
     """Explain a request with the snapshot, rules and plans of a path engine."""
     snapshot = paths.network.snapshot
-    put = put_of(request, snapshot.snapshot_id)
+    put = planning_request(request, snapshot.snapshot_id)
     if _is_forwarded_publication(put):
-        answer = planned([put], snapshot.topology_for([put]), paths.ladder)[put]
+        answer = plan_requests([put], snapshot.topology_for([put]), paths.rule_set)[put]
     else:
         answer = paths.plans_of([put])[put]
-    return explained(request, answer, _sender_details(paths, catalog, put, answer), paths)
+    return build_explanation(request, answer, _sender_details(paths, catalog, put, answer), paths)
 
 
 def _sender_details(
@@ -218,25 +224,28 @@ def _sender_details(
 
     def of_qmgr() -> tuple[int, dict[str, str], tuple[str, ...]]:
         has_view = (
-            snapshot.names(x, c.QMGR, lambda col: among(col(c.OBSERVER), [qmgr])) - {qmgr}
+            snapshot.names(x, c.QMGR, lambda col: is_in(col(c.OBSERVER), [qmgr])) - {qmgr}
             for x in _VIEW_TABLES
         )
-        view = dict.fromkeys(_VIEW_TABLES, EVERYBODY)
+        view = dict.fromkeys(_VIEW_TABLES, DEFAULT_OBSERVER)
         if any(has_view):
-            view = observers_of(qmgr, snapshot_id, topology)
-        epoch = reset_epoch(snapshot, qmgr, catalog.valid_up_to(snapshot_id))
-        return epoch, view, partly_shown(qmgr, snapshot_id, topology, view)
+            view = observers_by_table(qmgr, snapshot_id, topology)
+        epoch = count_history_resets(snapshot, qmgr, catalog.valid_up_to(snapshot_id))
+        return epoch, view, incomplete_repository_views(qmgr, snapshot_id, topology, view)
 
     epoch, view, partly = recent.get(qmgr, of_qmgr)
     clusters = frozenset(x[c.INSTANCE_CLUSTER] for x in plan.candidates)
     return SenderDetails(
         epoch,
         qmgr in snapshot.qmgrs(),
-        recent.get((qmgr, plan.plan[c.FIRST_OPEN], clusters), lambda: asked_by(plan, topology)),
+        recent.get(
+            (qmgr, plan.plan[c.FIRST_OPEN], clusters),
+            lambda: first_open_repositories(plan, topology),
+        ),
         {**view},
         authority_note(snapshot, put, plan),
         partly,
-        stays_note(put, plan, topology, paths.ladder.semantics.edition),
+        local_publication_note(put, plan, topology, paths.rule_set.semantics.edition),
     )
 
 
@@ -245,7 +254,7 @@ def _is_forwarded_publication(put: Request) -> bool:
     return put.object_type == ObjectType.TOPIC and bool(put.object_qmgr)
 
 
-def as_history_stands(lake: TableSource, request: ExplainRequest, answer: PutPlan) -> PutPlan:
+def apply_recent_use(lake: TableSource, request: ExplainRequest, answer: PutPlan) -> PutPlan:
     """Mark the candidates that rule 15 (CLWLMRUC) eliminates, given the sender's history.
 
     The routes and their long-run shares do not change.
@@ -268,7 +277,7 @@ def as_history_stands(lake: TableSource, request: ExplainRequest, answer: PutPla
     return replace(answer, candidates=sorted(candidates, key=candidate_order))
 
 
-def asked_by(answer: PutPlan, topology: TopologyFrames) -> list[str]:
+def first_open_repositories(answer: PutPlan, topology: TopologyFrames) -> list[str]:
     """Return the full repositories that answer a plan's first open; empty if it has none.
 
     A sender that is a full repository of all the relevant clusters answers itself.
@@ -276,24 +285,26 @@ def asked_by(answer: PutPlan, topology: TopologyFrames) -> list[str]:
     plan, found_in = answer.plan, {x[c.INSTANCE_CLUSTER] for x in answer.candidates}
     if not plan[c.FIRST_OPEN]:
         return []
-    if found_in and found_in <= clusters_held(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology):
+    if found_in and found_in <= repository_clusters(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology):
         return [plan[c.QMGR]]
-    return repositories_asked(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology)
+    return repositories_to_ask(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology)
 
 
-def explained(
+def build_explanation(
     request: ExplainRequest, answer: PutPlan, sender: SenderDetails, paths: Paths
 ) -> Explanation:
     """Combine a put's plan with its flow, notes, warnings, causes and readers."""
-    snapshot, key = paths.network.snapshot, put_of(request, paths.network.snapshot_id)
+    snapshot, key = paths.network.snapshot, planning_request(request, paths.network.snapshot_id)
     flow = paths.flow(Put.of(key, str(request.bind), request.length))
-    answer = as_history_stands(paths.network.snapshot, request, answer)
+    answer = apply_recent_use(paths.network.snapshot, request, answer)
     plan = {**answer.plan, c.RESET_EPOCH: sender.reset_epoch}
-    whys = reasons_why(answer.candidates, request.qmgr, request.via, request.semantics.algorithm)
+    whys = elimination_reasons(
+        answer.candidates, request.qmgr, request.via, request.semantics.algorithm
+    )
     put = PlannedPut(snapshot, plan, answer.candidates, answer.routes, request.via == Via.CLUSTER)
-    notes, warnings = caveats_of([put])
+    notes, warnings = collect_caveats([put])
     warnings += _later_failures(flow)
-    readers = readers_of(put)
+    readers = readers_for_put(put)
     warnings += reader_warnings(readers)
     notes += reader_notes(snapshot, readers)
     return Explanation(
@@ -308,7 +319,7 @@ def explained(
         warnings=[*_undefined_sender_warnings(request.qmgr, plan, sender), *warnings],
         notes=[*_assumption_notes(request, answer, sender), *notes],
         view=sender.view,
-        causes=causes_of(put),
+        causes=put_failures(put),
         misses_in_cluster=sender.is_defined and put.misses_in_cluster,
         readers=readers,
         fix_check=simulate_fixes(paths, [flow]),
@@ -324,20 +335,20 @@ _ENUM_OPTIONS: Final[Mapping[str, type[StrEnum]]] = {
 """The options of a put that take one of a fixed set of values."""
 
 
-def words_of(request: ExplainRequest) -> dict[str, str]:
+def enum_options(request: ExplainRequest) -> dict[str, str]:
     """Return a request's object_type, via, bind and scope, by name."""
     return {name: getattr(request, name) for name in _ENUM_OPTIONS}
 
 
-def check_words(given: Mapping[str, str]) -> None:
+def check_put_options(options: Mapping[str, str]) -> None:
     """Raise UsageError if a value of object_type, via, bind or scope is invalid."""
-    for name, value in given.items():
+    for name, value in options.items():
         allowed = [x.value for x in _ENUM_OPTIONS[name]]
         if value not in allowed:
             raise UsageError(f"invalid {name} '{value}': use one of {', '.join(allowed)}")
 
 
-def put_of(request: ExplainRequest, snapshot_id: str) -> Request:
+def planning_request(request: ExplainRequest, snapshot_id: str) -> Request:
     """Convert an `ExplainRequest` to the request that is planned in a snapshot."""
     is_kept = request.object_type == ObjectType.TOPIC and request.scope == Reach.QMGR
     return Request(
@@ -351,9 +362,9 @@ def put_of(request: ExplainRequest, snapshot_id: str) -> Request:
     )
 
 
-def reset_epoch(lake: TableSource, qmgr: str, snapshot_ids: Sequence[str]) -> int:
+def count_history_resets(lake: TableSource, qmgr: str, snapshot_ids: Sequence[str]) -> int:
     """Count the recorded resets of a queue manager's history between consecutive snapshots."""
-    pairs = neighbours(snapshot_ids)
+    pairs = consecutive_pairs(snapshot_ids)
     resets = lake.read_or_empty(SNAPSHOT_RESETS.name).where(
         (F.col(c.QMGR) == qmgr) & F.col(c.IS_RESET)
     )
@@ -380,7 +391,7 @@ def _later_failures(flow: Flow) -> list[str]:
 
 def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails) -> str:
     """Describe the result of looking up a new name. Other clusters cannot supply it (P35)."""
-    if plan[c.REASON] in UNKNOWN_NAMES:
+    if plan[c.REASON] in UNKNOWN_NAME_REASONS:
         return f"the lookup fails, because it is only in clusters that {request.qmgr} is not in"
     if sender.asks:
         return f"it would learn this from {' and '.join(sender.asks)}"
@@ -426,13 +437,13 @@ def _assumption_notes(request: ExplainRequest, answer: PutPlan, sender: SenderDe
     return notes
 
 
-MOST_KNOWN: Final = 200_000
+MAX_ESTATE_SIZE: Final = 200_000
 """Entry points are listed only if the queue managers times the rows are at most this."""
 
-MOST_AHEAD: Final = 5_000
+MAX_PLANNED_AHEAD: Final = 5_000
 """More entry points than this would delay the first answer by several seconds."""
 
-MOST_PLANS: Final = 100_000
+MAX_CACHED_PLANS: Final = 100_000
 """A path engine with more plans is replaced, which bounds its memory."""
 
 _LOOKAHEAD_BATCH: Final = 1_000
@@ -464,41 +475,43 @@ class PlanCache:
 
     def current(self, lake: TableSource) -> LakeVersion | None:
         """Return the cache for the lake as it is now; None if only Spark can read its versions."""
-        versions = states_of(lake, _CACHED_TABLES)
+        versions = table_states(lake, _CACHED_TABLES)
         if versions is None:
             return None
         return self._latest.get(versions, lambda: LakeVersion(snapshot_catalog(lake)))
 
 
-def explain_by(plan_cache: PlanCache, lake: TableSource, request: ExplainRequest) -> Explanation:
+def explain_cached(
+    plan_cache: PlanCache, lake: TableSource, request: ExplainRequest
+) -> Explanation:
     """Explain a request as `explain` does, using and filling the cache.
 
     A request with a workload exit is never cached, because an exit may answer differently each
     time.
     """
-    check_words(words_of(request))
+    check_put_options(enum_options(request))
     version = None if request.exit_function else plan_cache.current(lake)
     if version is None:
         return explain(lake, request)
     snapshot = version.snapshot(lake, request.snapshot_id)
-    return explain_on(kept_paths(snapshot, request.semantics), version.catalog, request)
+    return explain_with_paths(cached_paths(snapshot, request.semantics), version.catalog, request)
 
 
-def kept_paths(snapshot: Snapshot, semantics: Semantics, links: Links | None = None) -> Paths:
+def cached_paths(snapshot: Snapshot, semantics: Semantics, links: Links | None = None) -> Paths:
     """Return a path engine that the snapshot keeps for later calls with the same links."""
     latest = snapshot.memo.get(("paths", semantics), lambda: Memo(1))
 
     def start() -> Paths:
-        paths = Paths(network_of(snapshot, snapshot.snapshot_id, links), RuleSet(semantics))
+        paths = Paths(open_network(snapshot, snapshot.snapshot_id, links), RuleSet(semantics))
 
         def ahead(requests: Collection[Request]) -> Mapping[Request, PutPlan]:
             return snapshot.memo.get(("ahead", semantics), lambda: _plan_ahead(paths, requests))
 
-        return Paths(paths.network, paths.ladder, ahead)
+        return Paths(paths.network, paths.rule_set, ahead)
 
-    key = (states_of(snapshot, [XMITQ_LINKS.name]), frozenset((links or {}).items()))
+    key = (table_states(snapshot, [XMITQ_LINKS.name]), frozenset((links or {}).items()))
     kept = latest.get(key, start)
-    if len(kept.plans) > MOST_PLANS:
+    if len(kept.plans) > MAX_CACHED_PLANS:
         latest.clear()
     return kept
 
@@ -510,8 +523,8 @@ def _plan_ahead(paths: Paths, requests: Collection[Request]) -> Mapping[Request,
     if snapshot.edits():
         return {}
     rows = sum(snapshot.select(x).num_rows for x in ("cluster_channels", "queues"))
-    puts = entry_points(network) if len(snapshot.qmgrs()) * rows <= MOST_KNOWN else []
-    if not 0 < len(puts) <= MOST_AHEAD:
+    puts = entry_points(network) if len(snapshot.qmgrs()) * rows <= MAX_ESTATE_SIZE else []
+    if not 0 < len(puts) <= MAX_PLANNED_AHEAD:
         return {}
     first = [*requests, *(x.request(snapshot.snapshot_id) for x in puts)]
     parts = (first[at : at + _LOOKAHEAD_BATCH] for at in range(0, len(first), _LOOKAHEAD_BATCH))

@@ -51,7 +51,9 @@ class _Elimination:
         return f"of {winner[c.CHANNEL]}"
 
 
-def reasons_why(rows: Sequence[Row], qmgr: str, via: str, algorithm: Algorithm) -> list[str]:
+def elimination_reasons(
+    rows: Sequence[Row], qmgr: str, via: str, algorithm: Algorithm
+) -> list[str]:
     """Return why each of a plan's candidates was eliminated, or "" for a route.
 
     An example is `NETPRTY 3 < 5 on QM2`. `rows` must contain all candidates of the plan.

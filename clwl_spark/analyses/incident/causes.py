@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from clwl_spark.analyses.incident.model import WaitingMessages
-from clwl_spark.checks.findings import Finding, Impact, ranked
+from clwl_spark.checks.findings import Finding, Impact, merge_and_rank
 from clwl_spark.checks.snapshot import snapshot_findings
-from clwl_spark.checks.usage import Usage
+from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 
@@ -23,6 +23,6 @@ def diagnose_incident(
     def waiting_for(finding: Finding) -> int:
         return sum(stuck.get(x, 0) for x in finding.subjects)
 
-    found = snapshot_findings(Usage(paths.network, paths.flows(traffic), traffic))
-    found = ranked(replace(x, impact=Impact.HARM) if waiting_for(x) else x for x in found)
+    found = snapshot_findings(FlowUsage(paths.network, paths.flows(traffic), traffic))
+    found = merge_and_rank(replace(x, impact=Impact.HARM) if waiting_for(x) else x for x in found)
     return [x for x in found if (x.flows or waiting_for(x)) and x.impact.is_cause]

@@ -9,8 +9,8 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.incident.model import IncidentPut, WaitingMessages
-from clwl_spark.analyses.reallocate.events import UP, ChannelEvent, senders_frame, who_waits_at
-from clwl_spark.analyses.reallocate.waiting import PUT_AT, unsent, waiting_outcomes
+from clwl_spark.analyses.reallocate.events import UP, ChannelEvent, senders_frame, waiting_filters
+from clwl_spark.analyses.reallocate.waiting import PUT_AT, outcomes_on_channels, unsent_outcomes
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED
@@ -23,10 +23,10 @@ from clwl_spark.mq.vocabulary import (
     PlanKind,
     Via,
 )
-from clwl_spark.paths.compare import Comparison
+from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.model import Hop, Put
 from clwl_spark.paths.put_plans import PutPlan, topic_string
-from clwl_spark.planning.topic_strings import PATTERN, matching
+from clwl_spark.planning.topic_strings import PATTERN, join_subscriptions
 from clwl_spark.snapshots.diff import KEY, TABLE
 from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows
@@ -35,15 +35,15 @@ from clwl_spark.tables import CHANNEL_STATUS, MESSAGES, OUTCOMES, QUEUES, ROUTE_
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import FIRST_PLAN_ID
 
-Asked = tuple[str, str, str, str, str]
+RequestKey = tuple[str, str, str, str, str]
 """Queue manager, object type, object name, object queue manager and via of a put."""
 
-ASKED: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
+REQUEST_KEY_COLUMNS: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
 _IS_AFTER: Final = "is_after"
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class IncidentPeriod:
     """The period of an incident, in microseconds. It is compared with an equal one before it."""
 
     since: int
@@ -56,10 +56,10 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True)
-class WayCount:
+class RouteCount:
     """The number of a request's messages that took one route, before or during the incident."""
 
-    asked: Asked
+    asked: RequestKey
     dest_qmgr: str
     channel: str
     reason: int
@@ -69,7 +69,7 @@ class WayCount:
 
 
 @dataclass(frozen=True, slots=True)
-class WhichPuts:
+class PutFilter:
     """Selects the messages that an incident is about.
 
     Attributes:
@@ -85,7 +85,7 @@ class WhichPuts:
     aliases: frozenset[str] = frozenset()
 
 
-def with_aliases(lake: Lake, puts: WhichPuts) -> WhichPuts:
+def with_aliases(lake: Lake, puts: PutFilter) -> PutFilter:
     """Add the alias and remote queues that lead to the object in any snapshot."""
     target = F.coalesce(F.nullif(c.TARGET, F.lit("")), c.RNAME).alias(c.TARGET)
     queues = lake.stored(QUEUES.name).select(c.QUEUE, target).where(F.col(c.TARGET) != "")
@@ -95,7 +95,9 @@ def with_aliases(lake: Lake, puts: WhichPuts) -> WhichPuts:
     return replace(puts, aliases=frozenset(names - {puts.object_name}))
 
 
-def places(lake: Lake, requests: Mapping[Asked, int], span: Span) -> dict[Put, float]:
+def puts_by_bind_option(
+    lake: Lake, requests: Mapping[RequestKey, int], span: IncidentPeriod
+) -> dict[Put, float]:
     """Divide each request's messages by the bind options in use, with their greatest lengths."""
     bind = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))
     is_free = (bind == Bind.ON_GROUP.value) & F.col(c.GROUP_ID).isNull()
@@ -120,33 +122,39 @@ def places(lake: Lake, requests: Mapping[Asked, int], span: Span) -> dict[Put, f
     return dict(sorted(found.items()))
 
 
-def in_period(lake: Lake, requests: Collection[Asked], span: Span) -> Column:
+def in_period(lake: Lake, requests: Collection[RequestKey], span: IncidentPeriod) -> Column:
     """Return the condition by which `count_dispositions` selects the period's messages."""
     names = sorted({x[2] for x in requests})
-    plans = lake.in_memory(ROUTE_PLANS.name, c.OBJECT_NAME, names, names=(c.PLAN_ID, *ASKED))
-    ids = [x[c.PLAN_ID] for x in plans.to_pylist() if tuple(x[y] for y in ASKED) in requests]
+    plans = lake.in_memory(
+        ROUTE_PLANS.name, c.OBJECT_NAME, names, names=(c.PLAN_ID, *REQUEST_KEY_COLUMNS)
+    )
+    ids = [
+        x[c.PLAN_ID]
+        for x in plans.to_pylist()
+        if tuple(x[y] for y in REQUEST_KEY_COLUMNS) in requests
+    ]
     is_then = F.unix_micros(c.PUT_TIME).between(span.since, span.until)
     return is_then & F.col(FIRST_PLAN_ID).isin(ids) if ids else F.lit(False)
 
 
-def last_put(lake: Lake, puts: WhichPuts) -> int | None:
+def last_put_time(lake: Lake, puts: PutFilter) -> int | None:
     """Return the time of the object's last message in microseconds, or None if there is none."""
     outcomes = _object_outcomes(lake, puts)
     last: int | None = outcomes.agg(F.max(F.unix_micros(c.PUT_TIME))).collect()[0][0]
     return last
 
 
-def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[WayCount]:
+def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[RouteCount]:
     """Count the object's messages by request and route, before and during the incident."""
     put_at = F.unix_micros(c.PUT_TIME)
     rows = _object_outcomes(lake, puts).where((put_at >= span.start) & (put_at <= span.until))
     if puts.qmgr is not None:
         rows = rows.where(F.col(c.QMGR) == puts.qmgr)
-    keys = [*ASKED, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
+    keys = [*REQUEST_KEY_COLUMNS, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
     grouped = rows.groupBy(*keys, (put_at >= span.since).alias(_IS_AFTER)).count()
     return [
-        WayCount(
-            tuple(row[x] for x in ASKED),
+        RouteCount(
+            tuple(row[x] for x in REQUEST_KEY_COLUMNS),
             row[c.DEST_QMGR] or "",
             row[c.CHANNEL] or "",
             row[c.REASON],
@@ -158,7 +166,7 @@ def counts(lake: Lake, puts: WhichPuts, span: Span) -> list[WayCount]:
     ]
 
 
-def _object_outcomes(lake: Lake, puts: WhichPuts) -> DataFrame:
+def _object_outcomes(lake: Lake, puts: PutFilter) -> DataFrame:
     """Read the object's outcomes. Their plans supply `via`, and the target of a failed put."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESOLVED_OBJECT, c.VIA)
     is_leading = F.col(c.RESOLVED_OBJECT).isin(puts.object_name, *puts.aliases)
@@ -172,7 +180,7 @@ def _object_outcomes(lake: Lake, puts: WhichPuts) -> DataFrame:
     )
 
 
-def _is_put_to_object(puts: WhichPuts) -> Column:
+def _is_put_to_object(puts: PutFilter) -> Column:
     """True where an outcome was put to the selected object, or resolves to it."""
     name = F.lit(puts.object_name)
     is_named = F.coalesce(F.col(c.DEST_OBJECT).isin(puts.object_name, *puts.aliases), F.lit(False))
@@ -211,10 +219,10 @@ def _combine_statuses(channels: Sequence[tuple[str, int | None]]) -> tuple[str, 
     return best, sum(x or 0 for _, x in channels)
 
 
-def waiting(
+def waiting_by_channel(
     lake: Lake,
     down: Mapping[tuple[str, str], tuple[str, int]],
-    puts: WhichPuts,
+    puts: PutFilter,
     until: int,
     edition: Edition,
 ) -> list[WaitingMessages]:
@@ -223,12 +231,12 @@ def waiting(
     Source: SEMANTICS 8 ("Who waits").
     """
     events = [ChannelEvent(*sender, status, until) for sender, (status, _) in down.items()]
-    who_waits = zip(down, who_waits_at(lake, events, edition), strict=True)
+    who_waits = zip(down, waiting_filters(lake, events, edition), strict=True)
     waits = {sender: x for sender, x in who_waits if x.is_known}
     if not waits:
         return []
     channels = senders_frame(lake.spark, waits)
-    left = unsent(waiting_outcomes(lake, channels, until), waits, until)
+    left = unsent_outcomes(outcomes_on_channels(lake, channels, until), waits, until)
     rows = (
         left.where(F.col(PUT_AT) <= until)
         .groupBy(c.QMGR, c.CHANNEL, c.XMITQ)
@@ -245,7 +253,7 @@ Change = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
-class WayObjects:
+class PathObjects:
     """The MQ objects on the paths of an incident's puts.
 
     Attributes:
@@ -275,13 +283,13 @@ class WayObjects:
         return table == "queue_managers" and is_on_path
 
 
-def on_the_way(
+def objects_on_paths(
     topology: TopologyFrames,
     object_name: str,
     puts: Sequence[IncidentPut],
-    flows: Comparison,
+    flows: FlowComparison,
     changes: Sequence[Change],
-) -> WayObjects:
+) -> PathObjects:
     """Collect the objects that the puts pass through, before or after the incident.
 
     Subscriptions are matched only if `changes` includes one.
@@ -293,7 +301,7 @@ def on_the_way(
     routes |= {(x.dest, x.channel) for x in links}
     strings = {y for x in plans if (y := topic_string(x.plan)) is not None}
     has_subscription = any(x[TABLE] == SUBSCRIPTIONS.name for x in changes)
-    return WayObjects(
+    return PathObjects(
         qmgrs=frozenset({x.place.qmgr for x in plans} | {x for x, _ in routes}),
         channels=frozenset(x for _, x in routes),
         queues=frozenset(
@@ -325,11 +333,11 @@ def _matching_subscriptions(
     patterns = subs.select(c.QMGR, c.SUB_NAME, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
     rows = [(x,) for x in sorted(strings)]
     published = frame_from_rows(subs.sparkSession, rows, f"{c.OBJECT_NAME} string")
-    matches = matching(published, patterns.distinct(), ()).select(c.QMGR, c.SUB_NAME)
+    matches = join_subscriptions(published, patterns.distinct(), ()).select(c.QMGR, c.SUB_NAME)
     return frozenset((row[c.QMGR], row[c.SUB_NAME]) for row in matches.distinct().collect())
 
 
-def disabled_types(
+def put_disabled_queue_types(
     topology: TopologyFrames, snapshot_id: str, planned: Sequence[PutPlan]
 ) -> dict[tuple[str, str], str]:
     """Return the types of the queues that PUT(DISABLED) eliminates, by queue manager and name."""

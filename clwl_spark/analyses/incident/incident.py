@@ -13,22 +13,27 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from clwl_spark.analyses.explain.wording import reasons_why, verdict_text
-from clwl_spark.analyses.fixes import FixCheck, after_commands, commands_in, worst_of
+from clwl_spark.analyses.explain.wording import elimination_reasons, verdict_text
+from clwl_spark.analyses.fixes import (
+    FixCheck,
+    extract_commands,
+    paths_after_commands,
+    worst_assessment,
+)
 from clwl_spark.analyses.incident.evidence import (
-    Asked,
-    Span,
-    WayCount,
-    WhichPuts,
-    counts,
-    disabled_types,
+    IncidentPeriod,
+    PutFilter,
+    RequestKey,
+    RouteCount,
+    count_by_route,
     down_channels,
     enable_command,
     in_period,
-    last_put,
-    on_the_way,
-    places,
-    waiting,
+    last_put_time,
+    objects_on_paths,
+    put_disabled_queue_types,
+    puts_by_bind_option,
+    waiting_by_channel,
     with_aliases,
 )
 from clwl_spark.analyses.incident.model import (
@@ -43,45 +48,44 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, RESUMED
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via
-from clwl_spark.paths.compare import Comparison, impacts
-from clwl_spark.paths.compare import compare as compare_flows
+from clwl_spark.paths.compare import FlowComparison, compare_flows, impacts_by_ending
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import walk
-from clwl_spark.paths.model import MOST_HOPS, Put
+from clwl_spark.paths.flows import walk_hops
+from clwl_spark.paths.model import MAX_HOPS, Put
 from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PlannedPut, PutPlan
 from clwl_spark.paths.queues import (
     ReaderState,
-    applications_near,
     instances_text,
     reader_warnings,
-    readers_of,
+    readers_for_put,
+    suspect_applications,
 )
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import paths_by_snapshot
 from clwl_spark.snapshots.catalog import MissingSnapshotError, SnapshotCatalog, snapshot_catalog
-from clwl_spark.snapshots.diff import compare
-from clwl_spark.snapshots.snapshot import Snapshot, consistent_topology
+from clwl_spark.snapshots.diff import compare_snapshots
+from clwl_spark.snapshots.snapshot import Snapshot, read_checked_topology
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import QUEUE_STATUS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import micros, moment_at, moment_text
-from clwl_spark.text.lists import listed
-from clwl_spark.time_options import Moment, micros_before, micros_if
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.text.lists import join_names
+from clwl_spark.time_options import TimeOption, micros_before, optional_micros
 
 
-def passes(paths: Paths, put: Put, name: str) -> bool:
+def leads_to_object(paths: Paths, put: Put, name: str) -> bool:
     """Return whether the routes of an explored put lead to an object, even if messages wait."""
     steps = paths.steps
-    reached, _ = walk(put, lambda x: steps[x].hop.onward, MOST_HOPS)
+    reached, _ = walk_hops(put, lambda x: steps[x].hop.onward, MAX_HOPS)
     return any(name in (x.object_name, steps[x].hop.plan[c.RESOLVED_OBJECT]) for x in reached)
 
 
-def assessment(
+def assess_incident(
     network: Network,
-    comparison: Comparison,
+    comparison: FlowComparison,
     routed: DispositionCounts,
     waiting: Sequence[WaitingMessages],
 ) -> Assessment:
@@ -107,14 +111,14 @@ def assessment(
     if blind:
         return Assessment(
             Verdict.UNKNOWN,
-            f"the definitions show no harm, but no channel status of {listed(blind)} was captured. "
-            f"Ingest the output of {commands.display('CHSTATUS', '*', 'ALL')}.",
+            f"the definitions show no harm, but no channel status of {join_names(blind)} was "
+            f"captured. Ingest the output of {commands.display('CHSTATUS', '*', 'ALL')}.",
         )
-    return past if routed.totals else worst_of(flows)
+    return past if routed.totals else worst_assessment(flows)
 
 
 def _other_harm(
-    comparison: Comparison, past: Assessment, waiting: Sequence[WaitingMessages]
+    comparison: FlowComparison, past: Assessment, waiting: Sequence[WaitingMessages]
 ) -> Iterator[str]:
     """Describe harm that the changes did not cause: old problems, past messages and backlogs."""
     for x in comparison.old_problems:
@@ -129,10 +133,10 @@ def _other_harm(
         yield f"{y.of_object:,} messages wait on {y.qmgr} for {y.channel}, which is {y.status}."
 
 
-def path_fixes(comparison: Comparison, puts: Sequence[IncidentPut]) -> list[str]:
+def path_fixes(comparison: FlowComparison, puts: Sequence[IncidentPut]) -> list[str]:
     """Return the fixes of the harmful endings that no remedy of a lost route covers."""
     remedies = [y.remedy for x in puts for y in x.ways if y.is_lost]
-    endings = (x.ending for x in impacts(comparison.changes, lambda x: x.after.problems))
+    endings = (x.ending for x in impacts_by_ending(comparison.changes, lambda x: x.after.problems))
     return [
         x.fix
         for x in endings
@@ -142,16 +146,16 @@ def path_fixes(comparison: Comparison, puts: Sequence[IncidentPut]) -> list[str]
 
 
 def simulate_advice(
-    paths: Paths, comparison: Comparison, puts: Sequence[IncidentPut], fixes: Collection[str]
+    paths: Paths, comparison: FlowComparison, puts: Sequence[IncidentPut], fixes: Collection[str]
 ) -> tuple[FixCheck | None, list[str]]:
     """Return the verdict after the advised MQSC, and a warning for each route that stays lost."""
     network = paths.network
     lost = [(x, y) for x in puts for y in x.ways if y.is_lost and _remedy_commands(network, y)]
-    advised = {y for x in fixes for y in commands_in(network, x)}
+    advised = {y for x in fixes for y in extract_commands(network, x)}
     if not (commands := sorted(advised.union(*(_remedy_commands(network, x) for _, x in lost)))):
         return None, []
     try:
-        after = after_commands(paths, commands)
+        after = paths_after_commands(paths, commands)
     except ClwlError as error:
         return FixCheck.failed(commands, error), []
     flows = after.flows(x.put for x in comparison.changes)
@@ -165,13 +169,13 @@ def simulate_advice(
                 f"the suggested MQSC is not enough to restore the route from {put.qmgr} to "
                 f"{route.dest_qmgr}: another rule eliminates it too. See what changed on it"
             )
-    return FixCheck(commands, worst_of(flows.values())), [*dict.fromkeys(warnings)]
+    return FixCheck(commands, worst_assessment(flows.values())), [*dict.fromkeys(warnings)]
 
 
 def _remedy_commands(network: Network, route: IncidentWay) -> list[str]:
     """Return the complete MQSC commands in the remedy for a lost route."""
     where, _, command = route.remedy.partition(": ")
-    return commands_in(network, f"{command} {where}")
+    return extract_commands(network, f"{command} {where}")
 
 
 _STATUS_RULES: Final = range(8, 12)
@@ -181,7 +185,9 @@ _NO_LONGER_VISIBLE: Final = "the destination or its channel is no longer visible
 _NOT_YET_VISIBLE: Final = "the destination or its channel was not visible in the cluster before"
 
 
-def remedy(row: Mapping[str, Any] | None, route: tuple[str, str], qmgr: str, enable: str) -> str:
+def advice_to_restore_route(
+    row: Mapping[str, Any] | None, route: tuple[str, str], qmgr: str, enable: str
+) -> str:
     """Return the MQSC that restores or diagnoses an eliminated route, or an empty string.
 
     Args:
@@ -208,7 +214,7 @@ def remedy(row: Mapping[str, Any] | None, route: tuple[str, str], qmgr: str, ena
     return ""
 
 
-def not_a_candidate(
+def missing_candidate_reason(
     plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str, *, is_now: bool
 ) -> str:
     """Explain why a route is not a candidate in `plan`, given the `other` snapshot's plan.
@@ -230,7 +236,7 @@ def not_a_candidate(
     return now if is_now else then
 
 
-def advice(
+def recovery_steps(
     root: str,
     puts: Sequence[IncidentPut],
     bound: Sequence[BoundMessages],
@@ -252,7 +258,7 @@ def advice(
             f"start a reader for {unread}, or divert new messages with a lower CLWLPRTY or with "
             "PUT(DISABLED)"
         )
-    at = moment_text(moment_at(until))
+    at = format_timestamp(from_epoch_micros(until))
     for x in [y for y in waiting if y.is_down][:_MAX_LISTED]:
         arguments = (option, root, "--qmgr", x.qmgr, "--channel", x.channel, "--status", x.status)
         command = shlex.join(["clwl", "reallocate", *arguments, "--at", at])
@@ -277,27 +283,29 @@ class IncidentQuestion:
     If `until` is None, the period ends at the object's last message, or else now.
     """
 
-    puts: WhichPuts
+    puts: PutFilter
     since: int
     until: int | None = None
 
 
-def question_of(
-    lake: Lake, puts: WhichPuts, since: Moment, until: Moment | None
+def resolve_question(
+    lake: Lake, puts: PutFilter, since: TimeOption, until: TimeOption | None
 ) -> IncidentQuestion:
     """Resolve the object's aliases and the period's times. An invalid time raises UsageError.
 
     A time of day in `since` is its last occurrence before `until` or the object's last message.
     """
     puts = with_aliases(lake, puts)
-    end = micros_if("--until", until)
-    last = last_put(lake, puts) if end is None else end
-    begin = micros_before("--since", since, micros(datetime.now(UTC)) if last is None else last)
+    end = optional_micros("--until", until)
+    last = last_put_time(lake, puts) if end is None else end
+    begin = micros_before(
+        "--since", since, to_epoch_micros(datetime.now(UTC)) if last is None else last
+    )
     return IncidentQuestion(puts, begin, end)
 
 
-def incident(
-    lake: Lake, question: IncidentQuestion, ladder: RuleSet, find_causes: FindCauses | None = None
+def investigate_incident(
+    lake: Lake, question: IncidentQuestion, rules: RuleSet, find_causes: FindCauses | None = None
 ) -> Incident:
     """Compare an object's routes before and after an incident, and find the changes at fault.
 
@@ -307,30 +315,30 @@ def incident(
         InputError: nothing was put to the object, and no queue manager is specified.
     """
     catalog = snapshot_catalog(lake)
-    span = Span(question.since, _period_end(lake, question))
+    span = IncidentPeriod(question.since, _period_end(lake, question))
     if span.until <= span.since:
         raise UsageError("--until must be later than --since")
     before, between = _snapshots_around(catalog, span)
     after = between[-1] if between else before
     object_name = question.puts.object_name
-    paths_of = paths_by_snapshot(lake, ladder)
+    paths_of = paths_by_snapshot(lake, rules)
     old, new = paths_of(before), paths_of(after)
     put_counts = _without_unrelated_aliases(
-        counts(lake, question.puts, span), question.puts, old, new
+        count_by_route(lake, question.puts, span), question.puts, old, new
     )
     by_request = _counts_by_request(put_counts, question.puts)
-    topology = consistent_topology(lake, sorted({before, after}))
+    topology = read_checked_topology(lake, sorted({before, after}))
     since = {
         x: sum(y.messages for y in route_counts if y.is_after)
         for x, route_counts in by_request.items()
     }
-    traffic = places(lake, {x: y or 1 for x, y in since.items()}, span)
+    traffic = puts_by_bind_option(lake, {x: y or 1 for x, y in since.items()}, span)
     flows = compare_flows(old.flows(traffic), new.flows(traffic), traffic, all_matter=True)
     sides = {x: (_plan_request(old, x), _plan_request(new, x)) for x in by_request}
-    types = disabled_types(topology, after, [x for _, x in sides.values()])
+    types = put_disabled_queue_types(topology, after, [x for _, x in sides.values()])
     puts = [
         _with_readers(
-            _compare_routes(x, sides[x], route_counts, types, ladder),
+            _compare_routes(x, sides[x], route_counts, types, rules),
             sides[x][1],
             new.network.snapshot,
         )
@@ -341,12 +349,12 @@ def incident(
     }
     senders = {(x.qmgr, y.channel) for x in puts for y in x.ways if y.channel}
     down = down_channels(lake, after, senders)
-    stuck = waiting(lake, down, question.puts, span.until, ladder.semantics.edition)
-    changes = compare(lake, before, after).changes if between else ()
-    on_paths = on_the_way(topology, object_name, puts, flows, changes)
+    stuck = waiting_by_channel(lake, down, question.puts, span.until, rules.semantics.edition)
+    changes = compare_snapshots(lake, before, after).changes if between else ()
+    on_paths = objects_on_paths(topology, object_name, puts, flows, changes)
     near = [x for x in changes if on_paths.concerns(x)]
     bound = _bound_to_lost_routes(put_counts, lost)
-    routed = count_dispositions(lake, ladder, in_period(lake, by_request, span), paths_of)
+    routed = count_dispositions(lake, rules, in_period(lake, by_request, span), paths_of)
     fixes = [*dict.fromkeys(path_fixes(flows, puts))][:_MAX_FIXES]
     fix_check, still_lost = simulate_advice(new, flows, puts, fixes)
     return Incident(
@@ -361,9 +369,9 @@ def incident(
         other_changes=len(changes) - len(near),
         bound=bound,
         waiting=stuck,
-        advice=[*fixes, *advice(lake.root, puts, bound, stuck, span.until, lake.option)],
+        advice=[*fixes, *recovery_steps(lake.root, puts, bound, stuck, span.until, lake.option)],
         warnings=[*_reader_warnings(puts, new.network.snapshot), *still_lost],
-        assessment=assessment(new.network, flows, routed, stuck),
+        assessment=assess_incident(new.network, flows, routed, stuck),
         comparison=flows,
         dispositions=routed,
         causes=find_causes(new, traffic, stuck) if find_causes else (),
@@ -374,51 +382,51 @@ def incident(
 def _with_readers(put: IncidentPut, now: PutPlan, snapshot: Snapshot) -> IncidentPut:
     """Add the readers of the queue instances to which the put goes now."""
     return replace(
-        put, readers=readers_of(PlannedPut(snapshot, now.plan, now.candidates, now.routes))
+        put, readers=readers_for_put(PlannedPut(snapshot, now.plan, now.candidates, now.routes))
     )
 
 
 def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[str]:
     """Warn of puts that nothing reads, and of applications that may be the reason."""
     unread = [y for x in puts for y in reader_warnings(x.readers, f"the puts on {x.qmgr}")]
-    findings = applications_near(snapshot, [y for x in puts for y in x.readers])
+    findings = suspect_applications(snapshot, [y for x in puts for y in x.readers])
     return [*dict.fromkeys(unread), *(f"application {x.applname}: {x.detail}" for x in findings)]
 
 
 def _timestamp_text(at: int) -> str:
-    return moment_text(moment_at(at))
+    return format_timestamp(from_epoch_micros(at))
 
 
 def _period_end(lake: Lake, question: IncidentQuestion) -> int:
     """Return `until`, or else the time of the object's last message in the period, or else now."""
     if question.until is not None:
         return question.until
-    now = micros(datetime.now(UTC))
-    last = last_put(lake, question.puts)
+    now = to_epoch_micros(datetime.now(UTC))
+    last = last_put_time(lake, question.puts)
     return now if last is None or last <= question.since else last
 
 
-def _snapshots_around(catalog: SnapshotCatalog, span: Span) -> tuple[str, list[str]]:
+def _snapshots_around(catalog: SnapshotCatalog, span: IncidentPeriod) -> tuple[str, list[str]]:
     """Return the snapshot in force before the period, and those that took effect during it."""
-    first = moment_at(catalog.pins[0].valid_from) if catalog.pins else None
+    first = from_epoch_micros(catalog.refs[0].valid_from) if catalog.refs else None
     name, valid_from = next(iter(catalog.history(first).items()))
-    if span.since <= micros(valid_from):
+    if span.since <= to_epoch_micros(valid_from):
         raise MissingSnapshotError(
             f"no snapshot covers the time before {_timestamp_text(span.since)}, so there is no "
             f"earlier configuration to compare with: the first valid snapshot in {catalog.root}, "
-            f"{name}, takes effect at {moment_text(valid_from)}. Specify a later --since"
+            f"{name}, takes effect at {format_timestamp(valid_from)}. Specify a later --since"
         )
-    before = list(catalog.history(moment_at(span.since - 1)))[-1]
-    between = [x.snapshot_id for x in catalog.pins if span.since <= x.valid_from <= span.until]
+    before = list(catalog.history(from_epoch_micros(span.since - 1)))[-1]
+    between = [x.snapshot_id for x in catalog.refs if span.since <= x.valid_from <= span.until]
     catalog.note_skipped(span.since, span.until)
     return before, between
 
 
 def _counts_by_request(
-    put_counts: Sequence[WayCount], puts: WhichPuts
-) -> dict[Asked, list[WayCount]]:
+    put_counts: Sequence[RouteCount], puts: PutFilter
+) -> dict[RequestKey, list[RouteCount]]:
     """Group route counts by request, the most frequent request first."""
-    by_request: dict[Asked, list[WayCount]] = {}
+    by_request: dict[RequestKey, list[RouteCount]] = {}
     for x in put_counts:
         by_request.setdefault(x.asked, []).append(x)
     if by_request:
@@ -436,15 +444,15 @@ def _counts_by_request(
 
 
 def _without_unrelated_aliases(
-    found: list[WayCount], puts: WhichPuts, old: Paths, new: Paths
-) -> list[WayCount]:
+    found: list[RouteCount], puts: PutFilter, old: Paths, new: Paths
+) -> list[RouteCount]:
     """Leave out the puts to an alias's name that do not lead to the object in either snapshot."""
     asked = {Put.of(Request("", *x.asked)): x.asked for x in found} if puts.aliases else {}
     old.explore(asked)
     new.explore(asked)
 
     def meets(put: Put, names: Iterable[str]) -> bool:
-        return any(passes(x, put, name) for x in (old, new) for name in names)
+        return any(leads_to_object(x, put, name) for x in (old, new) for name in names)
 
     others = {
         y for x, y in asked.items() if meets(x, puts.aliases) and not meets(x, [puts.object_name])
@@ -452,24 +460,24 @@ def _without_unrelated_aliases(
     return [x for x in found if x.asked not in others]
 
 
-def _plan_request(paths: Paths, key: Asked) -> PutPlan:
+def _plan_request(paths: Paths, key: RequestKey) -> PutPlan:
     """Plan one request in the snapshot of a path engine."""
     request = Request(paths.network.snapshot_id, *key)
     return paths.plans_of([request])[request]
 
 
 def _compare_routes(
-    request: Asked,
+    request: RequestKey,
     sides: tuple[PutPlan, PutPlan],
-    put_counts: Sequence[WayCount],
+    put_counts: Sequence[RouteCount],
     types: Mapping[tuple[str, str], str],
     rules: RuleSet,
 ) -> IncidentPut:
     """Compare a request's routes before and after: shares, counts, verdicts and remedies."""
     before, after = (_expected_shares(x, request[0]) for x in sides)
     plans = [x.plan for x in sides]
-    new = not_a_candidate(plans[0], plans[1], request[0], is_now=False)
-    gone = not_a_candidate(plans[1], plans[0], request[0], is_now=True)
+    new = missing_candidate_reason(plans[0], plans[1], request[0], is_now=False)
+    gone = missing_candidate_reason(plans[1], plans[0], request[0], is_now=True)
     verdicts = [_elimination_texts(x, request[0], rules) for x in sides]
     eliminated = _eliminated_candidates(sides[1])
     seen: Counter[tuple[_RouteKey, bool]] = Counter()
@@ -491,7 +499,9 @@ def _compare_routes(
                 verdict_after=verdicts[1].get(key, now) if key[0] and key not in after else "",
                 remedy=""
                 if key in after
-                else remedy(row, key, request[0], enable_command(sides[1], row, types)),
+                else advice_to_restore_route(
+                    row, key, request[0], enable_command(sides[1], row, types)
+                ),
             )
         )
     ways.sort(key=_lost_routes_first)
@@ -531,7 +541,7 @@ def _route_key(row: Mapping[str, Any]) -> _RouteKey:
 
 def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[_RouteKey, str]:
     """Return why each route is eliminated. Of candidates with the same route, the last counts."""
-    whys = reasons_why(side.candidates, qmgr, side.plan[c.VIA], rules.algorithm)
+    whys = elimination_reasons(side.candidates, qmgr, side.plan[c.VIA], rules.algorithm)
     return {
         _route_key(x): verdict_text(x, why)
         for x, why in zip(side.candidates, whys, strict=True)
@@ -545,7 +555,7 @@ def _eliminated_candidates(side: PutPlan) -> dict[_RouteKey, Mapping[str, Any]]:
 
 
 def _bound_to_lost_routes(
-    put_counts: Sequence[WayCount], lost: Collection[tuple[str, str, str, str]]
+    put_counts: Sequence[RouteCount], lost: Collection[tuple[str, str, str, str]]
 ) -> list[BoundMessages]:
     """Count the messages that bindings kept on a lost route, the largest group first."""
     totals: dict[tuple[str, str, str, str], int] = {}

@@ -8,7 +8,7 @@ from clwl_spark.analyses.fixes import FixCheck
 from clwl_spark.analyses.reallocate.events import UP
 from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.vocabulary import STATUS_TIERS, Via
-from clwl_spark.paths.compare import Comparison
+from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.queues import InstanceReaders
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts
@@ -125,7 +125,7 @@ class Incident:
     advice: Sequence[str] = field(default_factory=tuple)
     warnings: Sequence[str] = ()
     assessment: Assessment = field(default=Assessment(Verdict.UNKNOWN, "no paths were followed."))
-    comparison: Comparison = field(default=Comparison(()), compare=False, repr=False)
+    comparison: FlowComparison = field(default=FlowComparison(()), compare=False, repr=False)
     dispositions: DispositionCounts = field(default_factory=DispositionCounts)
     causes: Sequence[Finding] = ()
     fix_check: FixCheck | None = None

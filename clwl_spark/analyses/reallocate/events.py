@@ -25,11 +25,11 @@ from clwl_spark.snapshots.views import (
     VIEWER,
     TopologyFrames,
     channels_in_view,
+    describe_viewers,
+    has_qmgr,
     in_clusters,
-    is_defined,
     read_topology,
     status_tier,
-    viewers,
 )
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
@@ -40,10 +40,10 @@ from clwl_spark.tables import (
     REALLOCATION_EVENTS,
     REALLOCATIONS,
 )
-from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.analyses import WaitingBy
-from clwl_spark.tables.timestamps import moment_at, moment_text
+from clwl_spark.tables import waiting as w
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.waiting import WaitingBy
 
 UP: Final = 1
 """The status tier of a channel that is sending its messages."""
@@ -189,7 +189,7 @@ def _channels_with_messages(lake: TableSource, senders: DataFrame) -> DataFrame:
 def _cluster_senders(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Return the queue managers' cluster-sender channels, from their views and channel status."""
     observers = senders.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    visible = channels_in_view(viewers(observers, topology), topology).where(
+    visible = channels_in_view(describe_viewers(observers, topology), topology).where(
         (F.col(c.QMGR) != F.col(VIEWER)) & in_clusters(c.CLUSTER)
     )
     started = topology.channel_status.where(F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
@@ -212,7 +212,7 @@ def _unknown_channel_error(
         .limit(_MAX_CHANNELS_LISTED)
         .collect()
     ]
-    if existing or is_defined(qmgr, snapshot_id, topology):
+    if existing or has_qmgr(qmgr, snapshot_id, topology):
         return UnknownEventError(
             f"{qmgr} has no cluster-sender channel '{channel}' in snapshot {snapshot_id}. Its "
             f"cluster-sender channels are: {', '.join(existing) or '(none)'}"
@@ -297,9 +297,9 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
     events = [ChannelEvent(*row) for row in rows]
     for event in events:
         try:
-            check_who_waits(event.at, event.since, event.backlog, optional)
+            check_waiting_options(event.at, event.since, event.backlog, optional)
         except UsageError as error:
-            at = moment_text(moment_at(event.at))
+            at = format_timestamp(from_epoch_micros(event.at))
             raise UsageError(
                 f"the --events table '{table}' has an invalid row for {event.qmgr} at {at}: "
                 f"{error}. Correct that row"
@@ -307,7 +307,7 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
     return events
 
 
-def check_who_waits(
+def check_waiting_options(
     at: int,
     since: int | None,
     backlog: int | None,
@@ -322,7 +322,7 @@ def check_who_waits(
             f"{names[0]} and {names[1]} cannot be used together: specify only one of them"
         )
     if since is not None and since >= at:
-        then, now = (moment_text(moment_at(x)) for x in (since, at))
+        then, now = (format_timestamp(from_epoch_micros(x)) for x in (since, at))
         raise UsageError(
             f"{names[0]} {then} is not before the time of the event, {now}. It is the time from "
             "which messages have been waiting, so specify an earlier one"
@@ -360,7 +360,7 @@ def resolve_events(
     snapshots = [_snapshot_in_force(event, catalog) for event in ordered]
     senders = {(x, *event.sender): None for x, event in zip(snapshots, ordered, strict=True)}
     check_channels_exist(lake, list(senders))
-    waits = _unchecked_filters(lake, ordered, catalog.pins, edition)
+    waits = _unchecked_filters(lake, ordered, catalog.refs, edition)
     row = done.agg(F.max(w.EVENT_NUMBER)).first()
     number = (row[0] if row else None) or 0
     events = []
@@ -377,7 +377,7 @@ def _event_sort_key(event: ChannelEvent) -> tuple[object, ...]:
     return event.at, event.qmgr, event.channel, event.status, *tie_break
 
 
-def who_waits_at(
+def waiting_filters(
     lake: Lake, events: Sequence[ChannelEvent], edition: Edition
 ) -> list[WaitingFilter]:
     """Return a filter for the messages waiting at each event, regardless of earlier events.
@@ -388,7 +388,7 @@ def who_waits_at(
     for event in events:
         if edition != Edition.FIRST and filter_from_options(event.since, event.backlog) is None:
             _snapshot_in_force(event, catalog)
-    return _unchecked_filters(lake, events, catalog.pins, edition)
+    return _unchecked_filters(lake, events, catalog.refs, edition)
 
 
 def _unchecked_filters(
@@ -428,14 +428,14 @@ def _snapshot_in_force(event: ChannelEvent, catalog: SnapshotCatalog) -> str:
         first = next(
             (
                 f"the first snapshot, {x.snapshot_id}, is valid from "
-                f"{moment_at(x.valid_from).isoformat()}"
-                for x in catalog.pins
+                f"{from_epoch_micros(x.valid_from).isoformat()}"
+                for x in catalog.refs
             ),
             "the lake has no valid snapshot",
         )
         raise UnknownEventError(
-            f"no snapshot is in force at {moment_at(event.at).isoformat()}: {first}. Specify a "
-            "later time, or ingest a snapshot that covers this time"
+            f"no snapshot is in force at {from_epoch_micros(event.at).isoformat()}: {first}. "
+            "Specify a later time, or ingest a snapshot that covers this time"
         )
     return in_force
 
@@ -447,10 +447,10 @@ def _check_time_order(ordered: Sequence[ChannelEvent], done: DataFrame) -> None:
     for event in ordered:
         if event.at < latest.get(event.qmgr, event.at):
             raise EarlierEventError(
-                f"the channel status change at {moment_at(event.at).isoformat()} is earlier than "
-                f"the last event already simulated for {event.qmgr}, at "
-                f"{moment_at(latest[event.qmgr]).isoformat()}. `clwl reallocate` continues from "
-                "the results that it stored in the lake, so events must be simulated in time "
+                f"the channel status change at {from_epoch_micros(event.at).isoformat()} is "
+                f"earlier than the last event already simulated for {event.qmgr}, at "
+                f"{from_epoch_micros(latest[event.qmgr]).isoformat()}. `clwl reallocate` continues "
+                "from the results that it stored in the lake, so events must be simulated in time "
                 "order: specify a later time with --at, or in the --events table"
             )
 
@@ -479,4 +479,6 @@ def missing_backlog_note(event: ChannelEvent, missing: int, waiting: int) -> str
 
 def _event_label(event: ChannelEvent) -> str:
     """Name an event's time, channel and queue manager, to start a note."""
-    return f"{moment_text(moment_at(event.at))}: channel {event.channel} on {event.qmgr}"
+    return (
+        f"{format_timestamp(from_epoch_micros(event.at))}: channel {event.channel} on {event.qmgr}"
+    )

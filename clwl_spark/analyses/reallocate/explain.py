@@ -11,7 +11,7 @@ from typing import Any, Final
 from pyspark.sql import Row
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.explain.wording import reasons_why
+from clwl_spark.analyses.explain.wording import elimination_reasons
 from clwl_spark.analyses.reallocate.events import (
     ChannelEvent,
     Sender,
@@ -19,7 +19,7 @@ from clwl_spark.analyses.reallocate.events import (
     done_events,
     no_backlog_note,
     senders_frame,
-    who_waits_at,
+    waiting_filters,
 )
 from clwl_spark.analyses.reallocate.plans import (
     REQUEST_COLUMNS,
@@ -30,8 +30,8 @@ from clwl_spark.analyses.reallocate.plans import (
 )
 from clwl_spark.analyses.reallocate.waiting import (
     done_reallocations,
-    unsent,
-    waiting_outcomes,
+    outcomes_on_channels,
+    unsent_outcomes,
     with_message_keys,
 )
 from clwl_spark.errors import InputError, UsageError
@@ -39,15 +39,15 @@ from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS, Edition
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rules.marking import ROUTE_ORDER
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.snapshot import consistent_topology
+from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import inline
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import OUTCOMES
-from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.analyses import IneligibleReason, Reallocation
-from clwl_spark.tables.timestamps import micros, moment_at, moment_text
+from clwl_spark.tables import waiting as w
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.waiting import IneligibleReason, Reallocation
 
 _RANKS: Final = {3: "the channel's CLWLRANK", 4: "the queue's CLWLRANK"}
 _RULES: Final[dict[int, str]] = {
@@ -113,7 +113,7 @@ def _already_sent_text(channel: str, waits: WaitingFilter, snapshot_id: str) -> 
         )
     else:
         state, conclusion = (
-            f"has been down since {moment_text(moment_at(waits.put_from))}",
+            f"has been down since {format_timestamp(from_epoch_micros(waits.put_from))}",
             "was put before then",
         )
     return (
@@ -231,7 +231,7 @@ class UnknownMessageError(InputError):
 
 
 def explain_message(
-    lake: Lake, message_id: bytes, qmgr: str | None, ladder: RuleSet
+    lake: Lake, message_id: bytes, qmgr: str | None, rule_set: RuleSet
 ) -> list[Document]:
     """Explain the reallocations of every message with this MsgId, optionally on one queue manager.
 
@@ -250,10 +250,10 @@ def explain_message(
             "the message ID, or run `clwl route` first"
         )
     rows = _read_reallocations(lake, message_id)
-    return [_explain_outcome(lake, row, rows, ladder) for row in matches]
+    return [_explain_outcome(lake, row, rows, rule_set) for row in matches]
 
 
-def message_id_of(text: str) -> bytes:
+def parse_message_id(text: str) -> bytes:
     """Parse a hexadecimal MsgId, or raise UsageError."""
     try:
         return bytes.fromhex(text)
@@ -316,19 +316,20 @@ def _why_sent(
 
     Source: SEMANTICS 8 ("Who waits"), P40.
     """
-    refs = snapshot_catalog(lake).pins
+    refs = snapshot_catalog(lake).refs
     if not refs or rules.semantics.edition == Edition.FIRST:
         return None
     stayed = bool(history) and history[-1][w.OUTCOME] != w.Reallocation.MOVED.value
-    if stayed and refs[-1].valid_from <= micros(history[-1][w.AT].astimezone(UTC)):
+    if stayed and refs[-1].valid_from <= to_epoch_micros(history[-1][w.AT].astimezone(UTC)):
         return None
     last_change = max(
-        micros(x.astimezone(UTC)) for x in (outcome[c.PUT_TIME], *(y[w.AT] for y in history))
+        to_epoch_micros(x.astimezone(UTC))
+        for x in (outcome[c.PUT_TIME], *(y[w.AT] for y in history))
     )
     event = ChannelEvent(
         outcome[c.QMGR], channel, _PROBE_STATUS, max(last_change, refs[-1].valid_from)
     )
-    (waits,) = who_waits_at(lake, [event], rules.semantics.edition)
+    (waits,) = waiting_filters(lake, [event], rules.semantics.edition)
     if waits.is_known:
         is_unsent = _is_in_backlog(lake, outcome, event.sender, waits)
         return None if is_unsent else _already_sent_text(channel, waits, refs[-1].snapshot_id)
@@ -342,7 +343,7 @@ def _why_sent(
 def _is_in_backlog(lake: Lake, outcome: Row, sender: Sender, waits: WaitingFilter) -> bool:
     """Return whether the outcome is in its channel's backlog once all messages have been put."""
     channels = senders_frame(lake.spark, [sender])
-    rows = unsent(waiting_outcomes(lake, channels), {sender: waits}, _END_OF_TIME)
+    rows = unsent_outcomes(outcomes_on_channels(lake, channels), {sender: waits}, _END_OF_TIME)
     for name in (w.MESSAGE_KEY, w.DUPLICATE):
         rows = rows.where(F.col(name) == outcome[name])
     return not rows.isEmpty()
@@ -387,7 +388,7 @@ def _candidates_by_situation(
     stops = {(outcome[c.QMGR], *_situation_key(row)) for row in reallocations}
     schema = ", ".join(f"{name} string" for name in REQUEST_COLUMNS)
     requests = frame_from_rows(lake.spark, [[outcome[name] for name in REQUEST_COLUMNS]], schema)
-    topology = consistent_topology(lake, sorted({x[1] for x in stops}), inline)
+    topology = read_checked_topology(lake, sorted({x[1] for x in stops}), inline)
     planned = plan_situations(
         lake, requests, situations_frame(lake.spark, stops), topology, rules, inline
     )
@@ -402,7 +403,7 @@ def _candidates_by_situation(
         by_situation[plan_ids[candidate[c.PLAN_ID]]].append(candidate.asDict())
     for rows in by_situation.values():
         rows.sort(key=lambda row: tuple(row[x] for x in (*ROUTE_ORDER, c.CHANNEL_CLUSTER)))
-        whys = reasons_why(rows, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)
+        whys = elimination_reasons(rows, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)
         for verdict, why in zip(rows, whys, strict=True):
             verdict["why"] = why
     return by_situation
@@ -426,7 +427,7 @@ def _event_document(row: Row, outcome: Row, candidates: list[Document]) -> Docum
     details = (w.TO_CHANNEL, w.TO_XMITQ, w.DECIDING_RULE, w.INELIGIBLE_REASON, c.REASON)
     return {
         **{name: row[name] for name in names},
-        w.AT: moment_text(row[w.AT]),
+        w.AT: format_timestamp(row[w.AT]),
         **{name: row[name] for name in details},
         "words": describe_outcome(result),
         "candidates": [{name: x[name] for name in _CANDIDATE_KEYS} for x in candidates],

@@ -17,7 +17,12 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.reallocate.events import LakeEvent, done_events
 from clwl_spark.pipeline.snapshots.listing import known_snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.history_resets import Differences, neighbours, pair_rows, resets
+from clwl_spark.snapshots.history_resets import (
+    SnapshotDifferences,
+    consecutive_pairs,
+    find_resets,
+    pair_rows,
+)
 from clwl_spark.snapshots.views import VIEWER, read_topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import Materialize
@@ -28,8 +33,8 @@ from clwl_spark.tables import (
     REALLOCATION_CHOICES,
     SNAPSHOT_RESETS,
 )
-from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
+from clwl_spark.tables import waiting as w
 
 _RemoteChannel = tuple[str, str]
 
@@ -86,7 +91,7 @@ def prior_histories(
 ) -> dict[str, PriorHistory]:
     """Return each queue manager's balancing history at the start of the new, sorted events."""
     qmgrs = sorted({event.what.qmgr for event in events})
-    order = [ref.snapshot_id for ref in snapshot_catalog(lake).pins]
+    order = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     by_qmgr = _histories_after_routing(lake, qmgrs, order)
     earlier = _only_qmgrs(done_events(lake), qmgrs).orderBy(w.EVENT_NUMBER).collect()
     steps = [_EventStep(row[w.EVENT_ID], row[c.QMGR], row[c.SNAPSHOT_ID]) for row in earlier]
@@ -181,7 +186,7 @@ def _pending_resets(
     materialize: Materialize,
 ) -> set[tuple[str, str]]:
     """Return the (qmgr, snapshot) pairs that reset a history and that the events may reach."""
-    before = dict(neighbours(order))
+    before = dict(consecutive_pairs(order))
     needed = {
         (step.qmgr, snapshot, before[snapshot])
         for step in steps
@@ -205,8 +210,10 @@ def _pending_resets(
     if missing:
         topology = read_topology(lake, sorted({x for _, *two in missing for x in two}), materialize)
         rows = pair_rows(lake.spark, {(later, earlier) for _, later, earlier in missing})
-        differences = Differences(rows, topology, materialize)
-        computed = resets(frame_from_rows(lake.spark, missing, types), differences, materialize)
+        differences = SnapshotDifferences(rows, topology, materialize)
+        computed = find_resets(
+            frame_from_rows(lake.spark, missing, types), differences, materialize
+        )
         verdicts |= {(row[0], row[1], row[2]): row[3] for row in computed.collect()}
     return {(qmgr, snapshot) for (qmgr, snapshot, _), is_reset in verdicts.items() if is_reset}
 

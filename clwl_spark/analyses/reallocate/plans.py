@@ -19,22 +19,22 @@ from clwl_spark.mq.algorithm.rules import (
     EXIT,
     ORDER,
     Semantics,
-    later_than_put_enabled,
-    numbers_in_order,
+    rule_numbers_in_order,
+    rules_after_put_enabled,
 )
 from clwl_spark.mq.vocabulary import Algorithm, Edition, ObjectType, PlanKind
-from clwl_spark.planning.facts import FACTS, facts_of_frames
+from clwl_spark.planning.facts import FACTS, build_facts_from_frames
 from clwl_spark.planning.plans import (
     BASE_ID,
     NEW_STATUS,
     RuleSet,
-    exit_for,
     make_plans,
-    patched,
+    patch_candidates,
     plan_id,
+    prepare_exit,
 )
-from clwl_spark.planning.topics import routed_directly
-from clwl_spark.rules import eliminate
+from clwl_spark.planning.topics import direct_publications
+from clwl_spark.rules import apply_rules
 from clwl_spark.rules.marking import CHOICE_KEY, choice_reason
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames
@@ -44,8 +44,8 @@ from clwl_spark.tables import (
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
 )
-from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
+from clwl_spark.tables import waiting as w
 
 SITUATIONS: Final = "situations"
 STOPPED_CHANNEL: Final = "stopped_channel"
@@ -120,9 +120,11 @@ def plan_situations(
         F.lit(False).alias(c.IS_LOCAL),
         F.col(STOPPED_STATUS).alias(NEW_STATUS),
     )
-    rows = patched(candidates, *map(F.broadcast, (choosing.select(BASE_ID, c.PLAN_ID), statuses)))
+    rows = patch_candidates(
+        candidates, *map(F.broadcast, (choosing.select(BASE_ID, c.PLAN_ID), statuses))
+    )
     evaluated = materialize(
-        eliminate(materialize(rows), rules.algorithm, exit_for(rules, choosing, topology))
+        apply_rules(materialize(rows), rules.algorithm, prepare_exit(rules, choosing, topology))
     )
     verdicts = _choice_verdicts(evaluated, choosing, rules.algorithm)
     with_verdicts = situated.join(verdicts, c.PLAN_ID, "left").withColumn(
@@ -143,7 +145,7 @@ def direct_topic_plans(
         {c.OBJECT_TYPE: object_type, c.OBJECT_NAME: F.coalesce(c.TOPICSTR, c.OBJECT_NAME)}
     )
     publications = requests.select(c.PLAN_ID, *REQUEST).withColumnRenamed(c.QMGR, VIEWER)
-    return routed_directly(publications, topology, rules.semantics.edition, materialize)
+    return direct_publications(publications, topology, rules.semantics.edition, materialize)
 
 
 def situation_facts(planned: SituationPlans, topology: TopologyFrames, rules: RuleSet) -> DataFrame:
@@ -153,7 +155,7 @@ def situation_facts(planned: SituationPlans, topology: TopologyFrames, rules: Ru
     """
     plans = planned.plans
     choosing = plans.where(~F.col(IS_DIRECT))
-    documents = facts_of_frames(
+    documents = build_facts_from_frames(
         choosing, planned.candidates, topology, by_factor=rules.semantics.by_factor
     )
     plan_fields = F.struct(
@@ -199,7 +201,7 @@ def _choice_verdicts(candidates: DataFrame, plans: DataFrame, algorithm: Algorit
     return (
         with_channel.groupBy(*CHOICE_KEY)
         .agg(
-            choice_reason(later_than_put_enabled(algorithm)).alias("choice_reason"),
+            choice_reason(rules_after_put_enabled(algorithm)).alias("choice_reason"),
             _deciding_rule(algorithm).alias(w.DECIDING_RULE),
         )
         .drop(c.CHOICE)
@@ -250,5 +252,5 @@ def named_qmgr_plans(lake: TableSource, plans: DataFrame, semantics: Semantics) 
 
 def _rules_through_exit(algorithm: Algorithm) -> list[int]:
     """Return the rules that run up to and including the workload exit (P42)."""
-    numbers = numbers_in_order(algorithm)
+    numbers = rule_numbers_in_order(algorithm)
     return numbers[: numbers.index(EXIT) + 1]

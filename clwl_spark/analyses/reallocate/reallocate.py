@@ -47,10 +47,10 @@ from clwl_spark.analyses.reallocate.waiting import (
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.blocks import from_ipc
-from clwl_spark.snapshots.snapshot import consistent_topology
+from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.spark.materialize import checkpoint, fitting, persisted
-from clwl_spark.spark.parallel import cores
+from clwl_spark.spark.materialize import checkpoint, materializer_for, persisted
+from clwl_spark.spark.parallel import session_cores
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     OUTCOMES,
@@ -59,9 +59,9 @@ from clwl_spark.tables import (
     REALLOCATIONS,
     ROUTE_PLANS,
 )
-from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_at
+from clwl_spark.tables import waiting as w
+from clwl_spark.tables.timestamps import from_epoch_micros
 
 EVENTS: Final = "events"
 PAST: Final = "past"
@@ -86,11 +86,11 @@ def reallocation_blocks(lake: Lake, events: Sequence[LakeEvent], rules: RuleSet)
     stops = situations_frame(
         spark, [(x.what.qmgr, x.snapshot_id, x.what.channel, x.what.status) for x in events]
     )
-    materialize = fitting(plans.join(F.broadcast(stops), c.QMGR).count())
+    materialize = materializer_for(plans.join(F.broadcast(stops), c.QMGR).count())
     published = plans.where(is_publication())
     ids = {event.snapshot_id for event in events}
     ids |= {row[0] for row in published.select(c.SNAPSHOT_ID).distinct().collect()}
-    topology = consistent_topology(lake, sorted(ids), checkpoint)
+    topology = read_checked_topology(lake, sorted(ids), checkpoint)
     direct = direct_topic_plans(published, topology, rules, materialize)
     bound_plans = materialize(
         direct.union(named_qmgr_plans(lake, plans, rules.semantics)).distinct()
@@ -119,7 +119,7 @@ def _unpack_blocks(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch
 
 def reallocation_rows(blocks: DataFrame) -> DataFrame:
     """Convert `reallocation_blocks` to rows of `reallocations`, using all cores."""
-    spread = blocks.select(c.QMGR, DATA).repartition(cores(blocks.sparkSession))
+    spread = blocks.select(c.QMGR, DATA).repartition(session_cores(blocks.sparkSession))
     return spread.mapInArrow(_unpack_blocks, REALLOCATIONS.schema)
 
 
@@ -186,7 +186,7 @@ def _reallocate_qmgr(rows: pa.Table) -> pa.Table:
     )
 
 
-WRITTEN: Final = (REALLOCATIONS, REALLOCATION_EVENTS, REALLOCATION_CHOICES)
+REALLOCATION_TABLES: Final = (REALLOCATIONS, REALLOCATION_EVENTS, REALLOCATION_CHOICES)
 _COUNTS: Final = (w.WAITING, w.MOVED, w.STILL_FAVOURED, w.FAILED, w.NOT_ELIGIBLE)
 
 
@@ -227,7 +227,7 @@ class EventSummary:
             c.QMGR: what.qmgr,
             c.CHANNEL: what.channel,
             c.STATUS: what.status,
-            w.AT: moment_at(what.at).isoformat(),
+            w.AT: from_epoch_micros(what.at).isoformat(),
             c.SNAPSHOT_ID: self.event.snapshot_id,
             w.WAITING_BY: waits.by.value,
             w.SINCE: _iso_timestamp(what.since),
@@ -258,7 +258,9 @@ class ReallocationSummary:
         }
 
 
-def reallocate(lake: Lake, wanted: Sequence[ChannelEvent], ladder: RuleSet) -> ReallocationSummary:
+def reallocate(
+    lake: Lake, wanted: Sequence[ChannelEvent], rule_set: RuleSet
+) -> ReallocationSummary:
     """Apply events in time order, and store the result for each waiting message.
 
     Nothing is stored for an event whose channel was up and has no specified backlog.
@@ -268,13 +270,13 @@ def reallocate(lake: Lake, wanted: Sequence[ChannelEvent], ladder: RuleSet) -> R
     """
     started = time.monotonic()
     lake.read(OUTCOMES.name)
-    lake.create(WRITTEN)
+    lake.create(REALLOCATION_TABLES)
     _delete_unfinished_events(lake)
-    resolved = resolve_events(lake, wanted, ladder.semantics.edition)
+    resolved = resolve_events(lake, wanted, rule_set.semantics.edition)
     events = [x for x in resolved if x.counts]
     done: list[EventSummary] = []
     if events:
-        with persisted(reallocation_blocks(lake, events, ladder)) as blocks:
+        with persisted(reallocation_blocks(lake, events, rule_set)) as blocks:
             done.extend(_event_summaries(blocks, events))
             _store_results(lake, blocks, done)
     by_id = {x.event.event_id: x for x in done}
@@ -283,7 +285,7 @@ def reallocate(lake: Lake, wanted: Sequence[ChannelEvent], ladder: RuleSet) -> R
 
 
 def _iso_timestamp(microseconds: int | None) -> str | None:
-    return None if microseconds is None else moment_at(microseconds).isoformat()
+    return None if microseconds is None else from_epoch_micros(microseconds).isoformat()
 
 
 def _empty_summary(event: LakeEvent) -> EventSummary:
@@ -328,13 +330,13 @@ def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: w.Progress) 
             x.event.what.qmgr,
             x.event.what.channel,
             x.event.what.status,
-            moment_at(x.event.what.at),
+            from_epoch_micros(x.event.what.at),
             x.event.snapshot_id,
             progress.value,
             *(x.counts[name] for name in _COUNTS),
             x.choices_made,
             x.event.waits.by.value,
-            None if x.event.waits.put_from is None else moment_at(x.event.waits.put_from),
+            None if x.event.waits.put_from is None else from_epoch_micros(x.event.waits.put_from),
             x.event.waits.last,
         )
         for x in done

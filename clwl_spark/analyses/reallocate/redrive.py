@@ -24,14 +24,21 @@ from clwl_spark.analyses.reallocate.waiting import (
     REROUTED,
 )
 from clwl_spark.errors import LakeStateError
-from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
+from clwl_spark.mq.algorithm.choose import (
+    NO_KEY,
+    NOT_CHOSEN,
+    Choices,
+    History,
+    Puts,
+    choose_in_order,
+)
 from clwl_spark.mq.vocabulary import LARGEST_STEP
-from clwl_spark.planning.facts import FACTS, PLANS, read_document
+from clwl_spark.planning.facts import FACTS, PLANS, parse_facts
 from clwl_spark.routing.answers import AnswerCodes
 from clwl_spark.routing.blocks import to_ipc
 from clwl_spark.routing.bucket_plans import read_facts
-from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
+from clwl_spark.tables import waiting as w
 
 
 def choose_routes(
@@ -53,7 +60,7 @@ def choose_routes(
     count = len(plan)
     chosen = np.full(count, NOT_CHOSEN, dtype=np.int64)
     zeros = np.zeros(count, dtype=np.int64)
-    route_in_turn(
+    choose_in_order(
         Puts(
             plan,
             np.zeros(count, np.int32),
@@ -258,7 +265,7 @@ class Reallocator:
 
     def _read_plans(self, qmgr: str, documents: dict[str, str | None]) -> None:
         """Load the plans, index them by situation, and load the history of their channels."""
-        facts = read_document(documents[FACTS])
+        facts = parse_facts(documents[FACTS])
         plans = read_facts({qmgr: facts}, sorted(set(facts[PLANS][c.SNAPSHOT_ID])))
         self._index = plans.index
         self._choices = plans.choices_of(0)

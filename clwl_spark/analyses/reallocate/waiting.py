@@ -21,8 +21,8 @@ from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Via
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, REALLOCATIONS, ROUTE_PLANS
-from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
+from clwl_spark.tables import waiting as w
 
 IDENTITY: Final = "identity"
 REQUEST_KEY: Final = "request_key"
@@ -56,7 +56,7 @@ def request_key() -> Column:
     return F.xxhash64(c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
 
 
-def waiting_outcomes(lake: Lake, channels: DataFrame, at: int | None = None) -> DataFrame:
+def outcomes_on_channels(lake: Lake, channels: DataFrame, at: int | None = None) -> DataFrame:
     """Return the outcomes that are assigned to the channels at a time, sent or not (P27).
 
     Grain: one row per outcome, with its current channel and xmitq. Adds the columns of
@@ -108,7 +108,9 @@ def _apply_moves(outcomes: DataFrame, moves: DataFrame | None) -> DataFrame:
     )
 
 
-def unsent(outcomes: DataFrame, waits: Mapping[Sender, WaitingFilter], at: int) -> DataFrame:
+def unsent_outcomes(
+    outcomes: DataFrame, waits: Mapping[Sender, WaitingFilter], at: int
+) -> DataFrame:
     """Keep the rows of `outcomes_on_channels` that are waiting at a time, or are put later."""
     bounds = [
         (*sender, x.put_from if x.is_known else at + 1, x.last) for sender, x in waits.items()
@@ -145,7 +147,7 @@ def messages_to_reallocate(lake: Lake, channels: DataFrame, bound_plans: DataFra
     plans = lake.read(ROUTE_PLANS.name).select(c.PLAN_ID, c.BIND_DEFAULT, c.KIND)
     flagged = bound_plans.select(c.PLAN_ID, F.lit(True).alias(_NAMES_QMGR))
     rows = (
-        waiting_outcomes(lake, channels)
+        outcomes_on_channels(lake, channels)
         .join(_bind_options(lake, channels), [c.PUT_SEQ, IDENTITY], "left")
         .join(plans, c.PLAN_ID, "left")
         .join(F.broadcast(flagged), c.PLAN_ID, "left")

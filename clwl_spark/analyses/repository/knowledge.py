@@ -20,7 +20,7 @@ from clwl_spark.analyses.repository.model import (
     UnknownReason,
 )
 from clwl_spark.rows import Row
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 
 
 def describe_where_stopped(owner: str, path: Mapping[str, bool | None], observer: str) -> str:
@@ -74,7 +74,9 @@ def _overdue_row(cluster: Cluster, node: Node, record: CacheRecord) -> dict[str,
     expected = record.published + cluster.periods.republish
     if record.key in node.own or expected >= cluster.now:
         return None
-    due, expires = (moment_text(x, "seconds") for x in (expected, record.expires(cluster.periods)))
+    due, expires = (
+        format_timestamp(x, "seconds") for x in (expected, record.expires(cluster.periods))
+    )
     text = (
         f"{_OVERDUE_MESSAGE_IDS}: {node.name} expected {record.qmgr} to republish "
         f"{record.key.kind.lower()} {record.key.name} by {due}, but has received no update. The "
@@ -106,7 +108,7 @@ class Knowledge:
     overdue: Sequence[Row] = ()
 
 
-def knowledge_of(cluster: Cluster, name: str, object_name: str | None = None) -> Knowledge:
+def inspect_repository(cluster: Cluster, name: str, object_name: str | None = None) -> Knowledge:
     """Return the objects that a simulated queue manager has, lacks or holds out of date.
 
     `object_name` selects the objects with that name or owner. Rows are sorted by kind, name and
@@ -129,11 +131,11 @@ def knowledge_of(cluster: Cluster, name: str, object_name: str | None = None) ->
     )
 
 
-def story_json(cluster: Cluster, views: Sequence[Knowledge]) -> Row:
+def scenario_json(cluster: Cluster, views: Sequence[Knowledge]) -> Row:
     """Return the output of `clwl repository --events --json`."""
     return {
         "cluster": cluster.name,
-        "at": moment_text(cluster.now, "seconds"),
+        "at": format_timestamp(cluster.now, "seconds"),
         "messages": {kind.name.lower(): cluster.sent[kind] for kind in MessageKind},
         "queue_managers": [
             {
@@ -173,9 +175,9 @@ def _known_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
     since = cluster.changed[record.key][0][1] if own else node.learned[record.key]
     return _key_columns(record) | {
         "how": _known_reason(node, record).value,
-        "learned": moment_text(since, "seconds"),
-        "published": moment_text(record.published, "seconds"),
-        "expires": None if own else moment_text(record.expires(cluster.periods), "seconds"),
+        "learned": format_timestamp(since, "seconds"),
+        "published": format_timestamp(record.published, "seconds"),
+        "expires": None if own else format_timestamp(record.expires(cluster.periods), "seconds"),
         "attributes": dict(record.attributes),
     }
 
@@ -196,7 +198,7 @@ def _missing_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
     path = {x.name: record.key in x.cache or record.key in x.own for x in repositories}
     return _key_columns(record) | {
         "why": why.value,
-        "since": None if since is None else moment_text(since, "seconds"),
+        "since": None if since is None else format_timestamp(since, "seconds"),
         "text": _MISSING_REASON_TEXTS[why],
         "path": [{"qmgr": name, "knows": knows} for name, knows in path.items()],
         "stopped": describe_where_stopped(record.qmgr, path, node.name),
@@ -235,7 +237,7 @@ def _stale_row(cluster: Cluster, record: CacheRecord) -> Row | None:
     return _key_columns(record) | {
         "seen": dict(record.attributes),
         "defined": defined,
-        "since": moment_text(since, "seconds"),
+        "since": format_timestamp(since, "seconds"),
         "age_seconds": int((cluster.now - since).total_seconds()),
     }
 

@@ -18,8 +18,8 @@ from typing import Annotated, Any, Final, NamedTuple, Self
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.settings import duration, moment
-from clwl_spark.small_files import read_toml
+from clwl_spark.settings import parse_duration, parse_timestamp
+from clwl_spark.text.small_files import read_toml
 
 FULL_REPOSITORIES_USED: Final = 2
 """The number of full repositories that a queue manager publishes to and subscribes with."""
@@ -425,7 +425,7 @@ class Scenario(BaseModel):
     start: datetime = datetime(2026, 1, 1, tzinfo=UTC)
     events: Annotated[tuple[Event, ...], Field(min_length=1)]
 
-    def moment_of(self, at: datetime | timedelta) -> datetime:
+    def absolute_time(self, at: datetime | timedelta) -> datetime:
         """Convert a timestamp, or an offset from the start, to an aware datetime (UTC by default).
 
         Raises RepositoryError if it is too near the calendar's limits for renewals and expiry.
@@ -442,11 +442,11 @@ class Scenario(BaseModel):
 
     def in_order(self) -> list[tuple[datetime, Event]]:
         """Return (time, event) pairs, sorted by time."""
-        timed = [(self.moment_of(event.at), event) for event in self.events]
+        timed = [(self.absolute_time(event.at), event) for event in self.events]
         return sorted(timed, key=lambda pair: pair[0])
 
 
-def read_story(path: Path) -> Scenario:
+def read_scenario(path: Path) -> Scenario:
     """Read a scenario from a TOML file; raise RepositoryError if it is missing or invalid."""
     try:
         document, _ = read_toml(path)
@@ -472,6 +472,10 @@ def make_scenario(document: dict[str, Any], where: str) -> Scenario:
 def _parse_time(text: str) -> datetime | timedelta:
     """Parse a duration or a timestamp. Errors are ValueErrors, as pydantic requires."""
     try:
-        return duration(text) if text[-1:].isalpha() and "T" not in text else moment(text)
+        return (
+            parse_duration(text)
+            if text[-1:].isalpha() and "T" not in text
+            else parse_timestamp(text)
+        )
     except UsageError as error:
         raise ValueError(f"at: {error}") from error

@@ -111,7 +111,7 @@ def estimate_refresh_cost(case: RefreshCase) -> RefreshCost:
     )
 
 
-def cost_table(sizes: list[int], full: int = 2, queues: int = 10) -> list[dict[str, Any]]:
+def refresh_cost_table(sizes: list[int], full: int = 2, queues: int = 10) -> list[dict[str, Any]]:
     """Return, for each cluster size, the cost of refreshing one partial repository and all of them.
 
     Each partial repository hosts `queues` queues, and opens as many others with one instance each.

@@ -764,13 +764,15 @@ def _qmtype(node: Node) -> str:
     return "REPOS" if node.full else "NORMAL"
 
 
-def play(story: Scenario, until: datetime | None = None, periods: Periods | None = None) -> Cluster:
+def simulate_scenario(
+    story: Scenario, until: datetime | None = None, periods: Periods | None = None
+) -> Cluster:
     """Return the cluster's state after a scenario's events up to `until`, or after the last one.
 
     Raises RepositoryError if an event is impossible, or `until` is before the first event.
     """
     events = story.in_order()
-    end = events[-1][0] if until is None else story.moment_of(until)
+    end = events[-1][0] if until is None else story.absolute_time(until)
     if end < events[0][0]:
         raise RepositoryError(
             f"--at {end.isoformat()} is before the first event, at {events[0][0].isoformat()}: "

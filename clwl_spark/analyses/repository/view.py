@@ -19,7 +19,7 @@ from pyspark.sql import functions as F
 from clwl_spark.analyses.repository.knowledge import describe_where_stopped
 from clwl_spark.analyses.repository.model import RecordKind, RepositoryError
 from clwl_spark.analyses.repository.refresh_cost import RefreshCase, estimate_refresh_cost
-from clwl_spark.mq.attributes import default_of
+from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -27,21 +27,21 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
     CHANNELS_SEEN_BY,
     CLUSTERS,
-    EVERYBODY,
+    DEFAULT_OBSERVER,
     QUEUES_SEEN_BY,
     TOPICS_SEEN_BY,
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
+    describe_viewers,
     in_clusters,
-    others_rows,
-    viewers,
+    remote_rows,
 )
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import inline
 from clwl_spark.tables import QUEUE_MANAGERS, VIEWS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 
 NAME: Final = "name"
 ATTRIBUTES: Final = "attributes"
@@ -102,7 +102,7 @@ def _observer_row(current: DataFrame, snapshot: str, observer: str) -> DataFrame
         views=empty,
     )
     schema = f"{c.SNAPSHOT_ID} string, {VIEWER} string"
-    return viewers(frame_from_rows(spark, [(snapshot, observer)], schema), topology)
+    return describe_viewers(frame_from_rows(spark, [(snapshot, observer)], schema), topology)
 
 
 def _visible_objects(current: DataFrame, observer_row: DataFrame) -> DataFrame:
@@ -111,7 +111,7 @@ def _visible_objects(current: DataFrame, observer_row: DataFrame) -> DataFrame:
     Grain: one row per object, with the `observer` whose view it comes from.
     """
     frames = (
-        others_rows(
+        remote_rows(
             observer_row.select(*VIEW_KEY, CLUSTERS, seen_by),
             current.where(F.col(c.KIND) == kind.value),
             seen_by,
@@ -145,7 +145,7 @@ def _differing_attributes(displayed: Column, defined: Column) -> Column:
     A missing value is not compared, unless it is in the definition and MQ has a default for it.
     """
     by_name = {
-        x: default_of(table, x)
+        x: column_default(table, x)
         for table, kind, *_ in OBJECT_TABLES
         for x in _DISPLAYED_ATTRIBUTES[kind]
     }
@@ -164,7 +164,7 @@ def _read_view_rows(
 ) -> DataFrame:
     """Read a table's rows in the default view and in the observer's."""
     rows = lake.read_or_empty(table, c.SNAPSHOT_ID, snapshots)
-    return rows.where(F.col(c.OBSERVER).isin(EVERYBODY, observer))
+    return rows.where(F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, observer))
 
 
 def _as_objects(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
@@ -239,7 +239,7 @@ class _FullRepositoryView:
     """The objects with certain names in one full repository's own view."""
 
     def __init__(self, lake: TableSource, snapshot: str, qmgr: str, names: Sequence[str]) -> None:
-        rows = _read_objects(lake, [snapshot], qmgr).where(F.col(c.OBSERVER) != EVERYBODY)
+        rows = _read_objects(lake, [snapshot], qmgr).where(F.col(c.OBSERVER) != DEFAULT_OBSERVER)
         self._qmgr = qmgr
         self._kinds = {x[0] for x in rows.select(c.KIND).distinct().collect()}
         matching = rows.where(F.col(NAME).isin(list(names))).select(*_OBJECT_KEY).collect()
@@ -318,9 +318,9 @@ class RepositoryView:
         """Return the output of `clwl repository --json`."""
         return {
             "qmgr": self.qmgr,
-            "at": moment_text(self.at, "seconds"),
+            "at": format_timestamp(self.at, "seconds"),
             "snapshot_id": self.snapshot_id,
-            "valid_from": moment_text(self.valid_from, "seconds"),
+            "valid_from": format_timestamp(self.valid_from, "seconds"),
             "repositories": self.repositories,
             "known": list(self.known),
             "missing": list(self.missing),
@@ -420,7 +420,7 @@ def _own_objects(current: DataFrame, qmgr: str, clusters: list[str]) -> DataFram
     Its own view of an object takes precedence over the default view (S2).
     """
     rows = current.where((F.col(c.QMGR) == qmgr) & F.col(c.CLUSTER).isin(*clusters))
-    best = F.max_by(F.struct(c.OBSERVER, ATTRIBUTES), F.col(c.OBSERVER) != EVERYBODY)
+    best = F.max_by(F.struct(c.OBSERVER, ATTRIBUTES), F.col(c.OBSERVER) != DEFAULT_OBSERVER)
     return rows.groupBy(*_OBJECT_KEY).agg(best.alias("row")).select(*_OBJECT_KEY, "row.*")
 
 
@@ -428,7 +428,7 @@ def _missing_objects(
     current: DataFrame, contents: DataFrame, clusters: list[str] | None
 ) -> DataFrame:
     """Return the defined objects that the repository lacks, in these clusters or (None) in all."""
-    defined = current.where(F.col(c.OBSERVER) == EVERYBODY)
+    defined = current.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER)
     if clusters is not None:
         defined = defined.where(F.col(c.CLUSTER).isin(clusters))
     return defined.select(*_OBJECT_KEY).join(
@@ -486,7 +486,7 @@ def _compare_with_definitions(displayed: DataFrame, rows: DataFrame) -> DataFram
 
     Grain: one row per (object, snapshot that defines any object of its kind and owner).
     """
-    defined = rows.where(F.col(c.OBSERVER) == EVERYBODY)
+    defined = rows.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER)
     snapshot = [x for x in (c.SNAPSHOT_ID, _WHEN) if x in rows.columns]
     owners = defined.select(*snapshot, c.KIND, c.QMGR).distinct()
     definitions = defined.select(c.SNAPSHOT_ID, *_OBJECT_KEY, F.col(ATTRIBUTES).alias("defined"))
@@ -513,7 +513,7 @@ def _collect_objects(frame: DataFrame, now: datetime) -> list[Row]:
             row["age_seconds"] = int((now - row[_SINCE].astimezone(UTC)).total_seconds())
         for name in (_SINCE, "last_seen"):
             if row.get(name) is not None:
-                row[name] = moment_text(row[name], "seconds")
+                row[name] = format_timestamp(row[name], "seconds")
         if ATTRIBUTES in row:
             row[ATTRIBUTES] = _ordered_attributes(row[c.KIND], row[ATTRIBUTES])
     return rows
@@ -585,7 +585,7 @@ _SEEN: Final = "seen"
 _DEFINED: Final = "defined"
 
 
-def own_views(lake: TableSource, snapshot_id: str) -> list[Row]:
+def count_view_mismatches(lake: TableSource, snapshot_id: str) -> list[Row]:
     """Count the objects in which each queue manager's own view disagrees with the definitions.
 
     It compares the same attributes as `clwl repository`. Absent objects count only in the
@@ -598,7 +598,7 @@ def own_views(lake: TableSource, snapshot_id: str) -> list[Row]:
     for name, kind, object_name, _ in OBJECT_TABLES:
         keys = (c.QMGR, object_name, c.CLUSTER)
         table = lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
-        is_defined = F.col(c.OBSERVER) == EVERYBODY
+        is_defined = F.col(c.OBSERVER) == DEFAULT_OBSERVER
         defined = table.where(is_defined).select(*keys, _attribute_map(kind).alias(_DEFINED))
         displayed = table.where(~is_defined & (F.col(c.OBSERVER) != F.col(c.QMGR)))
         joined = displayed.select(c.OBSERVER, *keys, _attribute_map(kind).alias(_SEEN)).join(

@@ -11,7 +11,7 @@ from typing import Final
 
 from clwl_spark.analyses.review.edits import AUTHREC, Edit
 from clwl_spark.checks.findings import Cause
-from clwl_spark.mq.attributes import steering
+from clwl_spark.mq.attributes import steering_keywords
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow, Step
@@ -50,7 +50,7 @@ class Blame:
         met = {
             y for x in crossings for y in x.check.obstacles if (y.cause, y.owner, y.object) == about
         }
-        if at_fault := [x.cause for y in met for x in self.of_obstacle(y)]:
+        if at_fault := [x.cause for y in met for x in self.edits_behind_obstacle(y)]:
             return tuple(sorted({*at_fault}))
         earlier = {x.hop.place: x for x in change.before.steps}
         pairs = {
@@ -70,7 +70,7 @@ class Blame:
             # A weight moves messages to an ending, but does not cause it.
             found = [x for x in found if x.interpreted != ["CLWLWGHT"] or not x.is_altered]
         else:
-            differing = (x for x in pairs.values() if choices(x[0]) != choices(x[1]))
+            differing = (x for x in pairs.values() if route_choices(x[0]) != route_choices(x[1]))
             found = [y for x in differing for y in self._edits_read_at_hop(x)]
         found = found or [y for x in pairs.values() for y in self._edits_read_at_hop(x)]
         if not found:
@@ -79,7 +79,7 @@ class Blame:
             found = [x for x in structural if x.qmgr in qmgrs] or structural or self._edits
         return tuple(sorted({y.cause for x in {*found} for y in self._root_edits(x)}))
 
-    def of_obstacle(self, obstacle: Obstacle) -> list[Edit]:
+    def edits_behind_obstacle(self, obstacle: Obstacle) -> list[Edit]:
         """Return the edits that put an obstacle in a channel's way."""
         rows = [x for x, _ in obstacle.evidence]
         names = {
@@ -209,7 +209,9 @@ class Blame:
 
 def _steering_edits(edits: Iterable[Edit]) -> list[Edit]:
     """Return the edits that add or remove an object, or alter an attribute that steers routing."""
-    return [x for x in edits if not x.is_altered or not steering(x.kind).isdisjoint(x.keywords)]
+    return [
+        x for x in edits if not x.is_altered or not steering_keywords(x.kind).isdisjoint(x.keywords)
+    ]
 
 
 def _step_outcomes(step: Step) -> set[object]:
@@ -217,12 +219,12 @@ def _step_outcomes(step: Step) -> set[object]:
     return {*((x.to, x.ending, x.wait) for x in step.transfers), *step.doubts}
 
 
-def alternatives(step: Step) -> set[object]:
+def route_alternatives(step: Step) -> set[object]:
     """Return the routes that a hop takes, and those that it could fall back on."""
     candidates = {(x[c.DEST_QMGR], x[c.CHANNEL], x[c.ELIMINATED_BY]) for x in step.hop.candidates}
     return {*candidates, *(x.link for x in step.crossings)}
 
 
-def choices(step: Step) -> set[object]:
+def route_choices(step: Step) -> set[object]:
     """Return a hop's alternatives, and the share that each next put gets."""
-    return alternatives(step) | {(x.to, x.share, x.subscription) for x in step.transfers}
+    return route_alternatives(step) | {(x.to, x.share, x.subscription) for x in step.transfers}

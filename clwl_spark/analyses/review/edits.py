@@ -9,21 +9,21 @@ from typing import Final
 
 import pyarrow.compute as pc
 
-from clwl_spark.analyses.review.statements import Key, Statement
+from clwl_spark.analyses.review.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.checks.findings import Cause, evidence_in
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
 from clwl_spark.mq.read.base import is_initial
 from clwl_spark.mq.read.records import AuthorityKey
-from clwl_spark.mq.read.security import is_about
-from clwl_spark.mq.syntax import cook, cook_list, spelled
+from clwl_spark.mq.read.security import applies_to_rule
+from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
 from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, QmType
 from clwl_spark.paths.changes.scope import changed_rows
 from clwl_spark.paths.network import Network
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.definitions import value_text
-from clwl_spark.snapshots.snapshot import Snapshot, among
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.snapshot import Snapshot, is_in
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
 
@@ -46,7 +46,7 @@ _STORED_APART: Final = frozenset({"", "SUSPEND", "QMTYPE", "XQMSGSA"})
 
 
 @dataclass(slots=True)
-class State:
+class ObjectState:
     """An object on one side of a change.
 
     Attributes:
@@ -71,7 +71,7 @@ class State:
 
     def get(self, keyword: str) -> str:
         """Return an attribute's value without quotes; blank if it is not known."""
-        return cook(str(self.values.get(keyword, self.defaults.get(keyword, ""))))
+        return unquote_value(str(self.values.get(keyword, self.defaults.get(keyword, ""))))
 
     def text(self, keyword: str) -> str:
         """Format an attribute as MQSC, such as `MAXDEPTH(5000)`."""
@@ -86,13 +86,13 @@ class Edit:
     qmgr: str
     kind: str
     name: str
-    old: State | None
-    new: State | None
-    statements: Sequence[Statement] = ()
+    old: ObjectState | None
+    new: ObjectState | None
+    statements: Sequence[ScriptStatement] = ()
     is_scripted: bool = False
 
     @property
-    def sides(self) -> list[State]:
+    def sides(self) -> list[ObjectState]:
         """The object before and after the change, leaving out a side on which it does not exist."""
         return [x for x in (self.old, self.new) if x]
 
@@ -109,10 +109,12 @@ class Edit:
     @cached_property
     def keywords(self) -> list[str]:
         """The MQSC keywords of the attributes that differ."""
-        old, new = ((x or State()).values for x in (self.old, self.new))
+        old, new = ((x or ObjectState()).values for x in (self.old, self.new))
         differing = (x for x in old.keys() | new.keys() if old.get(x) != new.get(x))
         return sorted(
-            x for x in differing if cook_list(str(old.get(x, ""))) != cook_list(str(new.get(x, "")))
+            x
+            for x in differing
+            if unquote_list(str(old.get(x, ""))) != unquote_list(str(new.get(x, "")))
         )
 
     @cached_property
@@ -125,7 +127,7 @@ class Edit:
         """The script's command, or else the difference as a command, at the line that changed."""
         changed = {*(self.interpreted or self.keywords)}
 
-        def relevance(x: Statement) -> tuple[bool, bool]:
+        def relevance(x: ScriptStatement) -> tuple[bool, bool]:
             is_alter = x.command is not None and x.command.verb == "ALTER"
             return not is_alter or bool(changed & x.keywords), not x.is_removed
 
@@ -164,7 +166,7 @@ class Edit:
         """Describe the difference as the MQSC command that would make it, where there is one."""
         old, new, label = self.old, self.new, self._label
         if self.kind == "suspension":
-            was, now = ((x or State()).clusters for x in (old, new))
+            was, now = ((x or ObjectState()).clusters for x in (old, new))
             suspended = map(commands.suspend, sorted(now - was))
             return "; ".join([*suspended, *map(commands.resume, sorted(was - now))])
         if self.kind == CHLAUTH:
@@ -206,7 +208,7 @@ class AuthorityEdit(Edit):
 def edits_between(
     before: Snapshot,
     after: Snapshot,
-    statements: Sequence[Statement] = (),
+    statements: Sequence[ScriptStatement] = (),
     *,
     is_scripted: bool = False,
 ) -> list[Edit]:
@@ -215,7 +217,7 @@ def edits_between(
     qmgrs = {x[c.QMGR] for _, x in rows}
     names = {x[_TABLES[table][1]] for table, x in rows} | qmgrs
     old, new = (_object_states(x, qmgrs, names) for x in (before, after))
-    about: dict[Key, list[Statement]] = defaultdict(list)
+    about: dict[QmgrObjectKey, list[ScriptStatement]] = defaultdict(list)
     for x in statements:
         if x.operates_channel:
             about["", "chstatus", x.key[2]] += [x] if is_scripted else []
@@ -224,7 +226,7 @@ def edits_between(
         elif x.rule:
             for key in old.keys() | new.keys():
                 about[key] += (
-                    [x] if key[:2] == (x.qmgr, CHLAUTH) and is_about(x.rule, key[2]) else []
+                    [x] if key[:2] == (x.qmgr, CHLAUTH) and applies_to_rule(x.rule, key[2]) else []
                 )
     edits = []
     for key in sorted(old.keys() | new.keys()):
@@ -240,17 +242,17 @@ def edits_between(
 
 
 def _authority_edits(
-    before: Snapshot, after: Snapshot, statements: Sequence[Statement], *, is_scripted: bool
+    before: Snapshot, after: Snapshot, statements: Sequence[ScriptStatement], *, is_scripted: bool
 ) -> Iterator[AuthorityEdit]:
     """Yield the authority records that differ, each with the commands about it."""
-    about: dict[tuple[str, AuthorityKey], list[Statement]] = defaultdict(list)
+    about: dict[tuple[str, AuthorityKey], list[ScriptStatement]] = defaultdict(list)
     for statement in statements:
         for change in statement.authorities:
             about[statement.qmgr, change.key].append(statement)
     for row in changed_rows(before, after, ["authorities"]):
         qmgr, key = row.versions[0][c.QMGR], record_key(row.versions[0])
         old, new = (
-            x and State(values={"AUTHLIST": x[c.AUTHORITIES] or "NONE"})
+            x and ObjectState(values={"AUTHLIST": x[c.AUTHORITIES] or "NONE"})
             for x in (row.before, row.after)
         )
         name, related = qmgr if key.objtype == "QMGR" else key.profile, about[qmgr, key]
@@ -264,18 +266,21 @@ def record_key(row: Row) -> AuthorityKey:
     return AuthorityKey(*(row[x] for x in AuthorityKey._fields))
 
 
-def _object_states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict[Key, State]:
+def _object_states(
+    snapshot: Snapshot, qmgrs: set[str], names: set[str]
+) -> dict[QmgrObjectKey, ObjectState]:
     """Return the state of each object with one of these names on these queue managers."""
-    states: dict[Key, State] = defaultdict(State)
+    states: dict[QmgrObjectKey, ObjectState] = defaultdict(ObjectState)
     for table, (kind, column) in _TABLES.items() if qmgrs else ():
-        own_rows = snapshot.select(table, lambda col: among(col(c.QMGR), qmgrs))
+        own_rows = snapshot.select(table, lambda col: is_in(col(c.QMGR), qmgrs))
         if table != "cluster_channels":  # Any of them can show a repository or a suspension.
-            own_rows = own_rows.filter(among(pc.field(column), names))
+            own_rows = own_rows.filter(is_in(pc.field(column), names))
         rows = own_rows.to_pylist()
         first: dict[str, dict[str, str]] = defaultdict(dict)
         # A definition goes before the owner's own view, and that before the views of others.
         for row in sorted(
-            rows, key=lambda x: (x.get(c.OBSERVER) != EVERYBODY, x.get(c.OBSERVER) != x[c.QMGR])
+            rows,
+            key=lambda x: (x.get(c.OBSERVER) != DEFAULT_OBSERVER, x.get(c.OBSERVER) != x[c.QMGR]),
         ):
             qmgr, name, observer = row[c.QMGR], row[column], row.get(c.OBSERVER, "")
             if first[qmgr].setdefault(name, observer) != observer:
@@ -290,11 +295,11 @@ def _object_states(snapshot: Snapshot, qmgrs: set[str], names: set[str]) -> dict
     return {**states}
 
 
-def state_of(network: Network, key: Key) -> State | None:
+def object_state(network: Network, key: QmgrObjectKey) -> ObjectState | None:
     """Return one object's definition, or None if there is no such object."""
     qmgr, kind, name = key
     tables = ((x, y) for x, y in _TABLES.items() if y[0] in ("", kind))
-    state, is_found = State(), False
+    state, is_found = ObjectState(), False
     for table, (_, column) in tables:
         rows = network.rows(TABLES[table], qmgr, column, name or qmgr)
         for row in (x for x in rows if x.get(c.KIND, kind) == kind):
@@ -306,7 +311,7 @@ def state_of(network: Network, key: Key) -> State | None:
     return state if is_found or state.clusters else None
 
 
-def _add_row_to_state(state: State, table: str, row: Row) -> None:
+def _add_row_to_state(state: ObjectState, table: str, row: Row) -> None:
     """Add the attributes in one row of a snapshot to an object's state."""
     state.source = row[c.SOURCE] or state.source
     if table == "definitions":
@@ -329,10 +334,10 @@ def _add_row_to_state(state: State, table: str, row: Row) -> None:
                 state.values[attribute.keyword] = value_text(attribute, row[column])
 
 
-def _add_cluster(state: State, keyword: str, cluster: str | None) -> None:
+def _add_cluster(state: ObjectState, keyword: str, cluster: str | None) -> None:
     """Add a cluster to an object's state, as a value of CLUSTER or REPOS."""
     state.defaults[keyword] = "' '"
     state.stated.add(keyword)
     if cluster:
         state.clusters.add(cluster)
-        state.values[keyword] = ",".join(map(spelled, sorted(state.clusters)))
+        state.values[keyword] = ",".join(map(quote_value, sorted(state.clusters)))

@@ -6,26 +6,26 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, NamedTuple
 
-from clwl_spark.analyses.review.blame import Blame, alternatives
-from clwl_spark.analyses.review.result import Acceptance, Kind, concern, opened_name
-from clwl_spark.analyses.review.statements import Statement
+from clwl_spark.analyses.review.blame import Blame, route_alternatives
+from clwl_spark.analyses.review.result import Acceptance, Kind, change_finding, opened_name
+from clwl_spark.analyses.review.statements import ScriptStatement
 from clwl_spark.checks.findings import Cause, Finding, affected_flows
 from clwl_spark.mq import commands
-from clwl_spark.mq.read.security import is_about
+from clwl_spark.mq.read.security import applies_to_rule
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, QmType, Reason
-from clwl_spark.paths.access import has_all_rules
-from clwl_spark.paths.changes.effect import Effect, lost_sources
+from clwl_spark.paths.access import has_all_chlauth_rules
+from clwl_spark.paths.changes.effect import Effect, obstacles_for_outside_senders
 from clwl_spark.paths.changes.outages import single_points_of_failure
 from clwl_spark.paths.compare import SHARE_TOLERANCE, FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import ANY_QUEUE, Ending, Put
-from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.put_plans import UNKNOWN_NAMES
+from clwl_spark.paths.network import Network, cached_per_network
+from clwl_spark.paths.put_plans import UNKNOWN_NAME_REASONS
 from clwl_spark.paths.queues import Subscription
 from clwl_spark.paths.verdicts import Verdict, percent
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _MAX_SHARES_LISTED: Final = 4
 _DISABLED: Final = (Reason.PUT_INHIBITED, Reason.CLUSTER_PUT_INHIBITED)
@@ -196,7 +196,10 @@ class FlowReview:
             # A flow that only moves from one single host to another is no more exposed.
             if len(now[put]) > len(old):
                 names = {x.name for x in now[put] if x not in old}
-                points = listed(names & self.effect.changed.defined) or f"channel {listed(names)}"
+                points = (
+                    join_names(names & self.effect.changed.defined)
+                    or f"channel {join_names(names)}"
+                )
                 yield _Difference(Kind.SINGLE_POINT, Verdict.OK, narrowed[put], 1.0, points=points)
 
 
@@ -208,7 +211,7 @@ def _is_channel_doubt(kind: Kind, ending: Ending) -> bool:
 
 def _is_name_gone(put: Put, ending: Ending) -> bool:
     """Return whether a put fails on its sender because its name or the sender no longer exists."""
-    is_unknown_name = ending.reason in UNKNOWN_NAMES and ending.object == opened_name(put)
+    is_unknown_name = ending.reason in UNKNOWN_NAME_REASONS and ending.object == opened_name(put)
     return ending.qmgr == put.qmgr and (is_unknown_name or ending.cause == "NOT_INGESTED")
 
 
@@ -235,7 +238,7 @@ def sender_rank(effect: Effect, put: Put) -> tuple[bool, ...]:
     return put.object_name == ANY_QUEUE, *_sender_role(effect.before.network, put.qmgr)
 
 
-@per_network
+@cached_per_network
 def _sender_role(network: Network, qmgr: str) -> tuple[bool, bool]:
     """Return whether a queue manager is a full repository, and whether it lacks client channels."""
     receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
@@ -257,7 +260,7 @@ def _is_balanced(flow: Flow, ending: Ending) -> bool:
 
 def _possible_routes(flow: Flow) -> set[object]:
     """Return the routes that a flow takes or could fall back on, each with its sender."""
-    return {(x.hop.place.qmgr, y) for x in flow.steps for y in alternatives(x)}
+    return {(x.hop.place.qmgr, y) for x in flow.steps for y in route_alternatives(x)}
 
 
 def _arrival_shares(flow: Flow) -> dict[tuple[str, str], float]:
@@ -313,14 +316,14 @@ def _group_finding(effect: Effect, group: Sequence[_Difference], *, accepted: bo
     ending = first.ending if first.kind != Kind.REPAIRED else None
     # The usual advice for an unknown name does not suit one that was just removed.
     has_fix = ending and first.kind != Kind.DIVERTED and not _is_name_gone(first.change.put, ending)
-    return concern(
+    return change_finding(
         first.kind,
         first.verdict,
         _describe_difference(first._replace(share=share)),
         sorted({y for x in group for y in x.causes}),
         affected_flows((x.change.put, x.share, x.change.messages) for x in ordered),
         about=(ending.owner, ending.object) if ending else ("", ""),
-        path=path_text(first.change.after, ending) if ending else (),
+        path=describe_path(first.change.after, ending) if ending else (),
         fix=ending.fix if ending and has_fix else "",
         confirm=ending.fix if ending and ending.is_unknown else "",
         accepted=accepted,
@@ -333,7 +336,7 @@ def _has_same_disposition(one: _Difference, other: _Difference) -> bool:
     return len({x.ending and (x.ending.disposition, x.ending.reason) for x in (one, other)}) == 1
 
 
-def path_text(flow: Flow, ending: Ending) -> list[str]:
+def describe_path(flow: Flow, ending: Ending) -> list[str]:
     """Return each hop on the way to an ending, as the queue manager and the name put to there."""
     return [f"{x.place.qmgr} ({opened_name(x.place)})" for x in flow.path_to(ending)]
 
@@ -364,7 +367,9 @@ def _describe_difference(difference: _Difference) -> str:
     elif difference.share < 1 - SHARE_TOLERANCE:
         messages = f"{percent(difference.share)} of the {messages}"
     if difference.kind == Kind.DIVERTED:
-        earlier = listed(_describe_destination(x) for x in change.before.eventual if not x.is_harm)
+        earlier = join_names(
+            _describe_destination(x) for x in change.before.eventual if not x.is_harm
+        )
         itself = ", the sender itself," if ending.qmgr == put.qmgr else ""
         return f"{messages} now end on {_describe_destination(ending)}{itself} instead of {earlier}"
     if difference.kind == Kind.REPAIRED:
@@ -372,22 +377,22 @@ def _describe_difference(difference: _Difference) -> str:
     return f"{messages} are {ending.phrase}: {ending.detail}"
 
 
-def source_concerns(
+def outside_sender_findings(
     effect: Effect,
     flows: Iterable[FlowChange],
-    statements: Iterable[Statement],
+    statements: Iterable[ScriptStatement],
     blame: Blame,
     acceptance: Acceptance,
 ) -> Iterator[Finding]:
     """Yield a finding for each new obstacle to clients and partners that no flow meets too."""
     yield from _unseen_rule_removals(effect.before.network, statements, acceptance)
-    lost = lost_sources(effect.after.network)
+    lost = obstacles_for_outside_senders(effect.after.network)
     changed = (x for x in flows if x.is_changed) if lost else ()
     met = {(y.cause, y.owner, y.object) for x in changed for y in x.after.problems}
     for x in (x for x in lost if (x.cause, x.owner, x.object) not in met):
-        edits = blame.of_obstacle(x)
+        edits = blame.edits_behind_obstacle(x)
         is_removed = any(y.name == x.object and not y.new for y in edits)
-        yield concern(
+        yield change_finding(
             Kind.CHANNEL,
             Verdict.UNKNOWN,
             x.text,
@@ -400,16 +405,20 @@ def source_concerns(
 
 
 def _unseen_rule_removals(
-    network: Network, statements: Iterable[Statement], acceptance: Acceptance
+    network: Network, statements: Iterable[ScriptStatement], acceptance: Acceptance
 ) -> Iterator[Finding]:
     """Yield a doubt for each removed CHLAUTH mapping rule that the files do not have."""
     for x in statements:
         if not x.rule or x.is_removed or not x.rule.action.startswith("REMOVE"):
             continue
-        is_known = any(is_about(x.rule, name) for name in network.definitions(x.qmgr, CHLAUTH))
-        if not (is_known or x.rule.type.startswith("BLOCK") or has_all_rules(network, x.qmgr)):
+        is_known = any(
+            applies_to_rule(x.rule, name) for name in network.definitions(x.qmgr, CHLAUTH)
+        )
+        if not (
+            is_known or x.rule.type.startswith("BLOCK") or has_all_chlauth_rules(network, x.qmgr)
+        ):
             profile, display = x.key[2], commands.display("CHLAUTH", "*", "ALL")
-            yield concern(
+            yield change_finding(
                 Kind.CHANNEL,
                 Verdict.UNKNOWN,
                 f"the removed CHLAUTH rule for {profile} on {x.qmgr} is not in the files",

@@ -7,22 +7,27 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from clwl_spark.analyses.diagnose.recorded import recorded_puts
-from clwl_spark.analyses.diagnose.traffic import puts_in_files
+from clwl_spark.analyses.diagnose.traffic import count_puts_in_files, recorded_puts
 from clwl_spark.analyses.explain.explain import PlanCache
 from clwl_spark.analyses.review.repository import (
-    Tree,
+    FileTree,
     Version,
     changed_statements,
-    environments,
     hidden_mqsc,
-    is_foreign,
+    is_unrelated_file,
     new_qmgrs,
+    split_environments,
     unreadable_changes,
     with_views_of_files,
 )
-from clwl_spark.analyses.review.result import ACCEPT_FILE, Acceptance, Review, combined, patterns_in
-from clwl_spark.analyses.review.review import Change, Criteria, review_change
+from clwl_spark.analyses.review.result import (
+    ACCEPT_FILE,
+    Acceptance,
+    Review,
+    combine_reviews,
+    read_accept_patterns,
+)
+from clwl_spark.analyses.review.review import Criteria, ReviewedChange, review_change
 from clwl_spark.analyses.review.scripts import (
     ScriptRun,
     Scripts,
@@ -31,31 +36,36 @@ from clwl_spark.analyses.review.scripts import (
     with_rejections,
 )
 from clwl_spark.analyses.review.unread import hidden_changes, unread_changes
-from clwl_spark.checks.findings import rank
+from clwl_spark.checks.findings import finding_sort_key
 from clwl_spark.errors import InputError, UsageError, first_names
 from clwl_spark.filesystem.git import at_revision
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.owners import observer_notes
 from clwl_spark.mq.read.records import Reject
-from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.paths.changes.apply import with_current_views
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, network_of
+from clwl_spark.paths.network import Network, open_network
 from clwl_spark.pipeline.context import SNAPSHOT_TABLES, Context
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.input_files import definitions_in, read_files, sources_of
-from clwl_spark.snapshots.project import absolute, environments_of, find_project, project_of
+from clwl_spark.snapshots.input_files import find_definition_sources, find_sources, parse_each_file
+from clwl_spark.snapshots.project import (
+    absolute_path,
+    find_project,
+    infer_environments,
+    project_for_file,
+)
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
-from clwl_spark.traffic.load import read_files as read_traffic
+from clwl_spark.text.lists import join_names
+from clwl_spark.traffic.load import read_traffic_files as read_traffic
 from clwl_spark.traffic.model import FileOptions
-from clwl_spark.traffic.options import reading_of
+from clwl_spark.traffic.options import parse_read_options
 from clwl_spark.traffic.tabular.containers import PlainFile
 
 
@@ -107,10 +117,10 @@ def review_inputs(
     inherited = (later[0] if later else before).accepted
     accepted += (x for x in inherited if x not in before.accepted)
     criteria = replace(criteria, acceptance=Acceptance(accepted, inherited))
-    result = combined({name: review_change(x, criteria) for name, x in changes.items()})
+    result = combine_reviews({name: review_change(x, criteria) for name, x in changes.items()})
     if later and before.files and later[0].files:
         concerns, notes = unread_changes(before.files.part.tree, later[0].files.part.tree)
-        concerns = sorted([*result.concerns, *concerns], key=rank)
+        concerns = sorted([*result.concerns, *concerns], key=finding_sort_key)
         result = replace(result, concerns=concerns, notes=[*notes, *result.notes])
     return result
 
@@ -166,7 +176,7 @@ def _read_sides(context: Context, inputs: ReviewInputs) -> dict[str, list[_Side]
         raise UsageError("--script needs the current definitions: specify their folder, or --lake")
     names = [inputs.before, *([] if inputs.scripts else [inputs.after or inputs.before])]
     stored: dict[int, _Side] = {}
-    trees: list[Tree] = []
+    trees: list[FileTree] = []
     accepted = []
     for at, name in enumerate(names):
         if name is None or (
@@ -179,11 +189,11 @@ def _read_sides(context: Context, inputs: ReviewInputs) -> dict[str, list[_Side]
             )
             trees.append(tree)
             accepted.append(patterns)
-    found = environments(trees) if trees else {"": []}
+    found = split_environments(trees) if trees else {"": []}
     if stored and len(found) > 1:
         raise InputError(
-            f"{trees[0].root} has the environments {listed(found)}, but a snapshot has only one. "
-            "Specify the folder of one environment"
+            f"{trees[0].root} has the environments {join_names(found)}, but a snapshot has only "
+            "one. Specify the folder of one environment"
         )
     sides = {}
     for environment, parts in found.items():
@@ -201,7 +211,7 @@ def _read_sides(context: Context, inputs: ReviewInputs) -> dict[str, list[_Side]
         if not is_used and tree.actual == tree.root:
             rejects = [*(y for x in tree.readings for y in x.rejects), *tree.unreadable]
             why = next((f" ({x.file}:{x.line}: {x.reason})" for x in rejects), "")
-            folder = tree.root if tree.root.name else absolute(tree.root)
+            folder = tree.root if tree.root.name else absolute_path(tree.root)
             raise InputError(
                 f"no queue manager's definitions were found in {folder}{why}. Provide MQSC "
                 "scripts, dmpmqcfg dumps or DISPLAY output, with --observer if they name no queue "
@@ -211,23 +221,25 @@ def _read_sides(context: Context, inputs: ReviewInputs) -> dict[str, list[_Side]
 
 
 def _read_tree(
-    inputs: ReviewInputs, path: Path, earlier: Tree | None, *, is_before: bool
-) -> tuple[Tree, list[str]]:
+    inputs: ReviewInputs, path: Path, earlier: FileTree | None, *, is_before: bool
+) -> tuple[FileTree, list[str]]:
     """Read one side's files, and its accepted names."""
     revision = inputs.base if is_before else None
     latest = Path(inputs.after or path) if is_before else path
     project = find_project(latest if latest.exists() else path)
     within = project.root if project.entries else None
     with at_revision(path, revision, within) if revision else nullcontext(path) as actual:
-        tree, current = Tree(path, actual), None if revision else find_project(path)
+        tree, current = FileTree(path, actual), None if revision else find_project(path)
         if not current or (project.entries and current.root != project.root):
-            depth = len(absolute(latest).parts) - len(project.root.parts)
-            project = project.for_earlier_version(absolute(actual.joinpath(*[".."] * depth)))
+            depth = len(absolute_path(latest).parts) - len(project.root.parts)
+            project = project.for_earlier_version(absolute_path(actual.joinpath(*[".."] * depth)))
         elif not project.entries:
             project = current
         if actual.exists() or not revision:
             hidden = hidden_mqsc(actual)
-            sources = definitions_in([actual], inputs.observer, inputs.encoding, project, hidden)
+            sources = find_definition_sources(
+                [actual], inputs.observer, inputs.encoding, project, hidden
+            )
             tree.read(replace(sources, members=parse_members(inputs.member)), earlier)
         return tree, _read_accept_file(actual)
 
@@ -236,7 +248,7 @@ def _side_from_files(context: Context, version: Version, accepted: Sequence[str]
     """Return one side of a change from definitions that were read from files."""
     lake = context.source
     tables = {**version.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
-    network = network_of(MemoryTables(lake.spark, tables=tables), version.snapshot_id)
+    network = open_network(MemoryTables(lake.spark, tables=tables), version.snapshot_id)
     return _Side(network, version.rejects, version, accepted)
 
 
@@ -245,7 +257,7 @@ def _side_from_snapshot(context: Context, name: str | None) -> _Side:
     snapshot_id = context.snapshot(name)
     version = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
     source = version.snapshot(context.source, snapshot_id) if version else context.source
-    return _side_from_network(context, network_of(source, snapshot_id))
+    return _side_from_network(context, open_network(source, snapshot_id))
 
 
 def _side_from_network(context: Context, network: Network) -> _Side:
@@ -262,11 +274,11 @@ def _side_from_network(context: Context, network: Network) -> _Side:
     return _Side(network, rejects, is_quarantined=is_quarantined)
 
 
-def simulated_change(context: Context, effect: Effect, run: ScriptRun | None) -> Change:
+def simulated_change(context: Context, effect: Effect, run: ScriptRun | None) -> ReviewedChange:
     """Describe a what-if for review. Without `run`, it compares two stored snapshots."""
     before = _side_from_network(context, effect.before.network)
     after = before if run else _side_from_network(context, effect.changed)
-    return Change(
+    return ReviewedChange(
         before.network,
         effect.changed,
         run.statements if run else (),
@@ -277,7 +289,7 @@ def simulated_change(context: Context, effect: Effect, run: ScriptRun | None) ->
     )
 
 
-def _change_between(before: _Side, after: _Side) -> Change:
+def _change_between(before: _Side, after: _Side) -> ReviewedChange:
     """Describe the difference between two complete sets of definitions."""
     changed, current = [], after.network.snapshot
     if before.files and after.files:
@@ -294,7 +306,7 @@ def _change_between(before: _Side, after: _Side) -> Change:
         concerns += hidden_changes(before.files.part, after.files.part)
     if before.files and not before.files.states():
         notes.append("The earlier version has none of these definitions, so all are new.")
-    return Change(
+    return ReviewedChange(
         before.network,
         Network(current, after.network.stated),
         changed,
@@ -308,17 +320,17 @@ def _change_between(before: _Side, after: _Side) -> Change:
 
 def _scripted_changes(
     sides: Mapping[str, Sequence[_Side]], scripts: Scripts, observer: str | None
-) -> dict[str, Change]:
+) -> dict[str, ReviewedChange]:
     """Run each script in its own environment, or else in all that have its queue manager."""
     name_parts = {x: {*Path(x).parent.parts, *re.split(r"[-_.]", Path(x).name)} for x in scripts}
-    environment_of = environments_of(scripts)
+    environment_of = infer_environments(scripts)
     environment_of |= {
         x: min(matching) for x in scripts if (matching := name_parts[x] & sides.keys() - {""})
     }
     environment_of |= {x: y.environment for x, y in scripts.entries.items() if y.environment}
     if "" in sides and len({*environment_of.values()}) > 1:
         raise InputError(
-            f"the scripts are for the environments {listed(environment_of.values())}. "
+            f"the scripts are for the environments {join_names(environment_of.values())}. "
             "Review those of one"
         )
     changes, errors, unused = {}, [], {*scripts}
@@ -337,7 +349,9 @@ def _scripted_changes(
     return changes
 
 
-def _scripted_change(before: _Side, texts: Mapping[str, str], observer: str | None) -> Change:
+def _scripted_change(
+    before: _Side, texts: Mapping[str, str], observer: str | None
+) -> ReviewedChange:
     """Run scripts on the earlier definitions, and describe the change that they make."""
     run = run_scripts(before.network, texts, observer)
     notes = _input_notes(before.rejects, before.files)
@@ -348,7 +362,7 @@ def _scripted_change(before: _Side, texts: Mapping[str, str], observer: str | No
     omitted = {
         x.key for x in run.statements if not x.is_stored and x.words[0] in ("DEFINE", "ALTER")
     }
-    return Change(
+    return ReviewedChange(
         before.network,
         after,
         run.statements,
@@ -382,17 +396,20 @@ def read_script_files(scripts: Sequence[Path], encoding: str | None = None) -> S
     texts = Scripts()
 
     def keep(text: str, name: str, _observer: str | None) -> FileReading:
-        if Path(name) in scripts or not is_foreign(text, read_states(text, name, "QM")):
-            texts[name], texts.entries[name] = text, project_of(sources.projects, name).entry(name)
+        if Path(name) in scripts or not is_unrelated_file(text, parse_file(text, name, "QM")):
+            texts[name], texts.entries[name] = (
+                text,
+                project_for_file(sources.projects, name).entry(name),
+            )
         elif text.strip():
             texts.skipped[name] = "not MQSC"
         return FileReading(name, (), ())
 
     if scripts:
-        sources = replace(definitions_in(scripts, None, encoding), parse=keep)
+        sources = replace(find_definition_sources(scripts, None, encoding), parse=keep)
         texts.skipped |= {x.file: x.why for x in sources.skipped}
         unread = [
-            (y.file, y.reason) for x in read_files(sources, ignore_progress) for y in x.rejects
+            (y.file, y.reason) for x in parse_each_file(sources, ignore_progress) for y in x.rejects
         ]
         for file, why in (*unread, *((x.file, x.why) for x in sources.passed)):
             raise InputError(f"the script {file} is {why}")
@@ -404,7 +421,7 @@ def read_script_files(scripts: Sequence[Path], encoding: str | None = None) -> S
 def _read_accept_file(path: Path) -> list[str]:
     """Return the names in the .clwl-accept file of a folder, or next to a file."""
     file = (path.parent if path.is_file() else path) / ACCEPT_FILE
-    return patterns_in(file) if file.exists() else []
+    return read_accept_patterns(file) if file.exists() else []
 
 
 def count_traffic(context: Context, paths: Sequence[Path] = ()) -> Mapping[Put, float]:
@@ -414,9 +431,9 @@ def count_traffic(context: Context, paths: Sequence[Path] = ()) -> Mapping[Put, 
     if not paths:
         return stored
     # Times do not matter here, so those without a zone need not be rejected.
-    file_options = FileOptions(reading=reading_of(None, "UTC", None))
-    files = [PlainFile(str(x), x) for x in sources_of(paths).files]
-    loaded = puts_in_files(
+    file_options = FileOptions(reading=parse_read_options(None, "UTC", None))
+    files = [PlainFile(str(x), x) for x in find_sources(paths).files]
+    loaded = count_puts_in_files(
         lake.spark, read_traffic(Lake.of(MemoryTables(lake.spark, {})), files, file_options)
     )
     if not loaded:

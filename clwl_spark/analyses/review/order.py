@@ -21,16 +21,24 @@ from typing import Final, NamedTuple
 
 from clwl_spark.analyses.review.blame import POINTERS
 from clwl_spark.analyses.review.edits import AUTHREC, Edit, edits_between
-from clwl_spark.analyses.review.flows import path_text, sender_rank
-from clwl_spark.analyses.review.result import Acceptance, Kind, concern, opened_name
-from clwl_spark.analyses.review.scripts import applied
-from clwl_spark.analyses.review.statements import Key, Statement
+from clwl_spark.analyses.review.flows import describe_path, sender_rank
+from clwl_spark.analyses.review.result import Acceptance, Kind, change_finding, opened_name
+from clwl_spark.analyses.review.scripts import apply_statements
+from clwl_spark.analyses.review.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.checks.findings import Finding, affected_flows
 from clwl_spark.errors import first_names
-from clwl_spark.mq.attributes import effective
+from clwl_spark.mq.attributes import effective_value
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, ObjectType, QmType, TargetType
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.scope import AT, NAME, PUBLICATION, TO, Node, edges, is_implicit
+from clwl_spark.paths.changes.scope import (
+    AT,
+    NAME,
+    PUBLICATION,
+    TO,
+    Node,
+    is_implicit_queue,
+    reachability_edges,
+)
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Put
@@ -57,7 +65,7 @@ _WORKLOAD: Final = _INERT | {"CLWLPRTY", "CLWLRANK", "NETPRTY"}
 _LIMITS: Final = frozenset({"MAXDEPTH", "MAXMSGL"})
 
 
-def members(bits: Bits) -> Iterator[int]:
+def bit_indexes(bits: Bits) -> Iterator[int]:
     """Yield the indexes of a set of commands, in ascending order."""
     while bits:
         lowest = bits & -bits
@@ -65,20 +73,20 @@ def members(bits: Bits) -> Iterator[int]:
         bits ^= lowest
 
 
-class Steps:
+class ScriptCommands:
     """The commands of a script that can change where messages end.
 
     `taking` has those after which a put that worked can fail.
     """
 
     def __init__(
-        self, effect: Effect, statements: Sequence[Statement], edits: Sequence[Edit]
+        self, effect: Effect, statements: Sequence[ScriptStatement], edits: Sequence[Edit]
     ) -> None:
         """Take the whole change, its commands in order, and the objects that it changes."""
         self._sides = (effect.before.network, effect.changed)
-        self._has_exit = effect.before.ladder.exit_function is not None
+        self._has_exit = effect.before.rule_set.exit_function is not None
         self._statements = statements
-        self._by_key: dict[Key, list[int]] = defaultdict(list)
+        self._by_key: dict[QmgrObjectKey, list[int]] = defaultdict(list)
         for at, x in enumerate(statements):
             if _can_affect_paths(x):
                 self._by_key[x.key].append(at)
@@ -130,12 +138,13 @@ class Steps:
         graph.onward[PUBLICATION] = {x for x in graph.onward if x[0] == _TOPIC}
         return graph
 
-    def _risky_commands(self, key: Key) -> Iterator[int]:
+    def _risky_commands(self, key: QmgrObjectKey) -> Iterator[int]:
         """Yield the index of each command about an object, except grants and higher limits."""
         limits: Mapping[str, int] = {}
         if key[1] == "queue" and (row := self._sides[0].queue(key[0], key[2])):
             limits = {
-                x: int(str(effective(QUEUES.name, x.lower(), row[x.lower()]))) for x in _LIMITS
+                x: int(str(effective_value(QUEUES.name, x.lower(), row[x.lower()])))
+                for x in _LIMITS
             }
         for at in self._by_key[key]:
             x = self._statements[at]
@@ -148,7 +157,7 @@ class Steps:
                 yield at
             limits = {**limits, **new} if stated else {}
 
-    def _only_grants(self, statement: Statement) -> bool:
+    def _only_grants(self, statement: ScriptStatement) -> bool:
         """Return whether a command only adds authority, and hides no generic profile's."""
         return bool(statement.authorities) and not any(
             x.removed
@@ -175,14 +184,14 @@ class _Graph:
     A flow meets a command if it reaches both its object (`about`) and its queue manager (`run_on`).
     """
 
-    def __init__(self, sides: Sequence[Network], statements: Sequence[Statement]) -> None:
+    def __init__(self, sides: Sequence[Network], statements: Sequence[ScriptStatement]) -> None:
         self.onward: dict[Node, set[Node]] = defaultdict(set)
         self.about: dict[Node, Bits] = defaultdict(int)
         self.run_on: dict[Node, Bits] = defaultdict(int)
         self.everywhere: Bits = 0
         self._sides = sides
         self._qmgrs = {(AT, x) for side in sides for x in side.defined}
-        self._topics: dict[Key, set[Node]] = defaultdict(set)
+        self._topics: dict[QmgrObjectKey, set[Node]] = defaultdict(set)
         self._link_definitions()
         self._templates = {(x.qmgr, y) for x in statements for y in _stated_values([x], "LIKE")}
         self._repositories = {x.qmgr for x in statements if _stated_values([x], "REPOS", "REPOSNL")}
@@ -215,7 +224,7 @@ class _Graph:
             self._link([(NAME, at[1])], [at])
         for side in self._sides:
             distinct = side.snapshot.distinct
-            for source, target in edges(side):
+            for source, target in reachability_edges(side):
                 self._link([source], [target])
             for qmgr, queue in distinct("queue_managers", (c.QMGR, c.DEADQ)):
                 self._link([(AT, qmgr)], [(NAME, queue)])
@@ -231,7 +240,7 @@ class _Graph:
                 hosts = self._qmgrs if proxy == "FORCE" else [(AT, qmgr)]
                 self._link([_topic_root_node(string)], hosts if cluster else [])
 
-    def add(self, key: Key, statements: Sequence[Statement], bits: Bits) -> None:
+    def add(self, key: QmgrObjectKey, statements: Sequence[ScriptStatement], bits: Bits) -> None:
         """Add the commands about one object, and the names that they state."""
         qmgr, kind, name = key
         here, nodes = (AT, qmgr), self._nodes_reading(key, statements)
@@ -253,7 +262,7 @@ class _Graph:
         self._link([(NAME, qmgr)], [here])
         is_used_implicitly = kind == "queue" and (
             _stated_values(statements, "CLCHNAME")
-            or any(is_implicit(x, qmgr, name) for x in self._sides)
+            or any(is_implicit_queue(x, qmgr, name) for x in self._sides)
         )
         if is_used_implicitly or name.startswith("SYSTEM.") or (qmgr, name) in self._templates:
             nodes = [*nodes, here]
@@ -268,7 +277,9 @@ class _Graph:
         if here in nodes and qmgr in self._repositories and not is_routing:
             self.everywhere |= bits
 
-    def _nodes_reading(self, key: Key, statements: Sequence[Statement]) -> list[Node]:
+    def _nodes_reading(
+        self, key: QmgrObjectKey, statements: Sequence[ScriptStatement]
+    ) -> list[Node]:
         """Return the nodes at which a flow reads an object."""
         qmgr, kind, name = key
         if kind == "queue":
@@ -288,7 +299,7 @@ class _Graph:
                 (NAME, y.key.profile)
                 if y.key.objtype == "QUEUE"
                 and not re.search(r"[*?]|^SYSTEM\.", y.key.profile)
-                and not any(is_implicit(z, qmgr, y.key.profile) for z in self._sides)
+                and not any(is_implicit_queue(z, qmgr, y.key.profile) for z in self._sides)
                 else (AT, qmgr)
                 for x in statements
                 for y in x.authorities
@@ -306,7 +317,7 @@ def _topic_root_node(string: str | None) -> Node:
     return _TOPIC, literal.rpartition("/")[0] if wildcards else literal
 
 
-def _stated_values(statements: Iterable[Statement], *keywords: str) -> set[str]:
+def _stated_values(statements: Iterable[ScriptStatement], *keywords: str) -> set[str]:
     """Return the values, other than blanks, that commands give to some attributes."""
     attributes = (x.command.attributes for x in statements if x.command)
     return {value for x in attributes for y in keywords if (value := x.get(y, "").strip())}
@@ -317,13 +328,13 @@ def _to_bits(indexes: Iterable[int]) -> Bits:
     return sum(1 << x for x in indexes)
 
 
-def _path_keywords(statement: Statement) -> set[str]:
+def _path_keywords(statement: ScriptStatement) -> set[str]:
     """Return the stated attributes that can decide whether a message arrives."""
     command = statement.command
     return {*command.attributes, *command.others & READ_ATTRIBUTES} - _INERT if command else set()
 
 
-def _can_affect_paths(statement: Statement) -> bool:
+def _can_affect_paths(statement: ScriptStatement) -> bool:
     """Return whether a command changes anything that the path engine reads."""
     if not statement.command:
         return bool(statement.operates_channel or statement.rule or statement.authorities)
@@ -354,7 +365,7 @@ class _Failure(NamedTuple):
 _Failures = dict[Put, _Failure]
 
 
-def failure_of(change: FlowChange) -> Ending | None:
+def temporary_failure(change: FlowChange) -> Ending | None:
     """Return how a put that worked at the start fails in a state between two commands."""
     # Waiting for a channel that the script restarts is not a failure.
     endings = (x for x in change.new_harm if x.disposition != Disposition.WAITING)
@@ -378,7 +389,7 @@ class StepCheck:
     """
 
     effect: Effect
-    statements: Sequence[Statement]
+    statements: Sequence[ScriptStatement]
     edits: Sequence[Edit]
     changes: Sequence[FlowChange]
     traffic: Mapping[Put, float]
@@ -400,7 +411,7 @@ class StepCheck:
                 f"after {cause.location}, messages from {puts[0].qmgr} to {puts[0].target} are "
                 f"{failing[puts[0]].phrase}, until a later command has run"
             )
-            yield concern(
+            yield change_finding(
                 Kind.ORDER,
                 verdict,
                 text,
@@ -414,9 +425,9 @@ class StepCheck:
             )
 
     @cached_property
-    def _commands(self) -> Steps:
+    def _commands(self) -> ScriptCommands:
         """The script's commands that can change where messages end."""
-        return Steps(self.effect, self.statements, self.edits)
+        return ScriptCommands(self.effect, self.statements, self.edits)
 
     @cached_property
     def _puts_at_risk(self) -> dict[Bits, list[Put]]:
@@ -440,7 +451,7 @@ class StepCheck:
         states: list[tuple[int, _State]] = []
         for met in self._puts_at_risk:
             # The state after the last command is the end state.
-            indexes = sorted(members(met), key=position.__getitem__)[:-1]
+            indexes = sorted(bit_indexes(met), key=position.__getitem__)[:-1]
             prefixes = zip(indexes, accumulate((1 << x for x in indexes), or_), strict=True)
             states += (
                 (x, _State(met, done)) for x, done in prefixes if self._commands.taking >> x & 1
@@ -472,12 +483,14 @@ class StepCheck:
     def _follow_puts(self, done: Bits, states: Collection[_State]) -> None:
         """Apply the commands in `done`, and record which puts of these states then fail."""
         start = self.effect.before
-        snapshot, _ = applied(start.network.snapshot, (self.statements[x] for x in members(done)))
+        snapshot, _ = apply_statements(
+            start.network.snapshot, (self.statements[x] for x in bit_indexes(done))
+        )
         effect = Effect(start, Network(snapshot, start.network.stated))
         puts = {y: x for x in states for y in self._puts_at_risk[x.met] if effect.affects(y)}
         for change in effect.comparison(dict.fromkeys(puts, 0.0)).changes:
-            if ending := failure_of(change):
-                path = path_text(change.after, ending)
+            if ending := temporary_failure(change):
+                path = describe_path(change.after, ending)
                 failure = _Failure(ending.phrase, path, len(change.before.steps))
                 self._failures[puts[change.put]][change.put] = failure
 
@@ -499,7 +512,7 @@ class StepCheck:
         )
 
     def _safe_order(
-        self, runs: Sequence[Sequence[int]], subject: Callable[[Statement], object]
+        self, runs: Sequence[Sequence[int]], subject: Callable[[ScriptStatement], object]
     ) -> tuple[list[int], list[int]] | None:
         """Move unsafe runs of commands to the end until none is left, or return None.
 
@@ -534,7 +547,7 @@ class StepCheck:
         qmgrs = {self.statements[x].qmgr for x in moved}
         affected = [x for x in order if self.statements[x].qmgr in qmgrs]
         (new, rejects), (old, _) = (
-            applied(self.effect.before.network.snapshot, (self.statements[y] for y in x))
+            apply_statements(self.effect.before.network.snapshot, (self.statements[y] for y in x))
             for x in (affected, sorted(affected))
         )
         return not (rejects or edits_between(new, old))

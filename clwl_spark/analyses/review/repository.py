@@ -19,35 +19,35 @@ import pyarrow.compute as pc
 
 from clwl_spark.analyses.review.statements import (
     UNNAMED,
-    Key,
-    Statement,
+    QmgrObjectKey,
+    ScriptStatement,
     is_mqsc_file,
     rejected_line,
     statements_in,
-    unreadable,
+    unreadable_finding,
 )
 from clwl_spark.checks.findings import Finding
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.deployments import is_documentation
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.owners import PLACEHOLDER, Evidence, Owner, Owners, defined_in
-from clwl_spark.mq.read.records import Reject, TextState
-from clwl_spark.mq.read.texts import FileReading, observer_of, read_states
+from clwl_spark.mq.read.records import FileState, Reject
+from clwl_spark.mq.read.texts import FileReading, expand_observer, parse_file
 from clwl_spark.paths.changes.apply import tables_with_views, with_current_views
-from clwl_spark.snapshots.input_files import FEW_BYTES, FEW_FILES, Sources, read_files
+from clwl_spark.snapshots.input_files import FEW_BYTES, FEW_FILES, Sources, parse_each_file
 from clwl_spark.snapshots.project import (
     Entry,
     Project,
-    absolute,
-    environments_of,
-    project_of,
-    refusal,
+    absolute_path,
+    error_with_proposal,
+    infer_environments,
+    project_for_file,
 )
-from clwl_spark.snapshots.qmgr_rows import TABLES_DISPLAYED, owners_of
+from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, row_owners
 from clwl_spark.snapshots.qmgr_update import Neighbours
 from clwl_spark.snapshots.reading import Tables, read_snapshot
 from clwl_spark.snapshots.snapshot import Snapshot
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.spark.machine import map_in_processes
 from clwl_spark.tables import columns as c
 from clwl_spark.text.limits import DUMP_BYTES
@@ -75,7 +75,7 @@ _COMMAND_LINE: Final = re.compile(
 
 
 @dataclass
-class Tree:
+class FileTree:
     """All files on one side of a change, by the names that the report uses.
 
     Attributes:
@@ -96,7 +96,7 @@ class Tree:
     parsed: dict[tuple[str, str | None], FileReading] = field(default_factory=dict)
     readings: Sequence[FileReading] = ()
 
-    def read(self, sources: Sources, earlier: "Tree | None" = None) -> None:
+    def read(self, sources: Sources, earlier: "FileTree | None" = None) -> None:
         """Read and parse the files, reusing the results for those that `earlier` has too."""
         unopened = [x for x in sources.files if x != self.actual and is_program_or_media(x.name)]
         for file in (*unopened, *(Path(x.file) for x in sources.skipped)):
@@ -109,21 +109,21 @@ class Tree:
         parsed = earlier.parsed if earlier else _parse_in_parallel(self.sources)
 
         def parse(text: str, path: str, observer: str | None) -> FileReading:
-            name, key = self.shown(path), (text, observer_of(observer, path))
+            name, key = self.shown(path), (text, expand_observer(observer, path))
             known = parsed.get(key)
             is_reusable = known and not (known.error or known.ini)
             reading = (
                 _with_file_name(known, name)
                 if known and is_reusable
-                else read_states(text, name, key[1])
+                else parse_file(text, name, key[1])
             )
-            if path != str(self.actual) and is_foreign(text, reading):
+            if path != str(self.actual) and is_unrelated_file(text, reading):
                 self.others[name] = text
                 return FileReading(name, (), ())
             self.texts[name], self.parsed[key] = text, reading
             return reading
 
-        self.readings = read_files(replace(self.sources, parse=parse), ignore_progress)
+        self.readings = parse_each_file(replace(self.sources, parse=parse), ignore_progress)
 
     def shown(self, path: str | Path) -> str:
         """Return the report's name for a file below `actual`."""
@@ -139,7 +139,7 @@ class Tree:
     def entry(self, name: str) -> Entry:
         """Return the project file's settings for a file."""
         path = str(self.actual / self.relative(name))
-        return project_of(self.sources.projects, path).entry(path)
+        return project_for_file(self.sources.projects, path).entry(path)
 
     @property
     def unreadable(self) -> list[Reject]:
@@ -147,10 +147,10 @@ class Tree:
         return [Reject(self.shown(x.file), 0, "", f"it is {x.why}") for x in self.sources.passed]
 
 
-class Part(NamedTuple):
+class EnvironmentFiles(NamedTuple):
     """The files of one environment on one side of a change."""
 
-    tree: Tree
+    tree: FileTree
     owners: Owners
 
     @property
@@ -163,7 +163,7 @@ class Part(NamedTuple):
         ]
 
 
-def environments(trees: Sequence[Tree]) -> dict[str, list[Part]]:
+def split_environments(trees: Sequence[FileTree]) -> dict[str, list[EnvironmentFiles]]:
     """Split one or two versions into environments, and return those that differ, or else one.
 
     A single version gives all of its environments. Files outside any environment are in each.
@@ -172,7 +172,7 @@ def environments(trees: Sequence[Tree]) -> dict[str, list[Part]]:
         IngestError: some files cannot be placed. The error has a project file for them.
     """
     files = [(x, y) for x in trees for y in x.readings if y.source in x.texts or y.deployment]
-    env_by_file = environments_of(x.relative(y.source) for x, y in files)
+    env_by_file = infer_environments(x.relative(y.source) for x, y in files)
     env_by_file |= {
         x.relative(y.source): z for x, y in files if (z := x.entry(y.source).environment)
     }
@@ -189,14 +189,14 @@ def environments(trees: Sequence[Tree]) -> dict[str, list[Part]]:
 
 
 def _environment_files(
-    trees: Sequence[Tree], env_by_file: Mapping[str, str], name: str
-) -> list[Part]:
+    trees: Sequence[FileTree], env_by_file: Mapping[str, str], name: str
+) -> list[EnvironmentFiles]:
     """Return one environment's files in each version, with queue manager names that agree.
 
     The names differ only if the deployments do.
     """
 
-    def named(tree: Tree, other: Part | None) -> Part:
+    def named(tree: FileTree, other: EnvironmentFiles | None) -> EnvironmentFiles:
         # An environment's own files can override the shared ones, so they come last.
         readings = [
             x
@@ -206,7 +206,7 @@ def _environment_files(
         ]
         inherited = _owners_from_other_version(other, tree, readings) if other else {}
         owners = Owners(readings).infer(tree.sources.observer, tree.sources.members, inherited)
-        return Part(tree, owners.guess(other.owners if other else None))
+        return EnvironmentFiles(tree, owners.guess(other.owners if other else None))
 
     old = named(trees[0], None)
     if not trees[1:]:
@@ -217,7 +217,7 @@ def _environment_files(
 
 
 def _owners_from_other_version(
-    other: Part, tree: Tree, readings: Sequence[FileReading]
+    other: EnvironmentFiles, tree: FileTree, readings: Sequence[FileReading]
 ) -> dict[str, Owner]:
     """Return each file's queue manager as the other version shows it.
 
@@ -242,8 +242,8 @@ def _owners_from_other_version(
 
 
 def _unplaced_files(
-    parts: Sequence[Part], env_by_file: Mapping[str, str]
-) -> Iterator[tuple[Part, str, str]]:
+    parts: Sequence[EnvironmentFiles], env_by_file: Mapping[str, str]
+) -> Iterator[tuple[EnvironmentFiles, str, str]]:
     """Yield the files that need an entry in the project file, each with the reason."""
     for part in reversed(parts):
         tree, owners = part
@@ -251,7 +251,7 @@ def _unplaced_files(
         earlier = {*parts[0].tree.texts.values()}
         for x in (x for x in owners.readings if x.is_named and not x.states):
             text = tree.texts.get(x.source, "")
-            if text not in earlier and read_states(text, x.source, "%").states:
+            if text not in earlier and parse_file(text, x.source, "%").states:
                 why = "a variable stands for its queue manager. Specify it with --observer"
                 yield part, x.source, f"{x.source}: {why}"
         for one, two in _conflicting_scripts(part, env_by_file):
@@ -263,7 +263,7 @@ def _unplaced_files(
 
 
 def _conflicting_scripts(
-    part: Part, env_by_file: Mapping[str, str]
+    part: EnvironmentFiles, env_by_file: Mapping[str, str]
 ) -> Iterator[tuple[FileReading, ...]]:
     """Yield the pairs of scripts in different folders that are unlikely to both run."""
     tree, owners = part
@@ -282,13 +282,13 @@ def _conflicting_scripts(
 
 
 def _placement_error(
-    problem: str, latest: Tree, problems: Sequence[tuple[Part, str, str]]
+    problem: str, latest: FileTree, problems: Sequence[tuple[EnvironmentFiles, str, str]]
 ) -> Exception:
     """Build the error for unplaced files, with project file entries for both versions."""
     groups = []
     for part in {id(x): x for x, _, _ in problems}.values():
 
-        def renamed(name: str, tree: Tree = part.tree) -> str:
+        def renamed(name: str, tree: FileTree = part.tree) -> str:
             return str(latest.root / tree.relative(name))
 
         files = {y for x, y, _ in problems if x is part} | {*part.owners.nameless}
@@ -297,9 +297,11 @@ def _placement_error(
             for x in part.owners.readings
         ]
         groups.append((Owners(readings), {*map(renamed, files)}))
-    root = absolute(latest.root if latest.root.is_dir() else latest.root.parent)
+    root = absolute_path(latest.root if latest.root.is_dir() else latest.root.parent)
     is_current = latest.actual == latest.root and latest.sources.projects
-    return refusal(problem, groups, latest.sources.projects[0] if is_current else Project(root))
+    return error_with_proposal(
+        problem, groups, latest.sources.projects[0] if is_current else Project(root)
+    )
 
 
 def is_program_or_media(name: str) -> bool:
@@ -307,7 +309,7 @@ def is_program_or_media(name: str) -> bool:
     return bool(_PROGRAMS.search(name) or _MEDIA.search(name))
 
 
-def is_foreign(text: str, reading: FileReading) -> bool:
+def is_unrelated_file(text: str, reading: FileReading) -> bool:
     """Return whether a file in a folder has nothing to do with the queue managers' definitions."""
     if is_documentation(reading.source) or not text.strip():
         return True
@@ -350,20 +352,20 @@ def _hash_and_mqsc(file: Path) -> str:
 
 def _parse_in_parallel(sources: Sources) -> dict[tuple[str, str | None], FileReading]:
     """Parse many files ahead, by text and observer. The result is empty for a few small ones."""
-    if not sources.are_many:
+    if not sources.needs_workers:
         return {}
     files: list[tuple[str, str, str | None]] = []
 
     def collect(text: str, path: str, observer: str | None) -> FileReading:
         if is_mqsc_file(path) or _MQ_CONTENT.search(text):
-            files.append((text, path, observer_of(observer, path)))
+            files.append((text, path, expand_observer(observer, path)))
         return FileReading(path, (), ())
 
-    read_files(replace(sources, parse=collect), ignore_progress)
+    parse_each_file(replace(sources, parse=collect), ignore_progress)
     if len(files) <= FEW_FILES and sum(len(x[0]) for x in files) <= FEW_BYTES:
         return {}
     # A function of this module would make every worker import Spark and the path engine.
-    readings = map_in_processes(call, [partial(read_states, *x) for x in files])
+    readings = map_in_processes(call, [partial(parse_file, *x) for x in files])
     return {(x[0], x[2]): y for x, y in zip(files, readings, strict=True)}
 
 
@@ -384,7 +386,7 @@ _SIMILAR: Final = 0.8
 class Version:
     """One environment on one side of a change: its files, snapshot tables and rejected records."""
 
-    part: Part
+    part: EnvironmentFiles
     snapshot_id: str
     tables: Tables = field(default_factory=dict)
     rejects: Sequence[Reject] = ()
@@ -411,23 +413,23 @@ class Version:
         same = _same_qmgrs(old, new)
         others = [[y for x in side if x not in same for y in side[x]] for side in (old, new)]
         # Cluster views, receivers and cluster topics also decide other queue managers' rows.
-        observers = (earlier.tables[x][c.OBSERVER] for x in TABLES_DISPLAYED if earlier.tables)
-        has_views = any(pc.any(pc.not_equal(x, EVERYBODY)).as_py() for x in observers)
+        observers = (earlier.tables[x][c.OBSERVER] for x in TABLES_WITH_VIEWS if earlier.tables)
+        has_views = any(pc.any(pc.not_equal(x, DEFAULT_OBSERVER)).as_py() for x in observers)
         has_views |= any("CLUSQMGR" in y.attributes for x in others[1] for y in x.views)
         is_isolated = Neighbours.of({}, others[0]) == Neighbours.of({}, others[1])
         return same if is_isolated and not has_views else set()
 
-    def states(self) -> dict[str, list[TextState]]:
+    def states(self) -> dict[str, list[FileState]]:
         """Return the parsed content of the files, by queue manager."""
-        found: dict[str, list[TextState]] = {}
+        found: dict[str, list[FileState]] = {}
         for state in (y for x in self.readings for y in x.states):
             found.setdefault(state.qmgr, []).append(state)
         return found
 
-    def statements(self, other: "Version") -> list[Statement]:
+    def statements(self, other: "Version") -> list[ScriptStatement]:
         """Return the commands of the files that the other version does not have as they are."""
         same = {(text, qmgrs) for (_, text), qmgrs in other.scripts().items()}
-        found: list[Statement] = []
+        found: list[ScriptStatement] = []
         for (file, text), qmgrs in self.scripts().items():
             for x in () if (text, qmgrs) in same else statements_in(text, file)[0]:
                 names = [x.qmgr if x.qmgr in qmgrs else ""]
@@ -436,10 +438,10 @@ class Version:
                 found += (replace(x, qmgr=name) for name in names)
         return found
 
-    def definitions(self, keys: Collection[Key]) -> dict[Key, Statement]:
+    def definitions(self, keys: Collection[QmgrObjectKey]) -> dict[QmgrObjectKey, ScriptStatement]:
         """Return the last DEFINE command of each of some objects."""
         qmgrs = {x[0] for x in keys}
-        found: dict[Key, Statement] = {}
+        found: dict[QmgrObjectKey, ScriptStatement] = {}
         for (file, text), names in self.scripts().items():
             targets = qmgrs.intersection(names)
             for x in statements_in(text, file)[0] if targets else ():
@@ -457,12 +459,12 @@ class Version:
         return found
 
 
-def _same_qmgrs(old: Mapping[str, list[TextState]], new: Mapping[str, list[TextState]]) -> set[str]:
+def _same_qmgrs(old: Mapping[str, list[FileState]], new: Mapping[str, list[FileState]]) -> set[str]:
     """Return the queue managers whose files have the same content in both versions."""
     return {x for x in new if _without_file_names(new[x]) == _without_file_names(old.get(x, ()))}
 
 
-def _without_file_names(states: Sequence[TextState]) -> list[object]:
+def _without_file_names(states: Sequence[FileState]) -> list[object]:
     """Return parsed files without their names, to compare their content."""
     return [(replace(x, source="", rejects=[]), [y.text for y in x.rejects]) for x in states]
 
@@ -470,7 +472,7 @@ def _without_file_names(states: Sequence[TextState]) -> list[object]:
 def _rows_owned_by(tables: Tables, qmgrs: set[str]) -> Mapping[str, pa.Table]:
     """Return the rows of each table that come from these queue managers' files."""
     names = pa.array(sorted(qmgrs))
-    return {x: rows.filter(pc.is_in(owners_of(rows), names)) for x, rows in tables.items()}
+    return {x: rows.filter(pc.is_in(row_owners(rows), names)) for x, rows in tables.items()}
 
 
 def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Version]) -> Snapshot:
@@ -505,13 +507,15 @@ def new_qmgrs(before: Version, after: Version) -> set[str]:
     }
 
 
-def changed_statements(before: Version, after: Version) -> list[Statement]:
+def changed_statements(before: Version, after: Version) -> list[ScriptStatement]:
     """Return the commands that only one version has, the removed ones first."""
     old, new = before.statements(after), after.statements(before)
     return [*(replace(x, is_removed=True) for x in _unmatched(old, new)), *_unmatched(new, old)]
 
 
-def _unmatched(statements: Sequence[Statement], others: Sequence[Statement]) -> Iterator[Statement]:
+def _unmatched(
+    statements: Sequence[ScriptStatement], others: Sequence[ScriptStatement]
+) -> Iterator[ScriptStatement]:
     """Yield the commands that `others` lacks, counting repeats and ignoring spacing."""
     spare = Counter((x.qmgr, *x.text.split()) for x in others)
     for x in statements:
@@ -522,7 +526,7 @@ def _unmatched(statements: Sequence[Statement], others: Sequence[Statement]) -> 
 
 
 def unreadable_changes(
-    old: Sequence[Reject], new: Sequence[Reject], changed: Sequence[Statement]
+    old: Sequence[Reject], new: Sequence[Reject], changed: Sequence[ScriptStatement]
 ) -> list[Finding]:
     """Report the changed lines that could not be read, given each version's rejected records."""
     reasons = {(x.file, x.line, side is old): x.reason for side in (old, new) for x in side}
@@ -535,12 +539,12 @@ def unreadable_changes(
         if reason and not (
             x.is_removed and (x.rejection or get_close_matches(x.text, added, 1, _SIMILAR))
         ):
-            found[location] = unreadable(x, reason)
+            found[location] = unreadable_finding(x, reason)
     spare = Counter(x.text for x in old)
     # An unchanged line can have the same text as a new one.
     for reject in sorted(new, key=lambda x: (x.file, x.line, False) in found):
         spare[reject.text] -= 1
         if spare[reject.text] < 0:
-            concern = unreadable(rejected_line(reject), reject.reason)
+            concern = unreadable_finding(rejected_line(reject), reject.reason)
             found.setdefault((reject.file, reject.line, False), concern)
     return [*found.values()]

@@ -7,15 +7,22 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
-from clwl_spark.checks.findings import AffectedFlow, Cause, Finding, Impact, rank, worst_verdict
+from clwl_spark.checks.findings import (
+    AffectedFlow,
+    Cause,
+    Finding,
+    Impact,
+    finding_sort_key,
+    worst_verdict,
+)
 from clwl_spark.errors import InputError
 from clwl_spark.paths.access import matches_pattern
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.model import ANY_QUEUE, Put
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row
-from clwl_spark.small_files import read_small_text
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
+from clwl_spark.text.small_files import read_small_text
 
 
 class Kind(StrEnum):
@@ -61,7 +68,7 @@ _INFORMATION: Final = {
 }
 
 
-def concern(  # noqa: PLR0913  (the fields of a finding)
+def change_finding(  # noqa: PLR0913  (the fields of a finding)
     kind: Kind,
     verdict: Verdict,
     text: str,
@@ -189,7 +196,7 @@ class Review:
         }
 
 
-def combined(reviews: Mapping[str, Review]) -> Review:
+def combine_reviews(reviews: Mapping[str, Review]) -> Review:
     """Merge the reviews of several environments, given by name. A lone one has the name ''."""
     first, *others = reviews.values()
     if "" in reviews:
@@ -198,11 +205,13 @@ def combined(reviews: Mapping[str, Review]) -> Review:
     for name, review in reviews.items():
         for x in review.concerns:
             environments.setdefault(x, []).append(name)
-    concerns = (replace(x, summary=f"in {listed(y)}, {x.summary}") for x, y in environments.items())
-    note = f"Each environment is reviewed separately. This review covers {listed(reviews)}."
+    concerns = (
+        replace(x, summary=f"in {join_names(y)}, {x.summary}") for x, y in environments.items()
+    )
+    note = f"Each environment is reviewed separately. This review covers {join_names(reviews)}."
     return replace(
         first,
-        concerns=sorted(concerns, key=rank),
+        concerns=sorted(concerns, key=finding_sort_key),
         changes=[*dict.fromkeys(y for x in reviews.values() for y in x.changes)],
         flows=[y for x in reviews.values() for y in x.flows],
         old_problems=sum(x.old_problems for x in reviews.values()),
@@ -261,7 +270,7 @@ def opened_name(put: Put) -> str:
     return put.object_qmgr if put.object_name == ANY_QUEUE else put.object_name
 
 
-def patterns_in(file: Path) -> list[str]:
+def read_accept_patterns(file: Path) -> list[str]:
     """Read one pattern from each line. A # at the start or after a blank also begins a comment."""
     try:
         lines = read_small_text(file).splitlines()

@@ -5,31 +5,31 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers
-from clwl_spark.analyses.assertions.evaluate import judge
+from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
 from clwl_spark.analyses.assertions.model import Assertion
 from clwl_spark.analyses.assertions.results import AssertionVerdict
 from clwl_spark.analyses.review.blame import Blame
 from clwl_spark.analyses.review.edits import Edit, edits_between
-from clwl_spark.analyses.review.flows import FlowReview, source_concerns
+from clwl_spark.analyses.review.flows import FlowReview, outside_sender_findings
 from clwl_spark.analyses.review.order import StepCheck
-from clwl_spark.analyses.review.result import Acceptance, Kind, Review, concern
-from clwl_spark.analyses.review.scripts import back_out, resets
-from clwl_spark.analyses.review.statements import Key, Statement
+from clwl_spark.analyses.review.result import Acceptance, Kind, Review, change_finding
+from clwl_spark.analyses.review.scripts import build_back_out, reset_attribute_findings
+from clwl_spark.analyses.review.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.analyses.review.unproven import UnprovenChanges
-from clwl_spark.checks.findings import Cause, Finding, rank
+from clwl_spark.checks.findings import Cause, Finding, finding_sort_key
 from clwl_spark.checks.gates.evaluate import quarantine_findings
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.compare import Comparison
+from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Network, entry_points
-from clwl_spark.paths.verdicts import Verdict, assumption_of
+from clwl_spark.paths.verdicts import Verdict, describe_assumptions
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _SMALL_ESTATE: Final = 150_000
 """Up to this product of queues and queue managers, old problems are counted in every flow."""
@@ -40,7 +40,7 @@ _OUT_OF_SCOPE: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
+class ReviewedChange:
     """The networks before and after a change, and what reading the change found.
 
     Attributes:
@@ -56,12 +56,12 @@ class Change:
 
     before: Network
     after: Network
-    statements: Sequence[Statement] = ()
+    statements: Sequence[ScriptStatement] = ()
     concerns: Sequence[Finding] = ()
     is_scripted: bool = False
     notes: Sequence[str] = ()
     rejects: tuple[Sequence[Reject], Sequence[Reject]] = ((), ())
-    existing: Mapping[Key, Statement] = field(default_factory=dict)
+    existing: Mapping[QmgrObjectKey, ScriptStatement] = field(default_factory=dict)
     is_quarantined: bool = False
     new_qmgrs: frozenset[str] = frozenset()
 
@@ -74,7 +74,7 @@ class Criteria:
     can only add information. `checks_order` examines the states between a script's commands.
     """
 
-    ladder: RuleSet = field(default_factory=RuleSet)
+    rule_set: RuleSet = field(default_factory=RuleSet)
     traffic: Mapping[Put, float] = field(default_factory=dict)
     acceptance: Acceptance = field(default_factory=Acceptance)
     assertions: Sequence[Assertion] = ()
@@ -85,7 +85,10 @@ class Criteria:
 
 
 def review_change(
-    change: Change, criteria: Criteria, effect: Effect | None = None, only: Comparison | None = None
+    change: ReviewedChange,
+    criteria: Criteria,
+    effect: Effect | None = None,
+    only: FlowComparison | None = None,
 ) -> Review:
     """Compare every flow that the change can affect, and check its channels, commands and result.
 
@@ -94,7 +97,7 @@ def review_change(
     before, after, traffic = change.before, change.after, criteria.traffic
     sides, acceptance = (before.snapshot, after.snapshot), criteria.acceptance
     edits = edits_between(*sides, change.statements, is_scripted=change.is_scripted)
-    effect = effect or Effect(Paths(before, criteria.ladder), after)
+    effect = effect or Effect(Paths(before, criteria.rule_set), after)
     is_small = not criteria.only_verdict and (
         len(before.defined) * before.snapshot.select(QUEUES.name).num_rows <= _SMALL_ESTATE
     )
@@ -107,7 +110,7 @@ def review_change(
     flows = FlowReview(effect, blame, acceptance, senders, not criteria.only_verdict)
     concerns = [*flows.concerns(comparison.changes), *change.concerns]
     if only is None:
-        concerns += source_concerns(
+        concerns += outside_sender_findings(
             effect, comparison.changes, change.statements, blame, acceptance
         )
         concerns += _lost_repositories(after, edits, acceptance)
@@ -125,28 +128,28 @@ def review_change(
         unused,
     )
     concerns += [*unproven.concerns(acceptance, concerns)]
-    concerns += resets(edits) if change.is_scripted else ()
+    concerns += reset_attribute_findings(edits) if change.is_scripted else ()
     if change.is_scripted and criteria.checks_order and only is None:
         steps = StepCheck(effect, change.statements, edits, comparison.changes, traffic, acceptance)
         concerns += steps.concerns()
-    assumption = assumption_of(x.after for x in comparison.changes if x.is_changed)
+    assumption = describe_assumptions(x.after for x in comparison.changes if x.is_changed)
     as_new = unused and (
-        f"Treated as new, with no applications yet: {listed(unused)}. If such a queue manager "
+        f"Treated as new, with no applications yet: {join_names(unused)}. If such a queue manager "
         "already runs, commit its current definitions first."
     )
     return Review(
-        sorted(concerns, key=rank),
+        sorted(concerns, key=finding_sort_key),
         [*dict.fromkeys(x.cause for x in edits if not x.is_status or x.statements)],
         comparison.changes,
         len({(x.ending.owner, x.ending.object) for x in comparison.old_problems}),
         is_small,
         [*change.notes, *filter(None, [as_new or None, assumption]), _OUT_OF_SCOPE],
-        back_out(*sides, edits, change.statements) if criteria.wants_back_out else None,
+        build_back_out(*sides, edits, change.statements) if criteria.wants_back_out else None,
         criteria.allow_unknown,
     )
 
 
-def _unused_qmgrs(change: Change, comparison: Comparison) -> frozenset[str]:
+def _unused_qmgrs(change: ReviewedChange, comparison: FlowComparison) -> frozenset[str]:
     """Return the new queue managers that join no earlier one's cluster or flows."""
     new, snapshot = change.new_qmgrs, change.after.snapshot
     if not new:
@@ -173,12 +176,12 @@ def _lost_repositories(
         members = after.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
         left = {x[c.QMGR] for x in members if x[c.QMTYPE] == QmType.REPOS}
         if len(left) == 1:
-            text = f"{listed(left)} is now the only full repository of {cluster}"
-            yield concern(Kind.SINGLE_POINT, Verdict.OK, text, causes)
+            text = f"{join_names(left)} is now the only full repository of {cluster}"
+            yield change_finding(Kind.SINGLE_POINT, Verdict.OK, text, causes)
         elif members and not left:
             text = f"no full repository of {cluster} remains, so only cached names can be opened"
             accepted = acceptance.covers(Put("", cluster))
-            yield concern(
+            yield change_finding(
                 Kind.UNCONFIRMED,
                 Verdict.UNKNOWN,
                 text,
@@ -188,13 +191,17 @@ def _lost_repositories(
             )
 
 
-def _failing_assertions(change: Change, criteria: Criteria) -> Iterator[Finding]:
+def _failing_assertions(change: ReviewedChange, criteria: Criteria) -> Iterator[Finding]:
     """Yield a finding for each assertion that fails after the change. Only a new one is harm."""
     if not criteria.assertions:
         return
-    results = judge(criteria.assertions, SnapshotAnswers(change.after, criteria.ladder)).results
+    results = evaluate_assertions(
+        criteria.assertions, SnapshotAnswers(change.after, criteria.rule_set)
+    ).results
     failing = [x for x in results if x.verdict != AssertionVerdict.PASSED]
-    earlier = judge([x.assertion for x in failing], SnapshotAnswers(change.before, criteria.ladder))
+    earlier = evaluate_assertions(
+        [x.assertion for x in failing], SnapshotAnswers(change.before, criteria.rule_set)
+    )
     for old, new in zip(earlier.results, failing, strict=True):
         verdict, state = Verdict.HARM, "now fails"
         if new.verdict == AssertionVerdict.ERROR:
@@ -203,13 +210,13 @@ def _failing_assertions(change: Change, criteria: Criteria) -> Iterator[Finding]
             verdict, state = Verdict.OK, "already failed before the change"
         rule = new.assertion
         cause = Cause("", rule.name, rule.file, rule.line)
-        yield concern(
+        yield change_finding(
             Kind.ASSERTION, verdict, f"assertion {rule.name} {state}: {new.said}", [cause]
         )
 
 
 def _failing_gates(
-    change: Change, edits: Sequence[Edit], acceptance: Acceptance
+    change: ReviewedChange, edits: Sequence[Edit], acceptance: Acceptance
 ) -> Iterator[Finding]:
     """Report why `clwl validate` would quarantine the result.
 
@@ -223,7 +230,7 @@ def _failing_gates(
             continue
         state = "already quarantines these definitions" if is_old else "would quarantine the result"
         causes = [y.cause for y in edits if y.name == x.object and not (is_old or y.is_status)]
-        yield concern(
+        yield change_finding(
             Kind.GATE,
             Verdict.UNKNOWN if is_old else Verdict.HARM,
             f"clwl validate {state}: {x.name} fails the gate {x.kind}. Expected: {x.summary}",
@@ -238,4 +245,4 @@ def _failing_gates(
     if change.is_quarantined and not failures:
         text = f"snapshot {change.after.snapshot_id} is quarantined"
         fix = "run clwl validate on it to see which gates fail"
-        yield concern(Kind.GATE, Verdict.UNKNOWN, text, fix=fix, confirm="clwl validate")
+        yield change_finding(Kind.GATE, Verdict.UNKNOWN, text, fix=fix, confirm="clwl validate")

@@ -11,16 +11,16 @@ from itertools import groupby
 from pathlib import PurePath
 from typing import Final
 
-from clwl_spark.analyses.review.edits import Edit, edits_between, state_of
-from clwl_spark.analyses.review.result import BackOut, Kind, concern
+from clwl_spark.analyses.review.edits import Edit, edits_between, object_state
+from clwl_spark.analyses.review.result import BackOut, Kind, change_finding
 from clwl_spark.analyses.review.statements import (
     UNNAMED,
-    Key,
-    Statement,
-    rejected,
+    QmgrObjectKey,
+    ScriptStatement,
+    rejected_finding,
     rejected_line,
     statements_in,
-    unreadable,
+    unreadable_finding,
 )
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.errors import InputError, did_you_mean
@@ -30,12 +30,12 @@ from clwl_spark.mq.passwords import MASK
 from clwl_spark.mq.read.base import initial_value
 from clwl_spark.mq.read.keywords import DEFAULT_OBJECTS
 from clwl_spark.mq.read.records import DisplayObject, Reject, RuleChange, Script
-from clwl_spark.mq.read.scan import scan
+from clwl_spark.mq.read.scan import scan_events
 from clwl_spark.mq.read.sections import Section
-from clwl_spark.mq.read.security import is_about, rule_name
-from clwl_spark.mq.read.state import gather
-from clwl_spark.mq.read.strict import ParsedCommand, conflicts
-from clwl_spark.mq.read.texts import FileReading, observer_of
+from clwl_spark.mq.read.security import applies_to_rule, rule_name
+from clwl_spark.mq.read.state import apply_sections
+from clwl_spark.mq.read.strict import ParsedCommand, attribute_conflicts
+from clwl_spark.mq.read.texts import FileReading, expand_observer
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.paths.changes.apply import apply_readings
 from clwl_spark.paths.changes.scope import changed_rows
@@ -43,8 +43,8 @@ from clwl_spark.paths.network import Network
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.snapshots.definitions import DEFINING_TABLES, ChangeScript, change_scripts
 from clwl_spark.snapshots.project import Entry
-from clwl_spark.snapshots.snapshot import Snapshot, among
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.snapshot import Snapshot, is_in
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import QUEUE_STATUS, TOPICS
 from clwl_spark.tables import columns as c
 
@@ -78,11 +78,11 @@ class Interpreter:
 
     network: Network
     warnings: list[Finding] = field(default_factory=list)
-    _changed: dict[Key, _Object | None] = field(default_factory=dict)
+    _changed: dict[QmgrObjectKey, _Object | None] = field(default_factory=dict)
     _rules: dict[str, set[str]] = field(default_factory=dict)
-    _emptied: set[Key] = field(default_factory=set)
+    _emptied: set[QmgrObjectKey] = field(default_factory=set)
 
-    def run(self, statement: Statement) -> str:
+    def run(self, statement: ScriptStatement) -> str:
         """Return why MQ would reject a command. If it would not, record the command's effect."""
         command, key = statement.parsed, statement.key
         if statement.rejection or statement.problem or command is None:
@@ -105,7 +105,7 @@ class Interpreter:
             self._changed[key] = new
         return ""
 
-    def impossible(self, statement: Statement, earlier: Network) -> str:
+    def rejection_in_result(self, statement: ScriptStatement, earlier: Network) -> str:
         """Return why MQ would reject one of the commands that the network was built from."""
         command, key = statement.parsed, statement.key
         is_defining = statement.is_stored and statement.words[0] in ("DEFINE", "ALTER")
@@ -115,19 +115,19 @@ class Interpreter:
         old = _stored_object(earlier, key) if command.verb == "ALTER" else None
         return next(self._broken_rules(key, command, old, new), "")
 
-    def _clear_queue(self, key: Key) -> str:
+    def _clear_queue(self, key: QmgrObjectKey) -> str:
         """Record a CLEAR or MOVE of a queue, or return why MQ would reject it."""
         if (queue := self._look_up(key)) and queue.subtype not in ("", "QLOCAL"):
             return f"it is a {queue.subtype}, not a QLOCAL"
         self._emptied.add(key)
         return ""
 
-    def _look_up(self, key: Key) -> _Object | None:
+    def _look_up(self, key: QmgrObjectKey) -> _Object | None:
         """Return an object as the commands so far have left it; None if it does not exist."""
         return self._changed[key] if key in self._changed else _stored_object(self.network, key)
 
     def _existence_conflict(
-        self, statement: Statement, command: ParsedCommand, old: _Object | None
+        self, statement: ScriptStatement, command: ParsedCommand, old: _Object | None
     ) -> str:
         """Return why a command fails on an object that exists, is missing or has another type."""
         qmgr, kind, name = key = statement.key
@@ -145,10 +145,12 @@ class Interpreter:
                 return MISSING
             if command.verb == "DELETE":
                 why = f"the definitions of {qmgr} are incomplete, and lack {name}"
-                self.warnings.append(unreadable(statement, why))
+                self.warnings.append(unreadable_finding(statement, why))
         return ""
 
-    def _define_conflict(self, key: Key, command: ParsedCommand, old: _Object | None) -> str:
+    def _define_conflict(
+        self, key: QmgrObjectKey, command: ParsedCommand, old: _Object | None
+    ) -> str:
         """Return why MQ would reject a DEFINE: a wrong LIKE, no topic, or a missing REPLACE."""
         values, subtype = command.values, _stored_type(command)
         model = self._look_up((*key[:2], values["LIKE"])) if values.get("LIKE") else None
@@ -160,7 +162,9 @@ class Interpreter:
         is_same = _is_group(old.values) == _is_group(values)
         return EXISTS if is_same and "REPLACE" not in values else ""
 
-    def _object_after(self, key: Key, command: ParsedCommand, old: _Object | None) -> _Object:
+    def _object_after(
+        self, key: QmgrObjectKey, command: ParsedCommand, old: _Object | None
+    ) -> _Object:
         """Return an object as a DEFINE or ALTER leaves it."""
         subtype, values = _stored_type(command), command.values
         if command.verb == "ALTER":
@@ -174,13 +178,13 @@ class Interpreter:
         return _Object(subtype, initial | {**(model.values if model else {}), **values})
 
     def _broken_rules(
-        self, key: Key, command: ParsedCommand, old: _Object | None, new: _Object
+        self, key: QmgrObjectKey, command: ParsedCommand, old: _Object | None, new: _Object
     ) -> Iterator[str]:
         """Yield MQ's rules on attribute values that a DEFINE or ALTER newly breaks."""
 
         def broken(x: _Object) -> Iterator[str]:
             either = {"CLUSTER": x.values[_SOME_CLUSTER]} if _SOME_CLUSTER in x.values else {}
-            return conflicts(key[2], {**x.values, **either})
+            return attribute_conflicts(key[2], {**x.values, **either})
 
         # A conflict that the definitions already have is not the fault of this command.
         yield from (x for x in broken(new) if not old or x not in [*broken(old)])
@@ -201,10 +205,10 @@ class Interpreter:
         if is_new_topic and (other := self._topic_with_string(key, new.values.get("TOPICSTR", ""))):
             yield f"topic {other} already has this topic string"
 
-    def _topic_with_string(self, key: Key, string: str) -> str:
+    def _topic_with_string(self, key: QmgrObjectKey, string: str) -> str:
         """Return another topic object on the queue manager with this topic string, or ''."""
         rows = self.network.rows(TOPICS, key[0], c.TOPICSTR, string)
-        names = {x[c.TOPIC] for x in rows if x[c.OBSERVER] == EVERYBODY}
+        names = {x[c.TOPIC] for x in rows if x[c.OBSERVER] == DEFAULT_OBSERVER}
         names |= {x[2] for x in self._changed if x[:2] == key[:2]}
         for name in sorted(names - {key[2]}) if string else ():
             other = self._look_up((*key[:2], name))
@@ -223,20 +227,24 @@ class Interpreter:
         if rule.action == "ADD" and rule.type.endswith("MAP") and rule_name(rule) in rules:
             return SAME_RULE
         if rule.action.startswith("REMOVE"):
-            self._rules[qmgr] = {x for x in rules if not is_about(rule, x)}
+            self._rules[qmgr] = {x for x in rules if not applies_to_rule(rule, x)}
         else:
             rules.add(rule_name(rule))
         return ""
 
-    def _warn_of_platform(self, x: Statement, command: ParsedCommand, old: _Object | None) -> None:
+    def _warn_of_platform(
+        self, x: ScriptStatement, command: ParsedCommand, old: _Object | None
+    ) -> None:
         """Warn if CHLTYPE does not follow a channel's name, which only z/OS allows."""
         if command.kind == "channel" and command.verb != "DELETE" and not _TYPE_FIRST.match(x.text):
             qmgr = self._look_up((x.qmgr, "qmgr", ""))
             if _ZOS_KEYWORDS.isdisjoint(y for z in (command, old, qmgr) if z for y in z.values):
                 why = "except on z/OS, CHLTYPE must come directly after the channel's name"
-                self.warnings.append(unreadable(x, why))
+                self.warnings.append(unreadable_finding(x, why))
 
-    def _warn_if_in_use(self, x: Statement, command: ParsedCommand, old: _Object | None) -> None:
+    def _warn_if_in_use(
+        self, x: ScriptStatement, command: ParsedCommand, old: _Object | None
+    ) -> None:
         """Warn of a command that the captured status would block. It may be different by then."""
         if command.word != "QLOCAL" or not old:
             return
@@ -249,23 +257,25 @@ class Interpreter:
         in_use = " ".join(f"{y.upper()}({status[y]})" for y in columns if status.get(y))
         if is_blocked and in_use:
             text = f"MQ rejects {what} of {command.name} while it still has {in_use}"
-            self.warnings.append(concern(Kind.REJECTED, Verdict.OK, text, [x.cause]))
+            self.warnings.append(change_finding(Kind.REJECTED, Verdict.OK, text, [x.cause]))
 
 
 def with_rejections(
-    unread: Sequence[Finding], before: Network, after: Network, changed: Sequence[Statement]
+    unread: Sequence[Finding], before: Network, after: Network, changed: Sequence[ScriptStatement]
 ) -> list[Finding]:
     """Report the new commands of two versions that MQ rejects, and the other unreadable lines."""
     later = Interpreter(after)
     added = (x for x in changed if not x.is_removed)
-    found = [rejected(x, why) for x in added if (why := later.impossible(x, before))]
+    found = [
+        rejected_finding(x, why) for x in added if (why := later.rejection_in_result(x, before))
+    ]
     causes = {x.causes[0] for x in found}
     return [*found, *(x for x in unread if causes.isdisjoint(x.causes))]
 
 
-def _stored_object(network: Network, key: Key) -> _Object | None:
+def _stored_object(network: Network, key: QmgrObjectKey) -> _Object | None:
     """Return an object's type and known attributes in a snapshot; None if it does not exist."""
-    state = state_of(network, key)
+    state = object_state(network, key)
     if state is None:
         return None
     values = {x: state.get(x) for x in {*state.values, *state.stated & {*_INITIAL, "TOPICSTR"}}}
@@ -344,22 +354,22 @@ class ScriptRun:
     """The snapshot after some scripts, the commands that ran, and the concerns about the others."""
 
     snapshot: Snapshot
-    statements: Sequence[Statement]
+    statements: Sequence[ScriptStatement]
     concerns: Sequence[Finding]
 
 
 def read_scripts(
     network: Network, texts: Mapping[str, str], observer: str | None
-) -> tuple[list[Statement], list[Reject]]:
+) -> tuple[list[ScriptStatement], list[Reject]]:
     """Return the commands of scripts, given by file name, and the lines that cannot be read."""
-    statements: list[Statement] = []
+    statements: list[ScriptStatement] = []
     rejects: list[Reject] = []
     for file, text in texts.items():
         found, refused = statements_in(text, file)
         stated = () if observer or not isinstance(texts, Scripts) else texts.entries[file].qmgrs
         placed = (replace(x, qmgr=y) if x.qmgr == UNNAMED else x for y in stated for x in found)
         statements += dict.fromkeys(placed) or _assign_qmgr(
-            found, network.defined, observer_of(observer, file)
+            found, network.defined, expand_observer(observer, file)
         )
         rejects += refused
     return statements, rejects
@@ -373,31 +383,33 @@ def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None
     """
     statements, rejects = read_scripts(network, texts, observer)
     for file in texts.keys() - {x.file for x in statements}:
-        if any(isinstance(x, DisplayObject) for x in scan(texts[file])):
+        if any(isinstance(x, DisplayObject) for x in scan_events(texts[file])):
             raise InputError(f"{file} is DISPLAY output, not a script; add it to the definitions")
     _check_qmgrs(statements, network.defined)
     run = run_statements(network, statements, rejects)
     used = {x.file for x in statements} | {x.file for x in rejects}
     empty = [x for x in texts if x not in used and lacks_commands(texts[x], or_comments=not used)]
-    return replace(run, concerns=[*run.concerns, *map(without_commands, empty)])
+    return replace(run, concerns=[*run.concerns, *map(no_commands_finding, empty)])
 
 
 def lacks_commands(text: str, *, or_comments: bool = False) -> bool:
     """Return whether a script has text, such as an error log, but no command or definition."""
-    events = [*scan(text)] if text.strip() else []
+    events = [*scan_events(text)] if text.strip() else []
     has_text = bool(events or (or_comments and text.strip()))
     return has_text and not any(isinstance(x, Script | DisplayObject) for x in events)
 
 
-def without_commands(file: str) -> Finding:
+def no_commands_finding(file: str) -> Finding:
     """Build the finding for a script in which no command was read."""
     text, fix = f"no MQSC command was read in {file}", "check that this is the right file"
-    return concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [Cause("", "no command", file)], fix=fix)
+    return change_finding(
+        Kind.UNREADABLE, Verdict.UNKNOWN, text, [Cause("", "no command", file)], fix=fix
+    )
 
 
 def run_statements(
     network: Network,
-    statements: Sequence[Statement],
+    statements: Sequence[ScriptStatement],
     rejects: Sequence[Reject] = (),
     result: Snapshot | None = None,
 ) -> ScriptRun:
@@ -406,7 +418,7 @@ def run_statements(
     failures = {x: why for x in statements if (why := objects.run(x))}
     tried = [x for x in statements if x.qmgr and x.action and x not in failures]
     snapshot, refused = (
-        (result, []) if result and not failures else applied(network.snapshot, tried)
+        (result, []) if result and not failures else apply_statements(network.snapshot, tried)
     )
     reasons = {(x.file, x.line): x for x in (*rejects, *refused)}
     ran = [x for x in tried if (x.file, x.line) not in reasons]
@@ -414,26 +426,28 @@ def run_statements(
     for x in statements:
         reject = reasons.pop((x.file, x.line), None)
         if x not in failures and (why := reject.reason if reject else x.problem):
-            concerns.append(unreadable(x, why))
-    concerns += (unreadable(rejected_line(x), x.reason) for x in reasons.values())
+            concerns.append(unreadable_finding(x, why))
+    concerns += (unreadable_finding(rejected_line(x), x.reason) for x in reasons.values())
     return ScriptRun(snapshot, ran, concerns)
 
 
-def applied(snapshot: Snapshot, statements: Iterable[Statement]) -> tuple[Snapshot, list[Reject]]:
+def apply_statements(
+    snapshot: Snapshot, statements: Iterable[ScriptStatement]
+) -> tuple[Snapshot, list[Reject]]:
     """Return the snapshot after some commands, and those of them that could not be applied."""
     readings = []
     for (file, qmgr), group in groupby(statements, key=lambda x: (x.file, x.qmgr)):
         events = tuple(
             Script(x.line, x.text, x.action.partition(" ")[0], cut=x.is_cut) for x in group
         )
-        states, rejects = gather([Section(qmgr, "", events)], file)
+        states, rejects = apply_sections([Section(qmgr, "", events)], file)
         readings.append(FileReading(file, tuple(states), tuple(rejects)))
     return apply_readings(snapshot, readings) if readings else (snapshot, [])
 
 
 def _assign_qmgr(
-    statements: Sequence[Statement], qmgrs: Collection[str], observer: str | None
-) -> list[Statement]:
+    statements: Sequence[ScriptStatement], qmgrs: Collection[str], observer: str | None
+) -> list[ScriptStatement]:
     """Give commands their queue manager: the observer, or else the one in the file's path."""
     if not statements:
         return []
@@ -453,7 +467,7 @@ def _assign_qmgr(
     ]
 
 
-def _check_qmgrs(statements: Sequence[Statement], qmgrs: Collection[str]) -> None:
+def _check_qmgrs(statements: Sequence[ScriptStatement], qmgrs: Collection[str]) -> None:
     """Fail on an unknown queue manager, unless its script defines a channel named after it."""
     new = {
         x.qmgr
@@ -468,11 +482,11 @@ def _check_qmgrs(statements: Sequence[Statement], qmgrs: Collection[str]) -> Non
 
 
 def _rejection_findings(
-    snapshot: Snapshot, failures: Mapping[Statement, str], ran: Sequence[Statement]
+    snapshot: Snapshot, failures: Mapping[ScriptStatement, str], ran: Sequence[ScriptStatement]
 ) -> Iterator[Finding]:
     """Yield findings for rejected commands. One is harmless if the result is as it intends."""
     repeated = {x: y for x, why in failures.items() if (y := _with_replace(x, why))}
-    forced, _ = applied(snapshot, repeated.values())
+    forced, _ = apply_statements(snapshot, repeated.values())
     differing = {(x.qmgr, x.kind, x.name): {*x.keywords} for x in edits_between(snapshot, forced)}
     defined = {x.key for x in ran if x.command and x.command.verb == "DEFINE"}
     for x, why in failures.items():
@@ -481,16 +495,16 @@ def _rejection_findings(
         if why == SAME_RULE and x.rule:
             is_redundant = (x.qmgr, CHLAUTH, rule_name(x.rule)) not in differing
         if why != MISSING or not re.search(r"(?i)\bIGNSTATE\s*\(\s*YES", x.text):
-            yield rejected(x, why, Verdict.OK if is_redundant else Verdict.HARM)
+            yield rejected_finding(x, why, Verdict.OK if is_redundant else Verdict.HARM)
 
 
-def _with_replace(statement: Statement, why: str) -> Statement | None:
+def _with_replace(statement: ScriptStatement, why: str) -> ScriptStatement | None:
     """Return a command that failed because its object exists, in the form that replaces it."""
     option = {EXISTS: "REPLACE", SAME_RULE: "ACTION(REPLACE)"}.get(why)
     return replace(statement, text=f"{statement.text.rstrip('; ')} {option}") if option else None
 
 
-def resets(edits: Iterable[Edit]) -> Iterator[Finding]:
+def reset_attribute_findings(edits: Iterable[Edit]) -> Iterator[Finding]:
     """Yield findings for attributes that change only because a new DEFINE omits them."""
     for edit in edits:
         statements = [x for x in edit.statements if x.key[1] == edit.kind]
@@ -504,11 +518,13 @@ def resets(edits: Iterable[Edit]) -> Iterator[Finding]:
         if lost := " ".join(edit.old.text(x) for x in edit.keywords if x not in stated):
             text = f"{edit.name} on {edit.qmgr} loses {lost}, which the new definition omits"
             fix = "use ALTER, or repeat these attributes"
-            yield concern(Kind.RESET, Verdict.OK, text, [statements[defines[-1]].cause], fix=fix)
+            yield change_finding(
+                Kind.RESET, Verdict.OK, text, [statements[defines[-1]].cause], fix=fix
+            )
 
 
-def back_out(
-    before: Snapshot, after: Snapshot, edits: Sequence[Edit], changed: Sequence[Statement]
+def build_back_out(
+    before: Snapshot, after: Snapshot, edits: Sequence[Edit], changed: Sequence[ScriptStatement]
 ) -> BackOut:
     """Build the MQSC that undoes a change, and verify it by running it on the change's result.
 
@@ -545,7 +561,9 @@ def back_out(
     return BackOut(texts, [*remaining, *failures, *notes], not (remaining or failures))
 
 
-def _restore_channels(scripts: dict[str, ChangeScript], edits: Sequence[Edit]) -> Iterator[Key]:
+def _restore_channels(
+    scripts: dict[str, ChangeScript], edits: Sequence[Edit]
+) -> Iterator[QmgrObjectKey]:
     """Add the commands that stop and start channels again, and yield those channels."""
     new = {(x.qmgr, x.kind, x.name) for x in edits if x.old is None}
     for edit in (x for x in edits if x.kind == "chstatus" and x.statements):
@@ -558,8 +576,8 @@ def _restore_channels(scripts: dict[str, ChangeScript], edits: Sequence[Edit]) -
 
 
 def _restore_listeners(
-    scripts: dict[str, ChangeScript], edits: Sequence[Edit], changed: Sequence[Statement]
-) -> Iterator[Key]:
+    scripts: dict[str, ChangeScript], edits: Sequence[Edit], changed: Sequence[ScriptStatement]
+) -> Iterator[QmgrObjectKey]:
     """Add the commands that stop and start listeners again, and yield those listeners.
 
     MQ does not delete a listener that is running.
@@ -585,7 +603,7 @@ def _restoring_scripts(current: Snapshot, target: Snapshot) -> dict[str, ChangeS
     qmgrs = {x.versions[0][c.QMGR] for x in changed_rows(target, current, DEFINING_TABLES)}
     rows = (
         {
-            x: side.select(x, lambda col: among(col(c.QMGR), qmgrs)).to_pylist()
+            x: side.select(x, lambda col: is_in(col(c.QMGR), qmgrs)).to_pylist()
             for x in DEFINING_TABLES
         }
         for side in (current, target)
@@ -594,7 +612,7 @@ def _restoring_scripts(current: Snapshot, target: Snapshot) -> dict[str, ChangeS
 
 
 def _back_out_limits(
-    statement: Statement, before: Network, changed: Sequence[Statement]
+    statement: ScriptStatement, before: Network, changed: Sequence[ScriptStatement]
 ) -> Iterator[str]:
     """Yield a sentence for each effect of a command that a back-out cannot undo."""
     where = statement.cause.location
@@ -610,11 +628,13 @@ def _back_out_limits(
         yield f"{where} is not undone: {statement.cause.command}"
 
 
-def _overwrites_secret(statement: Statement, before: Network, changed: Sequence[Statement]) -> bool:
+def _overwrites_secret(
+    statement: ScriptStatement, before: Network, changed: Sequence[ScriptStatement]
+) -> bool:
     """Return whether a command may replace one secret with another, which snapshots cannot show."""
     kept = statement.command.kept if statement.command and not statement.is_removed else {}
     secrets = {x[1:] for x, value in kept.items() if value == MASK}
-    if not secrets or (old := state_of(before, statement.key)) is None:
+    if not secrets or (old := object_state(before, statement.key)) is None:
         return False
     earlier = [x.parameters for x in changed if x.is_removed and x.key == statement.key]
     return any(

@@ -7,38 +7,44 @@ from functools import cached_property
 from pathlib import PurePath
 from typing import Final
 
-from clwl_spark.analyses.review.result import Kind, concern
+from clwl_spark.analyses.review.result import Kind, change_finding
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.mq import syntax
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.keywords import ABBREVIATIONS, ENDS, OBJECTS
-from clwl_spark.mq.read.mqsc import Command, attributes_behind, command_words, is_mqs_command, parse
+from clwl_spark.mq.read.mqsc import (
+    Command,
+    is_mqsc_command,
+    parse_command,
+    parse_raw_attributes,
+    verb_and_object_type,
+)
 from clwl_spark.mq.read.records import (
     AuthorityChange,
     DisplayObject,
     OtherLine,
-    PieceRefusedError,
     Reject,
     RuleChange,
     Script,
     SessionStart,
+    StatementError,
 )
-from clwl_spark.mq.read.scan import scan
+from clwl_spark.mq.read.scan import scan_events
 from clwl_spark.mq.read.sections import read_sections
 from clwl_spark.mq.read.security import (
-    commanded,
-    commanded_rule,
     is_authority_command,
     is_rule_command,
+    parse_authority_command,
+    parse_rule_command,
 )
 from clwl_spark.mq.read.state import OPERATING
-from clwl_spark.mq.read.strict import ParsedCommand, parsed, rejection
+from clwl_spark.mq.read.strict import ParsedCommand, rejection_reason, split_command
 from clwl_spark.paths.verdicts import Verdict
 
 UNNAMED: Final = "%"
 """The queue manager of commands whose file does not name one."""
 
-Key = tuple[str, str, str]
+QmgrObjectKey = tuple[str, str, str]
 """Queue manager, kind and name of an object. A queue manager's own name is blank."""
 
 _MQSC_SUFFIXES: Final = (".mqsc", ".mqs", ".tst")
@@ -49,7 +55,7 @@ _MAX_COMMAND_LENGTH: Final = 200
 
 
 @dataclass(frozen=True)
-class Statement:
+class ScriptStatement:
     """One command with its continuation lines joined, or a line that should have been one.
 
     Attributes:
@@ -68,24 +74,24 @@ class Statement:
     @cached_property
     def command(self) -> Command | None:
         """The command as ingest parses it; None unless it is valid and about a stored object."""
-        with suppress(PieceRefusedError):
-            return parse(self.text.replace("+QMNAME+", self.qmgr), lenient=True)
+        with suppress(StatementError):
+            return parse_command(self.text.replace("+QMNAME+", self.qmgr), lenient=True)
         return None
 
     @property
     def parsed(self) -> ParsedCommand | None:
         """The command as the strict parser reads it, for any verb and object; None if malformed."""
-        return parsed(self.text)
+        return split_command(self.text)
 
     @cached_property
     def rejection(self) -> str:
         """Why any queue manager would reject it; blank if no rule says so."""
-        return rejection(self.text) if self.qmgr and not self.is_cut else ""
+        return rejection_reason(self.text) if self.qmgr and not self.is_cut else ""
 
     @cached_property
     def action(self) -> str:
         """Its verb and object type, such as SET CHLAUTH; blank if it is not MQSC."""
-        return " ".join(command_words(self.text)).strip()
+        return " ".join(verb_and_object_type(self.text)).strip()
 
     @property
     def words(self) -> tuple[str, str]:
@@ -97,29 +103,31 @@ class Statement:
     def parameters(self) -> dict[str, str]:
         """Its keywords with their values as written, for any type of object."""
         word, text = self.action.partition(" ")[2], self.text.split(maxsplit=1)[-1]
-        with suppress(PieceRefusedError):
+        with suppress(StatementError):
             # The object type and its name read like one more attribute.
-            return {x: y for x, y in attributes_behind(f"SET QMGR {text}").items() if x != word}
+            return {x: y for x, y in parse_raw_attributes(f"SET QMGR {text}").items() if x != word}
         return {"its attributes": self.text}
 
     @property
     def authorities(self) -> list[AuthorityChange]:
         """The records that it changes, if it is a valid SET or DELETE AUTHREC."""
-        with suppress(PieceRefusedError):
+        with suppress(StatementError):
             if is_authority_command(self.text):
-                return commanded(Script(self.line, self.text, self.words[0], cut=self.is_cut))
+                return parse_authority_command(
+                    Script(self.line, self.text, self.words[0], cut=self.is_cut)
+                )
         return []
 
     @cached_property
     def rule(self) -> RuleChange | None:
         """The CHLAUTH rule that it changes; None unless it is a valid SET CHLAUTH."""
-        with suppress(PieceRefusedError):
+        with suppress(StatementError):
             if is_rule_command(self.text):
-                return commanded_rule(Script(self.line, self.text, "SET", cut=self.is_cut))
+                return parse_rule_command(Script(self.line, self.text, "SET", cut=self.is_cut))
         return None
 
     @cached_property
-    def key(self) -> Key:
+    def key(self) -> QmgrObjectKey:
         """The queue manager, kind and name of the object that the command is about."""
         if command := self.command:
             is_membership = command.verb in ("SUSPEND", "RESUME")
@@ -177,9 +185,9 @@ def is_mqsc_file(name: str) -> bool:
     return not {*PurePath(name.lower()).suffixes}.isdisjoint(_MQSC_SUFFIXES)
 
 
-def statements_in(text: str, file: str) -> tuple[list[Statement], list[Reject]]:
+def statements_in(text: str, file: str) -> tuple[list[ScriptStatement], list[Reject]]:
     """Return a file's commands, other than DISPLAY, and the lines that ingest rejects outright."""
-    events = [*scan(text)] if text.strip() else []
+    events = [*scan_events(text)] if text.strip() else []
     sections, rejects = read_sections(events, file, UNNAMED)
     qmgrs = {id(event): x.qmgr for x in sections for event in x.events}
     # Logs, shell scripts and YAML have other text between their commands.
@@ -191,27 +199,29 @@ def statements_in(text: str, file: str) -> tuple[list[Statement], list[Reject]]:
     found = []
     for x in events:
         if isinstance(x, OtherLine) and is_pure and not x.text.lstrip().startswith("#"):
-            found += [Statement("", x.text, file, x.line)] if x.text.strip("; \t\x1a") else []
+            found += [ScriptStatement("", x.text, file, x.line)] if x.text.strip("; \t\x1a") else []
         elif isinstance(x, Script) and x.verb.rstrip(";") not in _WITHOUT_EFFECT:
             qmgr = qmgrs.get(id(x), "")
-            if (is_pure or is_mqs_command(x.text)) and (qmgr or not is_log):
-                found.append(Statement(qmgr, x.text, file, x.line, x.cut))
+            if (is_pure or is_mqsc_command(x.text)) and (qmgr or not is_log):
+                found.append(ScriptStatement(qmgr, x.text, file, x.line, x.cut))
     return found, rejects
 
 
-def unreadable(statement: Statement, reason: str) -> Finding:
+def unreadable_finding(statement: ScriptStatement, reason: str) -> Finding:
     """Build the finding for a changed line whose effect is not known."""
     text = f"{statement.cause.location} could not be read: {reason}"
-    return concern(Kind.UNREADABLE, Verdict.UNKNOWN, text, [statement.cause])
+    return change_finding(Kind.UNREADABLE, Verdict.UNKNOWN, text, [statement.cause])
 
 
-def rejected(statement: Statement, reason: str, verdict: Verdict = Verdict.HARM) -> Finding:
+def rejected_finding(
+    statement: ScriptStatement, reason: str, verdict: Verdict = Verdict.HARM
+) -> Finding:
     """Build the finding for a command that MQ would reject."""
     name = statement.parsed.name if statement.parsed else ""
     text = f"MQ would reject {statement.action}{f'({name})' if name else ''} on {statement.qmgr}"
-    return concern(Kind.REJECTED, verdict, f"{text}: {reason}", [statement.cause])
+    return change_finding(Kind.REJECTED, verdict, f"{text}: {reason}", [statement.cause])
 
 
-def rejected_line(reject: Reject) -> Statement:
+def rejected_line(reject: Reject) -> ScriptStatement:
     """Return the statement that stands for a rejected record."""
-    return Statement("", reject.text, reject.file, reject.line)
+    return ScriptStatement("", reject.text, reject.file, reject.line)

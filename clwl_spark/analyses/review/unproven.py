@@ -11,28 +11,28 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Final, NamedTuple
 
-from clwl_spark.analyses.review.edits import AUTHREC, AuthorityEdit, Edit, State
-from clwl_spark.analyses.review.result import Acceptance, Kind, concern
-from clwl_spark.analyses.review.statements import UNNAMED, Key, Statement
+from clwl_spark.analyses.review.edits import AUTHREC, AuthorityEdit, Edit, ObjectState
+from clwl_spark.analyses.review.result import Acceptance, Kind, change_finding
+from clwl_spark.analyses.review.statements import UNNAMED, QmgrObjectKey, ScriptStatement
 from clwl_spark.checks.findings import Cause, Finding
-from clwl_spark.mq.algorithm.authority import deciding, fits
+from clwl_spark.mq.algorithm.authority import most_specific_profile, profile_matches
 from clwl_spark.mq.attributes import (
     UNSTATED,
     Alteration,
     Declaration,
     Risk,
+    attribute_declaration,
     command_declaration,
-    declaration_of,
-    effective,
+    effective_value,
 )
 from clwl_spark.mq.read.base import initial_value
 from clwl_spark.mq.read.keywords import DEFAULT_OBJECTS
 from clwl_spark.mq.read.records import AuthorityKey
-from clwl_spark.mq.syntax import named
+from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import QmType, QueueType, StreamQuality, Usage
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.mqsc import SENDING
-from clwl_spark.paths.changes.scope import scope_through
+from clwl_spark.paths.changes.scope import puts_through
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
@@ -50,14 +50,14 @@ from clwl_spark.tables import (
     SUBSCRIPTIONS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 _SYSTEM: Final = "SYSTEM."
 _TEMPLATES: Final = {name for (_, subtype), name in DEFAULT_OBJECTS.items() if subtype != "QMODEL"}
 """They only supply the attributes of later DEFINE commands."""
 _ADMINISTRATIVE: Final = frozenset({"ALLADM", "CHG", "CLR", "CRT", "CTRL", "CTRLX", "DLT", "DSP"})
 _NO_ATTRIBUTES: Final = frozenset({"CHLTYPE", "FORCE", "IGNSTATE", "NOREPLACE", "REPLACE"})
-_UNSEEN: Final = declaration_of("queue", "PUT").danger
+_UNSEEN: Final = attribute_declaration("queue", "PUT").danger
 _NO_REPOSITORY: Final = "it needs a manually defined CLUSSDR to exchange updates with a repository"
 _DROPPED: Final = "clwl does not apply it, and MQ may reject the whole command"
 _WHO_USES: Final = {
@@ -76,7 +76,7 @@ _WHO_USES: Final = {
 class _Doubt(NamedTuple):
     """An unproven change of one object. `what` is a noun phrase without the queue manager."""
 
-    key: Key
+    key: QmgrObjectKey
     what: str
     danger: str
     confirm: str
@@ -97,9 +97,9 @@ class UnprovenChanges:
     effect: Effect
     flows: Sequence[FlowChange]
     edits: Sequence[Edit]
-    statements: Sequence[Statement]
+    statements: Sequence[ScriptStatement]
     is_scripted: bool
-    existing: Mapping[Key, Statement]
+    existing: Mapping[QmgrObjectKey, ScriptStatement]
     only_these_flows: bool = False
     unused: frozenset[str] = frozenset()
 
@@ -120,9 +120,9 @@ class UnprovenChanges:
                 groups[name, x.what, x.danger, x.confirm, accepted].append(x)
         for (name, what, danger, confirm, accepted), group in groups.items():
             qmgrs = {x.key[0] for x in group} - {UNNAMED}
-            where = f" on {listed(qmgrs)}" if qmgrs else ""
-            check = confirm.replace("{}", named(name)) + where
-            yield concern(
+            where = f" on {join_names(qmgrs)}" if qmgrs else ""
+            check = confirm.replace("{}", quote_name(name)) + where
+            yield change_finding(
                 Kind.NOT_CHECKED,
                 Verdict.UNKNOWN,
                 f"cannot confirm that {what}{where} is safe: {danger}",
@@ -146,7 +146,7 @@ class UnprovenChanges:
         if edit.kind not in _WHO_USES or edit.name in _TEMPLATES:
             return
         if new and not old and edit.qmgr not in self.unused and self._is_omitted(edit):
-            old = State(new.subtype)
+            old = ObjectState(new.subtype)
         if not old:
             yield from self._new_object_doubts(edit, edit.sides[0])
             return
@@ -176,7 +176,7 @@ class UnprovenChanges:
         is_own = edit.name.startswith(_SYSTEM) and edit.qmgr in self._before.defined
         return is_own and not self._before.queue(edit.qmgr, DEFAULT_OBJECTS["queue", "QLOCAL"])
 
-    def _new_object_doubts(self, edit: Edit, new: State) -> Iterator[_Doubt]:
+    def _new_object_doubts(self, edit: Edit, new: ObjectState) -> Iterator[_Doubt]:
         """Yield a doubt if a new queue or topic restricts flows that already exist."""
         if new.subtype == QueueType.QLOCAL:
             keywords = self._lower_limits(edit.qmgr, edit.name)
@@ -184,11 +184,11 @@ class UnprovenChanges:
             keywords = [
                 x
                 for x in edit.keywords
-                if declaration_of(edit.kind, x).overrides
+                if attribute_declaration(edit.kind, x).overrides
                 and new.get(x) not in ("YES", "ENABLED", "0")
                 and self._is_subscribed(new.get("TOPICSTR"))
             ]
-        risky = {x: declaration_of(edit.kind, x) for x in keywords}
+        risky = {x: attribute_declaration(edit.kind, x) for x in keywords}
         yield from _attribute_doubts(edit, risky, _WHO_USES[edit.kind])
 
     def _is_subscribed(self, topic: str) -> bool:
@@ -202,7 +202,7 @@ class UnprovenChanges:
 
         def limit(network: Network, queue: tuple[str, str], keyword: str) -> int:
             value = network.queue(*queue).get(keyword.lower())
-            return int(str(effective(QUEUES.name, keyword.lower(), value)))
+            return int(str(effective_value(QUEUES.name, keyword.lower(), value)))
 
         def is_lower(keyword: str, earlier: set[tuple[str, str]]) -> bool:
             lowest = min(limit(self._before, x, keyword) for x in earlier)
@@ -226,10 +226,10 @@ class UnprovenChanges:
         return found
 
     def _unproven_risk(
-        self, edit: Edit, old: State, new: State, keyword: str, *, is_followed: bool
+        self, edit: Edit, old: ObjectState, new: ObjectState, keyword: str, *, is_followed: bool
     ) -> Declaration | None:
         """Return an attribute's declaration, unless its change is checked or takes nothing away."""
-        declaration = declaration_of(edit.kind, keyword)
+        declaration = attribute_declaration(edit.kind, keyword)
         is_sent = old.subtype == QueueType.QLOCAL and self._before.rows(
             MESSAGE_CHANNELS, edit.qmgr, c.XMITQ, edit.name
         )
@@ -337,13 +337,13 @@ class UnprovenChanges:
         publications = (x.before for x in self._affected_flows if x.before.is_publication)
         return any(y.has_arrived for x in publications for y in x.eventual)
 
-    def _is_relevant(self, key: Key) -> bool:
+    def _is_relevant(self, key: QmgrObjectKey) -> bool:
         """Return whether an object can affect the flows that the review is limited to, if any."""
         if not self.only_these_flows:
             return True
         qmgr, kind, name = key
         flows = [x for x in self.flows if any(y.place.qmgr == qmgr for y in x.after.hops)]
-        scope = scope_through(self._after, c.QUEUE, name) if kind == "queue" else None
+        scope = puts_through(self._after, c.QUEUE, name) if kind == "queue" else None
         return any(scope is None or x.put in scope for x in flows)
 
     # ---- authority records
@@ -379,7 +379,7 @@ class UnprovenChanges:
             table, column = f"{key.objtype.lower()}s", key.objtype.lower()
             sides = (self._before, self._after)
             was, now = (x.snapshot.names(table, column, lambda y: y(c.QMGR) == qmgr) for x in sides)
-            names = {x for x in was & now if fits(key.profile, x)}
+            names = {x for x in was & now if profile_matches(key.profile, x)}
             if key.profile not in was ^ now and (key.profile not in now or not names):
                 names.add(key.profile)  # It can be a cluster queue, or one of MQ's own.
         if not self._before.snapshot.lookup(AUTHORITIES, c.QMGR, [qmgr]):
@@ -388,7 +388,7 @@ class UnprovenChanges:
             names, old, new = {""}, *({"": set().union(*x.values())} for x in (old, new))
         lost: set[str] = set()
         for name in names:
-            had, has = (x.get(deciding(x, name) or "", set()) for x in (old, new))
+            had, has = (x.get(most_specific_profile(x, name) or "", set()) for x in (old, new))
             lost |= set() if "ALL" in has else had - has
         return lost - _ADMINISTRATIVE
 
@@ -396,7 +396,7 @@ class UnprovenChanges:
 
     def _command_doubts(self) -> Iterator[_Doubt]:
         """Yield the doubts about commands whose effect no stored object shows."""
-        about: dict[Key, list[Statement]] = defaultdict(list)
+        about: dict[QmgrObjectKey, list[ScriptStatement]] = defaultdict(list)
         for x in self.statements:
             # Other verbs, such as CLEAR and RESET, suggest a queue manager that is in use.
             is_setup = x.qmgr in self.unused and x.words[0] in ("DEFINE", "ALTER", "SET", "STOP")
@@ -409,7 +409,7 @@ class UnprovenChanges:
                 variant = x.parameters.get("TYPE", "") if verb == "REFRESH" else ""
                 declaration = command_declaration(verb, word, variant.strip().upper())
                 if self.is_scripted and (dropped := _dropped_keywords(x)):
-                    what = f"{verb} {word} with {listed(dropped)}"
+                    what = f"{verb} {word} with {join_names(dropped)}"
                     declaration = Declaration(danger=_DROPPED)
                 elif self.is_scripted and (verb, word) == ("DELETE", "QLOCAL") and self._purges(x):
                     what, declaration = f"purging {key[2]}", command_declaration("CLEAR", word)
@@ -423,13 +423,13 @@ class UnprovenChanges:
                     is_removal = x.is_removed or verb == "DELETE"
                     yield _Doubt(key, what, declaration.danger, confirm, [x.cause], is_removal)
 
-    def _purges(self, x: Statement) -> bool:
+    def _purges(self, x: ScriptStatement) -> bool:
         """Return whether a DELETE discards messages, unless the queue was captured empty."""
         depth = self._before.row(QUEUE_STATUS, x.qmgr, c.QUEUE, x.key[2]).get(c.CURDEPTH)
         return "PURGE" in x.keywords and depth != 0
 
     def _describe_risky_action(
-        self, x: Statement, related: Sequence[Statement], declaration: Declaration
+        self, x: ScriptStatement, related: Sequence[ScriptStatement], declaration: Declaration
     ) -> str:
         """Return a label for a command such as STOP or RESET; blank if it is safe."""
         verb, word = x.words
@@ -449,7 +449,7 @@ class UnprovenChanges:
         return label if x.action and declaration.risk == Risk.CAN_STOP else ""
 
     def _describe_hidden_change(
-        self, x: Statement, related: Sequence[Statement], edit: Edit | None
+        self, x: ScriptStatement, related: Sequence[ScriptStatement], edit: Edit | None
     ) -> tuple[str, Declaration]:
         """Return the label and risk of a change to a secret or unstored object; blank if safe."""
         (verb, word), (_, kind, name) = x.words, x.key
@@ -474,16 +474,16 @@ class UnprovenChanges:
         if x.command and x.is_stored:
             hidden = {y[1:] for y, value in x.command.kept.items() if value == "***"}
             keywords &= hidden - {*(edit.keywords if edit else ())} if self._may_exist(x) else set()
-        risky = sorted(y for y in keywords if declaration_of(kind, y).risk != Risk.HARMLESS)
+        risky = sorted(y for y in keywords if attribute_declaration(kind, y).risk != Risk.HARMLESS)
         if not risky:
             return safe
-        is_known = declaration_of(kind, risky[0]).risk == Risk.CAN_STOP
+        is_known = attribute_declaration(kind, risky[0]).risk == Risk.CAN_STOP
         return (
-            f"changing {listed(risky)} of {word}{f'({name})' if name else ''}",
-            declaration_of(kind, risky[0]) if is_known else Declaration(),
+            f"changing {join_names(risky)} of {word}{f'({name})' if name else ''}",
+            attribute_declaration(kind, risky[0]) if is_known else Declaration(),
         )
 
-    def _may_exist(self, x: Statement) -> bool:
+    def _may_exist(self, x: ScriptStatement) -> bool:
         """Return whether a command's object may exist, as a definition has or uses its name."""
         name = x.key[2]
         rows = self._before.snapshot.lookup(DEFINITIONS, c.QMGR, [x.qmgr])
@@ -516,7 +516,7 @@ def _queues_used_by(network: Network, flow: Flow) -> set[tuple[str, str]]:
     return ends | {(x.qmgr, x.xmitq) for x in links}
 
 
-def _dropped_keywords(statement: Statement) -> set[str]:
+def _dropped_keywords(statement: ScriptStatement) -> set[str]:
     """Return the keywords of a DEFINE or ALTER that the reader ignores, such as ALTDATE."""
     command = statement.command
     if not (command and statement.is_stored and command.verb in ("DEFINE", "ALTER")):
@@ -528,7 +528,7 @@ def _dropped_keywords(statement: Statement) -> set[str]:
     return dropped | (ignored & command.attributes.keys())
 
 
-def _effective_value(network: Network, edit: Edit, state: State, keyword: str) -> str:
+def _effective_value(network: Network, edit: Edit, state: ObjectState, keyword: str) -> str:
     """Return an attribute's value, which is MQ's initial one if a whole definition omits it."""
     is_whole = state.is_whole or (edit.kind == "qmgr" and network.is_scripted(edit.qmgr))
     if keyword not in state.stated and not is_whole:

@@ -7,16 +7,16 @@ from functools import cached_property
 from pathlib import PurePath
 from typing import Final, NamedTuple
 
-from clwl_spark.analyses.review.repository import Part, Tree, is_program_or_media
-from clwl_spark.analyses.review.result import Kind, concern
-from clwl_spark.analyses.review.scripts import lacks_commands, without_commands
+from clwl_spark.analyses.review.repository import EnvironmentFiles, FileTree, is_program_or_media
+from clwl_spark.analyses.review.result import Kind, change_finding
+from clwl_spark.analyses.review.scripts import lacks_commands, no_commands_finding
 from clwl_spark.analyses.review.statements import is_mqsc_file, statements_in
 from clwl_spark.checks.findings import Cause, Finding
 from clwl_spark.errors import first_names
 from clwl_spark.mq.read.deployments import is_documentation
 from clwl_spark.mq.read.owners import Evidence, defined_in
 from clwl_spark.paths.verdicts import Verdict
-from clwl_spark.snapshots.project import PROJECT_FILE, absolute
+from clwl_spark.snapshots.project import PROJECT_FILE, absolute_path
 
 _VALUES_FILE: Final = re.compile(
     r"(?i)(?:^|/)(?:(?:group_|host_)?vars/.*|defaults/[^/]*|[^/]*(?:values|vars|\.env)(?![a-z])[^/]*)$"
@@ -32,7 +32,7 @@ _ASSIGNMENT: Final = re.compile(r"(?m)^[ \t]*+(?:export |local )?(\w++)=(.*)")
 _KEY: Final = re.compile(r"""(?<![\w-])([A-Za-z_][\w-]*+)["']?\s*+[:=]""")
 
 
-def unread_changes(old: Tree, new: Tree) -> tuple[list[Finding], list[str]]:
+def unread_changes(old: FileTree, new: FileTree) -> tuple[list[Finding], list[str]]:
     """Return findings about changed values, deployments and programs, and notes on other files."""
     files = _Files(old, new)
     findings, unrelated = [], []
@@ -40,10 +40,12 @@ def unread_changes(old: Tree, new: Tree) -> tuple[list[Finding], list[str]]:
         name = str((new if file in files.after else old).root / file)
         if doubt := None if file in files.ignored else files.doubt(file):
             text, cause = f"{name} has changed, and {doubt.why}", Cause("", "changed", name)
-            findings.append(concern(Kind.NOT_CHECKED, doubt.verdict, text, [cause], fix=doubt.fix))
+            findings.append(
+                change_finding(Kind.NOT_CHECKED, doubt.verdict, text, [cause], fix=doubt.fix)
+            )
         elif file in files.scripts:
             is_empty = is_mqsc_file(file) and lacks_commands(files.after.get(file, ""))
-            findings += [without_commands(name)] if is_empty else []
+            findings += [no_commands_finding(name)] if is_empty else []
         elif not files.is_filled_in(file):
             unrelated.append(name)
     notes = [f"Changed, but not read as MQ definitions: {first_names(unrelated)}."]
@@ -61,7 +63,7 @@ class _Doubt(NamedTuple):
 class _Files:
     """The texts of both versions, by the names that they share."""
 
-    def __init__(self, old: Tree, new: Tree) -> None:
+    def __init__(self, old: FileTree, new: FileTree) -> None:
         self.old, self.new = old, new
         self.before, self.after = (
             {x.relative(name): text for name, text in (x.texts | x.others).items()}
@@ -84,8 +86,10 @@ class _Files:
 
     def is_filled_in(self, file: str) -> bool:
         """Return whether the project file takes values from a file."""
-        named = {absolute(x.root / y) for x in self.new.sources.projects for y in x.values_files}
-        return absolute(self.new.root / file) in named
+        named = {
+            absolute_path(x.root / y) for x in self.new.sources.projects for y in x.values_files
+        }
+        return absolute_path(self.new.root / file) in named
 
     def doubt(self, file: str) -> _Doubt | None:
         """Return how a changed file may alter the MQSC that runs."""
@@ -206,7 +210,7 @@ def _nested_lines(text: str) -> Iterator[tuple[str, ...]]:
         yield tuple(x for _, x in above)
 
 
-def _script_names(tree: Tree) -> set[str]:
+def _script_names(tree: FileTree) -> set[str]:
     """Return the file names of a version's MQSC scripts, also of those inside deployments."""
     items = (y for x in tree.readings if x.deployment for y in x.deployment.items)
     names = {x.key for x in items if is_mqsc_file(x.key)}
@@ -220,7 +224,7 @@ def _redeployed_scripts(names: Iterable[str], was: str, now: str) -> list[str]:
     return sorted(x for x in names if old[x] != new[x])
 
 
-def hidden_changes(old: Part, new: Part) -> list[Finding]:
+def hidden_changes(old: EnvironmentFiles, new: EnvironmentFiles) -> list[Finding]:
     """Return findings for changes that another file may cancel on the same queue manager."""
     before, after = _definitions_by_file(old), _definitions_by_file(new)
     inferred = {x.tree.relative(y): z for x in (old, new) for y, z in x.owners.inferred.items()}
@@ -259,13 +263,13 @@ def hidden_changes(old: Part, new: Part) -> list[Finding]:
                 texts[text] = name
     fix = f"state the qmgr and environment of both files in {PROJECT_FILE}"
     return [
-        concern(Kind.NOT_CHECKED, Verdict.UNKNOWN, x, [Cause("", "changed", name)], fix=fix)
+        change_finding(Kind.NOT_CHECKED, Verdict.UNKNOWN, x, [Cause("", "changed", name)], fix=fix)
         for x, name in texts.items()
     ]
 
 
 def _definitions_by_file(
-    part: Part,
+    part: EnvironmentFiles,
 ) -> dict[tuple[str, str], dict[tuple[str, str], Mapping[str, str]]]:
     """Return the attributes of each object, by file and queue manager."""
     readings = [x for x in part.owners.readings if len(x.qmgrs) == 1]

@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.small_files import read_toml
+from clwl_spark.text.small_files import read_toml
 
 MAX_QUEUE_MANAGERS = 32
 """The maximum number of members in a sysplex."""
@@ -136,7 +136,7 @@ class SharingGroup(_FrozenModel):
         return self
 
 
-def read_entries(path: Path) -> dict[str, Any]:
+def read_group_file(path: Path) -> dict[str, Any]:
     """Read a group's TOML file without validating it; raise SharingGroupError if unreadable."""
     try:
         return read_toml(path)[0]

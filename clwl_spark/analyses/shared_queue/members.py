@@ -3,7 +3,7 @@
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.shared_queue.group import SharingGroupError
-from clwl_spark.snapshots.catalog import chosen_snapshot
+from clwl_spark.snapshots.catalog import select_snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import QUEUE_MANAGERS, QUEUES
 from clwl_spark.tables import columns as c
@@ -11,12 +11,14 @@ from clwl_spark.tables import columns as c
 SHARED = "SHARED"
 
 
-def members_of(lake: TableSource, group: str, queue: str, snapshot: str | None = None) -> list[str]:
+def read_group_members(
+    lake: TableSource, group: str, queue: str, snapshot: str | None = None
+) -> list[str]:
     """Return the sorted members of a queue-sharing group, by default in the last valid snapshot.
 
     Raises SharingGroupError if it has no members, or none defines `queue` with QSGDISP(SHARED).
     """
-    chosen = chosen_snapshot(lake, snapshot)
+    chosen = select_snapshot(lake, snapshot)
     of_snapshot = F.col(c.SNAPSHOT_ID) == chosen
     qmgrs = lake.read_or_empty(QUEUE_MANAGERS.name).where(of_snapshot & (F.col(c.QSGNAME) != ""))
     groups = qmgrs.select(c.QSGNAME, c.QMGR).distinct().orderBy(c.QSGNAME, c.QMGR).collect()

@@ -109,7 +109,7 @@ class RunState(NamedTuple):
 
 
 @compiled
-def simulate(group: GroupArrays, messages: int, seeds: Uint64s) -> tuple[Longs, Floats]:
+def simulate_runs(group: GroupArrays, messages: int, seeds: Uint64s) -> tuple[Longs, Floats]:
     """Run the simulation once per seed, until all messages have been consumed.
 
     The group needs a getter and a putter. Returns counts (runs, qmgrs, MEASURES) and totals
@@ -290,7 +290,7 @@ def _uniform(random: Uint64s) -> float:
 
 
 _MS_PER_SECOND: Final = 1000.0
-HOW: Final = ("direct", "local", "notified", "pulled")
+GET_CAUSES: Final = ("direct", "local", "notified", "pulled")
 """How a getter received a message, in the order of the kernel's columns."""
 
 
@@ -366,14 +366,14 @@ class SharingResult:
 
 def simulate_group(group: SharingGroup) -> SharingResult:
     """Estimate each member's share of a shared queue's messages; results are reproducible."""
-    counts, totals = simulate(group_to_arrays(group), group.messages, run_seeds(group))
-    shares = counts[:, :, : len(HOW)] / group.messages
+    counts, totals = simulate_runs(group_to_arrays(group), group.messages, run_seeds(group))
+    shares = counts[:, :, : len(GET_CAUSES)] / group.messages
 
     def estimated(runs: Floats | Longs) -> Estimate:
         return estimate_mean(runs, group.confidence)
 
     def by_how(runs: Floats) -> tuple[Estimate, ...]:
-        return tuple(estimated(runs[:, at]) for at in range(len(HOW)))
+        return tuple(estimated(runs[:, at]) for at in range(len(GET_CAUSES)))
 
     members = tuple(
         MemberResult(
@@ -457,4 +457,4 @@ def _member_json(member: MemberResult) -> dict[str, Any]:
 
 
 def _shares_by_cause_json(how: Sequence[Estimate]) -> dict[str, dict[str, float]]:
-    return {name: part.to_json() for name, part in zip(HOW, how, strict=True)}
+    return {name: part.to_json() for name, part in zip(GET_CAUSES, how, strict=True)}

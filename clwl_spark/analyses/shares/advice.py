@@ -17,7 +17,7 @@ from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.algorithm.shares import nearest_weights
 from clwl_spark.mq.commands import alter
-from clwl_spark.mq.syntax import named
+from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import LARGEST_STEP, ClusterRoute, ObjectType, QueueType
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
@@ -25,11 +25,11 @@ from clwl_spark.paths.model import Put
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.paths.verdicts import assess
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.snapshot import Condition, among
-from clwl_spark.snapshots.views import EVERYBODY, TopologyFrames
+from clwl_spark.snapshots.snapshot import Condition, is_in
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
-from clwl_spark.text.lists import listed
+from clwl_spark.text.lists import join_names
 
 Channel = tuple[str, str]
 _BEFORE = "before"
@@ -79,7 +79,7 @@ class Advice:
         """The MQSC that sets the advised weights, as `clwl what-if --change` takes it."""
         return [
             alter("CHANNEL", x[c.CHANNEL], CHLTYPE="CLUSRCVR", CLWLWGHT=x["advised"])
-            + f" ON {named(x[c.DEST_QMGR])}"
+            + f" ON {quote_name(x[c.DEST_QMGR])}"
             for x in self.weights
             if x["advised"] != x[c.CLWLWGHT]
         ]
@@ -103,7 +103,7 @@ class Advice:
         }
 
 
-def advise(put: PutVolume, wanted: Mapping[str, int], paths: Paths) -> Advice:
+def advise_weights(put: PutVolume, ratio: Mapping[str, int], paths: Paths) -> Advice:
     """Find the weights that come nearest to a ratio of positive integers by queue manager.
 
     The current weights are kept if they come as near.
@@ -112,26 +112,26 @@ def advise(put: PutVolume, wanted: Mapping[str, int], paths: Paths) -> Advice:
         NotAdvisableError: the put has no choice, or the ratio does not list exactly its hosts.
     """
     snapshot_id = paths.network.snapshot_id
-    puts = list(dict.fromkeys([put, *_puts_reaching(paths.network.topology, put.qmgr, [*wanted])]))
+    puts = list(dict.fromkeys([put, *_puts_reaching(paths.network.topology, put.qmgr, [*ratio])]))
     before = _first_hop_shares(paths, puts)
     weights_now = _current_weights(paths.plans[put.request(snapshot_id)], put)
-    hosts = _channels_by_host(put, wanted, weights_now)
-    numbers = [len(hosts[x]) for x in wanted]
-    nearest = nearest_weights([*wanted.values()], numbers)
-    error = _ratio_error(wanted, weights_now)
+    hosts = _channels_by_host(put, ratio, weights_now)
+    numbers = [len(hosts[x]) for x in ratio]
+    nearest = nearest_weights([*ratio.values()], numbers)
+    error = _ratio_error(ratio, weights_now)
     advised: dict[Channel, int] = dict(weights_now)
     if error > nearest.error:
         error = nearest.error
-        for host, weight in zip(wanted, nearest.weights, strict=True):
+        for host, weight in zip(ratio, nearest.weights, strict=True):
             advised |= dict.fromkeys(hosts[host], weight)
     changed = paths if advised == weights_now else with_weights(paths, advised)
     after = _first_hop_shares(changed, puts)
     put_shares, others = _compare_shares(put, before, after)
-    total = sum(wanted.values())
+    total = sum(ratio.values())
     return Advice(
         snapshot_id,
         put,
-        wanted,
+        ratio,
         [
             {
                 c.DEST_QMGR: channel[0],
@@ -150,10 +150,10 @@ def advise(put: PutVolume, wanted: Mapping[str, int], paths: Paths) -> Advice:
                 _BEFORE: put_shares[_BEFORE].get(host, 0.0),
                 _AFTER: put_shares[_AFTER].get(host, 0.0),
             }
-            for host, part in wanted.items()
+            for host, part in ratio.items()
         ],
         others,
-        sum(x == put or not wanted.keys().isdisjoint(before[x]) for x in before),
+        sum(x == put or not ratio.keys().isdisjoint(before[x]) for x in before),
         changed.flow(Put.of(put.request(snapshot_id))),
     )
 
@@ -161,16 +161,16 @@ def advise(put: PutVolume, wanted: Mapping[str, int], paths: Paths) -> Advice:
 def with_weights(paths: Paths, weights: Mapping[Channel, int]) -> Paths:
     """Return the paths after a change of CLWLWGHT that has reached every view."""
     snapshot, table = paths.network.snapshot, CLUSTER_CHANNELS.name
-    of_hosts: Condition = lambda col: among(col(c.QMGR), {x for x, _ in weights})  # noqa: E731
+    of_hosts: Condition = lambda col: is_in(col(c.QMGR), {x for x, _ in weights})  # noqa: E731
     rows = [
         x | {c.CLWLWGHT: weights.get((x[c.QMGR], x[c.CHANNEL]), x[c.CLWLWGHT])}
         for x in snapshot.select(table, of_hosts).to_pylist()
     ]
     changed = snapshot.replacing(table, of_hosts, rows)
-    return Paths(replace(paths.network, snapshot=changed), paths.ladder)
+    return Paths(replace(paths.network, snapshot=changed), paths.rule_set)
 
 
-def beside_traffic(advice: Advice, routes: Sequence[Row]) -> Advice:
+def with_replayed_shares(advice: Advice, routes: Sequence[Row]) -> Advice:
     """Add the shares from `Replay.routes`, and warn if real traffic departs from the advice."""
     put, got, rivals = advice.put, Counter[str](), set()
     channels = {x[c.CHANNEL] for x in advice.weights}
@@ -180,7 +180,8 @@ def beside_traffic(advice: Advice, routes: Sequence[Row]) -> Advice:
         elif x[c.CHANNEL] in channels:
             rivals.add(x[c.OBJECT_NAME])
     why = (
-        f"{put.qmgr}'s puts to {listed(rivals)} use the same channels, which MQ balances as a whole"
+        f"{put.qmgr}'s puts to {join_names(rivals)} use the same channels, which MQ balances as "
+        "a whole"
     )
     if not (total := got.total()):
         text = f"these shares may not hold: {why}. Load messages to {put.object_name} to test them"
@@ -198,14 +199,14 @@ def beside_traffic(advice: Advice, routes: Sequence[Row]) -> Advice:
     return replace(advice, shares=shares, warnings=[] if holds else [text], replayed=total)
 
 
-def wanted_shares(words: str) -> dict[str, int]:
+def parse_share_ratio(text: str) -> dict[str, int]:
     """Parse `QM=N,QM=N`. Raise UsageError if it is malformed or repeats a queue manager."""
     by_qmgr: dict[str, int] = {}
-    for item in words.split(","):
+    for item in text.split(","):
         name, _, number = (x.strip() for x in item.partition("="))
         if not name or not number.isdecimal() or not int(number) or name in by_qmgr:
             raise UsageError(
-                f'invalid --want "{words}": list each queue manager once with a positive whole '
+                f'invalid --want "{text}": list each queue manager once with a positive whole '
                 'number for its share, as in "QM2=2,QM3=1". A weight cannot give a share of 0; '
                 "use SUSPEND QMGR for that"
             )
@@ -221,7 +222,7 @@ def _puts_reaching(topology: TopologyFrames, qmgr: str, hosts: Sequence[str]) ->
     """
     of_hosts = (F.col(c.CLUSTER) != "") & F.col(c.QMGR).isin(*hosts)
     of_sender = (F.col(c.QMGR) == qmgr) & (F.col(c.QTYPE) != QueueType.QLOCAL.value)
-    is_seen = F.col(c.OBSERVER).isin(EVERYBODY, qmgr)
+    is_seen = F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, qmgr)
     is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
     queues = topology.queues.where(is_seen & (of_hosts | of_sender)).select(
         c.QUEUE, F.when(is_alias, F.col(c.QUEUE)).otherwise(""), F.lit(ObjectType.QUEUE.value)

@@ -8,10 +8,10 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from clwl_spark.analyses.shares.expected import MESSAGES_OF, SHARE, PutVolume, as_routes
-from clwl_spark.analyses.shares.mix import Stream, mixed_shares
+from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, SHARE, PutVolume, as_routes
+from clwl_spark.analyses.shares.mix import RequestStream, mixed_shares
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, LARGEST_STEP, PlanKind
-from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, planned
+from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan, plan_requests
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import TopologyFrames
@@ -46,18 +46,18 @@ class Balance:
         }
 
 
-def balance(
-    puts: Sequence[PutVolume], snapshot_id: str, topology: TopologyFrames, ladder: RuleSet
+def compute_balance(
+    puts: Sequence[PutVolume], snapshot_id: str, topology: TopologyFrames, rules: RuleSet
 ) -> Balance:
     """Compute the long-run shares of puts that share one queue manager's history.
 
     The puts must be distinct, and have whole numbers of messages.
     """
     to_plan = [x.request(snapshot_id) for x in puts]
-    plans = planned(to_plan, topology, ladder)
+    plans = plan_requests(to_plan, topology, rules)
     together = [(put, plans[request]) for put, request in zip(puts, to_plan, strict=True)]
     choosing = [(put, plan) for put, plan in together if _makes_one_choice(plan)]
-    shares, is_exact = _simulate_mix(choosing, by_factor=ladder.semantics.by_factor)
+    shares, is_exact = _simulate_mix(choosing, by_factor=rules.semantics.by_factor)
     requests = [_request_json(put, plan, shares.get(id(plan))) for put, plan in together]
     return Balance(
         requests, *_destination_shares(requests, _messages_without_choice(together)), is_exact
@@ -72,7 +72,7 @@ def _simulate_mix(
         return {}, True
     limit = choosing[0][1].clwlmruc
     mruc = DEFAULT_MRUC if limit is None else limit
-    streams = [Stream(as_routes(plan.routes), int(put.messages)) for put, plan in choosing]
+    streams = [RequestStream(as_routes(plan.routes), int(put.messages)) for put, plan in choosing]
     mixed = mixed_shares(streams, mruc, by_factor=by_factor)
     by_plan = {
         id(plan): [float(x) for x in shares]
@@ -98,7 +98,7 @@ def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None)
     return {
         c.OBJECT_NAME: put.object_name,
         c.OBJECT_QMGR: put.object_qmgr,
-        MESSAGES_OF: put.messages,
+        MESSAGE_COUNT: put.messages,
         c.REASON: plan.plan[c.REASON],
         c.KIND: plan.plan[c.KIND],
         "routes": routes,
@@ -125,7 +125,7 @@ def _destination_shares(
         for route in request["routes"]:
             if route.get(c.PUT_REASON):
                 continue
-            messages = request[MESSAGES_OF] * route[SHARE]
+            messages = request[MESSAGE_COUNT] * route[SHARE]
             qmgrs[route[c.DEST_QMGR]] += messages
             if not route[c.IS_LOCAL]:
                 channels[route[c.DEST_QMGR], route[c.CHANNEL]] += messages
@@ -139,7 +139,7 @@ def _destination_shares(
     )
 
 
-def alike(weights: Mapping[str, int]) -> list[list[str]]:
+def equivalent_weights(weights: Mapping[str, int]) -> list[list[str]]:
     """Group the names whose CLWLWGHT values differ but have the same 1000 div CLWLWGHT."""
     if all(weight == DEFAULT_WEIGHT for weight in weights.values()):
         return []

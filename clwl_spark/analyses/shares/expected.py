@@ -17,19 +17,19 @@ from clwl_spark.mq import jms
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Reason, RejectError, Via
-from clwl_spark.planning.plans import RuleSet, judged_by, plan_id, unjudged
+from clwl_spark.planning.plans import RuleSet, draft_plans, finish_plans, plan_id
 from clwl_spark.routing.duplicates import KEY
 from clwl_spark.routing.intake import with_requests
 from clwl_spark.rows import Row
 from clwl_spark.rules.marking import ROUTE_ORDER, in_play
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import DEFAULTS, VIEWER, TopologyFrames, own_rows
-from clwl_spark.spark.materialize import Materialize, checkpoint, fitting
+from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS, VIEWER, TopologyFrames, local_rows
+from clwl_spark.spark.materialize import Materialize, checkpoint, materializer_for
 from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 
-MESSAGES_OF: Final = "messages"
+MESSAGE_COUNT: Final = "messages"
 AS_Q_DEF: Final = "as_q_def"
 """The column that counts the messages whose binding comes from the queue's DEFBIND."""
 _BEGINNING_OF_TIME: Final = -(2**62)
@@ -63,7 +63,7 @@ class PutVolume:
         )
 
 
-def traffic_of_lake(lake: TableSource, snapshot_id: str) -> DataFrame:
+def count_lake_traffic(lake: TableSource, snapshot_id: str) -> DataFrame:
     """Count the lake's messages by request, as if all were put while one snapshot is in force.
 
     Messages that routing would reject are left out, and so are rejected duplicates.
@@ -72,7 +72,7 @@ def traffic_of_lake(lake: TableSource, snapshot_id: str) -> DataFrame:
     """
     counted = routable_messages(lake, snapshot_id).groupBy(*REQUEST)
     by_default = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)) == Bind.AS_Q_DEF.value
-    sums = {MESSAGES_OF: F.count(F.lit(1)), AS_Q_DEF: F.count_if(by_default)}
+    sums = {MESSAGE_COUNT: F.count(F.lit(1)), AS_Q_DEF: F.count_if(by_default)}
     summed = counted.agg(*(x.cast("double").alias(name) for name, x in sums.items()))
     return summed.select(plan_id().alias(c.PLAN_ID), *REQUEST, *sums)
 
@@ -85,7 +85,7 @@ def routable_messages(lake: TableSource, snapshot_id: str) -> DataFrame:
     return _without_duplicates(lake, messages.where(F.col(c.ERROR).isNull()))
 
 
-def copies_set_aside(lake: TableSource) -> DataFrame:
+def rejected_duplicates(lake: TableSource) -> DataFrame:
     """Return the rows of `rejected_messages` that routing rejected as duplicates."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
     return rejected.where(F.col(c.ERROR) == RejectError.DUPLICATE.value)
@@ -93,7 +93,7 @@ def copies_set_aside(lake: TableSource) -> DataFrame:
 
 def _without_duplicates(lake: TableSource, messages: DataFrame) -> DataFrame:
     """Keep only the first copy of each message that routing rejected a duplicate of."""
-    duplicates = copies_set_aside(lake)
+    duplicates = rejected_duplicates(lake)
     if duplicates.isEmpty():
         return messages
     message_id = F.coalesce(c.MESSAGE_ID, F.lit(b""))
@@ -152,7 +152,7 @@ def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFram
     with_routes = (
         choices.join(listed, [c.PLAN_ID, c.CHOICE], "left")
         .join(F.broadcast(clwlmruc_of_senders(plans, topology)), [c.SNAPSHOT_ID, c.QMGR], "left")
-        .fillna({c.CLWLMRUC: int(DEFAULTS["queue_managers"][c.CLWLMRUC])})
+        .fillna({c.CLWLMRUC: int(TOPOLOGY_DEFAULTS["queue_managers"][c.CLWLMRUC])})
     )
     shares = F.when(F.col("routes").isNotNull(), _shares_column(_choice_shape()))
     ends = F.when(F.col("routes").isNull(), F.array(F.struct(*_no_route_columns()))).otherwise(
@@ -173,7 +173,7 @@ def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFram
 def clwlmruc_of_senders(plans: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Return (snapshot_id, qmgr, clwlmruc) for the plans' queue managers that are defined."""
     senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    qmgrs = own_rows(senders, topology.queue_managers, ())
+    qmgrs = local_rows(senders, topology.queue_managers, ())
     return qmgrs.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC)
 
 
@@ -275,14 +275,17 @@ class Baseline:
     rules: RuleSet
 
 
-def base_of(
-    traffic: DataFrame, topology: TopologyFrames, ladder: RuleSet, keep: Materialize = checkpoint
+def plan_traffic(
+    traffic: DataFrame,
+    topology: TopologyFrames,
+    rules: RuleSet,
+    materialize: Materialize = checkpoint,
 ) -> Baseline:
     """Plan the distinct requests of one snapshot, given as (plan_id, *REQUEST, messages)."""
-    return bases_of(traffic, topology, [ladder], keep)[0]
+    return plan_traffic_for_rule_sets(traffic, topology, [rules], materialize)[0]
 
 
-def bases_of(
+def plan_traffic_for_rule_sets(
     traffic: DataFrame,
     topology: TopologyFrames,
     rule_sets: Sequence[RuleSet],
@@ -295,12 +298,12 @@ def bases_of(
     traffic = materialize(traffic)
     requests = traffic.select(c.PLAN_ID, *REQUEST)
     by_type = {x[0]: x[1] for x in traffic.groupBy(c.OBJECT_TYPE).count().collect()}
-    meanwhile = fitting(sum(by_type.values()))
+    meanwhile = materializer_for(sum(by_type.values()))
     types = by_type or tuple(ObjectType)
-    resolved = unjudged(meanwhile(requests), topology, rule_sets[0], meanwhile, types)
+    resolved = draft_plans(meanwhile(requests), topology, rule_sets[0], meanwhile, types)
 
     def planned(rules: RuleSet) -> Baseline:
-        eliminated = judged_by(rules, resolved, materialize)
+        eliminated = finish_plans(rules, resolved, materialize)
         plans = materialize(eliminated.plans.join(traffic.drop(*REQUEST), c.PLAN_ID))
         ends = materialize(route_shares(plans, eliminated.candidates, topology))
         return Baseline(plans, eliminated.candidates, ends, topology, rules)

@@ -20,7 +20,14 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
+from clwl_spark.mq.algorithm.choose import (
+    NO_KEY,
+    NOT_CHOSEN,
+    Choices,
+    History,
+    Puts,
+    choose_in_order,
+)
 from clwl_spark.mq.algorithm.shares import ChannelKey, Route
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 
@@ -35,7 +42,7 @@ Longs = NDArray[np.int64]
 
 
 @dataclass(frozen=True, slots=True)
-class Stream:
+class RequestStream:
     """One request's routes, in route order, and its relative number of messages.
 
     A request that has only local routes is given just the first.
@@ -58,7 +65,11 @@ class MixShares:
 
 
 def mixed_shares(
-    streams: Sequence[Stream], mruc: int, *, by_factor: bool = False, choices: int = _MAX_CHOICES
+    streams: Sequence[RequestStream],
+    mruc: int,
+    *,
+    by_factor: bool = False,
+    choices: int = _MAX_CHOICES,
 ) -> MixShares:
     """Return the long-run share of each request's routes, starting from an empty history.
 
@@ -109,7 +120,7 @@ def _interleave(counts: Sequence[int]) -> NDArray[np.int32]:
     return ordered
 
 
-def _counts_to_shares(streams: Sequence[Stream], counts: Longs) -> list[list[Fraction]]:
+def _counts_to_shares(streams: Sequence[RequestStream], counts: Longs) -> list[list[Fraction]]:
     """Convert the number of choices per route to shares within each request."""
     shares, start = [], 0
     for stream in streams:
@@ -125,7 +136,7 @@ class _Simulation:
 
     def __init__(
         self,
-        streams: Sequence[Stream],
+        streams: Sequence[RequestStream],
         mruc: int,
         order: NDArray[np.int32],
         by_factor: bool,  # noqa: FBT001
@@ -169,7 +180,7 @@ class _Simulation:
         )
         chosen = np.full(size, NOT_CHOSEN, dtype=np.int64)
         flags = np.zeros(size, dtype=np.bool_)
-        route_in_turn(puts, self._choices, self._history, 0, chosen, flags)
+        choose_in_order(puts, self._choices, self._history, 0, chosen, flags)
         return np.bincount(chosen, minlength=self.routes).astype(np.int64)
 
     def state(self) -> tuple[tuple[int, ...], Longs]:
@@ -192,7 +203,9 @@ class _Simulation:
         return tuple(key), np.concatenate(gaps) if gaps else np.zeros(0, dtype=np.int64)
 
 
-def _competing_channels(streams: Sequence[Stream], keys: dict[ChannelKey, int]) -> list[Longs]:
+def _competing_channels(
+    streams: Sequence[RequestStream], keys: dict[ChannelKey, int]
+) -> list[Longs]:
     """Group the channels that compete, directly or through other requests' channels."""
     group_of = list(range(len(keys)))
     for stream in streams:

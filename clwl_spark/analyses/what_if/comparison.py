@@ -10,7 +10,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.replay import Side, replayed
+from clwl_spark.analyses.replay import ReplaySide, replay_in_temporary_lakes
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.vocabulary import (
     STATUS_TIERS,
@@ -32,10 +32,10 @@ from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
-WAY: Final = (c.SNAPSHOT_ID, c.QMGR, c.DEST_QMGR, c.CHANNEL)
+SENDER_CHANNEL_KEY: Final = (c.SNAPSHOT_ID, c.QMGR, c.DEST_QMGR, c.CHANNEL)
 
 
-def ways_that_wait(lake: TableSource, outcomes: DataFrame) -> DataFrame:
+def waiting_channels(lake: TableSource, outcomes: DataFrame) -> DataFrame:
     """Return the cluster-sender channels that are RETRYING or worse in the outcomes' snapshots.
 
     What-if and the report share this definition. It reads the snapshot and not the plan, because a
@@ -131,7 +131,7 @@ def waits_for_sender(flow: Flow) -> bool:
     return any(x and x.cause in ("CHANNEL_DOWN", "QMGR_DOWN") for x in waits)
 
 
-def replay(
+def compare_by_replay(
     lake: Lake,
     sides: Sides,
     flows: Sequence[FlowChange],
@@ -139,21 +139,26 @@ def replay(
     progress: OnProgress,
 ) -> Moves:
     """Route the lake's messages on both sides of a change, and compare the outcomes."""
-    both = [Side(BEFORE, sides.before), Side(AFTER, sides.after, sides.down)]
+    both = [ReplaySide(BEFORE, sides.before), ReplaySide(AFTER, sides.after, sides.down)]
     puts = [x.put for x in flows]
-    with replayed(lake, both, options, puts=puts, progress=progress) as ((old, _), (new, _)):
-        return moves(old, new, (Network(sides.original), Network(sides.changed)), flows)
+    with replay_in_temporary_lakes(lake, both, options, puts=puts, progress=progress) as (
+        (old, _),
+        (new, _),
+    ):
+        return compare_routed_lakes(
+            old, new, (Network(sides.original), Network(sides.changed)), flows
+        )
 
 
-def moves(
+def compare_routed_lakes(
     before: Lake, after: Lake, networks: Sequence[Network] = (), flows: Sequence[FlowChange] = ()
 ) -> Moves:
     """Compare the outcomes of two lakes in which the same messages were routed."""
     sides = [_count_outcomes(before, BEFORE), _count_outcomes(after, AFTER)]
-    return compare(pa.concat_tables(sides), networks, flows)
+    return summarize_moves(pa.concat_tables(sides), networks, flows)
 
 
-def compare(
+def summarize_moves(
     ends: pa.Table,
     networks: Sequence[Network],
     flows: Sequence[FlowChange],
@@ -211,10 +216,10 @@ def _count_outcomes(lake: TableSource, side: str) -> pa.Table:
     queue = F.when(F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value, F.col(c.DEST_OBJECT))
     ends = (c.REASON, c.DEST_QMGR, queue.alias(c.DEST_OBJECT), c.CHANNEL, c.IS_LOCAL)
     outcomes = lake.read(OUTCOMES.name)
-    waiting = ways_that_wait(lake, outcomes).withColumn(WAITS, F.lit(True))
+    waiting = waiting_channels(lake, outcomes).withColumn(WAITS, F.lit(True))
     counted = outcomes.groupBy(c.SNAPSHOT_ID, c.PLAN_ID, *_REQUEST, *ends).count()
     vias = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.VIA)
-    joined = counted.join(waiting, list(WAY), "left").join(vias, c.PLAN_ID, "left")
+    joined = counted.join(waiting, list(SENDER_CHANNEL_KEY), "left").join(vias, c.PLAN_ID, "left")
     counts = ((F.col("count") * int(x == side)).alias(x) for x in _SIDES)
     rows = to_arrow(joined.fillna({WAITS: False}).select(*ENDS.names, *counts))
     return rows.cast(pa.schema([*ENDS, *((x, pa.int64()) for x in _SIDES)]))

@@ -11,13 +11,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.shares.expected import MESSAGES_OF, routable_messages
-from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE, ENDS, Moves, compare
+from clwl_spark.analyses.shares.expected import MESSAGE_COUNT, routable_messages
+from clwl_spark.analyses.what_if.comparison import AFTER, BEFORE, ENDS, Moves, summarize_moves
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import TIER_OF_WAITING, Bind, ObjectType, PlanKind, Reason
 from clwl_spark.paths import queues
-from clwl_spark.paths.changes.apply import COMPARED
+from clwl_spark.paths.changes.apply import COMPARED_TABLES
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.scope import ChangedRow
 from clwl_spark.paths.compare import FlowChange
@@ -31,10 +31,10 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
 
-MOST_POSSIBLE: Final = 100_000
+MAX_POSSIBLE_PUTS: Final = 100_000
 """The largest number of possible puts that is followed."""
 
-FEW_QMGRS: Final = 25
+SMALL_NETWORK_QMGRS: Final = 25
 """Up to this size, the possible puts that a change cannot affect are counted too."""
 
 _MAXMSGL_TABLES: Final = ("queue_managers", "queues", "cluster_channels", "message_channels")
@@ -77,7 +77,7 @@ class Workload:
         return {**counts}
 
 
-def length_limits(*snapshots: Snapshot) -> tuple[int, ...]:
+def maxmsgl_limits(*snapshots: Snapshot) -> tuple[int, ...]:
     """Return the message lengths above which some MAXMSGL of the snapshots is exceeded."""
     limits = {
         x for y in snapshots for table in _MAXMSGL_TABLES for (x,) in y.distinct(table, [c.MAXMSGL])
@@ -85,7 +85,7 @@ def length_limits(*snapshots: Snapshot) -> tuple[int, ...]:
     return tuple(queues.length_limits(limits))
 
 
-def lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dict[Put, float]:
+def count_lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dict[Put, float]:
     """Count the lake's messages by put. The longest in each range of `limits` stands for all."""
     length = F.coalesce(c.MSG_LENGTH, F.lit(0))
     exceeded = F.size(F.filter(F.array(*map(F.lit, (0, *limits))), lambda x: length > x))
@@ -109,25 +109,25 @@ def lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dic
 def possible_workload(effect: Effect) -> Workload:
     """Return one message for each put that a change can affect, or for all in a small network."""
     network, puts = effect.before.network, effect.possible_puts()
-    if len(network.defined) > FEW_QMGRS:
-        return Workload(Basis.AFFECTED, one_each(puts), effect.before)
+    if len(network.defined) > SMALL_NETWORK_QMGRS:
+        return Workload(Basis.AFFECTED, one_message_each(puts), effect.before)
     others = entry_points(network, addressed=False)
-    return Workload(Basis.POSSIBLE, one_each([*others, *puts]), effect.before)
+    return Workload(Basis.POSSIBLE, one_message_each([*others, *puts]), effect.before)
 
 
-def one_each(puts: Iterable[Put]) -> dict[Put, float]:
+def one_message_each(puts: Iterable[Put]) -> dict[Put, float]:
     """Give each possible put one message. Raise UsageError if there are too many puts."""
     counts = dict.fromkeys(puts, 1.0)
-    if len(counts) > MOST_POSSIBLE:
+    if len(counts) > MAX_POSSIBLE_PUTS:
         raise UsageError(
-            f"there are more than {MOST_POSSIBLE:,} possible puts (pairs of queue manager and "
+            f"there are more than {MAX_POSSIBLE_PUTS:,} possible puts (pairs of queue manager and "
             "queue) to test. Choose some with --put, or load messages so that only those are tested"
         )
     return counts
 
 
 _NUMBER: Final = "number"
-_ENDS: Final = pa.schema([*ENDS, (_NUMBER, pa.int64()), (MESSAGES_OF, pa.float64())])
+_ENDS: Final = pa.schema([*ENDS, (_NUMBER, pa.int64()), (MESSAGE_COUNT, pa.float64())])
 
 
 class FirstHop(NamedTuple):
@@ -175,8 +175,8 @@ def compare_plans(
         [_as_side_counts(old.filter(is_touched), BEFORE), _as_side_counts(new, AFTER)]
     )
     unchanged = _as_side_counts(old.filter(pc.invert(is_touched)), BEFORE, AFTER)
-    moves = compare(ends, (effect.before.network, effect.changed), flows, unchanged)
-    rows = [x for x in effect.differences if x.table in COMPARED]
+    moves = summarize_moves(ends, (effect.before.network, effect.changed), flows, unchanged)
+    rows = [x for x in effect.differences if x.table in COMPARED_TABLES]
     return moves, PlanDetails(workload.basis, len(numbered), len(touched), rows)
 
 
@@ -231,5 +231,5 @@ def first_hops(put: PutPlan) -> dict[FirstHop, float]:
 
 def _as_side_counts(ends: pa.Table, *sides: str) -> pa.Table:
     """Put the expected messages in the count columns named by `sides`, and 0 in the other."""
-    counts = {x: pc.multiply(ends[MESSAGES_OF], float(x in sides)) for x in (BEFORE, AFTER)}
+    counts = {x: pc.multiply(ends[MESSAGE_COUNT], float(x in sides)) for x in (BEFORE, AFTER)}
     return pa.table({x: ends[x] for x in ENDS.names} | counts)

@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from clwl_spark.analyses.new_host import NewHost, new_host
-from clwl_spark.analyses.options import Method
+from clwl_spark.analyses.new_host import NewHost, advise_new_host
+from clwl_spark.analyses.options import WhatIfMethod
 from clwl_spark.analyses.what_if.comparison import BEFORE, Moves
 from clwl_spark.analyses.what_if.on_plans import PlanDetails
 from clwl_spark.checks.findings import Finding
@@ -13,22 +13,22 @@ from clwl_spark.errors import UsageError
 from clwl_spark.mq.commands import script
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.paths.changes.apply import Sides
-from clwl_spark.paths.compare import Comparison
+from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.verdicts import Assessment
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.snapshot import Snapshot, among
+from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import EVERYBODY, UnknownQueueManagerError
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER, UnknownQueueManagerError
 from clwl_spark.tables import columns as c
 
-MOST_HOSTS: Final = 3
+MAX_NEW_HOSTS: Final = 3
 """The number of new hosts that get advice. Each one needs a trace of its own."""
 
 
-def hosts_added(
-    lake: TableSource, snapshot_id: str, sides: Sides, by_object: Sequence[Row], ladder: RuleSet
+def advise_added_hosts(
+    lake: TableSource, snapshot_id: str, sides: Sides, by_object: Sequence[Row], rules: RuleSet
 ) -> list[NewHost]:
     """Return what each new instance of an existing cluster queue needs, for its busiest sender.
 
@@ -39,10 +39,10 @@ def hosts_added(
     hosted = {queue for queue, _ in before}
     hosts = sorted(x for x in after - before if x[0] in hosted)
     new_hosts = []
-    for queue, host in hosts[:MOST_HOSTS]:
+    for queue, host in hosts[:MAX_NEW_HOSTS]:
         put = _busiest_put(by_object, queue)
         try:
-            new_hosts.append(new_host(lake, put, host, snapshot_id, ladder, tries=False))
+            new_hosts.append(advise_new_host(lake, put, host, snapshot_id, rules, tries=False))
         except (UsageError, UnknownQueueManagerError):
             continue  # The put reaches no queue before the change, which the result already shows.
     return new_hosts
@@ -54,7 +54,9 @@ def _cluster_queue_instances(snapshot: Snapshot, queues: set[str]) -> set[tuple[
         "queues",
         (c.QUEUE, c.QMGR, c.QTYPE),
         lambda col: (
-            among(col(c.QUEUE), queues) & (col(c.CLUSTER) != "") & (col(c.OBSERVER) == EVERYBODY)
+            is_in(col(c.QUEUE), queues)
+            & (col(c.CLUSTER) != "")
+            & (col(c.OBSERVER) == DEFAULT_OBSERVER)
         ),
     )
     return {(queue, qmgr) for queue, qmgr, qtype in rows if qtype in (None, QueueType.QLOCAL)}
@@ -92,8 +94,8 @@ class WhatIf:
     down: frozenset[str] = frozenset()
     commands: Mapping[str, Sequence[str]] = field(default_factory=dict)
     plans: PlanDetails | None = None
-    flows: Comparison = field(default_factory=lambda: Comparison(()))
-    assessment: Assessment = Comparison(()).assessment
+    flows: FlowComparison = field(default_factory=lambda: FlowComparison(()))
+    assessment: Assessment = FlowComparison(()).assessment
     findings: Sequence[Finding] = ()
     not_simulated: Sequence[str] = ()
 
@@ -103,9 +105,9 @@ class WhatIf:
         return self.plans is None or self.plans.basis.is_traffic
 
     @property
-    def method(self) -> Method:
+    def method(self) -> WhatIfMethod:
         """How the result was computed."""
-        return Method.REPLAY if self.plans is None else Method.PLANS
+        return WhatIfMethod.REPLAY if self.plans is None else WhatIfMethod.PLANS
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl what-if --json`."""

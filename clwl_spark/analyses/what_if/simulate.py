@@ -9,43 +9,43 @@ from pathlib import Path
 from typing import Final
 
 from clwl_spark.analyses.explain.explain import LakeVersion, PlanCache
-from clwl_spark.analyses.options import Method
+from clwl_spark.analyses.options import WhatIfMethod
 from clwl_spark.analyses.review.inputs import read_script_files, simulated_change
 from clwl_spark.analyses.review.result import Kind, Review
 from clwl_spark.analyses.review.review import Criteria, review_change
 from clwl_spark.analyses.review.scripts import read_scripts, run_statements
-from clwl_spark.analyses.review.statements import Statement
+from clwl_spark.analyses.review.statements import ScriptStatement
 from clwl_spark.analyses.shares.expected import PutVolume
-from clwl_spark.analyses.what_if.comparison import replay
+from clwl_spark.analyses.what_if.comparison import compare_by_replay
 from clwl_spark.analyses.what_if.on_plans import (
     Basis,
     Workload,
     compare_plans,
-    lake_puts,
-    length_limits,
+    count_lake_puts,
+    maxmsgl_limits,
     possible_workload,
 )
-from clwl_spark.analyses.what_if.result import WhatIf, hosts_added
+from clwl_spark.analyses.what_if.result import WhatIf, advise_added_hosts
 from clwl_spark.mq.passwords import without_passwords
-from clwl_spark.paths.changes.apply import Sides, changed_by_words, changed_to
+from clwl_spark.paths.changes.apply import Sides, apply_changes, sides_from_snapshots
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.parser import understood
-from clwl_spark.paths.compare import Comparison
+from clwl_spark.paths.changes.parser import parse_change
+from clwl_spark.paths.compare import FlowComparison
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, network_of
+from clwl_spark.paths.network import Network, open_network
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.context import Context
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.options import of_lake, route_options
+from clwl_spark.routing.options import route_options, with_lake_semantics
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.snapshots.views import check_qmgr
-from clwl_spark.store.history import states_of
+from clwl_spark.store.history import table_states
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
-from clwl_spark.text.lists import listed
-from clwl_spark.time_options import Moment
+from clwl_spark.text.lists import join_names
+from clwl_spark.time_options import TimeOption
 
 _MAX_PLANS: Final = 100_000
 _MAX_CHANGES: Final = 8
@@ -65,12 +65,12 @@ class Proposal:
     scripts: Sequence[str | Path] = ()
     to: str | None = None
     snapshot: str | None = None
-    at: Moment | None = None
+    at: TimeOption | None = None
 
     def __post_init__(self) -> None:
         # Report typing errors before an engine is started.
         for command in self.commands:
-            understood(command)
+            parse_change(command)
 
 
 def simulate_change(
@@ -92,7 +92,7 @@ def simulate_change(
     described = (*map(str, proposal.scripts), *map(without_passwords, proposal.commands))
     if proposal.to is not None:
         described = (f"snapshot {proposal.to}",)
-    if method == Method.REPLAY:
+    if method == WhatIfMethod.REPLAY:
         lake.expect(MESSAGES.name)
     context.progress("planning", 0, 1)
     workload = traffic_workload(lake, effect.before, puts, sides.changed) or possible_workload(
@@ -109,19 +109,24 @@ def simulate_change(
     findings = [x for x in review.concerns if x.verdict != Verdict.OK or x.kind == Kind.STOPPED]
     unchecked = [x.summary for x in findings if x.kind == Kind.NOT_CHECKED]
     if sides.down and not workload.basis.is_traffic:
-        unchecked.append(f"replies addressed to {listed(sides.down)}, as no messages are loaded")
+        unchecked.append(
+            f"replies addressed to {join_names(sides.down)}, as no messages are loaded"
+        )
     context.progress("planning", 1, 1)
-    may_replay = method == Method.AUTO and workload.basis == Basis.MESSAGES
-    if method == Method.REPLAY or may_replay:
-        routing = of_lake(route_options(context.settings), lake)
-        moves, details = replay(lake, sides, flows.changes, routing, context.progress), None
+    may_replay = method == WhatIfMethod.AUTO and workload.basis == Basis.MESSAGES
+    if method == WhatIfMethod.REPLAY or may_replay:
+        routing = with_lake_semantics(route_options(context.settings), lake)
+        moves, details = (
+            compare_by_replay(lake, sides, flows.changes, routing, context.progress),
+            None,
+        )
     else:
         moves, details = compare_plans(effect, workload, flows.changes)
     return WhatIf(
         snapshot_id,
         described,
         moves,
-        hosts_added(lake, snapshot_id, sides, moves.by_object, effect.before.ladder),
+        advise_added_hosts(lake, snapshot_id, sides, moves.by_object, effect.before.rule_set),
         round(time.monotonic() - started, 3),
         sides.down,
         sides.commands,
@@ -139,7 +144,7 @@ def _review_proposal(
     sides: Sides,
     effect: Effect,
     workload: Workload,
-    only: Comparison | None,
+    only: FlowComparison | None,
 ) -> Review:
     """Judge the change as `clwl review` does, reusing the plans that the what-if has made."""
     network, run = effect.before.network, None
@@ -147,14 +152,14 @@ def _review_proposal(
         scripts = read_script_files([*map(Path, proposal.scripts)])
         statements, rejects = read_scripts(network, scripts, None)
         statements += (
-            Statement(qmgr, text, f"--change for {qmgr}", number)
+            ScriptStatement(qmgr, text, f"--change for {qmgr}", number)
             for qmgr, commands in sides.commands.items()
             for number, text in enumerate(commands if proposal.commands else (), 1)
             if not text.startswith("*")
         )
         run = run_statements(network, statements, rejects, sides.changed)
     criteria = Criteria(
-        effect.before.ladder,
+        effect.before.rule_set,
         workload.messages if workload.basis.is_traffic else {},
         only_verdict=True,
         checks_order=bool(proposal.scripts or proposal.commands[1:]),
@@ -162,7 +167,7 @@ def _review_proposal(
     return review_change(simulated_change(context, effect, run), criteria, effect, only)
 
 
-def _assessment(review: Review, flows: Comparison, *, counts_flows: bool) -> Assessment:
+def _assessment(review: Review, flows: FlowComparison, *, counts_flows: bool) -> Assessment:
     """Return the review's verdict, worded as the compared flows' verdict if the two agree."""
     compared, reviewed = flows.assessment, review.assessment
     order = [*Verdict].index
@@ -189,17 +194,22 @@ def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]
 
     def apply() -> tuple[Sides, Effect]:
         if proposal.to is not None:
-            sides = changed_to(snapshot, snapshot.snapshot_id, version.catalog.chosen(proposal.to))
+            sides = sides_from_snapshots(
+                snapshot, snapshot.snapshot_id, version.catalog.chosen(proposal.to)
+            )
             sides.changed.check()
         else:
-            changes, scripts = [*map(understood, proposal.commands)], [*map(Path, proposal.scripts)]
+            changes, scripts = (
+                [*map(parse_change, proposal.commands)],
+                [*map(Path, proposal.scripts)],
+            )
             statements, _ = read_scripts(paths.network, read_script_files(scripts), None)
             acts = any(not x.is_stored and x.words != ("START", "CHANNEL") for x in statements)
             # Snapshots hold neither secrets nor client channels, so no row would differ.
             texts = (*proposal.commands, *(x.text for x in statements))
             acts |= any(without_passwords(x) != x or "CLNTCONN" in x.upper() for x in texts)
             qmgrs = {x.file: x.qmgr for x in statements if x.qmgr in paths.network.defined}
-            sides = changed_by_words(
+            sides = apply_changes(
                 snapshot, snapshot.snapshot_id, changes, scripts, qmgrs=qmgrs, acts=acts
             )
         return sides, Effect(paths, Network(sides.changed, paths.network.stated))
@@ -212,7 +222,7 @@ def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]
 
 def _unchanged_paths(snapshot: Snapshot, rule_set: RuleSet) -> tuple[Paths, Memo]:
     """Return the paths before any change, and the cache for what is derived from them."""
-    network = network_of(snapshot, snapshot.snapshot_id)
+    network = open_network(snapshot, snapshot.snapshot_id)
     fresh = Paths(network, rule_set), Memo(_MAX_CHANGES)
     # An exit may answer differently each time.
     if rule_set.exit_function is not None:
@@ -238,13 +248,13 @@ def traffic_workload(
         counts[Put.of(put.request(name))] += put.messages
     if counts:
         return Workload(Basis.PUTS, counts, paths)
-    limits = length_limits(snapshot, changed)
+    limits = maxmsgl_limits(snapshot, changed)
 
     def read() -> Workload | None:
-        messages = _has_messages(lake) and lake_puts(lake, name, limits)
+        messages = _has_messages(lake) and count_lake_puts(lake, name, limits)
         return Workload(Basis.MESSAGES, messages, paths) if messages else None
 
-    versions = states_of(lake, [MESSAGES.name, REJECTED_MESSAGES.name])
+    versions = table_states(lake, [MESSAGES.name, REJECTED_MESSAGES.name])
     latest = snapshot.memo.get("traffic", lambda: Memo(1))
     found = read() if versions is None else latest.get((versions, limits, id(paths)), read)
     if found is None or all(x.is_persistent for x in found.messages):

@@ -16,7 +16,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm import transmit as t
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ChannelType
-from clwl_spark.planning.facts import senders, transmission_queues
+from clwl_spark.planning.facts import sender_attributes, transmission_queues
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
@@ -24,11 +24,11 @@ from clwl_spark.snapshots.views import (
     TopologyFrames,
     UnknownQueueManagerError,
     channels_in_view,
+    describe_viewers,
+    has_qmgr,
     in_clusters,
-    is_defined,
-    own_rows,
+    local_rows,
     read_topology,
-    viewers,
 )
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNELS
@@ -111,7 +111,9 @@ def switch_cause(
     if queue not in clchnames or next_queue not in clchnames:
         return SwitchCause.PRESENT_FITS_LESS
     before = current.clchname_before or current.clchname
-    would_stay = t.precedence((queue, before)) < t.precedence((next_queue, clchnames[next_queue]))
+    would_stay = t.clchname_precedence((queue, before)) < t.clchname_precedence(
+        (next_queue, clchnames[next_queue])
+    )
     # With its previous CLCHNAME, the current queue would still have won.
     return SwitchCause.PRESENT_FITS_LESS if would_stay else SwitchCause.ANOTHER_FITS_BETTER
 
@@ -178,7 +180,9 @@ def _observer_frame(lake: TableSource, qmgr: str, snapshot_id: str) -> DataFrame
 
 def _read_xmitq_config(view_key: DataFrame, topology: TopologyFrames) -> t.TransmissionQueues:
     """Collect one queue manager's DEFCLXQ, CLCHNAME definitions and current associations."""
-    return transmission_queues(senders(view_key, topology).collect()[0].asDict(recursive=True))
+    return transmission_queues(
+        sender_attributes(view_key, topology).collect()[0].asDict(recursive=True)
+    )
 
 
 def _current_xmitqs(
@@ -187,7 +191,7 @@ def _current_xmitqs(
     """Return each channel's current transmission queue, by (channel, remote queue manager)."""
     snapshot_id, qmgr = view_key.collect()[0]
     used = sorted({x for x in queues.current.values() if x})
-    local_queues = own_rows(view_key, topology.queues, (c.QUEUE, c.CLUSTER))
+    local_queues = local_rows(view_key, topology.queues, (c.QUEUE, c.CLUSTER))
     existing = {
         row[0] for row in local_queues.where(F.col(c.QUEUE).isin(used)).select(c.QUEUE).collect()
     }
@@ -212,7 +216,7 @@ def _current_xmitqs(
 
 def _defines_cluster_receiver(view_key: DataFrame, topology: TopologyFrames) -> bool:
     """Return whether the snapshot has a CLUSRCVR definition of the queue manager."""
-    return not own_rows(view_key, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).isEmpty()
+    return not local_rows(view_key, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).isEmpty()
 
 
 def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[_ChannelKey, int]:
@@ -227,7 +231,7 @@ def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[_ChannelKe
 
 def _clchnames_before(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[str, str]:
     """Return each queue's CLCHNAME in the previous valid snapshot; empty for the first snapshot."""
-    names = [ref.snapshot_id for ref in snapshot_catalog(lake).pins]
+    names = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     at = names.index(snapshot_id) if snapshot_id in names else 0
     if at == 0:
         return {}
@@ -277,7 +281,7 @@ def _read_message_channels(lake: TableSource, qmgr: str, snapshot_id: str) -> li
     return [MessageChannel(x[0], x[1], x[2], x[3] or "") for x in sorted(channels)]
 
 
-def beside_sentences(beside: Iterable[tuple[str, Sequence[MessageChannel]]]) -> list[str]:
+def shared_xmitq_warnings(beside: Iterable[tuple[str, Sequence[MessageChannel]]]) -> list[str]:
     """Return a warning for each sender or server channel that uses a cluster-sender's queue.
 
     `beside` pairs each cluster-sender's name with the channels that use its queue.
@@ -373,20 +377,20 @@ class Association:
         }
 
 
-def associations(lake: TableSource, qmgr: str, snapshot_id: str) -> list[Association]:
+def read_associations(lake: TableSource, qmgr: str, snapshot_id: str) -> list[Association]:
     """Return a queue manager's cluster-senders with their transmission queues, sorted by name.
 
     Raises UnknownQueueManagerError if the snapshot does not have the queue manager.
     """
     topology = read_topology(lake, [snapshot_id])
-    if not is_defined(qmgr, snapshot_id, topology):
+    if not has_qmgr(qmgr, snapshot_id, topology):
         raise UnknownQueueManagerError(
             f"no queue manager '{qmgr}' in snapshot {snapshot_id}: check the name (it is "
             "case-sensitive), or ingest its definitions"
         )
     view_key = _observer_frame(lake, qmgr, snapshot_id)
     queues = _read_xmitq_config(view_key, topology)
-    visible = channels_in_view(viewers(view_key, topology), topology)
+    visible = channels_in_view(describe_viewers(view_key, topology), topology)
     remote = visible.where(in_clusters(c.CLUSTER) & (F.col(c.QMGR) != qmgr))
     pairs = sorted({(row[0], row[1]) for row in remote.select(c.CHANNEL, c.QMGR).collect()})
     current = _current_xmitqs(lake, view_key, topology, queues)
@@ -408,8 +412,8 @@ def _make_association(
         channel,
         remote_qmgr,
         queues.current.get((channel, remote_qmgr)) or None,
-        t.after_next_start(channel, queues),
-        t.matches(channel, queues.definitions),
+        t.xmitq_after_next_start(channel, queues),
+        t.matching_xmitqs(channel, queues.definitions),
         queues.defclxq,
         current.get((channel, remote_qmgr), _UNKNOWN_XMITQ),
     )
@@ -427,7 +431,7 @@ def _describe_match(clchname: str) -> str:
 
 def _describe_precedence(first: Match, second: Match) -> str:
     """Say why the first CLCHNAME definition takes precedence over the second."""
-    (form, literal, _), (other_form, other_literal, _) = map(t.precedence, (first, second))
+    (form, literal, _), (other_form, other_literal, _) = map(t.clchname_precedence, (first, second))
     if form != other_form:
         return f"{second[1]} is less specific"
     if literal != other_literal:

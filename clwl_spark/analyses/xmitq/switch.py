@@ -27,7 +27,7 @@ from clwl_spark.analyses.reallocate.events import (
     no_backlog_note,
     resolve_events,
     senders_frame,
-    who_waits_at,
+    waiting_filters,
 )
 from clwl_spark.analyses.reallocate.reallocate import (
     DATA,
@@ -39,9 +39,9 @@ from clwl_spark.analyses.reallocate.redrive import ROWS_AT_A_TIME
 from clwl_spark.analyses.reallocate.waiting import (
     MOVED_AT,
     XMITQ_ORDER,
+    outcomes_on_channels,
     sort_nulls_first,
-    unsent,
-    waiting_outcomes,
+    unsent_outcomes,
 )
 from clwl_spark.analyses.xmitq.associations import Association
 from clwl_spark.analyses.xmitq.steps import (
@@ -62,7 +62,7 @@ from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.blocks import from_ipc, to_ipc
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.materialize import persisted
-from clwl_spark.spark.parallel import cores
+from clwl_spark.spark.parallel import session_cores
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     REALLOCATION_CHOICES,
@@ -71,9 +71,9 @@ from clwl_spark.tables import (
     SWITCHED_MESSAGES,
     SWITCHES,
 )
-from clwl_spark.tables import analyses as w
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import SECOND, moment_at, moment_text
+from clwl_spark.tables import waiting as w
+from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
 
 _IS_REALLOCATED: Final = "goes"
 IS_LATER: Final = "is_later"
@@ -245,11 +245,11 @@ def _switched_message_rows(blocks: DataFrame, switch_id: str, request: SwitchReq
                     columns[name] = columns[name].cast(_TIMESTAMP)
                 yield from pa.table({x: columns[x] for x in SWITCHED_MESSAGES.names}).to_batches()
 
-    spread = blocks.select(DATA).repartition(cores(blocks.sparkSession))
+    spread = blocks.select(DATA).repartition(session_cores(blocks.sparkSession))
     return spread.mapInArrow(unpack, SWITCHED_MESSAGES.schema)
 
 
-WRITTEN: Final = (SWITCHES, SWITCHED_MESSAGES)
+SWITCH_TABLES: Final = (SWITCHES, SWITCHED_MESSAGES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -289,8 +289,8 @@ class SwitchSummary:
             c.SNAPSHOT_ID: request.snapshot_id,
             w.FROM_XMITQ: request.association.current,
             w.TO_XMITQ: request.association.next,
-            "started_at": moment_at(request.pace.start).isoformat(),
-            "step_2_at": None if end is None else moment_at(end).isoformat(),
+            "started_at": from_epoch_micros(request.pace.start).isoformat(),
+            "step_2_at": None if end is None else from_epoch_micros(end).isoformat(),
             **{name: self.figures[name] for name in (w.WAITING, *COUNTS, "rolled_back")},
             "outrun": self.outrun,
             "arrived_in_step_1": self.figures["arrived_in_step_1"],
@@ -300,18 +300,18 @@ class SwitchSummary:
         }
 
 
-def simulate(lake: Lake, request: SwitchRequest, ladder: RuleSet) -> SwitchSummary:
+def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> SwitchSummary:
     """Simulate a channel's switch of transmission queue, and store where each message ends up.
 
     It covers all the channel's outcomes, except those sent before it stopped, or else before it
     starts (SEMANTICS 8, "Who waits"). For an earlier stop, reallocation is calculated but not
     stored, and can raise the errors of `resolve_events`.
     """
-    lake.create((*WRITTEN, REALLOCATIONS, REALLOCATION_EVENTS, REALLOCATION_CHOICES))
+    lake.create((*SWITCH_TABLES, REALLOCATIONS, REALLOCATION_EVENTS, REALLOCATION_CHOICES))
     switch_id = uuid.uuid4().hex
     stop = _stop_event(request)
-    (waits,) = who_waits_at(lake, [stop], ladder.semantics.edition)
-    one_group = _messages_to_switch(lake, request, waits, ladder).groupBy()
+    (waits,) = waiting_filters(lake, [stop], rule_set.semantics.edition)
+    one_group = _messages_to_switch(lake, request, waits, rule_set).groupBy()
     with persisted(one_group.applyInArrow(_make_switch_worker(request), BLOCK_SCHEMA)) as blocks:
         figure_rows = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
         figures = (
@@ -361,7 +361,7 @@ def _messages_to_switch(
     channels = senders_frame(lake.spark, [sender])
     arrived = F.coalesce(MOVED_AT, F.unix_micros(c.PUT_TIME))
     messages = (
-        unsent(waiting_outcomes(lake, channels, at), {sender: waits}, at)
+        unsent_outcomes(outcomes_on_channels(lake, channels, at), {sender: waits}, at)
         .withColumn(w.ARRIVED_AT, arrived)
         .select(*XMITQ_ORDER, w.ARRIVED_AT)
         .withColumn(IS_LATER, F.col(w.ARRIVED_AT) > request.pace.start)
@@ -391,14 +391,14 @@ def _switches_row(summary: SwitchSummary) -> tuple[Any, ...]:
         c.SNAPSHOT_ID: request.snapshot_id,
         w.FROM_XMITQ: request.association.current,
         w.TO_XMITQ: request.association.next,
-        "started_at": moment_at(request.pace.start),
-        "step_2_at": None if end is None else moment_at(end),
+        "started_at": from_epoch_micros(request.pace.start),
+        "step_2_at": None if end is None else from_epoch_micros(end),
         **{name: figures[name] for name in (w.WAITING, *COUNTS, "rolled_back")},
     }
     return tuple(values[name] for name in SWITCHES.names)
 
 
-def step_sentences(summary: SwitchSummary) -> list[str]:
+def describe_switch(summary: SwitchSummary) -> list[str]:
     """Return a timeline of the switch, with one entry for each step and interruption."""
     end = summary.figures["step_2_at"]
     pairs = summary.request.interruptions
@@ -516,4 +516,4 @@ def _describe_step_2(summary: SwitchSummary) -> str:
 
 
 def _time_text(microseconds: int) -> str:
-    return moment_text(moment_at(microseconds))
+    return format_timestamp(from_epoch_micros(microseconds))

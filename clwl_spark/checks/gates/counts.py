@@ -22,7 +22,7 @@ from pyspark.sql.pandas.functions import pandas_udf
 
 from clwl_spark.checks.gates.views import blank_if_null
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType
-from clwl_spark.snapshots.catalog import semantics_of
+from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import (
     HOPS,
@@ -109,7 +109,7 @@ def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
     return grouped.agg(outcomes=("outcomes", "sum"), channels=("takes", "nunique"))
 
 
-def of_plans(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
+def counts_by_plan(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
     """Return the messages that each plan gives each counted object in a window, and their variance.
 
     Grain: one row per object and plan: outcomes, tried (all messages of the plan), spread (the
@@ -156,7 +156,7 @@ def _opens_in_window(opens: pd.DataFrame, window: TimeWindow) -> pd.DataFrame:
     )
 
 
-CHANCE: Final = 0.01
+FALSE_ALARM_RATE: Final = 0.01
 """The probability that some count of a lake is reported although it differs only by chance."""
 EDGE_MICROS: Final = 5 * SECOND
 """The delay between a put and its count. A put this close to a window's end may cross it."""
@@ -178,14 +178,14 @@ class DeviationCause(StrEnum):
     UNKNOWN = "UNKNOWN"
 
 
-def compare(counts: pd.DataFrame, routed: RoutedCounts) -> pd.DataFrame:
+def compare_counts(counts: pd.DataFrame, routed: RoutedCounts) -> pd.DataFrame:
     """Add the expected value and bounds to each observed count, and the cause if it deviates.
 
     `counts` has the columns of `observed_counts`, with times in microseconds and no nulls. The
     result adds `expected`, `tried` (messages that might have gone there), `lowest` and `highest`
     (what chance and administration explain), and `cause`.
     """
-    level = math.log(2 * max(1, len(counts)) / CHANCE)
+    level = math.log(2 * max(1, len(counts)) / FALSE_ALARM_RATE)
     times = counts[["from_time", "to_time"]].drop_duplicates().to_numpy().tolist()
     compared = [
         _compare_window(counts, TimeWindow(start, end), routed, level) for start, end in times
@@ -195,7 +195,7 @@ def compare(counts: pd.DataFrame, routed: RoutedCounts) -> pd.DataFrame:
     return pd.concat(compared, ignore_index=True)
 
 
-def room(variance: pd.Series, largest: pd.Series | int, level: float) -> pd.Series:
+def max_deviation(variance: pd.Series, largest: pd.Series | int, level: float) -> pd.Series:
     """Return how far a sum of independent choices can be from its mean, by Bernstein's inequality.
 
     `largest` is the most that one choice adds. A larger deviation has the probability exp(-level).
@@ -208,7 +208,7 @@ def _compare_window(
     counts: pd.DataFrame, window: TimeWindow, routed: RoutedCounts, level: float
 ) -> pd.DataFrame:
     """Return the counts of one time window with their expected values, bounds and causes."""
-    plans = of_plans(routed, window)
+    plans = counts_by_plan(routed, window)
     counts = counts[(counts.from_time == window.start) & (counts.to_time == window.end)]
     table = counts.merge(_expected_by_object(plans), on=_OBJECT, how="left")
     near = attributed_counts(routed.taken[window.near(routed.taken["at"], EDGE_MICROS)])
@@ -217,8 +217,8 @@ def _compare_window(
     numbers = {*table.columns} - {*counts.columns}
     table = table.fillna({**dict.fromkeys(numbers, 0), "largest": 1})
     table["administration"] = _administration_allowance(table, window)
-    chance = room(table.spread, 1, level)
-    above = room(table.spread + table.administration, 1, level)
+    chance = max_deviation(table.spread, 1, level)
+    above = max_deviation(table.spread + table.administration, 1, level)
     table["lowest"] = np.floor(np.maximum(0, table.expected - table.edge - chance))
     table["highest"] = np.ceil(table.expected + table.edge + table.administration + above)
     table["cause"] = _likely_causes(table, _total_deviations(table, plans, level), level)
@@ -269,8 +269,8 @@ def _total_deviations(table: pd.DataFrame, plans: pd.DataFrame, level: float) ->
     whole = (of_plan.here == of_plan.tried).groupby("family").all()
     sums = table.groupby(family)[["messages", "expected", "edge", "administration"]].sum()
     excess = sums.messages - sums.expected
-    more = sums.edge + sums.administration + room(sums.administration, 1, level)
-    less = sums.edge + room(sums.administration * 0, 1, level)
+    more = sums.edge + sums.administration + max_deviation(sums.administration, 1, level)
+    less = sums.edge + max_deviation(sums.administration * 0, 1, level)
     is_whole = family.map(whole).eq(other=True)
     return pd.DataFrame(
         {
@@ -283,7 +283,7 @@ def _total_deviations(table: pd.DataFrame, plans: pd.DataFrame, level: float) ->
 def _likely_causes(table: pd.DataFrame, totals: pd.DataFrame, level: float) -> pd.Series:
     """Return each count's `DeviationCause`, preferring those that the numbers prove."""
     above, below = table.messages > table.highest, table.messages < table.lowest
-    of_opens = room(table.open_spread + table.administration, table.largest, level)
+    of_opens = max_deviation(table.open_spread + table.administration, table.largest, level)
     by_opens = (table.messages - table.expected).abs() <= table.edge + table.administration + (
         of_opens
     )
@@ -335,7 +335,7 @@ class _TimeSlots:
         return at.between(self.starts[0], self.starts[-1])
 
 
-def routed_between(lake: TableSource, timestamps: Sequence[int]) -> RoutedCounts:
+def count_routed(lake: TableSource, timestamps: Sequence[int]) -> RoutedCounts:
     """Count the routed messages, on later hops too, in the slots between sorted timestamps.
 
     Timestamps are in microseconds since 1970. Outcomes are read once, and again with the messages
@@ -404,7 +404,7 @@ def _open_sizes(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
     explicit = F.nullif(F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)), F.lit(Bind.AS_Q_DEF.value))
     option = F.coalesce(explicit, default)
     open_id = F.col(c.OPEN_ID).cast("string")
-    if semantics_of(lake).shares_null_opens:
+    if lake_semantics(lake).shares_null_opens:
         open_id = F.coalesce(open_id, F.lit(""))
     key = F.when(option == Bind.ON_OPEN.value, open_id).when(
         option == Bind.ON_GROUP.value, F.hex(c.GROUP_ID)

@@ -16,27 +16,27 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 
-from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, ranked
+from clwl_spark.checks.findings import Depth, Finding, Impact, evidence_in, merge_and_rank
 from clwl_spark.checks.gates.engines import SparkSqlEngine, SqliteEngine, SqlView
-from clwl_spark.checks.gates.results import GateResult, Scope, Severity
+from clwl_spark.checks.gates.results import GateResult, GateScope, Severity
 from clwl_spark.checks.gates.suites import (
     LAKE_VIEWS,
     ExpectationWords,
     Gates,
-    Rule,
+    SqlRule,
     load_gates,
-    tables_of,
+    tables_read_by_gate,
 )
 from clwl_spark.checks.gates.views import (
-    COLUMNS,
-    INDEXES,
-    RAW,
+    PATH_TABLE_COLUMNS,
+    RAW_TABLE_NAME,
+    SNAPSHOT_INDEXES,
     SNAPSHOT_TABLES,
-    Frames,
+    LazyFrames,
     PathTables,
     SnapshotRows,
     snapshot_views,
-    with_derived,
+    with_derived_tables,
 )
 from clwl_spark.errors import InputError
 from clwl_spark.mq.read.records import Reject
@@ -138,17 +138,17 @@ class GateInput:
         """The Spark engine, with the tables registered."""
         return SparkSqlEngine(self.lake.spark, self.spark, self.views)
 
-    def engine_of(self, rule: Rule) -> SqliteEngine | SparkSqlEngine:
+    def engine_for_rule(self, rule: SqlRule) -> SqliteEngine | SparkSqlEngine:
         """Choose the engine for a rule, and add the lake or path tables that its SQL names."""
-        views = LAKE_VIEWS.keys() & tables_of(rule)
-        is_large = rule.words.runs_on != "any" or views or TABLES.keys() & tables_of(rule)
+        views = LAKE_VIEWS.keys() & tables_read_by_gate(rule)
+        is_large = rule.words.runs_on != "any" or views or TABLES.keys() & tables_read_by_gate(rule)
         if self.read_table and is_large:
             for name in views | TABLES.keys() & re.findall(r"\w+", rule.words.sql):
                 self.in_spark.add_large(name, self.read_table(name))
             return self.in_spark
         small = bool(self.arrow) and rule.words.runs_on == "any"
         engine = self.in_memory if small else self.in_spark
-        for name in COLUMNS.keys() & re.findall(r"\w+", rule.words.sql):
+        for name in PATH_TABLE_COLUMNS.keys() & re.findall(r"\w+", rule.words.sql):
             if self.paths and (engine.name, name) not in self._added:
                 self._added.add((engine.name, name))
                 engine.add_rows(name, self.paths.table(name))
@@ -161,26 +161,28 @@ class GateInput:
                 getattr(self, name).close()
 
 
-def snapshot_judged(lake: TableSource, rows: SnapshotRows) -> GateInput:
+def snapshot_gate_input(lake: TableSource, rows: SnapshotRows) -> GateInput:
     """Return a snapshot's rows with the views and indexes that rules expect."""
     return GateInput(
         lake,
-        {RAW.format(name): table for name, table in rows.arrow.items()},
-        Frames({RAW.format(x): partial(rows.spark.__getitem__, x) for x in rows.spark}),
+        {RAW_TABLE_NAME.format(name): table for name, table in rows.arrow.items()},
+        LazyFrames(
+            {RAW_TABLE_NAME.format(x): partial(rows.spark.__getitem__, x) for x in rows.spark}
+        ),
         snapshot_views(),
-        INDEXES,
+        SNAPSHOT_INDEXES,
         paths=rows.paths,
     )
 
 
-def run_rules(rules: Iterable[Rule], tables: GateInput) -> list[GateResult]:
+def run_rules(rules: Iterable[SqlRule], tables: GateInput) -> list[GateResult]:
     """Evaluate SQL rules in order, and return the result of each."""
     return [_run_rule(rule, tables) for rule in rules]
 
 
-def _run_rule(rule: Rule, tables: GateInput) -> GateResult:
+def _run_rule(rule: SqlRule, tables: GateInput) -> GateResult:
     started = time.monotonic()
-    engine = tables.engine_of(rule)
+    engine = tables.engine_for_rule(rule)
     finding = engine.failing(rule.words.sql)
     return GateResult(
         gate=rule.words.id,
@@ -196,19 +198,19 @@ def _run_rule(rule: Rule, tables: GateInput) -> GateResult:
     )
 
 
-def causes_of(
-    rows: SnapshotRows, rules: Sequence[Rule], results: Sequence[GateResult]
+def ranked_causes(
+    rows: SnapshotRows, rules: Sequence[SqlRule], results: Sequence[GateResult]
 ) -> tuple[Finding, ...]:
     """Return the causes that a snapshot's validation found, ranked as in `clwl diagnose`."""
     of_paths = rows.paths.findings if rows.paths.is_computed else ()
     return tuple(
-        x for x in ranked([*of_paths, *_rule_findings(rules, results)]) if x.impact.is_cause
+        x for x in merge_and_rank([*of_paths, *_rule_findings(rules, results)]) if x.impact.is_cause
     )
 
 
 def risk_findings(snapshot: Snapshot) -> list[Finding]:
     """Run the built-in rules whose failures are causes, such as a stopped repository manager."""
-    rules = [x for x in load_gates(Scope.TOPOLOGY).rules if x.words.confirm]
+    rules = [x for x in load_gates(GateScope.TOPOLOGY).rules if x.words.confirm]
     results = _run_rules_in_memory(rules, snapshot, {x: snapshot.select(x) for x in CONTENT})
     return [_with_evidence(snapshot, x) for x in _rule_findings(rules, results)]
 
@@ -244,7 +246,7 @@ def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[F
 @cache
 def _error_gates() -> Gates:
     """Return the built-in snapshot gates of severity error."""
-    gates = load_gates(Scope.TOPOLOGY)
+    gates = load_gates(GateScope.TOPOLOGY)
     return Gates(
         tuple(x for x in gates.expectations if x.severity == Severity.ERROR),
         tuple(x for x in gates.rules if x.severity == Severity.ERROR),
@@ -252,14 +254,14 @@ def _error_gates() -> Gates:
 
 
 def _run_rules_in_memory(
-    rules: Sequence[Rule], snapshot: Snapshot, tables: Mapping[str, pa.Table]
+    rules: Sequence[SqlRule], snapshot: Snapshot, tables: Mapping[str, pa.Table]
 ) -> list[GateResult]:
     """Evaluate rules on SQLite, and fail if one is broken. Tables that are not given are empty."""
     empty = {x.name: x.arrow(x.names).empty_table() for x in SNAPSHOT_TABLES}
-    rows = SnapshotRows(with_derived({x: tables.get(x, y) for x, y in empty.items()}), {})
-    with closing(snapshot_judged(snapshot, rows)) as gate_input:
+    rows = SnapshotRows(with_derived_tables({x: tables.get(x, y) for x, y in empty.items()}), {})
+    with closing(snapshot_gate_input(snapshot, rows)) as gate_input:
         results = run_rules(rules, gate_input)
-    refuse_broken(results)
+    require_evaluated(results)
     return results
 
 
@@ -286,7 +288,7 @@ def _with_evidence(snapshot: Snapshot, found: Finding) -> Finding:
     )
 
 
-def _rule_findings(rules: Sequence[Rule], results: Sequence[GateResult]) -> Iterator[Finding]:
+def _rule_findings(rules: Sequence[SqlRule], results: Sequence[GateResult]) -> Iterator[Finding]:
     """Yield a finding for each failing row of the rules that have a `confirm` command."""
     confirm = {x.words.id: x.words.confirm for x in rules}
     for gate in (x for x in results if confirm.get(x.gate)):
@@ -304,7 +306,7 @@ def _rule_findings(rules: Sequence[Rule], results: Sequence[GateResult]) -> Iter
             )
 
 
-def refuse_broken(results: Sequence[GateResult]) -> None:
+def require_evaluated(results: Sequence[GateResult]) -> None:
     """Raise InputError if a gate could not be evaluated. The gate is then wrong, not the data."""
     broken = [x for x in results if x.found.error]
     if broken:

@@ -37,11 +37,11 @@ from clwl_spark.checks.gates.library import (
     ValidationResultIdentifier,
     get_expectation_impl,
     gx,
-    quiet,
+    silence_gx,
 )
 from clwl_spark.checks.gates.results import KEPT_ROWS, GateFinding, GateResult, Severity
 from clwl_spark.checks.gates.suites import Expectation
-from clwl_spark.checks.gates.views import pandas_of
+from clwl_spark.checks.gates.views import to_nullable_pandas
 from clwl_spark.errors import SettingsError, UsageError
 from clwl_spark.rows import Row
 
@@ -132,7 +132,7 @@ class TableRows:
     @classmethod
     def in_memory(cls, table: pa.Table, keys: tuple[str, ...]) -> Self:
         """Convert an Arrow table to pandas, and keep its schema."""
-        return cls(pandas_of(table), keys, from_arrow_schema(table.schema))
+        return cls(to_nullable_pandas(table), keys, from_arrow_schema(table.schema))
 
     def type_of(self, expectation: Expectation) -> DataType | None:
         """Return the type of the column that an expectation is about, if there is one."""
@@ -140,11 +140,11 @@ class TableRows:
         return next((x.dataType for x in self.schema or () if x.name == column), None)
 
 
-def keep_nothing(_validation: ExpectationSuiteValidationResult) -> None:
+def discard_validation(_validation: ExpectationSuiteValidationResult) -> None:
     """Do nothing: the `OnValidated` for runs without Data Docs."""
 
 
-def check_words(expectations: Sequence[Expectation]) -> None:
+def check_expectation_arguments(expectations: Sequence[Expectation]) -> None:
     """Raise SettingsError, with file and line, for an unknown expectation or argument."""
     for expectation in expectations:
         _gx_expectation(expectation)
@@ -153,7 +153,7 @@ def check_words(expectations: Sequence[Expectation]) -> None:
 def run_expectations(
     expectations: Sequence[Expectation],
     tables: Mapping[str, TableRows],
-    keep: OnValidated = keep_nothing,
+    keep: OnValidated = discard_validation,
 ) -> list[GateResult]:
     """Evaluate expectations table by table, and return their results in the given order.
 
@@ -163,7 +163,7 @@ def run_expectations(
     for expectation in expectations:
         by_table.setdefault(expectation.table, []).append(expectation)
     results: dict[str, GateResult] = {}
-    with quiet():
+    with silence_gx():
         for table, these in by_table.items():
             for result in _run_on_table(these, tables[table], keep):
                 results[result.gate] = result
@@ -385,9 +385,9 @@ def data_docs(folder: Path | None) -> Iterator[OnValidated]:
             f"Building the site would replace them. Use another folder, such as {folder / _SITE}"
         )
     validations: list[ExpectationSuiteValidationResult] = []
-    yield keep_nothing if folder is None else validations.append
+    yield discard_validation if folder is None else validations.append
     if folder is not None:
-        with quiet(), tempfile.TemporaryDirectory(prefix="clwl-docs-") as project:
+        with silence_gx(), tempfile.TemporaryDirectory(prefix="clwl-docs-") as project:
             _write_data_docs(validations, folder, project)
 
 

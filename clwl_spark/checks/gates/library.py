@@ -98,12 +98,12 @@ __all__ = [
     "ValidationResultIdentifier",
     "get_expectation_impl",
     "gx",
-    "quiet",
+    "silence_gx",
 ]
 
 
 @contextmanager
-def quiet() -> Iterator[None]:
+def silence_gx() -> Iterator[None]:
     """Suppress the logs and warnings of Great Expectations, which repeat its results."""
     logger = logging.getLogger("great_expectations")
     before = logger.level

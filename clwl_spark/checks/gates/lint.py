@@ -4,10 +4,15 @@ import time
 import uuid
 from datetime import UTC, datetime
 
-from clwl_spark.checks.gates.evaluate import IN_MEMORY_ROWS, causes_of, run_rules, snapshot_judged
-from clwl_spark.checks.gates.results import Scope, ValidationReport
+from clwl_spark.checks.gates.evaluate import (
+    IN_MEMORY_ROWS,
+    ranked_causes,
+    run_rules,
+    snapshot_gate_input,
+)
+from clwl_spark.checks.gates.results import GateScope, ValidationReport
 from clwl_spark.checks.gates.suites import Gates
-from clwl_spark.checks.gates.views import read_rows
+from clwl_spark.checks.gates.views import read_gate_tables
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.store.lake import Lake
 
@@ -16,8 +21,8 @@ def lint_snapshot(lake: Lake, snapshot_id: str | None, gates: Gates) -> Validati
     """Evaluate the SQL rules of `gates` on a snapshot, by default the newest."""
     started = time.monotonic()
     head = snapshot_catalog(lake).whole(snapshot_id)
-    rows = read_rows(lake, head.snapshot_id, IN_MEMORY_ROWS)
-    judged = snapshot_judged(lake, rows)
+    rows = read_gate_tables(lake, head.snapshot_id, IN_MEMORY_ROWS)
+    judged = snapshot_gate_input(lake, rows)
     try:
         results = run_rules(gates.rules, judged)
     finally:
@@ -25,11 +30,11 @@ def lint_snapshot(lake: Lake, snapshot_id: str | None, gates: Gates) -> Validati
     now, seconds = datetime.now(UTC), round(time.monotonic() - started, 3)
     return ValidationReport(
         uuid.uuid4().hex,
-        Scope.TOPOLOGY,
+        GateScope.TOPOLOGY,
         head.snapshot_id,
         now,
         tuple(results),
         seconds=seconds,
-        causes=causes_of(rows, gates.rules, results),
+        causes=ranked_causes(rows, gates.rules, results),
         notes=gates.notes,
     )

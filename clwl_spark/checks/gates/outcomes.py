@@ -5,7 +5,7 @@
 - `accounts`, `message_offences`, `binding_offences`: whether each message has the right outcomes.
 - `plans`, `candidates`, `routes`: the plans with their sender's CLWLMRUC, and their routes.
 - `message_words`: messages by day, object and options.
-- `ordered_words`: the messages put in logical order, by object and binding.
+- `count_ordered_messages`: the messages put in logical order, by object and binding.
 - `stale_causes`: why some outcomes need a restatement.
 
 Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
@@ -21,15 +21,15 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.gates.engines import SqlView
-from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, ordered_words
+from clwl_spark.checks.gates.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.maintenance.restate import all_stale_causes
-from clwl_spark.snapshots.catalog import semantics_of
+from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
-from clwl_spark.snapshots.views import with_limit
+from clwl_spark.snapshots.views import with_clwlmruc
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
@@ -45,7 +45,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import RESTATES
-from clwl_spark.tables.timestamps import DAY, micros, moment_at, moment_text
+from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,15 +60,15 @@ class PutPeriod:
 
     def __str__(self) -> str:
         ends = (("from", self.since), ("before", self.until))
-        return " and ".join(f"{word} {moment_text(x, 'seconds')}" for word, x in ends if x)
+        return " and ".join(f"{word} {format_timestamp(x, 'seconds')}" for word, x in ends if x)
 
     def includes(self, margin: int = 0) -> Column:
         """Return the condition on `put_time`, widened by some microseconds."""
         time, inside = F.col(c.PUT_TIME), F.lit(True)
         if self.since is not None:
-            inside &= time >= F.lit(moment_at(micros(self.since) - margin))
+            inside &= time >= F.lit(from_epoch_micros(to_epoch_micros(self.since) - margin))
         if self.until is not None:
-            inside &= time < F.lit(moment_at(micros(self.until) + margin))
+            inside &= time < F.lit(from_epoch_micros(to_epoch_micros(self.until) + margin))
         return inside
 
     def limit(self, rows: DataFrame) -> DataFrame:
@@ -143,18 +143,20 @@ class Accounts:
     bindings: DataFrame
 
 
-def account(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
+def reconcile_lake(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
     """Match a period's unexpired messages with their outcomes, allowing for the backlog."""
     oldest = horizon(lake) if lake.exists(RUNS.name) else None
-    is_expired = F.unix_micros(c.PUT_TIME) < micros(oldest) if oldest else F.lit(False)
+    is_expired = F.unix_micros(c.PUT_TIME) < to_epoch_micros(oldest) if oldest else F.lit(False)
     is_kept = ~F.coalesce(is_expired, F.lit(False))
     has_horizon = oldest is not None or bool(period)
-    found = account_for(period.source(lake), semantics_of(lake), is_kept, has_horizon=has_horizon)
+    found = reconcile_messages(
+        period.source(lake), lake_semantics(lake), is_kept, has_horizon=has_horizon
+    )
     figures = found.figures
-    figures["starts_within_day"] = int(bool(period.since and micros(period.since) % DAY))
+    figures["starts_within_day"] = int(bool(period.since and to_epoch_micros(period.since) % DAY))
     if period and figures["lost"] and count_backlog(lake) != 0:
         # The backlog is known only for the whole lake, and must not hide a loss in the period.
-        totals = account(lake).figures
+        totals = reconcile_lake(lake).figures
         figures["waiting"] = max(0, figures["lost"] - max(0, totals["lost"] - totals["waiting"]))
     return found
 
@@ -164,10 +166,10 @@ def left_bindings(lake: Lake) -> DataFrame:
 
     A binding whose first message is no longer in the lake is not checked.
     """
-    return account_for(lake, semantics_of(lake), F.lit(True), has_horizon=True).bindings
+    return reconcile_messages(lake, lake_semantics(lake), F.lit(True), has_horizon=True).bindings
 
 
-def account_for(
+def reconcile_messages(
     lake: TableSource, semantics: Semantics, is_kept: Column, *, has_horizon: bool
 ) -> Accounts:
     """Match messages with their outcomes and rejections in one pass, and return the offences.
@@ -398,7 +400,7 @@ def outcome_tables(
     figures = sorted(accounts.figures.items())
     causes = all_stale_causes(lake) if isinstance(lake, Lake) else []
     stale = [
-        (moment_text(x.since), x.reason)
+        (format_timestamp(x.since), x.reason)
         for x in causes
         if not period.until or x.since < period.until
     ]
@@ -408,7 +410,7 @@ def outcome_tables(
         "outcome_counts": _outcome_counts(period.consecutive_outcomes(lake)),
         "rejected_counts": _rejected_counts(puts),
         "message_words": message_words(puts),
-        ORDERED_WORDS: ordered_words(puts),
+        ORDERED_WORDS: count_ordered_messages(puts),
         "plans": _plans_table(lake),
         "candidates": _candidates_table(lake),
         "message_offences": accounts.offences,
@@ -462,7 +464,7 @@ def _rejected_counts(lake: TableSource) -> DataFrame:
 def _plans_table(lake: TableSource) -> DataFrame:
     """Return each plan with its sender's CLWLMRUC and number of balancing histories (`epochs`)."""
     planned = lake.read_or_empty(ROUTE_PLANS.name)
-    plans = with_limit(planned, lake.read_or_empty(QUEUE_MANAGERS.name))
+    plans = with_clwlmruc(planned, lake.read_or_empty(QUEUE_MANAGERS.name))
     resets = (
         lake.read_or_empty(SNAPSHOT_RESETS.name)
         .where(F.col("is_reset"))

@@ -14,7 +14,7 @@ from typing import Any, Final
 from clwl_spark.checks.findings import Finding
 from clwl_spark.errors import UsageError
 from clwl_spark.rows import Row
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 
 KEPT_ROWS: Final = 1_000
 """The most failing rows that a gate keeps. `failing` counts all of them."""
@@ -27,7 +27,7 @@ class Severity(StrEnum):
     WARN = "warn"
 
 
-class Verdict(StrEnum):
+class GateVerdict(StrEnum):
     """Whether a gate passed, failed, or could not be evaluated."""
 
     PASSED = "PASSED"
@@ -35,7 +35,7 @@ class Verdict(StrEnum):
     ERROR = "ERROR"
 
 
-class Scope(StrEnum):
+class GateScope(StrEnum):
     """The data that a validation checks."""
 
     TOPOLOGY = "topology"
@@ -82,11 +82,11 @@ class GateResult:
     remedy: str
 
     @property
-    def verdict(self) -> Verdict:
+    def verdict(self) -> GateVerdict:
         """PASSED, FAILED, or ERROR if the gate could not be evaluated."""
         if self.found.error:
-            return Verdict.ERROR
-        return Verdict.FAILED if self.found.failing else Verdict.PASSED
+            return GateVerdict.ERROR
+        return GateVerdict.FAILED if self.found.failing else GateVerdict.PASSED
 
     def to_json(self) -> dict[str, Any]:
         """Return one item of `results` in `clwl validate --json` and `clwl lint --json`."""
@@ -118,7 +118,7 @@ class ValidationReport:
     """
 
     validation_id: str
-    scope: Scope
+    scope: GateScope
     subject: str
     judged_at: datetime
     results: tuple[GateResult, ...]
@@ -130,7 +130,7 @@ class ValidationReport:
     reused_from: str | None = None
     others: tuple["ValidationReport", ...] = ()
 
-    def having(self, verdict: Verdict, *severities: Severity) -> list[GateResult]:
+    def having(self, verdict: GateVerdict, *severities: Severity) -> list[GateResult]:
         """Return the gates with a verdict, and with one of these severities if any are given."""
         return [
             x
@@ -141,12 +141,12 @@ class ValidationReport:
     @property
     def failed(self) -> bool:
         """Whether a gate of severity error failed."""
-        return bool(self.having(Verdict.FAILED, Severity.ERROR))
+        return bool(self.having(GateVerdict.FAILED, Severity.ERROR))
 
     @property
     def broken(self) -> list[GateResult]:
         """The gates that could not be evaluated."""
-        return self.having(Verdict.ERROR)
+        return self.having(GateVerdict.ERROR)
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl validate --json` and `clwl lint --json`."""
@@ -156,27 +156,27 @@ class ValidationReport:
             "subject": self.subject,
             "status": self.status,
             "used": self.used,
-            "judged_at": moment_text(self.judged_at),
+            "judged_at": format_timestamp(self.judged_at),
             "seconds": self.seconds,
             "gates": len(self.results),
-            "errors": len(self.having(Verdict.FAILED, Severity.ERROR)),
-            "warnings": len(self.having(Verdict.FAILED, Severity.WARN)),
+            "errors": len(self.having(GateVerdict.FAILED, Severity.ERROR)),
+            "warnings": len(self.having(GateVerdict.FAILED, Severity.WARN)),
             "not_evaluated": len(self.broken),
             "notes": list(self.notes),
             "causes": [x.to_json() for x in self.causes],
-            "results": [x.to_json() for x in ordered(self.results)],
+            "results": [x.to_json() for x in sort_by_urgency(self.results)],
             "reused_from": self.reused_from,
             "others": [x.to_json() for x in self.others],
         }
 
 
-def ordered(results: Sequence[GateResult]) -> list[GateResult]:
+def sort_by_urgency(results: Sequence[GateResult]) -> list[GateResult]:
     """Sort gate results stably: not evaluated, failed errors, failed warnings, and then passed."""
-    weight = {Verdict.ERROR: 0, Verdict.FAILED: 1, Verdict.PASSED: 3}
+    weight = {GateVerdict.ERROR: 0, GateVerdict.FAILED: 1, GateVerdict.PASSED: 3}
     return sorted(
         results,
         key=lambda x: (
-            weight[x.verdict] + (x.verdict == Verdict.FAILED and x.severity == Severity.WARN)
+            weight[x.verdict] + (x.verdict == GateVerdict.FAILED and x.severity == Severity.WARN)
         ),
     )
 
@@ -187,7 +187,7 @@ def run_hook(command: str, report: ValidationReport, lake: str) -> str:
     Its output goes to standard error. It gets the variables CLWL_LAKE, CLWL_SCOPE, CLWL_SUBJECT and
     CLWL_VALIDATION.
     """
-    arguments = words_of(command)
+    arguments = split_hook_command(command)
     variables = {
         "CLWL_LAKE": lake,
         "CLWL_SCOPE": report.scope.value,
@@ -211,7 +211,7 @@ def run_hook(command: str, report: ValidationReport, lake: str) -> str:
     return f"{arguments[0]} exited with code {done.returncode}" if done.returncode else ""
 
 
-def words_of(command: str) -> list[str]:
+def split_hook_command(command: str) -> list[str]:
     """Split the --on-failure command as a shell would; raise UsageError if invalid or empty."""
     try:
         arguments = shlex.split(command)

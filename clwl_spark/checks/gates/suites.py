@@ -15,18 +15,18 @@ from typing import Annotated, Any, Final, Literal, TypeVar
 import yaml
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
-from clwl_spark.checks.gates.results import Scope, Severity
+from clwl_spark.checks.gates.results import GateScope, Severity
 from clwl_spark.errors import SettingsError, did_you_mean
-from clwl_spark.small_files import read_small_text
 from clwl_spark.tables import SNAPSHOT_CONTENT, TABLES
 from clwl_spark.text.parsers import YamlError, load_json, load_yaml
+from clwl_spark.text.small_files import read_small_text
 
 YamlPath = tuple[str | int, ...]
 """The keys and list positions that lead from the root to a value."""
 
 
 @dataclass(frozen=True, slots=True)
-class Document:
+class SuiteDocument:
     """The content of the file `name`, with the line (from 1) of each value by its path."""
 
     name: str
@@ -40,7 +40,7 @@ class Document:
         return f"{self.name}:{self.lines.get(path, 1)}"
 
 
-def read_yaml(text: str, name: str, *, is_own: bool = False) -> Document:
+def read_yaml(text: str, name: str, *, is_own: bool = False) -> SuiteDocument:
     """Read one YAML document with its line numbers.
 
     `is_own` marks a built-in file, for libyaml, which is faster but has poorer error messages.
@@ -52,7 +52,7 @@ def read_yaml(text: str, name: str, *, is_own: bool = False) -> Document:
         node, content = load_yaml(text, trusted=is_own)
     except YamlError as error:
         raise SettingsError(f"{name}:{error.line}: {error}") from error
-    return Document(name, content, dict(_value_lines(node, (), name)) if node else {})
+    return SuiteDocument(name, content, dict(_value_lines(node, (), name)) if node else {})
 
 
 def _value_lines(node: yaml.Node, path: YamlPath, name: str) -> Iterator[tuple[YamlPath, int]]:
@@ -72,14 +72,16 @@ def _value_lines(node: yaml.Node, path: YamlPath, name: str) -> Iterator[tuple[Y
             yield (*path, key.value), line
 
 
-def is_native(content: object) -> bool:
+def is_gx_suite(content: object) -> bool:
     """Return whether a file's content is a suite that Great Expectations saved."""
     keys = content.keys() if isinstance(content, dict) else set()
     is_named = "name" in keys or "expectation_suite_name" in keys
     return is_named and "expectations" in keys and "suite" not in keys
 
 
-def converted(document: Document, tables: Collection[str], table: str | None) -> Document:
+def convert_gx_suite(
+    document: SuiteDocument, tables: Collection[str], table: str | None
+) -> SuiteDocument:
     """Convert a Great Expectations suite to clwl's format.
 
     It checks `table`, or else the one of `tables` that is in the suite's or the file's name.
@@ -138,7 +140,7 @@ def _convert_gx_expectation(entry: dict[str, Any], gate_id: str) -> dict[str, An
     }
 
 
-OWN_VIEWS: Final[dict[str, tuple[str, ...]]] = {
+VALIDATION_VIEWS: Final[dict[str, tuple[str, ...]]] = {
     "message_words": ("day", "qmgr", "object_type", "object_name", "bind", "via", "messages"),
 }
 """The views that a validation builds and a suite's `table` may name, with their columns."""
@@ -149,21 +151,21 @@ _COLUMN_ARGUMENTS: Final = ("column", "column_A", "column_B")
 _COLUMN_LIST_ARGUMENTS: Final = ("column_list", "column_set")
 _SUFFIXES: Final = (".yml", ".yaml", ".json")
 _SCOPES: Final = {
-    **dict.fromkeys((*TABLES, *OWN_VIEWS, *LAKE_VIEWS), Scope.OUTCOMES),
-    **{x: Scope.OBSERVED for x in TABLES if x.startswith("observed_")},
+    **dict.fromkeys((*TABLES, *VALIDATION_VIEWS, *LAKE_VIEWS), GateScope.OUTCOMES),
+    **{x: GateScope.OBSERVED for x in TABLES if x.startswith("observed_")},
     **dict.fromkeys(
-        ("snapshots", "ingest_rejects", *(x.name for x in SNAPSHOT_CONTENT)), Scope.TOPOLOGY
+        ("snapshots", "ingest_rejects", *(x.name for x in SNAPSHOT_CONTENT)), GateScope.TOPOLOGY
     ),
 }
 """The validation that checks each table."""
 _COMMANDS: Final = {
-    Scope.TOPOLOGY: "clwl validate",
-    Scope.OUTCOMES: "clwl validate --outcomes",
-    Scope.OBSERVED: "clwl validate --observed",
+    GateScope.TOPOLOGY: "clwl validate",
+    GateScope.OUTCOMES: "clwl validate --outcomes",
+    GateScope.OBSERVED: "clwl validate --observed",
 }
 _READ: Final = re.compile(r"\b(?:FROM|JOIN)\s+`?(\w+)", re.IGNORECASE)
 _DEFINED: Final = re.compile(r"(\w+)\s+AS\s*\(", re.IGNORECASE)
-_AnyGate = TypeVar("_AnyGate", "Expectation", "Rule")
+_AnyGate = TypeVar("_AnyGate", "Expectation", "SqlRule")
 
 
 def _restore_off(word: object) -> object:
@@ -231,7 +233,7 @@ class Expectation:
 
 
 @dataclass(frozen=True, slots=True)
-class Rule:
+class SqlRule:
     """An SQL rule's definition (`words`), its effective severity, and its `file:line`."""
 
     words: RuleWords
@@ -245,7 +247,7 @@ class Gates:
     """The gates of one validation. `notes` name the user's gates and files that are left out."""
 
     expectations: tuple[Expectation, ...]
-    rules: tuple[Rule, ...]
+    rules: tuple[SqlRule, ...]
     notes: tuple[str, ...] = ()
 
     @property
@@ -256,17 +258,17 @@ class Gates:
     def only_lint(self) -> "Gates":
         """Return only the lint rules, with a note on the user's gates that this leaves out."""
         rules = tuple(x for x in self.rules if x.words.kind == "lint")
-        others = [x for x in self.of_users if x not in rules]
-        return Gates((), rules, (*self.notes, *_not_evaluated_notes(others, Scope.TOPOLOGY)))
+        others = [x for x in self.user_gates if x not in rules]
+        return Gates((), rules, (*self.notes, *_not_evaluated_notes(others, GateScope.TOPOLOGY)))
 
     @property
-    def of_users(self) -> list[Expectation | Rule]:
+    def user_gates(self) -> list[Expectation | SqlRule]:
         """The gates that are not built in."""
-        gates: list[Expectation | Rule] = [*self.expectations, *self.rules]
+        gates: list[Expectation | SqlRule] = [*self.expectations, *self.rules]
         return [x for x in gates if _is_user_gate(x)]
 
 
-def tables_of(gate: Expectation | Rule) -> list[str]:
+def tables_read_by_gate(gate: Expectation | SqlRule) -> list[str]:
     """Return the tables that a gate names. For SQL, these are the ones after FROM and JOIN."""
     if isinstance(gate, Expectation):
         return [gate.table]
@@ -281,7 +283,9 @@ def gates_folder() -> Path:
     return packaged if packaged.is_dir() else package.parent / "conf" / "gates"
 
 
-def load_gates(scope: Scope, added: Sequence[Path] = (), suite_table: str | None = None) -> Gates:
+def load_gates(
+    scope: GateScope, added: Sequence[Path] = (), suite_table: str | None = None
+) -> Gates:
     """Load the gates of one scope from the built-in suites and the user's files or folders.
 
     `suite_table` is the table that suites in Great Expectations' own format check.
@@ -297,9 +301,9 @@ def load_gates(scope: Scope, added: Sequence[Path] = (), suite_table: str | None
     for document, suite in suites:
         _check_severities(document, suite, suites)
         severities |= suite.severities
-    by_scope: dict[Scope, list[Expectation | Rule]] = {x: [] for x in Scope}
+    by_scope: dict[GateScope, list[Expectation | SqlRule]] = {x: [] for x in GateScope}
     for document, suite in suites:
-        gates: list[Expectation | Rule] = [
+        gates: list[Expectation | SqlRule] = [
             *_expectations_in(document, suite),
             *_rules_in(document, suite),
         ]
@@ -313,27 +317,27 @@ def load_gates(scope: Scope, added: Sequence[Path] = (), suite_table: str | None
         )
     return Gates(
         tuple(_with_severity(x, severities) for x in enabled if isinstance(x, Expectation)),
-        tuple(_with_severity(x, severities) for x in enabled if isinstance(x, Rule)),
+        tuple(_with_severity(x, severities) for x in enabled if isinstance(x, SqlRule)),
         tuple(notes),
     )
 
 
-def _gate_scope(gate: Expectation | Rule, suite: SuiteWords, running: Scope) -> Scope:
+def _gate_scope(gate: Expectation | SqlRule, suite: SuiteWords, running: GateScope) -> GateScope:
     """Return the validation that evaluates a gate: its file's scope, or that of its tables."""
     if suite.scope:
-        return Scope(suite.scope)
+        return GateScope(suite.scope)
     # Released versions evaluate an expectation without a scope along with the snapshot.
-    if running == Scope.TOPOLOGY and isinstance(gate, Expectation) and gate.table in TABLES:
+    if running == GateScope.TOPOLOGY and isinstance(gate, Expectation) and gate.table in TABLES:
         return running
-    scopes = (_SCOPES[x] for x in tables_of(gate))
-    return max(scopes, key=[*Scope].index, default=Scope.TOPOLOGY)
+    scopes = (_SCOPES[x] for x in tables_read_by_gate(gate))
+    return max(scopes, key=[*GateScope].index, default=GateScope.TOPOLOGY)
 
 
-def _is_user_gate(gate: Expectation | Rule) -> bool:
+def _is_user_gate(gate: Expectation | SqlRule) -> bool:
     return Path(gate.where).parent != gates_folder()
 
 
-def _not_evaluated_notes(gates: Sequence[Expectation | Rule], scope: Scope) -> list[str]:
+def _not_evaluated_notes(gates: Sequence[Expectation | SqlRule], scope: GateScope) -> list[str]:
     """Return a note that names the command which evaluates these gates; none if there are none."""
     names = ", ".join(x.words.id for x in gates)
     return [f"Not evaluated here, but by `{_COMMANDS[scope]}`: {names}"] if gates else []
@@ -341,13 +345,13 @@ def _not_evaluated_notes(gates: Sequence[Expectation | Rule], scope: Scope) -> l
 
 def _read_suite_files(
     paths: Sequence[Path], table: str | None, notes: list[str]
-) -> Iterator[Document]:
+) -> Iterator[SuiteDocument]:
     """Read the suites in files and folders, and add what is skipped to `notes`."""
     for path in paths:
         for file in _list_suite_files(path, paths, notes):
             document = _read_suite_file(file)
-            if is_native(document.content):
-                document = converted(document, _SCOPES, table)
+            if is_gx_suite(document.content):
+                document = convert_gx_suite(document, _SCOPES, table)
                 document.content["scope"] = _SCOPES[document.content["table"]].value
             is_suite = isinstance(document.content, dict) and "suite" in document.content
             if is_suite or file == path or file.suffix.lower() != ".json":
@@ -373,11 +377,11 @@ def _list_suite_files(path: Path, given: Sequence[Path], notes: list[str]) -> li
     return files
 
 
-def _read_suite_file(path: Path) -> Document:
+def _read_suite_file(path: Path) -> SuiteDocument:
     try:
         if path.suffix.lower() == ".json":
             with suppress(ValueError):  # The YAML reader then reports the line.
-                return Document(str(path), load_json(read_small_text(path)), {})
+                return SuiteDocument(str(path), load_json(read_small_text(path)), {})
         return read_yaml(read_small_text(path), str(path), is_own=path.parent == gates_folder())
     except OSError as error:
         raise SettingsError(
@@ -386,7 +390,7 @@ def _read_suite_file(path: Path) -> Document:
         ) from error
 
 
-def _validate_suite(document: Document) -> SuiteWords:
+def _validate_suite(document: SuiteDocument) -> SuiteWords:
     """Check a document's keys and table, and return it as a suite."""
     try:
         suite = SuiteWords.model_validate(document.content)
@@ -405,7 +409,7 @@ def _validate_suite(document: Document) -> SuiteWords:
     return suite
 
 
-def _suite_error(document: Document, error: ValidationError) -> SettingsError:
+def _suite_error(document: SuiteDocument, error: ValidationError) -> SettingsError:
     """Convert pydantic's first complaint about a suite to an error with file and line."""
     first = min(error.errors(), key=lambda x: x["type"] != "extra_forbidden")
     path: YamlPath = first["loc"]
@@ -426,7 +430,7 @@ def _allowed_keys(path: YamlPath) -> list[str]:
     return [field.alias or name for name, field in kind.model_fields.items()]
 
 
-def _expectations_in(document: Document, suite: SuiteWords) -> list[Expectation]:
+def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expectation]:
     """Return a suite's expectations with their locations, after checking their columns."""
     columns = _columns_by_table().get(suite.table, ())
     expectations = []
@@ -441,16 +445,16 @@ def _expectations_in(document: Document, suite: SuiteWords) -> list[Expectation]
     return expectations
 
 
-def _rules_in(document: Document, suite: SuiteWords) -> list[Rule]:
+def _rules_in(document: SuiteDocument, suite: SuiteWords) -> list[SqlRule]:
     """Return a suite's SQL rules with their locations."""
     return [
-        Rule(gate, suite.suite, Severity(gate.severity), document.where(("rules", at)))
+        SqlRule(gate, suite.suite, Severity(gate.severity), document.where(("rules", at)))
         for at, gate in enumerate(suite.rules)
     ]
 
 
 def _check_columns(
-    document: Document,
+    document: SuiteDocument,
     path: YamlPath,
     gate: ExpectationWords,
     table: str,
@@ -468,7 +472,9 @@ def _check_columns(
 
 
 def _check_severities(
-    document: Document, overriding: SuiteWords, suites: Sequence[tuple[Document, SuiteWords]]
+    document: SuiteDocument,
+    overriding: SuiteWords,
+    suites: Sequence[tuple[SuiteDocument, SuiteWords]],
 ) -> None:
     """Raise SettingsError if `severities:` names a gate that no suite defines."""
     ids = [x.id for _, suite in suites for x in (*suite.expectations, *suite.rules)]
@@ -480,7 +486,7 @@ def _check_severities(
             )
 
 
-def _require_unique_ids(gates: Sequence[Expectation | Rule]) -> None:
+def _require_unique_ids(gates: Sequence[Expectation | SqlRule]) -> None:
     counts = Counter(x.words.id for x in gates)
     for gate in reversed(gates):
         if counts[gate.words.id] > 1:
@@ -492,7 +498,7 @@ def _require_unique_ids(gates: Sequence[Expectation | Rule]) -> None:
             )
 
 
-def _is_enabled(gate: Expectation | Rule, severities: Mapping[str, str]) -> bool:
+def _is_enabled(gate: Expectation | SqlRule, severities: Mapping[str, str]) -> bool:
     """Return whether no suite's `severities:` switches a gate off."""
     return severities.get(gate.words.id) != "off"
 
@@ -503,4 +509,6 @@ def _with_severity(gate: _AnyGate, severities: Mapping[str, str]) -> _AnyGate:
 
 
 def _columns_by_table() -> dict[str, tuple[str, ...]]:
-    return {name: tuple(table.names) for name, table in TABLES.items()} | OWN_VIEWS | LAKE_VIEWS
+    return (
+        {name: tuple(table.names) for name, table in TABLES.items()} | VALIDATION_VIEWS | LAKE_VIEWS
+    )

@@ -24,16 +24,16 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.gates.evaluate import (
     IN_MEMORY_ROWS,
     GateInput,
-    causes_of,
+    ranked_causes,
     run_rules,
-    snapshot_judged,
+    snapshot_gate_input,
 )
 from clwl_spark.checks.gates.expectations import (
     OnValidated,
     TableRows,
-    check_words,
+    check_expectation_arguments,
     data_docs,
-    keep_nothing,
+    discard_validation,
     run_expectations,
 )
 from clwl_spark.checks.gates.library import gx
@@ -43,18 +43,29 @@ from clwl_spark.checks.gates.outcomes import (
     OUTCOME_VIEWS,
     Accounts,
     PutPeriod,
-    account,
-    account_for,
     outcome_tables,
+    reconcile_lake,
+    reconcile_messages,
 )
-from clwl_spark.checks.gates.results import GateResult, Scope, ValidationReport
-from clwl_spark.checks.gates.suites import LAKE_VIEWS, OWN_VIEWS, Gates, load_gates, tables_of
-from clwl_spark.checks.gates.views import TABLE_KEYS, SnapshotRows, in_memory, read_rows
+from clwl_spark.checks.gates.results import GateResult, GateScope, ValidationReport
+from clwl_spark.checks.gates.suites import (
+    LAKE_VIEWS,
+    VALIDATION_VIEWS,
+    Gates,
+    load_gates,
+    tables_read_by_gate,
+)
+from clwl_spark.checks.gates.views import (
+    TABLE_KEYS,
+    SnapshotRows,
+    collect_if_small,
+    read_gate_tables,
+)
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.pipeline.snapshots.listing import checked_snapshots, unchecked_among
-from clwl_spark.snapshots.catalog import SnapshotHead, semantics_of, snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotHead, lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
@@ -68,22 +79,22 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.gates import DIGEST, REPORT
-from clwl_spark.tables.require import require
+from clwl_spark.tables.require import conform_to_table
 from clwl_spark.version import __version__
 
 _REPORTS: Final = TypeAdapter(ValidationReport)
 
 
-def digest_of(lake: TableSource, rows: SnapshotRows, gates: Gates) -> str | None:
+def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> str | None:
     """Hash everything that the verdicts depend on. Return None if that is not known.
 
     A user's gate can read the clock, the snapshot's name or other tables, so it always runs.
     """
-    if gates.of_users or not rows.arrow:
+    if gates.user_gates or not rows.arrow:
         return None
     definitions = [(x.words, x.severity) for x in gates.expectations]
     rules = [(x.words, x.severity) for x in gates.rules]
-    setup = (__version__, gx.__version__, semantics_of(lake), definitions, rules)
+    setup = (__version__, gx.__version__, lake_semantics(lake), definitions, rules)
     digest = hashlib.sha256(repr(setup).encode())
     for name, table in sorted(rows.arrow.items()):
         # Arrow's own buffers can differ for equal values.
@@ -104,7 +115,7 @@ def stored_report(lake: TableSource, digest: str | None) -> ValidationReport | N
     return None
 
 
-def report_text(report: ValidationReport) -> str | None:
+def serialize_reusable_report(report: ValidationReport) -> str | None:
     """Serialize a report for `stored_report`. Return None if it applies only to its snapshot."""
     anonymous = replace(report, subject="", status=None, used=None)
     text = _REPORTS.dump_json(anonymous).decode()
@@ -173,7 +184,7 @@ def validate_unchecked(
     catalog = snapshot_catalog(lake)
     heads = [x for x in catalog.ordered if x.snapshot_id in reports]
     done = [
-        replace(report, used=catalog.in_place_of(x)) if report.failed else report
+        replace(report, used=catalog.fallback_for(x)) if report.failed else report
         for x in heads
         for report in [reports[x.snapshot_id]]
     ]
@@ -198,12 +209,12 @@ def validate_snapshot(
     # This is read before the rows, so that a concurrent ingest leaves the snapshot unchecked.
     loaded_at = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])[0][c.LOADED_AT]
     report, digest = _run_or_reuse_gates(lake, name, options)
-    text = report_text(report) if digest and not report.reused_from else None
+    text = serialize_reusable_report(report) if digest and not report.reused_from else None
     report = _publish_or_quarantine(lake, snapshot_catalog(lake).whole(name), report)
-    return recorded(lake, report, _Subject(name, loaded_at, text and digest, text))
+    return record_report(lake, report, _Subject(name, loaded_at, text and digest, text))
 
 
-def judge_snapshot(
+def run_snapshot_gates(
     source: TableSource, snapshot_id: str | None, options: ValidateOptions
 ) -> ValidationReport:
     """Run the gates on a snapshot, as `validate_snapshot` does, but write nothing."""
@@ -214,20 +225,20 @@ def _run_or_reuse_gates(
     source: TableSource, snapshot_id: str | None, options: ValidateOptions
 ) -> tuple[ValidationReport, str | None]:
     """Return a snapshot's report, an earlier one if it applies, and the digest for reusing it."""
-    gates = load_gates(Scope.TOPOLOGY, options.gates, options.suite_table)
-    check_words(gates.expectations)
+    gates = load_gates(GateScope.TOPOLOGY, options.gates, options.suite_table)
+    check_expectation_arguments(gates.expectations)
     name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
-    started, notes = time.monotonic(), notes_of(source, gates)
-    rows = read_rows(source, name, options.in_memory_rows)
+    started, notes = time.monotonic(), unevaluated_gate_notes(source, gates)
+    rows = read_gate_tables(source, name, options.in_memory_rows)
     is_reusable = isinstance(source, Lake) and options.data_docs is None
-    digest = digest_of(source, rows, gates) if is_reusable else None
+    digest = validation_digest(source, rows, gates) if is_reusable else None
     if (earlier := stored_report(source, digest)) is not None:
-        report = report_of(Scope.TOPOLOGY, name, earlier.results, started, notes)
+        report = build_report(GateScope.TOPOLOGY, name, earlier.results, started, notes)
         return replace(report, causes=earlier.causes, reused_from=earlier.validation_id), digest
     with data_docs(options.data_docs) as keep:
-        results = judge_rows(source, rows, gates, keep)
-    report = report_of(Scope.TOPOLOGY, name, results, started, notes)
-    return replace(report, causes=causes_of(rows, gates.rules, results)), digest
+        results = run_gates_on_rows(source, rows, gates, keep)
+    report = build_report(GateScope.TOPOLOGY, name, results, started, notes)
+    return replace(report, causes=ranked_causes(rows, gates.rules, results)), digest
 
 
 def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) -> ValidationReport:
@@ -239,15 +250,17 @@ def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) 
         SettingsError: a suite is wrong, with file and line.
         MissingLakeError: there is no table `messages`.
     """
-    gates = load_gates(Scope.OUTCOMES, options.gates, options.suite_table)
-    check_words(gates.expectations)
+    gates = load_gates(GateScope.OUTCOMES, options.gates, options.suite_table)
+    check_expectation_arguments(gates.expectations)
     started = time.monotonic()
     if period := options.period:
         gates = replace(gates, notes=(*gates.notes, f"Only the puts {period} were checked."))
-    return recorded(lake, _run_outcome_gates(lake, account(lake, period), gates, options, started))
+    return record_report(
+        lake, _run_outcome_gates(lake, reconcile_lake(lake, period), gates, options, started)
+    )
 
 
-def judge_frames(
+def run_gates_on_frames(
     plans: TableSource,
     results: DataFrame,
     messages: DataFrame | None,
@@ -264,9 +277,9 @@ def judge_frames(
         messages: that were routed; None = reconstruct them from the results.
         is_first_batch: routing started without a state.
     """
-    gates = load_gates(Scope.OUTCOMES, options.gates, options.suite_table)
+    gates = load_gates(GateScope.OUTCOMES, options.gates, options.suite_table)
     started = time.monotonic()
-    check_words(gates.expectations)
+    check_expectation_arguments(gates.expectations)
     if c.ERROR not in results.columns:
         results = results.withColumn(c.ERROR, F.lit(None).cast("string"))
     routed, rejected = (results.where(F.col(c.ERROR).isNull() == x) for x in (True, False))
@@ -283,14 +296,14 @@ def judge_frames(
         notes.append("outcomes.shares skips weighted routes, because earlier batches affect them.")
     if results.isEmpty():
         notes.append("There are no outcomes to check.")
-    rejected = require(rejected, MESSAGES, [c.ERROR]).select(*MESSAGES.names, c.ERROR)
+    rejected = conform_to_table(rejected, MESSAGES, [c.ERROR]).select(*MESSAGES.names, c.ERROR)
     tables = {
-        MESSAGES.name: require(messages, MESSAGES),
+        MESSAGES.name: conform_to_table(messages, MESSAGES),
         OUTCOMES.name: routed.drop(c.ERROR),
         REJECTED_MESSAGES.name: rejected.withColumn(c.REJECTED_AT, F.lit(None).cast("timestamp")),
     }
     source = MemoryTables.over(plans, tables)
-    accounts = account_for(source, semantics, F.lit(True), has_horizon=not is_first_batch)
+    accounts = reconcile_messages(source, semantics, F.lit(True), has_horizon=not is_first_batch)
     rules = tuple(x for x in gates.rules if x.words.id not in skipped)
     gates = replace(gates, rules=rules, notes=(*gates.notes, *notes))
     return _run_outcome_gates(source, accounts, gates, options, started)
@@ -301,7 +314,7 @@ def _run_outcome_gates(
 ) -> ValidationReport:
     """Build the tables about outcomes, run the gates on them, and return the report."""
     frames = outcome_tables(source, accounts, options.period)
-    arrow = in_memory(frames, options.in_memory_rows)
+    arrow = collect_if_small(frames, options.in_memory_rows)
 
     def read(name: str) -> DataFrame:
         if name not in LAKE_VIEWS:
@@ -314,21 +327,25 @@ def _run_outcome_gates(
     rows = SnapshotRows(arrow, frames | large)
     gate_input = GateInput(source, arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES, read_table=read)
     with data_docs(options.data_docs) as keep:
-        results = results_of(gates, expected_tables(source, rows, gates), gate_input, keep)
-    notes = notes_of(source, gates)
+        results = run_expectations_and_rules(
+            gates, tables_for_expectations(source, rows, gates), gate_input, keep
+        )
+    notes = unevaluated_gate_notes(source, gates)
     if options.period and not accounts.figures["messages"]:
         notes.append("There are no messages in that period.")
-    return report_of(Scope.OUTCOMES, "outcomes", results, started, notes)
+    return build_report(GateScope.OUTCOMES, "outcomes", results, started, notes)
 
 
-def judge_rows(
-    lake: TableSource, rows: SnapshotRows, gates: Gates, keep: OnValidated = keep_nothing
+def run_gates_on_rows(
+    lake: TableSource, rows: SnapshotRows, gates: Gates, keep: OnValidated = discard_validation
 ) -> list[GateResult]:
     """Run the expectations and then the rules on a snapshot's rows, without writing anything."""
-    return results_of(gates, expected_tables(lake, rows, gates), snapshot_judged(lake, rows), keep)
+    return run_expectations_and_rules(
+        gates, tables_for_expectations(lake, rows, gates), snapshot_gate_input(lake, rows), keep
+    )
 
 
-def results_of(
+def run_expectations_and_rules(
     gates: Gates, tables: Mapping[str, TableRows], gate_input: GateInput, keep: OnValidated
 ) -> list[GateResult]:
     """Run the expectations on `tables` and the rules on `gate_input`, and close its engines."""
@@ -341,8 +358,8 @@ def results_of(
         gate_input.close()
 
 
-def report_of(
-    scope: Scope,
+def build_report(
+    scope: GateScope,
     subject: str,
     results: Sequence[GateResult],
     started: float,
@@ -361,11 +378,11 @@ def report_of(
     )
 
 
-def notes_of(lake: TableSource, gates: Gates) -> list[str]:
+def unevaluated_gate_notes(lake: TableSource, gates: Gates) -> list[str]:
     """Return notes on the user's gates that were not evaluated, or had no rows to check."""
     readers: dict[str, list[str]] = {}
-    for gate in gates.of_users:
-        for table in tables_of(gate):
+    for gate in gates.user_gates:
+        for table in tables_read_by_gate(gate):
             readers.setdefault(table, []).append(gate.words.id)
     empty = (x for x in readers if x in TABLES and not lake.count(x))
     return [
@@ -374,7 +391,7 @@ def notes_of(lake: TableSource, gates: Gates) -> list[str]:
     ]
 
 
-def recorded(
+def record_report(
     lake: Lake, report: ValidationReport, subject: _Subject | None = None
 ) -> ValidationReport:
     """Append a report to `gate_results` and `gate_failures`, and return it."""
@@ -385,17 +402,19 @@ def recorded(
     return report
 
 
-def expected_tables(lake: TableSource, rows: SnapshotRows, gates: Gates) -> dict[str, TableRows]:
+def tables_for_expectations(
+    lake: TableSource, rows: SnapshotRows, gates: Gates
+) -> dict[str, TableRows]:
     """Return the tables that the expectations check, in pandas where they fit in memory."""
     parsers = {(x.table, x.words.arguments.get("condition_parser")) for x in gates.expectations}
 
     def table_rows(name: str) -> TableRows:
-        keys = (TABLE_KEYS | OWN_VIEWS | LAKE_VIEWS).get(name, ())
+        keys = (TABLE_KEYS | VALIDATION_VIEWS | LAKE_VIEWS).get(name, ())
         # A row condition in the dialect of one engine runs only there.
         if name in rows.arrow and (name, "spark") not in parsers:
             return TableRows.in_memory(rows.arrow[name], keys)
         frame = rows.spark[name] if name in rows.spark else lake.read_or_empty(name)
-        if (name, "pandas") in parsers and (few := in_memory({name: frame}, IN_MEMORY_ROWS)):
+        if (name, "pandas") in parsers and (few := collect_if_small({name: frame}, IN_MEMORY_ROWS)):
             return TableRows.in_memory(few[name], keys)
         return TableRows(frame, keys, frame.schema)
 
@@ -411,7 +430,7 @@ def _publish_or_quarantine(
     failed = report.failed
     status = SnapshotStatus.QUARANTINED if failed else SnapshotStatus.VALID
     _set_status(lake, head, status)
-    used = snapshot_catalog(lake).in_place_of(head) if failed else None
+    used = snapshot_catalog(lake).fallback_for(head) if failed else None
     return replace(report, status=status.value, used=used)
 
 

@@ -22,20 +22,20 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.dead_ends import all_endings
 from clwl_spark.checks.findings import Finding
 from clwl_spark.checks.gates.engines import SqlView
-from clwl_spark.checks.snapshot import snapshot_findings, usage_of
-from clwl_spark.checks.usage import Usage
+from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
+from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.planning import put_authority
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots import applications
-from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
+from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.default_view import SHOWS_IT
-from clwl_spark.snapshots.snapshot import MOST_HELD
+from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
 from clwl_spark.spark.conf import interpreting
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import (
@@ -70,7 +70,7 @@ ORDERED_SCHEMA: Final = pa.schema(
 )
 
 
-def has_none(lake: TableSource) -> bool:
+def has_no_ordered_messages(lake: TableSource) -> bool:
     """Return whether it is certain, without a query, that no message is in logical order."""
     if not lake.is_local:
         return not lake.exists(MESSAGES.name)
@@ -79,7 +79,7 @@ def has_none(lake: TableSource) -> bool:
     return none is not None
 
 
-def ordered_words(lake: TableSource) -> DataFrame:
+def count_ordered_messages(lake: TableSource) -> DataFrame:
     """Count the messages put to queues in logical order, by sender, object, bind and grouping.
 
     Only bound messages, or groups of them, are sure to arrive in order.
@@ -102,7 +102,7 @@ _TYPES: Final = {
     **dict.fromkeys(("hop", "reason", "eliminated_by"), pa.int64()),
     **dict.fromkeys(("is_harm", "is_local", "waits"), pa.bool_()),
 }
-COLUMNS: Final = {
+PATH_TABLE_COLUMNS: Final = {
     "flows": "qmgr object_type object_name object_qmgr share is_harm disposition end_qmgr "
     "end_queue reason cause owner object detail fix",
     "flow_routes": "hop qmgr queue cluster dest_qmgr channel is_local status eliminated_by waits",
@@ -118,10 +118,10 @@ class PathTables:
     open_paths: Callable[[], Paths] | None = None
 
     @cached_property
-    def _usage(self) -> Usage | str:
+    def _usage(self) -> FlowUsage | str:
         """The sampled flows of the snapshot, or a text that says why there are none."""
         try:
-            return usage_of(self.open_paths(), {}) if self.open_paths else ""
+            return follow_usage(self.open_paths(), {}) if self.open_paths else ""
         except (LakeStateError, PySparkException, *_INVALID_VALUE_ERRORS) as error:
             # Gates must also run on invalid rows, such as CLWLWGHT(0), which the engine cannot use.
             return f"no gate could check paths: {error!r}"
@@ -138,7 +138,7 @@ class PathTables:
 
     def table(self, name: str) -> pa.Table:
         """Return `flows`, `flow_routes` or `findings` as an Arrow table."""
-        usage, names = self._usage, COLUMNS[name].split()
+        usage, names = self._usage, PATH_TABLE_COLUMNS[name].split()
         schema = pa.schema([(x, _TYPES.get(x, pa.string())) for x in names])
         if isinstance(usage, str):
             failure = {"is_harm": True, "disposition": "unknown", "detail": usage}
@@ -152,7 +152,7 @@ class PathTables:
         return pa.Table.from_pylist([dict(zip(names, x, strict=True)) for x in rows], schema)
 
 
-def _flow_rows(usage: Usage) -> Iterator[tuple[Any, ...]]:
+def _flow_rows(usage: FlowUsage) -> Iterator[tuple[Any, ...]]:
     """Yield the rows of `flows`, one per put and ending."""
     described = {}
     for put, flow in usage.flows.items():
@@ -164,7 +164,7 @@ def _flow_rows(usage: Usage) -> Iterator[tuple[Any, ...]]:
             yield put.qmgr, put.object_type, put.object_name, put.object_qmgr, share, *described[x]
 
 
-def _flow_route_rows(usage: Usage) -> Iterator[tuple[Any, ...]]:
+def _flow_route_rows(usage: FlowUsage) -> Iterator[tuple[Any, ...]]:
     """Yield the rows of `flow_routes`, one per candidate of each choice of a cluster queue."""
     columns = (c.CHANNEL_CLUSTER, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL, c.STATUS, c.ELIMINATED_BY)
     for number, (step, _) in enumerate(usage.steps):
@@ -176,15 +176,15 @@ def _flow_route_rows(usage: Usage) -> Iterator[tuple[Any, ...]]:
 
 
 SNAPSHOT_TABLES: Final = (*TOPOLOGY, CLUSTER_SENDERS, *ADMINISTRATION, INGEST_REJECTS)
-BEFORE: Final = "queue_status_before"
+QUEUE_STATUS_BEFORE: Final = "queue_status_before"
 """The queue status of the previous valid snapshot, which shows whether a depth is falling."""
 
 _SAME_CAPTURE: Final = (c.QMGR, c.QUEUE, c.CURDEPTH, c.SOURCE)
-RAW: Final = "{}_raw"
+RAW_TABLE_NAME: Final = "{}_raw"
 _READERS: Final = 4
 
 
-class Frames(Mapping[str, DataFrame]):
+class LazyFrames(Mapping[str, DataFrame]):
     """DataFrames by name, each created on first use, because Spark is slow to open a table."""
 
     def __init__(self, makers: Mapping[str, Callable[[], DataFrame]]) -> None:
@@ -212,58 +212,60 @@ class SnapshotRows:
     paths: PathTables = field(default_factory=PathTables)
 
 
-def read_rows(lake: TableSource, snapshot_id: str, max_rows: int) -> SnapshotRows:
+def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> SnapshotRows:
     """Read the tables that a snapshot's gates query, into memory if none exceeds the row limit."""
 
     def frame(name: str) -> DataFrame:
         return lake.read_or_empty(name).where(F.col(c.SNAPSHOT_ID) == snapshot_id)
 
-    frames = Frames({x.name: partial(frame, x.name) for x in SNAPSHOT_TABLES})
+    frames = LazyFrames({x.name: partial(frame, x.name) for x in SNAPSHOT_TABLES})
     arrow = _read_snapshot_if_small(lake, snapshot_id, frames, max_rows)
     before = partial(_previous_queue_status, lake, snapshot_id, frames)
     if arrow:
-        arrow = with_derived(arrow)
+        arrow = with_derived_tables(arrow)
         if arrow[QUEUE_STATUS.name].num_rows:
-            arrow[BEFORE] = to_arrow(before())
+            arrow[QUEUE_STATUS_BEFORE] = to_arrow(before())
         arrow[ORDERED_WORDS] = _ordered_messages_table(lake)
     puts = partial(_put_authority_frame, lake, frames)
-    in_order = partial(ordered_words, lake)
-    more = {BEFORE: before, put_authority.TABLE: puts, ORDERED_WORDS: in_order}
+    in_order = partial(count_ordered_messages, lake)
+    more = {QUEUE_STATUS_BEFORE: before, put_authority.TABLE: puts, ORDERED_WORDS: in_order}
     more[applications.TABLE] = partial(_application_findings_frame, lake, frames)
 
     def open_paths() -> Paths:
         # The path engine holds these rows in the driver's memory.
-        if not arrow and any(frames[x].count() > MOST_HELD for x in ("queues", "channel_status")):
-            raise LakeStateError(f"the snapshot has a table of over {MOST_HELD:,} rows")
-        return Paths(network_of(lake, snapshot_id), RuleSet(semantics_of(lake)))
+        if not arrow and any(
+            frames[x].count() > MAX_ROWS_IN_MEMORY for x in ("queues", "channel_status")
+        ):
+            raise LakeStateError(f"the snapshot has a table of over {MAX_ROWS_IN_MEMORY:,} rows")
+        return Paths(open_network(lake, snapshot_id), RuleSet(lake_semantics(lake)))
 
-    return SnapshotRows(arrow, Frames({**frames.makers, **more}), PathTables(open_paths))
+    return SnapshotRows(arrow, LazyFrames({**frames.makers, **more}), PathTables(open_paths))
 
 
-def with_derived(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
+def with_derived_tables(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
     """Add the tables that rules read besides a snapshot's own. Those that need a lake are empty."""
     return {
-        BEFORE: tables[QUEUE_STATUS.name].slice(0, 0),
+        QUEUE_STATUS_BEFORE: tables[QUEUE_STATUS.name].slice(0, 0),
         ORDERED_WORDS: ORDERED_SCHEMA.empty_table(),
         put_authority.TABLE: _put_authority_table(tables[AUTHORITIES.name]),
-        applications.TABLE: application_findings(tables.__getitem__),
+        applications.TABLE: application_findings_table(tables.__getitem__),
         **tables,
     }
 
 
 def _ordered_messages_table(lake: TableSource) -> pa.Table:
     """Return the counts of messages in logical order as a sorted Arrow table."""
-    if has_none(lake):
+    if has_no_ordered_messages(lake):
         return ORDERED_SCHEMA.empty_table()
     with interpreting(lake.spark):  # one job, because the result is small
-        table = to_arrow(ordered_words(lake))
+        table = to_arrow(count_ordered_messages(lake))
     keys = [(x, "ascending") for x in table.column_names]
     return table.cast(ORDERED_SCHEMA).sort_by(keys)
 
 
 def _put_authority_table(authorities: pa.Table) -> pa.Table:
     """Return who may put to cluster queues, from the authority records."""
-    grants = put_authority.put_authority(authorities.to_pylist())
+    grants = put_authority.put_permissions(authorities.to_pylist())
     return pa.Table.from_pylist([x._asdict() for x in grants], put_authority.SCHEMA)
 
 
@@ -273,18 +275,18 @@ def _put_authority_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> 
     return frame_from_rows(lake.spark, [tuple(x.values()) for x in grants], put_authority.DDL)
 
 
-def application_findings(table: Callable[[str], pa.Table]) -> pa.Table:
+def application_findings_table(table: Callable[[str], pa.Table]) -> pa.Table:
     """Return the findings about applications, from a function that reads a snapshot's table."""
     findings = []
     if statuses := table(APPLICATION_STATUS.name).to_pylist():
         channels, qmgrs = (table(x.name).to_pylist() for x in (CLUSTER_CHANNELS, QUEUE_MANAGERS))
-        findings = applications.application_findings(statuses, channels, qmgrs)
+        findings = applications.find_unbalanced_applications(statuses, channels, qmgrs)
     return pa.Table.from_pylist([x._asdict() for x in findings], applications.SCHEMA)
 
 
 def _application_findings_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
     """Return the findings about applications as a DataFrame."""
-    rows = application_findings(lambda name: to_arrow(frames[name])).to_pylist()
+    rows = application_findings_table(lambda name: to_arrow(frames[name])).to_pylist()
     return frame_from_rows(lake.spark, [tuple(x.values()) for x in rows], applications.DDL)
 
 
@@ -296,7 +298,7 @@ def _previous_queue_status(
     Grain: one row per (qmgr, queue).
     """
     heads = snapshot_catalog(lake)
-    earlier = heads.in_place_of(heads.whole(snapshot_id))
+    earlier = heads.fallback_for(heads.whole(snapshot_id))
     rows = lake.read_or_empty(QUEUE_STATUS.name).where(F.col(c.SNAPSHOT_ID) == F.lit(earlier))
     has_base = any(x[c.BASE] for x in lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id]))
     if not has_base:
@@ -311,7 +313,7 @@ def _read_snapshot_if_small(
     """Return a snapshot's tables in Arrow; empty if one has more than `max_rows` rows."""
     tables = {x: lake.few_in_memory(x, c.SNAPSHOT_ID, [snapshot_id], max_rows) for x in frames}
     unread = {x: frames[x] for x in frames if tables[x] is None}
-    read = in_memory(unread, max_rows)
+    read = collect_if_small(unread, max_rows)
     if unread and not read:
         return {}
     return {**read, **{x: _sort_rows(table) for x, table in tables.items() if table is not None}}
@@ -322,7 +324,7 @@ def _sort_rows(table: pa.Table) -> pa.Table:
     return table.sort_by([(x, "ascending") for x in table.column_names])
 
 
-def in_memory(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str, pa.Table]:
+def collect_if_small(frames: Mapping[str, DataFrame], max_rows: int) -> dict[str, pa.Table]:
     """Collect DataFrames as sorted Arrow tables; empty if one has more than `max_rows` rows."""
 
     def fetched(name: str) -> pa.Table:
@@ -338,7 +340,7 @@ def blank_if_null(name: str) -> Column:
     return F.coalesce(F.col(name), F.lit("")).alias(name)
 
 
-def pandas_of(table: pa.Table) -> pd.DataFrame:
+def to_nullable_pandas(table: pa.Table) -> pd.DataFrame:
     """Convert an Arrow table to pandas, keeping integers with nulls as integers."""
     numbers = {pa.int32(): pd.Int32Dtype(), pa.int64(): pd.Int64Dtype()}
     frame: pd.DataFrame = table.to_pandas(types_mapper=numbers.get)
@@ -355,15 +357,15 @@ def snapshot_views() -> list[SqlView]:
         else:
             views.append(SqlView(table.name, _select_with_defaults(table)))
     views += [
-        SqlView(x, f"SELECT * FROM {RAW.format(x)}")  # noqa: S608  (our names)
-        for x in (BEFORE, put_authority.TABLE, ORDERED_WORDS, applications.TABLE)
+        SqlView(x, f"SELECT * FROM {RAW_TABLE_NAME.format(x)}")  # noqa: S608  (our names)
+        for x in (QUEUE_STATUS_BEFORE, put_authority.TABLE, ORDERED_WORDS, applications.TABLE)
     ]
     return [*views, *_DERIVED]
 
 
 def _select_with_defaults(table: Table) -> str:
     """Return the SQL for a table's rows with MQ's defaults in place of nulls."""
-    defaults = DEFAULTS.get(table.name, {})
+    defaults = TOPOLOGY_DEFAULTS.get(table.name, {})
     columns = [
         f"COALESCE({x.name}, {_sql_literal(defaults[x.name])}) AS {x.name}"
         if x.name in defaults
@@ -372,7 +374,7 @@ def _select_with_defaults(table: Table) -> str:
         else x.name
         for x in table.columns
     ]
-    return f"SELECT {', '.join(columns)} FROM {RAW.format(table.name)}"  # noqa: S608  (our names)
+    return f"SELECT {', '.join(columns)} FROM {RAW_TABLE_NAME.format(table.name)}"  # noqa: S608  (our names)
 
 
 def _select_one_row_per_object(table: Table) -> str:
@@ -382,7 +384,7 @@ def _select_one_row_per_object(table: Table) -> str:
     columns = ", ".join(names)
     return (
         f"SELECT {columns} FROM (SELECT {columns}, ROW_NUMBER() OVER ("  # noqa: S608
-        f"PARTITION BY {', '.join(keys)} ORDER BY CASE WHEN observer = '{EVERYBODY}' THEN 0 "
+        f"PARTITION BY {', '.join(keys)} ORDER BY CASE WHEN observer = '{DEFAULT_OBSERVER}' THEN 0 "
         f"WHEN observer = qmgr THEN 1 ELSE 2 END, observer) AS rank_of_view "
         f"FROM {table.name}_as_seen) AS ranked WHERE rank_of_view = 1"
     )
@@ -456,7 +458,7 @@ _DERIVED: Final = (
         "WHERE address <> ''",
     ),
 )
-INDEXES: Final = {
+SNAPSHOT_INDEXES: Final = {
     "queue_managers": ("qmgr",),
     "cluster_channels": ("channel, cluster", "qmgr, cluster"),
     "channel_status": ("channel, remote_qmgr", "qmgr"),
@@ -466,7 +468,7 @@ INDEXES: Final = {
     "topics": ("qmgr, topic",),
     "cluster_senders": ("qmgr, cluster",),
     "queue_status": ("queue", "qmgr, queue"),
-    BEFORE: ("qmgr, queue",),
+    QUEUE_STATUS_BEFORE: ("qmgr, queue",),
     "message_channels": ("qmgr, xmitq",),
     "actions": ("action",),
     put_authority.TABLE: ("qmgr, entity",),

@@ -156,10 +156,10 @@ def open_lake(
         from rich.text import Text
 
         from clwl_spark.commands.base import failures, session
-        from clwl_spark.pipeline.engines.workers import start_soon
-        from clwl_spark.spark.command_session import commanded
+        from clwl_spark.pipeline.engines.workers import start_fork_server
+        from clwl_spark.spark.command_session import stopping_on_signal
         from clwl_spark.spark.embedded import without_panic_texts
-        from clwl_spark.store.sessions import Engine, is_given
+        from clwl_spark.store.sessions import Engine, is_session_given
 
         command, tables = options.command, tables or options.table_access()
     settings = load_settings(common, options)
@@ -170,15 +170,15 @@ def open_lake(
         else session.plan_without_lake(settings)
     )
     engine = plan.choice.engine
-    is_embedded, starts_session = engine is Engine.EMBEDDED, not is_given()
+    is_embedded, starts_session = engine is Engine.EMBEDDED, not is_session_given()
     if plan.needs_workers:
-        start_soon()
+        start_fork_server()
     with without_panic_texts() if is_embedded and not common.verbose else nullcontext():
         screen = replace(open_screen(common, options, settings), engine=str(engine))
         with (
             screen.others_to_stderr(),
             plan.open(f"clwl {command}") as opened,
-            commanded(opened.source.spark, verbose=common.verbose)
+            stopping_on_signal(opened.source.spark, verbose=common.verbose)
             if starts_session
             else nullcontext(),
         ):
@@ -227,7 +227,7 @@ def load_settings(common: Common, options: Options | None = None) -> Settings:
     if common.lake is not None and common.catalog is not None:
         raise UsageError("--lake and --catalog cannot be combined; specify only one")
     settings = read_settings(common.config, common.assignments, overrides)
-    access.use(settings.storage)
+    access.use_storage(settings.storage)
     return settings
 
 

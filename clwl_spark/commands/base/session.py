@@ -17,20 +17,20 @@ from clwl_spark.commands.base.options import TableAccess
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.filesystem import access, locations
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.engines.choose import Workload, waiting_messages
-from clwl_spark.render.lineage import lineage_of
+from clwl_spark.pipeline.engines.choose import Workload, estimate_workload
+from clwl_spark.render.lineage import reporting_lineage
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.spark.conf import ROWS_BEYOND_JAVA, SMALL_WORK
+from clwl_spark.spark.conf import PLANNING_WORK, SMALL_WORK
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.store.sessions import (
     Engine,
     EngineChoice,
     choose_engine,
-    is_given,
-    lake_of,
+    count_logged_rows,
+    is_session_given,
+    lake_from_settings,
     reads_little,
-    rows_in,
     running_session,
     session_for,
 )
@@ -76,7 +76,11 @@ class SessionPlan:
         )
         with session_for(self.choice, self.settings, app_name, tuning) as spark:
             has_lake = self.settings.lake or self.settings.catalog
-            lake = lake_of(spark, self.settings) if has_lake else MemoryTables(spark, tables={})
+            lake = (
+                lake_from_settings(spark, self.settings)
+                if has_lake
+                else MemoryTables(spark, tables={})
+            )
             yield Context(lake, self.settings)
 
 
@@ -96,7 +100,7 @@ def plan_session(settings: Settings, tables: TableAccess) -> SessionPlan:
         EngineError: the requested engine cannot do the work.
     """
     check_lake_location(settings, tables.needs)
-    waiting = waiting_messages(settings) if tables.routes else Workload()
+    waiting = estimate_workload(settings) if tables.routes else Workload()
     scans = [MESSAGES.name] if tables.scans_messages else []
     choice = choose_engine(settings, tables.reads, waiting.only_spark, tables.writes, scans)
     needs_workers = choice.engine is Engine.EMBEDDED and waiting.is_for_workers
@@ -114,10 +118,10 @@ def open_context(
         spark: the session to use. Defaults to the active one. If there is none, one is started
             and stops when the block ends; only then are the errors of `plan_session` raised.
     """
-    access.use(settings.storage)
+    access.use_storage(settings.storage)
     if (session := spark or running_session()) is not None:
         check_lake_location(settings)
-        yield Context(lake_of(session, settings), settings, is_long_lived=True)
+        yield Context(lake_from_settings(session, settings), settings, is_long_lived=True)
         return
     with plan_session(settings, tables).open("clwl") as context:
         yield replace(context, is_long_lived=True)
@@ -135,7 +139,7 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
     with releasing():
         if settings.catalog:
             require_schema(lake.spark, settings.catalog, makes=tables.needs is None)
-        with lineage_of(name, lake, reads) if settings.lineage else nullcontext():
+        with reporting_lineage(name, lake, reads) if settings.lineage else nullcontext():
             yield
 
 
@@ -157,7 +161,7 @@ def check_lake_location(settings: Settings, needs: str | None = None) -> None:
 
 def _is_local_folder(lake: str) -> bool:
     """Return whether the lake must be a local folder: it is no URI, and no session is supplied."""
-    return bool(lake) and not locations.is_uri(lake) and not is_given()
+    return bool(lake) and not locations.is_uri(lake) and not is_session_given()
 
 
 def _log_engine_choice(choice: EngineChoice) -> None:
@@ -183,7 +187,7 @@ def _count_traffic_rows(
     meets_traffic = not tables.reads or tables.routes or tables.scans_messages
     if choice.engine is Engine.EMBEDDED or choice.rows is None or not meets_traffic:
         return choice
-    return replace(choice, rows=rows_in(settings, ROUTED))
+    return replace(choice, rows=count_logged_rows(settings, ROUTED))
 
 
 def _session_settings(choice: EngineChoice, tables: TableAccess) -> Mapping[str, str]:
@@ -196,11 +200,11 @@ def _session_settings(choice: EngineChoice, tables: TableAccess) -> Mapping[str,
         return SMALL_WORK
     queries_outcomes = tables.needs == OUTCOMES.name and not tables.writes
     if queries_outcomes and choice.rows is not None and choice.rows <= _FEW_OUTCOMES:
-        return ROWS_BEYOND_JAVA
+        return PLANNING_WORK
     queries_snapshots = (
         tables.needs == SNAPSHOTS.name and tables.reads and {*tables.reads} <= _SNAPSHOT_TABLES
     )
-    return ROWS_BEYOND_JAVA if choice.rows is None and queries_snapshots else {}
+    return PLANNING_WORK if choice.rows is None and queries_snapshots else {}
 
 
 @contextmanager

@@ -17,7 +17,7 @@ _END_RANK: Final = 4
 
 
 @lru_cache(maxsize=1 << 14)
-def fits(profile: str, name: str) -> bool:
+def profile_matches(profile: str, name: str) -> bool:
     """Return whether an authority profile applies to an object of this name.
 
     `?` stands for one character, `*` for any number of them within a qualifier or for one whole
@@ -49,17 +49,17 @@ def _qualifier_pattern(qualifier: str) -> re.Pattern[str]:
     return re.compile("".join(wildcards.get(sign, re.escape(sign)) for sign in qualifier))
 
 
-def deciding(profiles: Iterable[str], name: str) -> str | None:
+def most_specific_profile(profiles: Iterable[str], name: str) -> str | None:
     """Return the most specific of the profiles that match a name, or None.
 
     Profiles are compared from left to right: where they differ, a character wins over `?`, which
     wins over `*`, which wins over `**`.
     """
-    fitting = [x for x in profiles if fits(x, name)]
-    return min(fitting, key=generality, default=None)
+    fitting = [x for x in profiles if profile_matches(x, name)]
+    return min(fitting, key=profile_generality, default=None)
 
 
-def generality(profile: str) -> tuple[tuple[int, ...], str]:
+def profile_generality(profile: str) -> tuple[tuple[int, ...], str]:
     """Return a sort key that puts the most specific profile first."""
     classes = [_WILDCARD_RANKS.get(token, 0) for token in _TOKEN.findall(profile)]
     return (*classes, _END_RANK), profile

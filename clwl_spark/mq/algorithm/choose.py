@@ -117,7 +117,7 @@ def load() -> None:
     """Compile the routing loop, or load it from numba's cache, before any message arrives."""
     ints, longs, flags = np.zeros(0, np.int32), np.zeros(0, np.int64), np.zeros(0, np.bool_)
     one = np.zeros(1, np.int64)
-    compile_now(route_in_turn)(
+    compile_now(choose_in_order)(
         Puts(ints, ints, ints, longs, longs),
         Choices(one.astype(np.int32), one.astype(np.int32), ints, longs, flags, longs, False),
         History(one, longs.reshape(0, 2), one, flags, longs, longs),
@@ -140,7 +140,7 @@ def _estimate_steps(
 
 
 @compiled_unless_small(_estimate_steps)
-def route_in_turn(
+def choose_in_order(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, chosen: Longs, bound: Flags
 ) -> None:
     """Choose a route for each message in order, updating `history` in place.
@@ -152,11 +152,11 @@ def route_in_turn(
     """
     nothing = np.empty(0, dtype=np.int64)
     routed = Routed(chosen, bound, nothing, nothing)
-    route_as_wanted(puts, choices, history, binding_ttl, routed)
+    choose_with_overrides(puts, choices, history, binding_ttl, routed)
 
 
 @compiled_unless_small(_estimate_steps)
-def route_as_wanted(
+def choose_with_overrides(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, routed: Routed
 ) -> None:
     """Route as `choose_in_order` does, but take the routes in `routed.wanted` where it has any.
@@ -171,7 +171,7 @@ def route_as_wanted(
     begin = 0
     while begin < snapshots.shape[0]:
         newest = max(history.brought[0], snapshots[begin])
-        bring_resets(history.brought[0], newest, history.pending, history.balance)
+        apply_resets(history.brought[0], newest, history.pending, history.balance)
         history.brought[0] = newest
         end = begin + 1
         while end < snapshots.shape[0] and snapshots[end] <= newest:
@@ -317,7 +317,7 @@ def _comparison_masks(route_start: Ints, weight: Longs, low: int, by_factor: boo
 
 
 @compiled_unless_small(lambda newest, snapshot, *_: 1 + max(0, snapshot - newest))
-def bring_resets(newest: int, snapshot: int, pending: Flags, balance: Longs) -> None:
+def apply_resets(newest: int, snapshot: int, pending: Flags, balance: Longs) -> None:
     """Set every factor to 0 if a snapshot after `newest`, up to `snapshot`, has a pending reset."""
     for position in range(newest + 1, snapshot + 1):
         if pending[position]:

@@ -43,7 +43,7 @@ def compile_now(loop: Callable[..., Any]) -> Callable[..., Any]:
     return cast("_LazyDispatcher", loop).dispatcher()
 
 
-def interpreted(loop: Callable[..., Any], *arguments: object, **keywords: object) -> object:
+def run_interpreted(loop: Callable[..., Any], *arguments: object, **keywords: object) -> object:
     """Run a loop, and the loops that it calls, as plain Python."""
     before = _INTERPRETING.set(True)
     try:
@@ -52,7 +52,7 @@ def interpreted(loop: Callable[..., Any], *arguments: object, **keywords: object
         _INTERPRETING.reset(before)
 
 
-def borrowing(loop: Loop) -> Loop:
+def compiled_without_refcounts(loop: Loop) -> Loop:
     """Compile a loop that creates and returns no arrays, without counting references to any.
 
     For tuples of arrays, that counting is most of a short call's time. numba fails to compile such
@@ -97,7 +97,7 @@ class _LazyDispatcher:
         if self._made is None and self._steps is not None:
             self._steps_done += self._steps(*arguments, **keywords)
             if self._steps_done <= INTERPRETED_STEPS:
-                return interpreted(self._loop, *arguments, **keywords)
+                return run_interpreted(self._loop, *arguments, **keywords)
         return (self._made or self.dispatcher())(*arguments, **keywords)
 
     def __getattr__(self, name: str) -> object:

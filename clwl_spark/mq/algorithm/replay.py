@@ -19,10 +19,10 @@ from clwl_spark.mq.algorithm.choose import (
     Ints,
     Longs,
     Puts,
-    bring_resets,
+    apply_resets,
     recent_routes,
 )
-from clwl_spark.mq.algorithm.compiled import borrowing, compiled, inlined, internal
+from clwl_spark.mq.algorithm.compiled import compiled, compiled_without_refcounts, inlined, internal
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, LARGEST_STEP
 
 NONE_MADE = -1
@@ -35,7 +35,7 @@ _GREATEST = np.iinfo(np.int64).max
 
 
 @compiled
-def replay(
+def replay_choices(
     recorded: tuple[Longs, Longs, Longs],
     resets: Flags,
     choices: Choices,
@@ -71,7 +71,7 @@ def _repeat_choice(choice: int, choices: Choices, balance: Longs, local: bool) -
     return best_route(choice, choices.mruc[choice], choices, balance, local)
 
 
-@borrowing
+@compiled_without_refcounts
 def best_route(choice: int, mruc: int, choices: Choices, balance: Longs, local: bool) -> int:  # noqa: FBT001
     """Return the route that a choice takes with the current `balance`, or -1 if it has none.
 
@@ -136,7 +136,7 @@ AGREES: Final = 1
 DIFFERS: Final = 2
 
 
-class Seen(NamedTuple):
+class ObservedChoices(NamedTuple):
     """The routes that MQ's records allow for each message.
 
     Attributes:
@@ -162,12 +162,12 @@ class Verdicts(NamedTuple):
     extra: Longs
 
 
-@borrowing
-def follow(
+@compiled_without_refcounts
+def compare_choices(
     puts: Puts,
     choices: Choices,
     history: History,
-    seen: Seen,
+    seen: ObservedChoices,
     limits: tuple[int, int],
     verdicts: Verdicts,
 ) -> None:
@@ -205,8 +205,8 @@ def follow(
 
 @internal
 def _slice_messages(
-    begin: int, end: int, puts: Puts, seen: Seen, verdicts: Verdicts
-) -> tuple[Puts, Seen, Verdicts]:
+    begin: int, end: int, puts: Puts, seen: ObservedChoices, verdicts: Verdicts
+) -> tuple[Puts, ObservedChoices, Verdicts]:
     """Return a range of the messages, with their observations and views of their verdicts."""
     some = Puts(
         puts.plan[begin:end],
@@ -215,16 +215,16 @@ def _slice_messages(
         puts.put_time[begin:end],
         puts.first[begin:end],
     )
-    observed = Seen(seen.pattern[begin:end], seen.fits, seen.fits_end)
+    observed = ObservedChoices(seen.pattern[begin:end], seen.fits, seen.fits_end)
     return some, observed, Verdicts(verdicts.verdict[begin:end], verdicts.extra[begin:end])
 
 
 @compiled
-def wrong_of(
+def count_mismatches_by_weight_change(
     puts: Puts,
     choices: Choices,
     history: History,
-    seen: Seen,
+    seen: ObservedChoices,
     limits: tuple[int, int],
     altered: Longs,
 ) -> Longs:
@@ -241,16 +241,16 @@ def wrong_of(
     for at in range(altered.shape[0]):
         begin, channel, weight, resets = altered[at]
         some, observed, results = _slice_messages(done, begin, puts, seen, verdicts)
-        follow(some, choices, before, observed, limits, results)
+        compare_choices(some, choices, before, observed, limits, results)
         missed += _count_mismatches(results.verdict)
         done = begin
         trial = _copy_history(before)
         if resets:
             trial.balance[:, 1] = 0
-        changed = weighted(choices, channel, weight)
+        changed = with_channel_weight(choices, channel, weight)
         some, observed, results = _slice_messages(begin, size, puts, seen, verdicts)
         results.verdict[:] = 0
-        follow(some, changed, trial, observed, limits, results)
+        compare_choices(some, changed, trial, observed, limits, results)
         wrong[at] = missed + _count_mismatches(results.verdict)
     return wrong
 
@@ -264,7 +264,7 @@ def _count_mismatches(verdict: Ints) -> int:
 
 
 @compiled
-def weighted(choices: Choices, channel: int, weight: int) -> Choices:
+def with_channel_weight(choices: Choices, channel: int, weight: int) -> Choices:
     """Return a copy of the choices in which one channel has another weight."""
     weights = choices.weight.copy()
     for route in range(weights.shape[0]):
@@ -293,15 +293,15 @@ def _copy_history(history: History) -> History:
     )
 
 
-@borrowing
+@compiled_without_refcounts
 def _advance_to_snapshot(snapshot: int, history: History) -> None:
     """Apply the pending resets up to a snapshot, if it is the newest so far."""
     if snapshot > history.brought[0]:
-        bring_resets(history.brought[0], snapshot, history.pending, history.balance)
+        apply_resets(history.brought[0], snapshot, history.pending, history.balance)
         history.brought[0] = snapshot
 
 
-@borrowing
+@compiled_without_refcounts
 def _record_predicted(plan: int, choices: Choices, history: History) -> int:
     """Add a plan's predicted choices to the history; return the last route or NOT_CHOSEN."""
     route = NOT_CHOSEN
@@ -311,9 +311,14 @@ def _record_predicted(plan: int, choices: Choices, history: History) -> int:
     return route
 
 
-@borrowing
+@compiled_without_refcounts
 def _compare_message(
-    plan: int, pattern: int, choices: Choices, history: History, seen: Seen, max_extra: int
+    plan: int,
+    pattern: int,
+    choices: Choices,
+    history: History,
+    seen: ObservedChoices,
+    max_extra: int,
 ) -> tuple[int, int, int]:
     """Return a message's observed route, its verdict, and the unrecorded choices assumed."""
     choice, mruc = choices.choice_start[plan], choices.mruc[plan]
@@ -351,15 +356,15 @@ def _assume_unrecorded_choices(
     return NOT_CHOSEN, 0
 
 
-@borrowing
-def _record_allows(pattern: int, plan: int, route: int, seen: Seen) -> bool:
+@compiled_without_refcounts
+def _record_allows(pattern: int, plan: int, route: int, seen: ObservedChoices) -> bool:
     """Return whether a record can mean a route or, for NOT_CHOSEN, the plan's fixed result."""
     if route == NOT_CHOSEN:
         return bool(seen.fits_end[pattern, plan])
     return bool(seen.fits[pattern, route])
 
 
-@borrowing
+@compiled_without_refcounts
 def _renew_binding(key: int, put_time: int, ttl: int, history: History) -> bool:
     """Return whether a key is still bound. Renew the binding if so, and drop it if it expired."""
     if history.key_route[key] == NOT_CHOSEN:
@@ -371,7 +376,7 @@ def _renew_binding(key: int, put_time: int, ttl: int, history: History) -> bool:
     return True
 
 
-@borrowing
+@compiled_without_refcounts
 def _recorded_route(choice: int, choices: Choices, fits: Flags, balance: Longs) -> int:
     """Return the least recently used route of a choice that fits a record.
 
@@ -390,7 +395,7 @@ def _recorded_route(choice: int, choices: Choices, fits: Flags, balance: Longs) 
     return best
 
 
-@borrowing
+@compiled_without_refcounts
 def _record_choice(route: int, choices: Choices, history: History) -> None:
     """Add a chosen route to the history."""
     if route == NOT_CHOSEN:

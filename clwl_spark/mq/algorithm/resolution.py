@@ -57,7 +57,7 @@ REQUEST: Final = Request._fields
 REQUEST_TYPES: Final = ", ".join(f"{name} string" for name in REQUEST)
 
 
-MOST_STEPS: Final = 16
+MAX_RESOLUTION_STEPS: Final = 16
 _UNUSABLE: Final = {
     FailedStep.XMITQ: (Reason.UNKNOWN_XMIT_Q, Reason.XMIT_Q_TYPE_ERROR, Reason.XMIT_Q_USAGE_ERROR),
     FailedStep.DEFXMITQ: (
@@ -204,7 +204,7 @@ class _Resolver:
 
     def go_to(self, name: str, qmgr: str) -> Resolution | None:
         """Replace (O, R). The 17th replacement fails with 2189 (P10)."""
-        if self.steps == MOST_STEPS:
+        if self.steps == MAX_RESOLUTION_STEPS:
             return self._fail_as_loop()
         self.steps += 1
         self.name, self.qmgr = name, qmgr
@@ -359,7 +359,7 @@ class _Resolver:
         return self.end(PlanKind.XMITQ, xmitq=name)
 
 
-def resolve(view: QmgrView, name: str, qmgr: str) -> Resolution:
+def resolve_name(view: QmgrView, name: str, qmgr: str) -> Resolution:
     """Resolve an object name and an object queue manager name (blank = none), as MQOPEN does."""
     resolver = _Resolver(view, name, qmgr)
     ended = None

@@ -23,7 +23,7 @@ CONFIGURED: Final = (1, 2, 3, 4, 5, 6)
 
 
 @dataclass(frozen=True, slots=True)
-class LadderRule:
+class RuleDescription:
     """The name and description of a workload rule.
 
     Attributes:
@@ -44,58 +44,58 @@ class LadderRule:
 
 
 _STATUS: Final = "channel status"
-LADDER: Final = (
-    LadderRule(
+RULE_DESCRIPTIONS: Final = (
+    RuleDescription(
         1,
         2,
         "shared cluster",
         "Cluster membership",
         "candidates in a cluster that the putting queue manager is not in",
     ),
-    LadderRule(
+    RuleDescription(
         2,
         3,
         "one cluster",
         "Channel and instance in the same cluster",
         "candidates whose channel is in a different cluster from the instance",
     ),
-    LadderRule(
+    RuleDescription(
         EXIT,
         4,
         "exit",
         "Cluster workload exit",
         "candidates that the cluster workload exit removes",
     ),
-    LadderRule(
+    RuleDescription(
         3,
         6,
         "CLWLRANK of the channel",
         "CLWLRANK of the channel or queue manager alias",
         "channels and queue manager aliases below the highest CLWLRANK",
     ),
-    LadderRule(
+    RuleDescription(
         4,
         7,
         "CLWLRANK of the queue",
         "CLWLRANK of the queue",
         "queues below the highest CLWLRANK",
     ),
-    LadderRule(PUT_ENABLED, 1, "PUT(DISABLED)", "PUT enabled", "put-disabled instances"),
-    LadderRule(
+    RuleDescription(PUT_ENABLED, 1, "PUT(DISABLED)", "PUT enabled", "put-disabled instances"),
+    RuleDescription(
         6,
         5,
         "CLWLUSEQ",
         "CLWLUSEQ: prefer the local queue",
         "remote instances, when the local instance is preferred",
     ),
-    LadderRule(
+    RuleDescription(
         7,
         8,
         "suspended",
         "Suspended queue managers",
         "suspended queue managers, unless all remaining ones are suspended",
     ),
-    LadderRule(
+    RuleDescription(
         8,
         9,
         "status: active",
@@ -103,7 +103,7 @@ LADDER: Final = (
         "channels in any other state, if one is INACTIVE or RUNNING",
         _STATUS,
     ),
-    LadderRule(
+    RuleDescription(
         9,
         10,
         "status: starting",
@@ -111,7 +111,7 @@ LADDER: Final = (
         "channels in a worse state, if one is BINDING, INITIALIZING, STARTING or STOPPING",
         _STATUS,
     ),
-    LadderRule(
+    RuleDescription(
         10,
         11,
         "status: RETRYING",
@@ -119,7 +119,7 @@ LADDER: Final = (
         "channels in a worse state, if one is RETRYING",
         _STATUS,
     ),
-    LadderRule(
+    RuleDescription(
         11,
         12,
         "status: stopped",
@@ -127,31 +127,31 @@ LADDER: Final = (
         "nothing more: REQUESTING, PAUSED, STOPPED and SWITCHING channels are the last resort",
         _STATUS,
     ),
-    LadderRule(
+    RuleDescription(
         12, 13, "NETPRTY", "NETPRTY", "channels below the highest NETPRTY to the same queue manager"
     ),
-    LadderRule(
+    RuleDescription(
         13,
         14,
         "CLWLPRTY of the channel",
         "CLWLPRTY of the channel or queue manager alias",
         "channels and queue manager aliases below the highest CLWLPRTY",
     ),
-    LadderRule(
+    RuleDescription(
         14,
         15,
         "CLWLPRTY of the queue",
         "CLWLPRTY of the queue",
         "queues below the highest CLWLPRTY",
     ),
-    LadderRule(
+    RuleDescription(
         SAME_ROUTE,
         16,
         "same route",
         "Duplicate routes",
         "duplicates of a route that is also available through another cluster",
     ),
-    LadderRule(
+    RuleDescription(
         RECENTLY_USED,
         17,
         "recently used",
@@ -160,45 +160,45 @@ LADDER: Final = (
     ),
 )
 """The rules in the order of `v9`."""
-BY_NUMBER: Final = {rule.number: rule for rule in LADDER}
+BY_NUMBER: Final = {rule.number: rule for rule in RULE_DESCRIPTIONS}
 
 
-def _group_into_steps(rules: tuple[LadderRule, ...]) -> tuple[tuple[int, ...], ...]:
+def _group_into_steps(rules: tuple[RuleDescription, ...]) -> tuple[tuple[int, ...], ...]:
     """Return the rules' numbers, grouped by the step that evaluates them."""
     steps = groupby(rules, key=lambda rule: rule.step or rule.number)
     return tuple(tuple(rule.number for rule in step) for _, step in steps)
 
 
 ORDER: Final[dict[Algorithm, tuple[tuple[int, ...], ...]]] = {
-    Algorithm.V9: _group_into_steps(LADDER),
-    Algorithm.V7: _group_into_steps(tuple(sorted(LADDER, key=lambda rule: rule.v7))),
+    Algorithm.V9: _group_into_steps(RULE_DESCRIPTIONS),
+    Algorithm.V7: _group_into_steps(tuple(sorted(RULE_DESCRIPTIONS, key=lambda rule: rule.v7))),
 }
 """The rule numbers of each step, in the order of each algorithm."""
 
 
-def numbers_in_order(algorithm: Algorithm) -> list[int]:
+def rule_numbers_in_order(algorithm: Algorithm) -> list[int]:
     return [number for numbers in ORDER[algorithm] for number in numbers]
 
 
 def deciding_rule(eliminated_by: Collection[int | None], algorithm: Algorithm) -> str | None:
     """Return the name of the last of these rules, ignoring those about cluster membership."""
-    used = [x for x in numbers_in_order(algorithm) if x in eliminated_by]
+    used = [x for x in rule_numbers_in_order(algorithm) if x in eliminated_by]
     deciding = [x for x in used if x not in (SAME_ROUTE, 1, 2)]
     return BY_NUMBER[deciding[-1]].name if deciding else None
 
 
-def later_than_put_enabled(algorithm: Algorithm) -> tuple[int, ...]:
+def rules_after_put_enabled(algorithm: Algorithm) -> tuple[int, ...]:
     """Return the rules that are not reached if rule 5 leaves no candidate (reason 2268)."""
-    numbers = numbers_in_order(algorithm)
+    numbers = rule_numbers_in_order(algorithm)
     after = numbers[numbers.index(PUT_ENABLED) + 1 :]
     return tuple(sorted(x for x in after if x != SAME_ROUTE))
 
 
-def as_sql_values() -> str:
+def rules_as_sql_values() -> str:
     """Return the rules as SQL rows: (number, `v9` position, `v7` position, name, eliminates)."""
     rows = (
         f"({x.number}, {position}, {x.v7}, '{x.name}', '{x.eliminates}')"
-        for position, x in enumerate(LADDER, 1)
+        for position, x in enumerate(RULE_DESCRIPTIONS, 1)
     )
     return ",\n    ".join(rows)
 

@@ -27,15 +27,15 @@ class TransmissionQueues:
     current: Mapping[tuple[str, str], str] = field(default_factory=dict)
 
 
-def matches(channel: str, definitions: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
+def matching_xmitqs(channel: str, definitions: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return the (queue, clchname) pairs whose pattern matches a channel, best first."""
     fitting = [x for x in definitions if _clchname_pattern(x[1]).fullmatch(channel)]
-    return sorted(fitting, key=precedence)
+    return sorted(fitting, key=clchname_precedence)
 
 
-def after_next_start(channel: str, queues: TransmissionQueues) -> str:
+def xmitq_after_next_start(channel: str, queues: TransmissionQueues) -> str:
     """Return the transmission queue that a channel will use when it next starts."""
-    fitting = matches(channel, queues.definitions)
+    fitting = matching_xmitqs(channel, queues.definitions)
     if fitting:
         return fitting[0][0]
     if queues.defclxq == DefaultTransmissionQueue.CHANNEL:
@@ -43,12 +43,12 @@ def after_next_start(channel: str, queues: TransmissionQueues) -> str:
     return SCTQ
 
 
-def now(channel: str, remote_qmgr: str, queues: TransmissionQueues) -> str:
+def current_xmitq(channel: str, remote_qmgr: str, queues: TransmissionQueues) -> str:
     """Return the transmission queue that messages for a channel are put on now."""
-    return queues.current.get((channel, remote_qmgr)) or after_next_start(channel, queues)
+    return queues.current.get((channel, remote_qmgr)) or xmitq_after_next_start(channel, queues)
 
 
-def precedence(definition: tuple[str, str]) -> tuple[int, int, str]:
+def clchname_precedence(definition: tuple[str, str]) -> tuple[int, int, str]:
     """Return the sort key of a (queue, clchname) pair.
 
     Exact names come first, then patterns with one trailing `*`, then others. Ties go to the longer

@@ -46,7 +46,7 @@ def without_bodies(text: str) -> str:
     return _DATA.sub(lambda x: "\n" * x[0].count("\n"), text)
 
 
-class Held(NamedTuple):
+class HeldMessageKey(NamedTuple):
     """The location and destination of messages that have not arrived; '' = not stated.
 
     Attributes:
@@ -119,7 +119,7 @@ class BrowsedMessages:
 
     damage: Damage = field(default_factory=Damage)
     count: int = 0
-    groups: dict[Held, HeldGroup] = field(default_factory=dict)
+    groups: dict[HeldMessageKey, HeldGroup] = field(default_factory=dict)
     _cursors: dict[Source, _Cursor] = field(default_factory=dict)
 
     def is_reading(self, source: Source) -> bool:
@@ -191,7 +191,7 @@ def _starts_next_message(token: re.Match[str], message: _Message) -> bool:
     return message.has_data and bool(token["code"] or token["offset"] == "00000000")
 
 
-def _decode_header(message: _Message) -> tuple[Held, str] | None:
+def _decode_header(message: _Message) -> tuple[HeldMessageKey, str] | None:
     """Decode an MQDLH or MQXQH. Its StrucId shows the character set, and Version the byte order."""
     data = message.data
     codec = "ascii" if data[:1].isascii() else "cp037"
@@ -205,7 +205,7 @@ def _decode_header(message: _Message) -> tuple[Held, str] | None:
     location = (message.qmgr, message.queue)
     if text(0, 4) == "DLH" and len(data) >= _DLH_QUEUE_END:
         qmgr = text(60) if len(data) >= _DLH_QUEUE_END + 48 else ""
-        key = Held(*location, text(12), qmgr, int.from_bytes(data[8:12], order))
+        key = HeldMessageKey(*location, text(12), qmgr, int.from_bytes(data[8:12], order))
         # If a line is missing, these offsets hold the body. The date shows that none is.
         more = (
             {"PutApplName": text(128, 28), "PutDate": text(156, 8)}
@@ -216,7 +216,9 @@ def _decode_header(message: _Message) -> tuple[Held, str] | None:
     elif text(0, 4) == "XQH" and len(data) >= _XQH_NAMES_END:
         digits = message.fields.get("CorrelId", "")
         channel = text(0, 20, bytes.fromhex(digits)) if re.fullmatch("[0-9A-F]{48}", digits) else ""
-        key = Held(*location, text(8), text(56), None, channel if _NAME.fullmatch(channel) else "")
+        key = HeldMessageKey(
+            *location, text(8), text(56), None, channel if _NAME.fullmatch(channel) else ""
+        )
         more = {"ReplyToQ": text(204), "ReplyToQMgr": text(252)} if text(104, 4) == "MD" else {}
     else:
         return None

@@ -8,7 +8,7 @@ from importlib.resources import files
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.syntax import named
+from clwl_spark.mq.syntax import quote_name
 from clwl_spark.text.parsers import load_yaml
 
 _VALUE: Final = re.compile(r"\{(\w+)\}")
@@ -74,7 +74,7 @@ def _meanings_by_id() -> dict[str, Meaning]:
 
 
 @cache
-def meaning_of(message_id: str) -> Meaning | None:
+def message_meaning(message_id: str) -> Meaning | None:
     """Look up an ID such as AMQ9202E. Return None if the message has no bearing on delivery."""
     if meaning := _meanings_by_id().get(message_id[:7]):
         return None if meaning.role == "routine" else meaning
@@ -90,13 +90,13 @@ def reason_code(code: int) -> ReasonCode:
     return ReasonCode(code, *_load_catalog()["reasons"].get(code, ()))
 
 
-def codes() -> dict[str, str]:
+def searchable_codes() -> dict[str, str]:
     """Return each known reason code and message ID, with the text under which it is found."""
     reasons = {str(x): f"{x} {name}" for x, (name, *_) in _load_catalog()["reasons"].items()}
     return reasons | {x: x for x in _meanings_by_id()}
 
 
-def reason_named(text: str) -> int:
+def reason_by_name(text: str) -> int:
     """Return the reason code for a name, with or without its MQRC prefix; 0 = unknown."""
     reasons = _load_catalog()["reasons"].items()
     return next((x for x, (name, *_) in reasons if text in (name, name.partition("_")[2])), 0)
@@ -120,7 +120,7 @@ def parse_reason(reason: str | int) -> int:
     text = str(reason).strip().upper()
     if re.fullmatch(r"[1-9][0-9]{2,3}", text):
         return int(text)
-    if code := reason_named(text):
+    if code := reason_by_name(text):
         return code
     raise UsageError(f"{reason!r} is not a known reason code. Specify its number, such as 2085")
 
@@ -131,7 +131,7 @@ def errno_text(number: int) -> str:
     return f"{texts[0]} (error {number})" if texts else f"error {number}"
 
 
-def fill(template: str, values: Mapping[str, str]) -> str:
+def fill_template(template: str, values: Mapping[str, str]) -> str:
     """Substitute {name} in a catalog text, and drop each [optional part] that lacks a value."""
 
     def optional(part: re.Match[str]) -> str:
@@ -140,7 +140,7 @@ def fill(template: str, values: Mapping[str, str]) -> str:
     def value(field: re.Match[str]) -> str:
         found = values.get(field[1].lower())
         if field[1].isupper():
-            return named(found) if found else f"<{field[1].lower()}>"
+            return quote_name(found) if found else f"<{field[1].lower()}>"
         return found or ("the queue manager" if field[1] == "qmgr" else "(not named)")
 
     text = _VALUE.sub(value, _OPTIONAL.sub(optional, template))

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from clwl_spark.mq.evidence.catalog import UNKNOWN, Meaning, meaning_of
+from clwl_spark.mq.evidence.catalog import UNKNOWN, Meaning, message_meaning
 from clwl_spark.mq.evidence.log_entries import FIRST_DATED, Content, Log, LogSplitter
 from clwl_spark.mq.evidence.passages import Damage, Evidence, Passage, Source
 from clwl_spark.text import limits
@@ -27,7 +27,7 @@ _FDC_BOX: Final = re.compile(rf"{FDC_TITLE}.*(?:\n[ >]*\|.*)*")
 _FDC_FIELD: Final = re.compile(r"\| ([\w/ ]+?) *:- (.*?) *\|")
 
 
-def time_text(time: str) -> str:
+def format_log_time(time: str) -> str:
     """Format an entry's time without the parts that the log does not state."""
     return time[:19] if time > FIRST_DATED else time[11:19]
 
@@ -60,13 +60,13 @@ class LogEvent:
     @property
     def meaning(self) -> Meaning:
         """The catalog's description of the message ID."""
-        return meaning_of(self.message_id) or UNKNOWN
+        return message_meaning(self.message_id) or UNKNOWN
 
     @property
     def evidence(self) -> Evidence:
         """The latest entry. Only known fields are quoted, because other text can follow it."""
         fields = ", ".join(f"{name} {value}" for name, value in self.values.items() if value)
-        notes = [f"{self.count:,} times" if self.count > 1 else "", time_text(self.order[0])]
+        notes = [f"{self.count:,} times" if self.count > 1 else "", format_log_time(self.order[0])]
         note = ", last at ".join(filter(None, notes))
         text = " ".join(filter(None, (self.message_id, self.message or fields)))
         return Evidence(self.file, self.line, f"{text} ({note})" if note else text)
@@ -193,7 +193,7 @@ class ErrorLogs:
         log, values = content.log, content.values
         if time > self.ends.get(log, "") and len(self.ends) < limits.EVIDENCE_GROUPS:
             self.ends[log] = time
-        if meaning_of(content.message_id) is None and not content.message:
+        if message_meaning(content.message_id) is None and not content.message:
             return
         new = LogEvent(
             log, content.message_id, values, (time, position), file, line, content.message

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final, NamedTuple
 
-from clwl_spark.mq.evidence.catalog import client_cause_in, reason_named
+from clwl_spark.mq.evidence.catalog import client_cause_in, reason_by_name
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.vocabulary import NAME_CHARACTER
 from clwl_spark.text import limits
@@ -207,7 +207,7 @@ def _reason_in(line: str) -> int:
     matches = (found for form in _FORMS if (found := form.search(line)))
     if not (first := min(matches, key=re.Match.start, default=None)):
         return 0
-    return int(first["code"]) if first["code"] else reason_named(first["name"])
+    return int(first["code"]) if first["code"] else reason_by_name(first["name"])
 
 
 def _calls_in_traces(text: str) -> Iterator[tuple[int, str, Call]]:

@@ -12,7 +12,7 @@ from datetime import date, timedelta
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from clwl_spark.mq.evidence.catalog import UNKNOWN, Meaning, meaning_of
+from clwl_spark.mq.evidence.catalog import UNKNOWN, Meaning, message_meaning
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.text import limits
@@ -60,13 +60,13 @@ _ACTIVE_VALUES: Final = {
 }
 
 
-def values_of(message_id: str, qmgr: str, inserts: str, text: str) -> dict[str, str]:
+def extract_entry_values(message_id: str, qmgr: str, inserts: str, text: str) -> dict[str, str]:
     """Return an entry's values by meaning, such as `channel` and `host`.
 
     They come from inserts at known positions, else from the quoted parts of the text, else from
     the other inserts. Only the last resort, a label such as "channel", depends on the language.
     """
-    meaning = meaning_of(message_id)
+    meaning = message_meaning(message_id)
     if meaning is None:
         return {}
     numbers, _, comments = inserts[: limits.LOG_ENTRY_BYTES].partition("Comment")
@@ -248,7 +248,7 @@ class Content:
     is_abend: bool = field(init=False)
 
     def __post_init__(self) -> None:
-        meaning = meaning_of(self.message_id)
+        meaning = message_meaning(self.message_id)
         role = meaning.role if meaning else "start"
         self.is_abend = role == "abend"
         self.waits = "channel" not in self.values and role not in ("start", "end", "abend", "risk")
@@ -477,7 +477,7 @@ class LogSplitter:
         thread: str = "",
     ) -> Entry:
         """Build an entry, reusing the `Content` of an equal earlier one."""
-        time, meaning = time or self._passage.time_at(self._index), meaning_of(message_id)
+        time, meaning = time or self._passage.time_at(self._index), message_meaning(message_id)
         if not time and _WITHOUT_SEVERITY.fullmatch(message_id):
             meaning = meaning or UNKNOWN  # Someone pasted it, so it can be an error.
         stable = _without_variation(meaning, inserts, text) if meaning else None
@@ -490,7 +490,7 @@ class LogSplitter:
             log = Log(name or self._container_qmgr, f"{source.origin} {host}", file, bool(time))
             sentence = _MESSAGE.match(text[:400]) if meaning is UNKNOWN else None
             message = without_passwords(" ".join(sentence[0].split())) if sentence else ""
-            values = values_of(message_id, qmgr, inserts, text)
+            values = extract_entry_values(message_id, qmgr, inserts, text)
             content = self._by_text[key] = self._by_values.setdefault(
                 (log, message_id, message, *values.items()),
                 Content(log, message_id, values, message),

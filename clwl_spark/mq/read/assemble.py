@@ -18,31 +18,31 @@ from clwl_spark.mq.read import values
 from clwl_spark.mq.read.captures import TABLES_OF_VIEWS, capture_rows
 from clwl_spark.mq.read.records import (
     BESIDE,
-    SHOWN_TEXT,
+    MAX_REJECT_TEXT,
     Attributes,
     Definition,
+    FileState,
     Key,
-    PieceRefusedError,
     Reject,
     Script,
     SourcedRow,
-    TextState,
+    StatementError,
 )
 from clwl_spark.mq.read.rows import (
     EVERYONE,
-    Surroundings,
+    QmgrContext,
     definition_rows,
-    no_namelist,
-    resolve,
+    missing_namelist_error,
+    resolve_namelist,
     view_rows,
     with_current_qmids,
 )
 from clwl_spark.mq.read.security import authority_rows, rule_rows
-from clwl_spark.mq.read.state import action_of, refuse, settle
+from clwl_spark.mq.read.state import action_name, apply_deferred_commands, statement_reject
 from clwl_spark.mq.read.values import PREFIX
-from clwl_spark.mq.syntax import cook_list
+from clwl_spark.mq.syntax import unquote_list
 
-Lists = Mapping[str, list[str]]
+Namelists = Mapping[str, list[str]]
 
 _CLUSTERS: Final = ("CLUSTER", "CLUSNL")
 _CLUSTER_KEYWORDS: Final = {
@@ -54,9 +54,9 @@ _CLUSTER_KEYWORDS: Final = {
 """Kind -> the attribute that names one cluster, and the one that names a list of them."""
 
 
-def _objects_in_several_files(states: Sequence[TextState]) -> Iterator[tuple[Key, list[TextState]]]:
+def _objects_in_several_files(states: Sequence[FileState]) -> Iterator[tuple[Key, list[FileState]]]:
     """Yield each object that several files define, with those files. The base does not count."""
-    files: dict[Key, list[TextState]] = {}
+    files: dict[Key, list[FileState]] = {}
     for state in states:
         for key, definition in state.objects.items():
             if definition.line and not definition.implied and BESIDE not in definition.attributes:
@@ -66,10 +66,10 @@ def _objects_in_several_files(states: Sequence[TextState]) -> Iterator[tuple[Key
 
 def _altered_at(definition: Definition) -> str:
     """Return a definition's ALTDATE and ALTTIME, or '' if it has no date."""
-    return values.stamp(definition.attributes, "ALT")
+    return values.alteration_time(definition.attributes, "ALT")
 
 
-def complete_clusters(states: Sequence[TextState]) -> None:
+def complete_clusters(states: Sequence[FileState]) -> None:
     """Take an object's clusters from another file if its DISPLAY does not determine them.
 
     A blank CLUSTER does not, for example, because the object may have a CLUSNL.
@@ -87,7 +87,7 @@ def complete_clusters(states: Sequence[TextState]) -> None:
                     state.objects[key] = replace(this, attributes=this.attributes | missing)
 
 
-def change_repositories(states: Sequence[TextState], namelists: Lists) -> None:
+def override_base_repositories(states: Sequence[FileState], namelists: Namelists) -> None:
     """Replace the base snapshot's REPOS and REPOSNL by those of later files, in place.
 
     A file with an older ALTDATE, or with an unknown namelist, replaces nothing.
@@ -106,9 +106,9 @@ def change_repositories(states: Sequence[TextState], namelists: Lists) -> None:
             )
 
 
-def _reject_unknown_reposnl(state: TextState, definition: Definition, namelist: str) -> None:
+def _reject_unknown_reposnl(state: FileState, definition: Definition, namelist: str) -> None:
     """Reject an unknown REPOSNL, and remove REPOS and REPOSNL from the file's ALTER QMGR."""
-    reason = str(no_namelist(namelist, "REPOSNL", state.qmgr))
+    reason = str(missing_namelist_error(namelist, "REPOSNL", state.qmgr))
     state.rejects.append(Reject(state.source, definition.line, f"REPOSNL({namelist})", reason))
     remaining = {
         x: value
@@ -118,13 +118,13 @@ def _reject_unknown_reposnl(state: TextState, definition: Definition, namelist: 
     state.objects[definition.kind, definition.name] = replace(definition, attributes=remaining)
 
 
-def change_earlier(states: Sequence[TextState]) -> None:
+def apply_to_earlier_files(states: Sequence[FileState]) -> None:
     """Apply each DEFINE with REPLACE, and each ALTER QMGR, to the objects of earlier files.
 
     One with an ALTDATE is not applied: it comes from a dump, and describes a state at some time.
     """
     for key, files in _objects_in_several_files(states):
-        before: list[TextState] = []
+        before: list[FileState] = []
         for state in files:
             new = state.objects[key]
             if before and new.is_change:
@@ -138,7 +138,7 @@ def change_earlier(states: Sequence[TextState]) -> None:
             before.append(state)
 
 
-def _remove_if_replaced(state: TextState, new: Definition) -> bool:
+def _remove_if_replaced(state: FileState, new: Definition) -> bool:
     """Remove a file's object if `new` replaces it, and return whether it did."""
     old = state.objects[new.kind, new.name]
     if old.subtype not in ("", new.subtype) or old.attributes == new.attributes:
@@ -147,7 +147,7 @@ def _remove_if_replaced(state: TextState, new: Definition) -> bool:
     return True
 
 
-def agree(states: Sequence[TextState], namelists: Lists) -> None:
+def reconcile_clusters(states: Sequence[FileState], namelists: Namelists) -> None:
     """Give each object the type and clusters of its newest file or, without dates, of its first."""
     for key, files in _objects_in_several_files(states):
         stating = [x for x in files if _cluster_attributes(x.objects[key])]
@@ -161,7 +161,7 @@ def agree(states: Sequence[TextState], namelists: Lists) -> None:
             _adopt_clusters(state, winner, key, namelists)
 
 
-def _adopt_clusters(state: TextState, winner: TextState, key: Key, lists: Lists) -> None:
+def _adopt_clusters(state: FileState, winner: FileState, key: Key, lists: Namelists) -> None:
     """Give a file's object the clusters that it has in the winning file, or drop it.
 
     A disagreement that no ALTDATE explains becomes a reject.
@@ -195,7 +195,7 @@ def _cluster_attributes(definition: Definition) -> Attributes:
     return stated if in_part else dict.fromkeys(keywords, "") | stated
 
 
-def _describe_membership(definition: Definition, other: Definition, lists: Lists) -> str:
+def _describe_membership(definition: Definition, other: Definition, lists: Namelists) -> str:
     """Describe an object's type and clusters, taking anything unstated from `other`."""
     stated = _cluster_attributes(other) | _cluster_attributes(definition)
     cluster, namelist = (stated.get(x, "") for x in _CLUSTER_KEYWORDS[definition.kind])
@@ -209,13 +209,13 @@ _OBJECT_NAME: Final = re.compile(r"\w+ \w+ ?\( ?'?([^')]*[^') ])", re.ASCII)
 """The object that a command names."""
 
 
-def rows_of(states: Sequence[TextState]) -> tuple[list[SourcedRow], list[Reject]]:
+def assemble_rows(states: Sequence[FileState]) -> tuple[list[SourcedRow], list[Reject]]:
     """Return the rows and rejects of one queue manager's files, without changing `states`.
 
     Namelists and topics apply across files. A key has several rows if files repeat each other.
     """
-    states = together(states)
-    context, rejects = surroundings(states)
+    states = reconcile_files(states)
+    context, rejects = build_context(states)
     rows: list[SourcedRow] = []
     for state in states:
         file_rejects: list[Reject] = list(state.rejects)
@@ -227,21 +227,21 @@ def rows_of(states: Sequence[TextState]) -> tuple[list[SourcedRow], list[Reject]
     return rows, rejects
 
 
-def together(states: Sequence[TextState]) -> list[TextState]:
+def reconcile_files(states: Sequence[FileState]) -> list[FileState]:
     """Return copies of a queue manager's files, with their effects on each other applied."""
     copies = [
         replace(state, objects={**state.objects}, rejects=[*state.rejects], open=[*state.open])
         for state in states
     ]
-    settle(copies)
+    apply_deferred_commands(copies)
     complete_clusters(copies)
-    change_repositories(copies, _collect_namelists(copies))
-    change_earlier(copies)
-    agree(copies, _collect_namelists(copies))
+    override_base_repositories(copies, _collect_namelists(copies))
+    apply_to_earlier_files(copies)
+    reconcile_clusters(copies, _collect_namelists(copies))
     return copies
 
 
-def surroundings(states: Sequence[TextState]) -> tuple[Surroundings, list[Reject]]:
+def build_context(states: Sequence[FileState]) -> tuple[QmgrContext, list[Reject]]:
     """Collect a queue manager's namelists, topics, suspensions and repositories from its files."""
     qmgr = states[0].qmgr
     objects = [definition for state in states for definition in state.objects.values()]
@@ -251,7 +251,7 @@ def surroundings(states: Sequence[TextState]) -> tuple[Surroundings, list[Reject
         if definition.kind == "topic" and "TOPICSTR" in definition.attributes
     }
     namelists = _collect_namelists(states)
-    context = Surroundings(qmgr, namelists, None, {}, _visible_topics(states, namelists) | topics)
+    context = QmgrContext(qmgr, namelists, None, {}, _visible_topics(states, namelists) | topics)
     rejects: list[Reject] = []
     suspended: dict[str, bool] = {}
     for state in states:
@@ -262,7 +262,7 @@ def surroundings(states: Sequence[TextState]) -> tuple[Surroundings, list[Reject
     return replace(context, repositories=repositories, suspended=suspended), rejects
 
 
-def cluster_topics(state: TextState) -> dict[tuple[str, str], str]:
+def cluster_topics(state: FileState) -> dict[tuple[str, str], str]:
     """Return (cluster, name) -> topic string of the cluster topics that a file defines or shows."""
     topics = [
         (x.attributes.get("TOPIC", ""), x.attributes) for x in state.views if x.kind == "topic"
@@ -275,7 +275,7 @@ def cluster_topics(state: TextState) -> dict[tuple[str, str], str]:
     }
 
 
-def _visible_topics(states: Sequence[TextState], namelists: dict[str, list[str]]) -> dict[str, str]:
+def _visible_topics(states: Sequence[FileState], namelists: dict[str, list[str]]) -> dict[str, str]:
     """Return name -> topic string of other queue managers' topics in this one's clusters."""
     topics = states[0].cluster_topics
     if not topics:
@@ -288,7 +288,7 @@ def _visible_topics(states: Sequence[TextState], namelists: dict[str, list[str]]
     return {name: string for (cluster, name), string in topics.items() if cluster in clusters}
 
 
-def _collect_namelists(states: Sequence[TextState]) -> dict[str, list[str]]:
+def _collect_namelists(states: Sequence[FileState]) -> dict[str, list[str]]:
     """Return the names in each namelist, from its newest definition."""
     namelists = [
         x
@@ -297,13 +297,13 @@ def _collect_namelists(states: Sequence[TextState]) -> dict[str, list[str]]:
         if x.kind == "namelist" and ("NAMES" in x.attributes or not x.shown)
     ]
     return {
-        x.name: cook_list(x.attributes.get("NAMES", ""))
+        x.name: unquote_list(x.attributes.get("NAMES", ""))
         for x in sorted(namelists, key=_alteration_order)
     }
 
 
 def _repository_clusters(
-    states: Sequence[TextState], context: Surroundings, rejects: list[Reject]
+    states: Sequence[FileState], context: QmgrContext, rejects: list[Reject]
 ) -> frozenset[str] | None:
     """Return the clusters that the queue manager is a full repository of; None = not stated."""
     clusters: set[str] = set()
@@ -334,7 +334,7 @@ def _alteration_order(definition: Definition) -> str:
 
 
 def _resolve_clusters(
-    name: str, keyword: str, context: Surroundings, location: tuple[str, int], rejects: list[Reject]
+    name: str, keyword: str, context: QmgrContext, location: tuple[str, int], rejects: list[Reject]
 ) -> list[str]:
     """Return the clusters that an attribute names, and reject an unknown namelist."""
     if keyword == "CLUSTER":
@@ -342,14 +342,14 @@ def _resolve_clusters(
     if not name:
         return []
     try:
-        return resolve(name, keyword, context)
-    except PieceRefusedError as error:
+        return resolve_namelist(name, keyword, context)
+    except StatementError as error:
         rejects.append(Reject(*location, f"{keyword}({name})", str(error)))
         return []
 
 
 def _file_rows(
-    state: TextState, context: Surroundings, rejects: list[Reject]
+    state: FileState, context: QmgrContext, rejects: list[Reject]
 ) -> Iterator[SourcedRow]:
     """Yield the rows of one file, and add its unusable objects to `rejects`."""
     unread = {*state.unread}
@@ -357,37 +357,37 @@ def _file_rows(
     for definition in state.objects.values():
         try:
             yield from list(definition_rows(definition, context, state.source))
-        except PieceRefusedError as error:
+        except StatementError as error:
             text = f"{definition.subtype or definition.kind}({definition.name})"
             location = (state.source, definition.line)
-            rejects.append(Reject(*location, text[:SHOWN_TEXT], str(error)))
+            rejects.append(Reject(*location, text[:MAX_REJECT_TEXT], str(error)))
             failed.add(definition.kind)
     has_rejects = bool(state.rejects)
     for displayed in with_current_qmids(state.views):
         try:
             yield from list(view_rows(displayed, state.qmgr, state.source))
-        except PieceRefusedError as error:
-            rejects.append(refuse(state.source, displayed, str(error)))
+        except StatementError as error:
+            rejects.append(statement_reject(state.source, displayed, str(error)))
             unread.add(displayed.kind)
     yield from capture_rows(state, unread | failed, has_rejects=has_rejects)
     yield from _complete_view_rows(state, unread)
     yield from map(partial(_action_row, state), state.actions)
 
 
-def _action_row(state: TextState, script: Script) -> SourcedRow:
+def _action_row(state: FileState, script: Script) -> SourcedRow:
     """Build the row of `actions` for a REFRESH or RESET command."""
     command = " ".join(script.text.split())
     match = _OBJECT_NAME.match(command)
     row: dict[str, object] = {
         "qmgr": state.qmgr,
         "command": command,
-        "action": action_of(command),
+        "action": action_name(command),
         "object": match[1] if match else None,
     }
     return SourcedRow("actions", row, state.source, script.line)
 
 
-def _complete_view_rows(state: TextState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
+def _complete_view_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
     """Yield a row of `views` for each table that a file lists completely and without rejects."""
     display_lines = {x.kind: x.asked for x in reversed(state.views) if x.asked}
     for kind, table in TABLES_OF_VIEWS.items():
@@ -396,7 +396,7 @@ def _complete_view_rows(state: TextState, unread: AbstractSet[str]) -> Iterator[
             yield SourcedRow("views", row, state.source, display_lines[kind])
 
 
-def _refused_views(states: Sequence[TextState], rows: Sequence[SourcedRow]) -> list[SourcedRow]:
+def _refused_views(states: Sequence[FileState], rows: Sequence[SourcedRow]) -> list[SourcedRow]:
     """Mark the views that MQ refused to display as unknown, unless another file shows them."""
     complete = {row.values["table"] for row in rows if row.table == "views"}
     refused = {table: (x, line) for x in states for table, line in x.refused.items()}
@@ -409,7 +409,7 @@ def _refused_views(states: Sequence[TextState], rows: Sequence[SourcedRow]) -> l
     ]
 
 
-def with_remote(rows: Sequence[SourcedRow]) -> Iterator[SourcedRow]:
+def fill_remote_qmgrs(rows: Sequence[SourcedRow]) -> Iterator[SourcedRow]:
     """Name the queue manager of a CLUSSDR whose status leaves RQMNAME blank.
 
     MQ knows it only after the first contact; the channel's name tells it where just one queue

@@ -5,11 +5,11 @@ from typing import Final
 
 from clwl_spark.mq.attributes import KEYWORDS, OBJECT_TABLES, TABLE_OF
 from clwl_spark.mq.read import values
-from clwl_spark.mq.read.display import pairs_of
-from clwl_spark.mq.read.records import Attributes, Definition, TextState
+from clwl_spark.mq.read.display import parse_attribute_pairs
+from clwl_spark.mq.read.records import Attributes, Definition, FileState
 from clwl_spark.mq.read.rows import EVERYONE
-from clwl_spark.mq.read.security import TABLE, earlier_authorities, earlier_rules
-from clwl_spark.mq.syntax import cook, cook_list
+from clwl_spark.mq.read.security import AUTHORITIES_TABLE, earlier_authorities, earlier_rules
+from clwl_spark.mq.syntax import unquote_list, unquote_value
 
 _INITIAL_MQSC: Final = {
     "queue": """ACCTQ(QMGR) BOTHRESH(0) CAPEXPRY(NOLIMIT) DEFPRESP(SYNC) DEFPRTY(0) DEFPSIST(NO)
@@ -41,12 +41,12 @@ _INITIAL_MQSC: Final = {
 They distinguish a spelled-out default from a setting when a dump has no SYSTEM.DEFAULT objects. A
 value that is not listed counts as a setting.
 """
-_INITIAL: Final = {name: dict(pairs_of(text)) for name, text in _INITIAL_MQSC.items()}
+_INITIAL: Final = {name: dict(parse_attribute_pairs(text)) for name, text in _INITIAL_MQSC.items()}
 
 
 def is_initial(kind: str, subtype: str, keyword: str, value: object) -> bool:
     """Return whether an attribute, in MQSC syntax or as a Boolean flag, has its initial value."""
-    text = cook(str(value))
+    text = unquote_value(str(value))
     is_blank = text in ("", "ASPARENT") and kind != "qmgr"
     return is_blank or (bool(text) and text == initial_value(kind, subtype, keyword))
 
@@ -76,11 +76,11 @@ def _definition_rows_of_qmgr(
             for row in base.get(table, ())
             if row["qmgr"] == qmgr and row.get("observer", EVERYONE) == EVERYONE
         ]
-        for table in (*OBJECT_TABLES, values.TABLE)
+        for table in (*OBJECT_TABLES, values.DEFINITIONS_TABLE)
     }
 
 
-def earlier_state(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) -> TextState:
+def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) -> FileState:
     """Rebuild a queue manager's definitions from a snapshot's rows, given by table.
 
     Only rows with the observer `*` count. They appear to come from line 0 of the file `source`.
@@ -88,13 +88,13 @@ def earlier_state(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) 
     Source: CONTRACT, 9.
     """
     rows = _definition_rows_of_qmgr(base, qmgr)
-    state = TextState(qmgr, source)
-    stored = {(str(x["kind"]), str(x["object"])): x for x in rows.pop(values.TABLE)}
+    state = FileState(qmgr, source)
+    stored = {(str(x["kind"]), str(x["object"])): x for x in rows.pop(values.DEFINITIONS_TABLE)}
     state.rules.extend(earlier_rules(stored.values()))
     for (kind, name), row in stored.items():
         # Objects that have no row in another table, such as namelists and SVRCONN channels.
         if kind in ("namelist", "channel") and (kind, row["subtype"]) not in TABLE_OF:
-            attributes = values.restored(row)
+            attributes = values.restore_uninterpreted(row)
             if kind == "namelist":
                 attributes["NAMES"] = attributes.get(f"{values.PREFIX}NAMES", "")
             state.objects[kind, name] = Definition(kind, str(row["subtype"]), name, attributes, 0)
@@ -103,21 +103,21 @@ def earlier_state(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) 
         for row in table_rows:
             grouped.setdefault(str(row[OBJECT_TABLES[table].name]), []).append(row)
         for name, object_rows in grouped.items():
-            kept = values.restored(stored.get((OBJECT_TABLES[table].kind, name)))
+            kept = values.restore_uninterpreted(stored.get((OBJECT_TABLES[table].kind, name)))
             _restore_object(state, table, name, object_rows, kept)
     _restore_memberships(state, rows["cluster_channels"])
-    state.authorities.extend(earlier_authorities(base.get(TABLE, ()), qmgr))
+    state.authorities.extend(earlier_authorities(base.get(AUTHORITIES_TABLE, ()), qmgr))
     return state
 
 
 def _restore_object(
-    state: TextState, table: str, name: str, rows: list[Values], kept: Attributes
+    state: FileState, table: str, name: str, rows: list[Values], kept: Attributes
 ) -> None:
     """Add one object's definition to the state, from its rows and its uninterpreted attributes."""
     kind, mapping = OBJECT_TABLES[table].kind, KEYWORDS[table]
     first = rows[0]
     attributes = kept | {
-        keyword: values.word_of(column, first[column])
+        keyword: values.to_mqsc_value(column, first[column])
         for column, keyword in mapping.items()
         if first.get(column) is not None and column not in _DERIVED
     }
@@ -132,11 +132,13 @@ def _restore_object(
 
 
 def _restore_clusters(
-    state: TextState, owner: str, clusters: list[str], keywords: tuple[str, str], kept: Attributes
+    state: FileState, owner: str, clusters: list[str], keywords: tuple[str, str], kept: Attributes
 ) -> Attributes:
     """Return CLUSTER or CLUSNL (REPOS or REPOSNL) for the clusters, adding a namelist if needed."""
-    namelist = state.objects.get(("namelist", cook(kept.get(values.PREFIX + keywords[1], ""))))
-    if namelist and set(cook_list(namelist.attributes["NAMES"])) == set(clusters):
+    namelist = state.objects.get(
+        ("namelist", unquote_value(kept.get(values.PREFIX + keywords[1], "")))
+    )
+    if namelist and set(unquote_list(namelist.attributes["NAMES"])) == set(clusters):
         return {keywords[1]: namelist.name}
     if not clusters[1:]:
         return dict(zip(keywords, clusters, strict=False))
@@ -146,7 +148,7 @@ def _restore_clusters(
     return {keywords[1]: name}
 
 
-def _restore_memberships(state: TextState, channels: list[Values]) -> None:
+def _restore_memberships(state: FileState, channels: list[Values]) -> None:
     """Restore REPOS, REPOSNL and suspensions from the queue manager's CLUSRCVR rows."""
     full = sorted({str(row["cluster"]) for row in channels if row.get("qmtype") == "REPOS"})
     key = ("qmgr", state.qmgr)

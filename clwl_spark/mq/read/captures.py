@@ -18,22 +18,22 @@ from clwl_spark.mq.read.keywords import EVERY_KEYWORD, OBJECTS
 from clwl_spark.mq.read.records import (
     BY_NAME,
     FILTERED,
+    MAX_REJECT_TEXT,
     NOTHING_FOUND,
-    SHOWN_TEXT,
-    BrokenPiece,
     Captured,
     CommandFailure,
     DisplayObject,
     Event,
-    Hint,
+    FileState,
     OtherLine,
+    QmgrHint,
     RefusedDisplay,
     Script,
     SessionEnd,
     SessionStart,
-    SkippedPiece,
+    SkippedOutput,
     SourcedRow,
-    TextState,
+    UnreadableText,
 )
 from clwl_spark.text.parsers import DECODER
 
@@ -81,7 +81,7 @@ def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
         elif isinstance(event, Script):
             match = _DISPLAY_OBJECT_TYPE.match(event.text)
             table, is_display = _TABLES.get(match[1].upper(), "") if match else None, bool(match)
-        elif isinstance(event, OtherLine | Hint) and (
+        elif isinstance(event, OtherLine | QmgrHint) and (
             match := _DISPLAY_OBJECT_TYPE.search(event.text)
         ):
             table, is_display = _TABLES.get(match[1].upper(), ""), False
@@ -99,20 +99,20 @@ def _classify_failure(
         return
     if failure.reason in _EMPTY_REASONS or (not failure.reason and _NOT_FOUND.search(failure.text)):
         if is_display or failure.reason or table:
-            yield SkippedPiece(failure.line, NOTHING_FOUND)
+            yield SkippedOutput(failure.line, NOTHING_FOUND)
     elif (
         failure.reason
         or _DENIED.search(failure.text)
         or (is_display and not _MISTYPED.search(failure.text))
     ):
-        yield BrokenPiece(failure.line, failure.text[:SHOWN_TEXT], _REFUSED)
+        yield UnreadableText(failure.line, failure.text[:MAX_REJECT_TEXT], _REFUSED)
         yield RefusedDisplay(failure.line, table)
 
 
 TABLES_OF_VIEWS: Final = {"clusqmgr": "cluster_channels", "queue": "queues"}
 """Kind of a displayed object -> the table of which a queue manager's view can be complete."""
 
-PART: Final = ""
+PARTIAL_VIEW: Final = ""
 """The kind of a DISPLAY that does not request a complete view."""
 
 _OBJECTS: Final = {"CLUSQMGR": "clusqmgr", "QCLUSTER": "queue", "QC": "queue"}
@@ -132,12 +132,12 @@ _NO_FILTER: Final = frozenset({("QSGDISP", "ALL"), ("QSGDISP", "LIVE")})
 _REQUESTS: Final = frozenset({"runCommand", "runCommandJSON"})
 
 
-def with_questions(events: Iterable[Event]) -> Iterator[Event]:
+def mark_complete_displays(events: Iterable[Event]) -> Iterator[Event]:
     """Set `asked` on the objects from an unfiltered cluster DISPLAY, and add `with_refusals`."""
-    display = _LastDisplay(PART)
+    display = _LastDisplay(PARTIAL_VIEW)
     for event in with_refusals(events):
         if isinstance(event, DisplayObject):
-            is_complete = display.kind != PART and event.kind == display.kind
+            is_complete = display.kind != PARTIAL_VIEW and event.kind == display.kind
             yield replace(event, asked=display.line) if is_complete else event
         else:
             yield event
@@ -155,15 +155,15 @@ class _LastDisplay(NamedTuple):
 def _display_after(display: _LastDisplay, event: Event) -> _LastDisplay:
     """Return the DISPLAY command that is in effect after an event."""
     if isinstance(event, Script):
-        return _LastDisplay(requested_kind(event.text) or PART, event.line, by_script=True)
-    if isinstance(event, OtherLine | Hint):
+        return _LastDisplay(requested_kind(event.text) or PARTIAL_VIEW, event.line, by_script=True)
+    if isinstance(event, OtherLine | QmgrHint):
         kind = requested_kind_on(event.text)
         return display if kind is None else _LastDisplay(kind, event.line)
     # The reply to a command on a shell's line comes after the session's opening line.
     ends = isinstance(event, CommandFailure | SessionEnd) or (
         isinstance(event, SessionStart) and display.by_script
     )
-    return _LastDisplay(PART) if ends else display
+    return _LastDisplay(PARTIAL_VIEW) if ends else display
 
 
 def requested_kind(command: str) -> str | None:
@@ -183,7 +183,7 @@ def requested_kind_on(line: str) -> str | None:
     return _complete_view_kind(match) if match else None
 
 
-def display_on(line: str) -> tuple[str, str, dict[str, str] | None] | None:
+def find_display(line: str) -> tuple[str, str, dict[str, str] | None] | None:
     """Find a DISPLAY on a line, and return its object type, name, and parameters with values.
 
     The parameters are None if the command cannot be understood, or asks for saved status.
@@ -223,13 +223,13 @@ def _complete_view_kind(command: re.Match[str]) -> str:
     word = command[1].upper()
     name = command[2].strip().strip("'").strip()
     if name != "*" or (word not in _OBJECTS and word not in _ANY_QUEUES):
-        return PART
+        return PARTIAL_VIEW
     filters = _parse_filters(command[3])
     if filters is None:
-        return PART
+        return PARTIAL_VIEW
     types = {filters.pop(key) for key in _TYPES if key in filters}
     if filters or not types <= {"QCLUSTER"} or (word in _ANY_QUEUES and not types):
-        return PART
+        return PARTIAL_VIEW
     return _OBJECTS.get(word, "queue")
 
 
@@ -242,7 +242,7 @@ def _parse_filters(text: str) -> dict[str, str] | None:
     return {key: value for key, value in attributes.items() if value or key == "WHERE"}
 
 
-def request_of(item: Mapping[str, object]) -> str:
+def rest_request_as_mqsc(item: Mapping[str, object]) -> str:
     """Return the MQSC command of a REST request body, or '' if the document is not one.
 
     Source: MQ REST API, "POST /admin/action/qmgr/{qmgrName}/mqsc", request body.
@@ -265,7 +265,7 @@ def _find_rest_command(line: str) -> str:
         item, _ = DECODER.raw_decode(line, line.index("{"))
     except json.JSONDecodeError:
         return ""
-    return request_of(item) if isinstance(item, dict) else ""
+    return rest_request_as_mqsc(item) if isinstance(item, dict) else ""
 
 
 DUMP: Final = "DUMP"
@@ -324,7 +324,7 @@ def with_captures(events: Iterable[Event]) -> Iterator[Event]:
     awaited = in_session = False
     for event in events:
         yield _mark_if_filtered(event, request) if isinstance(event, DisplayObject) else event
-        if isinstance(event, Script | Hint | OtherLine):
+        if isinstance(event, Script | QmgrHint | OtherLine):
             if (parsed := _parse_request(event)) is not None:
                 request, in_session = parsed, isinstance(event, Script)
                 awaited = bool(parsed.subjects) and not (parsed.by_name or parsed.by_filter)
@@ -350,10 +350,10 @@ def _mark_if_filtered(displayed: DisplayObject, request: _Request) -> DisplayObj
     )
 
 
-def _parse_request(event: Script | Hint | OtherLine) -> _Request | None:
+def _parse_request(event: Script | QmgrHint | OtherLine) -> _Request | None:
     """Return what the DISPLAY on a line lists; None if the line is not a command."""
     is_other_command = isinstance(event, Script) and not event.verb.startswith("DIS")
-    display = None if is_other_command else display_on(event.text)
+    display = None if is_other_command else find_display(event.text)
     if display is None:
         return None if isinstance(event, OtherLine) else _Request()
     word, name, filters = display
@@ -373,11 +373,11 @@ def _is_reply(event: Event, subject: str) -> bool:
     if isinstance(event, DisplayObject):
         # The REST API's queue status can look like a queue.
         return event.kind == KINDS[subject] or (subject, event.kind) == ("QSTATUS", "queue")
-    return isinstance(event, SkippedPiece) and event.what == NOTHING_FOUND
+    return isinstance(event, SkippedOutput) and event.what == NOTHING_FOUND
 
 
 def capture_rows(
-    state: TextState, unread: AbstractSet[str], *, has_rejects: bool
+    state: FileState, unread: AbstractSet[str], *, has_rejects: bool
 ) -> Iterator[SourcedRow]:
     """Yield a file's rows of `captures`. A capture is not complete if part of it was rejected.
 

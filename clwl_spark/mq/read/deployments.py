@@ -18,8 +18,8 @@ import yaml
 
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
-from clwl_spark.mq.read.mqsc import Command, changes_definitions, parse
-from clwl_spark.mq.read.records import Event, PieceRefusedError, Reject, Script, TextState
+from clwl_spark.mq.read.mqsc import Command, changes_definitions, parse_command
+from clwl_spark.mq.read.records import Event, FileState, Reject, Script, StatementError
 from clwl_spark.mq.syntax import split_conname
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH
 from clwl_spark.text.cleaning import clean
@@ -200,7 +200,7 @@ def split_ini(text: str, source: str) -> tuple[Ini | None, list[Reject], str | N
     start = starts.get("AUTOCLUSTER", 0)
     try:
         cluster, repositories = _parse_auto_cluster(stanzas["AUTOCLUSTER"]) if start else ("", {})
-    except PieceRefusedError as error:
+    except StatementError as error:
         rejects.append(Reject(source, start, "AutoCluster:", f"{error}; the stanza was ignored"))
         cluster, repositories = "", {}
     ini = Ini(cluster, repositories, stanzas["VARIABLES"], start or 1)
@@ -227,10 +227,10 @@ def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]
     keys = [*_KEYS, *(key for pair in _PAIRS for key in pair)]
     if unknown := sorted(entries.keys() - {key.upper() for key in keys}):
         reason = f"AutoCluster has no attribute {unknown[0]}; use {', '.join(keys)}"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     if entries.get("TYPE", "").upper() != "UNIFORM" or not entries.get("CLUSTERNAME"):
         reason = "AutoCluster needs Type=Uniform and a ClusterName"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     repositories = {}
     for name_key, conname_key in _PAIRS:
         name, conname = (entries.get(key.upper(), "") for key in (name_key, conname_key))
@@ -239,10 +239,10 @@ def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]
                 f"the AutoCluster stanza has only one of {name_key} and {conname_key}. It needs "
                 "both or neither"
             )
-            raise PieceRefusedError(reason)
+            raise StatementError(reason)
         if name:
-            repositories[values.name("AutoCluster", name_key, name)] = conname
-    return values.name("AutoCluster", "ClusterName", entries["CLUSTERNAME"]), repositories
+            repositories[values.check_name("AutoCluster", name_key, name)] = conname
+    return values.check_name("AutoCluster", "ClusterName", entries["CLUSTERNAME"]), repositories
 
 
 INSERT: Final = re.compile(r"\+([A-Z][A-Z0-9_]*)\+", re.IGNORECASE)
@@ -255,7 +255,7 @@ _VALUE: Final = re.compile(r"('(?:[^']|'')*+')|\(\s*+((?:[^'()]|\(\d++\))*+)\)")
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class UniformMember:
     """A member of a uniform cluster.
 
     Attributes:
@@ -273,8 +273,10 @@ class Member:
 def channel_command(script: Script) -> Command | None:
     """Return the parsed command if it defines or alters a channel."""
     try:
-        command = parse(script.text, lenient=True) if changes_definitions(script.text) else None
-    except PieceRefusedError:
+        command = (
+            parse_command(script.text, lenient=True) if changes_definitions(script.text) else None
+        )
+    except StatementError:
         return None  # It is rejected when it is applied.
     return command if command and command.kind == "channel" else None
 
@@ -284,7 +286,7 @@ def channel_type(command: Command | None) -> str:
     return command.attributes.get("CHLTYPE", "").upper() if command else ""
 
 
-def expand(events: Iterable[Event], member: Member) -> Iterator[Event]:
+def expand_inserts(events: Iterable[Event], member: UniformMember) -> Iterator[Event]:
     """Fill in the inserts, and define the CLUSSDRs that MQ derives from the CLUSRCVR."""
     for event in events:
         if not isinstance(event, Script) or not INSERT.search(event.text):
@@ -301,21 +303,21 @@ def expand(events: Iterable[Event], member: Member) -> Iterator[Event]:
             yield from _automatic_senders(event, command.name, member)
 
 
-def _joins_uniform_cluster(command: Command | None, member: Member) -> bool:
+def _joins_uniform_cluster(command: Command | None, member: UniformMember) -> bool:
     """Check that a command defines the member's CLUSRCVR in the uniform cluster."""
     if command is None or (command.verb, channel_type(command)) != ("DEFINE", "CLUSRCVR"):
         return False
     return command.attributes.get("CLUSTER") == member.variables.get(AUTOCL)
 
 
-def _repository_inserts(member: Member) -> Iterator[dict[str, str]]:
+def _repository_inserts(member: UniformMember) -> Iterator[dict[str, str]]:
     """Yield the inserts of a CLUSSDR to each other full repository."""
     for name, conname in member.repositories.items():
         if name != member.name:
             yield {**member.variables, QMNAME: name, CONNAME: conname}
 
 
-def _automatic_senders(receiver: Script, template: str, member: Member) -> Iterator[Script]:
+def _automatic_senders(receiver: Script, template: str, member: UniformMember) -> Iterator[Script]:
     """Yield a DEFINE for the CLUSSDR to each full repository, unless a script has its own."""
     text = (
         f"DEFINE CHANNEL('{template}') CHLTYPE(CLUSSDR) CLUSTER('+{AUTOCL}+') "
@@ -343,8 +345,8 @@ def _fill_inserts(script: Script, variables: Mapping[str, str]) -> Script:
 
 
 def with_repository_names(
-    state: TextState, receivers: Mapping[str, Mapping[str, str]]
-) -> TextState:
+    state: FileState, receivers: Mapping[str, Mapping[str, str]]
+) -> FileState:
     """Replace +QMNAME+ in CLUSSDR names, as MQ does when the channel first connects.
 
     `receivers` maps the name of a CLUSRCVR to the CONNAME on each queue manager that has one. A

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from typing import Final
 
-from clwl_spark.mq.read.keywords import ENDS, EVERY_KEYWORD, OTHER_VERBS, SHOWN, VERBS
+from clwl_spark.mq.read.keywords import DISPLAYED_KEYWORDS, ENDS, EVERY_KEYWORD, OTHER_VERBS, VERBS
 from clwl_spark.mq.read.records import GROUP_MEMBER, Attributes, DisplayObject
 
 KEY: Final = re.compile(r"[A-Z][A-Z0-9]*(?=\s*\()")
@@ -23,14 +23,14 @@ _LAST: Final = re.compile(r"\)(?=\s*$|\s+[A-Z][A-Z0-9]{2,}(?:\s*\(|\s|$))")
 Pairs = list[tuple[str, str]]
 
 
-def pairs_of(text: str) -> Pairs:
+def parse_attribute_pairs(text: str) -> Pairs:
     """Return each KEYWORD(value) on a line, in order. A bare word has the value ''.
 
     Parentheses within a value must match. A value that is not closed ends with the text.
     """
     single = _SINGLE.fullmatch(text)
     if single:
-        return [(single[1], clean(single[2]))]
+        return [(single[1], strip_displayed_value(single[2]))]
     pairs: Pairs = []
     position = 0
     while key := _WORD.search(text, position):
@@ -42,19 +42,19 @@ def pairs_of(text: str) -> Pairs:
             position = key.end()
             continue
         end = _closing_parenthesis(text, start)
-        pairs.append((key[0], clean(text[start + 1 : end])))
+        pairs.append((key[0], strip_displayed_value(text[start + 1 : end])))
         position = end + 1
     return pairs
 
 
-def is_open(text: str) -> bool:
+def has_open_parenthesis(text: str) -> bool:
     return text.count("(") > text.count(")")
 
 
 @lru_cache(maxsize=4096)
-def is_unclosed(text: str) -> bool:
+def ends_inside_value(text: str) -> bool:
     """Return whether a line ends within the value of its last keyword."""
-    if not is_open(text):
+    if not has_open_parenthesis(text):
         return False
     position = 0
     while key := KEY.search(text, position):
@@ -62,7 +62,7 @@ def is_unclosed(text: str) -> bool:
     return position > len(text)
 
 
-def clean(value: str) -> str:
+def strip_displayed_value(value: str) -> str:
     """Remove a displayed value's padding, and the quotes that some tools add."""
     value = value.strip()
     if len(value) > 1 and value[0] == value[-1] == "'":
@@ -154,11 +154,13 @@ _MQ_TEXT: Final = re.compile(r"AMQ\d{4}|CSQ|MQSC|[A-Z]\(|^\s*+[*#]", re.IGNORECA
 _MAX_OBJECT_LINES: Final = 200
 
 Line = tuple[int, str]
-Found = tuple[int, str, str]
+LocatedAttribute = tuple[int, str, str]
 """The line, keyword and value of an attribute."""
 
 
-def read_block(lines: Sequence[str], index: int, code: str) -> tuple[list[DisplayObject], int]:
+def read_amq_objects(
+    lines: Sequence[str], index: int, code: str
+) -> tuple[list[DisplayObject], int]:
     """Return the objects after the AMQ message at `index`, and the index of the line after them.
 
     `code` is the message's number; kinds that give no row are skipped. A malformed attribute line
@@ -172,7 +174,7 @@ def read_block(lines: Sequence[str], index: int, code: str) -> tuple[list[Displa
     tail = _TAIL.search(lines[index]) if "(" in lines[index] else None
     head = lines[index][tail.end() :] if tail else ""
     body, end = _extend_across_interruptions(lines, [head, *lines[index + 1 : end]], end, kind)
-    displayed = list(objects(_parse_attributes(body, index + 1), kind))
+    displayed = list(group_into_objects(_parse_attributes(body, index + 1), kind))
     is_malformed = end < len(lines) and _is_malformed_attribute(lines[end])
     if not displayed and not is_malformed:
         begin = _find_object_start(lines, end, kind)
@@ -185,7 +187,9 @@ def read_block(lines: Sequence[str], index: int, code: str) -> tuple[list[Displa
     return displayed, end
 
 
-def objects(attributes: Iterable[Found], kind: str, system: str = "") -> Iterator[DisplayObject]:
+def group_into_objects(
+    attributes: Iterable[LocatedAttribute], kind: str, system: str = ""
+) -> Iterator[DisplayObject]:
     """Group attributes into objects. A repeat of the first keyword starts the next object.
 
     If `kind` is '', the first keyword determines it. `system` is a z/OS command prefix.
@@ -222,7 +226,7 @@ def _objects_at(lines: Sequence[str], begin: int, kind: str) -> tuple[list[Displ
     """Return the objects that begin at a line, and the index of the line after them."""
     end = _end_of_block(lines, begin)
     body, end = _extend_across_interruptions(lines, [*lines[begin:end]], end, kind)
-    return list(objects(_parse_attributes(body, begin + 1), kind)), end
+    return list(group_into_objects(_parse_attributes(body, begin + 1), kind)), end
 
 
 def _extend_across_interruptions(
@@ -235,7 +239,9 @@ def _extend_across_interruptions(
     while (start := _find_resumption(lines, end)) is not None:
         before = [line for line in body[-_MAX_OBJECT_LINES:] if KEY.match(line.lstrip())]
         key = KEY.search(lines[start])
-        is_new = key and key[0] in SHOWN.get(kind, ()) and not _has_keyword(before, key[0])
+        is_new = (
+            key and key[0] in DISPLAYED_KEYWORDS.get(kind, ()) and not _has_keyword(before, key[0])
+        )
         if not (before and is_new and _indent(lines[start]) == _indent(before[-1])):
             break
         stop = _end_of_block(lines, start)
@@ -294,7 +300,7 @@ def _end_of_value(lines: Sequence[str], index: int) -> int:
     A value that does not close before the next attribute ends with its own line.
     """
     text = lines[index]
-    if not is_unclosed(text):
+    if not ends_inside_value(text):
         return index + 1
     if "NAMES(" in text:
         behind = range(index + 1, len(lines))
@@ -304,7 +310,7 @@ def _end_of_value(lines: Sequence[str], index: int) -> int:
         if not line or _begins_attribute(line):
             break
         text += line
-        if not is_unclosed(text):
+        if not ends_inside_value(text):
             return end + 1
     return index + 1
 
@@ -314,16 +320,20 @@ def _begins_attribute(line: str) -> bool:
     return word is not None and word[1] in EVERY_KEYWORD
 
 
-def _parse_attributes(body: Sequence[str], first: int) -> Iterator[Found]:
+def _parse_attributes(body: Sequence[str], first: int) -> Iterator[LocatedAttribute]:
     """Yield the line number, keyword and value of each attribute in runmqsc's output."""
-    lines = list(_join_wrapped_lines(body) if any(map(is_unclosed, body)) else enumerate(body))
+    lines = list(
+        _join_wrapped_lines(body) if any(map(ends_inside_value, body)) else enumerate(body)
+    )
     margin = min((_indent(line) for _, line in lines if line.strip()), default=0)
     column = margin + SECOND_COLUMN
     columnar = any(_is_two_column_line(line, column) for _, line in lines)
     for index, line in lines:
         in_columns = columnar and "\n" not in line
         for key, value in (
-            _parse_columns(line, column) if in_columns else pairs_of(line.replace("\n", ""))
+            _parse_columns(line, column)
+            if in_columns
+            else parse_attribute_pairs(line.replace("\n", ""))
         ):
             yield first + index, key, value
 
@@ -345,7 +355,9 @@ def _indent(line: str) -> int:
 
 def _has_attribute_at(line: str, column: int) -> bool:
     """Return whether a second attribute starts at this column."""
-    is_boundary = len(line) > column and line[column - 1] == " " and not is_unclosed(line[:column])
+    is_boundary = (
+        len(line) > column and line[column - 1] == " " and not ends_inside_value(line[:column])
+    )
     return is_boundary and bool(KEY.match(line, column))
 
 
@@ -354,7 +366,9 @@ def _is_two_column_line(line: str, column: int) -> bool:
     """Return whether a line has exactly two attributes, the second at this column."""
     if not _has_attribute_at(line, column):
         return False
-    return len(pairs_of(line[:column])) == len(pairs_of(line[column:])) == 1
+    return (
+        len(parse_attribute_pairs(line[:column])) == len(parse_attribute_pairs(line[column:])) == 1
+    )
 
 
 @lru_cache(maxsize=4096)
@@ -368,9 +382,9 @@ def _parse_columns(line: str, column: int) -> Pairs:
         free = key is not None and key[0] in _FREE_TEXT
         if key and free and text.endswith(")") and len(half) <= column + SECOND_COLUMN:
             # A description may hold parentheses that do not match, so the last one counts.
-            pairs.append((key[0], clean(text[text.index("(") + 1 : -1])))
+            pairs.append((key[0], strip_displayed_value(text[text.index("(") + 1 : -1])))
         else:
-            pairs += pairs_of(half)
+            pairs += parse_attribute_pairs(half)
     return pairs
 
 
@@ -397,18 +411,18 @@ _MEMBER: Final = re.compile(
 _GROUP_FRAME: Final = re.compile(r"-{8}|\b(?:Name\s+Num|Db2|Connection)\b|^\s*$", re.IGNORECASE)
 
 
-def shows(code: str) -> bool:
+def is_zos_display(code: str) -> bool:
     """Return whether a z/OS message ID introduces displayed objects."""
     return code in ("CSQM201I", _GROUP_REPORT) or code.startswith("CSQM4")
 
 
-def named(line: str) -> str:
+def zos_target_qmgr(line: str) -> str:
     """Return the queue manager that a z/OS message names as the source of what follows, or ''."""
     match = _NAMING.search(line)
     return (match[match.lastgroup or 0] or "").rstrip(".'") if match else ""
 
 
-def read_details(
+def read_zos_objects(
     lines: Sequence[str], index: int, message: re.Match[str]
 ) -> tuple[list[DisplayObject], int]:
     """Return the objects of the z/OS message at `index`, and the index of the line after them."""
@@ -418,15 +432,19 @@ def read_details(
             lines, index, system if message[3].split()[:1] != ["Queue"] else ""
         )
     end = index + 1
-    attributes = [(index + 1, key, value) for key, value in pairs_of(rest)] if "(" in rest else []
+    attributes = (
+        [(index + 1, key, value) for key, value in parse_attribute_pairs(rest)]
+        if "(" in rest
+        else []
+    )
     while end < len(lines) and not _ends_zos_message(lines[end]):
         text, following = _join_zos_line(lines, end)
         if not text and lines[end].strip():
             break
-        attributes += ((end + 1, key, value) for key, value in pairs_of(text))
+        attributes += ((end + 1, key, value) for key, value in parse_attribute_pairs(text))
         end = following
     ended = end < len(lines) and _END.match(lines[end]) is not None
-    return list(objects(attributes, "", system)), end + ended
+    return list(group_into_objects(attributes, "", system)), end + ended
 
 
 def _read_group_members(
@@ -478,7 +496,7 @@ def _join_zos_line(lines: Sequence[str], index: int) -> tuple[str, int]:
     index += 1
     limit = min(len(lines), index + _MAX_VALUE_LINES)
     while (
-        is_open("".join(parts))
+        has_open_parenthesis("".join(parts))
         and index < limit
         and not _ends_unbalanced_value(lines[index], parts[-1])
     ):

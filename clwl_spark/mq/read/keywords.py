@@ -53,7 +53,7 @@ DEFINED: Final[dict[tuple[str, str], frozenset[str]]] = {
 }
 """(kind, subtype) -> the keywords of its commands. ("membership", "") is SUSPEND and RESUME."""
 
-SHOWN: Final[dict[str, frozenset[str]]] = {
+DISPLAYED_KEYWORDS: Final[dict[str, frozenset[str]]] = {
     "queue": DEFINED["queue", ""] | _keyword_set(_QUEUE_STATUS) - {"QSTATUS"},
     "channel": DEFINED["channel", ""],
     "status": _keyword_set(_STATUS + " AMQPKA"),
@@ -71,7 +71,7 @@ SHOWN: Final[dict[str, frozenset[str]]] = {
 }
 """Kind of displayed object -> keywords. Kinds that give no row are not listed."""
 
-EVERY_KEYWORD: Final = frozenset().union(*DEFINED.values(), *SHOWN.values())
+EVERY_KEYWORD: Final = frozenset().union(*DEFINED.values(), *DISPLAYED_KEYWORDS.values())
 """The attributes of all objects. A new release may display more than are listed for a kind."""
 
 OTHER_OBJECTS: Final = _keyword_set(

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
-from clwl_spark.mq.attributes import ATTRIBUTES, RECEIVING, Role, columns_of, effective
+from clwl_spark.mq.attributes import ATTRIBUTES, RECEIVING, Role, columns_with_role, effective_value
 from clwl_spark.mq.read import values
-from clwl_spark.mq.read.records import SHOWN_TEXT, Reject, SourcedRow
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT, Reject, SourcedRow
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS
 
 KEYS: Final[dict[str, tuple[str, ...]]] = {
@@ -36,7 +36,7 @@ KEYS: Final[dict[str, tuple[str, ...]]] = {
 Key = tuple[object, ...]
 
 
-def merge(rows: Iterable[SourcedRow]) -> tuple[list[SourcedRow], list[Reject]]:
+def merge_rows_by_key(rows: Iterable[SourcedRow]) -> tuple[list[SourcedRow], list[Reject]]:
     """Return one row per (table, key), and the rejects for rows that conflict.
 
     Compatible rows are combined. Of conflicting rows, the one altered last wins if both have a
@@ -99,7 +99,7 @@ def _merge_pair(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> Sour
     """Merge two rows of one key, by the rules of their table."""
     if row.table == "captures":
         return old if old.values["whole"] else row
-    if row.table == values.TABLE:
+    if row.table == values.DEFINITIONS_TABLE:
         return _merge_definitions(*((row, old) if "" < row.stamp < old.stamp else (old, row)))
     if row.table == "listeners":  # A running listener keeps its port when it is altered.
         return (
@@ -130,7 +130,7 @@ def _merge_definitions(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
         return older
     if not newer.partial and "" < older.stamp < newer.stamp:
         return newer
-    merged = values.overlaid(older.values, newer.values)
+    merged = values.overlay_definition_rows(older.values, newer.values)
     stamp = max(older.stamp, newer.stamp)
     return replace(newer, values=merged, stamp=stamp, partial=older.partial and newer.partial)
 
@@ -148,7 +148,7 @@ def _conflicting_column(old: SourcedRow, new: SourcedRow) -> str:
         # DISPLAY wraps a long selector and drops its quotes, so only its presence can be compared.
         if column == "selector" and left and right:
             continue
-        if effective(old.table, column, left) != effective(old.table, column, right):
+        if effective_value(old.table, column, left) != effective_value(old.table, column, right):
             return column
     return ""
 
@@ -173,7 +173,7 @@ def _fill_gaps(row: SourcedRow, other: SourcedRow) -> SourcedRow:
 
 def _with_later_counts(row: SourcedRow, later: SourcedRow) -> SourcedRow:
     """Return a row with the later row's counts, such as the backlog, which change over time."""
-    columns = columns_of(row.table, Role.COUNT)
+    columns = columns_with_role(row.table, Role.COUNT)
     counts = {x: y for x, y in later.values.items() if x in columns and y is not None}
     return replace(row, values={**row.values, **counts}) if counts else row
 
@@ -197,4 +197,4 @@ def _conflict_reject(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
         f"{new.file}:{new.line} and {old.values[column]!r} at {old.file}:{old.line}, and no "
         "ALTDATE shows which is newer. Remove the outdated one"
     )
-    return Reject(new.file, new.line, key[:SHOWN_TEXT], reason)
+    return Reject(new.file, new.line, key[:MAX_REJECT_TEXT], reason)

@@ -33,11 +33,11 @@ from clwl_spark.mq.read.records import (
     PARTIAL,
     UNIFORM,
     Attributes,
-    PieceRefusedError,
     Script,
+    StatementError,
 )
-from clwl_spark.mq.read.values import CONVERTED, DISPLAY_ONLY, misspelling_of, trigger_of
-from clwl_spark.mq.syntax import QUOTED, SECRETS, cook
+from clwl_spark.mq.read.values import CONVERTED, DISPLAY_ONLY, misspelling_of, normalize_trigger
+from clwl_spark.mq.syntax import QUOTED, SECRETS, unquote_value
 
 _NOTE: Final = re.compile(
     rf"\b(ALTDATE|ALTTIME|QMID|QSGNAME|{BESIDE}|{PARTIAL}|{UNIFORM}|{values.INCOMPLETE})"
@@ -65,7 +65,7 @@ class JoinedCommand(NamedTuple):
     cut: bool = False
 
 
-def join(lines: Sequence[str], index: int, first: str) -> JoinedCommand:
+def join_continuation_lines(lines: Sequence[str], index: int, first: str) -> JoinedCommand:
     """Join the command that starts at `lines[index]`; `first` is that line without any prefix.
 
     A trailing `+` continues at the next line's first non-blank, and a `-` at its column 1. Blanks
@@ -83,7 +83,7 @@ def join(lines: Sequence[str], index: int, first: str) -> JoinedCommand:
         if not body:
             continue
         if body[0] == "*":
-            notes.update(notes_of(body))
+            notes.update(parse_comment_attributes(body))
             continue
         if body[:3] in _NEW_STARTS and _NEW.match(body):
             return JoinedCommand("".join(parts), notes, at, cut=True)
@@ -96,10 +96,10 @@ def join(lines: Sequence[str], index: int, first: str) -> JoinedCommand:
 
 
 @lru_cache(maxsize=1024)
-def notes_of(comment: str) -> Mapping[str, str]:
+def parse_comment_attributes(comment: str) -> Mapping[str, str]:
     """Return the attributes that a dump writes as comments, such as ALTDATE and QMID."""
     if secret := _MASKED.match(comment):
-        kept = values.of_command("channel", "", {secret[1]: "(*)"})
+        kept = values.uninterpreted_from_command("channel", "", {secret[1]: "(*)"})
         return {key: value for key, value in kept.items() if value != "*"}
     return {key: value.strip().strip("'").strip() for key, value in _NOTE.findall(comment)}
 
@@ -162,7 +162,7 @@ class _ToCommand(Transformer[Token, Command]):
             else:
                 word, _, value = token.partition("(")
         kind, subtype = OBJECTS[word.strip().upper()]
-        verb, name = VERBS[tokens[0].upper()], cook(value[:-1])
+        verb, name = VERBS[tokens[0].upper()], unquote_value(value[:-1])
         raw = {key.upper(): text for key, text in pairs}
         used = raw.keys() & _USED
         attributes = {SYNONYMS.get(key, key): _stored_value(key, raw[key]) for key in used}
@@ -171,7 +171,7 @@ class _ToCommand(Transformer[Token, Command]):
             kind,
             subtype,
             name,
-            attributes | (trigger_of(raw) if subtype in ("QLOCAL", "QMODEL") else {}),
+            attributes | (normalize_trigger(raw) if subtype in ("QLOCAL", "QMODEL") else {}),
             replace="REPLACE" in raw,
             others=frozenset(raw.keys() - used),
             bare=frozenset(
@@ -179,13 +179,15 @@ class _ToCommand(Transformer[Token, Command]):
                 for x in raw
                 if not raw[x] and (x in used or x in SECRETS or x not in EVERY_KEYWORD)
             ),
-            kept=values.of_command(kind, subtype or attributes.get("CHLTYPE", ""), raw),
+            kept=values.uninterpreted_from_command(
+                kind, subtype or attributes.get("CHLTYPE", ""), raw
+            ),
         )
 
 
 def _stored_value(key: str, text: str) -> str:
     """Return a parenthesized value as MQ stores it. NAMES is kept as written."""
-    return text[1:-1] if key == "NAMES" else cook(text[1:-1])
+    return text[1:-1] if key == "NAMES" else unquote_value(text[1:-1])
 
 
 _PARSER = Lark(
@@ -196,7 +198,7 @@ _PARSER = Lark(
 def check_complete(script: Script) -> None:
     """Raise `StatementError` if a command is cut off."""
     if script.cut:
-        raise PieceRefusedError(
+        raise StatementError(
             "the MQSC command is incomplete: the file ends, or another command starts, before it "
             "is finished. Check its quotes, parentheses and continuation characters"
         )
@@ -216,22 +218,22 @@ def changes_definitions(text: str) -> bool:
     # Without a name or an attribute with a value, the line is prose that starts with a verb.
     if word not in OTHER_OBJECTS and (head[3] or _WITH_VALUE.match(text, head.end())):
         reason = f"MQ has no object type {word} for the {VERBS[head[1].upper()]} command"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     return False
 
 
-def is_mqs_command(text: str, *, changing: bool = False) -> bool:
+def is_mqsc_command(text: str, *, changing: bool = False) -> bool:
     """Return whether a text starts with an MQSC verb and an object type.
 
     With `changing`, the command must also change an object that gives rows.
     """
-    verb, word = command_words(text)
+    verb, word = verb_and_object_type(text)
     if verb in VERBS and word in OBJECTS:
         return True
     return bool(word) and not changing
 
 
-def command_words(text: str) -> tuple[str, str]:
+def verb_and_object_type(text: str) -> tuple[str, str]:
     """Return a command's verb and object type in upper case; ('', '') if it is not MQSC."""
     head = _HEAD.match(text)
     verb, word = (head[1].upper(), head[2].upper()) if head else ("", "")
@@ -239,18 +241,18 @@ def command_words(text: str) -> tuple[str, str]:
     return (verb, word) if is_valid else ("", "")
 
 
-def attributes_behind(text: str) -> Attributes:
+def parse_raw_attributes(text: str) -> Attributes:
     """Return the attributes after a command's object type, as written; reject a malformed one."""
     head = _HEAD.match(text)
     rest = text[head.end(2) :].strip().removesuffix(";") if head else text
-    pairs = parameters_of(rest)
+    pairs = split_parameters(rest)
     if pairs is None or any(value is None and is_secret(x) for x, value in pairs):
         reason = f"not a valid MQSC command near '{without_passwords(text.strip())[-30:]}'"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     return {keyword: value or "" for keyword, value in pairs}
 
 
-def parameters_of(text: str) -> list[tuple[str, str | None]] | None:
+def split_parameters(text: str) -> list[tuple[str, str | None]] | None:
     """Split a command into keywords and values as they are written; None if it is malformed."""
     text = text.strip().removesuffix(";")
     matches = [*_ATTRIBUTE.finditer(text)]
@@ -265,10 +267,10 @@ def defined_name(text: str) -> tuple[str, str] | None:
     if head is None or not head[3] or VERBS.get(head[1].upper()) != "DEFINE":
         return None
     kind, _ = OBJECTS.get(head[2].upper(), ("", ""))
-    return (kind, cook(text[head.end() :].partition(")")[0])) if kind else None
+    return (kind, unquote_value(text[head.end() :].partition(")")[0])) if kind else None
 
 
-def parse(text: str, *, lenient: bool = False) -> Command:
+def parse_command(text: str, *, lenient: bool = False) -> Command:
     """Parse a one-line DEFINE, ALTER, DELETE, SUSPEND or RESUME command.
 
     Raise `StatementError` if it is malformed, or has an attribute that MQ does not have. With
@@ -277,9 +279,9 @@ def parse(text: str, *, lenient: bool = False) -> Command:
     try:
         command = _parse_dumped_define(text) or _PARSER.parse(text)
     except UnexpectedInput as error:
-        if [x for x, _ in parameters_of(text) or ()][1:3] == ["SUB", "SUBID"]:
+        if [x for x, _ in split_parameters(text) or ()][1:3] == ["SUB", "SUBID"]:
             reason = "snapshots do not store SUBID. Name the subscription, as in SUB(ORDERS)"
-            raise PieceRefusedError(reason) from error
+            raise StatementError(reason) from error
         position = getattr(error, "pos_in_stream", None)
         masked = without_passwords(text)
         start = (
@@ -287,15 +289,15 @@ def parse(text: str, *, lenient: bool = False) -> Command:
         )
         near = masked[start:][:30] or masked[-30:]
         reason = f"not a valid MQSC command near '{near}'"
-        raise PieceRefusedError(reason) from error
+        raise StatementError(reason) from error
     if not isinstance(command, Command) or (command.kind != "qmgr" and not command.name):
         reason = (
             "not a valid MQSC command: no object name. Add the name in parentheses, as in "
             "QLOCAL(ORDERS)"
         )
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     if _hides_a_secret(command):
-        raise PieceRefusedError(f"not a valid MQSC command near '{without_passwords(text)[-30:]}'")
+        raise StatementError(f"not a valid MQSC command near '{without_passwords(text)[-30:]}'")
     _check_keywords(command, lenient=lenient)
     return command
 
@@ -331,7 +333,7 @@ def _check_keywords(command: Command, *, lenient: bool) -> None:
         group, lenient = ("membership", ""), False
     if bare := command.bare & EVERY_KEYWORD:
         reason = f"not a valid MQSC command: no value for {', '.join(sorted(bare))}"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     unknown = {*command.others, *command.attributes} - DEFINED[group]
     hint = ""
     if lenient and unknown:
@@ -341,4 +343,4 @@ def _check_keywords(command: Command, *, lenient: bool) -> None:
     if unknown:
         keywords = ", ".join(sorted(unknown))
         reason = f"{command.subtype or command.kind.upper()} has no attribute {keywords}{hint}"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)

@@ -20,7 +20,7 @@ from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
 from clwl_spark.mq.read.deployments import INSERT, QMGR_NAME, Item, is_qmgr_name
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.records import Definition
-from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.mq.read.uniform import apply_to_members
 
 _TO: Final = re.compile(
@@ -32,7 +32,7 @@ def confirmed_names(
     scripts: Mapping[str, FileReading], others: Sequence[FileReading]
 ) -> dict[str, str]:
     """Return file -> queue manager, for the files whose name is also used as a queue manager's."""
-    objects = [x for reading in (*scripts.values(), *others) for x in objects_of(reading)]
+    objects = [x for reading in (*scripts.values(), *others) for x in file_objects(reading)]
     aliases = {x.name for x in objects if x.subtype == "QREMOTE"}
     referenced = {x.attributes.get("RQMNAME") for x in objects} - aliases
     referenced |= {name for x in others for name in x.qmgrs}
@@ -40,7 +40,9 @@ def confirmed_names(
     ends = Counter(x.name for x in objects if x.subtype in MESSAGE_CHANNEL_TYPES)
     joined = {
         file: {
-            x.attributes.get("CLUSTER", "") for x in objects_of(reading) if x.subtype == "CLUSRCVR"
+            x.attributes.get("CLUSTER", "")
+            for x in file_objects(reading)
+            if x.subtype == "CLUSRCVR"
         }
         for file, reading in scripts.items()
     }
@@ -49,7 +51,7 @@ def confirmed_names(
     names = {}
     for file, reading in scripts.items():
         stem = PurePath(file).stem
-        defined = objects_of(reading)
+        defined = file_objects(reading)
         channels = " ".join(x.name for x in defined if x.subtype == "CLUSRCVR" or ends[x.name] > 1)
         # A script named after the destination of its remote queues is not the destination's.
         remote = {x.attributes.get("RQMNAME") for x in defined if x.attributes.get("RNAME")}
@@ -60,13 +62,13 @@ def confirmed_names(
             if in_channel or name in referenced - remote or (are_members and stem.isupper()):
                 names[file] = name
         if file not in names and (name := name_in_channels(defined)) in referenced - remote:
-            names |= {file: name} if name.upper() in words_of(PurePath(file)) else {}
+            names |= {file: name} if name.upper() in file_name_words(PurePath(file)) else {}
     return names
 
 
 def unconfirmed_names(readings: Sequence[FileReading]) -> set[str]:
     """Return the names that rest only on a file's name, as those of cluster members can."""
-    objects = [x for reading in readings for x in objects_of(reading)]
+    objects = [x for reading in readings for x in file_objects(reading)]
     channels = " ".join(x.name for x in objects if x.kind == "channel")
     referenced = {x.attributes.get(key) for x in objects for key in ("RQMNAME", "CLUSQMGR")}
     referenced |= {name for x in readings if x.is_named for name in x.qmgrs}
@@ -100,12 +102,12 @@ def name_in_channels(objects: Sequence[Definition]) -> str:
     return name if QMGR_NAME.fullmatch(name) else ""
 
 
-def words_of(path: PurePath) -> list[str]:
+def file_name_words(path: PurePath) -> list[str]:
     """Return the words of a file's name in upper case, without its suffixes."""
     return re.findall(r"[A-Z0-9]+", re.sub(r"(?i)\.(?:mqsc?|ya?ml)\b.*", "", path.stem).upper())
 
 
-def objects_of(reading: FileReading) -> list[Definition]:
+def file_objects(reading: FileReading) -> list[Definition]:
     """Return a file's objects, on all of its queue managers."""
     return [x for state in reading.states for x in state.objects.values()]
 
@@ -193,7 +195,7 @@ class Owners:
         if guessed and self._has_unexplained_names():
             self.inferred = {x: y for x, y in self.inferred.items() if x not in guessed}
             self.readings = [
-                replace(read_states(x.script, x.source), deployment=x.deployment)
+                replace(parse_file(x.script, x.source), deployment=x.deployment)
                 if x.source in guessed
                 else x
                 for x in self.readings
@@ -237,10 +239,10 @@ class Owners:
 
     def name_from_senders(self, script: FileReading) -> str:
         """Return the one name that other files put on the messages for a script's receivers."""
-        defined = objects_of(script)
+        defined = file_objects(script)
         receivers = {x.name for x in defined if x.subtype in ("RCVR", "RQSTR")}
         names: set[str] = set()
-        for objects in (objects_of(self.trial(x)) for x in self.readings if receivers):
+        for objects in (file_objects(self.trial(x)) for x in self.readings if receivers):
             queues = {
                 x.attributes.get("XMITQ")
                 for x in objects
@@ -260,7 +262,7 @@ class Owners:
         if not _is_nameless(reading):
             return reading
         if reading.source not in self._trials:
-            self._trials[reading.source] = read_states(reading.script, reading.source, "%")
+            self._trials[reading.source] = parse_file(reading.script, reading.source, "%")
         return self._trials[reading.source]
 
     @cached_property
@@ -282,7 +284,7 @@ class Owners:
             for qmgr in owner.qmgrs:
                 hidden = owner.hidden.get(qmgr, ())
                 lines = ("" if at in hidden else y for at, y in enumerate(x.script.split("\n")))
-                reading = read_states("\n".join(lines), x.source, qmgr)
+                reading = parse_file("\n".join(lines), x.source, qmgr)
                 readings.append(replace(reading, deployment=x.deployment))
         self.readings = readings
         self.inferred |= owners
@@ -353,10 +355,10 @@ class Owners:
     def _owners_by_channels(self) -> dict[str, Owner]:
         """Assign each script to the queue manager that its channels are named after."""
         scripts, declared = self._nameless_scripts(), self.declared_names()
-        objects = [y for x in self.readings for y in objects_of(self.trial(x))]
+        objects = [y for x in self.readings for y in file_objects(self.trial(x))]
         confirmed = declared | {*_addressed_qmgrs(objects)}
         names = {
-            x: y for x, script in scripts.items() if (y := name_in_channels(objects_of(script)))
+            x: y for x, script in scripts.items() if (y := name_in_channels(file_objects(script)))
         }
         # The one queue manager that a repository creates is more certain than a naming convention.
         if len(declared) == 1 and self._could_belong_to(scripts, *declared):
@@ -380,18 +382,18 @@ class Owners:
             (name,) = names
             owner = Owner((name,), Evidence.ONLY, is_guess=bool(guessed))
             # A channel's name shows nothing about the scripts that have no channels.
-            is_likely = are_subjects(scripts) or not guessed
+            is_likely = are_named_by_subject(scripts) or not guessed
             return (
                 dict.fromkeys(scripts, owner)
                 if is_likely and self._could_belong_to(scripts, name)
                 else {}
             )
         if len(scripts) > 1 and not (
-            are_subjects(scripts) and self._could_belong_to(scripts, PLACEHOLDER)
+            are_named_by_subject(scripts) and self._could_belong_to(scripts, PLACEHOLDER)
         ):
             return {}
         stem = PurePath(min(scripts)).stem
-        is_name = stem.isupper() and is_qmgr_name(stem) and not are_subjects(scripts)
+        is_name = stem.isupper() and is_qmgr_name(stem) and not are_named_by_subject(scripts)
         name = min(other.guessed_names(), default=stem if is_name else PLACEHOLDER)
         return dict.fromkeys(scripts, Owner((name,), Evidence.PLACEHOLDER, is_guess=True))
 
@@ -400,12 +402,12 @@ class Owners:
     ) -> bool:
         """Return whether nothing suggests that one of the scripts is for another queue manager."""
         existing = [x for x in self.readings if name in x.qmgrs]
-        defined = [y for x in scripts.values() for y in objects_of(x)]
+        defined = [y for x in scripts.values() for y in file_objects(x)]
         if name in _addressed_qmgrs(x for x in defined if x.attributes.get("XMITQ")) or any(
             (x.name, x.attributes.get("USAGE")) == (name, "XMITQ") for x in defined
         ):
             return False
-        objects = (y for x in self.readings for y in objects_of(self.trial(x)))
+        objects = (y for x in self.readings for y in file_objects(self.trial(x)))
         others = {*_addressed_qmgrs(objects)} if by_path else set()
         if by_path and any(other_qmgr_in(x, name, others) for x in scripts):
             return False
@@ -441,18 +443,18 @@ def _addressed_qmgrs(objects: Iterable[Definition]) -> Iterator[str]:
     return (y for x in objects for key in ("RQMNAME", "DESTQMGR") if (y := x.attributes.get(key)))
 
 
-def are_subjects(files: Iterable[str]) -> bool:
+def are_named_by_subject(files: Iterable[str]) -> bool:
     """Return whether files are in one folder and named by subject, as in 20-queues.mqsc."""
     paths = [*map(PurePath, files)]
-    words = (y for x in paths for y in words_of(x))
+    words = (y for x in paths for y in file_name_words(x))
     return len({x.parent for x in paths}) == 1 and all(map(_SUBJECT.fullmatch, words))
 
 
 def other_qmgr_in(file: str, name: str, others: Collection[str] = ()) -> str:
     """Return the word of a file's or its folder's name that looks like another queue manager."""
     path, normalized = PurePath(file), re.sub(r"[\W_]", "", name).upper()
-    words = [*words_of(path), *words_of(PurePath(path.parent.name))]
-    if normalized in (*words, "".join(words_of(path))):
+    words = [*file_name_words(path), *file_name_words(PurePath(path.parent.name))]
+    if normalized in (*words, "".join(file_name_words(path))):
         return ""
     stem = path.name.partition(".")[0]
     if stem.isupper() and stem.isalnum() and not _SUBJECT.fullmatch(stem):
@@ -462,7 +464,7 @@ def other_qmgr_in(file: str, name: str, others: Collection[str] = ()) -> str:
 
 def are_peers(one: FileReading, other: FileReading) -> bool:
     """Return whether two files have the two ends of a channel, or each join the same cluster."""
-    mine, theirs = ([y for y in objects_of(x) if y.kind == "channel"] for x in (one, other))
+    mine, theirs = ([y for y in file_objects(x) if y.kind == "channel"] for x in (one, other))
     ends = {x.name: x.subtype for x in mine if x.subtype not in ("SVRCONN", "CLNTCONN")}
     joined = {x.attributes.get("CLUSTER"): x.name for x in mine if x.subtype == "CLUSRCVR"}
     return any(
@@ -474,7 +476,7 @@ def are_peers(one: FileReading, other: FileReading) -> bool:
 
 def defined_in(reading: FileReading) -> dict[tuple[str, str], Mapping[str, str]]:
     """Return the attributes of each object that a file defines, by kind and name."""
-    defined = (x for x in objects_of(reading) if not (x.kind == "qmgr" or x.implied or x.shown))
+    defined = (x for x in file_objects(reading) if not (x.kind == "qmgr" or x.implied or x.shown))
     return {(x.kind, x.name): x.attributes for x in defined if not x.name.startswith("SYSTEM.")}
 
 

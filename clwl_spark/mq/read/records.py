@@ -16,7 +16,7 @@ Attributes = dict[str, str]
 Key = tuple[str, str]
 """Kind and name of an object."""
 
-SHOWN_TEXT = 200
+MAX_REJECT_TEXT = 200
 
 
 BESIDE = "BESIDE"
@@ -35,7 +35,7 @@ UNKNOWN_ATTRIBUTE = "is not an attribute that clwl knows; it is ignored and the 
 """`PassedOver.why` of a warning about an attribute, which may be from a newer release of MQ."""
 
 NOTHING_FOUND = "DISPLAY that found nothing"
-"""`SkippedPiece.what` of an empty answer."""
+"""`SkippedOutput.what` of an empty answer."""
 
 FILTERED = ", filtered"
 """In the source of a row from a DISPLAY that may have left out other instances of the object."""
@@ -51,7 +51,7 @@ def format_attributes(attributes: Attributes) -> str:
     return " ".join(f"{key}({value})" for key, value in attributes.items())
 
 
-class PieceRefusedError(InputError):
+class StatementError(InputError):
     """A command or a displayed object cannot be used. It becomes a `Reject`."""
 
 
@@ -94,7 +94,7 @@ class SessionStart:
 
 
 @dataclass(frozen=True, slots=True)
-class Hint:
+class QmgrHint:
     """A queue manager named in a shell command or prompt. It counts if nothing else names one."""
 
     line: int
@@ -182,7 +182,7 @@ class OtherLine:
 
 
 @dataclass(frozen=True, slots=True)
-class BrokenPiece:
+class UnreadableText:
     """Text that was meant as MQ input or output, but cannot be parsed."""
 
     line: int
@@ -199,7 +199,7 @@ class EmbeddedOutput:
 
 
 @dataclass(frozen=True, slots=True)
-class SkippedPiece:
+class SkippedOutput:
     """MQ output that gives no row, with a description of it."""
 
     line: int
@@ -208,7 +208,7 @@ class SkippedPiece:
 
 Event = (
     SessionStart
-    | Hint
+    | QmgrHint
     | SessionEnd
     | CommandFailure
     | RefusedDisplay
@@ -216,9 +216,9 @@ Event = (
     | Script
     | DisplayObject
     | OtherLine
-    | BrokenPiece
+    | UnreadableText
     | EmbeddedOutput
-    | SkippedPiece
+    | SkippedOutput
 )
 
 
@@ -288,7 +288,7 @@ class RuleChange(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class TextState:
+class FileState:
     """The objects, status and commands that one file has for one queue manager.
 
     Attributes:

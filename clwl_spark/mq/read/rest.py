@@ -13,12 +13,11 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.attributes import STORED_CHANNEL_TYPES
-from clwl_spark.mq.read.captures import KINDS, display_on, request_of, requested_kind
+from clwl_spark.mq.read.captures import KINDS, find_display, requested_kind, rest_request_as_mqsc
 from clwl_spark.mq.read.display import FIRST_KEYS
 from clwl_spark.mq.read.records import (
-    SHOWN_TEXT,
+    MAX_REJECT_TEXT,
     Attributes,
-    BrokenPiece,
     Captured,
     CommandFailure,
     DisplayObject,
@@ -27,7 +26,8 @@ from clwl_spark.mq.read.records import (
     RefusedDisplay,
     Script,
     SessionStart,
-    SkippedPiece,
+    SkippedOutput,
+    UnreadableText,
     format_attributes,
 )
 from clwl_spark.mq.vocabulary import RULE_TYPES
@@ -126,7 +126,9 @@ RESOURCES: Final = {
 """Name of a resource's list -> kind of its objects, and path of an attribute -> MQSC keyword."""
 
 
-def shown_resource(resource: str, item: Mapping[str, object], line: int) -> Iterator[DisplayObject]:
+def resource_objects(
+    resource: str, item: Mapping[str, object], line: int
+) -> Iterator[DisplayObject]:
     """Convert a REST resource to displayed objects: its definition, and a channel's status."""
     kind, names = RESOURCES[resource]
     attributes: Attributes = {}
@@ -199,7 +201,7 @@ _BLANK: Final = re.compile(r"[\s,]*")
 DOCUMENT_START: Final = re.compile(r"^[{\[]", re.MULTILINE)
 
 
-class Piece(NamedTuple):
+class JsonItem(NamedTuple):
     """A JSON value with its offset, and the name of the list that it is in ('' = none)."""
 
     offset: int
@@ -220,7 +222,7 @@ class LineNumbers:
         return self.line
 
 
-def pieces_of(text: str) -> list[Piece]:
+def split_json_items(text: str) -> list[JsonItem]:
     """Return the items of all JSON documents in a text. A broken one gives an `UnreadableText`.
 
     After a broken document, each line that starts with a bracket begins a new one. Each is decoded
@@ -243,9 +245,9 @@ def pieces_of(text: str) -> list[Piece]:
     return items
 
 
-def _decode_until_broken(text: str) -> tuple[list[Piece], int]:
+def _decode_until_broken(text: str) -> tuple[list[JsonItem], int]:
     """Return the items of the leading valid documents, and the offset at which they end."""
-    items: list[Piece] = []
+    items: list[JsonItem] = []
     at = _skip_separators(text, 0)
     while at < len(text):
         try:
@@ -263,17 +265,17 @@ def _skip_separators(text: str, at: int) -> int:
     return blank.end() if blank else at
 
 
-def document_items(text: str, at: int, end: int, document: object) -> Iterator[Piece]:
+def document_items(text: str, at: int, end: int, document: object) -> Iterator[JsonItem]:
     """Yield the items of one valid document, looking inside responses and wrappers."""
     if isinstance(document, list):
         yield from _list_items(text, text.index("[", at) + 1, "")
         return
     keys = _payload_keys(document)
     if not keys or not isinstance(document, dict):
-        yield Piece(at, "", document)
+        yield JsonItem(at, "", document)
         return
     if isinstance(document.get("qmgr"), str):
-        yield Piece(at, "", {x: document[x] for x in ("qmgr", "command") if x in document})
+        yield JsonItem(at, "", {x: document[x] for x in ("qmgr", "command") if x in document})
     for key, start, stop, value in _object_fields(text, text.index("{", at) + 1, end):
         if key in _ITEM_LISTS and isinstance(value, list):
             yield from _list_items(text, start + 1, key)
@@ -312,7 +314,7 @@ def _object_fields(text: str, at: int, end: int) -> Iterator[tuple[str, int, int
         yield key, start, at, value
 
 
-def _list_items(text: str, at: int, list_name: str) -> Iterator[Piece]:
+def _list_items(text: str, at: int, list_name: str) -> Iterator[JsonItem]:
     """Yield a list's items up to the first broken one. An unnamed list may hold whole responses."""
     at = _skip_separators(text, at)
     while at < len(text) and text[at] != "]":
@@ -321,29 +323,29 @@ def _list_items(text: str, at: int, list_name: str) -> Iterator[Piece]:
         except json.JSONDecodeError:
             return
         if list_name or not isinstance(item, dict):
-            yield Piece(at, list_name, item)
+            yield JsonItem(at, list_name, item)
         else:
             yield from document_items(text, at, end, item)
         at = _skip_separators(text, end)
 
 
-def _salvage_items(text: str, at: int) -> list[Piece]:
+def _salvage_items(text: str, at: int) -> list[JsonItem]:
     """Return the complete items of a truncated document, and a last one that reports the break."""
     match = _LISTS.search(text, at)
     list_name = match[1] if match else ""
-    items: list[Piece] = []
+    items: list[JsonItem] = []
     if match:
         items = list(_list_items(text, match.end(), list_name))
     elif text[at] == "[":
         items = list(_list_items(text, at + 1, ""))
     offset = items[-1].offset if items else at
-    near = text[offset:].split("\n", 1)[0][:SHOWN_TEXT]
+    near = text[offset:].split("\n", 1)[0][:MAX_REJECT_TEXT]
     reason = (
         f"the JSON from this line on is incomplete, invalid or {limits.TOO_DEEP}, and was "
         "skipped. Export the file again"
     )
-    broken = BrokenPiece(0, near, reason)
-    return [*items, Piece(offset, list_name, broken)]
+    broken = UnreadableText(0, near, reason)
+    return [*items, JsonItem(offset, list_name, broken)]
 
 
 _KEY_ORDER: Final = "QSTATUS QUEUE TOPIC SUB CLUSQMGR CHSTATUS CHANNEL NAMELIST LISTENER QMNAME"
@@ -381,24 +383,24 @@ _ANSWER: Final = '"commandResponse"'
 _REPLY: Final = re.compile(rf'{_ANSWER}|"error"\s*:\s*\[')
 
 
-def read_json(text: str) -> list[Event] | None:
+def read_rest_json(text: str) -> list[Event] | None:
     """Convert JSON documents (one, an array, or several in a row) to events.
 
     Return None if the text is not JSON that MQ or its tools write.
     """
     if text.lstrip()[:1] not in ("{", "["):
         return None
-    items = pieces_of(text)
-    if not items or (isinstance(items[0].item, BrokenPiece) and not items[0].of):
+    items = split_json_items(text)
+    if not items or (isinstance(items[0].item, UnreadableText) and not items[0].of):
         return None
     lines = LineNumbers(text)
     events = [event for item in items for event in _item_events(item, lines.at(item.offset))]
     if any(item.of for item in items):
         return events
-    return events if any(not isinstance(event, BrokenPiece) for event in events) else None
+    return events if any(not isinstance(event, UnreadableText) for event in events) else None
 
 
-def read_embedded(lines: Sequence[str], index: int) -> tuple[list[Event], int] | None:
+def read_embedded_response(lines: Sequence[str], index: int) -> tuple[list[Event], int] | None:
     """Parse a REST response that starts at `lines[index]`, among other text such as a log.
 
     Return its events and the index of the line after it, or None if none starts there.
@@ -431,22 +433,22 @@ def _end_of_response(lines: Sequence[str], index: int) -> int:
     return len(lines)
 
 
-def _item_events(located: Piece, line: int) -> Iterator[Event]:
+def _item_events(located: JsonItem, line: int) -> Iterator[Event]:
     item = located.item
-    if isinstance(item, BrokenPiece):
-        yield BrokenPiece(line, item.text, item.reason)
+    if isinstance(item, UnreadableText):
+        yield UnreadableText(line, item.text, item.reason)
     elif not isinstance(item, dict):
         return
     elif _LOGGED in item:
-        yield SkippedPiece(line, ERROR_LOG)
+        yield SkippedOutput(line, ERROR_LOG)
     elif isinstance(item.get("qmgr"), str) and (
         GAP in item or FAILED in item or item.keys() == {"qmgr", "command"}
     ):
         yield from _collector_events(item, line)
-    elif requested_kind(request_of(item)) is not None:
-        yield Script(line, request_of(item), "DISPLAY")
+    elif requested_kind(rest_request_as_mqsc(item)) is not None:
+        yield Script(line, rest_request_as_mqsc(item), "DISPLAY")
     elif located.of in RESOURCES:
-        yield from shown_resource(located.of, item, line)
+        yield from resource_objects(located.of, item, line)
     elif isinstance(item.get("error"), list) or (located.of and _read_code(item, "completionCode")):
         yield _command_failure(item, line)
     elif isinstance(item.get("text"), list):
@@ -465,12 +467,12 @@ def _collector_events(record: Mapping[str, object], line: int) -> Iterator[Event
             f"{qmgr} was not collected, so clwl does not know which cluster objects it sees. Run "
             "`clwl collect` again when it is reachable"
         )
-        yield BrokenPiece(line, str(record[GAP]), reason)
+        yield UnreadableText(line, str(record[GAP]), reason)
         yield from (RefusedDisplay(line, table) for table in _UNKNOWN_IN_A_GAP)
         yield from (Captured(line, subject, whole=False) for subject in KINDS)
-    elif FAILED in record and (display := display_on(command)):
+    elif FAILED in record and (display := find_display(command)):
         yield Captured(line, display[0], whole=False)
-    elif display_on(command) is not None:
+    elif find_display(command) is not None:
         yield Script(line, command, "DISPLAY")
 
 
@@ -509,7 +511,9 @@ def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]
             yield DisplayObject(line, kind, attributes)
         elif attributes:
             text = format_attributes(attributes)
-            yield BrokenPiece(line, text, "an object in this REST API reply has no name attribute")
+            yield UnreadableText(
+                line, text, "an object in this REST API reply has no name attribute"
+            )
 
 
 def _to_attributes(parameters: Mapping[str, object]) -> Attributes:

@@ -25,8 +25,8 @@ from clwl_spark.mq.read.records import (
     Attributes,
     Definition,
     DisplayObject,
-    PieceRefusedError,
     SourcedRow,
+    StatementError,
 )
 
 EVERYONE: Final = "*"
@@ -39,7 +39,7 @@ _BLANK_TOPICS: Final = {BASE_TOPIC: "", "SYSTEM.DEFAULT.TOPIC": ""}
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
+class QmgrContext:
     """The objects and settings that definitions refer to, from all files of a queue manager.
 
     Attributes:
@@ -56,7 +56,7 @@ class Surroundings:
 
 
 def definition_rows(
-    definition: Definition, context: Surroundings, file: str
+    definition: Definition, context: QmgrContext, file: str
 ) -> Iterator[SourcedRow]:
     """Yield the rows of one definition. Raise `StatementError` if a value or name is unusable.
 
@@ -66,7 +66,7 @@ def definition_rows(
     if definition.implied and not _is_altered_for_routing(definition):
         return
     build = _DEFINITION_BUILDERS.get(definition.kind)
-    changed = values.stamp(definition.attributes, "ALT")
+    changed = values.alteration_time(definition.attributes, "ALT")
     for table, row in build(definition, context) if build else ():
         columns = _defined_columns(definition, table, row, context)
         yield SourcedRow(table, row, file, definition.line, changed, definition.shown, columns)
@@ -88,7 +88,7 @@ def _is_altered_for_routing(definition: Definition) -> bool:
 
 
 def _defined_columns(
-    definition: Definition, table: str, row: Mapping[str, object], context: Surroundings
+    definition: Definition, table: str, row: Mapping[str, object], context: QmgrContext
 ) -> frozenset[str] | None:
     """Return the columns that a definition states; None = all, as for a DEFINE.
 
@@ -110,10 +110,10 @@ def _defined_columns(
         columns.add("suspended")
     if context.repositories is not None:
         columns.add("qmtype")
-    return values.shared(frozenset(columns & row.keys()))
+    return values.intern_columns(frozenset(columns & row.keys()))
 
 
-def clusters_of(definition: Definition, context: Surroundings) -> Sequence[str | None]:
+def definition_clusters(definition: Definition, context: QmgrContext) -> Sequence[str | None]:
     """Return an object's clusters, with its namelist resolved; '' = none, None = not displayed."""
     cluster = definition.attributes.get("CLUSTER")
     namelist = definition.attributes.get("CLUSNL")
@@ -122,48 +122,48 @@ def clusters_of(definition: Definition, context: Surroundings) -> Sequence[str |
     if not namelist:
         return [cluster or ""]
     values.check_clusters(definition.attributes)
-    return resolve(namelist, "CLUSNL", context) or [""]
+    return resolve_namelist(namelist, "CLUSNL", context) or [""]
 
 
-def resolve(namelist: str, keyword: str, context: Surroundings) -> list[str]:
+def resolve_namelist(namelist: str, keyword: str, context: QmgrContext) -> list[str]:
     """Return the names in a namelist. Raise `StatementError` if no file defines it."""
     names = context.namelists.get(namelist)
     if names is None:
-        raise no_namelist(namelist, keyword, context.qmgr)
+        raise missing_namelist_error(namelist, keyword, context.qmgr)
     return names
 
 
-def no_namelist(namelist: str, keyword: str, qmgr: str) -> PieceRefusedError:
-    return PieceRefusedError(
+def missing_namelist_error(namelist: str, keyword: str, qmgr: str) -> StatementError:
+    return StatementError(
         f"{keyword}({namelist}) refers to a namelist that none of the files for {qmgr} defines. "
         "Add its DEFINE NAMELIST command, or ingest a full dmpmqcfg dump"
     )
 
 
-Built = Iterator[tuple[str, dict[str, object]]]
+BuiltRows = Iterator[tuple[str, dict[str, object]]]
 
 
-def _qmgr_rows(definition: Definition, context: Surroundings) -> Built:
+def _qmgr_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
     table = "queue_managers"
     keys = {"observer": EVERYONE, "qmgr": context.qmgr}
-    yield table, {**keys, **values.convert(table, definition.attributes)}
+    yield table, {**keys, **values.convert_attributes(table, definition.attributes)}
 
 
-def _queue_rows(definition: Definition, context: Surroundings) -> Built:
+def _queue_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
     """Yield a queue's row for each of its clusters."""
     table = "queues"
-    clusters = clusters_of(definition, context)
-    queue = values.name(table, "queue", definition.name)
-    columns = values.convert(table, definition.attributes)
-    qtype = {"qtype": values.value_of(table, "qtype", definition.subtype)}
+    clusters = definition_clusters(definition, context)
+    queue = values.check_name(table, "queue", definition.name)
+    columns = values.convert_attributes(table, definition.attributes)
+    qtype = {"qtype": values.to_column_value(table, "qtype", definition.subtype)}
     for cluster in clusters:
         if cluster:
-            values.name(table, "cluster", cluster)
+            values.check_name(table, "cluster", cluster)
         keys = {"observer": EVERYONE, "qmgr": context.qmgr, "queue": queue, "cluster": cluster}
         yield table, {**keys, **qtype, **columns}
 
 
-def _channel_rows(definition: Definition, context: Surroundings) -> Built:
+def _channel_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
     """Yield a cluster channel's row for each of its clusters, or a message channel's one row."""
     if definition.subtype in MESSAGE_CHANNEL_TYPES:
         yield _message_channel_row(definition, context)
@@ -171,13 +171,13 @@ def _channel_rows(definition: Definition, context: Surroundings) -> Built:
     table = TABLE_OF.get(("channel", definition.subtype))
     if table is None:
         return
-    for cluster in clusters_of(definition, context):
+    for cluster in definition_clusters(definition, context):
         if not cluster:
             continue
-        channel = values.name(table, "channel", definition.name)
-        values.name(table, "cluster", cluster)
+        channel = values.check_name(table, "channel", definition.name)
+        values.check_name(table, "cluster", cluster)
         keys = {"observer": EVERYONE, "qmgr": context.qmgr, "channel": channel, "cluster": cluster}
-        row = {**keys, **values.convert(table, definition.attributes)}
+        row = {**keys, **values.convert_attributes(table, definition.attributes)}
         if table == "cluster_channels":
             full = cluster in (context.repositories or ())
             row["qmtype"] = "REPOS" if full else "NORMAL"
@@ -186,29 +186,29 @@ def _channel_rows(definition: Definition, context: Surroundings) -> Built:
 
 
 def _message_channel_row(
-    definition: Definition, context: Surroundings
+    definition: Definition, context: QmgrContext
 ) -> tuple[str, dict[str, object]]:
     """Build the one row of a channel that is outside clusters."""
     table = "message_channels"
-    channel = values.name(table, "channel", definition.name)
+    channel = values.check_name(table, "channel", definition.name)
     keys = {"qmgr": context.qmgr, "channel": channel, "chltype": definition.subtype}
-    return table, {**keys, **values.convert(table, definition.attributes)}
+    return table, {**keys, **values.convert_attributes(table, definition.attributes)}
 
 
-def _topic_rows(definition: Definition, context: Surroundings) -> Built:
+def _topic_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
     table = "topics"
-    topic = values.name(table, "topic", definition.name)
-    for cluster in clusters_of(definition, context):
+    topic = values.check_name(table, "topic", definition.name)
+    for cluster in definition_clusters(definition, context):
         if cluster:
-            values.name(table, "cluster", cluster)
+            values.check_name(table, "cluster", cluster)
         keys = {"observer": EVERYONE, "qmgr": context.qmgr, "topic": topic, "cluster": cluster}
-        yield table, {**keys, **values.convert(table, definition.attributes)}
+        yield table, {**keys, **values.convert_attributes(table, definition.attributes)}
 
 
-def _subscription_rows(definition: Definition, context: Surroundings) -> Built:
+def _subscription_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
     """Yield a subscription's row, with its TOPICOBJ resolved into the topic string."""
     table = "subscriptions"
-    row = values.convert(table, definition.attributes)
+    row = values.convert_attributes(table, definition.attributes)
     topic = definition.attributes.get("TOPICOBJ")
     # DISPLAY SUB shows the whole topic string, unless it is asked for DISTYPE(DEFINED).
     if topic and not (definition.attributes.get("DISTYPE") == "RESOLVED" and row["topicstr"]):
@@ -218,7 +218,7 @@ def _subscription_rows(definition: Definition, context: Surroundings) -> Built:
                 f"the subscription's TOPICOBJ({topic}) is not defined in any file for "
                 f"{context.qmgr}, nor in its clusters. Add its DEFINE TOPIC command"
             )
-            raise PieceRefusedError(reason)
+            raise StatementError(reason)
         suffix = str(row["topicstr"] or "")
         may_be_resolved = definition.shown and "DISTYPE" not in definition.attributes
         if not (may_be_resolved and f"{suffix}/".startswith(f"{string}/")):
@@ -228,10 +228,10 @@ def _subscription_rows(definition: Definition, context: Surroundings) -> Built:
     yield table, {"qmgr": context.qmgr, "sub_name": definition.name, **row}
 
 
-def _listener_rows(definition: Definition, context: Surroundings) -> Built:
+def _listener_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
     table = "listeners"
-    keys = {"qmgr": context.qmgr, "listener": values.name(table, "listener", definition.name)}
-    yield table, {**keys, **values.convert(table, definition.attributes)}
+    keys = {"qmgr": context.qmgr, "listener": values.check_name(table, "listener", definition.name)}
+    yield table, {**keys, **values.convert_attributes(table, definition.attributes)}
 
 
 _DEFINITION_BUILDERS: Final = {
@@ -292,7 +292,7 @@ def view_rows(displayed: DisplayObject, observer: str, file: str) -> Iterator[So
 
     Grain: one row per (object, cluster) and table; a CLUSQMGR gives up to three rows.
     """
-    changed = values.stamp(displayed.attributes, "CLUS", "ALT")
+    changed = values.alteration_time(displayed.attributes, "CLUS", "ALT")
     for table, row in _VIEW_BUILDERS[displayed.kind](displayed.attributes, observer):
         stamp = "" if table in _STATUS_TABLES else changed
         columns = _displayed_columns(table, row, displayed.attributes)
@@ -313,10 +313,10 @@ def _displayed_columns(
         columns -= {column for column, value in row.items() if value is None}
     elif row.get("rname") is not None:
         columns.add("rname")
-    return values.shared(frozenset(columns & row.keys()))
+    return values.intern_columns(frozenset(columns & row.keys()))
 
 
-def _clusqmgr_rows(attributes: Attributes, observer: str) -> Built:
+def _clusqmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
     """Yield the cluster channel, QMID and channel status in one DISPLAY CLUSQMGR record."""
     qmgr = attributes.get("CLUSQMGR", "")
     if qmgr.startswith(TEMPORARY_NAMES):
@@ -325,17 +325,17 @@ def _clusqmgr_rows(attributes: Attributes, observer: str) -> Built:
     table = "cluster_channels"
     keys: dict[str, object] = {
         "observer": observer,
-        "qmgr": values.name(table, "qmgr", qmgr),
-        "channel": values.name(table, "channel", attributes.get("CHANNEL", "")),
-        "cluster": values.name(table, "cluster", attributes.get("CLUSTER", "")),
+        "qmgr": values.check_name(table, "qmgr", qmgr),
+        "channel": values.check_name(table, "channel", attributes.get("CHANNEL", "")),
+        "cluster": values.check_name(table, "cluster", attributes.get("CLUSTER", "")),
     }
     manual = attributes.get("DEFTYPE") == "CLUSSDR"
-    channel = values.convert(table, attributes)
+    channel = values.convert_attributes(table, attributes)
     status = _status_columns(attributes)
     if not manual:
         yield table, {**keys, **channel}
     if attributes.get("QMID"):
-        identity = values.convert("queue_managers", {"QMID": attributes["QMID"]})
+        identity = values.convert_attributes("queue_managers", {"QMID": attributes["QMID"]})
         identity["other_qmids"] = attributes.get(_OTHER_QMIDS)
         yield "queue_managers", {"observer": observer, "qmgr": qmgr, **identity}
     remote = attributes.get("DEFTYPE") != "CLUSRCVR" and qmgr != observer
@@ -352,23 +352,23 @@ def _clusqmgr_rows(attributes: Attributes, observer: str) -> Built:
         )
 
 
-def _temporary_qmgr_rows(attributes: Attributes, observer: str) -> Built:
+def _temporary_qmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
     """Yield the status of a CLUSSDR that has never reached its queue manager."""
     table = "channel_status"
     status = _status_columns(attributes)
     if status["status"]:
-        channel = values.name(table, "channel", attributes.get("CHANNEL", ""))
+        channel = values.check_name(table, "channel", attributes.get("CHANNEL", ""))
         keys = {"qmgr": observer, "channel": channel, "chltype": "CLUSSDR"}
         yield table, {**keys, "remote_qmgr": attributes["CLUSQMGR"], **status}
 
 
 def _status_columns(attributes: Attributes, table: str = "channel_status") -> dict[str, object]:
     """Convert a channel's status, transmission queue and backlog. A blank becomes null."""
-    row = values.convert(table, attributes)
+    row = values.convert_attributes(table, attributes)
     return {column: None if value == "" else value for column, value in row.items()}
 
 
-def _channel_status_rows(attributes: Attributes, observer: str) -> Built:
+def _channel_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
     if attributes.get("CHLTYPE") not in STORED_CHANNEL_TYPES or "SAVED" in attributes:
         # Saved status describes an instance that no longer runs.
         return
@@ -382,7 +382,7 @@ def _channel_status_rows(attributes: Attributes, observer: str) -> Built:
         table,
         {
             "qmgr": observer,
-            "channel": values.name(table, "channel", channel),
+            "channel": values.check_name(table, "channel", channel),
             "chltype": attributes["CHLTYPE"],
             "remote_qmgr": attributes.get("RQMNAME", ""),
             **row,
@@ -390,20 +390,20 @@ def _channel_status_rows(attributes: Attributes, observer: str) -> Built:
     )
 
 
-def _listener_status_rows(attributes: Attributes, observer: str) -> Built:
+def _listener_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
     table = "listeners"
-    name = values.name(table, "listener", attributes.get("LISTENER", ""))
-    row = values.convert(table, attributes)
+    name = values.check_name(table, "listener", attributes.get("LISTENER", ""))
+    row = values.convert_attributes(table, attributes)
     if row["ipaddr"] == "*":
         row["ipaddr"] = ""
     yield table, {"qmgr": observer, "listener": name, **row}
 
 
-def _cluster_queue_rows(attributes: Attributes, observer: str) -> Built:
+def _cluster_queue_rows(attributes: Attributes, observer: str) -> BuiltRows:
     table = "queues"
     qtype = attributes.get("CLUSQT") or attributes.get("TYPE", "").replace("QCLUSTER", "")
-    row = values.convert(table, attributes)
-    queue = values.name(table, "queue", attributes.get("QUEUE", ""))
+    row = values.convert_attributes(table, attributes)
+    queue = values.check_name(table, "queue", attributes.get("QUEUE", ""))
     if qtype == "QMGR":
         qtype, row["rname"] = "QREMOTE", ""
     elif qtype == "QREMOTE" and not row["rname"]:
@@ -413,56 +413,56 @@ def _cluster_queue_rows(attributes: Attributes, observer: str) -> Built:
         table,
         {
             "observer": observer,
-            "qmgr": values.name(table, "qmgr", attributes["CLUSQMGR"]),
+            "qmgr": values.check_name(table, "qmgr", attributes["CLUSQMGR"]),
             "queue": queue,
-            "cluster": values.name(table, "cluster", attributes.get("CLUSTER", "")),
-            "qtype": values.value_of(table, "qtype", qtype),
+            "cluster": values.check_name(table, "cluster", attributes.get("CLUSTER", "")),
+            "qtype": values.to_column_value(table, "qtype", qtype),
             **row,
         },
     )
 
 
-def _queue_status_rows(attributes: Attributes, observer: str) -> Built:
+def _queue_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
     table = "queue_status"
     name = attributes.get("QUEUE") or attributes.get("QSTATUS", "")
-    keys = {"qmgr": observer, "queue": values.name(table, "queue", name)}
-    yield table, {**keys, **values.convert(table, attributes)}
+    keys = {"qmgr": observer, "queue": values.check_name(table, "queue", name)}
+    yield table, {**keys, **values.convert_attributes(table, attributes)}
 
 
-def _application_status_rows(attributes: Attributes, observer: str) -> Built:
+def _application_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
     table, status_type = "application_status", attributes["TYPE"].upper()
     if status_type not in values.SUBJECTS or not attributes.get("APPLNAME"):
         reason = "the DISPLAY APSTATUS record needs APPLNAME and a TYPE of APPL, QMGR or LOCAL"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     keys = {
         "qmgr": observer,
         "applname": attributes["APPLNAME"],
         "status_type": status_type,
         "subject": attributes.get(values.SUBJECTS[status_type], ""),
     }
-    yield table, {**keys, **values.convert(table, attributes)}
+    yield table, {**keys, **values.convert_attributes(table, attributes)}
 
 
-def _cluster_topic_rows(attributes: Attributes, observer: str) -> Built:
+def _cluster_topic_rows(attributes: Attributes, observer: str) -> BuiltRows:
     table = "topics"
     yield (
         table,
         {
             "observer": observer,
-            "qmgr": values.name(table, "qmgr", attributes["CLUSQMGR"]),
-            "topic": values.name(table, "topic", attributes.get("TOPIC", "")),
-            "cluster": values.name(table, "cluster", attributes.get("CLUSTER", "")),
-            **values.convert(table, attributes),
+            "qmgr": values.check_name(table, "qmgr", attributes["CLUSQMGR"]),
+            "topic": values.check_name(table, "topic", attributes.get("TOPIC", "")),
+            "cluster": values.check_name(table, "cluster", attributes.get("CLUSTER", "")),
+            **values.convert_attributes(table, attributes),
         },
     )
 
 
-def _reject_cluster_object(attributes: Attributes, _observer: str) -> Built:
+def _reject_cluster_object(attributes: Attributes, _observer: str) -> BuiltRows:
     """Reject a displayed object that has a CLUSQMGR but is neither a queue nor a topic."""
     reason = (
         f"the displayed cluster object on {attributes['CLUSQMGR']} is neither a queue nor a topic"
     )
-    raise PieceRefusedError(reason)
+    raise StatementError(reason)
 
 
 _VIEW_BUILDERS: Final = {

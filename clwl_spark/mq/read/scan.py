@@ -18,28 +18,32 @@ import yaml
 from clwl_spark.mq.passwords import MASK, ends_in_secret
 from clwl_spark.mq.read import display
 from clwl_spark.mq.read.captures import DUMP, KINDS, SCRIPT, dump_capture
-from clwl_spark.mq.read.display import AMQ_KINDS, read_block
+from clwl_spark.mq.read.display import AMQ_KINDS, read_amq_objects
 from clwl_spark.mq.read.keywords import ENDS, MQ_SYNTAX, OTHER_VERBS, VERBS
-from clwl_spark.mq.read.mqsc import is_mqs_command, join, notes_of
+from clwl_spark.mq.read.mqsc import (
+    is_mqsc_command,
+    join_continuation_lines,
+    parse_comment_attributes,
+)
 from clwl_spark.mq.read.records import (
     NOTHING_FOUND,
     Attributes,
-    BrokenPiece,
     Captured,
     CommandFailure,
     EmbeddedOutput,
     Event,
-    Hint,
     OtherLine,
+    QmgrHint,
     Script,
     SessionEnd,
     SessionStart,
-    SkippedPiece,
+    SkippedOutput,
+    UnreadableText,
 )
-from clwl_spark.mq.read.rest import ERROR_LOG, read_embedded, read_json
+from clwl_spark.mq.read.rest import ERROR_LOG, read_embedded_response, read_rest_json
 from clwl_spark.text import limits
 from clwl_spark.text.cleaning import clean
-from clwl_spark.text.encoding import is_binary, packed
+from clwl_spark.text.encoding import detect_compression, is_binary
 
 _WORD: Final = r"""(?:"[^"]*+"|'[^']*+'|[^\s|<>&;"'`)])++"""
 _CALL: Final = re.compile(
@@ -62,7 +66,7 @@ _MAX_COMMAND_LINES: Final = 200
 _MAX_COMMAND_LENGTH: Final = 50_000
 
 
-class Call(NamedTuple):
+class RunmqscCall(NamedTuple):
     """A call of runmqsc, with the word that ends its here-document ('' = it has none).
 
     `qmgr` is its argument, which may be a shell variable.
@@ -72,14 +76,14 @@ class Call(NamedTuple):
     terminator: str
 
 
-def call_on(line: str) -> Call | None:
+def find_runmqsc_call(line: str) -> RunmqscCall | None:
     """Return the call of runmqsc on a line, if it has a queue manager argument."""
     match = _CALL.search(line[:_MAX_COMMAND_LENGTH]) if "runmqsc" in line else None
     if match is None:
         return None
     here, qmgr = _HERE.search(line), match["qmgr"].strip("'\"")
     if here or _NAME.fullmatch(qmgr) or "|" in line[: match.start()]:
-        return Call(qmgr, here[1] if here else "")
+        return RunmqscCall(qmgr, here[1] if here else "")
     return None
 
 
@@ -155,7 +159,7 @@ _STATEMENT: Final = re.compile(rf"(?m)^[ \t]*+{MQ_SYNTAX.statement}")
 _LOADER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
-def unfolded(text: str) -> tuple[list[str], list[int]] | None:
+def unfold_yaml_scalars(text: str) -> tuple[list[str], list[int]] | None:
     """Replace each folded, quoted or plain YAML scalar that holds MQSC by the lines of its value.
 
     Return the lines and the original number of each, or None if there is no such scalar.
@@ -241,24 +245,24 @@ _FAILED_CODES: Final = frozenset({"8148", "8151", "8242", "8405", "8427"})
 _ZOS_FAILED: Final = re.compile(r"CSQ[9MNU]\d{3}E")
 _NUMBERED: Final = re.compile(r"(.{72})\d{8}\s*$")
 
-Found = tuple[list[Event], int]
+ScanResult = tuple[list[Event], int]
 """Events, and the index of the next line to scan."""
 Lines = Sequence[str]
 Match = re.Match[str]
 
 
-def scan(text: str) -> Iterator[Event]:
+def scan_events(text: str) -> Iterator[Event]:
     """Split a decoded file into events, such as commands and displayed objects, in linear time."""
     text = text.lstrip("\ufeff").replace("\r", "")
     if not text.strip():
-        yield BrokenPiece(1, "", "the file is empty")
+        yield UnreadableText(1, "", "the file is empty")
         return
     if is_binary(text):
-        yield BrokenPiece(1, ascii(text[:20]), _binary_file_reason(text))
+        yield UnreadableText(1, ascii(text[:20]), _binary_file_reason(text))
         return
     text = clean(text, MQ_SYNTAX).replace("\x07", "")
-    events = read_json(text)
-    if events is None and (scalars := unfolded(text)):
+    events = read_rest_json(text)
+    if events is None and (scalars := unfold_yaml_scalars(text)):
         lines, numbers = scalars
         events = [replace(x, line=numbers[x.line - 1]) for x in _scan_lines(lines)]
     for event in _without_split_secrets(
@@ -275,8 +279,8 @@ def _without_split_secrets(events: Iterable[Event]) -> Iterator[Event]:
     """Mask stray text that continues a secret, as when a line lacks its continuation character."""
     previous, is_open = "", False
     for event in events:
-        is_stray = isinstance(event, OtherLine | BrokenPiece) or (
-            isinstance(event, Script) and not is_mqs_command(event.text)
+        is_stray = isinstance(event, OtherLine | UnreadableText) or (
+            isinstance(event, Script) and not is_mqsc_command(event.text)
         )
         text = getattr(event, "text", "")
         if is_stray and (is_open or ends_in_secret(previous)):
@@ -289,7 +293,7 @@ def _without_split_secrets(events: Iterable[Event]) -> Iterator[Event]:
 
 
 def _binary_file_reason(text: str) -> str:
-    by = packed(text)
+    by = detect_compression(text)
     if by == "ZIP":
         return "this is an Office document or another ZIP file; save its contents as plain text"
     if by:
@@ -316,7 +320,7 @@ def _scan_lines(lines: Lines) -> Iterator[Event]:
         kind = (match.lastgroup or "") if match else ""
         events, following = _read_line(lines, index, match, kind)
         if kind == "comment":
-            notes.update(notes_of(lines[index]))
+            notes.update(parse_comment_attributes(lines[index]))
         elif kind != "blank":
             if notes and events and isinstance(events[0], Script):
                 events[0].notes.update(notes)
@@ -325,23 +329,23 @@ def _scan_lines(lines: Lines) -> Iterator[Event]:
         yield from events
 
 
-def _read_line(lines: Lines, index: int, match: Match | None, kind: str) -> Found:
+def _read_line(lines: Lines, index: int, match: Match | None, kind: str) -> ScanResult:
     """Read the statement that starts on a line, with the reader for its kind."""
     if match is None:
         return (
-            read_embedded(lines, index)
+            read_embedded_response(lines, index)
             or _read_log_entry(lines, index)
             or _read_unknown(lines, index)
         )
     return _READERS.get(kind, _skip_line)(lines, index, match)
 
 
-def _read_unknown(lines: Lines, index: int) -> Found:
+def _read_unknown(lines: Lines, index: int) -> ScanResult:
     """Read a line that is not MQSC: a pipeline into runmqsc, or any other text."""
     return _read_piped(lines, index) or (_read_other_line(lines, index), index + 1)
 
 
-def _read_piped(lines: Lines, index: int) -> Found | None:
+def _read_piped(lines: Lines, index: int) -> ScanResult | None:
     """Read commands that are piped into runmqsc, unless its echo of them follows."""
     scripts, end = piped_scripts(lines, index)
     following = next((x for x in lines[end : end + 3] if x.strip()), "")
@@ -362,24 +366,24 @@ def _read_piped(lines: Lines, index: int) -> Found | None:
     )
 
 
-def _read_log_entry(lines: Lines, index: int) -> Found | None:
+def _read_log_entry(lines: Lines, index: int) -> ScanResult | None:
     """Skip an error log entry that starts on this line, with its explanation; None if none does."""
     if not _LOGGED.match(lines[index]):
         return None
     limit = min(len(lines), index + _MAX_LOG_ENTRY_LINES)
     ends = (at for at in range(index + 1, limit) if _LOGGED_END.match(lines[at]))
-    entry: list[Event] = [SkippedPiece(index + 1, ERROR_LOG)]
+    entry: list[Event] = [SkippedOutput(index + 1, ERROR_LOG)]
     return entry, next(ends, index) + 1
 
 
 def _read_other_line(lines: Lines, index: int) -> list[Event]:
     """Return the event for a line that is not a command, but may name a queue manager."""
     line = lines[index]
-    if call := call_on(line):
+    if call := find_runmqsc_call(line):
         here = SessionStart(index + 1, call.qmgr, "here", call.terminator)
-        return [here if call.terminator else Hint(index + 1, call.qmgr, line)]
+        return [here if call.terminator else QmgrHint(index + 1, call.qmgr, line)]
     if url := _URL.search(line):
-        return [Hint(index + 1, url[1], line)]
+        return [QmgrHint(index + 1, url[1], line)]
     before = lines[max(0, index - 2) : index]
     if "MQSC" in line and _LOCAL_SESSION.match(line) and any(map(_BANNER.search, before)):
         words = [word.rstrip(".") for word in line.split() if word != "MQSC"]
@@ -388,23 +392,23 @@ def _read_other_line(lines: Lines, index: int) -> list[Event]:
     return [OtherLine(index + 1, line)]
 
 
-def _skip_line(_lines: Lines, index: int, _match: Match) -> Found:
+def _skip_line(_lines: Lines, index: int, _match: Match) -> ScanResult:
     return [], index + 1
 
 
-def _read_session_start(_lines: Lines, index: int, match: Match) -> Found:
+def _read_session_start(_lines: Lines, index: int, match: Match) -> ScanResult:
     """Read the line that names the queue manager of a dump or a runmqsc session."""
     origin = "dump" if match["dump"] else "session"
     name = match["dump"] or match["session"].removesuffix(".")
     return [SessionStart(index + 1, name.strip("'\""), origin)], index + 1
 
 
-def _read_dump_command(_lines: Lines, index: int, match: Match) -> Found:
+def _read_dump_command(_lines: Lines, index: int, match: Match) -> ScanResult:
     """Read the dmpmqcfg command in a dump's header, which shows whether the dump is complete."""
     return [dump_capture(index + 1, match["issued"])], index + 1
 
 
-def _read_captures(_lines: Lines, index: int, match: Match) -> Found:
+def _read_captures(_lines: Lines, index: int, match: Match) -> ScanResult:
     """Read the comment in which `clwl export` lists the captures; `!` marks a failed one."""
     subjects = [x for x in match["captured"].split() if x.lstrip("!") in (DUMP, SCRIPT, *KINDS)]
     return [
@@ -412,16 +416,16 @@ def _read_captures(_lines: Lines, index: int, match: Match) -> Found:
     ], index + 1
 
 
-def _read_session_end(_lines: Lines, index: int, _match: Match) -> Found:
+def _read_session_end(_lines: Lines, index: int, _match: Match) -> ScanResult:
     return [SessionEnd(index + 1)], index + 1
 
 
-def _read_prompt(lines: Lines, index: int, match: Match) -> Found:
+def _read_prompt(lines: Lines, index: int, match: Match) -> ScanResult:
     """Take a prompt as a hint of the queue manager. runmqsc echoes the command itself later."""
-    return [Hint(index + 1, match["prompt"], lines[index])], index + 1
+    return [QmgrHint(index + 1, match["prompt"], lines[index])], index + 1
 
 
-def _read_echo(lines: Lines, index: int, match: Match) -> Found:
+def _read_echo(lines: Lines, index: int, match: Match) -> ScanResult:
     """Read a numbered command that runmqsc echoed, with its unnumbered continuation lines."""
     echoed = [match["echoed"]]
     end = index + 1
@@ -431,27 +435,27 @@ def _read_echo(lines: Lines, index: int, match: Match) -> Found:
             end = at + 1
         elif lines[at].strip():
             break
-    joined = join(echoed, 0, echoed[0])
+    joined = join_continuation_lines(echoed, 0, echoed[0])
     text = joined.text.strip()
     verb = text.split(maxsplit=1)[0].upper() if text else ""
     return [Script(index + 1, text, verb, int(match["echo"][:9]), joined.notes, joined.cut)], end
 
 
-def _read_command(lines: Lines, index: int, match: Match) -> Found:
+def _read_command(lines: Lines, index: int, match: Match) -> ScanResult:
     """Read a line that starts with a word: a script's command, a z/OS message or other text."""
     line = lines[index]
     verb = match["verb"].upper().removesuffix(";")
     if not _is_command(verb, line):
         message = display.MESSAGE.match(line)
         return _read_zos_message(lines, index, message) if message else _read_unknown(lines, index)
-    joined = join(lines, index, line.lstrip())
+    joined = join_continuation_lines(lines, index, line.lstrip())
     text, rest = joined.text, ""
     if ";" in text and (ended := _TERMINATED.match(text)):
         text, rest = ended[1], ended[2].strip()
     events: list[Event] = [Script(index + 1, text, verb, 0, joined.notes, joined.cut)]
     if rest:
         reason = "this text follows a semicolon, so MQ ignores it; move it to its own line"
-        events.append(BrokenPiece(index + 1, rest, reason))
+        events.append(UnreadableText(index + 1, rest, reason))
     return events, joined.next_index
 
 
@@ -462,47 +466,47 @@ def _is_command(verb: str, line: str) -> bool:
     return (verb in VERBS or verb in OTHER_VERBS) and bool(_COMMAND.match(line))
 
 
-def _read_amq_message(lines: Lines, index: int, match: Match) -> Found:
+def _read_amq_message(lines: Lines, index: int, match: Match) -> ScanResult:
     """Read an AMQ message: the header of displayed objects, or the result of a command."""
     line = lines[index]
     code = match["amq"]
-    displayed, end = read_block(lines, index, code)
+    displayed, end = read_amq_objects(lines, index, code)
     if displayed:
         return list(displayed), end
     if (code, match["severity"]) == ("8420", "I"):  # Channel Status not found
-        return [SkippedPiece(index + 1, NOTHING_FOUND)], index + 1
+        return [SkippedOutput(index + 1, NOTHING_FOUND)], index + 1
     failed = match["severity"] in ("E", "S", "T") or code in _FAILED_CODES
     if failed or (match["severity"] is None and _FAILED.search(line)):
         return [CommandFailure(index + 1, line.strip())], index + 1
     text = line.partition(":")[2].strip().rstrip(".")
     skipped: list[Event] = (
-        [SkippedPiece(index + 1, f"'{text}'")] if end > index + 1 and code not in AMQ_KINDS else []
+        [SkippedOutput(index + 1, f"'{text}'")] if end > index + 1 and code not in AMQ_KINDS else []
     )
     return skipped, max(end, index + 1)
 
 
-def _read_zos_message(lines: Lines, index: int, match: Match) -> Found:
+def _read_zos_message(lines: Lines, index: int, match: Match) -> ScanResult:
     """Read a z/OS message: displayed objects, a queue manager's name, or a command's result."""
     code = match[2]
-    if display.shows(code):
-        displayed, end = display.read_details(lines, index, match)
+    if display.is_zos_display(code):
+        displayed, end = display.read_zos_objects(lines, index, match)
         return list(displayed), max(end, index + 1)
     if code == "CSQM297I":
-        return [SkippedPiece(index + 1, NOTHING_FOUND)], index + 1
-    name = display.named(lines[index])
+        return [SkippedOutput(index + 1, NOTHING_FOUND)], index + 1
+    name = display.zos_target_qmgr(lines[index])
     if name:
         return [SessionStart(index + 1, name, "zos")], index + 1
     failure = CommandFailure(index + 1, lines[index].strip())
     return ([failure] if _ZOS_FAILED.match(code) else []), index + 1
 
 
-def _read_logged_zos_message(lines: Lines, index: int, match: Match) -> Found:
+def _read_logged_zos_message(lines: Lines, index: int, match: Match) -> ScanResult:
     """Read a z/OS message that follows the columns of a system log."""
     message = display.MESSAGE.match(lines[index])
     return _read_zos_message(lines, index, message) if message else _skip_line(lines, index, match)
 
 
-_READERS: Final[dict[str, Callable[[Lines, int, Match], Found]]] = {
+_READERS: Final[dict[str, Callable[[Lines, int, Match], ScanResult]]] = {
     "dump": _read_session_start,
     "session": _read_session_start,
     "issued": _read_dump_command,

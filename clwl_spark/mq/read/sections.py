@@ -11,22 +11,22 @@ from typing import Final
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
 from clwl_spark.mq.read.keywords import DEFINED, ENDS, OBJECTS, OTHER_OBJECTS, OTHER_VERBS, VERBS
-from clwl_spark.mq.read.mqsc import changes_definitions, command_words, is_mqs_command
+from clwl_spark.mq.read.mqsc import changes_definitions, is_mqsc_command, verb_and_object_type
 from clwl_spark.mq.read.records import (
-    SHOWN_TEXT,
-    BrokenPiece,
+    MAX_REJECT_TEXT,
     Captured,
     CommandFailure,
     DisplayObject,
     Event,
-    Hint,
     OtherLine,
-    PieceRefusedError,
+    QmgrHint,
     RefusedDisplay,
     Reject,
     Script,
     SessionEnd,
     SessionStart,
+    StatementError,
+    UnreadableText,
     format_attributes,
 )
 from clwl_spark.mq.read.scan import opens_session
@@ -49,7 +49,7 @@ class Section:
     """A call of runmqsc opens it, after the END of a session that was typed."""
 
 
-def with_names(sections: Sequence[Section], source: str, observer: str | None) -> list[Section]:
+def assign_qmgrs(sections: Sequence[Section], source: str, observer: str | None) -> list[Section]:
     """Return the sections that have content, each with its queue manager.
 
     That is the one that it names, else a neighbour's, else `observer`. Raise `IngestError` if the
@@ -98,16 +98,16 @@ def _may_give_rows(section: Section) -> bool:
     """Return whether a section may give rows, so that its queue manager must be known."""
     return any(
         (isinstance(event, DisplayObject) and event.kind not in ("", "qmstatus", "pubsub"))
-        or (isinstance(event, Script) and is_mqs_command(event.text, changing=True))
+        or (isinstance(event, Script) and is_mqsc_command(event.text, changing=True))
         for event in section.events
-        if not supplement(event)
+        if not describe_supplement(event)
     )
 
 
-def supplement(event: Event) -> str:
+def describe_supplement(event: Event) -> str:
     """Name a record that is skipped with a note if its queue manager is unknown; otherwise ''."""
     if isinstance(event, Script):
-        word = command_words(event.text)[1]
+        word = verb_and_object_type(event.text)[1]
         return {"LISTENER": "LISTENER", "LSTR": "LISTENER", "CHLAUTH": "CHLAUTH"}.get(word, "")
     if not isinstance(event, DisplayObject):
         return ""
@@ -169,7 +169,7 @@ _ENDS_IN_VALUE: Final = re.compile(r'\)(?:\s++[A-Z]++)*+[\s+;|"-]*+$')
 _COMMENT: Final = re.compile(r"\s*+(?:#|//\*|:\s*+\*)")
 
 
-def unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
+def reject_unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
     """Return rejects for misspelt commands, and for attributes that continue no command.
 
     Shell lines, YAML and prose are ignored. A file with nothing else gives one reject.
@@ -178,14 +178,14 @@ def unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
     if not any(map(_is_mq_content, events)):
         alike = [event for event in others if _stray_line_reason(event.text)] or others
         reason = "not an MQSC command; expected an MQSC script, a dump, DISPLAY output or REST JSON"
-        return unread_lines(events, source)[:1] or [
+        return reject_unread_lines(events, source)[:1] or [
             _line_reject(source, x, reason) for x in alike[:1]
         ]
     reasons = ((event, _stray_line_reason(event.text)) for event in others)
     return [_line_reject(source, event, reason) for event, reason in reasons if reason]
 
 
-def unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
+def reject_unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
     """Reject the lines of any file that contain a command or an attribute that was not read.
 
     A command that runmqsc echoes elsewhere in the file was read there. The syntax help that
@@ -195,7 +195,7 @@ def unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
     rejects: list[Reject] = []
     is_explained = False
     for event in events:
-        if isinstance(event, OtherLine | Hint):
+        if isinstance(event, OtherLine | QmgrHint):
             if _COMMENT.match(event.text):
                 continue
             change = _normalized_change(event.text)
@@ -233,8 +233,8 @@ def _stray_attribute_reason(line: str) -> str:
 def _is_mq_content(event: Event) -> bool:
     """Return whether an event is an MQSC command or MQ's output."""
     if isinstance(event, Script):
-        return is_mqs_command(event.text)
-    return not isinstance(event, OtherLine | BrokenPiece | Hint)
+        return is_mqsc_command(event.text)
+    return not isinstance(event, OtherLine | UnreadableText | QmgrHint)
 
 
 def _stray_line_reason(line: str) -> str:
@@ -252,18 +252,18 @@ def _stray_line_reason(line: str) -> str:
     return ""
 
 
-def _line_reject(source: str, event: OtherLine | Hint | Script, reason: str) -> Reject:
-    return Reject(source, event.line, event.text.strip()[:SHOWN_TEXT], reason)
+def _line_reject(source: str, event: OtherLine | QmgrHint | Script, reason: str) -> Reject:
+    return Reject(source, event.line, event.text.strip()[:MAX_REJECT_TEXT], reason)
 
 
-def unknown_types(events: Sequence[Event], source: str) -> list[Reject]:
+def reject_unknown_types(events: Sequence[Event], source: str) -> list[Reject]:
     """Return rejects for commands whose object type MQ does not have."""
     rejects: list[Reject] = []
     for event in events:
         if isinstance(event, Script):
             try:
                 changes_definitions(event.text)
-            except PieceRefusedError as error:
+            except StatementError as error:
                 rejects.append(_line_reject(source, event, str(error)))
     return rejects
 
@@ -281,14 +281,14 @@ def read_sections(
     `IngestError` if it may give rows.
     """
     broken = [
-        Reject(source, event.line, event.text[:SHOWN_TEXT], event.reason)
+        Reject(source, event.line, event.text[:MAX_REJECT_TEXT], event.reason)
         for event in events
-        if isinstance(event, BrokenPiece)
+        if isinstance(event, UnreadableText)
     ]
     sections, rejects = _without_prose(_split_into_sections(events), source)
     sections, ignored = _cut_after_end(sections)
-    assigned = with_names(sections, source, observer)
-    bad_types = [] if assigned else unknown_types(events, source)
+    assigned = assign_qmgrs(sections, source, observer)
+    bad_types = [] if assigned else reject_unknown_types(events, source)
     if ignored:
         reason = (
             f"{len(ignored):,} command(s) or object(s) after END were ignored; remove the END to "
@@ -296,10 +296,10 @@ def read_sections(
         )
         first = ignored[0]
         text = first.text if isinstance(first, Script) else format_attributes(first.attributes)
-        rejects.append(Reject(source, first.line, text[:SHOWN_TEXT], reason))
+        rejects.append(Reject(source, first.line, text[:MAX_REJECT_TEXT], reason))
     if assigned or not rejects:
         reported = {reject.line for reject in rejects}
-        rejects += [x for x in unread_lines(events, source) if x.line not in reported]
+        rejects += [x for x in reject_unread_lines(events, source) if x.line not in reported]
     return assigned, [*broken, *rejects, *bad_types]
 
 
@@ -328,9 +328,9 @@ def _split_into_sections(events: Iterable[Event]) -> list[Section]:
 
 def _section_after_end(current: Section, event: Event) -> Section | None:
     """Return the section that a call of runmqsc starts after a typed END, or None."""
-    if not isinstance(event, Hint | OtherLine) or not opens_session(event.text):
+    if not isinstance(event, QmgrHint | OtherLine) or not opens_session(event.text):
         return None
-    if isinstance(event, Hint):
+    if isinstance(event, QmgrHint):
         return Section("", "", (), hint=event.qmgr, follows_end=True)
     # The default queue manager need not be the one that the previous session named.
     return None if current.hint or current.qmgr else Section("", "", (), follows_end=True)
@@ -346,7 +346,7 @@ def _section_started_by(current: Section, event: Event, number: int) -> Section 
         return _section_of_other_qmgr(current, event)
     if current.origin in RUNS:
         return Section("", "", ()) if _ends_run(current, event) else None
-    if isinstance(event, Hint) and event.qmgr != current.hint:
+    if isinstance(event, QmgrHint) and event.qmgr != current.hint:
         return Section("", "", (), hint=event.qmgr)
     return None
 
@@ -373,7 +373,7 @@ def _without_prose(sections: list[Section], source: str) -> tuple[list[Section],
     events = [event for section in sections for event in section.events]
     echoed = any(isinstance(event, Script) and event.number for event in events)
     if not (echoed or _is_transcript(sections, events)):
-        return sections, unknown_lines(events, source)
+        return sections, reject_unknown_lines(events, source)
     cleaned: list[Section] = []
     rejects: list[Reject] = []
     for section in sections:
@@ -382,7 +382,7 @@ def _without_prose(sections: list[Section], source: str) -> tuple[list[Section],
         cleaned.append(replace(section, events=_without_lines_of(section.events, typed)))
         rejects.extend(_reject_commands_in_prose(section, typed, source))
         if section.origin in ("here", "dump"):
-            rejects.extend(unknown_lines(section.events, source))
+            rejects.extend(reject_unknown_lines(section.events, source))
     return cleaned, rejects
 
 
@@ -395,7 +395,7 @@ def _is_transcript(sections: Iterable[Section], events: Iterable[Event]) -> bool
 def _typed_commands(section: Section) -> list[Script]:
     """Return the commands of a session, or among other text, that are not runmqsc's echo."""
     prose = not section.origin and any(
-        isinstance(event, OtherLine | Hint) for event in section.events
+        isinstance(event, OtherLine | QmgrHint) for event in section.events
     )
     if section.origin != "session" and not prose:
         return []
@@ -412,7 +412,7 @@ def _reject_commands_in_prose(
     section: Section, typed: Sequence[Script], source: str
 ) -> list[Reject]:
     """Return one reject for the commands that stand among other text, outside any session."""
-    commands = [script for script in typed if is_mqs_command(script.text)]
+    commands = [script for script in typed if is_mqsc_command(script.text)]
     if section.origin or not commands:
         return []
     first = commands[0]
@@ -420,7 +420,7 @@ def _reject_commands_in_prose(
         f"{len(commands)} command(s) were ignored because they are mixed with other text outside "
         "a runmqsc session. To apply them, put them in a file of their own"
     )
-    return [Reject(source, first.line, first.text[:SHOWN_TEXT], reason)]
+    return [Reject(source, first.line, first.text[:MAX_REJECT_TEXT], reason)]
 
 
 def _cut_after_end(
@@ -447,5 +447,5 @@ def _cut_after_end(
         x
         for x in cut
         if isinstance(x, DisplayObject)
-        or (isinstance(x, Script) and is_mqs_command(x.text, changing=True))
+        or (isinstance(x, Script) and is_mqsc_command(x.text, changing=True))
     ]

@@ -12,22 +12,22 @@ from typing import Final
 from clwl_spark.mq import commands, syntax
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.captures import DUMP
-from clwl_spark.mq.read.keywords import SHOWN
-from clwl_spark.mq.read.mqsc import attributes_behind, check_complete
+from clwl_spark.mq.read.keywords import DISPLAYED_KEYWORDS
+from clwl_spark.mq.read.mqsc import check_complete, parse_raw_attributes
 from clwl_spark.mq.read.records import (
     Attributes,
     AuthorityChange,
     AuthorityKey,
-    PieceRefusedError,
+    FileState,
     RuleChange,
     Script,
     SourcedRow,
-    TextState,
+    StatementError,
 )
-from clwl_spark.mq.syntax import cook, cook_list, spelled
+from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
 from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, RULE_TYPES, expanded_authorities
 
-TABLE: Final = "authorities"
+AUTHORITIES_TABLE: Final = "authorities"
 ENTITY_TYPES: Final = ("PRINCIPAL", "GROUP")
 
 _AUTHREC_COMMAND: Final = re.compile(r"\s*(SET|DELETE|DEL)\s+AUTHREC\b", re.IGNORECASE)
@@ -43,18 +43,18 @@ def is_authority_command(text: str) -> bool:
     return _AUTHREC_COMMAND.match(text) is not None
 
 
-def commanded(script: Script) -> list[AuthorityChange]:
+def parse_authority_command(script: Script) -> list[AuthorityChange]:
     """Parse SET or DELETE AUTHREC into one change for each principal and group that it names.
 
     Raise `StatementError` if it is malformed or has no OBJTYPE.
     """
     check_complete(script)
-    raw = attributes_behind(script.text)
-    profile, objtype = cook(raw.get("PROFILE", "")), cook(raw.get("OBJTYPE", ""))
-    entities = [(kind, name) for kind in ENTITY_TYPES for name in cook_list(raw.get(kind, ""))]
+    raw = parse_raw_attributes(script.text)
+    profile, objtype = unquote_value(raw.get("PROFILE", "")), unquote_value(raw.get("OBJTYPE", ""))
+    entities = [(kind, name) for kind in ENTITY_TYPES for name in unquote_list(raw.get(kind, ""))]
     if entities and not objtype:
         reason = "the authority record (AUTHREC) has no OBJTYPE. Add it"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     _check_allowed(objtype, _OBJECT_TYPES, "OBJTYPE")
     is_delete = not script.verb.startswith("SET")
     added, removed = (_parse_authorities(objtype, raw.get(x, "")) for x in ("AUTHADD", "AUTHRMV"))
@@ -68,7 +68,7 @@ def commanded(script: Script) -> list[AuthorityChange]:
     ]
 
 
-def deleted_with(script: Script, kind: str, name: str) -> list[AuthorityChange]:
+def authorities_deleted_with(script: Script, kind: str, name: str) -> list[AuthorityChange]:
     """Return the loss of an object's records, which DELETE removes unless it has AUTHREC(NO)."""
     if kind not in ("queue", "topic") or _KEEPS_RECORDS.search(script.text):
         return []
@@ -79,10 +79,10 @@ def _check_allowed(value: str, allowed: frozenset[str], what: str) -> None:
     """Raise `StatementError` if a value is neither blank nor one of the allowed ones."""
     if value and value.upper() not in allowed:
         reason = f"{what} {value} is not one of {', '.join(sorted(allowed))}"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
 
 
-def displayed(attributes: Attributes, line: int) -> AuthorityChange:
+def parse_displayed_authority(attributes: Attributes, line: int) -> AuthorityChange:
     """Convert one record of DISPLAY AUTHREC. Raise `StatementError` if its key is incomplete."""
     key = AuthorityKey(
         attributes.get("PROFILE", ""),
@@ -95,7 +95,7 @@ def displayed(attributes: Attributes, line: int) -> AuthorityChange:
             "the authority record in the DISPLAY AUTHREC output lacks OBJTYPE, ENTTYPE or "
             "ENTITY. Capture the complete output again"
         )
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     authorities = _parse_authorities(key.objtype, attributes.get("AUTHLIST", ""))
     return AuthorityChange(line, key, authorities, whole=True)
 
@@ -114,7 +114,7 @@ def earlier_authorities(rows: Iterable[Mapping[str, object]], qmgr: str) -> list
     ]
 
 
-def authority_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
+def authority_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
     """Apply the authority changes of all files, and yield one row per remaining record."""
     records: dict[AuthorityKey, tuple[frozenset[str], str, int]] = {}
     for state in states:
@@ -146,7 +146,7 @@ def authority_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
             **key._asdict(),
             "authorities": ",".join(sorted(authorities)),
         }
-        yield SourcedRow(TABLE, row, source, line)
+        yield SourcedRow(AUTHORITIES_TABLE, row, source, line)
 
 
 def _parse_authorities(objtype: str, text: str) -> frozenset[str]:
@@ -171,14 +171,15 @@ def is_rule_command(text: str) -> bool:
     return _CHLAUTH_COMMAND.match(text) is not None
 
 
-def commanded_rule(script: Script) -> RuleChange:
+def parse_rule_command(script: Script) -> RuleChange:
     """Parse SET CHLAUTH. Raise `StatementError` if MQ would reject it."""
     check_complete(script)
-    raw = attributes_behind(_CHLAUTH_COMMAND.sub("", script.text, count=1))
-    if unknown := raw.keys() - SHOWN[CHLAUTH]:
-        raise PieceRefusedError(f"SET CHLAUTH has no attribute {', '.join(sorted(unknown))}")
+    raw = parse_raw_attributes(_CHLAUTH_COMMAND.sub("", script.text, count=1))
+    if unknown := raw.keys() - DISPLAYED_KEYWORDS[CHLAUTH]:
+        raise StatementError(f"SET CHLAUTH has no attribute {', '.join(sorted(unknown))}")
     attributes = {
-        x: ",".join(cook_list(y)) if x in _LISTS.values() else cook(y) for x, y in raw.items()
+        x: ",".join(unquote_list(y)) if x in _LISTS.values() else unquote_value(y)
+        for x, y in raw.items()
     }
     return _build_rule_change(
         script.line, _enumerated_value(attributes, "ACTION", _ACTIONS), attributes
@@ -188,14 +189,14 @@ def commanded_rule(script: Script) -> RuleChange:
 def displayed_rule(attributes: Attributes, line: int) -> RuleChange:
     """Convert one record of DISPLAY CHLAUTH. It must have a valid profile and TYPE."""
     return _build_rule_change(
-        line, "REPLACE", {x: y for x, y in attributes.items() if x in SHOWN[CHLAUTH]}
+        line, "REPLACE", {x: y for x, y in attributes.items() if x in DISPLAYED_KEYWORDS[CHLAUTH]}
     )
 
 
 def _build_rule_change(line: int, action: str, attributes: Attributes) -> RuleChange:
     """Validate a CHLAUTH rule's attributes, and keep those that are not the default."""
     if not (attributes.get("CHLAUTH") and attributes.get("TYPE")):
-        raise PieceRefusedError("a CHLAUTH rule needs a channel profile and a TYPE")
+        raise StatementError("a CHLAUTH rule needs a channel profile and a TYPE")
     kept = {}
     for keyword, value in attributes.items():
         if keyword in _CHLAUTH_VALUES:
@@ -206,7 +207,7 @@ def _build_rule_change(line: int, action: str, attributes: Attributes) -> RuleCh
         elif keyword in _LISTS.values():
             kept[keyword] = _format_list(x.strip() for x in value.split(","))
         elif value and keyword not in _NOT_KEPT:
-            kept[keyword] = spelled(value)
+            kept[keyword] = quote_value(value)
     return RuleChange(line, action, _enumerated_value(attributes, "TYPE", RULE_TYPES), kept)
 
 
@@ -214,21 +215,21 @@ def _enumerated_value(attributes: Attributes, keyword: str, allowed: Sequence[st
     """Return an attribute's value, or the first allowed one if it is blank. Reject any other."""
     word = (attributes.get(keyword) or allowed[0]).upper()
     if word not in allowed:
-        raise PieceRefusedError(f"{keyword}({word}) is not one of {', '.join(allowed)}")
+        raise StatementError(f"{keyword}({word}) is not one of {', '.join(allowed)}")
     return word
 
 
 def _format_list(items: Iterable[str]) -> str:
-    return ",".join(spelled(x) for x in sorted({*items} - {""}))
+    return ",".join(quote_value(x) for x in sorted({*items} - {""}))
 
 
 def rule_name(rule: RuleChange) -> str:
     """Return a CHLAUTH rule's name in `definitions`: its profile, TYPE and conditions."""
     matched = (f"{x}({rule.values[x]})" for x in RULE_CONDITIONS if x in rule.values)
-    return " ".join([cook(rule.values["CHLAUTH"]), f"TYPE({rule.type})", *matched])
+    return " ".join([unquote_value(rule.values["CHLAUTH"]), f"TYPE({rule.type})", *matched])
 
 
-def is_about(change: RuleChange, name: str) -> bool:
+def applies_to_rule(change: RuleChange, name: str) -> bool:
     """Return whether a SET CHLAUTH command affects the rule of this name."""
     target = rule_name(change)
     return (
@@ -257,11 +258,11 @@ def rule_command(row: Mapping[str, object], action: str) -> str:
         f"TYPE({rule.type})",
         *(commands.stored_parameter(*x) for x in attributes.items()),
     ]
-    profile = cook(rule.values["CHLAUTH"])
+    profile = unquote_value(rule.values["CHLAUTH"])
     return commands.command("SET", "CHLAUTH", profile, *parameters, f"ACTION({action})")
 
 
-def rule_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
+def rule_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
     """Yield the CHLAUTH rules that a queue manager has after all its files."""
     rules: dict[str, tuple[RuleChange, str]] = {}
     for state in states:
@@ -271,7 +272,7 @@ def rule_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
         for change in state.rules:
             name = rule_name(change)
             if change.action == "REMOVEALL":
-                rules = {x: rule for x, rule in rules.items() if not is_about(change, x)}
+                rules = {x: rule for x, rule in rules.items() if not applies_to_rule(change, x)}
             elif (
                 rule := _apply_rule_change(change, rules[name][0] if name in rules else None)
             ) is None:
@@ -287,7 +288,7 @@ def rule_rows(states: Sequence[TextState]) -> Iterator[SourcedRow]:
             "attributes": json.dumps(rule.values, sort_keys=True, separators=(",", ":")),
             "whole": True,
         }
-        yield SourcedRow(values.TABLE, row, source, rule.line)
+        yield SourcedRow(values.DEFINITIONS_TABLE, row, source, rule.line)
 
 
 def _apply_rule_change(change: RuleChange, old: RuleChange | None) -> RuleChange | None:
@@ -296,7 +297,7 @@ def _apply_rule_change(change: RuleChange, old: RuleChange | None) -> RuleChange
     if keyword is None:
         return {"ADD": old or change, "REPLACE": change}.get(change.action)
     existing, supplied = (
-        {*cook_list(x.values.get(keyword, ""))} if x else set() for x in (old, change)
+        {*unquote_list(x.values.get(keyword, ""))} if x else set() for x in (old, change)
     )
     items = {"ADD": existing | supplied, "REPLACE": supplied, "REMOVE": existing - supplied}[
         change.action

@@ -19,51 +19,51 @@ from clwl_spark.mq.read.deployments import is_qmgr_name
 from clwl_spark.mq.read.keywords import (
     BASE_TOPIC,
     DEFAULT_OBJECTS,
+    DISPLAYED_KEYWORDS,
     ENDS,
     EVERY_KEYWORD,
     OBJECTS,
     OTHER_OBJECTS,
-    SHOWN,
     VERBS,
 )
 from clwl_spark.mq.read.mqsc import (
     Command,
     changes_definitions,
     check_complete,
-    command_words,
-    parse,
+    parse_command,
+    verb_and_object_type,
 )
 from clwl_spark.mq.read.records import (
     GROUP_MEMBER,
     IN_PART,
-    SHOWN_TEXT,
+    MAX_REJECT_TEXT,
     Attributes,
     Captured,
     CommandFailure,
     Definition,
     DisplayObject,
     Event,
+    FileState,
     Key,
-    PieceRefusedError,
     RefusedDisplay,
     Reject,
     Script,
-    SkippedPiece,
-    TextState,
+    SkippedOutput,
+    StatementError,
     format_attributes,
 )
-from clwl_spark.mq.read.rows import no_namelist
+from clwl_spark.mq.read.rows import missing_namelist_error
 from clwl_spark.mq.read.sections import Section
 from clwl_spark.mq.read.security import (
-    commanded,
-    commanded_rule,
-    deleted_with,
-    displayed,
+    authorities_deleted_with,
     displayed_rule,
     is_authority_command,
     is_rule_command,
+    parse_authority_command,
+    parse_displayed_authority,
+    parse_rule_command,
 )
-from clwl_spark.mq.read.values import interpreted, misspelling_of
+from clwl_spark.mq.read.values import interpreted_attributes, misspelling_of
 from clwl_spark.mq.syntax import TYPES
 from clwl_spark.mq.vocabulary import QSG_TRANSMIT_QUEUE, SYSTEM_CLUSTER_TRANSMIT
 
@@ -72,27 +72,27 @@ _INSERT: Final = re.compile(r"\+[A-Z][A-Z0-9_]*\+")
 _DESCRIPTION: Final = re.compile(r"\bDESCR\s*\(\s*'(?:[^']|'')*'\s*\)", re.IGNORECASE)
 
 
-class _NotDefinedError(PieceRefusedError):
+class _NotDefinedError(StatementError):
     """A command refers to an object that its file does not define."""
 
 
-def carry_out(state: TextState, script: Script, *, dump: bool) -> None:
+def apply_command(state: FileState, script: Script, *, dump: bool) -> None:
     """Apply one command to the state, or skip it if it changes no object that clwl stores.
 
     In a `dump`, an omitted attribute has MQ's default, and not that of a default object. Raise
     `StatementError` if the command is malformed or MQ would reject it.
     """
     if is_authority_command(script.text):
-        state.authorities.extend(commanded(script))
+        state.authorities.extend(parse_authority_command(script))
         return
     if is_rule_command(script.text):
-        state.rules.append(commanded_rule(script))
+        state.rules.append(parse_rule_command(script))
         return
     if not changes_definitions(script.text):
         return
     command = _parse_for_qmgr(state, script)
     if command.verb == "DELETE":
-        state.authorities.extend(deleted_with(script, command.kind, command.name))
+        state.authorities.extend(authorities_deleted_with(script, command.kind, command.name))
     for keyword in sorted(command.others - EVERY_KEYWORD):
         state.unknown.setdefault(keyword, script.line)
     if _depends_on_deferred(state, command):
@@ -108,19 +108,19 @@ def carry_out(state: TextState, script: Script, *, dump: bool) -> None:
             state.open.append(script)
 
 
-def _depends_on_deferred(state: TextState, command: Command) -> bool:
+def _depends_on_deferred(state: FileState, command: Command) -> bool:
     """Return whether a command changes, or is LIKE, an object whose DEFINE was deferred."""
     names = (command.name, command.attributes.get("LIKE", ""))
     return any((command.kind, name) in state.pending for name in names)
 
 
-def _defer_command(state: TextState, command: Command, script: Script) -> None:
+def _defer_command(state: FileState, command: Command, script: Script) -> None:
     state.open.append(script)
     if command.verb == "DEFINE":
         state.pending.add((command.kind, command.name))
 
 
-def settle(states: Sequence[TextState]) -> None:
+def apply_deferred_commands(states: Sequence[FileState]) -> None:
     """Apply each file's deferred commands to the objects of earlier files, in place."""
     defined = {key for state in states for key in (*state.objects, *state.pending)}
     for index, state in enumerate(states):
@@ -129,13 +129,13 @@ def settle(states: Sequence[TextState]) -> None:
         for script in state.open:
             try:
                 _apply_deferred(state, states[:index], script, defined)
-            except PieceRefusedError as error:
-                text = script.text[:SHOWN_TEXT]
+            except StatementError as error:
+                text = script.text[:MAX_REJECT_TEXT]
                 state.rejects.append(Reject(state.source, script.line, text, str(error)))
         state.open.clear()
 
 
-def _inherit_earlier_defaults(state: TextState, before: Sequence[TextState]) -> None:
+def _inherit_earlier_defaults(state: FileState, before: Sequence[FileState]) -> None:
     """Give new objects the attributes of the default objects that earlier files define."""
     owner_of = {key: other for other in before for key in other.objects}
     for key, created in state.objects.items():
@@ -148,7 +148,7 @@ def _inherit_earlier_defaults(state: TextState, before: Sequence[TextState]) -> 
 
 
 def _alter_earlier_system_objects(
-    state: TextState, before: Sequence[TextState], defined: set[Key]
+    state: FileState, before: Sequence[FileState], defined: set[Key]
 ) -> None:
     """Move each ALTER of a SYSTEM object to the earlier files that define the object."""
     implied = [key for key, x in state.objects.items() if x.implied]
@@ -159,13 +159,13 @@ def _alter_earlier_system_objects(
             _check_namelist(command, defined, state.qmgr)
             for owner in (x for x in before if (kind, name) in x.objects):
                 _define_or_alter(owner, command, Script(altered.line, "", "ALTER"), dump=False)
-        except PieceRefusedError as error:
+        except StatementError as error:
             text = f"ALTER {altered.subtype or kind}({name})"
             state.rejects.append(Reject(state.source, altered.line, text, str(error)))
 
 
 def _apply_deferred(
-    state: TextState, before: Sequence[TextState], script: Script, defined: set[Key]
+    state: FileState, before: Sequence[FileState], script: Script, defined: set[Key]
 ) -> None:
     """Apply one deferred command in the files that define its object or its LIKE object."""
     command = _parse_for_qmgr(state, script)
@@ -188,11 +188,11 @@ def _check_namelist(command: Command, defined: set[Key], qmgr: str) -> None:
     """Reject a command whose CLUSNL is not defined, so that its object is kept."""
     namelist = command.attributes.get("CLUSNL")
     if namelist and ("namelist", namelist) not in defined:
-        raise no_namelist(namelist, "CLUSNL", qmgr)
+        raise missing_namelist_error(namelist, "CLUSNL", qmgr)
 
 
 def _apply_deferred_define(
-    state: TextState, owners: Sequence[TextState], command: Command, script: Script
+    state: FileState, owners: Sequence[FileState], command: Command, script: Script
 ) -> None:
     """Apply a deferred DEFINE. LIKE copies the object from the last file that has it."""
     like = command.attributes.get("LIKE", "")
@@ -204,17 +204,17 @@ def _apply_deferred_define(
         _apply_parsed(state, command, script, dump=False)
 
 
-def _undefined_object_error(what: str, kind: str) -> PieceRefusedError:
+def _undefined_object_error(what: str, kind: str) -> StatementError:
     reason = (
         f"{what} cannot be applied, because the object is not defined in this file or an earlier "
         "one"
     )
     if kind == "namelist":
         reason += "; DEFINE the namelist, and set CLUSNL or REPOSNL again"
-    return PieceRefusedError(reason)
+    return StatementError(reason)
 
 
-def _define_like(state: TextState, owner: TextState, command: Command, script: Script) -> None:
+def _define_like(state: FileState, owner: FileState, command: Command, script: Script) -> None:
     """Apply a DEFINE whose LIKE object came from another file when the command was issued."""
     key = (command.kind, command.attributes["LIKE"])
     redefined = state.objects.get(key)
@@ -226,7 +226,7 @@ def _define_like(state: TextState, owner: TextState, command: Command, script: S
             state.objects[key] = redefined
 
 
-def _parse_for_qmgr(state: TextState, script: Script) -> Command:
+def _parse_for_qmgr(state: FileState, script: Script) -> Command:
     """Parse a command with +QMNAME+ filled in. Reject other inserts and a foreign CMDSCOPE."""
     check_complete(script)
     text = script.text.replace("+QMNAME+", state.qmgr)
@@ -239,22 +239,22 @@ def _parse_for_qmgr(state: TextState, script: Script) -> Command:
         )
         if stanza == "AutoCluster" or insert[0] == "+CONNAME+":
             reason += ", or name the members with --member"
-        raise PieceRefusedError(reason)
-    command = parse(text, lenient=True)
+        raise StatementError(reason)
+    command = parse_command(text, lenient=True)
     if text != script.text and command.attributes.get("CHLTYPE", "").upper() == "CLUSSDR":
         # There, +QMNAME+ stands for the full repository; see `with_repository_names`.
-        command = command._replace(name=parse(script.text, lenient=True).name)
+        command = command._replace(name=parse_command(script.text, lenient=True).name)
     scope = command.attributes.pop("CMDSCOPE", "")
     if scope not in ("", "*", state.qmgr):
         reason = (
             f"the command has CMDSCOPE({scope}), but this file is for queue manager {state.qmgr}; "
             f"move the command to a file for {scope}"
         )
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     return command
 
 
-def _apply_parsed(state: TextState, command: Command, script: Script, *, dump: bool) -> None:
+def _apply_parsed(state: FileState, command: Command, script: Script, *, dump: bool) -> None:
     """Apply one parsed command to the state, ignoring client-connection channels."""
     attributes = command.attributes
     if attributes.get("CHLTYPE") == "CLNTCONN" or attributes.get("CHLTABLE") == "CLNTTBL":
@@ -267,7 +267,7 @@ def _apply_parsed(state: TextState, command: Command, script: Script, *, dump: b
         _define_or_alter(state, command, script, dump=dump)
 
 
-def _change_qmgr(state: TextState, command: Command, script: Script) -> None:
+def _change_qmgr(state: FileState, command: Command, script: Script) -> None:
     """Apply ALTER QMGR, SUSPEND QMGR or RESUME QMGR."""
     if command.verb == "ALTER":
         _check_values("qmgr", "", command.attributes)
@@ -290,7 +290,7 @@ def _change_qmgr(state: TextState, command: Command, script: Script) -> None:
                 state.suspensions[word, name] = (command.verb == "SUSPEND", script.line)
 
 
-def _delete(state: TextState, command: Command) -> None:
+def _delete(state: FileState, command: Command) -> None:
     """Apply a DELETE, unless it names another type of queue than the existing one."""
     old = state.objects.get((command.kind, command.name))
     if old is None:
@@ -300,7 +300,7 @@ def _delete(state: TextState, command: Command) -> None:
         del state.objects[command.kind, command.name]
 
 
-def _define_or_alter(state: TextState, command: Command, script: Script, *, dump: bool) -> None:
+def _define_or_alter(state: FileState, command: Command, script: Script, *, dump: bool) -> None:
     """Apply a DEFINE or an ALTER of an object."""
     old = state.objects.get((command.kind, command.name))
     attributes = {**command.attributes, **command.kept, **script.notes}
@@ -341,9 +341,9 @@ def _is_master(one: Definition, other: Definition) -> bool:
 def _check_values(kind: str, subtype: str, attributes: Attributes) -> None:
     """Reject values that MQ would reject, before the command changes the object."""
     if table := TABLE_OF.get((kind, subtype)):
-        values.convert(table, attributes)
+        values.convert_attributes(table, attributes)
         if attributes.get("CLUSTER"):
-            values.name(table, "cluster", attributes["CLUSTER"])
+            values.check_name(table, "cluster", attributes["CLUSTER"])
 
 
 def _object_subtype(command: Command, old: Definition | None) -> str:
@@ -356,7 +356,7 @@ def _object_subtype(command: Command, old: Definition | None) -> str:
     subtype = stated or old.subtype
     if old.subtype not in ("", subtype):
         where = f"at line {old.line}" if old.line else "in the base snapshot"
-        raise PieceRefusedError(
+        raise StatementError(
             f"{command.name} is already defined as a {old.subtype} {where}, and its type cannot "
             "change. DELETE it first, or use another name"
         )
@@ -369,7 +369,7 @@ def _check_channel_type(value: str) -> None:
         reason = (
             f"CHLTYPE({value}): the channel type must be one of {', '.join(sorted(_CHANNEL_TYPES))}"
         )
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
 
 
 def _apply_alter(old: Definition | None, new: Definition) -> Definition:
@@ -393,13 +393,13 @@ def _system_object_attributes(kind: str, name: str) -> Attributes:
 
 def _check_repeated_define(old: Definition, new: Definition) -> None:
     """Reject a second DEFINE without REPLACE if it differs from the first."""
-    if interpreted(old.attributes) != interpreted(new.attributes):
+    if interpreted_attributes(old.attributes) != interpreted_attributes(new.attributes):
         reason = f"{new.name} is already defined at line {old.line}; add REPLACE to redefine it"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
 
 
 def _inherited_attributes(
-    state: TextState, kind: str, subtype: str, like: str
+    state: FileState, kind: str, subtype: str, like: str
 ) -> tuple[Attributes, str]:
     """Return the attributes that a new object inherits from its LIKE or default object.
 
@@ -429,7 +429,7 @@ _SYNONYMS: Final = {"CHL": "CHANNEL"}
 _ASKING: Final = frozenset({"DIS", "DISPLAY", *ENDS})
 
 
-def needless(events: Iterable[Event]) -> dict[str, int]:
+def count_skipped_content(events: Iterable[Event]) -> dict[str, int]:
     """Count a file's contents by kind, if none of them gives a row; otherwise return nothing."""
     counts: Counter[str] = Counter()
     for event in events:
@@ -441,26 +441,26 @@ def needless(events: Iterable[Event]) -> dict[str, int]:
     return dict(counts)
 
 
-def actions(events: Iterable[Event]) -> dict[str, int]:
+def find_actions(events: Iterable[Event]) -> dict[str, int]:
     """Return each kind of REFRESH or RESET command in a file, with its first line."""
     lines: dict[str, int] = {}
     for event in events:
         if isinstance(event, Script):
-            action = action_of(event.text)
+            action = action_name(event.text)
             if action:
                 lines.setdefault(action, event.line)
     return lines
 
 
-def action_of(text: str) -> str:
+def action_name(text: str) -> str:
     """Return a REFRESH or RESET command's name, such as `REFRESH CLUSTER`; '' for any other."""
-    verb, word = command_words(text)
+    verb, word = verb_and_object_type(text)
     return f"{_ACTING[verb]} {_SYNONYMS.get(word, word)}" if verb in _ACTING else ""
 
 
 def _describe_skipped(event: Event) -> str | None:
     """Describe an event that gives no row; '' = not worth a mention, None = it may give a row."""
-    if isinstance(event, SkippedPiece):
+    if isinstance(event, SkippedOutput):
         return event.what
     if isinstance(event, DisplayObject):
         return _describe_skipped_object(event)
@@ -493,7 +493,7 @@ def _is_default_channel(record: DisplayObject) -> bool:
 
 def _describe_skipped_command(script: Script) -> str | None:
     """Describe a command that gives no row; '' = not worth a mention, None = it may give one."""
-    verb, word = command_words(script.text)
+    verb, word = verb_and_object_type(script.text)
     if not word or verb in _ASKING:
         return ""
     if is_authority_command(script.text) or (verb, word) == ("SET", "CHLAUTH"):
@@ -526,9 +526,9 @@ NAME_KEYS: Final = {
 _SUBTYPE_KEYS: Final = {"queue": "TYPE", "channel": "CHLTYPE"}
 
 
-def gather(
-    sections: Iterable[Section], source: str, known: Iterable[TextState] = ()
-) -> tuple[list[TextState], list[Reject]]:
+def apply_sections(
+    sections: Iterable[Section], source: str, known: Iterable[FileState] = ()
+) -> tuple[list[FileState], list[Reject]]:
     """Apply a file's sections in order, and return one state per queue manager and the rejects.
 
     `known` has states to continue, which are changed in place. A section is rejected if its queue
@@ -544,7 +544,7 @@ def gather(
             )
             rejects.append(Reject(source, section.events[0].line, section.qmgr, reason))
             continue
-        state = states.setdefault(section.qmgr, TextState(section.qmgr, source))
+        state = states.setdefault(section.qmgr, FileState(section.qmgr, source))
         dump = section.origin == "dump"
         refusals = (x for x in section.events if isinstance(x, RefusedDisplay) and x.table)
         state.refused.update({x.table: x.line for x in refusals})
@@ -555,30 +555,30 @@ def gather(
                     _apply_or_record(state, event, dump=dump)
                 elif event.kind == GROUP_MEMBER:
                     name = event.attributes["QMNAME"]
-                    member = states.setdefault(name, TextState(name, source))
+                    member = states.setdefault(name, FileState(name, source))
                     _add_local_definition(member, replace(event, kind="qmgr"))
                 else:
                     _add_displayed(state, event)
-            except PieceRefusedError as error:
-                state.rejects.append(refuse(state.source, event, str(error)))
+            except StatementError as error:
+                state.rejects.append(statement_reject(state.source, event, str(error)))
                 if isinstance(event, DisplayObject):
                     state.unread.add(event.kind)
     return list(states.values()), rejects
 
 
-def _apply_or_record(state: TextState, script: Script, *, dump: bool) -> None:
+def _apply_or_record(state: FileState, script: Script, *, dump: bool) -> None:
     """Apply a command to the state, or record it if it changes no definition."""
-    if action_of(script.text):
+    if action_name(script.text):
         state.actions.append(script)
-    elif " ".join(command_words(script.text)) in OPERATING:
+    elif " ".join(verb_and_object_type(script.text)) in OPERATING:
         state.operated.append(script)
     elif script.verb in ("DIS", "DISPLAY"):
         state.listed.update(listed_queue_types(script.text))
     else:
-        carry_out(state, script, dump=dump)
+        apply_command(state, script, dump=dump)
 
 
-def refuse(source: str, event: Script | DisplayObject, reason: str) -> Reject:
+def statement_reject(source: str, event: Script | DisplayObject, reason: str) -> Reject:
     """Build the `Reject` for a command or a displayed object."""
     if isinstance(event, Script):
         text = event.text
@@ -586,7 +586,7 @@ def refuse(source: str, event: Script | DisplayObject, reason: str) -> Reject:
         text = event.unread
     else:
         text = format_attributes(event.attributes)
-    return Reject(source, event.line, text[:SHOWN_TEXT], reason)
+    return Reject(source, event.line, text[:MAX_REJECT_TEXT], reason)
 
 
 def _without_failed_commands(events: Iterable[Event]) -> list[Script | DisplayObject]:
@@ -609,19 +609,19 @@ _MALFORMED_OUTPUT: Final = (
 _NO_ATTRIBUTES: Final = "this DISPLAY message is not followed by the object's attributes"
 
 
-def _add_displayed(state: TextState, record: DisplayObject) -> None:
+def _add_displayed(state: FileState, record: DisplayObject) -> None:
     """Add a displayed object to the state: a local one as a definition, any other as a view."""
     if record.unread:
         is_head = record.unread.startswith("AMQ")
-        raise PieceRefusedError(_NO_ATTRIBUTES if is_head else _MALFORMED_OUTPUT)
-    if record.kind not in SHOWN:
+        raise StatementError(_NO_ATTRIBUTES if is_head else _MALFORMED_OUTPUT)
+    if record.kind not in DISPLAYED_KEYWORDS:
         _check_object_type(record)
         return
     if _is_handle(record):
         return
     _note_unknown_attributes(state, record)
     if record.kind == "authrec":
-        state.authorities.append(displayed(record.attributes, record.line))
+        state.authorities.append(parse_displayed_authority(record.attributes, record.line))
         return
     if record.kind == "chlauth":
         state.rules.append(displayed_rule(record.attributes, record.line))
@@ -638,14 +638,16 @@ def _add_displayed(state: TextState, record: DisplayObject) -> None:
         state.views.append(used)
     else:
         subtype = record.attributes.get(_SUBTYPE_KEYS.get(record.kind, ""), "")
-        used.attributes.update(values.of_display(record.kind, subtype, record.attributes))
+        used.attributes.update(
+            values.uninterpreted_from_display(record.kind, subtype, record.attributes)
+        )
         _add_local_definition(state, used)
 
 
 def _used_attributes(record: Attributes) -> Attributes:
     """Select the displayed attributes that clwl interprets, as a command would write them."""
     attributes = {key: value for key, value in record.items() if key in values.USED}
-    attributes |= values.trigger_of(record)
+    attributes |= values.normalize_trigger(record)
     if "TARGQ" in attributes:
         attributes["TARGET"] = attributes.pop("TARGQ")
     if "NAMES" in attributes:
@@ -660,31 +662,31 @@ def _check_object_type(record: DisplayObject) -> None:
     first = next(iter(record.attributes), "")
     if not record.kind and first not in EVERY_KEYWORD and first not in OTHER_OBJECTS:
         reason = f"MQ has no object type {first}"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
 
 
-def _note_unknown_attributes(state: TextState, record: DisplayObject) -> None:
+def _note_unknown_attributes(state: FileState, record: DisplayObject) -> None:
     """Warn of unknown attributes and reject misspelt ones; the rest of the object is used."""
     for keyword in sorted({*record.attributes} - EVERY_KEYWORD):
         if not record.attributes[keyword]:
             continue
-        if meant := misspelling_of(keyword, SHOWN[record.kind]):
+        if meant := misspelling_of(keyword, DISPLAYED_KEYWORDS[record.kind]):
             reason = f"MQ has no attribute {keyword}; it may be a misspelling of {meant}{IN_PART}"
-            state.rejects.append(refuse(state.source, record, reason))
+            state.rejects.append(statement_reject(state.source, record, reason))
         else:
             state.unknown.setdefault(keyword, record.line)
 
 
-def _drop_invalid_backlog(state: TextState, record: DisplayObject) -> None:
+def _drop_invalid_backlog(state: FileState, record: DisplayObject) -> None:
     """Reject a backlog that is not a number, and keep the rest of the channel status."""
     value = record.attributes.get(values.BACKLOG, "")
     if not values.is_count(value):
         reason = f"{values.BACKLOG}({value}) is not a number{IN_PART}"
-        state.rejects.append(refuse(state.source, record, reason))
+        state.rejects.append(statement_reject(state.source, record, reason))
         del record.attributes[values.BACKLOG]
 
 
-def _add_queue_status(state: TextState, record: DisplayObject) -> None:
+def _add_queue_status(state: FileState, record: DisplayObject) -> None:
     """Record the depth and open handles from DISPLAY QSTATUS or DISPLAY QLOCAL."""
     if record.kind not in _QUEUES or record.attributes.get("CLUSQMGR"):
         return
@@ -694,7 +696,7 @@ def _add_queue_status(state: TextState, record: DisplayObject) -> None:
         state.views.append(DisplayObject(record.line, "qstatus", attributes))
 
 
-def _add_application_status(state: TextState, record: DisplayObject) -> None:
+def _add_application_status(state: FileState, record: DisplayObject) -> None:
     """Keep a record of DISPLAY APSTATUS, with the TYPE that releases before 9.2 do not print."""
     attributes = {**record.attributes}
     is_local = not attributes.keys().isdisjoint({"CONNTAG", "MOVABLE", "IMMREASN"})
@@ -717,7 +719,7 @@ def _is_queue_status(record: DisplayObject) -> bool:
     )
 
 
-def _add_local_definition(state: TextState, record: DisplayObject) -> None:
+def _add_local_definition(state: FileState, record: DisplayObject) -> None:
     """Merge a displayed local object into its definition in the state."""
     attributes, kind = record.attributes, record.kind
     name = state.qmgr if kind == "qmgr" else _displayed_name(kind, attributes)
@@ -741,5 +743,5 @@ def _displayed_name(kind: str, attributes: Attributes) -> str:
             f"the displayed {kind} has no name, or it is a cluster object without CLUSQMGR. Run "
             "the DISPLAY command again with ALL"
         )
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     return name

@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 from clwl_spark.mq import syntax
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.keywords import ABBREVIATIONS, EVERY_KEYWORD, OBJECTS, SYNONYMS
-from clwl_spark.mq.read.mqsc import command_words, parameters_of
-from clwl_spark.mq.syntax import LIST_ITEM, cook
+from clwl_spark.mq.read.mqsc import split_parameters, verb_and_object_type
+from clwl_spark.mq.syntax import LIST_ITEM, unquote_value
 from clwl_spark.mq.vocabulary import NAME_CHARACTER
 
 _KNOWN: Final = EVERY_KEYWORD | syntax.KEYWORDS
@@ -47,7 +47,7 @@ class ParsedCommand(NamedTuple):
     @property
     def values(self) -> dict[str, str]:
         """Its values without quotes, by keyword. That of a flag is blank."""
-        return {SYNONYMS.get(x, x): cook(y or "") for x, y in self.given}
+        return {SYNONYMS.get(x, x): unquote_value(y or "") for x, y in self.given}
 
     @property
     def subtype(self) -> str:
@@ -63,23 +63,23 @@ class ParsedCommand(NamedTuple):
 
 
 @lru_cache(maxsize=4096)
-def parsed(text: str) -> ParsedCommand | None:
+def split_command(text: str) -> ParsedCommand | None:
     """Split a one-line command. Return None if it is not MQSC, or is malformed."""
-    verb, word = command_words(text)
-    pairs = parameters_of(text) if verb else None
+    verb, word = verb_and_object_type(text)
+    pairs = split_parameters(text) if verb else None
     at = next((i for i, x in enumerate(pairs or ()) if x[0] == word), None)
     if not pairs or at is None:
         return None
     full, parameters = ABBREVIATIONS.get(word, word), (*pairs[1:at], *pairs[at + 1 :])
     kind = OBJECTS.get(word, (full.lower(),))[0]
     return ParsedCommand(
-        ABBREVIATIONS.get(verb, verb), full, kind, cook(pairs[at][1] or ""), parameters
+        ABBREVIATIONS.get(verb, verb), full, kind, unquote_value(pairs[at][1] or ""), parameters
     )
 
 
-def rejection(text: str) -> str:
+def rejection_reason(text: str) -> str:
     """Return why every queue manager would reject a command, or "" if no rule says so."""
-    command = parsed(text)
+    command = split_command(text)
     if command is None or not syntax.parameters(command.verb, command.kind):
         return ""
     checks = (_misplaced_keywords, _invalid_values, _missing_keywords, _contradictions)
@@ -122,7 +122,7 @@ def _invalid_values(command: ParsedCommand) -> Iterator[str]:
         if len(items) > 1 and "'" in text and not (rule.is_list or "(" in text.partition("'")[0]):
             yield f"{keyword} takes one value; check its quotes"
         for item in items if rule.is_list else [text]:
-            yield from _invalid_value(keyword, rule, cook(item))
+            yield from _invalid_value(keyword, rule, unquote_value(item))
 
 
 def _is_system_object(command: ParsedCommand) -> bool:
@@ -183,10 +183,10 @@ def _contradictions(command: ParsedCommand) -> Iterator[str]:
         yield "the profile of a BLOCKADDR rule must be '*'"
     if command.kind == "cluster" and values.get("QMNAME") and values.get("QMID"):
         yield "QMNAME and QMID cannot both be specified"
-    yield from conflicts(command.name, values)
+    yield from attribute_conflicts(command.name, values)
 
 
-def conflicts(name: str, values: Mapping[str, str]) -> Iterator[str]:
+def attribute_conflicts(name: str, values: Mapping[str, str]) -> Iterator[str]:
     """Yield the reasons why an object cannot have these attributes together."""
     for pair in syntax.EXCLUSIVE:
         if all(map(values.get, pair)):

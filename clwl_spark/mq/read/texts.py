@@ -10,23 +10,30 @@ from pathlib import PurePath
 from typing import Final
 
 from clwl_spark.errors import IngestError
-from clwl_spark.mq.read.captures import with_captures, with_questions
-from clwl_spark.mq.read.deployments import INSERT, Deployment, Ini, Member, expand, split_ini
+from clwl_spark.mq.read.captures import mark_complete_displays, with_captures
+from clwl_spark.mq.read.deployments import (
+    INSERT,
+    Deployment,
+    Ini,
+    UniformMember,
+    expand_inserts,
+    split_ini,
+)
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.records import (
     DisplayObject,
     Event,
-    Hint,
+    FileState,
+    QmgrHint,
     Reject,
     Script,
     SessionStart,
-    SkippedPiece,
-    TextState,
+    SkippedOutput,
 )
-from clwl_spark.mq.read.scan import scan
-from clwl_spark.mq.read.sections import read_sections, supplement
-from clwl_spark.mq.read.state import actions, gather, needless
-from clwl_spark.text.cleaning import container_logs
+from clwl_spark.mq.read.scan import scan_events
+from clwl_spark.mq.read.sections import describe_supplement, read_sections
+from clwl_spark.mq.read.state import apply_sections, count_skipped_content, find_actions
+from clwl_spark.text.cleaning import split_container_logs
 
 STEM: Final = "{stem}"
 FOLDER: Final = "{folder}"
@@ -57,7 +64,7 @@ class FileReading:
     """
 
     source: str
-    states: tuple[TextState, ...]
+    states: tuple[FileState, ...]
     rejects: tuple[Reject, ...]
     error: str = ""
     needless: Mapping[str, int] = field(default_factory=dict)
@@ -73,8 +80,8 @@ class FileReading:
         return tuple(state.qmgr for state in self.states)
 
 
-def read_states(
-    text: str, source: str, observer: str | None = None, member: Member | None = None
+def parse_file(
+    text: str, source: str, observer: str | None = None, member: UniformMember | None = None
 ) -> FileReading:
     """Parse a file of MQSC, a dump, DISPLAY output, REST responses, or any mix of them.
 
@@ -82,18 +89,22 @@ def read_states(
     name. `observer` is the queue manager of a file that names none (see `expand_observer`).
     `member` is the member of a uniform cluster that runs the file.
     """
-    if logs := container_logs(text, MQ_SYNTAX):
+    if logs := split_container_logs(text, MQ_SYNTAX):
         return _read_container_logs(logs, source, observer)
     ini, rejects, rest = split_ini(text, source)
     if rest is None:
         return FileReading(source, (), tuple(rejects), ini=ini)
-    scanned = scan(rest)
-    events = list(with_captures(with_questions(expand(scanned, member) if member else scanned)))
+    scanned = scan_events(rest)
+    events = list(
+        with_captures(
+            mark_complete_displays(expand_inserts(scanned, member) if member else scanned)
+        )
+    )
     reading = _read_events(events, source, observer)
     scripts = [x for x in events if isinstance(x, Script)]
     if ini and not (scripts or reading.states or reading.error):
         return FileReading(source, (), tuple(rejects), ini=ini)
-    is_named = any(isinstance(x, SessionStart | Hint | DisplayObject) for x in events)
+    is_named = any(isinstance(x, SessionStart | QmgrHint | DisplayObject) for x in events)
     has_inserts = any(INSERT.search(x.text) for x in scripts if "+" in x.text)
     is_script = (has_inserts and len(reading.states) == 1) if is_named else bool(scripts)
     if reading.error and has_inserts:
@@ -113,7 +124,11 @@ def _read_container_logs(
     """Read each container's log by itself, so that none takes another's queue manager."""
     events = {
         name: [
-            *with_captures(with_questions(replace(x, line=lines[x.line - 1]) for x in scan(text)))
+            *with_captures(
+                mark_complete_displays(
+                    replace(x, line=lines[x.line - 1]) for x in scan_events(text)
+                )
+            )
         ]
         for name, (text, lines) in logs.items()
     }
@@ -141,28 +156,29 @@ def _read_container_logs(
 
 def _read_events(events: Sequence[Event], source: str, observer: str | None) -> FileReading:
     """Group a file's events by queue manager, and apply them to build its reading."""
-    unneeded = needless(events)
+    unneeded = count_skipped_content(events)
     try:
-        sections, rejects = read_sections(events, source, observer_of(observer, source))
+        sections, rejects = read_sections(events, source, expand_observer(observer, source))
     except IngestError as error:
         unneeded = _count_unowned_records(events)
         return FileReading(source, (), (), "" if unneeded else str(error), unneeded)
-    states, nameless = gather(sections, source)
+    states, nameless = apply_sections(sections, source)
     if not sections:
         unneeded = _count_unowned_records(events)
-    acts = {} if unneeded else actions(events)
+    acts = {} if unneeded else find_actions(events)
     all_rejects = (*rejects, *nameless)
     return FileReading(source, tuple(states), all_rejects, needless=unneeded, actions=acts)
 
 
 def _count_unowned_records(events: Sequence[Event]) -> dict[str, int]:
     """Count the records of a file without a queue manager; empty if it cannot be skipped."""
-    return needless(
-        SkippedPiece(x.line, f"{name} {_UNOWNED}") if (name := supplement(x)) else x for x in events
+    return count_skipped_content(
+        SkippedOutput(x.line, f"{name} {_UNOWNED}") if (name := describe_supplement(x)) else x
+        for x in events
     )
 
 
-def observer_of(observer: str | None, source: str) -> str | None:
+def expand_observer(observer: str | None, source: str) -> str | None:
     """Replace `{stem}` and `{folder}` in an --observer value by parts of a file's path."""
     if observer is None:
         return None

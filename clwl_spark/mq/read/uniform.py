@@ -21,14 +21,14 @@ from clwl_spark.mq.read.deployments import (
     INSERT,
     QMNAME,
     Ini,
-    Member,
+    UniformMember,
     channel_command,
     channel_type,
 )
 from clwl_spark.mq.read.mqsc import Command
-from clwl_spark.mq.read.records import UNIFORM, Definition, PieceRefusedError, Script, TextState
-from clwl_spark.mq.read.scan import scan
-from clwl_spark.mq.read.texts import FileReading, observer_of, read_states
+from clwl_spark.mq.read.records import UNIFORM, Definition, FileState, Script, StatementError
+from clwl_spark.mq.read.scan import scan_events
+from clwl_spark.mq.read.texts import FileReading, expand_observer, parse_file
 
 _OWN_INI: Final = "qm.ini"
 _REPOSITORIES: Final = 2
@@ -43,8 +43,8 @@ def parse_members(arguments: Sequence[str]) -> dict[str, str]:
         names, _, conname = argument.partition("=")
         for name in [names] if conname else names.split(","):
             try:
-                members[values.name("", "qmgr", name.strip())] = conname.strip()
-            except PieceRefusedError:
+                members[values.check_name("", "qmgr", name.strip())] = conname.strip()
+            except StatementError:
                 raise UsageError(
                     f"--member '{argument}' is not a valid queue manager name; specify it as QM3 "
                     "or 'QM3=host(1414)'"
@@ -73,7 +73,7 @@ class _File:
     @cached_property
     def commands(self) -> list[Script]:
         text = self.reading.script
-        return [x for x in scan(text) if isinstance(x, Script)] if text else []
+        return [x for x in scan_events(text) if isinstance(x, Script)] if text else []
 
     @cached_property
     def channels(self) -> list[Command]:
@@ -167,7 +167,7 @@ def _assign_members(cluster: _Cluster, observer: str | None) -> None:
         file.owner = _qmgr_in_path(file.path, names) if is_shared or not stated else stated
     candidates = [*names, *(name for x in cluster.files for name in x.reading.qmgrs)]
     for file in (x for x in inis if not x.reading.script):
-        is_all = observer is not None and observer_of(observer, "") == observer
+        is_all = observer is not None and expand_observer(observer, "") == observer
         file.owner = _qmgr_in_path(file.path, candidates) or (observer or "" if is_all else "")
     joined = (x.owner for x in files if x.reading.ini or x.inserts - {QMNAME})
     cluster.members = [x for x in dict.fromkeys([*names, *joined]) if x]
@@ -230,7 +230,7 @@ def _check_one_cluster(files: Sequence[_File], shared: Sequence[_File]) -> None:
 
 def _build_member(
     cluster: _Cluster, name: str, scripts: Sequence[_File]
-) -> tuple[Member, _File | None]:
+) -> tuple[UniformMember, _File | None]:
     """Return a member's settings, and the file that names its cluster."""
     common = [x for x in cluster.files if x.reading.ini and not x.owner]
     member_inis = [x for x in cluster.files if x.reading.ini and x.owner == name]
@@ -251,7 +251,7 @@ def _build_member(
             f"+{CONNAME}+ has no value on {name} and is left blank, which does not affect routing. "
             f"Set it in a Variables stanza, or with --member '{name}=host(1414)'"
         )
-    return Member(name, variables, ini.repositories), source or next(iter(scripts), None)
+    return UniformMember(name, variables, ini.repositories), source or next(iter(scripts), None)
 
 
 def _assume_auto_cluster(cluster: _Cluster) -> Ini:
@@ -270,16 +270,16 @@ def _assume_auto_cluster(cluster: _Cluster) -> Ini:
     return ini
 
 
-def _read_as_member(member: Member, scripts: Sequence[_File]) -> list[FileReading]:
+def _read_as_member(member: UniformMember, scripts: Sequence[_File]) -> list[FileReading]:
     """Read the scripts as one member runs them."""
     defined = (y for x in scripts for y in x.channels if y.verb == "DEFINE")
     senders = frozenset(x.name for x in defined if channel_type(x) == "CLUSSDR")
     member = replace(member, senders=senders)
-    return [read_states(x.reading.script, x.reading.source, member.name, member) for x in scripts]
+    return [parse_file(x.reading.script, x.reading.source, member.name, member) for x in scripts]
 
 
 def _auto_cluster_reading(
-    member: Member, source: _File | None, readings: Sequence[FileReading]
+    member: UniformMember, source: _File | None, readings: Sequence[FileReading]
 ) -> list[FileReading]:
     """Return a reading that sets a member's uniform cluster and REPOS, as AutoCluster does."""
     states = [y for x in readings for y in x.states if y.qmgr == member.name]
@@ -291,7 +291,7 @@ def _auto_cluster_reading(
     is_stated = any(x.attributes.get("REPOS") or x.attributes.get("REPOSNL") for x in objects)
     if member.name in member.repositories and not is_stated:
         attributes["REPOS"] = cluster
-    state = TextState(member.name, source.reading.source)
+    state = FileState(member.name, source.reading.source)
     definition = Definition("qmgr", "", member.name, attributes, source.ini.line)
     state.objects["qmgr", member.name] = definition
     return [FileReading(state.source, (state,), ())]

@@ -20,8 +20,8 @@ from clwl_spark.mq.read.records import (
     UNIFORM,
     Attributes,
     Definition,
-    PieceRefusedError,
     SourcedRow,
+    StatementError,
 )
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_CHARACTER, NAME_LENGTH
 
@@ -56,7 +56,7 @@ USED: Final = frozenset(_OTHERS_USED.split()).union(CONVERTED, [BACKLOG])
 """The attributes that clwl interprets."""
 
 
-def convert(table: str, attributes: Attributes) -> dict[str, object]:
+def convert_attributes(table: str, attributes: Attributes) -> dict[str, object]:
     """Return column -> value for a table's attributes; null if absent. Reject an invalid value."""
     return _convert_cached(table, *map(attributes.get, KEYWORDS[table].values())).copy()
 
@@ -65,13 +65,13 @@ def convert(table: str, attributes: Attributes) -> dict[str, object]:
 def _convert_cached(table: str, *texts: str | None) -> dict[str, object]:
     """Convert a combination of values once, because most objects differ only in their names."""
     return {
-        column: None if text is None else value_of(table, column, text)
+        column: None if text is None else to_column_value(table, column, text)
         for column, text in zip(KEYWORDS[table], texts, strict=True)
     }
 
 
 @cache
-def shared(columns: frozenset[str]) -> frozenset[str]:
+def intern_columns(columns: frozenset[str]) -> frozenset[str]:
     """Return one shared instance of a set of columns, because many rows have the same set."""
     return columns
 
@@ -81,7 +81,7 @@ def stated_columns(table: str, attributes: Attributes) -> set[str]:
     return {column for column, keyword in KEYWORDS[table].items() if keyword in attributes}
 
 
-def name(table: str, column: str, value: str) -> str:
+def check_name(table: str, column: str, value: str) -> str:
     """Return a valid MQ name unchanged. Raise `StatementError` for an invalid one."""
     longest = CHANNEL_NAME_LENGTH if column == "channel" else NAME_LENGTH
     checked = value.replace("+QMNAME+", "Q") if table == "cluster_senders" else value
@@ -89,7 +89,7 @@ def name(table: str, column: str, value: str) -> str:
         reason = (
             f"{table}.{column}: '{value}' is not a name of 1 to {longest} letters, digits and ./_%"
         )
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     return value
 
 
@@ -98,10 +98,10 @@ def check_clusters(attributes: Attributes) -> None:
     cluster, namelist = attributes.get("CLUSTER"), attributes.get("CLUSNL")
     if cluster and namelist:
         reason = f"CLUSTER({cluster}) and CLUSNL({namelist}) are mutually exclusive; set one to ' '"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
 
 
-def trigger_of(attributes: Mapping[str, str]) -> Attributes:
+def normalize_trigger(attributes: Mapping[str, str]) -> Attributes:
     """Return the flags TRIGGER and NOTRIGGER in the form that the REST API uses: YES or NO."""
     if "NOTRIGGER" in attributes:
         return {"TRIGGER": "NO"}
@@ -110,13 +110,13 @@ def trigger_of(attributes: Mapping[str, str]) -> Attributes:
     return {"TRIGGER": "NO" if "NO" in attributes["TRIGGER"].upper() else "YES"}
 
 
-def word_of(column: str, value: object) -> str:
+def to_mqsc_value(column: str, value: object) -> str:
     """Return a column's value as MQ writes it."""
     spellings = _WORDS.get(column, {})
     return next((word for word, meant in spellings.items() if meant == value), str(value))
 
 
-def stamp(attributes: Attributes, *prefixes: str) -> str:
+def alteration_time(attributes: Attributes, *prefixes: str) -> str:
     """Return "date time" for the first prefix, such as ALT, that has a date; '' if none has."""
     for prefix in prefixes:
         date = attributes.get(f"{prefix}DATE", "")
@@ -131,7 +131,7 @@ def is_count(value: str) -> bool:
 
 
 @lru_cache(maxsize=4096)
-def value_of(table: str, column: str, text: str) -> object:
+def to_column_value(table: str, column: str, text: str) -> object:
     """Convert an attribute to its column's value. Raise `StatementError` if MQ would reject it."""
     values = ATTRIBUTES[table][column].values
     if isinstance(values, range):
@@ -144,20 +144,20 @@ def value_of(table: str, column: str, text: str) -> object:
         return _check_reference(table, column, text.strip(), values)
     if text and text.upper() not in values:
         reason = f"{table}.{column}: '{text}' is not one of {', '.join(values)}"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     return values.get(text.upper())
 
 
 def _check_reference(table: str, column: str, value: str, syntax: Text) -> str:
     """Check the name of another object; blank means none, and CLCHNAME may have wildcards."""
     if syntax is Text.NAME:
-        return value and name(table, column, value)
+        return value and check_name(table, column, value)
     if len(value) > CHANNEL_NAME_LENGTH or not _NAME.fullmatch(value.replace("*", "") or "A"):
         reason = (
             f"{table}.{column}: '{value}' is not a channel name of up to {CHANNEL_NAME_LENGTH} "
             "letters, digits and ./_%*"
         )
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     return value
 
 
@@ -169,11 +169,11 @@ def _parse_number(table: str, column: str, value: str, allowed: range) -> int | 
     number = int(value) if _NUMBER.fullmatch(value) else low - 1
     if not low <= number <= high:
         reason = f"{table}.{column}: '{value}' is not in the range {low} to {high}"
-        raise PieceRefusedError(reason)
+        raise StatementError(reason)
     return number
 
 
-TABLE: Final = "definitions"
+DEFINITIONS_TABLE: Final = "definitions"
 PREFIX: Final = "="
 """Marks an uninterpreted attribute in a `Definition`. ALTER and LIKE treat it like any other."""
 
@@ -207,7 +207,9 @@ def _keywords_not_kept(kind: str, subtype: str) -> frozenset[str]:
     return frozenset(skipped - _MORE_THAN_ITS_COLUMN.keys())
 
 
-def of_command(kind: str, subtype: str, parameters: Mapping[str, str]) -> Attributes:
+def uninterpreted_from_command(
+    kind: str, subtype: str, parameters: Mapping[str, str]
+) -> Attributes:
     """Select the attributes without a column from parameters that still have their parentheses."""
     skipped = _keywords_not_kept(kind, subtype)
     return dict(
@@ -215,7 +217,7 @@ def of_command(kind: str, subtype: str, parameters: Mapping[str, str]) -> Attrib
     )
 
 
-def of_display(kind: str, subtype: str, attributes: Attributes) -> Attributes:
+def uninterpreted_from_display(kind: str, subtype: str, attributes: Attributes) -> Attributes:
     """Select a displayed object's attributes that have no column, quoted as in a command."""
     skipped = _keywords_not_kept(kind, subtype)
     return dict(
@@ -246,7 +248,7 @@ def _stored_attribute(keyword: str, text: str) -> tuple[str, str]:
     return PREFIX + keyword, _OMITTED if is_hidden else text.strip() or "' '"
 
 
-def interpreted(attributes: Attributes) -> Attributes:
+def interpreted_attributes(attributes: Attributes) -> Attributes:
     """Return a definition's attributes without the ones that are only kept."""
     return {x: value for x, value in attributes.items() if x[0] != PREFIX}
 
@@ -266,7 +268,7 @@ def definition_row(definition: Definition, qmgr: str, file: str, stamp: str) -> 
         "attributes": text,
         "whole": shows_all if partial else INCOMPLETE not in attributes,
     }
-    return SourcedRow(TABLE, values, file, definition.line, stamp, partial)
+    return SourcedRow(DEFINITIONS_TABLE, values, file, definition.line, stamp, partial)
 
 
 @lru_cache(maxsize=512)
@@ -287,14 +289,16 @@ def _serialise_kept(
     return _dumps(kept), is_described and _ONLY_WITH_ALL.issubset(keys) and len(kept) >= fewest
 
 
-def restored(row: Mapping[str, object] | None) -> Attributes:
+def restore_uninterpreted(row: Mapping[str, object] | None) -> Attributes:
     """Turn a row of `definitions`, if the object has one, back into attributes."""
     kept = json.loads(str(row["attributes"] or "{}")) if row else {}
     attributes = {PREFIX + x: _FROM_JSON.get(value, value) for x, value in kept.items()}
     return attributes if row and row["whole"] else {**attributes, INCOMPLETE: ""}
 
 
-def overlaid(old: Mapping[str, object], new: Mapping[str, object]) -> dict[str, object]:
+def overlay_definition_rows(
+    old: Mapping[str, object], new: Mapping[str, object]
+) -> dict[str, object]:
     """Merge two rows of one object, keyword by keyword. The new row wins."""
     kept = json.loads(str(old["attributes"] or "{}")) | json.loads(str(new["attributes"]))
     subtype, whole = new["subtype"] or old["subtype"], old["whole"] or new["whole"]

@@ -18,9 +18,9 @@ from itertools import pairwise
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from clwl_spark.mq.read.records import SHOWN_TEXT, BrokenPiece
-from clwl_spark.mq.read.rest import Piece
-from clwl_spark.mq.traffic.records import Document, RecordRefusedError, is_writable, text
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT, UnreadableText
+from clwl_spark.mq.read.rest import JsonItem
+from clwl_spark.mq.traffic.records import Document, RecordError, is_writable, text_field
 
 
 class OperationKind(IntEnum):
@@ -114,12 +114,12 @@ def is_trace(document: Document) -> bool:
     return number == _ACTIVITY_TRACE or (isinstance(data, dict) and "activityTrace" in data)
 
 
-def take_operations(document: Document, line: int, operations: Operations) -> None:
+def add_operations(document: Document, line: int, operations: Operations) -> None:
     """Add a trace event's operations. Raise `RecordError` if the event itself is unusable."""
     data = document["eventData"]
     trace = data.get("activityTrace", []) if isinstance(data, dict) else None
     if not isinstance(trace, list):
-        raise RecordRefusedError(
+        raise RecordError(
             "the activity trace record is malformed: its activityTrace field must be a JSON list "
             "of MQI calls. Export it again with amqsevt -o json"
         )
@@ -142,7 +142,11 @@ def take_operations(document: Document, line: int, operations: Operations) -> No
         values = _field_getter(tuple(operation))
         operation[""] = None
         row = values(operation)
-        name = row[0] if isinstance(row[0], str | int) else text({"": _constant_name(row[0])}, "")
+        name = (
+            row[0]
+            if isinstance(row[0], str | int)
+            else text_field({"": _constant_name(row[0])}, "")
+        )
         kind = kinds.get(name)
         if kind is not None:
             rows.append((kind, event, at, *row))
@@ -150,7 +154,7 @@ def take_operations(document: Document, line: int, operations: Operations) -> No
             _count_other_operation(name, line, operations)
 
 
-def plain(name: str) -> str:
+def normalize_field_name(name: str) -> str:
     """Return a field's name without case, separators or the differences between MQ's tools."""
     bare = re.sub(r"^MQ[A-Z0-9]+_", "", name)
     short = re.sub(r"[^a-z0-9]", "", bare.lower()).replace("queue", "q")
@@ -161,7 +165,7 @@ def plain(name: str) -> str:
 @lru_cache(_MAX_SHAPES)
 def _field_getter(names: tuple[str, ...]) -> Callable[[Document], tuple[Any, ...]]:
     """Build a getter for FIELDS from an operation with these keys. A missing field reads key ''."""
-    by_normalized = {plain(name): name for name in reversed(names)}
+    by_normalized = {normalize_field_name(name): name for name in reversed(names)}
     return itemgetter(*(by_normalized.get(x, "") for x in FIELDS))
 
 
@@ -181,20 +185,22 @@ def _count_other_operation(name: str | int, line: int, operations: Operations) -
 
 def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent:
     """Read the queue manager, connection and sequence number of an activity trace event."""
-    fields = {plain(x): y for x, y in data.items() if not isinstance(y, list)}
+    fields = {normalize_field_name(x): y for x, y in data.items() if not isinstance(y, list)}
     source = document.get("eventSource")
-    qmgr = text(fields, "qmgr") or text(source if isinstance(source, dict) else {}, "queueMgr")
+    qmgr = text_field(fields, "qmgr") or text_field(
+        source if isinstance(source, dict) else {}, "queueMgr"
+    )
     if not qmgr:
-        raise RecordRefusedError(
+        raise RecordError(
             "the activity trace record does not name its queue manager: the queueMgrName field "
             "is missing"
         )
-    connection = text(fields, "connectionid").upper()
+    connection = text_field(fields, "connectionid").upper()
     parts: Iterable[str] = ("startdate", "starttime", "processid", "threadid", "sequencenumber")
     channel = str(_constant_name(fields.get("channeltype")) or "")
     identity = connection or " ".join(str(fields.get(x, "")) for x in parts)
     if not (is_writable(qmgr) and is_writable(identity)):
-        raise RecordRefusedError(
+        raise RecordError(
             "the queue manager name or connection ID in this activity trace record is not valid "
             "Unicode text. Check the file's encoding"
         )
@@ -212,13 +218,11 @@ def _parse_sequence_number(value: object) -> int:
     try:
         number = int(str(value if value is not None else 0))
     except ValueError as error:
-        raise RecordRefusedError(
+        raise RecordError(
             f"the activity trace record's sequenceNumber {value!r} is not an integer"
         ) from error
     if not 0 <= number < 1 << 31:
-        raise RecordRefusedError(
-            f"the activity trace record's sequenceNumber {number} is out of range"
-        )
+        raise RecordError(f"the activity trace record's sequenceNumber {number} is out of range")
     return number
 
 
@@ -242,22 +246,22 @@ _LIST_INDENT: Final = 4
 """The indentation of a distribution list's fields, which are nested in an operation's."""
 
 
-def records_of_amqsact(text: str) -> Iterator[Piece]:
+def parse_amqsact(text: str) -> Iterator[JsonItem]:
     """Yield amqsact's records as amqsevt documents. A truncated one gives an `UnreadableText`."""
     starts = [match.start() for match in STARTS.finditer(text)]
     before = _COUNTED.sub("", text[: starts[0] if starts else None]).strip()
     if before and not before.startswith(_SUBSCRIBING):
-        near = before.split("\n", 1)[0][:SHOWN_TEXT]
-        yield Piece(0, "", BrokenPiece(0, near, "this text is not an amqsact record"))
+        near = before.split("\n", 1)[0][:MAX_REJECT_TEXT]
+        yield JsonItem(0, "", UnreadableText(0, near, "this text is not an amqsact record"))
     for start, stop in pairwise([*starts, len(text)]):
         end = None
         for end in ENDS.finditer(text, start, stop):  # noqa: B007  (the last one counts)
             pass
         if end is None:
-            near = text[start:stop].split("\n", 1)[0][:SHOWN_TEXT]
-            yield Piece(start, "", BrokenPiece(0, near, "the amqsact record is incomplete"))
+            near = text[start:stop].split("\n", 1)[0][:MAX_REJECT_TEXT]
+            yield JsonItem(start, "", UnreadableText(0, near, "the amqsact record is incomplete"))
         else:
-            yield Piece(start, "", _to_amqsevt_document(text[start : end.start()]))
+            yield JsonItem(start, "", _to_amqsevt_document(text[start : end.start()]))
 
 
 def _to_amqsevt_document(record: str) -> dict[str, Any]:

@@ -14,25 +14,25 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from clwl_spark.mq.read.records import Attributes, DisplayObject, Hint, SessionStart
-from clwl_spark.mq.read.scan import scan
+from clwl_spark.mq.read.records import Attributes, DisplayObject, QmgrHint, SessionStart
+from clwl_spark.mq.read.scan import scan_events
 from clwl_spark.mq.traffic.records import (
-    MOST,
+    MAX_COUNT,
     Document,
     Headings,
+    InvalidRecord,
     Item,
     Items,
-    LocalMoment,
+    LocalTime,
     Moment,
-    NeedlessRecord,
     Record,
-    RecordRefusedError,
-    UnusablePiece,
-    count,
+    RecordError,
+    SkippedRecord,
     json_objects,
-    local_moment,
+    parse_count,
+    parse_local_time,
 )
-from clwl_spark.mq.traffic.spans import EPOCH, attributes, otlp_time
+from clwl_spark.mq.traffic.spans import EPOCH, otlp_attributes, otlp_time
 
 READINGS = "counter_readings"
 
@@ -54,7 +54,7 @@ class Counter:
     counter: str
 
 
-def reading(
+def counter_reading(
     counter: Counter,
     at: Moment,
     value: int,
@@ -98,7 +98,7 @@ _SECONDS: Final = 10**11
 """Smaller timestamps are seconds since 1970, as in OpenMetrics. Larger ones are milliseconds."""
 _MAX_SAMPLE_TEXT: Final = 60
 
-OTHERS: Final = NeedlessRecord("metric other than cluster-sender messages or queue puts")
+OTHERS: Final = SkippedRecord("metric other than cluster-sender messages or queue puts")
 
 
 def metric_items(text: str) -> Items:
@@ -123,11 +123,11 @@ def metric_items(text: str) -> Items:
         yield 1, OTHERS
 
 
-def in_force(text: str) -> str:
+def metric_preamble(text: str) -> str:
     """Return the lines that later samples depend on: the last heading, and each metric's type."""
     types = {x[1]: x[0] for x in _TYPE.finditer(text) if _NAME.fullmatch(x[1])}
     time = Headings(text).before(text.count("\n") + 1)
-    when = time.when if isinstance(time, LocalMoment) else time
+    when = time.when if isinstance(time, LocalTime) else time
     heading = [f"# {when.isoformat()}"] if when else []
     return "".join(f"{x}\n" for x in (*heading, *types.values()))
 
@@ -136,13 +136,13 @@ def _parse_sample(line: str, heading: Moment | None, *, is_counter: bool) -> Ite
     """Convert one Prometheus sample to a reading, or say why it is skipped or invalid."""
     sample = _SAMPLE.fullmatch(line.strip())
     if sample is None:
-        return UnusablePiece(
+        return InvalidRecord(
             line.partition("{")[0][:_MAX_SAMPLE_TEXT],
             "the line is not a valid Prometheus sample: expected NAME{LABELS} VALUE",
         )
     name, labels, value, at = sample.groups()
     try:
-        counter = counter_of(name, dict(_LABEL.findall(labels or "")))
+        counter = identify_counter(name, dict(_LABEL.findall(labels or "")))
         if counter is None:
             return OTHERS
         time = _parse_unix_time(at) if at else heading
@@ -150,13 +150,13 @@ def _parse_sample(line: str, heading: Moment | None, *, is_counter: bool) -> Ite
             why = (
                 "the sample has no timestamp: add a line such as '# 2026-09-14T08:00:00Z' above it"
             )
-            return UnusablePiece(f"{name} of {counter.object_name}", why)
-        return reading_of(counter, time, whole(value), is_counter=is_counter)
-    except RecordRefusedError as error:
-        return UnusablePiece(name, str(error))
+            return InvalidRecord(f"{name} of {counter.object_name}", why)
+        return metric_reading(counter, time, parse_metric_count(value), is_counter=is_counter)
+    except RecordError as error:
+        return InvalidRecord(name, str(error))
 
 
-def counter_of(name: str, labels: Mapping[str, str]) -> Counter | None:
+def identify_counter(name: str, labels: Mapping[str, str]) -> Counter | None:
     """Return the counter for a metric of cluster-sender messages or queue puts; else None.
 
     `name` has underscores. Raise `RecordError` if a required label is missing.
@@ -176,22 +176,22 @@ def counter_of(name: str, labels: Mapping[str, str]) -> Counter | None:
     return Counter(qmgr, "QUEUE", queue, "", name)
 
 
-def reading_of(counter: Counter, at: Moment, value: int, *, is_counter: bool) -> Record:
+def metric_reading(counter: Counter, at: Moment, value: int, *, is_counter: bool) -> Record:
     """Build a metric's row of `counter_readings`. A gauge counts since the previous reading."""
     match = _NAME.match(counter.counter)
     since_last = not is_counter and (match is None or match[1] not in _CUMULATIVE)
-    return reading(counter, at, value, since_last=since_last)
+    return counter_reading(counter, at, value, since_last=since_last)
 
 
-def whole(value: object) -> int:
+def parse_metric_count(value: object) -> int:
     """Parse a count such as `147655` or `1.47655e+05`. Raise `RecordError` if it is invalid."""
     try:
         number = float(str(value))
-        if number >= 0 and number.is_integer() and number <= MOST:
+        if number >= 0 and number.is_integer() and number <= MAX_COUNT:
             return int(str(value)) if str(value).isdecimal() else int(number)
     except (ValueError, OverflowError):
         pass
-    raise RecordRefusedError(
+    raise RecordError(
         f"{value!r} is not a valid count of messages: the metric must be a whole number, 0 or more"
     )
 
@@ -199,7 +199,7 @@ def whole(value: object) -> int:
 def _required_label(labels: Mapping[str, str], *names: str) -> str:
     label = next((labels[x] for x in names if labels.get(x)), "")
     if not label:
-        raise RecordRefusedError(f"the metric sample has no {names[0]} label, which is required")
+        raise RecordError(f"the metric sample has no {names[0]} label, which is required")
     return label
 
 
@@ -209,12 +209,12 @@ def _parse_unix_time(text: str) -> datetime:
         number = float(text)
         return EPOCH + timedelta(seconds=number if number < _SECONDS else number / 1_000)
     except (ValueError, OverflowError) as error:
-        raise RecordRefusedError(
+        raise RecordError(
             f"{text!r} is not a valid timestamp: expected Unix time in seconds or milliseconds"
         ) from error
 
 
-SIGN__from_statuses: Final = re.compile(r"^[^\S\n]*(?:AMQ8417[A-Z]?:|CHSTATUS\()", re.MULTILINE)
+CHSTATUS_SIGN: Final = re.compile(r"^[^\S\n]*(?:AMQ8417[A-Z]?:|CHSTATUS\()", re.MULTILINE)
 _COUNTER: Final = "CHSTATUS MSGS"
 
 
@@ -222,8 +222,8 @@ def status_items(text: str) -> Items:
     """Yield a reading of MSGS for each CLUSSDR in DISPLAY CHSTATUS, timed by its heading."""
     headings = Headings(text)
     qmgr: str | None = None
-    for event in scan(text):
-        if isinstance(event, SessionStart | Hint):
+    for event in scan_events(text):
+        if isinstance(event, SessionStart | QmgrHint):
             qmgr = event.qmgr
         elif isinstance(event, DisplayObject) and event.kind == "status":
             yield (
@@ -236,41 +236,43 @@ def _parse_channel_status(status: Attributes, qmgr: str | None, at: Moment | Non
     """Convert one channel's status to a reading, or say why it is skipped or invalid."""
     channel = status.get("CHANNEL") or status.get("CHSTATUS", "")
     if status.get("CHLTYPE") != "CLUSSDR":
-        return NeedlessRecord("CHSTATUS for a channel that is not a CLUSSDR")
+        return SkippedRecord("CHSTATUS for a channel that is not a CLUSSDR")
     if "MSGS" not in status:
-        return NeedlessRecord("CHSTATUS without MSGS")
+        return SkippedRecord("CHSTATUS without MSGS")
     if at is None:
         why = (
             "the channel status has no timestamp: add a line such as '* 2026-09-14T08:00:00Z' "
             "above it"
         )
-        return UnusablePiece(f"CHSTATUS({channel})", why)
+        return InvalidRecord(f"CHSTATUS({channel})", why)
     counter = Counter(qmgr, "CHANNEL", channel, status.get("RQMNAME", ""), _COUNTER)
     try:
-        return reading(counter, at, count(status["MSGS"]), _channel_start_time(status))
-    except RecordRefusedError as error:
-        return UnusablePiece(f"CHSTATUS({channel})", str(error))
+        return counter_reading(
+            counter, at, parse_count(status["MSGS"]), _channel_start_time(status)
+        )
+    except RecordError as error:
+        return InvalidRecord(f"CHSTATUS({channel})", str(error))
 
 
 def _channel_start_time(status: Attributes) -> Moment | None:
     """Return when the channel started, or None if that is not displayed."""
     if not status.get("CHSTADA") or not status.get("CHSTATI"):
         return None
-    return local_moment(status["CHSTADA"], status["CHSTATI"])
+    return parse_local_time(status["CHSTADA"], status["CHSTATI"])
 
 
 _DELTA: Final = frozenset({1, "1", "AGGREGATION_TEMPORALITY_DELTA"})
 
 
-def is_of_metrics(document: Document) -> bool:
+def is_otlp_metrics(document: Document) -> bool:
     """Return whether a JSON document is a batch of OpenTelemetry metrics."""
     return isinstance(document.get("resourceMetrics"), list)
 
 
-def metric_records(document: Document) -> Iterator[Record | RecordRefusedError]:
+def metric_records(document: Document) -> Iterator[Record | RecordError]:
     """Yield a row for each OpenTelemetry data point that counts messages, or its error."""
     for resource in json_objects(document["resourceMetrics"]):
-        shared = attributes(resource.get("resource", {}))
+        shared = otlp_attributes(resource.get("resource", {}))
         for scope in json_objects(resource.get("scopeMetrics", [])):
             for metric in json_objects(scope.get("metrics", [])):
                 yield from _metric_point_records(metric, shared)
@@ -278,28 +280,28 @@ def metric_records(document: Document) -> Iterator[Record | RecordRefusedError]:
 
 def _metric_point_records(
     metric: Document, shared: dict[str, Any]
-) -> Iterator[Record | RecordRefusedError]:
+) -> Iterator[Record | RecordError]:
     name = str(metric.get("name", "")).replace(".", "_")
     for form in ("sum", "gauge"):
         data = metric.get(form)
         if not isinstance(data, dict):
             continue
         for point in json_objects(data.get("dataPoints", [])):
-            labels = {key: str(x) for key, x in {**shared, **attributes(point)}.items()}
+            labels = {key: str(x) for key, x in {**shared, **otlp_attributes(point)}.items()}
             try:
-                counter = counter_of(name, labels)
+                counter = identify_counter(name, labels)
                 if counter is not None:
                     yield _point_record(counter, point, form, data.get("aggregationTemporality"))
-            except RecordRefusedError as error:
+            except RecordError as error:
                 yield error
 
 
 def _point_record(counter: Counter, point: Document, form: str, temporality: object) -> Record:
     """Convert a data point to a counter reading or, if it is a delta, to an observed count."""
-    value = whole(point["asInt"] if "asInt" in point else point.get("asDouble"))
+    value = parse_metric_count(point["asInt"] if "asInt" in point else point.get("asDouble"))
     at = _point_time(point, "timeUnixNano")
     if form == "gauge" or not isinstance(temporality, int | str) or temporality not in _DELTA:
-        return reading_of(counter, at, value, is_counter=form == "sum")
+        return metric_reading(counter, at, value, is_counter=form == "sum")
     return Record(
         "observed_counts",
         {

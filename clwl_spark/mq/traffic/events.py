@@ -19,16 +19,16 @@ from clwl_spark.mq.attributes import ATTRIBUTES
 from clwl_spark.mq.traffic.records import (
     ACCOUNTING,
     Document,
+    InvalidRecord,
     Items,
-    LocalMoment,
-    NeedlessRecord,
+    LocalTime,
     Record,
-    RecordRefusedError,
-    UnusablePiece,
-    count,
+    RecordError,
+    SkippedRecord,
     json_objects,
-    local_moment,
-    text,
+    parse_count,
+    parse_local_time,
+    text_field,
 )
 
 _RANGES: Final = {
@@ -74,23 +74,23 @@ _NAMES: Final[Mapping[str, str]] = {
 }  # fmt: skip
 
 
-def configured(reason: int, document: Document, data: Document) -> Iterator[Document]:
+def parse_config_change(reason: int, document: Document, data: Document) -> Iterator[Document]:
     """Yield a configuration event's object_type, object_name, change and attributes.
 
     Yield nothing for an object that does not affect routing. Raise `RecordError` if it is invalid.
     """
     change = CHANGES.get(reason)
     if change is None:
-        raise RecordRefusedError(
+        raise RecordError(
             f"the MQ configuration event has the unknown reason code {reason}, so clwl cannot "
             "determine whether the object was created, changed or deleted"
         )
-    if text(document, "objectState").upper() == _BEFORE:
+    if text_field(document, "objectState").upper() == _BEFORE:
         return
-    kind = text(data, "objectType").upper().replace(" ", "")
-    if kind == "QUEUE" and text(data, "queueType").upper() in _QUEUE_TYPES:
+    kind = text_field(data, "objectType").upper().replace(" ", "")
+    if kind == "QUEUE" and text_field(data, "queueType").upper() in _QUEUE_TYPES:
         yield _config_change(QUEUE, _required_config_field(data, "queueName"), change, data)
-    elif kind == "CHANNEL" and _is_cluster_receiver(text(data, "channelType")):
+    elif kind == "CHANNEL" and _is_cluster_receiver(text_field(data, "channelType")):
         yield _config_change(CHANNEL, _required_config_field(data, "channelName"), change, data)
     elif kind in ("QUEUEMGR", "QUEUEMANAGER"):
         yield _config_change(QMGR, "", change, data)
@@ -103,15 +103,15 @@ def _config_change(kind: str, name: str, change: str, data: Document) -> Documen
 
 def _config_columns(data: Document) -> Iterator[tuple[str, Any]]:
     """Yield the topology columns and values in a configuration event."""
-    if text(data, "clusterNamelist"):
-        raise RecordRefusedError(
+    if text_field(data, "clusterNamelist"):
+        raise RecordError(
             "the MQ configuration event refers to a cluster namelist but does not list its "
             "clusters. Read the object's current definition with `clwl ingest` instead"
         )
     for field, (column, allowed) in _WORDS.items():
-        word = text(data, field).upper()
+        word = text_field(data, field).upper()
         if word and word not in allowed:
-            raise RecordRefusedError(
+            raise RecordError(
                 f"the MQ configuration event's {field} {word!r} is not one of {', '.join(allowed)}"
             )
         if word:
@@ -126,7 +126,7 @@ def _config_columns(data: Document) -> Iterator[tuple[str, Any]]:
 
 def _check_range(field: str, value: int, low: int, high: int) -> int:
     if isinstance(value, bool) or not low <= value <= high:
-        raise RecordRefusedError(
+        raise RecordError(
             f"the MQ configuration event has an invalid value: {field} must be from {low} to "
             f"{high}, not {value}"
         )
@@ -134,11 +134,9 @@ def _check_range(field: str, value: int, low: int, high: int) -> int:
 
 
 def _required_config_field(data: Document, field: str) -> str:
-    name = text(data, field)
+    name = text_field(data, field)
     if not name:
-        raise RecordRefusedError(
-            f"the MQ configuration event has no {field} field, which is required"
-        )
+        raise RecordError(f"the MQ configuration event has no {field} field, which is required")
     return name
 
 
@@ -171,7 +169,7 @@ _STATUSES: Final[Mapping[str, str]] = {
 }
 """ReasonQualifier -> the status that the channel has then."""
 
-Rows = Iterator[Record | RecordRefusedError]
+Rows = Iterator[Record | RecordError]
 """Rows, with an error in place of each unusable entry."""
 
 
@@ -202,9 +200,11 @@ def _qmgr_event(document: Document, data: Document) -> Iterator[Record]:
         "observed_routes",
         {
             "qmgr": _event_qmgr(document, data),
-            "object_type": "TOPIC" if text(data, "topicString") else "QUEUE",
-            "object_name": text(data, "queueName", "objectName", "topicString"),
-            "object_qmgr": text(data, "objectQueueMgrName", "objectQMgrName", "objectQmgrName"),
+            "object_type": "TOPIC" if text_field(data, "topicString") else "QUEUE",
+            "object_name": text_field(data, "queueName", "objectName", "topicString"),
+            "object_qmgr": text_field(
+                data, "objectQueueMgrName", "objectQMgrName", "objectQmgrName"
+            ),
             "put_time": _event_time(document),
             "reason": reason,
         },
@@ -213,7 +213,7 @@ def _qmgr_event(document: Document, data: Document) -> Iterator[Record]:
 
 def _channel_event(document: Document, data: Document) -> Iterator[Record]:
     """Yield a row of `status_events` if a channel event changes the channel's status."""
-    reason, qualifier = _event_reason(document), text(data, "reasonQualifier")
+    reason, qualifier = _event_reason(document), text_field(data, "reasonQualifier")
     if reason in _STARTED:
         status = _STARTED[reason]
     elif reason in _STOPPED:
@@ -221,7 +221,7 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
     elif reason in _NO_STATUS:
         return
     else:
-        raise RecordRefusedError(
+        raise RecordError(
             f"the MQ channel event has the unknown reason code {reason}, so clwl cannot determine "
             "the channel's new status"
         )
@@ -231,10 +231,10 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
             "qmgr": _event_qmgr(document, data),
             "channel": _required_field(data, "channelName"),
             "at": _event_time(document),
-            "chltype": text(data, "channelType").upper() or None,
-            "remote_qmgr": text(data, "remoteQueueMgrName") or None,
+            "chltype": text_field(data, "channelType").upper() or None,
+            "remote_qmgr": text_field(data, "remoteQueueMgrName") or None,
             "status": status,
-            "reason": qualifier or text(document.get("eventReason", {}), "name") or None,
+            "reason": qualifier or text_field(document.get("eventReason", {}), "name") or None,
         },
     )
 
@@ -242,7 +242,7 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
 def _channel_statistics(document: Document, data: Document) -> Rows:
     """Return a row of `observed_counts` for each CLUSSDR in a statistics message."""
     channels = _groups(data, "chlStatisticsData")
-    senders = [x for x in channels if text(x, "channelType").upper() == "CLUSSDR"]
+    senders = [x for x in channels if text_field(x, "channelType").upper() == "CLUSSDR"]
     return _count_records(document, data, senders, _channel_count)
 
 
@@ -257,7 +257,7 @@ def _queue_accounting(document: Document, data: Document) -> Rows:
     """Return a row of `observed_counts` for each queue that one connection put to."""
     queues = _groups(data, "queueAccountingData", "qAccountingData")
     counts = _count_records(document, data, queues, _queue_count, ACCOUNTING)
-    return (x for x in counts if isinstance(x, RecordRefusedError) or x.values["messages"])
+    return (x for x in counts if isinstance(x, RecordError) or x.values["messages"])
 
 
 def _count_records(
@@ -272,9 +272,9 @@ def _count_records(
         interval = _statistics_interval(document, data)
         try:
             yield Record("observed_counts", interval | read(one), kind)
-        except RecordRefusedError as error:
-            name = text(one, "channelName", "queueName", "qName")
-            yield RecordRefusedError(f"{name}: {error}") if name else error
+        except RecordError as error:
+            name = text_field(one, "channelName", "queueName", "qName")
+            yield RecordError(f"{name}: {error}") if name else error
 
 
 def _channel_count(one: Document) -> Document:
@@ -282,8 +282,8 @@ def _channel_count(one: Document) -> Document:
     return {
         "object_type": "CHANNEL",
         "object_name": _required_field(one, "channelName"),
-        "remote_qmgr": text(one, "remoteQueueMgrName"),
-        "messages": count(one.get("msgs")),
+        "remote_qmgr": text_field(one, "remoteQueueMgrName"),
+        "messages": parse_count(one.get("msgs")),
     }
 
 
@@ -293,14 +293,14 @@ def _queue_count(one: Document) -> Document:
         "object_type": "QUEUE",
         "object_name": _required_field(one, "queueName", "qName"),
         "remote_qmgr": "",
-        "messages": count(one.get("puts")) + count(one.get("put1s")),
+        "messages": parse_count(one.get("puts")) + parse_count(one.get("put1s")),
     }
 
 
 def _config_event(document: Document, data: Document) -> Iterator[Record]:
     """Yield the row of `config_events` for a configuration event."""
-    for change in configured(_event_reason(document), document, data):
-        qmgr_field = {"queueMgrName": text(data, "queueMgrName", "eventQueueMgr")}
+    for change in parse_config_change(_event_reason(document), document, data):
+        qmgr_field = {"queueMgrName": text_field(data, "queueMgrName", "eventQueueMgr")}
         values = {
             **change,
             "qmgr": _event_qmgr(document, qmgr_field),
@@ -327,9 +327,9 @@ def _groups(data: Document, *names: str) -> list[Document]:
 
 def _required_field(document: Document, *names: str) -> str:
     """Return the first of the named fields that has text. Reject a record without one."""
-    field = text(document, *names)
+    field = text_field(document, *names)
     if not field:
-        raise RecordRefusedError(
+        raise RecordError(
             f"the MQ event or statistics record has no {names[0]} field, which is required"
         )
     return field
@@ -338,11 +338,11 @@ def _required_field(document: Document, *names: str) -> str:
 def _event_qmgr(document: Document, data: Document) -> str:
     """Return the queue manager in an event's data or source. Reject an event without one."""
     source = document.get("eventSource")
-    name = text(data, "queueMgrName") or text(
+    name = text_field(data, "queueMgrName") or text_field(
         source if isinstance(source, dict) else {}, "queueMgr"
     )
     if not name:
-        raise RecordRefusedError(
+        raise RecordError(
             "the MQ event or statistics record does not name its queue manager: it has no "
             "queueMgrName field"
         )
@@ -362,7 +362,7 @@ def _event_time(document: Document) -> datetime:
     try:
         return datetime.fromtimestamp(int(str(epoch)), UTC)
     except (ValueError, OverflowError, OSError) as error:
-        raise RecordRefusedError(
+        raise RecordError(
             "the MQ event has no usable timestamp: its field eventCreation.epoch is missing or "
             "invalid"
         ) from error
@@ -371,20 +371,20 @@ def _event_time(document: Document) -> datetime:
 def _statistics_interval(document: Document, data: Document) -> Document:
     """Return the queue manager and the counted interval, in its local time."""
     near = None
-    with suppress(RecordRefusedError):
+    with suppress(RecordError):
         near = _event_time(document)
     return {
         "qmgr": _event_qmgr(document, data),
         "from_time": _read_local_time(data, "startDate", "startTime"),
-        "to_time": LocalMoment(_read_local_time(data, "endDate", "endTime").when, near),
+        "to_time": LocalTime(_read_local_time(data, "endDate", "endTime").when, near),
     }
 
 
-def _read_local_time(data: Document, date: str, time: str) -> LocalMoment:
+def _read_local_time(data: Document, date: str, time: str) -> LocalTime:
     try:
-        return local_moment(text(data, date), text(data, time))
-    except RecordRefusedError as error:
-        raise RecordRefusedError(f"{date} and {time}: {error}") from error
+        return parse_local_time(text_field(data, date), text_field(data, time))
+    except RecordError as error:
+        raise RecordError(f"{date} and {time}: {error}") from error
 
 
 SIGN: Final = re.compile(r"^MonitoringType: ", re.MULTILINE)
@@ -426,7 +426,7 @@ def monitoring_items(text: str) -> Items:
     """Yield the rows in amqsmon's output, and the records that are skipped or invalid."""
     for line, kind, data in _parse_amqsmon(text):
         if kind not in _TYPES:
-            yield line, UnusablePiece(f"MonitoringType: {kind}", "unknown MonitoringType")
+            yield line, InvalidRecord(f"MonitoringType: {kind}", "unknown MonitoringType")
             continue
         document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
         yielded = 0
@@ -435,13 +435,13 @@ def monitoring_items(text: str) -> Items:
                 yielded += 1
                 yield (
                     line,
-                    UnusablePiece(kind, str(one)) if isinstance(one, RecordRefusedError) else one,
+                    InvalidRecord(kind, str(one)) if isinstance(one, RecordError) else one,
                 )
-        except RecordRefusedError as error:
+        except RecordError as error:
             yielded += 1
-            yield line, UnusablePiece(kind, str(error))
+            yield line, InvalidRecord(kind, str(error))
         if not yielded:
-            yield line, NeedlessRecord(kind)
+            yield line, SkippedRecord(kind)
 
 
 def is_truncated_record(record: str) -> bool:

@@ -14,15 +14,15 @@ from typing import Final
 
 from clwl_spark.mq.traffic.records import (
     Document,
+    InvalidRecord,
     Items,
     Moment,
-    NeedlessRecord,
     Record,
-    RecordRefusedError,
-    UnusablePiece,
+    RecordError,
+    SkippedRecord,
     json_objects,
-    local_moment,
-    text,
+    parse_local_time,
+    text_field,
 )
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 
@@ -64,7 +64,7 @@ def is_probe(document: Document) -> bool:
 def probe_records(document: Document) -> Iterator[Record]:
     """Yield a row for each put in dspmqrtj's output. Raise `RecordError` if there is none."""
     summary: Document = document["summary"]
-    parameters = dict(_PARAMETER.findall(text(summary, "parameters")))
+    parameters = dict(_PARAMETER.findall(text_field(summary, "parameters")))
     operations = [
         _parse_json_operation(one)
         for activity in json_objects(document.get("activities"))
@@ -74,7 +74,7 @@ def probe_records(document: Document) -> Iterator[Record]:
         operations.insert(0, _requested_put(parameters, summary, document.get("error")))
     rows = list(_route_records(operations))
     if not rows:
-        raise RecordRefusedError(
+        raise RecordError(
             "the dspmqrte output has no put operation, so it does not show a route. Run dspmqrte "
             "again with -v outline identifiers"
         )
@@ -88,7 +88,7 @@ def probe_items(output: str) -> Items:
         if operation.kind in _PUT and not operation.qmgr:
             yield (
                 operation.line,
-                UnusablePiece(
+                InvalidRecord(
                     "OperationType: Put",
                     "the put in the dspmqrte output does not name its queue manager (no QMgrName), "
                     "so the start of the route is unknown",
@@ -102,7 +102,7 @@ def probe_items(output: str) -> Items:
             yielded += 1
             yield operation.line, item
     if not yielded:
-        yield 1, NeedlessRecord("dspmqrte output without a put")
+        yield 1, SkippedRecord("dspmqrte output without a put")
 
 
 def _route_records(operations: list[Operation]) -> Iterator[Record]:
@@ -179,18 +179,19 @@ def _parse_json_operation(one: Document) -> Operation:
     raw_details = one.get("details")
     details: Document = raw_details if isinstance(raw_details, dict) else {}
     milliseconds = one.get("epochMilliSec")
-    is_topic = text(details, "objectType") == "topic"
+    is_topic = text_field(details, "objectType") == "topic"
     return Operation(
-        kind=text(one, "operation").upper(),
-        qmgr=text(details, "localQueueManager", "queueManager"),
-        queue=text(details, "objectName", "queue"),
-        resolved=text(details, "resolvedQueue"),
-        remote_queue=text(details, "remoteQueue"),
-        remote_qmgr=text(details, "remoteQueueManager"),
-        channel=text(details, "channelName"),
+        kind=text_field(one, "operation").upper(),
+        qmgr=text_field(details, "localQueueManager", "queueManager"),
+        queue=text_field(details, "objectName", "queue"),
+        resolved=text_field(details, "resolvedQueue"),
+        remote_queue=text_field(details, "remoteQueue"),
+        remote_qmgr=text_field(details, "remoteQueueManager"),
+        channel=text_field(details, "channelName"),
         feedback=str(details.get("feedback", "")),
         at=_parse_epoch_millis(milliseconds) if milliseconds else None,
-        topic=text(details, "topicString") or (text(details, "objectName") if is_topic else ""),
+        topic=text_field(details, "topicString")
+        or (text_field(details, "objectName") if is_topic else ""),
     )
 
 
@@ -198,7 +199,7 @@ def _requested_put(parameters: dict[str, str], summary: Document, error: object)
     """Reconstruct the put from dspmqrtj's parameters, when no operation shows it."""
     failed = error if isinstance(error, dict) else {}
     hops = summary.get("channelCount", 0)
-    final = text(summary, "finalQueueManager")
+    final = text_field(summary, "finalQueueManager")
     return Operation(
         kind="PUT" if final or failed else "",
         qmgr=parameters.get("m", ""),
@@ -212,7 +213,7 @@ def _parse_epoch_millis(milliseconds: object) -> datetime:
     try:
         return datetime.fromtimestamp(int(str(milliseconds)) / 1_000, UTC)
     except (ValueError, OverflowError, OSError) as error:
-        raise RecordRefusedError(
+        raise RecordError(
             f"the dspmqrte output's epochMilliSec {milliseconds!r} is not a valid timestamp: it "
             "must be milliseconds since 1970"
         ) from error
@@ -265,8 +266,8 @@ def _build_operation(fields: dict[str, str], line: int) -> Operation:
 
 def _local_time_or_none(date: str, time: str) -> Moment | None:
     try:
-        return local_moment(date, time)
-    except RecordRefusedError:
+        return parse_local_time(date, time)
+    except RecordError:
         return None
 
 

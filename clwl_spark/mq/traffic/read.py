@@ -11,19 +11,19 @@ from collections.abc import Callable, Iterator
 from mmap import mmap
 from typing import Final, NamedTuple
 
-from clwl_spark.mq.read.records import SHOWN_TEXT, BrokenPiece
-from clwl_spark.mq.read.rest import DOCUMENT_START, LineNumbers, Piece
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT, UnreadableText
+from clwl_spark.mq.read.rest import DOCUMENT_START, JsonItem, LineNumbers
 from clwl_spark.mq.traffic import activity, counters, events, probes, smf
-from clwl_spark.mq.traffic.activity import Operations, is_trace, take_operations
+from clwl_spark.mq.traffic.activity import Operations, add_operations, is_trace
 from clwl_spark.mq.traffic.events import event_records, is_event
 from clwl_spark.mq.traffic.records import (
     Document,
+    InvalidRecord,
     Items,
     Record,
-    RecordRefusedError,
-    UnusablePiece,
+    RecordError,
 )
-from clwl_spark.mq.traffic.spans import is_of_spans, span_records
+from clwl_spark.mq.traffic.spans import is_otlp_spans, span_records
 from clwl_spark.text.encoding import decode
 from clwl_spark.text.limits import TOO_DEEP
 from clwl_spark.text.parsers import JsonDecoder
@@ -39,7 +39,7 @@ _STRINGS: Final = re.compile(r'"(?:[^"\\]|\\.)*(?:"|\\?\Z)', re.DOTALL)
 _DECODER: Final = JsonDecoder(strict=False)
 
 
-def documents_of(text: str) -> Iterator[Piece]:
+def split_json_documents(text: str) -> Iterator[JsonItem]:
     """Yield the JSON documents in a text. A broken one gives an `UnreadableText`."""
     starts = STARTS if '"activityTrace"' in text else DOCUMENT_START
     at = _skip_separators(text, 0)
@@ -47,17 +47,17 @@ def documents_of(text: str) -> Iterator[Piece]:
         try:
             item, end = _DECODER.raw_decode(text, at)
         except ValueError as error:
-            near = text[at : at + SHOWN_TEXT].split("\n", 1)[0]
+            near = text[at : at + MAX_REJECT_TEXT].split("\n", 1)[0]
             why = (
                 TOO_DEEP
                 if TOO_DEEP in str(error)
                 else "invalid or truncated JSON, on this line or a later one"
             )
-            yield Piece(at, "", BrokenPiece(0, near, why))
+            yield JsonItem(at, "", UnreadableText(0, near, why))
             following = starts.search(text, at + 1)
             at = following.start() if following else len(text)
             continue
-        yield Piece(at, "", item)
+        yield JsonItem(at, "", item)
         at = _skip_separators(text, end)
 
 
@@ -89,7 +89,7 @@ Bytes = bytes | mmap
 """Bytes, or a file that is mapped into memory."""
 
 
-def beginnings(data: Bytes) -> re.Pattern[bytes] | None:
+def record_start_pattern(data: Bytes) -> re.Pattern[bytes] | None:
     """Return the pattern that starts each record of a file; None if it cannot be split."""
     head = data[:_HEAD_BYTES]
     for pattern in (activity.STARTS_BYTES, STARTS_BYTES):
@@ -98,12 +98,12 @@ def beginnings(data: Bytes) -> re.Pattern[bytes] | None:
     return _LINES if head.lstrip()[:1] in (b"{", b"[") else None
 
 
-def whole_size(data: Bytes) -> int:
+def complete_records_size(data: Bytes) -> int:
     """Return the size of a file without its last record, if that is still being written.
 
     A last record that is broken, and not only incomplete, is included.
     """
-    pattern = beginnings(data)
+    pattern = record_start_pattern(data)
     at = _last_match_offset(pattern, data) if pattern else None
     if at is None:
         return _complete_lines_size(data)
@@ -169,12 +169,12 @@ _TEXT_READERS: Final[tuple[tuple[re.Pattern[str], Callable[[str], Items]], ...]]
     (events.SIGN, events.monitoring_items),
     (counters.SIGN, counters.metric_items),
     (probes.SIGN, probes.probe_items),
-    (counters.SIGN__from_statuses, counters.status_items),
+    (counters.CHSTATUS_SIGN, counters.status_items),
 )
 """The pattern that identifies each MQ tool's text, and its reader."""
 
 
-class Refusal(NamedTuple):
+class RejectedRecord(NamedTuple):
     """A record that cannot be used, with its line and the reason."""
 
     line: int
@@ -192,30 +192,30 @@ class TextRecords(NamedTuple):
     """
 
     records: list[tuple[int, Record]]
-    refused: list[Refusal]
+    refused: list[RejectedRecord]
     needless: Counter[str]
     operations: Operations
 
 
-def is_recorded(data: bytes) -> bool:
+def has_mq_records(data: bytes) -> bool:
     """Return whether a file starts like MQ's trace, events, statistics, metrics or probes."""
     head = decode(data[:_HEAD_BYTES])
     signs = (_JSON, activity.STARTS)
     return any(x.search(head) for x in signs) or _find_text_reader(head) is not None
 
 
-def text_of(data: bytes, start: int = 0) -> str:
+def decode_records(data: bytes, start: int = 0) -> str:
     """Decode a file from a byte offset, preceded by the earlier header lines that it needs."""
     rest = decode(data[start:])
     head = decode(data[:_HEAD_BYTES])
     if start and (names := smf.SIGN.search(head)):
         return names[1] + "\n" + rest
     if start and counters.SIGN.search(head):
-        return counters.in_force(decode(data[:start])) + rest
+        return counters.metric_preamble(decode(data[:start])) + rest
     return rest
 
 
-def records_of(text: str, first_line: int = 1, of_file: str = "") -> TextRecords:
+def parse_mq_records(text: str, first_line: int = 1, of_file: str = "") -> TextRecords:
     """Parse the output of an MQ tool, or JSON documents, whose first line is `first_line`.
 
     If `text` is only part of a file, the file's start in `of_file` identifies the tool.
@@ -224,10 +224,10 @@ def records_of(text: str, first_line: int = 1, of_file: str = "") -> TextRecords
         if _JSON.search(head):
             break
         if activity.STARTS.search(head):
-            return _collect_documents(activity.records_of_amqsact(text), text, first_line)
+            return _collect_documents(activity.parse_amqsact(text), text, first_line)
         if (reader := _find_text_reader(head)) is not None:
             return _collect_items(reader(text), first_line)
-    return _collect_documents(documents_of(text), text, first_line)
+    return _collect_documents(split_json_documents(text), text, first_line)
 
 
 def _find_text_reader(head: str) -> Callable[[str], Items] | None:
@@ -242,33 +242,33 @@ def _collect_items(items: Items, first_line: int) -> TextRecords:
         line = first_line - 1 + offset
         if isinstance(item, Record):
             recorded.records.append((line, item))
-        elif isinstance(item, UnusablePiece):
-            recorded.refused.append(Refusal(line, item.text[:SHOWN_TEXT], item.reason))
+        elif isinstance(item, InvalidRecord):
+            recorded.refused.append(RejectedRecord(line, item.text[:MAX_REJECT_TEXT], item.reason))
         else:
             recorded.needless[item.kind] += 1
     return recorded
 
 
-def _collect_documents(documents: Iterator[Piece], text: str, first_line: int) -> TextRecords:
+def _collect_documents(documents: Iterator[JsonItem], text: str, first_line: int) -> TextRecords:
     """Parse JSON documents into records, rejects and counts of skipped records."""
     recorded = TextRecords([], [], Counter(), Operations())
     lines = LineNumbers(text)
     for document in documents:
         line = first_line - 1 + lines.at(document.offset)
         item = document.item
-        if isinstance(item, BrokenPiece):
-            recorded.refused.append(Refusal(line, item.text, item.reason))
+        if isinstance(item, UnreadableText):
+            recorded.refused.append(RejectedRecord(line, item.text, item.reason))
         elif isinstance(item, dict):
             _add_document(item, line, recorded)
         else:
             recorded.refused.append(
-                Refusal(
+                RejectedRecord(
                     line,
-                    str(item)[:SHOWN_TEXT],
+                    str(item)[:MAX_REJECT_TEXT],
                     "this JSON value is not an MQ record: expected an object, as from amqsevt",
                 )
             )
-    recorded.refused.extend(Refusal(*x) for x in recorded.operations.refused)
+    recorded.refused.extend(RejectedRecord(*x) for x in recorded.operations.refused)
     return recorded
 
 
@@ -277,33 +277,35 @@ def _add_document(document: Document, line: int, recorded: TextRecords) -> None:
     count = len(recorded.records) + len(recorded.refused)
     try:
         if is_event(document) and is_trace(document):
-            take_operations(document, line, recorded.operations)
+            add_operations(document, line, recorded.operations)
             return
         for one in _document_records(document):
-            if isinstance(one, RecordRefusedError):
-                recorded.refused.append(Refusal(line, _describe_document(document), str(one)))
+            if isinstance(one, RecordError):
+                recorded.refused.append(
+                    RejectedRecord(line, _describe_document(document), str(one))
+                )
             else:
                 recorded.records.append((line, one))
-    except RecordRefusedError as error:
-        recorded.refused.append(Refusal(line, _describe_document(document), str(error)))
+    except RecordError as error:
+        recorded.refused.append(RejectedRecord(line, _describe_document(document), str(error)))
     if count == len(recorded.records) + len(recorded.refused):
         recorded.needless[_describe_document(document)] += 1
 
 
-def _document_records(document: Document) -> Iterator[Record | RecordRefusedError]:
+def _document_records(document: Document) -> Iterator[Record | RecordError]:
     """Yield a JSON document's rows, using the parser for its format."""
     if is_event(document):
         yield from event_records(document)
-    elif is_of_spans(document):
+    elif is_otlp_spans(document):
         yield from span_records(document)
-    elif counters.is_of_metrics(document):
+    elif counters.is_otlp_metrics(document):
         yield from counters.metric_records(document)
     elif probes.is_probe(document):
         yield from probes.probe_records(document)
     elif smf.is_smf(document):
         yield from smf.smf_records(document)
     else:
-        raise RecordRefusedError(
+        raise RecordError(
             "unknown type of MQ record: clwl load reads activity traces, events, statistics, "
             "dspmqrte output, and OpenTelemetry spans and metrics"
         )
@@ -317,6 +319,6 @@ def _describe_document(document: Document) -> str:
     description = ", ".join(str(x) for x in names if x and x != "None")
     if smf.is_smf(document):
         description = f"SMF {document['recordType']} {document['structure']}"
-    if counters.is_of_metrics(document):
+    if counters.is_otlp_metrics(document):
         description = "metrics without a message count"
-    return description or ("spans without a put" if is_of_spans(document) else "a JSON document")
+    return description or ("spans without a put" if is_otlp_spans(document) else "a JSON document")

@@ -10,12 +10,12 @@ from typing import Any, Final
 from clwl_spark.errors import InputError
 
 Document = dict[str, Any]
-MOST: Final = 2**63 - 1
+MAX_COUNT: Final = 2**63 - 1
 ACCOUNTING: Final = "accounting"
 """The kind of a record that counts only one connection or task."""
 
 
-class RecordRefusedError(InputError):
+class RecordError(InputError):
     """A record cannot be used."""
 
 
@@ -29,7 +29,7 @@ class Record:
 
 
 @dataclass(frozen=True, slots=True)
-class UnusablePiece:
+class InvalidRecord:
     """A record that cannot be used: its text, and the reason."""
 
     text: str
@@ -37,19 +37,19 @@ class UnusablePiece:
 
 
 @dataclass(frozen=True, slots=True)
-class NeedlessRecord:
+class SkippedRecord:
     """A valid record that gives no row, with a description of its kind."""
 
     kind: str
 
 
-Item = Record | UnusablePiece | NeedlessRecord
+Item = Record | InvalidRecord | SkippedRecord
 Items = Iterator[tuple[int, Item]]
 """A file's items, each with its line."""
 
 
 @dataclass(frozen=True, slots=True)
-class LocalMoment:
+class LocalTime:
     """A time that MQ wrote without a zone, in that of the queue manager's machine.
 
     `near` is a nearby time with a zone. It resolves the hour that repeats when the clocks go back.
@@ -59,7 +59,7 @@ class LocalMoment:
     near: datetime | None = None
 
 
-def text(document: Document, *names: str) -> str:
+def text_field(document: Document, *names: str) -> str:
     """Return the first of the named fields that has text, without trailing blanks; or ''."""
     for name in names:
         value = document.get(name)
@@ -82,32 +82,32 @@ def is_writable(value: str) -> bool:
     return True
 
 
-def count(value: object) -> int:
+def parse_count(value: object) -> int:
     """Parse a count: a number, a text, or a list by persistence. Reject an invalid one."""
     if isinstance(value, list):
-        return sum(map(count, value))
+        return sum(map(parse_count, value))
     try:
         number = int(str(value if value is not None else 0))
     except ValueError as error:
-        raise RecordRefusedError(f"{value!r} is not a valid count of messages") from error
+        raise RecordError(f"{value!r} is not a valid count of messages") from error
     if number < 0:
-        raise RecordRefusedError(f"{number} is not a valid count of messages: it must be 0 or more")
-    if number > MOST:
-        raise RecordRefusedError(
+        raise RecordError(f"{number} is not a valid count of messages: it must be 0 or more")
+    if number > MAX_COUNT:
+        raise RecordError(
             f"the message count {number} is too large for a 64-bit integer, so the record is "
             "probably damaged"
         )
     return number
 
 
-def local_moment(date: str, time: str) -> LocalMoment:
+def parse_local_time(date: str, time: str) -> LocalTime:
     """Parse a date and a time in any form that MQ's tools write. Reject invalid ones."""
     clock = time.strip() if ":" in time else time.strip().replace(".", ":", 2)
     iso = f"{date.strip().replace('/', '-')}T{clock.replace(',', '.')}"
     try:
-        return LocalMoment(datetime.fromisoformat(iso).replace(tzinfo=None))
+        return LocalTime(datetime.fromisoformat(iso).replace(tzinfo=None))
     except ValueError as error:
-        raise RecordRefusedError(
+        raise RecordError(
             f"{date} {time} is not a valid timestamp; expected one like 2026-09-14 08.00.00"
         ) from error
 
@@ -118,7 +118,7 @@ _HEADING: Final = re.compile(
     re.MULTILINE,
 )
 
-Moment = datetime | LocalMoment
+Moment = datetime | LocalTime
 
 
 class Headings:
@@ -132,7 +132,7 @@ class Headings:
         self._moments: list[Moment] = []
         line = at = 0
         for match in _HEADING.finditer(text):
-            time = moment_of(match[1])
+            time = parse_heading_time(match[1])
             if time is None:
                 continue
             line += text.count("\n", at, match.start(1))
@@ -146,10 +146,10 @@ class Headings:
         return self._moments[at - 1] if at else None
 
 
-def moment_of(iso: str) -> Moment | None:
+def parse_heading_time(iso: str) -> Moment | None:
     """Parse an ISO timestamp, as a local time if it has no zone; None if it is invalid."""
     try:
         parsed = datetime.fromisoformat(iso.replace(",", "."))
     except ValueError:
         return None
-    return parsed if parsed.tzinfo else LocalMoment(parsed)
+    return parsed if parsed.tzinfo else LocalTime(parsed)

@@ -12,19 +12,19 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from clwl_spark.mq.read.records import SHOWN_TEXT
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.records import (
     ACCOUNTING,
     Document,
+    InvalidRecord,
     Item,
     Items,
-    LocalMoment,
-    NeedlessRecord,
+    LocalTime,
     Record,
-    RecordRefusedError,
-    UnusablePiece,
-    count,
-    local_moment,
+    RecordError,
+    SkippedRecord,
+    parse_count,
+    parse_local_time,
 )
 
 SIGN: Final = re.compile(r'\A(?:[ \t\r]*\n)*("?Date"?,"?Time"?,"?LPAR"?,"?QMgr"?,.*)')
@@ -65,7 +65,7 @@ def smf_items(text: str) -> Items:
         except StopIteration:
             return
         except csv.Error as error:
-            yield begins, UnusablePiece("", f"invalid CSV line ({error})")
+            yield begins, InvalidRecord("", f"invalid CSV line ({error})")
             begins = lines.line_num + 1
             continue
         line, begins = begins, lines.line_num + 1
@@ -73,7 +73,7 @@ def smf_items(text: str) -> Items:
             continue
         if len(row) != len(names):
             why = f"the row has {len(row)} fields, but the header has {len(names)}"
-            yield line, UnusablePiece(",".join(row)[:SHOWN_TEXT], why)
+            yield line, InvalidRecord(",".join(row)[:MAX_REJECT_TEXT], why)
         else:
             cells = dict(zip(names, map(_cell_text, row), strict=True))
             yield line, _parse_or_reject(cells, structure)
@@ -87,42 +87,42 @@ def _parse_or_reject(cells: Cells, structure: str) -> Item:
     """Convert an SMF structure to a count, or say why it is skipped or invalid."""
     try:
         return _parse_structure(cells, structure)
-    except RecordRefusedError as error:
+    except RecordError as error:
         name = cells.get("openname") or cells.get("chlname", "")
-        return UnusablePiece(f"{structure} {name}", str(error))
+        return InvalidRecord(f"{structure} {name}", str(error))
 
 
-def _parse_structure(cells: Cells, structure: str) -> Record | NeedlessRecord:
+def _parse_structure(cells: Cells, structure: str) -> Record | SkippedRecord:
     """Convert a WQ or QCST structure to a count, and skip any other."""
     if structure == "WQ":
         return _queue_puts(cells)
     if structure == "QCST":
         return _channel_messages(cells)
-    return NeedlessRecord(f"SMF 116 {structure}")
+    return SkippedRecord(f"SMF 116 {structure}")
 
 
-def _queue_puts(cells: Cells) -> Record | NeedlessRecord:
+def _queue_puts(cells: Cells) -> Record | SkippedRecord:
     """Count a task's puts to a queue, from open to close."""
-    messages = count(cells.get("putcount")) + count(cells.get("put1count"))
+    messages = parse_count(cells.get("putcount")) + parse_count(cells.get("put1count"))
     if not messages:
-        return NeedlessRecord("SMF 116 WQ without a put")
+        return SkippedRecord("SMF 116 WQ without a put")
     begin, end = _read_interval(cells, ("open", "opendate", "opentime"), ("closedate", "closetime"))
     return _count_record(cells, "QUEUE", _required_cell(cells, "openname"), (begin, end), messages)
 
 
-def _channel_messages(cells: Cells) -> Record | NeedlessRecord:
+def _channel_messages(cells: Cells) -> Record | SkippedRecord:
     """Count the messages of a cluster-sender session, from start to stop."""
     if _field_key(cells.get("type", "")).upper() not in _CLUSTER_SENDERS:
-        return NeedlessRecord("SMF 116 QCST for a channel that is not a cluster sender")
+        return SkippedRecord("SMF 116 QCST for a channel that is not a cluster sender")
     begin, end = _read_interval(
         cells, ("start", "startdate", "starttime"), ("stopdate", "stoptime")
     )
-    messages = count(cells.get("msgallcount"))
+    messages = parse_count(cells.get("msgallcount"))
     return _count_record(cells, "CHANNEL", _required_cell(cells, "chlname"), (begin, end), messages)
 
 
 def _count_record(
-    cells: Cells, kind: str, name: str, interval: tuple[LocalMoment, LocalMoment], messages: int
+    cells: Cells, kind: str, name: str, interval: tuple[LocalTime, LocalTime], messages: int
 ) -> Record:
     """Build the row of `observed_counts` for a queue or a channel."""
     remote = cells.get("remoteqmgrorapp", "") if kind == "CHANNEL" else ""
@@ -143,19 +143,19 @@ def _count_record(
 
 def _read_interval(
     cells: Cells, begin: tuple[str, str, str], end: tuple[str, str]
-) -> tuple[LocalMoment, LocalMoment]:
+) -> tuple[LocalTime, LocalTime]:
     """Return a record's start and end times. Reject it if the end is missing or earlier."""
     if not cells.get(end[0]):
-        raise RecordRefusedError(
+        raise RecordError(
             "the SMF record has no end time, so the period it covers is unknown: both the "
             f"{begin[0]} time and the end time are required"
         )
     interval = (
-        local_moment(cells.get(begin[1], ""), cells.get(begin[2], "")),
-        local_moment(cells[end[0]], cells.get(end[1], "")),
+        parse_local_time(cells.get(begin[1], ""), cells.get(begin[2], "")),
+        parse_local_time(cells[end[0]], cells.get(end[1], "")),
     )
     if interval[1].when < interval[0].when:
-        raise RecordRefusedError(
+        raise RecordError(
             "the SMF record's end time is before its start time, so the period it covers is unknown"
         )
     return interval
@@ -163,7 +163,7 @@ def _read_interval(
 
 def _required_cell(cells: Cells, field: str) -> str:
     if not cells.get(field):
-        raise RecordRefusedError(f"the SMF record has no {field} field, which is required")
+        raise RecordError(f"the SMF record has no {field} field, which is required")
     return cells[field]
 
 

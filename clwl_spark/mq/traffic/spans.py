@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from clwl_spark.mq.traffic.records import Document, Record, RecordRefusedError, json_objects
+from clwl_spark.mq.traffic.records import Document, Record, RecordError, json_objects
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -19,31 +19,31 @@ _NO_PUT_TIME: Final = (
 _CODES: Final = {name: code for code, name in REASON_TEXTS.items()}
 
 
-def is_of_spans(document: Document) -> bool:
+def is_otlp_spans(document: Document) -> bool:
     """Return whether a JSON document is a batch of OpenTelemetry spans."""
     return isinstance(document.get("resourceSpans"), list)
 
 
-def span_records(document: Document) -> Iterator[Record | RecordRefusedError]:
+def span_records(document: Document) -> Iterator[Record | RecordError]:
     """Yield the message and the observed route of each put span, or its error."""
     for resource in json_objects(document["resourceSpans"]):
-        qmgr = attributes(resource.get("resource", {})).get("service.name")
+        qmgr = otlp_attributes(resource.get("resource", {})).get("service.name")
         for scope in json_objects(resource.get("scopeSpans", [])):
             for span in json_objects(scope.get("spans", [])):
                 try:
                     yield from _put_records(span, qmgr)
-                except RecordRefusedError as error:
+                except RecordError as error:
                     yield error
 
 
 def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
     """Yield a put span's observed route, preceded by its message if the put succeeded."""
-    fields = attributes(span)
+    fields = otlp_attributes(span)
     if _text_or_none(fields.get("messaging.operation.name")) not in _PUTS:
         return
     name = _text_or_none(fields.get("messaging.destination.name"))
     if not isinstance(qmgr, str) or not qmgr or not name:
-        raise RecordRefusedError(
+        raise RecordError(
             "the OpenTelemetry span of a put is missing service.name or "
             "messaging.destination.name, so its queue manager or queue is unknown"
         )
@@ -78,7 +78,7 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
     )
 
 
-def attributes(owner: object) -> dict[str, Any]:
+def otlp_attributes(owner: object) -> dict[str, Any]:
     """Return an OTLP object's attributes by key, unwrapped from their {type: value} form."""
     by_key: dict[str, Any] = {}
     for pair in json_objects(owner.get("attributes", []) if isinstance(owner, dict) else []):
@@ -107,14 +107,14 @@ def otlp_time(owner: Document, field: str, problem: str) -> datetime:
     try:
         return EPOCH + timedelta(microseconds=int(str(owner.get(field))) // 1_000)
     except (ValueError, OverflowError) as error:
-        raise RecordRefusedError(problem) from error
+        raise RecordError(problem) from error
 
 
 def _parse_message_id(value: object) -> bytes | None:
     try:
         return bytes.fromhex(value) if isinstance(value, str) else None
     except ValueError as error:
-        raise RecordRefusedError(
+        raise RecordError(
             f"{value!r} is not a valid message ID: an OpenTelemetry span must give it in "
             "hexadecimal"
         ) from error
@@ -128,4 +128,4 @@ def _parse_reason(value: object) -> int:
         return _CODES[value]
     if isinstance(value, int):
         return value
-    raise RecordRefusedError(f"the OpenTelemetry span has the unknown MQ reason code {value!r}")
+    raise RecordError(f"the OpenTelemetry span has the unknown MQ reason code {value!r}")

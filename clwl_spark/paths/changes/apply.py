@@ -21,25 +21,25 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError
 from clwl_spark.logs import ignore_progress
-from clwl_spark.mq.attributes import default_of
-from clwl_spark.mq.read.records import Reject, TextState
-from clwl_spark.mq.read.texts import FileReading, read_states
+from clwl_spark.mq.attributes import column_default
+from clwl_spark.mq.read.records import FileState, Reject
+from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.mq.vocabulary import ChannelType, QmType, QueueType
 from clwl_spark.paths.changes.mqsc import (
     ChangeTexts,
     Instance,
     NothingHitError,
     SnapshotOutline,
+    apply_status_changes,
+    build_change_texts,
     channel_command,
+    channel_commands_in,
     channel_ends,
-    channel_states,
-    is_known,
-    operated,
-    texts_of,
+    is_channel_in_snapshot,
 )
 from clwl_spark.paths.changes.parser import (
     Change,
-    ChannelState,
+    ChannelCommand,
     ConsumerChange,
     DefinitionChange,
     OtherCommand,
@@ -49,32 +49,32 @@ from clwl_spark.paths.changes.parser import (
 from clwl_spark.paths.changes.scope import ChangedRow, changed_rows
 from clwl_spark.paths.network import Network
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.comparison import CONTENT, STATE, effective_values
+from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, CONTENT, effective_values
 from clwl_spark.snapshots.default_view import SHOWS_IT
-from clwl_spark.snapshots.input_files import Sources, definitions_in, read_here
+from clwl_spark.snapshots.input_files import Sources, find_definition_sources, read_sources
 from clwl_spark.snapshots.qmgr_rows import (
-    TABLES_DISPLAYED,
+    TABLES_WITH_VIEWS,
     as_displayed,
-    filled,
+    fill_from_definition,
     is_displayed,
-    is_own,
-    key_of,
-    owner,
+    is_self_display,
+    row_key,
+    row_owner,
 )
-from clwl_spark.snapshots.qmgr_update import Neighbours, settle
+from clwl_spark.snapshots.qmgr_update import Neighbours, apply_qmgr_files
 from clwl_spark.snapshots.reading import read_snapshot
-from clwl_spark.snapshots.snapshot import Condition, Snapshot, among, every_row
+from clwl_spark.snapshots.snapshot import Condition, Snapshot, every_row, is_in
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import DEFAULTS, EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import CHANNEL_STATUS, DEFINITIONS, QUEUE_STATUS, TABLES
 from clwl_spark.tables import columns as c
 
-Tables = Mapping[str, DataFrame]
+SnapshotFrames = Mapping[str, DataFrame]
 
 
-def with_defaults_filled(tables: Tables) -> Tables:
+def with_defaults_filled(tables: SnapshotFrames) -> SnapshotFrames:
     """Replace the nulls that ingest would have filled with MQ's defaults, and return those tables.
 
     Only other programs write such rows, so the result is usually empty. Ingest completes a queue
@@ -83,12 +83,12 @@ def with_defaults_filled(tables: Tables) -> Tables:
 
     Grain: one row per row of the table.
     """
-    beside = {x: _displays_with_definitions(x, tables[x]) for x in TABLES_DISPLAYED}
+    beside = {x: _displays_with_definitions(x, tables[x]) for x in TABLES_WITH_VIEWS}
     probes = [
         rows.select(F.lit(x).alias(c.TABLE)).limit(1)
-        for x in TABLES_DISPLAYED
+        for x in TABLES_WITH_VIEWS
         for rows in (
-            beside[x].where(reduce(or_, map(_is_missing_from_display, DEFAULTS[x]))),
+            beside[x].where(reduce(or_, map(_is_missing_from_display, TOPOLOGY_DEFAULTS[x]))),
             _sourceless_definitions_with_views(x, tables[x]),
         )
     ]
@@ -102,22 +102,22 @@ def _displays_with_definitions(table: str, rows: DataFrame) -> DataFrame:
     Grain: one row per such DISPLAY row.
     """
     keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
-    attributes = (F.col(x).alias(_definition_column(x)) for x in DEFAULTS[table])
-    defined = rows.where(F.col(c.OBSERVER) == EVERYBODY).select(*keys, *attributes)
+    attributes = (F.col(x).alias(_definition_column(x)) for x in TOPOLOGY_DEFAULTS[table])
+    defined = rows.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER).select(*keys, *attributes)
     return rows.where(_is_own_display()).join(defined, keys, "left")
 
 
 def _sourceless_definitions_with_views(table: str, rows: DataFrame) -> DataFrame:
     """Return the definitions without a source file that have a null, and that a view shows too."""
     keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
-    views = rows.where((F.col(c.OBSERVER) != EVERYBODY) & ~_is_own_display()).select(*keys)
-    has_null = reduce(or_, (F.col(x).isNull() for x in DEFAULTS[table]))
+    views = rows.where((F.col(c.OBSERVER) != DEFAULT_OBSERVER) & ~_is_own_display()).select(*keys)
+    has_null = reduce(or_, (F.col(x).isNull() for x in TOPOLOGY_DEFAULTS[table]))
     return rows.where(_is_sourceless_definition() & has_null).join(views, keys, "left_semi")
 
 
 def _fill_defaults(table: str, rows: DataFrame, displays: DataFrame) -> DataFrame:
     """Return a table with MQ's defaults in the nulls that `with_defaults_filled` describes."""
-    defaults = {x: F.lit(default) for x, default in DEFAULTS[table].items()}
+    defaults = {x: F.lit(default) for x, default in TOPOLOGY_DEFAULTS[table].items()}
     in_displays = {
         x: F.when(_is_missing_from_display(x), y).otherwise(F.col(x)) for x, y in defaults.items()
     }
@@ -136,7 +136,7 @@ def _is_missing_from_display(column: str) -> Column:
 
 def _is_sourceless_definition() -> Column:
     """True for a definition that was not ingested from a file."""
-    return (F.col(c.OBSERVER) == EVERYBODY) & F.col(c.SOURCE).isNull()
+    return (F.col(c.OBSERVER) == DEFAULT_OBSERVER) & F.col(c.SOURCE).isNull()
 
 
 def _is_own_display() -> Column:
@@ -164,7 +164,7 @@ _Members = dict[tuple[str, str], bool]
 
 def tables_with_views(snapshot: Snapshot) -> list[str]:
     """Return the tables of cluster objects that have rows from a cluster cache."""
-    return [x for x in _ASKED_FOR if snapshot.names(x, c.OBSERVER) - {EVERYBODY}]
+    return [x for x in _ASKED_FOR if snapshot.names(x, c.OBSERVER) - {DEFAULT_OBSERVER}]
 
 
 def with_current_views(
@@ -195,19 +195,19 @@ def with_current_views(
         hosts |= owners
 
         def owned(col: Callable[[str], Any], owners: set[str] = owners) -> Any:  # noqa: ANN401
-            return among(col(c.QMGR), owners) & ~_is_view(col)
+            return is_in(col(c.QMGR), owners) & ~_is_view(col)
 
         for row in after.select(table, owned).to_pylist():
             was, now = pairs.get(_object_key(table, row), (row, row))
             if now:
                 rows.append(row | {x: now[x] for x in comparison.differing(was or now, now)})
         after = after.replacing(table, owned, rows) if owners else after
-    return passed_on(before, after, hosts) if hosts else after
+    return propagate_to_views(before, after, hosts) if hosts else after
 
 
 def _owner_definitions(snapshot: Snapshot, table: str) -> pa.Table:
     """Return the definitions that come from their owners, and not from a full repository."""
-    rows = snapshot.select(table, lambda col: col(c.OBSERVER) == EVERYBODY)
+    rows = snapshot.select(table, lambda col: col(c.OBSERVER) == DEFAULT_OBSERVER)
     return rows.filter(pc.invert(pc.ends_with(rows[c.SOURCE].fill_null(""), SHOWS_IT)))
 
 
@@ -219,7 +219,9 @@ def _has_all_objects(network: Network, table: str, qmgr: str) -> bool:
     return network.is_scripted(qmgr) or bool(network.captured(qmgr, subject))
 
 
-def passed_on(before: Snapshot, after: Snapshot, hosts: set[str] | None = None) -> Snapshot:
+def propagate_to_views(
+    before: Snapshot, after: Snapshot, hosts: set[str] | None = None
+) -> Snapshot:
     """Return `after` with changed objects, or those of `hosts`, updated in others' views."""
     tables = [x for x in _VIEWED if _observers(before, x) or (hosts and _observers(after, x))]
     if not tables:
@@ -233,12 +235,12 @@ def passed_on(before: Snapshot, after: Snapshot, hosts: set[str] | None = None) 
         owners = {*(hosts or (x.versions[0][c.QMGR] for x in changes))}
         # A new member learns the cluster's objects, and the cluster learns the member's.
         if joined and table in _ASKED_FOR:
-            owners |= after.names(table, c.QMGR, lambda col: among(col(c.CLUSTER), clusters))
+            owners |= after.names(table, c.QMGR, lambda col: is_in(col(c.CLUSTER), clusters))
         if not owners:
             continue
 
         def owned(col: Callable[[str], Any], owners: set[str] = owners) -> Any:  # noqa: ANN401
-            return among(col(c.QMGR), owners)
+            return is_in(col(c.QMGR), owners)
 
         rows = after.select(table, owned).to_pylist()
         old = _definitions_by_key(table, before.select(table, owned).to_pylist())
@@ -261,7 +263,7 @@ def _update_view_rows(
     ]
     for row in rows:
         key = _object_key(table, row)
-        if row[c.OBSERVER] in (EVERYBODY, row[c.QMGR]) or key not in old:
+        if row[c.OBSERVER] in (DEFAULT_OBSERVER, row[c.QMGR]) or key not in old:
             yield row
         elif key in new:
             changed = {x: new[key][x] for x in attributes if new[key][x] != old[key][x]}
@@ -292,7 +294,7 @@ def _new_view_rows(
         columns = (c.OBSERVER, asked_for)
         asked = set(
             before.distinct(
-                table, columns, lambda col: _is_view(col) & among(col(asked_for), names)
+                table, columns, lambda col: _is_view(col) & is_in(col(asked_for), names)
             )
         )
     for key, row in new.items():
@@ -307,7 +309,7 @@ def _new_view_rows(
 def _definitions_by_key(table: str, rows: list[Row]) -> dict[_Key, Row]:
     """Return objects as they are defined, or else as their owner displays them."""
     displayed = {_object_key(table, x): x for x in rows if x[c.OBSERVER] == x[c.QMGR]}
-    return displayed | {_object_key(table, x): x for x in rows if x[c.OBSERVER] == EVERYBODY}
+    return displayed | {_object_key(table, x): x for x in rows if x[c.OBSERVER] == DEFAULT_OBSERVER}
 
 
 def _cluster_members(snapshot: Snapshot) -> _Members:
@@ -328,7 +330,7 @@ def _observers(snapshot: Snapshot, table: str) -> set[str]:
 
 def _is_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
     """True for a row that one queue manager's cluster cache has about another's object."""
-    return (col(c.OBSERVER) != EVERYBODY) & (col(c.OBSERVER) != col(c.QMGR))
+    return (col(c.OBSERVER) != DEFAULT_OBSERVER) & (col(c.OBSERVER) != col(c.QMGR))
 
 
 def _object_key(table: str, row: Row) -> _Key:
@@ -344,7 +346,7 @@ _KIND_AND_NAME_COLUMN: Final = {
     "subscriptions": ("sub", c.SUB_NAME),
 }
 _STATUS: Final = CHANNEL_STATUS.name
-COMPARED: Final = (*STATE, QUEUE_STATUS.name)
+COMPARED_TABLES: Final = (*CONFIGURATION_TABLES, QUEUE_STATUS.name)
 """The tables in which a change must make a difference."""
 
 _OnRejects = Callable[[Sequence[Reject]], None]
@@ -367,17 +369,17 @@ class Sides:
         return self.changed.ended - self.original.ended
 
     @property
-    def before(self) -> Tables:
+    def before(self) -> SnapshotFrames:
         """The tables of `original`."""
-        return tables_of(self.original, self.original.snapshot_id)
+        return configuration_tables(self.original, self.original.snapshot_id)
 
     @property
-    def after(self) -> Tables:
+    def after(self) -> SnapshotFrames:
         """The tables of `changed`."""
-        return tables_of(self.changed, self.changed.snapshot_id)
+        return configuration_tables(self.changed, self.changed.snapshot_id)
 
 
-def changed_by_words(
+def apply_changes(
     lake: TableSource,
     snapshot_id: str,
     changes: Sequence[Change],
@@ -400,10 +402,12 @@ def changed_by_words(
     original = Snapshot.of(lake, snapshot_id)
 
     def parse(text: str, file: str, observer: str | None) -> FileReading:
-        return read_states(text, file, (qmgrs or {}).get(file, observer))
+        return parse_file(text, file, (qmgrs or {}).get(file, observer))
 
     readings = (
-        read_here(replace(definitions_in(scripts), parse=parse), ignore_progress) if scripts else []
+        read_sources(replace(find_definition_sources(scripts), parse=parse), ignore_progress)
+        if scripts
+        else []
     )
     changes = [_as_svrconn_command(original, x) or x for x in changes]
     sides = _apply_scripts_and_changes(original, readings, changes, _fail_on_rejects)
@@ -413,7 +417,7 @@ def changed_by_words(
 
 def _as_svrconn_command(snapshot: Snapshot, change: Change) -> OtherCommand | None:
     """Return the STOP or START of a SVRCONN, whose status no table holds, as a plain command."""
-    if isinstance(change, ChannelState):
+    if isinstance(change, ChannelCommand):
         rows = snapshot.lookup(DEFINITIONS, c.OBJECT, [change.channel])
         if any((x[c.QMGR], x[c.SUBTYPE]) == (change.on, "SVRCONN") for x in rows):
             return OtherCommand(change.words, channel_command(change), change.on)
@@ -435,20 +439,24 @@ def _apply_scripts_and_changes(
     on_rejects: _OnRejects,
 ) -> Sides:
     """Apply scripts, their channel commands and then changes, and return both snapshots."""
-    start, states = _snapshot_with_defaults(original), [*channel_states(scripts)]
+    start, states = _snapshot_with_defaults(original), [*channel_commands_in(scripts)]
     # Commands come after the scripts. Ingested together with them, they would contradict them.
     base = _ingest_readings(start, scripts, on_rejects) if scripts else start
     if not states and not changes:
-        return Sides(original, passed_on(start, base))
+        return Sides(original, propagate_to_views(start, base))
     outline = _outline_with_new_channels(base, [*states, *changes])
-    texts = texts_of([*(x for x in states if is_known(x, outline)), *changes], outline)
-    changed = operated(passed_on(start, _apply_change_texts(base, texts)), texts.operations)
+    texts = build_change_texts(
+        [*(x for x in states if is_channel_in_snapshot(x, outline)), *changes], outline
+    )
+    changed = apply_status_changes(
+        propagate_to_views(start, _apply_change_texts(base, texts)), texts.operations
+    )
     return Sides(
         original, _with_consumers(changed, texts.consumers).ending(texts.down), texts.commands
     )
 
 
-def changed_to(lake: TableSource, snapshot_id: str, other_id: str) -> Sides:
+def sides_from_snapshots(lake: TableSource, snapshot_id: str, other_id: str) -> Sides:
     """Return two stored snapshots as the before and after of a change.
 
     Raises:
@@ -464,18 +472,21 @@ def changed_to(lake: TableSource, snapshot_id: str, other_id: str) -> Sides:
     return _require_an_effect(Sides(original, with_current_views(original, other)))
 
 
-def tables_of(lake: TableSource, snapshot_id: str) -> Tables:
+def configuration_tables(lake: TableSource, snapshot_id: str) -> SnapshotFrames:
     """Return the tables that describe a snapshot's configuration."""
-    return {name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id]) for name in STATE}
+    return {
+        name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
+        for name in CONFIGURATION_TABLES
+    }
 
 
 def _snapshot_with_defaults(snapshot: Snapshot) -> Snapshot:
     """Fill in the nulls that applying a change would otherwise give other values."""
 
     def tables() -> dict[str, pa.Table]:
-        if all(snapshot.names(x, c.OBSERVER) <= {EVERYBODY} for x in TABLES_DISPLAYED):
+        if all(snapshot.names(x, c.OBSERVER) <= {DEFAULT_OBSERVER} for x in TABLES_WITH_VIEWS):
             return {}
-        frames = with_defaults_filled({x: snapshot.read_or_empty(x) for x in TABLES_DISPLAYED})
+        frames = with_defaults_filled({x: snapshot.read_or_empty(x) for x in TABLES_WITH_VIEWS})
         return {name: to_arrow(frame) for name, frame in frames.items()}
 
     for name, rows in snapshot.memo.get("defaults", tables).items():
@@ -489,7 +500,7 @@ def _ingest_readings(
     """Apply parsed files to a snapshot, with all the steps of `clwl ingest --base`."""
     qmgrs = {name for x in readings for name in x.qmgrs}
     # What a full repository displays can change the definitions of other queue managers.
-    scope = {x: every_row if x in TABLES_DISPLAYED else _owned_by(x, qmgrs) for x in CONTENT}
+    scope = {x: every_row if x in TABLES_WITH_VIEWS else _owned_by(x, qmgrs) for x in CONTENT}
     base = {table: snapshot.select(table, rows) for table, rows in scope.items()}
     content = read_snapshot(readings, snapshot.snapshot_id, base)
     on_rejects(content.rejects)
@@ -508,28 +519,30 @@ def _apply_change_texts(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
     # Stopping a channel has a text for every sender; these need only that channel's status.
     scope = {x: _owned_by(x, texts.defining) for x in CONTENT if texts.defining}
     scope[_STATUS] = lambda col: (
-        among(col(c.QMGR), texts.defining)
-        | among(col(c.QMGR), states) & among(col(c.CHANNEL), texts.channels)
+        is_in(col(c.QMGR), texts.defining)
+        | is_in(col(c.QMGR), states) & is_in(col(c.CHANNEL), texts.channels)
     )
     earlier: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
     before: dict[str, dict[Any, Row]] = defaultdict(dict)
     for table, condition in scope.items():
         for row in snapshot.select(table, condition).drop_columns(c.SNAPSHOT_ID).to_pylist():
-            earlier[owner(row)][table].append(row)
-            before[table][key_of(table, row)] = as_displayed(table, row) if is_own(row) else row
+            earlier[row_owner(row)][table].append(row)
+            before[table][row_key(table, row)] = (
+                as_displayed(table, row) if is_self_display(row) else row
+            )
     after: dict[str, dict[Any, Row]] = defaultdict(dict)
     rejects = []
     neighbours = Neighbours.of(
         {"topics": snapshot.select("topics", every_row)} if texts.defining else {}, ()
     )
     for qmgr, qmgr_states in states.items():
-        settled = settle(qmgr, qmgr_states, earlier[qmgr], neighbours, merging=False)
+        settled = apply_qmgr_files(qmgr, qmgr_states, earlier[qmgr], neighbours, merging=False)
         rejects += settled.rejects
         for key, row in settled.rows.items():
             after[key[0]][key] = row
     _fail_on_rejects(rejects)
     if _needs_repositories(snapshot, before["cluster_channels"], after["cluster_channels"]):
-        return _ingest_readings(snapshot, read_here(sources, ignore_progress), _fail_on_rejects)
+        return _ingest_readings(snapshot, read_sources(sources, ignore_progress), _fail_on_rejects)
     for table, condition in scope.items():
         if after[table] != before[table]:
             rows = _with_displays_filled(table, after[table])
@@ -537,10 +550,10 @@ def _apply_change_texts(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
     return snapshot
 
 
-def _read_states_by_qmgr(sources: Sources) -> dict[str, list[TextState]]:
+def _read_states_by_qmgr(sources: Sources) -> dict[str, list[FileState]]:
     """Parse MQSC text, fail on any rejected record, and group the result by queue manager."""
-    states: dict[str, list[TextState]] = defaultdict(list)
-    for reading in read_here(sources, ignore_progress):
+    states: dict[str, list[FileState]] = defaultdict(list)
+    for reading in read_sources(sources, ignore_progress):
         _fail_on_rejects(reading.rejects)
         for state in reading.states:
             states[state.qmgr].append(state)
@@ -556,13 +569,15 @@ def _needs_repositories(
         for key, row in after.items()
         if not is_displayed(row)
     )
-    return is_redefined and snapshot.names("cluster_channels", c.OBSERVER) != {EVERYBODY}
+    return is_redefined and snapshot.names("cluster_channels", c.OBSERVER) != {DEFAULT_OBSERVER}
 
 
 def _with_displays_filled(table: str, rows: Mapping[Any, Row]) -> list[Row]:
     """Complete what a queue manager displays of its own objects from their definitions."""
     return [
-        filled(table, row, rows.get((table, EVERYBODY, *key[2:]), {})) if is_own(row) else row
+        fill_from_definition(table, row, rows.get((table, DEFAULT_OBSERVER, *key[2:]), {}))
+        if is_self_display(row)
+        else row
         for key, row in rows.items()
     ]
 
@@ -574,7 +589,7 @@ def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]
     queues = {queue for _, queue in consumers}
 
     def condition(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return among(col(c.QUEUE), queues)
+        return is_in(col(c.QUEUE), queues)
 
     existing = snapshot.select(QUEUE_STATUS.name, condition).to_pylist()
     rows = {(x[c.QMGR], x[c.QUEUE]): x for x in existing}
@@ -588,9 +603,10 @@ def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
     """Return the condition for the rows that come from these queue managers' files."""
     columns = [x for x in (c.OBSERVER, c.QMGR) if x in TABLES[table].names]
     if len(columns) == 1:
-        return lambda col: among(col(columns[0]), qmgrs)
+        return lambda col: is_in(col(columns[0]), qmgrs)
     return lambda col: (
-        among(col(c.OBSERVER), qmgrs) | (col(c.OBSERVER) == EVERYBODY) & among(col(c.QMGR), qmgrs)
+        is_in(col(c.OBSERVER), qmgrs)
+        | (col(c.OBSERVER) == DEFAULT_OBSERVER) & is_in(col(c.QMGR), qmgrs)
     )
 
 
@@ -612,22 +628,22 @@ def _outline_with_new_channels(snapshot: Snapshot, changes: Sequence[Change]) ->
         x.command.kind in ("channel", "namelist") for x in defining
     ):
         return outline
-    later = _apply_change_texts(snapshot, texts_of(defining, outline))
+    later = _apply_change_texts(snapshot, build_change_texts(defining, outline))
     return outline.with_channels_of(_outline(later, changes))
 
 
 def _outline(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
     """Outline a snapshot, with the status of only those channels and queues that changes name."""
     outline = snapshot.memo.get("outline", lambda: _outline_objects(snapshot))
-    channels = {x.channel for x in changes if isinstance(x, ChannelState)}
+    channels = {x.channel for x in changes if isinstance(x, ChannelCommand)}
     if down := {x.qmgr for x in changes if isinstance(x, QmgrDown | QmgrUp)}:
         channels |= snapshot.names(
-            "cluster_channels", c.CHANNEL, lambda col: among(col(c.QMGR), down)
+            "cluster_channels", c.CHANNEL, lambda col: is_in(col(c.QMGR), down)
         )
     senders: dict[tuple[str, str, str], tuple[str, str]] = {}
     receiving: dict[tuple[str, str], set[str]] = defaultdict(set)
     columns = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.XMITQ, c.CHLTYPE)
-    statuses = snapshot.distinct(_STATUS, columns, lambda col: among(col(c.CHANNEL), channels))
+    statuses = snapshot.distinct(_STATUS, columns, lambda col: is_in(col(c.CHANNEL), channels))
     for qmgr, channel, other, status, xmitq, chltype in statuses:
         if chltype == ChannelType.CLUSSDR:
             senders[qmgr, channel, other] = (status or "", xmitq or "")
@@ -669,12 +685,12 @@ def _local_instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, st
     """Return the local queues of these names, by (queue manager, queue)."""
 
     def named(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return among(col(c.QUEUE), queues)
+        return is_in(col(c.QUEUE), queues)
 
     statuses = snapshot.distinct(QUEUE_STATUS.name, (c.QMGR, c.QUEUE, c.IPPROCS), named)
     readers = {(qmgr, queue): count for qmgr, queue, count in statuses}
     rows = snapshot.select("queues", named).to_pylist()
-    rows.sort(key=lambda x: (is_own(x), x[c.OBSERVER] == EVERYBODY, x[c.CLUSTER]))
+    rows.sort(key=lambda x: (is_self_display(x), x[c.OBSERVER] == DEFAULT_OBSERVER, x[c.CLUSTER]))
     return {
         (x[c.QMGR], x[c.QUEUE]): Instance(
             bool(x[c.CLUSTER]), x[c.CLWLPRTY] or 0, readers.get((x[c.QMGR], x[c.QUEUE]))
@@ -686,7 +702,7 @@ def _local_instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, st
 
 def _require_an_effect(sides: Sides) -> Sides:
     """Reject a change that changes nothing."""
-    rows = changed_rows(sides.original, sides.changed, (*COMPARED, DEFINITIONS.name))
+    rows = changed_rows(sides.original, sides.changed, (*COMPARED_TABLES, DEFINITIONS.name))
     if sides.down or not all(_is_fluctuation(x, sides.changed) for x in rows):
         return sides
     raise NothingHitError(
@@ -703,5 +719,7 @@ def _is_fluctuation(row: ChangedRow, snapshot: Snapshot) -> bool:
     limits = snapshot.distinct(
         "queues", (c.MAXDEPTH,), lambda col: (col(c.QMGR) == qmgr) & (col(c.QUEUE) == queue)
     )
-    limit = min((x for (x,) in limits if x is not None), default=default_of("queues", c.MAXDEPTH))
+    limit = min(
+        (x for (x,) in limits if x is not None), default=column_default("queues", c.MAXDEPTH)
+    )
     return all(0 < (x[c.CURDEPTH] or 0) < int(limit) for x in row.versions)

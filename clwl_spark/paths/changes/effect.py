@@ -14,18 +14,29 @@ from typing import Final
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.attributes import Role, columns_of
+from clwl_spark.mq.attributes import Role, columns_with_role
 from clwl_spark.mq.vocabulary import CLIENT_CHANNELS
-from clwl_spark.paths.changes.scope import ChangedRow, Scope, changed_rows, scope_of
-from clwl_spark.paths.compare import Comparison, FlowChange
-from clwl_spark.paths.connections import RECEIVERS, Connection, can_start, connections, statuses_of
+from clwl_spark.paths.changes.scope import ChangedRow, PutScope, affected_puts, changed_rows
+from clwl_spark.paths.compare import FlowChange, FlowComparison
+from clwl_spark.paths.connections import (
+    RECEIVERS,
+    Connection,
+    can_start,
+    connection_statuses,
+    list_connections,
+)
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.flows import Flow, not_put
+from clwl_spark.paths.flows import Flow, flow_of_stopped_sender
 from clwl_spark.paths.model import Answer, Obstacle, Put
-from clwl_spark.paths.network import Network, entry_points, is_read_differently, per_network
+from clwl_spark.paths.network import (
+    Network,
+    cached_per_network,
+    definition_affects_paths,
+    entry_points,
+)
 from clwl_spark.paths.put_plans import PutPlan
 from clwl_spark.planning.plan_ids import spark_hash
-from clwl_spark.snapshots.comparison import STATE
+from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES
 from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS, TOPOLOGY_TABLES
 from clwl_spark.tables import columns as c
 
@@ -57,7 +68,7 @@ class Effect:
     @cached_property
     def differences(self) -> list[ChangedRow]:
         """The rows of configuration and status that the change adds, removes or alters."""
-        tables = dict.fromkeys((*STATE, *READ_BY_PATHS))
+        tables = dict.fromkeys((*CONFIGURATION_TABLES, *READ_BY_PATHS))
         return [*changed_rows(self.before.network.snapshot, self.changed.snapshot, tables)]
 
     @cached_property
@@ -69,12 +80,12 @@ class Effect:
             if x.table in READ_BY_PATHS and _differs_except(x, _UNUSED_COLUMNS)
         )
         others = changed_rows(self.before.network.snapshot, self.changed.snapshot, ["definitions"])
-        return [*rows, *(x for x in others if is_read_differently(x.before, x.after))]
+        return [*rows, *(x for x in others if definition_affects_paths(x.before, x.after))]
 
     @cached_property
-    def scope(self) -> Scope:
+    def scope(self) -> PutScope:
         """The puts whose flows can differ, unless there is a workload exit."""
-        return scope_of(self.rows, self.before.network, self.changed)
+        return affected_puts(self.rows, self.before.network, self.changed)
 
     def affects(self, put: Put | Request) -> bool:
         """Return whether a put's flow can differ. A workload exit can read anything."""
@@ -89,7 +100,7 @@ class Effect:
         )
         matched = {} if is_other else self.before.subscribers.copy()
         network = replace(self.changed, baseline=self.before.network)
-        return Paths(network, self.before.ladder, shortcut, subscribers=matched)
+        return Paths(network, self.before.rule_set, shortcut, subscribers=matched)
 
     def possible_puts(self, *, members: bool = False) -> list[Put]:
         """Return the entry points of either side that the change can affect.
@@ -115,7 +126,7 @@ class Effect:
         *,
         all_matter: bool = False,
         known: Mapping[Put, Flow] | None = None,
-    ) -> Comparison:
+    ) -> FlowComparison:
         """Compare the flows of some puts before and after the change.
 
         Args:
@@ -131,16 +142,16 @@ class Effect:
             hop_puts = {x.hop.place for put in affected for x in old[put].steps}
             self.after.plans_of([x.request(self.changed.snapshot_id) for x in hop_puts])
         new = self.after.flows(affected)
-        new |= {x: not_put(x) for x in counts if x.qmgr in down}
+        new |= {x: flow_of_stopped_sender(x) for x in counts if x.qmgr in down}
         changes = [
             FlowChange(old[put], new.get(put, old[put]), counts[put], self._may_return(old[put]))
             for put in counts
         ]
-        return Comparison(changes, all_matter)
+        return FlowComparison(changes, all_matter)
 
     @property
     def _has_exit(self) -> bool:
-        return self.before.ladder.exit_function is not None
+        return self.before.rule_set.exit_function is not None
 
     @cached_property
     def _changed_queues(self) -> set[str]:
@@ -151,12 +162,12 @@ class Effect:
         return any(x.is_unknown and x.queue in self._changed_queues for x in flow.endings)
 
     @cached_property
-    def _replan_scope(self) -> Scope:
+    def _replan_scope(self) -> PutScope:
         """The puts whose plans can differ, and not only their delivery."""
         rows = [x for x in self.rows if x.table in TOPOLOGY_TABLES]
-        rows = [x for x in rows if _differs_except(x, columns_of(x.table, Role.DELIVERY))]
+        rows = [x for x in rows if _differs_except(x, columns_with_role(x.table, Role.DELIVERY))]
         is_all = len(rows) == len(self.rows)
-        return self.scope if is_all else scope_of(rows, self.before.network, self.changed)
+        return self.scope if is_all else affected_puts(rows, self.before.network, self.changed)
 
     def _reusable_plans(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Return the plans from before the change that it cannot have altered."""
@@ -179,7 +190,7 @@ def _relabel_plan(plan: PutPlan, request: Request) -> PutPlan:
     return replace(plan, plan=plan.plan | names)
 
 
-def lost_sources(network: Network) -> list[Obstacle]:
+def obstacles_for_outside_senders(network: Network) -> list[Obstacle]:
     """Return what a change puts in the way of the channels that no flow crosses.
 
     These are the channels of clients and partners, whose other end is never in the files, and the
@@ -211,16 +222,16 @@ def lost_sources(network: Network) -> list[Obstacle]:
 
 
 def _is_stopped(network: Network, connection: Connection) -> bool:
-    return statuses_of(network, connection) == {"STOPPED"}
+    return connection_statuses(network, connection) == {"STOPPED"}
 
 
-@per_network
+@cached_per_network
 def _connections_outside_flows(network: Network) -> list[Connection]:
     """Return the manual CLUSSDRs, and the channels whose senders are outside the snapshot."""
     snapshot = network.snapshot
     network.prefetch(network.defined)
     found, paired = [], set()
-    for connection in connections(network):
+    for connection in list_connections(network):
         if connection.is_automatic:
             cluster = network.channel(connection.dest, connection.channel)[c.CLUSTER]
             found += [connection] if _has_outside_members(network, cluster) else []
@@ -239,7 +250,7 @@ def _connections_outside_flows(network: Network) -> list[Connection]:
     return found
 
 
-@per_network
+@cached_per_network
 def _has_outside_members(network: Network, cluster: str) -> bool:
     """Return whether a cluster has, or probably has, members that were not ingested."""
     rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])

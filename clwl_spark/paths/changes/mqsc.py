@@ -19,13 +19,13 @@ from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, QueueType
 from clwl_spark.paths.changes.parser import (
     EVERYWHERE,
     Change,
-    ChannelState,
+    ChannelCommand,
     ConsumerChange,
     DefinitionChange,
     OtherCommand,
     QmgrDown,
     QmgrUp,
-    understood,
+    parse_change,
 )
 from clwl_spark.paths.network import Network
 from clwl_spark.rows import Row
@@ -44,7 +44,7 @@ ChannelEnds = dict[tuple[str, str], tuple[str, str]]
 """(queue manager, channel) -> its CHLTYPE and XMITQ."""
 
 
-class Operation(NamedTuple):
+class StatusChange(NamedTuple):
     """A new status of a channel, or of the whole queue manager if `channel` is blank.
 
     `other` restricts it to the instances that are connected to that queue manager.
@@ -66,7 +66,7 @@ def channel_ends(snapshot: Snapshot) -> ChannelEnds:
     }
 
 
-def operated(snapshot: Snapshot, operations: Sequence[Operation]) -> Snapshot:
+def apply_status_changes(snapshot: Snapshot, operations: Sequence[StatusChange]) -> Snapshot:
     """Return the snapshot after non-cluster channels or queue managers are stopped or started."""
     if not operations or not (ends := channel_ends(snapshot)):
         return snapshot
@@ -136,7 +136,7 @@ class SnapshotOutline:
     ends: ChannelEnds = field(default_factory=dict)
     unreadable: frozenset[tuple[str, str]] = frozenset()
 
-    def see(self, qmgr: str) -> list[str]:
+    def cluster_peers(self, qmgr: str) -> list[str]:
         """Return the other queue managers that share a cluster with this one."""
         joined = self.clusters.get(qmgr, frozenset())
         return sorted(x for x, clusters in self.clusters.items() if x != qmgr and clusters & joined)
@@ -180,7 +180,7 @@ class ChangeTexts:
     channels: frozenset[str]
     consumers: Mapping[tuple[str, str], int]
     commands: Mapping[str, Sequence[str]]
-    operations: Sequence[Operation] = ()
+    operations: Sequence[StatusChange] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,7 +203,7 @@ class _ChangeDraft:
     shown: dict[str, dict[tuple[str, str, str], str]] = field(
         default_factory=lambda: defaultdict(dict)
     )
-    operations: list[Operation] = field(default_factory=list)
+    operations: list[StatusChange] = field(default_factory=list)
     ends: ChannelEnds = field(default_factory=dict)
     down: set[str] = field(default_factory=set)
     receivers: dict[tuple[str, str], str] = field(default_factory=dict)
@@ -263,7 +263,7 @@ class _ChangeDraft:
         self.shown[sender][channel, "CLUSSDR", owner] = _chstatus_output(body)
 
 
-def texts_of(changes: Sequence[Change], outline: SnapshotOutline) -> ChangeTexts:
+def build_change_texts(changes: Sequence[Change], outline: SnapshotOutline) -> ChangeTexts:
     """Turn changes, in order, into the text that ingest reads for each queue manager.
 
     Raises:
@@ -277,7 +277,7 @@ def texts_of(changes: Sequence[Change], outline: SnapshotOutline) -> ChangeTexts
     for change in changes:
         if isinstance(change, DefinitionChange):
             draft.define(change, _target_qmgrs(change, now))
-        elif isinstance(change, ChannelState):
+        elif isinstance(change, ChannelCommand):
             _set_channel_status(change, now, draft)
         elif isinstance(change, ConsumerChange):
             _set_consumers(change, now, draft)
@@ -328,7 +328,7 @@ def _set_consumers(change: ConsumerChange, outline: SnapshotOutline, draft: _Cha
         instance = draft.instances[qmgr, change.queue]
         is_active = instance.readers != 0
         if instance.is_clustered and is_active != (instance.priority > 0):
-            alter = understood(commands.alter("QLOCAL", change.queue, CLWLPRTY=int(is_active)))
+            alter = parse_change(commands.alter("QLOCAL", change.queue, CLWLPRTY=int(is_active)))
             draft.define(cast("DefinitionChange", alter), [qmgr])
 
 
@@ -389,7 +389,7 @@ def _missing_qmgr_error(change: str) -> NothingHitError:
 
 
 def _set_channel_status(
-    change: ChannelState, outline: SnapshotOutline, draft: _ChangeDraft
+    change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> None:
     """Apply a STOP or START CHANNEL, on one queue manager or on all that have the channel."""
     if change.on:
@@ -403,7 +403,7 @@ def _set_channel_status(
         if change.on == owner:
             _set_receiver_status(change, owner, outline, draft)
             qmgrs.add(owner)
-        for sender in outline.see(owner):
+        for sender in outline.cluster_peers(owner):
             if change.on in ("", sender):
                 draft.show(sender, change.channel, owner, change.status)
                 qmgrs.add(sender)
@@ -419,7 +419,7 @@ def _set_channel_status(
 
 
 def _set_message_channel(
-    change: ChannelState, outline: SnapshotOutline, draft: _ChangeDraft
+    change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> bool:
     """Stop or start a channel outside the clusters, and return whether there is one.
 
@@ -428,7 +428,7 @@ def _set_message_channel(
     ends = {x: y for (x, name), y in outline.ends.items() if name == change.channel}
     ends = {x: y for x, y in ends.items() if change.on in ("", x)}
     for qmgr, (_, xmitq) in ({x: y for x, y in ends.items() if y[0] in SENDING} or ends).items():
-        draft.operations.append(Operation(qmgr, change.channel, change.status, change.to))
+        draft.operations.append(StatusChange(qmgr, change.channel, change.status, change.to))
         draft.commands[qmgr].append(channel_command(change))
         # A sender disables gets from its transmission queue when it stops, and enables them again.
         if change.status == "RUNNING" and (qmgr, xmitq) in outline.unreadable:
@@ -436,14 +436,14 @@ def _set_message_channel(
     return bool(ends)
 
 
-def channel_command(change: ChannelState) -> str:
+def channel_command(change: ChannelCommand) -> str:
     """Return the START or STOP CHANNEL command of a change."""
     if change.status == "RUNNING":
         return commands.start_channel(change.channel)
     return commands.stop_channel(change.channel, to=change.to, status=change.status)
 
 
-def _receiver_hosts(change: ChannelState, outline: SnapshotOutline) -> list[str]:
+def _receiver_hosts(change: ChannelCommand, outline: SnapshotOutline) -> list[str]:
     """Return the queue managers that define the CLUSRCVR, or the one that QMNAME names."""
     owners = outline.owners.get(("channel", change.channel), frozenset())
     ends = sorted(x for x in owners if change.to in ("", x))
@@ -463,14 +463,14 @@ def _receiver_hosts(change: ChannelState, outline: SnapshotOutline) -> list[str]
 
 
 def _set_receiver_status(
-    change: ChannelState, owner: str, outline: SnapshotOutline, draft: _ChangeDraft
+    change: ChannelCommand, owner: str, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> None:
     """Stop or start a CLUSRCVR, and make its senders retry or run.
 
     A CLUSSDR in a worse state, such as STOPPED, keeps it.
     """
     draft.receivers[owner, change.channel] = change.status
-    senders = outline.see(owner)
+    senders = outline.cluster_peers(owner)
     header = f"CHANNEL({change.channel}) CHLTYPE(CLUSRCVR)"
     for other in sorted(outline.receiving.get((owner, change.channel), frozenset()).union(senders)):
         body = f"{header}\nRQMNAME({other or ' '}) STATUS({change.status})"
@@ -485,13 +485,13 @@ def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -
     """End a queue manager: nothing is put there, and the channels to it retry."""
     _require_qmgr(change.words, change.qmgr, outline)
     draft.down.add(change.qmgr)
-    draft.operations.append(Operation(change.qmgr, "", "STOPPED"))
+    draft.operations.append(StatusChange(change.qmgr, "", "STOPPED"))
     draft.commands[change.qmgr].append(f"* in a shell: endmqm {change.qmgr}")
     channels = sorted(
         name for (kind, name), owners in outline.owners.items()
         if kind == "channel" and change.qmgr in owners
     )  # fmt: skip
-    for sender in outline.see(change.qmgr):
+    for sender in outline.cluster_peers(change.qmgr):
         for channel in channels:
             if _sender_status_tier(outline, sender, channel, change.qmgr) < STATUS_TIERS[_RETRYING]:
                 draft.show(sender, channel, change.qmgr, _RETRYING)
@@ -501,7 +501,7 @@ def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: _ChangeDraft) -
     """Start a queue manager: the channels that retry connect to it, and stopped ones stay so."""
     _require_qmgr(change.words, change.qmgr, outline)
     draft.down.discard(change.qmgr)
-    draft.operations.append(Operation(change.qmgr, "", "RUNNING"))
+    draft.operations.append(StatusChange(change.qmgr, "", "RUNNING"))
     draft.commands[change.qmgr].append(f"* in a shell: strmqm {change.qmgr}")
     for (sender, channel, owner), (status, _) in [*draft.senders.items()]:
         if (owner, status) == (change.qmgr, _RETRYING):
@@ -534,7 +534,7 @@ def _suggest_names(names: Iterable[str], missing: str) -> str:
     return f"{hint}. Available: {near}" if near else "The snapshot has none"
 
 
-def channel_states(scripts: Iterable[FileReading]) -> Iterator[ChannelState]:
+def channel_commands_in(scripts: Iterable[FileReading]) -> Iterator[ChannelCommand]:
     """Yield the STOP and START CHANNEL commands of scripts as changes. Ingest skips them.
 
     Raises:
@@ -551,15 +551,15 @@ def channel_states(scripts: Iterable[FileReading]) -> Iterator[ChannelState]:
             for script in state.operated:
                 # Only commands for MQTT channels state a CHLTYPE.
                 if "CHLTYPE" not in script.text.upper():
-                    change = understood(script.text.replace("+QMNAME+", state.qmgr))
-                    if isinstance(change, ChannelState):
+                    change = parse_change(script.text.replace("+QMNAME+", state.qmgr))
+                    if isinstance(change, ChannelCommand):
                         yield replace(change, on=change.on or state.qmgr)
 
 
-def is_known(change: ChannelState, outline: SnapshotOutline) -> bool:
+def is_channel_in_snapshot(change: ChannelCommand, outline: SnapshotOutline) -> bool:
     """Return whether the snapshot has the channel. Scripts also start others, such as SVRCONNs."""
     try:
-        texts_of([change], outline)
+        build_change_texts([change], outline)
     except NothingHitError:
         return False
     return True

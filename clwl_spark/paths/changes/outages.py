@@ -23,10 +23,10 @@ from clwl_spark.paths.changes.mqsc import SENDING, channel_ends
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow, Step
-from clwl_spark.paths.model import MOST_HOPS, Hit, Put
-from clwl_spark.paths.network import Network, per_network
+from clwl_spark.paths.model import MAX_HOPS, Put, StatusOverride
+from clwl_spark.paths.network import Network, cached_per_network
 from clwl_spark.paths.opens import is_isolated, isolated_by_outage
-from clwl_spark.paths.put_plans import PutPlan, Statuses, with_statuses
+from clwl_spark.paths.put_plans import PutPlan, Statuses, replan_with_statuses
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 
@@ -62,12 +62,12 @@ class Outage:
         return f"{self.part} {self.name}{to}{on} {verb}"
 
 
-Case = tuple[Outage, ...]
+OutageCase = tuple[Outage, ...]
 """Outages that happen at the same time."""
 
 
 @dataclass(frozen=True)
-class Channels:
+class Components:
     """The channels, queue managers and clusters of a snapshot that can fail.
 
     Attributes:
@@ -95,13 +95,13 @@ class Channels:
                     outages.add(Outage(part, cluster))
         return sorted(outages)
 
-    def hits(self, case: Sequence[Outage]) -> list[Hit]:
+    def hits(self, case: Sequence[Outage]) -> list[StatusOverride]:
         """Return the worst status that a case gives each cluster channel on each sender.
 
         Raises:
             UnknownOutageError: the case names something that the snapshot does not have.
         """
-        worst: dict[tuple[str, str, str], Hit] = {}
+        worst: dict[tuple[str, str, str], StatusOverride] = {}
         for outage in case:
             for hit in self._overrides_for(outage):
                 key = (hit.on, hit.dest_qmgr, hit.channel)
@@ -130,10 +130,12 @@ class Channels:
             found[OutageKind.CLUSTER, cluster].append((qmgr, channel))
         return found
 
-    def _overrides_for(self, outage: Outage) -> list[Hit]:
+    def _overrides_for(self, outage: Outage) -> list[StatusOverride]:
         """Return the statuses that one outage gives cluster channels; fail if it is unknown."""
         hits = [
-            Hit(outage.on, qmgr, channel, _RETRYING if outage.part is OutageKind.QMGR else _STOPPED)
+            StatusOverride(
+                outage.on, qmgr, channel, _RETRYING if outage.part is OutageKind.QMGR else _STOPPED
+            )
             for qmgr, channel in self._receivers.get((outage.part, outage.name), ())
             if outage.to in ("", qmgr) and outage.on != qmgr
         ]
@@ -161,8 +163,8 @@ def down_qmgrs(case: Sequence[Outage]) -> frozenset[str]:
     return frozenset(x.name for x in case if x.part is OutageKind.QMGR)
 
 
-@per_network
-def components_of(network: Network) -> Channels:
+@cached_per_network
+def list_components(network: Network) -> Components:
     """Return everything that can fail in a network."""
     receivers = network.snapshot.distinct("cluster_channels", (c.QMGR, c.CHANNEL, c.CLUSTER))
     senders = (
@@ -171,7 +173,7 @@ def components_of(network: Network) -> Channels:
         if kind in SENDING and xmitq
     )
     rows = frozenset((qmgr, name, cluster or "") for qmgr, name, cluster in receivers)
-    return Channels(rows, network.defined, frozenset(senders))
+    return Components(rows, network.defined, frozenset(senders))
 
 
 _NETPRTY: Final = 12
@@ -182,16 +184,18 @@ _PAIRS_AT_ONCE: Final = 20_000
 class _CasePaths:
     """The paths during one case of outages."""
 
-    def __init__(self, base: Paths, case: Case) -> None:
-        components = components_of(base.network)
-        self.hits: dict[tuple[str, str], list[Hit]] = defaultdict(list)
+    def __init__(self, base: Paths, case: OutageCase) -> None:
+        components = list_components(base.network)
+        self.hits: dict[tuple[str, str], list[StatusOverride]] = defaultdict(list)
         for hit in sorted(components.hits(case), key=lambda x: x.tier):
             self.hits[hit.dest_qmgr, hit.channel].append(hit)
         self.down, self.stopped = down_qmgrs(case), components.stopped_senders(case)
         network = replace(base.network, failed=self.down, stopped=self.stopped, hits=self.hits)
         self.isolated = isolated_by_outage(network)
         self._base = base
-        self.paths = Paths(network, base.ladder, self._plan_requests, subscribers=base.subscribers)
+        self.paths = Paths(
+            network, base.rule_set, self._plan_requests, subscribers=base.subscribers
+        )
 
     def statuses(self, qmgr: str, candidates: Iterable[Row]) -> Statuses:
         """Return the statuses that the case makes worse among a sender's candidates."""
@@ -241,12 +245,12 @@ def _plan_for_cases(base: Paths, requests: Collection[tuple[_CasePaths, Request]
             plan = case.paths.plans[request] = plans[request]
             if statuses := case.statuses(request.qmgr, plan.candidates):
                 variants[case, request] = (plan, statuses)
-    patched = with_statuses([*variants.values()], base.network.snapshot, base.ladder)
+    patched = replan_with_statuses([*variants.values()], base.network.snapshot, base.rule_set)
     for (case, request), plan in zip(variants, patched, strict=True):
         case.paths.plans[request] = plan
 
 
-def paths_during(base: Paths, puts: Mapping[Case, Iterable[Put]]) -> dict[Case, Paths]:
+def paths_during(base: Paths, puts: Mapping[OutageCase, Iterable[Put]]) -> dict[OutageCase, Paths]:
     """Return the paths during each case, with its puts planned. Other puts work too, but slowly.
 
     Raises:
@@ -254,7 +258,7 @@ def paths_during(base: Paths, puts: Mapping[Case, Iterable[Put]]) -> dict[Case, 
     """
     cases, name = {x: _CasePaths(base, x) for x in puts}, base.network.snapshot_id
     level = {cases[x]: {*case_puts} for x, case_puts in puts.items()}
-    for _ in range(MOST_HOPS):
+    for _ in range(MAX_HOPS):
         usual = base.steps_at(set().union(*level.values()))
         _plan_for_cases(
             base, [(case, x.request(name)) for case, case_puts in level.items() for x in case_puts]
@@ -273,9 +277,9 @@ def paths_during(base: Paths, puts: Mapping[Case, Iterable[Put]]) -> dict[Case, 
     return {x: case.paths for x, case in cases.items()}
 
 
-def changes_during(
-    base: Paths, flows: Mapping[Put, Flow], cases: Sequence[Case]
-) -> Iterator[tuple[Case, list[FlowChange]]]:
+def flow_changes_during(
+    base: Paths, flows: Mapping[Put, Flow], cases: Sequence[OutageCase]
+) -> Iterator[tuple[OutageCase, list[FlowChange]]]:
     """Yield the cases that can harm some of these flows, each with those flows before and after.
 
     The puts of a queue manager that is down are left out.
@@ -288,8 +292,8 @@ def changes_during(
             users[name].add(put)
     # Losing one route can close a loop, and an exit can react to any status.
     plain = {x for x, y in flows.items() if not (y.problems or y.streamed) and _leads_forward(y)}
-    plain = set() if base.ladder.exit_function else plain
-    batch: dict[Case, list[Put]] = {}
+    plain = set() if base.rule_set.exit_function else plain
+    batch: dict[OutageCase, list[Put]] = {}
     for number, case in enumerate(cases, 1):
         during = _CasePaths(base, case)
         channels = (channel for _, channel in (*during.hits, *during.stopped))
@@ -329,8 +333,8 @@ def single_points_of_failure(paths: Paths, puts: Iterable[Put]) -> dict[Put, lis
     """Return, for each put, the channels and other queue managers that it cannot do without."""
     flows = paths.flows(puts)
     found: dict[Put, list[Outage]] = {x: [] for x in flows}
-    outages = components_of(paths.network).outages([OutageKind.CHANNEL, OutageKind.QMGR])
-    for case, changes in changes_during(paths, flows, [(x,) for x in outages]):
+    outages = list_components(paths.network).outages([OutageKind.CHANNEL, OutageKind.QMGR])
+    for case, changes in flow_changes_during(paths, flows, [(x,) for x in outages]):
         for change in changes:
             found[change.put] += case if change.new_harm else ()
     return found

@@ -18,10 +18,15 @@ from clwl_spark.errors import InputError
 from clwl_spark.mq import syntax
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.keywords import DEFINED, MQ_SYNTAX, OBJECTS, VERBS
-from clwl_spark.mq.read.mqsc import Command, changes_definitions, command_words, parse
-from clwl_spark.mq.read.records import PieceRefusedError
-from clwl_spark.mq.read.strict import rejection
-from clwl_spark.mq.syntax import cook
+from clwl_spark.mq.read.mqsc import (
+    Command,
+    changes_definitions,
+    parse_command,
+    verb_and_object_type,
+)
+from clwl_spark.mq.read.records import StatementError
+from clwl_spark.mq.read.strict import rejection_reason
+from clwl_spark.mq.syntax import unquote_value
 from clwl_spark.text.cleaning import clean
 
 EVERYWHERE: Final = "*"
@@ -80,7 +85,7 @@ class DefinitionChange:
 
 
 @dataclass(frozen=True, slots=True)
-class ChannelState:
+class ChannelCommand:
     """A STOP or START CHANNEL on queue manager `on`, towards `to`; '' = all of them."""
 
     words: str
@@ -129,10 +134,10 @@ class OtherCommand:
     on: str
 
 
-Change = DefinitionChange | ChannelState | QmgrDown | QmgrUp | ConsumerChange | OtherCommand
+Change = DefinitionChange | ChannelCommand | QmgrDown | QmgrUp | ConsumerChange | OtherCommand
 
 
-def understood(words: str) -> Change:
+def parse_change(words: str) -> Change:
     """Parse the text of one change.
 
     Raises:
@@ -141,7 +146,7 @@ def understood(words: str) -> Change:
     text, on = _split_on_clause(" ".join(clean(words, MQ_SYNTAX).splitlines()).strip())
     words = without_passwords(words)  # From here on, this text is only quoted in errors.
     if match := _END_OR_START_QMGR.fullmatch(text):
-        qmgr = cook(match[1])
+        qmgr = unquote_value(match[1])
         if on not in ("", qmgr):
             raise UnknownChangeError(
                 f"'{words}' is for queue manager {qmgr}, but ON names {on}: remove the ON clause"
@@ -152,7 +157,7 @@ def understood(words: str) -> Change:
     if match := _CONSUMERS.fullmatch(text):
         return _parse_consumer_change(words, match, on)
     if match := _MEMBERSHIP.fullmatch(text):
-        qmgr = cook(match[2])
+        qmgr = unquote_value(match[2])
         if on not in ("", qmgr):
             raise UnknownChangeError(
                 f"'{words}' names two queue managers, {qmgr} and {on}: specify only one"
@@ -164,13 +169,13 @@ def understood(words: str) -> Change:
 def _parse_mqsc_change(words: str, text: str, on: str) -> DefinitionChange | OtherCommand:
     try:
         if not changes_definitions(text):
-            if command_words(text)[0] not in ("", "DIS", "DISPLAY", "PING", "PIN"):
+            if verb_and_object_type(text)[0] not in ("", "DIS", "DISPLAY", "PING", "PIN"):
                 return OtherCommand(words, text, on)
             raise UnknownChangeError(
                 f"'{words}' is not a supported change{_suggest_command(text) or '.'} {_EXAMPLES}"
             )
-        command = parse(text)
-    except PieceRefusedError as error:
+        command = parse_command(text)
+    except StatementError as error:
         raise UnknownChangeError(
             f"'{words}': {error}{_suggest_attribute(without_passwords(text))}"
         ) from error
@@ -188,7 +193,7 @@ def _split_on_clause(text: str) -> tuple[str, str]:
     if match is None:
         return text, ""
     qmgr = match[1]
-    return text[: match.start()], qmgr if qmgr == EVERYWHERE else cook(qmgr)
+    return text[: match.start()], qmgr if qmgr == EVERYWHERE else unquote_value(qmgr)
 
 
 def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> ConsumerChange:
@@ -199,10 +204,10 @@ def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> Consume
             f"'{words}': {verb} CONSUMERS has no parameter {match[3]}. Its only option is AMQSCLM, "
             f"as in {verb} CONSUMERS(ORDERS) AMQSCLM ON QM1"
         )
-    return ConsumerChange(words, cook(match[2]), verb == "START", bool(option), on)
+    return ConsumerChange(words, unquote_value(match[2]), verb == "START", bool(option), on)
 
 
-def _parse_channel_command(words: str, match: re.Match[str], on: str) -> ChannelState:
+def _parse_channel_command(words: str, match: re.Match[str], on: str) -> ChannelCommand:
     """Build the change for a STOP or START CHANNEL, with the status that it leaves."""
     verb, rest = match[1].upper(), match[3]
     outside = re.sub(r"\((?:[^()]|\([^()]*\))*\)", " ", rest)
@@ -210,7 +215,7 @@ def _parse_channel_command(words: str, match: re.Match[str], on: str) -> Channel
     if unknown:
         near = _suggest_similar(min(unknown), sorted(_CHANNEL_KEYWORDS))
         raise UnknownChangeError(f"'{words}': {verb} CHANNEL has no parameter {min(unknown)}{near}")
-    if verb == "STOP" and (why := rejection(match[0])):
+    if verb == "STOP" and (why := rejection_reason(match[0])):
         raise UnknownChangeError(f"'{words}': {why}")
     status = "RUNNING"
     if verb == "STOP":
@@ -220,7 +225,9 @@ def _parse_channel_command(words: str, match: re.Match[str], on: str) -> Channel
         )
     to = _TO.search(rest)
     qmgr = "" if on == EVERYWHERE else on
-    return ChannelState(words, cook(match[2]), status, qmgr, cook(to[1]) if to else "")
+    return ChannelCommand(
+        words, unquote_value(match[2]), status, qmgr, unquote_value(to[1]) if to else ""
+    )
 
 
 def _suggest_command(text: str) -> str:

@@ -13,16 +13,16 @@ from typing import Any, Final
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.attributes import effective
+from clwl_spark.mq.attributes import effective_value
 from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, per_network
-from clwl_spark.paths.opens import repository_access
+from clwl_spark.paths.network import Network, cached_per_network
+from clwl_spark.paths.opens import repository_access_key
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.comparison import NEW, OLD, Comparison, effective_values
-from clwl_spark.snapshots.qmgr_rows import owner
-from clwl_spark.snapshots.snapshot import LEADS_TO, Condition, Snapshot, among, any_of, every_row
-from clwl_spark.snapshots.views import DEFAULTS
+from clwl_spark.snapshots.comparison import NEW, OLD, RowComparison, effective_values
+from clwl_spark.snapshots.qmgr_rows import row_owner
+from clwl_spark.snapshots.snapshot import LEADS_TO, Condition, Snapshot, any_of, every_row, is_in
+from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import QUEUE_STATUS, TABLES
 from clwl_spark.tables import columns as c
@@ -94,7 +94,7 @@ def _compare_table(
         yield ChangedRow(table, *(x and _with_defaults(table, x) for x in pair))
 
 
-def _row_comparison(table: str) -> Comparison:
+def _row_comparison(table: str) -> RowComparison:
     """Return the rules for comparing two versions of a table's row."""
     # Unlike `clwl diff`, what-if can change the number of readers.
     return effective_values(table, counts=table == QUEUE_STATUS.name)
@@ -102,9 +102,9 @@ def _row_comparison(table: str) -> Comparison:
 
 def _with_defaults(table: str, row: Row) -> Row:
     """Return a row with MQ's defaults for nulls, and without the columns that are not compared."""
-    defaults = DEFAULTS.get(table, {})
+    defaults = TOPOLOGY_DEFAULTS.get(table, {})
     return {
-        x: effective(table, x, y) if x in defaults else y
+        x: effective_value(table, x, y) if x in defaults else y
         for x, y in row.items()
         if x not in _IGNORED
     }
@@ -125,7 +125,7 @@ _MESSAGE_CHANNELS: Final = ("message_channels", "message_channel_status")
 
 
 @dataclass(slots=True)
-class Scope:
+class PutScope:
     """A set of puts; test it with `in`.
 
     Attributes:
@@ -156,9 +156,9 @@ class Scope:
         ]
 
 
-def scope_of(rows: Sequence[ChangedRow], before: Network, after: Network) -> Scope:
+def affected_puts(rows: Sequence[ChangedRow], before: Network, after: Network) -> PutScope:
     """Return the puts whose flows can differ between two networks that differ in these rows."""
-    found, sides = Scope(), (before, after)
+    found, sides = PutScope(), (before, after)
     for change in rows:
         for row in change.versions:
             _add_row_to_scope(found, change, row, sides)
@@ -168,25 +168,27 @@ def scope_of(rows: Sequence[ChangedRow], before: Network, after: Network) -> Sco
     qmgrs |= _qmgrs_with_changed_repository_access(rows, before, after)
     found.anywhere |= {(AT, x) for x in qmgrs}
     found.anywhere |= {(NAME, x) for (_, x), _ in before.links.items() ^ after.links.items()}
-    return Scope(*(_leading_to(x, sides) for x in (found.anywhere, found.qmgrs, found.local)))
+    return PutScope(*(_leading_to(x, sides) for x in (found.anywhere, found.qmgrs, found.local)))
 
 
-def scope_through(network: Network, column: str, name: str) -> Scope:
+def puts_through(network: Network, column: str, name: str) -> PutScope:
     """Return the puts that can meet an object. `column` is `queue`, `channel` or `qmgr`."""
     nodes = {(AT, name)}
     if column == c.QUEUE:
-        users = (x for x in network.defined if is_implicit(network, x, name))
+        users = (x for x in network.defined if is_implicit_queue(network, x, name))
         nodes = {(NAME, name), *((AT, x) for x in users)}
     elif column == c.CHANNEL:
         hosts = network.snapshot.names("cluster_channels", c.QMGR, lambda col: col(column) == name)
         nodes = {*((x, name) for x in _MESSAGE_CHANNELS), *((TO, x) for x in hosts)}
-    return Scope(_leading_to(nodes, [network]))
+    return PutScope(_leading_to(nodes, [network]))
 
 
-def _add_row_to_scope(scope: Scope, change: ChangedRow, row: Row, sides: Sequence[Network]) -> None:
+def _add_row_to_scope(
+    scope: PutScope, change: ChangedRow, row: Row, sides: Sequence[Network]
+) -> None:
     """Add the names and queue managers that a flow must meet in order to read a changed row."""
     table, qmgr = change.table, row.get(c.QMGR, "")
-    is_own = qmgr == owner(row)
+    is_own = qmgr == row_owner(row)
     if table in ("queues", "queue_status"):
         is_shared = row.get(c.CLUSTER) or not is_own
         (scope.anywhere if is_shared else scope.local).add((NAME, row[c.QUEUE]))
@@ -201,8 +203,8 @@ def _add_row_to_scope(scope: Scope, change: ChangedRow, row: Row, sides: Sequenc
     elif table in ("topics", "subscriptions"):
         scope.anywhere.add(PUBLICATION)
     elif table != "cluster_senders":
-        scope.anywhere.add((AT, owner(row)))
-    if is_own and c.QUEUE in row and any(is_implicit(x, qmgr, row[c.QUEUE]) for x in sides):
+        scope.anywhere.add((AT, row_owner(row)))
+    if is_own and c.QUEUE in row and any(is_implicit_queue(x, qmgr, row[c.QUEUE]) for x in sides):
         scope.anywhere.add((AT, qmgr))
 
 
@@ -212,13 +214,13 @@ def _changes_membership(change: ChangedRow) -> bool:
     return change.table == "cluster_channels" and is_other_role
 
 
-def is_implicit(network: Network, qmgr: str, queue: str) -> bool:
+def is_implicit_queue(network: Network, qmgr: str, queue: str) -> bool:
     """Return whether a queue manager uses a queue although no put or definition names it."""
     is_default = queue.startswith(("SYSTEM.CLUSTER.TRANSMIT.", "SYSTEM.QSG."))
     return is_default or (qmgr, queue) in _implicit_queues(network)
 
 
-@per_network
+@cached_per_network
 def _implicit_queues(network: Network) -> set[tuple[str, str]]:
     """Return (queue manager, queue) of the dead-letter queues and cluster transmission queues."""
     distinct = network.snapshot.distinct
@@ -231,7 +233,7 @@ def _implicit_queues(network: Network) -> set[tuple[str, str]]:
             "queues",
             (c.QMGR, c.QUEUE),
             lambda col: (
-                (col(c.QSGDISP) == SHARED) & among(col(c.QUEUE), {x or "" for _, x in dead})
+                (col(c.QSGDISP) == SHARED) & is_in(col(c.QUEUE), {x or "" for _, x in dead})
             ),
         ),
     }
@@ -255,7 +257,9 @@ def _qmgrs_with_changed_repository_access(
         suspects = {*before.defined}
     for side in (before, after):
         side.prefetch(suspects)
-    return {x for x in suspects if repository_access(before, x) != repository_access(after, x)}
+    return {
+        x for x in suspects if repository_access_key(before, x) != repository_access_key(after, x)
+    }
 
 
 def _leading_to(nodes: Collection[Node], sides: Sequence[Network]) -> set[Node]:
@@ -272,17 +276,17 @@ def _leading_to(nodes: Collection[Node], sides: Sequence[Network]) -> set[Node]:
     return found - {(NAME, "")}
 
 
-@per_network
+@cached_per_network
 def _predecessors(network: Network) -> dict[Node, set[Node]]:
     """Map each node to the nodes from which a flow can reach it directly."""
     found = defaultdict(set)
-    for source, target in edges(network):
+    for source, target in reachability_edges(network):
         if all(x[1] or x == PUBLICATION for x in (source, target)):
             found[target].add(source)
     return found
 
 
-def edges(network: Network) -> Iterator[tuple[Node, Node]]:
+def reachability_edges(network: Network) -> Iterator[tuple[Node, Node]]:
     """Yield (a, b) wherever a flow that meets a can therefore meet b."""
     distinct = network.snapshot.distinct
     for name, kind, *targets in distinct("queues", (c.QUEUE, c.TARGTYPE, *LEADS_TO)):

@@ -10,15 +10,21 @@ from typing import Final
 import pyarrow.compute as pc
 
 from clwl_spark.errors import EngineError
-from clwl_spark.filesystem.locations import joined
+from clwl_spark.filesystem.locations import join_path
 from clwl_spark.pipeline.intake.stream import has_lost_its_end, needs_keys
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.pipeline.ledger.runs import DONE, RUNNING
 from clwl_spark.settings import Settings
-from clwl_spark.store.commits import unreadable, unwritable
+from clwl_spark.store.commits import why_unreadable, why_unwritable
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import count_rows, greatest_rows, is_absent, new_files
-from clwl_spark.store.protocol import files_elsewhere, is_odd_place, odd_place, opened, rows_of
+from clwl_spark.store.protocol import (
+    arrow_dataset,
+    describe_unsafe_name,
+    has_unsafe_name,
+    open_table,
+    why_files_elsewhere,
+)
 from clwl_spark.store.sessions import is_left_to_spark
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 
@@ -52,11 +58,11 @@ class Workload:
         return self.messages > HERE_ROWS
 
 
-def waiting_messages(settings: Settings) -> Workload:
+def estimate_workload(settings: Settings) -> Workload:
     """Estimate the waiting messages, and whether they need Spark. Spark's lakes report nothing."""
     if is_left_to_spark(settings):
         return Workload()
-    messages, outcomes, runs = (joined(settings.lake, x.name) for x in _INSPECTED)
+    messages, outcomes, runs = (join_path(settings.lake, x.name) for x in _INSPECTED)
     if is_absent(messages):
         return Workload()
     last = greatest_rows(runs, "batch_id")
@@ -67,12 +73,12 @@ def waiting_messages(settings: Settings) -> Workload:
     if count > settings.embedded_messages:
         limit = f"embedded_messages = {settings.embedded_messages:,}"
         return Workload(f"{count:,} messages are waiting to be routed, more than {limit}", count)
-    return Workload(unfit_here(messages, outcomes), count)
+    return Workload(why_tables_need_spark(messages, outcomes), count)
 
 
 def count_waiting(messages: str, runs: str) -> int:
     """Estimate how many messages are not routed yet, from the folders of `messages` and `runs`."""
-    table, done = opened(messages), opened(runs)
+    table, done = open_table(messages), open_table(runs)
     if table is None:
         return 0
     last = greatest_rows(runs, "batch_id")
@@ -83,16 +89,16 @@ def count_waiting(messages: str, runs: str) -> int:
     added = new_files(messages, taken or 0, table.version()) if is_logged else None
     if added is not None and not added.changed:
         return sum(rows for _, rows in added.appended)
-    routed = 0 if done is None else pc.sum(rows_of(done).to_table(["messages"])[0]).as_py()
+    routed = 0 if done is None else pc.sum(arrow_dataset(done).to_table(["messages"])[0]).as_py()
     return max(count_rows(messages, table) - (routed or 0), 0)
 
 
-def unfit_here(messages: str, outcomes: str) -> str:
+def why_tables_need_spark(messages: str, outcomes: str) -> str:
     """Return why this process cannot read `messages` or write `outcomes` directly; '' if it can."""
-    if is_odd_place(messages):
-        return odd_place(messages)
-    why = unreadable(messages, MESSAGES) or files_elsewhere(messages)
-    return why or ("" if is_absent(outcomes) else unwritable(outcomes, OUTCOMES))
+    if has_unsafe_name(messages):
+        return describe_unsafe_name(messages)
+    why = why_unreadable(messages, MESSAGES) or why_files_elsewhere(messages)
+    return why or ("" if is_absent(outcomes) else why_unwritable(outcomes, OUTCOMES))
 
 
 EMBEDDED: Final = "embedded"
@@ -104,7 +110,7 @@ def requires_embedded(lake: Lake, engine: str) -> bool:
     return lake.is_embedded or engine == EMBEDDED
 
 
-def routes_here(lake: Lake, run: Run, engine: str) -> bool:
+def routes_embedded(lake: Lake, run: Run, engine: str) -> bool:
     """Return whether the embedded engine routes a run's batch, and not Spark.
 
     A killed batch is resumed by the engine that began it, unless there is no Spark.
@@ -117,18 +123,18 @@ def routes_here(lake: Lake, run: Run, engine: str) -> bool:
     was_begun_embedded = run.resumed and not run.checkpoint
     if not (requires_embedded(lake, engine) or was_begun_embedded):
         return _is_beyond_streams(lake, run)
-    why = unfit_embedded(lake)
+    why = why_not_embedded(lake)
     why = IN_CHECKPOINT if run.is_first_here and run.batch_id else why
     if why:
         raise EngineError(f"the embedded engine cannot route this lake: {why}; use --engine spark")
     return True
 
 
-def unfit_embedded(lake: Lake) -> str:
+def why_not_embedded(lake: Lake) -> str:
     """Return why the embedded engine cannot route a lake; '' if it can."""
     if not lake.backend.shows_files:
         return _NOT_LOCAL
-    return unfit_here(lake.path(MESSAGES.name), lake.path(OUTCOMES.name))
+    return why_tables_need_spark(lake.path(MESSAGES.name), lake.path(OUTCOMES.name))
 
 
 def _is_beyond_streams(lake: Lake, run: Run) -> bool:
@@ -136,4 +142,4 @@ def _is_beyond_streams(lake: Lake, run: Run) -> bool:
     if not lake.backend.shows_files or run.is_first_here:
         return False
     is_beyond = has_lost_its_end(lake, run) or needs_keys(lake, run)
-    return is_beyond and not unfit_embedded(lake)
+    return is_beyond and not why_not_embedded(lake)

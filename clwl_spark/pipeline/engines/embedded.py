@@ -20,12 +20,12 @@ from pyarrow.dataset import Dataset, dataset
 
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.filesystem.files import copy_into, delete_file
-from clwl_spark.filesystem.locations import absolute, joined
+from clwl_spark.filesystem.locations import absolute, join_path
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.algorithm import choose
 from clwl_spark.mq.algorithm.compiled import INTERPRETED_STEPS
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.pipeline.commit import Results, commit_batch, counted, with_put_times
+from clwl_spark.pipeline.commit import Results, commit_batch, summarize_blocks, with_put_times
 from clwl_spark.pipeline.engines.choose import HERE_ROWS
 from clwl_spark.pipeline.engines.plans import FactsCache, drop_candidates_without_plan
 from clwl_spark.pipeline.engines.tasks import (
@@ -45,32 +45,37 @@ from clwl_spark.pipeline.engines.workers import Workers
 from clwl_spark.pipeline.intake.by_arrow import (
     SPLIT_ROW,
     Split,
-    as_written,
     duplicate_rows,
     group_by_rows,
+    read_uncast,
     without_views,
 )
 from clwl_spark.pipeline.intake.duplicates import routed_in_parts
-from clwl_spark.pipeline.intake.pending import Files, PendingMessages, pending_messages, unrouted
+from clwl_spark.pipeline.intake.pending import (
+    Files,
+    PendingMessages,
+    copy_unrouted,
+    pending_messages,
+)
 from clwl_spark.pipeline.ledger.run_record import UNKNOWN, Run, RunSummary
-from clwl_spark.pipeline.ledger.runs import claim, write_again
-from clwl_spark.pipeline.output import described
-from clwl_spark.pipeline.state import memory_rows, starting_states
+from clwl_spark.pipeline.ledger.runs import claim, update_claim
+from clwl_spark.pipeline.output import describe_file
+from clwl_spark.pipeline.state import starting_states, state_rows
 from clwl_spark.planning.facts import FACTS
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.blocks import (
     BLOCK_ROWS,
     GATHERED_ROWS,
     PAYLOAD,
-    bucket_of,
-    carried_for,
+    bucket_for_qmgr,
+    extra_payload_columns,
     from_ipc,
 )
 from clwl_spark.routing.bucket import SAVED_SCHEMA
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.output import DATA
 from clwl_spark.routing.plan_cache import PlanScope, gather_facts
-from clwl_spark.routing.plan_maker import PlanMaker, by_plan_id
+from clwl_spark.routing.plan_maker import PlanMaker, index_by_plan_id
 from clwl_spark.routing.transform import binding_rules
 from clwl_spark.store.commits import DataFile
 from clwl_spark.store.lake import Lake
@@ -78,7 +83,7 @@ from clwl_spark.tables import BALANCE_HISTORY, MESSAGES, OUTCOMES, REJECTED_MESS
 from clwl_spark.tables import columns as c
 
 
-def spread(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, ...]]:
+def balance_buckets(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, ...]]:
     """Divide buckets into parts with about equally many messages, the largest part first."""
     shares: list[list[BucketTask]] = [[] for _ in range(parts)]
     weights = [0] * parts
@@ -106,7 +111,7 @@ def bucket_tasks(
         blocks[block.bucket].append(block)
     qmgrs: dict[str, list[str]] = defaultdict(list)
     for qmgr in sorted({request.qmgr for one in packed for _, request in one.requests}):
-        qmgrs[bucket_of(qmgr, buckets)].append(qmgr)
+        qmgrs[bucket_for_qmgr(qmgr, buckets)].append(qmgr)
     return [
         BucketTask(
             bucket,
@@ -119,12 +124,12 @@ def bucket_tasks(
     ]
 
 
-def memories_of(routed: Iterable[RouteResult]) -> dict[str, bytes]:
+def merged_states(routed: Iterable[RouteResult]) -> dict[str, bytes]:
     """Return the routing state of each queue manager after the batch."""
-    return {qmgr: state for one in routed for qmgr, state in one.memories.items()}
+    return {qmgr: state for one in routed for qmgr, state in one.sender_states.items()}
 
 
-def rejected_of(
+def write_rejected_file(
     packed: Iterable[PackResult], routed: Iterable[RouteResult], at: datetime, file: str
 ) -> Dataset:
     """Write the rows for `rejected_messages` to a temporary file, as they may be a whole batch."""
@@ -148,9 +153,9 @@ def _read_duplicates(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
         yield from duplicate_rows(Split.named(split), pa.concat_tables(tables)[SPLIT_ROW])
 
 
-def distinct_requests(packed: Iterable[PackResult]) -> dict[int, Request]:
+def packed_requests(packed: Iterable[PackResult]) -> dict[int, Request]:
     """Return the packed messages' distinct requests by plan_id. Raise if two share an ID."""
-    requests = by_plan_id(x for one in packed for x in one.requests)
+    requests = index_by_plan_id(x for one in packed for x in one.requests)
     return dict(sorted(requests.items()))
 
 
@@ -159,7 +164,7 @@ _MIN_SPLITS_TO_COMBINE: Final = 8
 _COLUMNS: Final = MESSAGES.arrow(MESSAGES.names)
 
 
-def put_together(pending: PendingMessages, workers: Workers) -> PendingMessages:
+def combine_small_files(pending: PendingMessages, workers: Workers) -> PendingMessages:
     """Copy runs of small message files into larger temporary ones, keeping their order.
 
     A stream leaves many small files. Each block and each row group of outcomes comes from one
@@ -182,7 +187,7 @@ def _combine_splits(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
     if len(splits) < _MIN_SPLITS_TO_COMBINE:
         return splits
     copies: list[Split] = []
-    batches = (y for x in splits for y in as_written(x, _COLUMNS, GATHERED_ROWS))
+    batches = (y for x in splits for y in read_uncast(x, _COLUMNS, GATHERED_ROWS))
     for schema, alike in groupby(batches, lambda x: x.schema):
         if not schema.names:  # Parquet counts no rows without a column
             return splits
@@ -196,12 +201,12 @@ def _combine_splits(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
 def missing_outcomes(lake: Lake, files: Sequence[DataFile], scratch: Path) -> list[DataFile]:
     """Replace uncommitted files of outcomes with files of the rows whose keys the table lacks."""
     folder = lake.path(OUTCOMES.name)
-    written = [(joined(folder, x.name), x.statistics["numRecords"]) for x in files]
+    written = [(join_path(folder, x.name), x.statistics["numRecords"]) for x in files]
     missing = []
     for path, _ in _files_with_new_keys(lake, OUTCOMES.name, written, scratch):
         file = Path(path).rename(Path(path).with_name(f"part-{uuid.uuid4()}.snappy.parquet"))
         copy_into(folder, file)
-        missing.append(described(file))
+        missing.append(describe_file(file))
     for path, _ in written:
         delete_file(path)
     return missing
@@ -227,7 +232,7 @@ def _files_with_new_keys(lake: Lake, table: str, files: Files, scratch: Path) ->
             f"of lake {lake.root} to see which results are already stored. Restore the table's "
             "files, or use --engine spark"
         )
-    return unrouted(files, [], [present], scratch / "missing", rewritten=False)
+    return copy_unrouted(files, [], [present], scratch / "missing", rewritten=False)
 
 
 _TASK_ROWS: Final = 1_000_000
@@ -267,10 +272,10 @@ class EmbeddedEngine:
             return RunSummary(run.run_id, engine=self.name)
         run = replace(run, taken=pending.before, upto=pending.upto, checkpoint="")
         if run.resumed:
-            write_again(lake, run)
+            update_claim(lake, run)
         else:
             claim(lake, run)
-        pending = put_together(pending, self.workers)
+        pending = combine_small_files(pending, self.workers)
         batch = _EmbeddedBatch(self, lake, run, options, started)
         result = batch.route(pending, rule_set, on_progress)
         figures = (x for one in result.routed for x in one.figures)
@@ -292,7 +297,7 @@ class EmbeddedEngine:
         Raises:
             LakeStateError: its messages or its starting state are no longer known.
         """
-        pending = put_together(self._find_pending(lake, run), self.workers)
+        pending = combine_small_files(self._find_pending(lake, run), self.workers)
         batch = _EmbeddedBatch(self, lake, run, options, time.time())
         return batch.route(pending, rule_set, on_progress)
 
@@ -323,9 +328,9 @@ class EmbeddedResult:
         return self.batch.summary(self.packed, self.routed)
 
     @property
-    def memories(self) -> dict[str, bytes]:
+    def sender_states(self) -> dict[str, bytes]:
         """The senders' states after the batch."""
-        return memories_of(self.routed)
+        return merged_states(self.routed)
 
     @property
     def _scratch(self) -> Path:
@@ -339,7 +344,7 @@ class EmbeddedResult:
     def rejected(self, *, missing_only: bool) -> Results:
         """Return the rejected messages."""
         file = str(self._scratch / "rejected")
-        rows = rejected_of(self.packed, self.routed, self.batch.run.started_at, file)
+        rows = write_rejected_file(self.packed, self.routed, self.batch.run.started_at, file)
         return missing_rejects(self.batch.lake, rows, self._scratch) if missing_only else rows
 
     def saved_states(self) -> Dataset | None:
@@ -359,7 +364,7 @@ class EmbeddedResult:
 
     def states(self) -> pa.Table:
         """Return the rows for `router_memory`."""
-        return memory_rows(self.batch.lake, self.batch.run.batch_id, self.memories)
+        return state_rows(self.batch.lake, self.batch.run.batch_id, self.sender_states)
 
 
 @dataclass(frozen=True, slots=True)
@@ -376,16 +381,16 @@ class _EmbeddedBatch:
         """Pack, plan and route the messages. Only the tables of plans are written."""
         on_progress("planning", 0, 1)
         states = starting_states(self.lake, self.run)
-        maker = PlanMaker(self.lake, self.run.pins, rule_set)
+        maker = PlanMaker(self.lake, self.run.refs, rule_set)
         if self.run.resumed:
             drop_candidates_without_plan(self.lake)
         tasks, in_process = self._pack_tasks(pending), self._fits_in_process(pending.rows)
         # While the workers load, plan the first messages, which have most of the requests.
         goes_ahead = not in_process and len(tasks) > 1 and self.engine.workers.start_loading()
         packed = [pack(tasks.pop(0))] if goes_ahead else []
-        maker.make_in_parts(distinct_requests(packed))
+        maker.make_in_parts(packed_requests(packed))
         packed += self.engine.workers.do(pack, tasks, here=in_process)
-        facts = self._plan_and_gather_facts(distinct_requests(packed), maker)
+        facts = self._plan_and_gather_facts(packed_requests(packed), maker)
         on_progress("routing", 0, 1)
         routed = self._route_with_duplicates(packed, facts, states, pending.rows)
         return EmbeddedResult(self, pending, packed, routed)
@@ -400,8 +405,10 @@ class _EmbeddedBatch:
     def _pack_tasks(self, pending: PendingMessages) -> list[PackTask]:
         """Return the tasks that pack the messages into blocks."""
         run = self.run
-        how = (uuid.uuid4().hex, run.pins, self._bucket_count(pending.rows), self.lake.left_out)
-        carried = carried_for(self.options.message_exit, rejects_duplicates=run.rejects_duplicates)
+        how = (uuid.uuid4().hex, run.refs, self._bucket_count(pending.rows), self.lake.left_out)
+        carried = extra_payload_columns(
+            self.options.message_exit, rejects_duplicates=run.rejects_duplicates
+        )
         return [
             PackTask(splits, *how, self._scratch_file(f"pack-{at}"), carried)
             for at, splits in enumerate(
@@ -421,7 +428,7 @@ class _EmbeddedBatch:
         facts: Any = facts_cache.facts_for(lake, run, requests, pa.Table)
         if facts is None:
             maker.make_in_parts(requests)
-            snapshots = [x.snapshot_id for x in run.pins]
+            snapshots = [x.snapshot_id for x in run.refs]
             used = frozenset(requests) | facts_cache.plan_ids(run)
             in_use = PlanScope(snapshots, used, run.semantics.by_factor, maker.lines)
             gathered = gather_facts(lake, in_use)
@@ -460,10 +467,10 @@ class _EmbeddedBatch:
             choose.load()  # otherwise the loop is interpreted for half a second before it is loaded
         binding = binding_rules(self.options, self.run.semantics)
         how, exit_ = (
-            (self.run.pins, binding, self.options.worker_memory_mib),
+            (self.run.refs, binding, self.options.worker_memory_mib),
             self.options.message_exit,
         )
-        shares = spread(buckets, self.engine.workers.processes * _TASKS_A_WORKER)
+        shares = balance_buckets(buckets, self.engine.workers.processes * _TASKS_A_WORKER)
         tasks = [
             RouteTask(share, *how, self._scratch_file(f"{name}-{at}"), exit_)
             for at, share in enumerate(shares)
@@ -499,12 +506,12 @@ class _EmbeddedBatch:
         duplicates = (x for one in routed for x in one.duplicates.values())
         rejected = unfit + sum(x.num_rows for tables in duplicates for x in tables)
         messages = sum(x.messages for one in packed for x in one.blocks)
-        summary = counted(self.run, [x for one in routed for x in one.figures])
+        summary = summarize_blocks(self.run, [x for one in routed for x in one.figures])
         return replace(
             summary,
             messages=messages + unfit,
             rejected=rejected,
-            snapshots=[x.snapshot_id for x in self.run.pins],
+            snapshots=[x.snapshot_id for x in self.run.refs],
             seconds=round(time.time() - self.started, 3),
             worker_peak_mib=round(max(peaks, default=0.0), 1),
             engine=self.engine.name,

@@ -20,18 +20,18 @@ from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.pipeline.intake.pending import few_requests
 from clwl_spark.pipeline.intake.stream import new_messages
 from clwl_spark.pipeline.ledger.run_record import Note, Run
-from clwl_spark.pipeline.state import history_of, memories_in
+from clwl_spark.pipeline.state import history_rows, states_in
 from clwl_spark.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.intake import distinct_requests, each_once, routable_requests
+from clwl_spark.routing.intake import deduplicate_requests, distinct_requests, routable_requests
 from clwl_spark.routing.plan_cache import PlanFacts, PlanScope, gather_facts
-from clwl_spark.routing.plan_maker import PlanMaker, by_plan_id, requests_in
+from clwl_spark.routing.plan_maker import PlanMaker, collect_requests, index_by_plan_id
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.conf import INTERPRETED_REQUESTS, in_few_tasks, interpreting
 from clwl_spark.spark.frames import frame_from_arrow
-from clwl_spark.spark.streams import batches_run_here, run_batches
-from clwl_spark.store.history import Versions, versions_of
+from clwl_spark.spark.streams import batches_run_in_process, run_batches
+from clwl_spark.store.history import Versions, table_versions
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     BALANCE_HISTORY,
@@ -67,7 +67,7 @@ class _Facts:
 
     facts: DataFrame | pa.Table
     plan_ids: frozenset[int]
-    pins: tuple[SnapshotRef, ...]
+    refs: tuple[SnapshotRef, ...]
     versions: Versions
 
 
@@ -84,14 +84,14 @@ class FactsCache:
     def plan_ids(self, run: Run) -> frozenset[int]:
         """Return the IDs of the last run's plans, if it used the same snapshots as this run."""
         cached = self._kept
-        return cached.plan_ids if cached is not None and cached.pins == run.pins else frozenset()
+        return cached.plan_ids if cached is not None and cached.refs == run.refs else frozenset()
 
     def keep(self, lake: Lake, run: Run, gathered: PlanFacts) -> None:
         """Cache a run's facts, if the versions of their source tables are known."""
         self._kept = None
-        versions = versions_of(lake, _FACT_SOURCES)
+        versions = table_versions(lake, _FACT_SOURCES)
         if versions is not None:
-            self._kept = _Facts(gathered.facts, gathered.plan_ids, run.pins, versions)
+            self._kept = _Facts(gathered.facts, gathered.plan_ids, run.refs, versions)
 
     def facts_for(
         self, lake: Lake, run: Run, plan_ids: Iterable[int], form: type[Form]
@@ -104,8 +104,8 @@ class FactsCache:
         cached = self._kept
         if (
             cached is None
-            or cached.pins != run.pins
-            or cached.versions != versions_of(lake, _FACT_SOURCES)
+            or cached.refs != run.refs
+            or cached.versions != table_versions(lake, _FACT_SOURCES)
         ):
             return None
         serves = cached.plan_ids.issuperset(plan_ids)
@@ -126,7 +126,7 @@ class PlanProvider:
         self._kept: DataFrame | None = None
         self._lake = lake
         self._run = run
-        self._maker = PlanMaker(lake, run.pins, rule_set)
+        self._maker = PlanMaker(lake, run.refs, rule_set)
         self._requests = Note(lake, run, "asked", REQUESTS)
         self.missing = Note(lake, run, "missing", f"{c.PLAN_ID} bigint")
         self._used: frozenset[int] = frozenset()
@@ -146,32 +146,32 @@ class PlanProvider:
         """Return the distinct requests of the new messages, by plan_id."""
         if self._run.restates is not None:
             messages = new_messages(self._lake, self._run)
-            return requests_in(distinct_requests(messages, self._run.pins))
+            return collect_requests(distinct_requests(messages, self._run.refs))
         requests = few_requests(self._lake, self._run)
         if requests is not None:
-            return by_plan_id((spark_hash(x), x) for x in requests)
+            return index_by_plan_id((spark_hash(x), x) for x in requests)
         return self._requests_from_stream()
 
     def _requests_from_stream(self) -> dict[int, Request]:
         """Find the new requests with a stream. After a kill, it skips those it saw before."""
         run = self._run
-        messages = routable_requests(new_messages(self._lake, run), run.pins)
+        messages = routable_requests(new_messages(self._lake, run), run.refs)
         checkpoint = f"{self._lake.checkpoint_root}/plan-{run.planning_checkpoint}"
-        if batches_run_here(self._lake.spark):
+        if batches_run_in_process(self._lake.spark):
             found: dict[int, Request] = {}
             run_batches(messages, partial(_add_requests, found), checkpoint)
             return found
         run_batches(messages, partial(_write_requests, self._requests), checkpoint)
-        return requests_in(self._requests.read())
+        return collect_requests(self._requests.read())
 
     def plan_missing(self) -> None:
         """Plan the requests that routing reported by plan_id, scanning all messages to find them.
 
         This is needed for messages that arrive between planning and routing, and after a kill.
         """
-        requests = distinct_requests(self._lake.read("messages"), self._run.pins)
+        requests = distinct_requests(self._lake.read("messages"), self._run.refs)
         missing = F.broadcast(self.missing.read())
-        self._plan(requests_in(requests.join(missing, c.PLAN_ID, "left_semi")))
+        self._plan(collect_requests(requests.join(missing, c.PLAN_ID, "left_semi")))
         if self._kept is not None:
             # The run's other plans were not determined, so it may use any.
             self._kept, self._used = None, frozenset()
@@ -209,7 +209,7 @@ class PlanProvider:
 
     def _plan_scope(self) -> PlanScope:
         """Return the plans to gather: this run's, and the last run's so that the cache lasts."""
-        snapshots = [snapshot.snapshot_id for snapshot in self._run.pins]
+        snapshots = [snapshot.snapshot_id for snapshot in self._run.refs]
         used: frozenset[int] = frozenset()
         if self._used and not self._run.resumed:
             used = self._used | self._facts_cache.plan_ids(self._run)
@@ -227,13 +227,13 @@ def drop_candidates_without_plan(lake: Lake) -> None:
 def _write_requests(note: Note, asking: DataFrame, _: int) -> None:
     """Write a batch's distinct requests to a note, for a driver in another process."""
     with in_few_tasks(asking.sparkSession):
-        note.write(each_once(asking))
+        note.write(deduplicate_requests(asking))
 
 
 def _add_requests(found: dict[int, Request], asking: DataFrame, _: int) -> None:
     """Add a batch's distinct requests to `found`."""
     with in_few_tasks(asking.sparkSession):
-        found.update(requests_in(each_once(asking)))
+        found.update(collect_requests(deduplicate_requests(asking)))
 
 
 def _with_derived_history(lake: Lake) -> TableSource:
@@ -241,4 +241,4 @@ def _with_derived_history(lake: Lake) -> TableSource:
     states = lake.few_in_memory(ROUTER_MEMORY.name) if lake.backend.needs_jobs else None
     if states is None or not states.num_rows:
         return lake
-    return MemoryTables.over(lake, {BALANCE_HISTORY.name: history_of(lake, memories_in(states))})
+    return MemoryTables.over(lake, {BALANCE_HISTORY.name: history_rows(lake, states_in(states))})

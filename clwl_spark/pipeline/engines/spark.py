@@ -20,27 +20,26 @@ from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import ClwlError, EngineError, LakeStateError
-from clwl_spark.pipeline.commit import Results, counted, with_put_times, write_batch
+from clwl_spark.pipeline.commit import Results, summarize_blocks, with_put_times, write_batch
 from clwl_spark.pipeline.engines.plans import PlanProvider
 from clwl_spark.pipeline.intake.duplicates import DuplicateNotes
 from clwl_spark.pipeline.intake.stream import needs_keys, new_messages, with_new_keys
-from clwl_spark.pipeline.ledger.progress import taken_by_batch
+from clwl_spark.pipeline.ledger.progress import mark_in_checkpoint
 from clwl_spark.pipeline.ledger.run_record import Note, Run, RunSummary
-from clwl_spark.pipeline.ledger.runs import finish, summary_of, write_end, write_stream
-from clwl_spark.pipeline.output import NAME, described, write_blocks
+from clwl_spark.pipeline.ledger.runs import finish, stored_summary, write_end, write_stream_metrics
+from clwl_spark.pipeline.output import NAME, describe_file, write_blocks
 from clwl_spark.pipeline.state import (
     PAYLOAD,
     VERSION,
-    memory_batches,
-    memory_frame,
-    memory_rows,
-    remembers_before,
+    has_state_before,
     starting_states,
+    state_frame_before,
+    state_rows,
+    unpack_state_batches,
 )
-from clwl_spark.routing.blocks import KIND, KIND_REJECTS, MESSAGES, REJECT, carried_for
+from clwl_spark.routing.blocks import KIND, KIND_REJECTS, MESSAGES, REJECT, extra_payload_columns
 from clwl_spark.routing.blocks import PAYLOAD as BLOCK_PAYLOAD
-from clwl_spark.routing.history import MEMORY, from_state
-from clwl_spark.routing.intake import JSON_OPTIONS, for_blocks
+from clwl_spark.routing.intake import JSON_OPTIONS, select_block_columns
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.output import (
     ANSWERS,
@@ -48,31 +47,32 @@ from clwl_spark.routing.output import (
     DATA,
     GROUP,
     GROUPED_SCHEMA,
-    KIND_ASKED,
     KIND_HISTORY,
-    KIND_MEMORY,
+    KIND_LOOKUP,
     KIND_MISSING,
     KIND_OUTCOMES,
     KIND_SAVED,
-    figures,
+    KIND_STATE,
     group_outcomes,
     missing_plan_ids,
+    parse_figures,
     unpack_rejects,
     unpack_rows,
 )
+from clwl_spark.routing.state import SENDER_STATE, unpack_bucket_state
 from clwl_spark.routing.transform import (
     FIGURES,
     KIND_HELD,
     BucketOptions,
     binding_rules,
-    routed_blocks,
+    route_blocks,
     state_settings,
 )
 from clwl_spark.spark.conf import with_settings
-from clwl_spark.spark.files import without_patterns
+from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
-from clwl_spark.spark.materialize import ROWS_HERE, persisted
-from clwl_spark.spark.streams import batches_run_here, run_batches
+from clwl_spark.spark.materialize import DRIVER_ROWS, persisted
+from clwl_spark.spark.streams import batches_run_in_process, run_batches
 from clwl_spark.store.commits import DataFile
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
@@ -104,7 +104,7 @@ def _write_outcome_files(lake: Lake, blocks: DataFrame, run_id: str) -> list[Dat
         written = blocks.mapInArrow(
             partial(write_blocks, str(staged), run_id), f"{NAME} string"
         ).collect()
-        files = [described(staged / x[NAME]) for x in written]
+        files = [describe_file(staged / x[NAME]) for x in written]
         for file in files:
             (staged / file.name).rename(folder / file.name)
     finally:
@@ -146,7 +146,7 @@ class SparkEngine:
 
 
 PLANNING_ATTEMPTS: Final = 5
-_STATE_KINDS: Final = (KIND_SAVED, KIND_HISTORY, KIND_MEMORY)
+_STATE_KINDS: Final = (KIND_SAVED, KIND_HISTORY, KIND_STATE)
 _BRIEF_BYTES: Final = 2**13
 """State blocks up to this size come to the driver with the counts, which saves a job each."""
 _PARTITIONS: Final = "spark.sql.shuffle.partitions"
@@ -160,7 +160,7 @@ class CheckpointLostError(ClwlError):
     """The checkpoint lacks earlier batches that the lake's tables have."""
 
 
-class LaterBatchError(ClwlError):
+class BatchAlreadyRoutedError(ClwlError):
     """The resumed batch is complete, and Spark has offered the next run's batch."""
 
 
@@ -176,7 +176,7 @@ class DuplicatesAskedError(ClwlError):
     """Some messages may be duplicates and must be looked up. Their keys are in a note."""
 
 
-def end_lost(lake: Lake, run: Run) -> LakeStateError:
+def cannot_resume_error(lake: Lake, run: Run) -> LakeStateError:
     """Build the error for a killed batch whose end is lost: a new stream would read further."""
     return LakeStateError(
         f"an earlier `clwl route` on lake {lake.root} was interrupted in batch {run.batch_id}, "
@@ -203,10 +203,10 @@ def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvi
             provider.plan_missing()
         except DuplicatesAskedError:
             query.duplicates.look_up()
-        except LaterBatchError:
-            return summary_of(lake, run)
+        except BatchAlreadyRoutedError:
+            return stored_summary(lake, run)
         else:
-            return summary_of(lake, run)
+            return stored_summary(lake, run)
     raise LakeStateError(
         "cannot determine the routes of some messages, possibly because rows were deleted from "
         "the messages table while `clwl route` was running. Restore them, or start again in a "
@@ -230,7 +230,7 @@ class _Query:
         lake, run, engine = self.lake, self.run, SparkEngine(self.options.state_partitions)
         options, duplicates = self.options, self.duplicates
         how = BucketOptions(
-            run.pins,
+            run.refs,
             binding_rules(options, run.semantics),
             # Only a stream keeps its state by bucket.
             run.buckets if run.restates is None else options.state_partitions,
@@ -239,9 +239,13 @@ class _Query:
             options.message_exit,
             run.operator if run.restates is None else None,
         )
-        carried = carried_for(options.message_exit, rejects_duplicates=run.rejects_duplicates)
-        messages = for_blocks(new_messages(lake, run), run.pins, duplicates.set_aside, carried)
-        blocks = routed_blocks(messages, self._facts_with_state(), how)
+        carried = extra_payload_columns(
+            options.message_exit, rejects_duplicates=run.rejects_duplicates
+        )
+        messages = select_block_columns(
+            new_messages(lake, run), run.refs, duplicates.set_aside, carried
+        )
+        blocks = route_blocks(messages, self._facts_with_state(), how)
         notes = (self.provider.missing, duplicates.note)
         batch = _MicroBatch(lake, run, engine, *notes, self.started)
         if run.restates is not None:
@@ -261,8 +265,10 @@ class _Query:
         between, `reopen_batch` makes the stream repeat the batch.
         """
         lake, checkpoint = self.lake, f"{self.lake.checkpoint_root}/{self.run.checkpoint}"
-        if not (lake.backend.needs_jobs and batches_run_here(lake.spark)):
-            write_stream(lake, self.run, run_batches(blocks, batch.write_and_finish, checkpoint))
+        if not (lake.backend.needs_jobs and batches_run_in_process(lake.spark)):
+            write_stream_metrics(
+                lake, self.run, run_batches(blocks, batch.write_and_finish, checkpoint)
+            )
             return
         written: list[tuple[Run, RunSummary]] = []
         stream_stats = None
@@ -294,14 +300,14 @@ def _with_starting_state(lake: Lake, run: Run, provider: PlanProvider) -> DataFr
     """
     facts = provider.facts()
     if run.restates is not None:
-        states = memory_rows(lake, run.batch_id, starting_states(lake, run))
-        saved = states.select([c.QMGR, PAYLOAD]).rename_columns([c.QMGR, MEMORY])
+        states = state_rows(lake, run.batch_id, starting_states(lake, run))
+        saved = states.select([c.QMGR, PAYLOAD]).rename_columns([c.QMGR, SENDER_STATE])
         return facts.join(frame_from_arrow(lake.spark, saved), c.QMGR, "left")
-    if not run.first_batch and (run.batch_id or not remembers_before(lake, run)):
-        return facts.withColumn(MEMORY, F.lit(None).cast("binary"))
+    if not run.first_batch and (run.batch_id or not has_state_before(lake, run)):
+        return facts.withColumn(SENDER_STATE, F.lit(None).cast("binary"))
     # A null payload is damaged, and must not look like a queue manager without state.
     payload = F.coalesce(F.col(PAYLOAD), F.lit(b""))
-    stored = memory_frame(lake, run).select(c.QMGR, payload.alias(MEMORY))
+    stored = state_frame_before(lake, run).select(c.QMGR, payload.alias(SENDER_STATE))
     return facts.join(stored, c.QMGR, "left")
 
 
@@ -333,7 +339,7 @@ class _MicroBatch:
         state is never written and the query stays stuck.
         """
         self._check_batch_id(batch_id)
-        run = replace(self.run, upto=taken_by_batch(self.lake, self.run))
+        run = replace(self.run, upto=mark_in_checkpoint(self.lake, self.run))
         self._check_end(run)
         return self.commit(blocks, run)
 
@@ -346,8 +352,8 @@ class _MicroBatch:
             _check_none_stranded(rows)
             missing = (bytes(x[DATA]) for x in rows if x[KIND] == KIND_MISSING)
             self._report_missing_plans([x for ids in missing for x in missing_plan_ids(ids)])
-            if any(x[KIND] == KIND_ASKED for x in rows):
-                raise self._report_suspects(cached.where(F.col(KIND) == KIND_ASKED))
+            if any(x[KIND] == KIND_LOOKUP for x in rows):
+                raise self._report_suspects(cached.where(F.col(KIND) == KIND_LOOKUP))
             summary = _summarize(self.run, rows)
             if self.run.written not in (None, summary.messages):
                 raise self._checkpoint_behind_error(run.batch_id)
@@ -362,7 +368,7 @@ class _MicroBatch:
         if batch == run.batch_id:
             return
         if run.resumed and batch == run.batch_id + 1:
-            raise LaterBatchError(
+            raise BatchAlreadyRoutedError(
                 "internal error: this batch of messages is already routed. Please report this as "
                 "a bug"
             )
@@ -381,7 +387,7 @@ class _MicroBatch:
         if run.written is not None or run.upto in (None, self.run.upto):
             return
         if self.run.upto is not None:
-            raise end_lost(self.lake, run)
+            raise cannot_resume_error(self.lake, run)
         if needs_keys(self.lake, run):
             raise RowsHiddenError(
                 "internal error: Spark's stream skipped new rows of the messages table. Please "
@@ -484,15 +490,15 @@ class _SparkResult:
 
     def states(self) -> DataFrame | pa.Table:
         """Return the rows for `router_memory`."""
-        unpack = partial(memory_batches, self.batch.run.batch_id)
+        unpack = partial(unpack_state_batches, self.batch.run.batch_id)
         return self._unpack_state_rows(
-            KIND_MEMORY, ROUTER_MEMORY, unpack, is_small=self._fits_on_driver
+            KIND_STATE, ROUTER_MEMORY, unpack, is_small=self._fits_on_driver
         )
 
     @property
     def _fits_on_driver(self) -> bool:
-        buckets = (figures(x[FIGURES]) for x in self.headers if x[KIND] == KIND_HISTORY)
-        return sum(int(x[CHANNELS]) for x in buckets) <= ROWS_HERE
+        buckets = (parse_figures(x[FIGURES]) for x in self.headers if x[KIND] == KIND_HISTORY)
+        return sum(int(x[CHANNELS]) for x in buckets) <= DRIVER_ROWS
 
     def _unpack_state_rows(
         self, kind: str, table: Table, unpack: Callable[..., Any] = unpack_rows, *, is_small: bool
@@ -517,19 +523,19 @@ class _SparkResult:
 
 def _summarize(run: Run, rows: Sequence[Any]) -> RunSummary:
     """Sum the counts in the blocks' header rows."""
-    summary = counted(run, [row[FIGURES] for row in rows])
+    summary = summarize_blocks(run, [row[FIGURES] for row in rows])
     rejected = sum(row[MESSAGES] for row in rows if row[KIND] == KIND_REJECTS)
     messages = sum(row[MESSAGES] for row in rows)
     return replace(summary, messages=messages, rejected=rejected)
 
 
-def take_over(lake: Lake, run: Run) -> None:
+def migrate_checkpoint_state(lake: Lake, run: Run) -> None:
     """Copy the routing state of a format 1 lake from Spark's checkpoint into `router_memory`."""
     folder = f"{lake.checkpoint_root}/{run.checkpoint}"
     # Accessing the streams starts the state store's coordinator.
     _ = lake.spark.streams.active
     try:
-        states = lake.spark.read.format("statestore").load(without_patterns(folder))
+        states = lake.spark.read.format("statestore").load(escape_glob(folder))
         key = F.col("key").getField(states.select("key.*").columns[0])
         state = F.col("value.groupState")
         rows = states.select(key, state.getField(VERSION), state.getField(PAYLOAD)).collect()
@@ -539,5 +545,5 @@ def take_over(lake: Lake, run: Run) -> None:
             f"needs to continue in lake {lake.root}. Restore it from a backup, or start again in "
             "a new lake"
         ) from error
-    payloads = {x: y for row in rows for x, y in from_state(*row).items()}
-    lake.merge(ROUTER_MEMORY.name, memory_rows(lake, run.batch_id - 1, payloads))
+    payloads = {x: y for row in rows for x, y in unpack_bucket_state(*row).items()}
+    lake.merge(ROUTER_MEMORY.name, state_rows(lake, run.batch_id - 1, payloads))

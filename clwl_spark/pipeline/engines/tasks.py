@@ -24,11 +24,11 @@ from clwl_spark.pipeline.intake.by_arrow import (
     SPLIT_ROW,
     Requests,
     Split,
-    keys_of,
     rejected_rows,
+    routing_keys,
     split_rows,
 )
-from clwl_spark.pipeline.output import answered, write_file
+from clwl_spark.pipeline.output import ordered_answers, write_file
 from clwl_spark.routing.bindings import BindingRules
 from clwl_spark.routing.blocks import (
     BUCKET,
@@ -41,11 +41,11 @@ from clwl_spark.routing.blocks import (
     REJECT,
     SPLIT,
     BlockForm,
-    apart,
     from_ipc,
-    gathered,
+    gather_tables,
     message_blocks,
     reject_block,
+    split_off_rejects,
 )
 from clwl_spark.routing.bucket import Bucket
 from clwl_spark.routing.duplicates import RoutedKeys, SpilledKeys
@@ -53,8 +53,8 @@ from clwl_spark.routing.output import (
     ANSWER,
     ANSWERS,
     DATA,
-    KIND_ASKED,
     KIND_HISTORY,
+    KIND_LOOKUP,
     KIND_MISSING,
     KIND_OUTCOMES,
     KIND_SAVED,
@@ -118,12 +118,12 @@ class PackTask:
         packing: identifies the batch, within which a process reports each request only once.
         skipped: the queue managers whose messages are left out.
         file: receives the blocks; no other task uses it.
-        carried: the columns that blocks take along (`blocks.carried_for`).
+        carried: the columns that blocks take along (`blocks.extra_payload_columns`).
     """
 
     splits: tuple[Split, ...]
     packing: str
-    pins: tuple[SnapshotRef, ...]
+    refs: tuple[SnapshotRef, ...]
     buckets: int
     skipped: frozenset[str]
     file: str
@@ -170,21 +170,21 @@ class _PackCache:
 
 
 @lru_cache(maxsize=1)
-def _requests_seen(_packing: str, pins: tuple[SnapshotRef, ...]) -> _PackCache:
+def _requests_seen(_packing: str, refs: tuple[SnapshotRef, ...]) -> _PackCache:
     """Return this process's cache of requests for a batch."""
-    return _PackCache(Requests.under(pins))
+    return _PackCache(Requests.under(refs))
 
 
 def pack(task: PackTask) -> PackResult:
     """Pack the messages of a task's splits into blocks, and store those in its file."""
     packed = PackResult()
-    cache = _requests_seen(task.packing, task.pins)
+    cache = _requests_seen(task.packing, task.refs)
     seen_qmgrs: set[str] = set()
     payload = [SPLIT_ROW, *task.carried]
     with Path(task.file).open("wb") as file:
         for split in task.splits:
-            for table in gathered(_read_keys(split, cache.requests, task), task.buckets):
-                routable, rejected = apart(table)
+            for table in gather_tables(_read_keys(split, cache.requests, task), task.buckets):
+                routable, rejected = split_off_rejects(table)
                 packed.requests += cache.new(pc.unique(routable[c.PLAN_ID]).to_numpy())
                 rows = message_blocks(routable, task.buckets, seen_qmgrs, payload, split.name)
                 packed.blocks += (
@@ -207,7 +207,7 @@ def _store_block(block: Mapping[str, Any], file: BufferedWriter, name: str) -> W
 def _read_keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.Table]:
     """Yield a split's routing keys, without the messages of the skipped queue managers."""
     names = pa.array(sorted(task.skipped), pa.string())
-    for table in keys_of(split, requests, task.carried):
+    for table in routing_keys(split, requests, task.carried):
         if task.skipped:
             is_in = pc.is_in(table[c.QMGR].cast(pa.string()), names)
             yield table.filter(pc.invert(is_in))
@@ -228,14 +228,14 @@ class BucketTask:
 
     Attributes:
         facts: the documents of `planning.facts`, for each queue manager with messages.
-        memories: their routing states before the batch.
+        sender_states: their routing states before the batch.
         earlier_keys: the lookup results for `DuplicateFilter`; None = duplicates are kept.
     """
 
     bucket: str
     blocks: tuple[WaitingBlock, ...]
     facts: dict[str, str]
-    memories: dict[str, bytes]
+    sender_states: dict[str, bytes]
     earlier_keys: RoutedKeys | None
 
     @property
@@ -249,14 +249,14 @@ class RouteTask:
     """Buckets to route.
 
     Attributes:
-        pins: all valid snapshots, in order.
+        refs: all valid snapshots, in order.
         memory_mib: the limit for one bucket's messages.
         file: receives the answers; no other task uses it.
         message_exit: the `module:function` to call for each message; blank = none.
     """
 
     buckets: tuple[BucketTask, ...]
-    pins: tuple[SnapshotRef, ...]
+    refs: tuple[SnapshotRef, ...]
     binding: BindingRules
     memory_mib: int
     file: str
@@ -272,7 +272,7 @@ class RouteResult:
         figures: each block's counts, as JSON.
         history: rows of `balance_history`.
         saved: rows of `saved_states`.
-        memories: the routing state of each sender after the batch.
+        sender_states: the routing state of each sender after the batch.
         duplicates: by split, the positions (`split_row`) of rejected duplicates.
         suspects: by bucket, keys that must be looked up first. Such a bucket has no other result.
     """
@@ -281,7 +281,7 @@ class RouteResult:
     figures: list[str] = field(default_factory=list)
     saved: list[BytesFile] = field(default_factory=list)
     history: list[pa.Table] = field(default_factory=list)
-    memories: dict[str, bytes] = field(default_factory=dict)
+    sender_states: dict[str, bytes] = field(default_factory=dict)
     duplicates: dict[str, list[pa.Table]] = field(default_factory=dict)
     suspects: dict[str, list[SpilledKeys]] = field(default_factory=dict)
     peak_mib: float = 0.0
@@ -294,7 +294,7 @@ class RouteResult:
         self.figures += other.figures
         self.saved += other.saved
         self.history += other.history
-        self.memories |= other.memories
+        self.sender_states |= other.sender_states
 
 
 def route(task: RouteTask) -> RouteResult:
@@ -311,9 +311,9 @@ def _route_bucket(
     one: BucketTask, task: RouteTask, routed: RouteResult, file: BufferedWriter
 ) -> None:
     """Route one bucket, and add its results, or its suspected duplicates, to `routed`."""
-    states = dict(one.memories)
+    states = dict(one.sender_states)
     how = (task.binding, task.memory_mib, BY_SPLIT, task.message_exit)
-    bucket = Bucket(states, task.pins, *how)
+    bucket = Bucket(states, task.refs, *how)
     for waiting in one.blocks:
         parts = waiting.stored.read()
         bucket.add(parts[KEYS], parts[PAYLOAD], waiting.split)
@@ -326,14 +326,14 @@ def _route_bucket(
                 f"internal error: {len(ids)} stored sets of routes are missing, including plan_id "
                 f"{ids[:3]}. Please report this as a bug"
             )
-        if block.kind == KIND_ASKED:
+        if block.kind == KIND_LOOKUP:
             suspects.append(SpilledKeys.write(block.data, file))
         else:
             _collect_block(block, of_bucket, file, task.file)
     if suspects:
         routed.suspects[one.bucket] = suspects
         return
-    of_bucket.memories = {x: states[x] for x in bucket.routed}
+    of_bucket.sender_states = {x: states[x] for x in bucket.routed}
     routed.add(of_bucket)
 
 
@@ -369,5 +369,7 @@ def write(task: WriteTask) -> DataFile:
     parts: Iterable[tuple[Split, Sequence[BytesFile]]] = (
         (Split.named(name), blocks) for name, blocks in task.splits
     )
-    answers = ((split, answered(split, [x.read() for x in blocks])) for split, blocks in parts)
+    answers = (
+        (split, ordered_answers(split, [x.read() for x in blocks])) for split, blocks in parts
+    )
     return write_file(answers, task.folder, task.name, task.run_id)

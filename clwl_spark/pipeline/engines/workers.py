@@ -22,7 +22,7 @@ from clwl_spark.spark.machine import (
     TemporaryFolder,
     end_with_parent,
     machine_cores,
-    without_program,
+    without_main_module,
 )
 
 Task = TypeVar("Task")
@@ -67,7 +67,7 @@ class Workers:
     def start_loading(self) -> bool:
         """Start loading the workers' libraries in the background; False if workers are running."""
         if self._pool is None:
-            start_soon()
+            start_fork_server()
         return self._pool is None
 
     def close(self) -> None:
@@ -83,18 +83,18 @@ class Workers:
     def _running_pool(self) -> ProcessPoolExecutor:
         """Return the pool, and start its processes if they are not running."""
         if self._pool is None:
-            start_soon()
+            start_fork_server()
             context = get_context("forkserver")
             # Workers inherit the environment from when the fork server started, which may be old.
-            arguments = (str(self.folder), access.in_use(), access.variables())
+            arguments = (str(self.folder), access.current_storage(), access.store_variables())
             self._pool = ProcessPoolExecutor(self.processes, context, _init_worker, arguments)
-            with without_program():
+            with without_main_module():
                 for _ in range(self.processes):
                     self._pool.submit(_nothing)
         return self._pool
 
 
-def start_soon() -> None:
+def start_fork_server() -> None:
     """Start the process from which workers are forked, which loads their libraries meanwhile."""
     set_forkserver_preload([*_PRELOADED])
     resource_tracker.ensure_running()  # first, since it unblocks signals
@@ -118,8 +118,8 @@ def workers(processes: int = 0) -> Iterator[Workers]:
 
 def _init_worker(folder: str, storage: Storage, variables: dict[str, str]) -> None:
     """Give a worker its parent's access to object stores, and make it end with its parent."""
-    access.take_variables(variables)
-    access.use(storage)
+    access.set_store_variables(variables)
+    access.use_storage(storage)
     end_with_parent(folder)
 
 

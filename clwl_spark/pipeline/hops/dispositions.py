@@ -15,19 +15,24 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import Bind, RejectError, Via
+from clwl_spark.mq.vocabulary import Bind, Disposition, End, RejectError, Via
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.model import Ending, Put, ranked, unknown
-from clwl_spark.paths.put_plans import PutPlan, planned
-from clwl_spark.paths.verdicts import Assessment, Verdict, assumption_about, verdict_of
+from clwl_spark.paths.model import Ending, Put, rank_endings, unknown_ending
+from clwl_spark.paths.put_plans import PutPlan, plan_requests
+from clwl_spark.paths.verdicts import (
+    Assessment,
+    Verdict,
+    describe_missing_status,
+    verdict_on_endings,
+)
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.hops import (
     OPTIONS,
-    Followed,
+    FollowedHop,
     HopReader,
-    PathsOf,
-    no_trail,
+    OpenPaths,
+    empty_bytes,
     paths_by_snapshot,
     timeline_heads,
 )
@@ -36,14 +41,14 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
-from clwl_spark.spark.materialize import Materialize, as_it_is
+from clwl_spark.spark.materialize import Materialize, keep_lazy
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import AtLeast
 from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
-from clwl_spark.tables.hops import AT_QMGR, Disposition
-from clwl_spark.text.lists import listed
+from clwl_spark.tables.hops import AT_QMGR
+from clwl_spark.text.lists import join_names
 
 _BOUNDS: Final = (c.PUT_SEQ, c.PUT_TIME)
 _OWN_ID: Final = "own_id"
@@ -54,9 +59,9 @@ def follow_stored(
     reader: HopReader,
     outcomes: DataFrame,
     *,
-    keep: Materialize = as_it_is,
+    keep: Materialize = keep_lazy,
     reads_persistence: bool = True,
-) -> Followed:
+) -> FollowedHop:
     """Follow first-hop outcomes, joining only those few messages that have relevant options.
 
     Args:
@@ -82,7 +87,7 @@ def follow_stored(
         return replace(reader.followed(plain), options=(), assumes_persistence=assumes)
     is_long = F.col(c.MSG_LENGTH) > limits[0] if limits else F.lit(False)
     # Messages can share a put_seq, but then their message IDs differ.
-    message_id = F.coalesce(F.col(c.MESSAGE_ID), no_trail())
+    message_id = F.coalesce(F.col(c.MESSAGE_ID), empty_bytes())
     options = keep(
         messages.where(has_options | is_long)
         .groupBy(c.QMGR, c.PUT_SEQ, message_id.alias(_OWN_ID))
@@ -108,19 +113,19 @@ def recorded_request(row: Row, heads: Mapping[str, str]) -> Request:
     return request._replace(via=(Via.LOCAL if is_local else Via.CLUSTER).value)
 
 
-def replanned(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:
+def replan_hops(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:
     """Return the plan of each later hop, or None if the lake no longer has its snapshot."""
     catalog = snapshot_catalog(lake)
-    heads, stored = timeline_heads(catalog.pins), {x.snapshot_id for x in catalog.ordered}
+    heads, stored = timeline_heads(catalog.refs), {x.snapshot_id for x in catalog.ordered}
     requests = [recorded_request(x, heads) for x in rows]
     if not (plannable := [x for x in dict.fromkeys(requests) if x.snapshot_id in stored]):
         return [None] * len(rows)
     topology = read_topology(lake, sorted({x.snapshot_id for x in plannable}))
-    plans = planned(plannable, topology, replace(rule_set, is_onward=True))
+    plans = plan_requests(plannable, topology, replace(rule_set, is_onward=True))
     return [*map(plans.get, requests)]
 
 
-MOST_EXPECTED: Final = 10
+MAX_EXPECTED_SNAPSHOTS: Final = 10
 """Later hops are planned for this many of the newest snapshots. Older messages are `unknown`."""
 _MAX_FLOWS: Final = 50_000
 
@@ -155,7 +160,7 @@ class DispositionCounts:
         for x in self.counts:
             if x.ending.cause != NO_STATUS:
                 sums[x.ending] += x.messages
-        return ranked({x: round(y, 6) for x, y in sums.items()})
+        return rank_endings({x: round(y, 6) for x, y in sums.items()})
 
     @property
     def problems(self) -> list[tuple[Ending, float]]:
@@ -171,36 +176,38 @@ class DispositionCounts:
     @property
     def assessment(self) -> Assessment:
         """The verdict on these messages."""
-        verdict, totals = verdict_of([x for x, _ in self.problems]), self.totals
+        verdict, totals = verdict_on_endings([x for x, _ in self.problems]), self.totals
         if not totals:
             return Assessment(Verdict.UNKNOWN, "there are no messages to follow.")
-        total = amount(sum(totals.values()))
+        total = format_amount(sum(totals.values()))
         if verdict == Verdict.OK:
-            arrived = amount(sum(y for x, y in self.endings if x.has_arrived))
+            arrived = format_amount(sum(y for x, y in self.endings if x.has_arrived))
             verb = "are expected to arrive" if self.is_expected else "arrive"
             text = f"{arrived} of {total} messages {verb}"
             if Disposition.NO_SUBSCRIBER in totals:
                 text += ", and the rest are publications without a subscriber"
             unread = (x for x, _ in self.endings if x.disposition == Disposition.NO_READER)
-            if queues := listed(f"{x.queue} on {x.qmgr}" for x in unread):
+            if queues := join_names(f"{x.queue} on {x.qmgr}" for x in unread):
                 text += f", but nothing reads {queues}"
             assumed = (x.ending.qmgr for x in self.counts if x.ending.cause == NO_STATUS)
-            return Assessment(verdict, f"{text}.", assumption_about(assumed))
+            return Assessment(verdict, f"{text}.", describe_missing_status(assumed))
         if verdict == Verdict.UNKNOWN:
             worst = self.problems[0][0]
             some = totals.get(Disposition.UNKNOWN)
-            which = f"{amount(some)} of {total}" if some else "all"
+            which = f"{format_amount(some)} of {total}" if some else "all"
             return Assessment(
                 verdict, f"cannot confirm that {which} messages arrive: {worst.detail}."
             )
-        lost = amount(sum(y for x, y in self.problems if x.is_harm))
+        lost = format_amount(sum(y for x, y in self.problems if x.is_harm))
         verb = "are not expected to arrive" if self.is_expected else "do not arrive"
         (worst, count), *alike = self.by_cause[0]
         why = ": ".join(filter(None, (worst.phrase, worst.detail)))
-        are = "is" if amount(count) == "1" else "are"
-        text = f"{lost} of {total} messages {verb}; {amount(count)} {are} {why}"
+        are = "is" if format_amount(count) == "1" else "are"
+        text = f"{lost} of {total} messages {verb}; {format_amount(count)} {are} {why}"
         if alike:
-            text += f". {amount(sum(y for _, y in alike))} more have the same cause elsewhere"
+            text += (
+                f". {format_amount(sum(y for _, y in alike))} more have the same cause elsewhere"
+            )
         return Assessment(verdict, f"{text}.")
 
     @property
@@ -239,7 +246,7 @@ class DispositionCounts:
         }
 
 
-def amount(messages: float) -> str:
+def format_amount(messages: float) -> str:
     """Format a number of messages. Expected numbers need not be whole."""
     return f"{messages:.2g}" if messages < 1 else f"{messages:,.0f}"
 
@@ -255,13 +262,16 @@ def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> Disposi
             sums[ending] += share * traffic[flow.put]
     why = (f"only the {_MAX_FLOWS:,} busiest puts were followed", "run clwl route --hops 10")
     for put in puts[_MAX_FLOWS:]:
-        sums[unknown(put.qmgr, "NOT_FOLLOWED", "", *why)] += traffic[put]
+        sums[unknown_ending(put.qmgr, "NOT_FOLLOWED", "", *why)] += traffic[put]
     counts = [EndingCount(paths.network.snapshot_id, x, None, y) for x, y in sums.items()]
     return DispositionCounts(counts, is_expected=True)
 
 
 def completed_tables(
-    lake: Lake, rule_set: RuleSet, condition: Column | None = None, paths_of: PathsOf | None = None
+    lake: Lake,
+    rule_set: RuleSet,
+    condition: Column | None = None,
+    paths_of: OpenPaths | None = None,
 ) -> tuple[DataFrame, DataFrame]:
     """Return `hops` and `hop_endings`, with expected endings for messages that were not followed.
 
@@ -278,10 +288,10 @@ def completed_tables(
     if not missing:
         return hops, endings
     paths_of = paths_of or paths_by_snapshot(lake, rule_set)
-    reader = HopReader(lake, paths_of, expected=missing[-MOST_EXPECTED:])
+    reader = HopReader(lake, paths_of, expected=missing[-MAX_EXPECTED_SNAPSHOTS:])
     found = follow_stored(lake, reader, outcomes.where(is_missing))
     # Nothing follows these rows, so the endings of a cut-off count.
-    rows = found.rows.withColumn(j.ENDS, F.coalesce(j.ENDS, F.lit(j.End.MORE_HOPS.value)))
+    rows = found.rows.withColumn(j.ENDS, F.coalesce(j.ENDS, F.lit(End.MORE_HOPS.value)))
     more = frame_from_rows(lake.spark, found.endings, HOP_ENDINGS.schema)
     return (
         hops.where(~is_missing).select(*HOPS.names).union(rows.select(*HOPS.names)),
@@ -303,7 +313,10 @@ def _unfollowed_snapshots(outcomes: DataFrame, hops: DataFrame) -> list[str]:
 
 
 def count_dispositions(
-    lake: Lake, rule_set: RuleSet, condition: Column | None = None, paths_of: PathsOf | None = None
+    lake: Lake,
+    rule_set: RuleSet,
+    condition: Column | None = None,
+    paths_of: OpenPaths | None = None,
 ) -> DispositionCounts:
     """Count how the lake's routed messages end. The arguments are those of `completed_tables`."""
     hops, endings = completed_tables(lake, rule_set, condition, paths_of)

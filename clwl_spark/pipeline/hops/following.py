@@ -20,7 +20,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import LakeStateError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.pipeline.hops.dispositions import follow_stored
-from clwl_spark.pipeline.hops.migration import lake_at, later_hops, take_over_hops
+from clwl_spark.pipeline.hops.migration import hop_lake_at, later_hop_lakes, migrate_hops
 from clwl_spark.pipeline.hops.state import (
     BatchState,
     HopBatch,
@@ -28,7 +28,7 @@ from clwl_spark.pipeline.hops.state import (
     HopNote,
     Key,
     StateHistory,
-    claim,
+    claim_hop_batch,
     current_states,
     finished_batch,
     write_states,
@@ -38,19 +38,19 @@ from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.ledger.runs import DONE
 from clwl_spark.pipeline.ledger.staleness import credible_until
-from clwl_spark.pipeline.output import described
-from clwl_spark.pipeline.run import faults_named
-from clwl_spark.pipeline.snapshots.listing import usable_pins
-from clwl_spark.pipeline.state import Chain, chains, earliest_after, last_before
-from clwl_spark.routing.history import NO_PUT_SEQ
-from clwl_spark.routing.hops import Followed, HopReader, check_hops
+from clwl_spark.pipeline.output import describe_file
+from clwl_spark.pipeline.run import explaining_failures
+from clwl_spark.pipeline.snapshots.listing import usable_snapshots
+from clwl_spark.pipeline.state import Chain, earliest_after, last_before, state_chains
+from clwl_spark.routing.hops import FollowedHop, HopReader, check_hops
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.router import RoutedHop, Router, Snapshots
-from clwl_spark.snapshots.catalog import MissingSnapshotError, semantics_of
+from clwl_spark.routing.state import NO_PUT_SEQ
+from clwl_spark.snapshots.catalog import MissingSnapshotError, lake_semantics
 from clwl_spark.spark.conf import ONE_TASK_ROWS, in_one_task
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import distinct_rows
-from clwl_spark.spark.materialize import as_it_is, checkpoint, releasing
+from clwl_spark.spark.materialize import checkpoint, keep_lazy, releasing
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
 from clwl_spark.store.protocol import NO_TRANSACTION
@@ -71,7 +71,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.hops import ENDS, HOP
 from clwl_spark.tables.runs import OLDEST_PUT_TIME, RESTATES
-from clwl_spark.tables.timestamps import DAY, FIRST, LAST, micros
+from clwl_spark.tables.timestamps import DAY, FIRST, LAST, to_epoch_micros
 
 HOP_TABLES: Final = (HOPS, HOP_ENDINGS, HOP_BATCHES, HOP_STATES, HOP_SAVED_STATES)
 _OUTCOMES: Final = "outcomes"
@@ -100,7 +100,7 @@ class HopFollower:
         """
         check_hops(max_hops)
         lake = self.lake
-        with queries_released(lake.spark), faults_named(lake):
+        with queries_released(lake.spark), explaining_failures(lake):
             lake.create([*HOP_TABLES, XMITQ_LINKS])
             if not lake.exists(RUNS.name):
                 return
@@ -138,7 +138,7 @@ class HopFollower:
 
     def _migrate(self, log: HopLog, max_hops: int) -> None:
         """Continue from the per-hop tables of an earlier release, rerouting what they lack."""
-        lake, earlier = self.lake, take_over_hops(self.lake)
+        lake, earlier = self.lake, migrate_hops(self.lake)
         batch_id, query_id = log.next_ids(lake)
         batch = HopBatch(batch_id, query_id, log.limit, None, earlier.runs_upto)
         if (since := earlier.unfinished_from) < LAST:
@@ -150,7 +150,7 @@ class HopFollower:
         write_states(lake, batch_id, earlier.states)
         lake.backend.mark(HOPS.name, batch.once(HOPS.name))
         oldest = FIRST if earlier.cut_off_from == LAST else earlier.cut_off_from
-        claim(lake, replace(batch, oldest=oldest), earlier.notes)
+        claim_hop_batch(lake, replace(batch, oldest=oldest), earlier.notes)
 
     def _new_batch(self, log: HopLog, max_hops: int) -> HopBatch | None:
         """Return the batch of the outcomes that are not followed yet, if there are any."""
@@ -168,7 +168,7 @@ class HopFollower:
         lake, runs, limit = self.lake, self._read_runs(), max(max_hops, log.limit)
         after = runs_after if log.last is None else log.last.runs_upto
         pending = _oldest_put_time(_new_runs(runs, after, _last_finished_batch(runs)))
-        late = (micros(x.since) for x in log.late_arrivals())
+        late = (to_epoch_micros(x.since) for x in log.late_arrivals())
         since = min(since, pending, log.cut_off_from(limit), *late)
         start = _clean_start(lake, [*StateHistory(lake).chains.values()], since)
         ids = log.next_ids(lake)
@@ -185,7 +185,7 @@ class HopFollower:
         ahead = lake.read_period(OUTCOMES.name, Period(max(since, credible_until(lake))))
         if not (senders := sorted(x for (x,) in distinct_rows(ahead, c.QMGR))):
             return batch.period
-        states = chains(lake)
+        states = state_chains(lake)
         kept = (
             (x, states[x][last_before(states[x], since)].put_seq) for x in senders if x in states
         )
@@ -208,9 +208,9 @@ class HopFollower:
         """Return a router over the valid snapshots, reusing their plans if they are unchanged."""
         lake, rows = self.lake, self.lake.in_memory(SNAPSHOTS.name)
         if self._known is None or not self._known[0].equals(rows):
-            snapshots = usable_pins(lake, only_checked=self.options.only_checked)
+            snapshots = usable_snapshots(lake, only_checked=self.options.only_checked)
             self._known = rows, Snapshots(lake, snapshots, is_complete=True)
-        return Router(self._known[1], self.options, semantics_of(lake))
+        return Router(self._known[1], self.options, lake_semantics(lake))
 
     def _route(self, batch: HopBatch) -> None:
         """Route all hops of a batch, and then write it."""
@@ -232,7 +232,7 @@ class HopFollower:
                 HopNote(hop == limit and x.continues, state.stale_from.get(hop, LAST))
                 for hop, x in enumerate(found, 1)
             ]
-            claim(lake, batch, notes)
+            claim_hop_batch(lake, batch, notes)
             new_resets = plans.in_memory(SNAPSHOT_RESETS.name).slice(resets.num_rows)
             writes: dict[str, Callable[[], None]] = {
                 HOP_ENDINGS.name: partial(_write_endings, lake, found),
@@ -252,7 +252,7 @@ class HopFollower:
         max_rows: int,
         batch: HopBatch,
         start: dict[Key, bytes],
-    ) -> tuple[Followed, list[RoutedHop], BatchState]:
+    ) -> tuple[FollowedHop, list[RoutedHop], BatchState]:
         """Route a batch without writing it.
 
         Joining millions of outcomes with their messages is slow, and persistence rarely matters.
@@ -260,12 +260,12 @@ class HopFollower:
         """
         lake, limit, paths_of = self.lake, batch.hop_limit, router.paths_of()
         reader, is_large = HopReader(lake, paths_of, is_last=limit == 1), max_rows > ONE_TASK_ROWS
-        keep = checkpoint if is_large else as_it_is
+        keep = checkpoint if is_large else keep_lazy
         reads = not is_large or bool(self.options.message_exit)
         while True:
             self.progress("hops", 0, limit)
             first = follow_stored(lake, reader, outcomes, keep=keep, reads_persistence=reads)
-            if first.continues and limit > 1 and not router.pins:
+            if first.continues and limit > 1 and not router.refs:
                 raise _no_snapshot_error(lake)
             state, later = BatchState(lake, batch, start), []
             for one in router.later_hops(first, limit, state, paths_of):
@@ -291,7 +291,7 @@ def _new_runs(runs: pa.Table, after: int | None, upto: int) -> pa.Table:
 
 
 def _oldest_put_time(runs: pa.Table) -> int:
-    times = (FIRST if x is None else micros(x) for x in runs[OLDEST_PUT_TIME].to_pylist())
+    times = (FIRST if x is None else to_epoch_micros(x) for x in runs[OLDEST_PUT_TIME].to_pylist())
     return min(times, default=LAST)
 
 
@@ -304,7 +304,7 @@ def _clean_start(lake: Lake, later: Sequence[Chain], time: int) -> int:
 
     No queue manager may have routed an earlier put after a later one across that midnight.
     """
-    first = chains(lake)
+    first = state_chains(lake)
     oldest = horizon(lake, first)
 
     def earliest(chains: Sequence[Chain], day: int) -> int:
@@ -312,8 +312,8 @@ def _clean_start(lake: Lake, later: Sequence[Chain], time: int) -> int:
 
     lowest = FIRST
     if oldest is not None:
-        lowest = micros(oldest) // DAY * DAY
-        if lowest <= earliest([*first.values()], lowest) < micros(oldest):
+        lowest = to_epoch_micros(oldest) // DAY * DAY
+        if lowest <= earliest([*first.values()], lowest) < to_epoch_micros(oldest):
             lowest += DAY  # part of that day was deleted, and its hops must stay
     day = max(time // DAY * DAY, lowest)
     while day > lowest and (time := earliest([*first.values(), *later], day)) < day:
@@ -327,7 +327,7 @@ def _clean_start(lake: Lake, later: Sequence[Chain], time: int) -> int:
     return day
 
 
-def _write_endings(lake: Lake, found: Sequence[Followed]) -> None:
+def _write_endings(lake: Lake, found: Sequence[FollowedHop]) -> None:
     """Store the endings that `hop_endings` does not have yet."""
     table = HOP_ENDINGS.name
     stored = {*lake.in_memory(table, names=[j.ENDING_ID])[j.ENDING_ID].to_pylist()}
@@ -342,7 +342,7 @@ def _write_rejected(
     """Write the messages that no valid snapshot covers at a later hop."""
     table, key = REJECTED_MESSAGES.name, [c.QMGR, c.PUT_SEQ]
     for hop in range(2, HopLog.of(lake).depth + 1):
-        hop_lake = lake_at(lake, hop)
+        hop_lake = hop_lake_at(lake, hop)
         if batch.replaces and hop_lake.exists(table):
             hop_lake.delete_period(table, batch.period)
         if hop in state.rejecting:
@@ -355,7 +355,7 @@ def _write_rejected(
 
 
 def _write_hops(
-    lake: Lake, batch: HopBatch, period: Period, found: Sequence[Followed], max_rows: int
+    lake: Lake, batch: HopBatch, period: Period, found: Sequence[FollowedHop], max_rows: int
 ) -> None:
     """Write all hops in one commit, so that readers never see half of a path."""
     rows = reduce(DataFrame.union, (x.rows.select(*HOPS.names) for x in found))
@@ -365,7 +365,7 @@ def _write_hops(
     elif max_rows <= ONE_TASK_ROWS:
         lake.append(HOPS.name, rows, once, max_rows * len(found))
     else:
-        lake.append_staged(HOPS.name, rows, once, described)
+        lake.append_staged(HOPS.name, rows, once, describe_file)
     if not lake.has_transaction(HOPS.name, once):  # there were no rows
         lake.backend.mark(HOPS.name, once)
 
@@ -398,7 +398,7 @@ def follow_messages(
     HopFollower(lake, options, progress).follow(max_hops)
 
 
-def hop_figures(lake: Lake) -> list[dict[str, Any]]:
+def count_hops(lake: Lake) -> list[dict[str, Any]]:
     """Count the messages at each hop by how their paths end there, in one document per hop.
 
     GOES_ON counts the paths that continue. REJECTED counts messages that were rejected at a later
@@ -408,7 +408,7 @@ def hop_figures(lake: Lake) -> list[dict[str, Any]]:
     counts: dict[int, dict[str, int]] = {}
     for hop, end, count in sorted(lake.read(HOPS.name).groupBy(HOP, ends).count().collect()):
         counts.setdefault(hop, {})[end] = count
-    for hop_lake in later_hops(lake):
+    for hop_lake in later_hop_lakes(lake):
         if hop_lake.exists(REJECTED_MESSAGES.name) and (
             count := hop_lake.count(REJECTED_MESSAGES.name)
         ):

@@ -19,7 +19,7 @@ from clwl_spark.pipeline.hops.state import HopNote, Key, followed_hops, with_hop
 from clwl_spark.pipeline.horizon import first_put_time
 from clwl_spark.pipeline.ledger.staleness import late_arrivals
 from clwl_spark.pipeline.run import WRITTEN
-from clwl_spark.pipeline.state import current_rows, memories_in
+from clwl_spark.pipeline.state import current_state_rows, states_in
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
@@ -34,7 +34,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.runs import RESTATES
-from clwl_spark.tables.timestamps import FIRST, LAST, micros
+from clwl_spark.tables.timestamps import FIRST, LAST, to_epoch_micros
 
 _PER_HOP: Final = frozenset({MESSAGES.name, *(table.name for table in WRITTEN)})
 
@@ -50,16 +50,16 @@ class HopLake(Lake):
         return f"{table}_hop{self.hop}" if table in _PER_HOP else table
 
 
-def lake_at(lake: Lake, hop: int) -> HopLake:
+def hop_lake_at(lake: Lake, hop: int) -> HopLake:
     """Return the tables of a later hop."""
     return HopLake(lake.spark, lake.root, lake.in_catalog, lake.checkpoints, hop)
 
 
-def later_hops(lake: Lake) -> Iterator[HopLake]:
+def later_hop_lakes(lake: Lake) -> Iterator[HopLake]:
     """Yield the later hops that may have tables."""
     hop, (depth, _) = 2, followed_hops(lake)
-    while hop <= depth or lake_at(lake, hop).backend.has_table(MESSAGES.name):
-        yield lake_at(lake, hop)
+    while hop <= depth or hop_lake_at(lake, hop).backend.has_table(MESSAGES.name):
+        yield hop_lake_at(lake, hop)
         hop += 1
 
 
@@ -83,15 +83,15 @@ class EarlierHops:
     unfinished_from: int
 
 
-def take_over_hops(lake: Lake) -> EarlierHops:
+def migrate_hops(lake: Lake) -> EarlierHops:
     """Copy the saved states, and return the rest of what the next batch continues from."""
     states: dict[Key, bytes] = {}
     hops, saved = lake.read(HOPS.name), []
     notes, rejected = [HopNote()], 0
-    for hop_lake in later_hops(lake):
-        states |= {(hop_lake.hop, x): y for x, y in memories_in(current_rows(hop_lake)).items()}
+    for hop_lake in later_hop_lakes(lake):
+        states |= {(hop_lake.hop, x): y for x, y in states_in(current_state_rows(hop_lake)).items()}
         saved.append(with_hop(hop_lake.in_memory(SAVED_STATES.name), hop_lake.hop))
-        stale = (micros(x.since) for x in late_arrivals(hop_lake))
+        stale = (to_epoch_micros(x.since) for x in late_arrivals(hop_lake))
         notes.append(HopNote(stale_from=min(stale, default=LAST)))
         rejected += hop_lake.count(REJECTED_MESSAGES.name)
     if saved:

@@ -20,26 +20,33 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import DamagedMemoryError
-from clwl_spark.pipeline.ledger.runs import routed_elsewhere
+from clwl_spark.pipeline.ledger.runs import lake_busy_error
 from clwl_spark.pipeline.ledger.staleness import StaleCause
 from clwl_spark.pipeline.state import (
     PAYLOAD,
     POSITION_COLUMNS,
     Chain,
-    chains_of,
+    build_chains,
     last_before,
-    unpack_memories,
+    unpack_states,
 )
 from clwl_spark.routing.blocks import KIND, KIND_REJECTS, from_ipc
-from clwl_spark.routing.history import (
-    MEMORY,
+from clwl_spark.routing.output import (
+    DATA,
+    KIND_HISTORY,
+    KIND_SAVED,
+    KIND_STATE,
+    TIMES,
+    parse_figures,
+)
+from clwl_spark.routing.state import (
     NO_PUT_SEQ,
+    SENDER_STATE,
     RoutingState,
     is_damaged,
-    position_of,
-    to_bytes,
+    read_state_position,
+    serialize_state,
 )
-from clwl_spark.routing.output import DATA, KIND_HISTORY, KIND_MEMORY, KIND_SAVED, TIMES, figures
 from clwl_spark.routing.state_frames import PER_BATCH
 from clwl_spark.routing.transform import FIGURES
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
@@ -51,7 +58,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, BATCH_ID, HOP
 from clwl_spark.tables.runs import OLDEST_PUT_TIME, STALE_FROM
-from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
+from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros, to_epoch_micros
 
 _CLAIMS: Final = "clwl-hop-claims"
 
@@ -176,7 +183,7 @@ def written_upto(lake: Lake, batch: HopBatch) -> int:
     return lake.newest_transaction(HOPS.name, batch.once(HOPS.name).application)
 
 
-def claim(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> None:
+def claim_hop_batch(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> None:
     """Write a batch's rows to `hop_batches`, or raise if another run has claimed the batch."""
     common = {
         j.BATCH_ID: batch.batch_id,
@@ -184,7 +191,7 @@ def claim(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> None:
         j.HOP_LIMIT: batch.hop_limit,
         j.RUNS_AFTER: batch.runs_after,
         j.RUNS_UPTO: batch.runs_upto,
-        OLDEST_PUT_TIME: None if batch.oldest == FIRST else moment_at(batch.oldest),
+        OLDEST_PUT_TIME: None if batch.oldest == FIRST else from_epoch_micros(batch.oldest),
         j.REPLACES: batch.replaces,
     }
     rows = [
@@ -192,7 +199,7 @@ def claim(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> None:
             **common,
             j.HOP: hop,
             j.IS_CUT_OFF: x.is_cut_off,
-            STALE_FROM: None if x.stale_from == LAST else moment_at(x.stale_from),
+            STALE_FROM: None if x.stale_from == LAST else from_epoch_micros(x.stale_from),
         }
         for hop, x in enumerate(notes, 1)
     ]
@@ -203,12 +210,12 @@ def claim(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> None:
         )
         lake.append(table, pa.Table.from_pylist(rows, lake.arrow_schema(table)), once)
     if HopLog.of(lake).after(batch.batch_id - 1) != [batch]:
-        raise routed_elsewhere(lake)
+        raise lake_busy_error(lake)
 
 
 def _batch_from_row(row: Mapping[str, Any]) -> HopBatch:
     names = (j.BATCH_ID, j.QUERY_ID, j.HOP_LIMIT, j.RUNS_AFTER, j.RUNS_UPTO)
-    oldest = FIRST if row[OLDEST_PUT_TIME] is None else micros(row[OLDEST_PUT_TIME])
+    oldest = FIRST if row[OLDEST_PUT_TIME] is None else to_epoch_micros(row[OLDEST_PUT_TIME])
     return HopBatch(**{x: row[x] for x in names}, oldest=oldest, replaces=row[j.REPLACES])
 
 
@@ -261,12 +268,12 @@ class StateHistory:
         newer = {}
         for row in highest:
             key, put_seq = (row[HOP], row[c.QMGR]), row[f"{c.PUT_SEQ}_max"]
-            if key not in self.latest or position_of(self.latest[key])[0] < put_seq:
+            if key not in self.latest or read_state_position(self.latest[key])[0] < put_seq:
                 newer[key] = put_seq
         self.latest |= self._read_saved(newer)
         self.chains: dict[Key, Chain] = {}
         for hop, states in _group_by_hop(self.latest).items():
-            found = chains_of(saved.filter(pc.field(HOP) == hop), states)
+            found = build_chains(saved.filter(pc.field(HOP) == hop), states)
             self.chains |= {(hop, x): y for x, y in found.items()}
 
     def before(self, time: int) -> dict[Key, bytes]:
@@ -275,7 +282,10 @@ class StateHistory:
 
     def at(self, positions: Mapping[Key, int]) -> dict[Key, bytes]:
         """Return the states at these places of their chains. All others are empty."""
-        states, put_seqs = dict.fromkeys({*self._keys, *self.chains}, to_bytes(RoutingState())), {}
+        states, put_seqs = (
+            dict.fromkeys({*self._keys, *self.chains}, serialize_state(RoutingState())),
+            {},
+        )
         for key, at in positions.items():
             chain = self.chains[key]
             if at == len(chain) - 1:
@@ -318,7 +328,7 @@ class BatchState:
         """Return the number after which a hop's arrivals are counted: above all that remain."""
         if not self.batch.replaces:
             return self.batch.batch_id * PER_BATCH
-        kept = (position_of(x)[0] for x in _group_by_hop(self.start)[hop].values())
+        kept = (read_state_position(x)[0] for x in _group_by_hop(self.start)[hop].values())
         return max((x for x in kept if x != NO_PUT_SEQ), default=0)
 
     def sender_states(self, hop: int) -> DataFrame:
@@ -330,22 +340,24 @@ class BatchState:
                 f"{HOP_STATES.name}). Run `clwl state repair` to recreate it. If the lake is in a "
                 "catalog, RESTORE that table to an intact version instead"
             )
-        return frame_from_rows(self.lake.spark, states.items(), f"{c.QMGR} string, {MEMORY} binary")
+        return frame_from_rows(
+            self.lake.spark, states.items(), f"{c.QMGR} string, {SENDER_STATE} binary"
+        )
 
     def update(self, hop: int, blocks: DataFrame) -> None:
         """Take the new states from the routed blocks of a hop."""
         state_blocks = blocks.where(
-            F.col(KIND).isin(KIND_MEMORY, KIND_SAVED, KIND_HISTORY, KIND_REJECTS)
+            F.col(KIND).isin(KIND_STATE, KIND_SAVED, KIND_HISTORY, KIND_REJECTS)
         )
         for block in to_arrow(state_blocks.select(KIND, DATA, FIGURES)).to_pylist():
-            if block[KIND] == KIND_MEMORY:
-                self.changed |= {(hop, x): y for x, y in unpack_memories(block[DATA]).items()}
+            if block[KIND] == KIND_STATE:
+                self.changed |= {(hop, x): y for x, y in unpack_states(block[DATA]).items()}
             elif block[KIND] == KIND_SAVED:
                 self.saved.append(with_hop(from_ipc(block[DATA]), hop))
             elif block[KIND] == KIND_REJECTS:
                 self.rejecting.add(hop)
             elif not self.batch.replaces:
-                _, _, backdated, _ = figures(block[FIGURES])[TIMES]
+                _, _, backdated, _ = parse_figures(block[FIGURES])[TIMES]
                 self.stale_from[hop] = min(backdated, self.stale_from.get(hop, LAST))
 
     def write_saved(self) -> None:
@@ -378,7 +390,7 @@ def state_faults(lake: Lake) -> Iterator[tuple[Key, str, int | None]]:
             yield key, "nothing", last[key]
         elif is_damaged(states[key]):
             yield key, "a damaged state", last.get(key)
-        elif key in last and (put_seq := position_of(states[key])[0]) < last[key]:
+        elif key in last and (put_seq := read_state_position(states[key])[0]) < last[key]:
             yield key, str(put_seq), last[key]
 
 

@@ -25,15 +25,20 @@ from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import ObjectType, Reach, RejectError
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.routing.blocks import BIND_CODES, GATHERED_ROWS, REJECT, Numbering
-from clwl_spark.routing.reject_rules import DEFAULTS, REJECT_RULES, Condition, RejectRule
-from clwl_spark.snapshots.catalog import SnapshotRef, heads_of
+from clwl_spark.routing.reject_rules import (
+    MESSAGE_DEFAULTS,
+    REJECT_RULES,
+    RejectCondition,
+    RejectRule,
+)
+from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.cells import in_type
+from clwl_spark.tables.cells import convert_cells
 
 Item = TypeVar("Item")
 _BATCH_ROWS: Final = 200_000
-Judged = Mapping[str, NDArray[np.bool_]]
+Unreadable = Mapping[str, NDArray[np.bool_]]
 """For each column with unreadable values, a mask of their rows."""
 
 
@@ -84,15 +89,15 @@ def read_split(
     Raises:
         SplitError: it has another number of rows, or a column of an unusable type.
     """
-    for batch, _ in read_judged(split, schema, batch_rows, dictionaries):
+    for batch, _ in read_with_unreadable(split, schema, batch_rows, dictionaries):
         yield batch
 
 
-def read_judged(
+def read_with_unreadable(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
-) -> Iterator[tuple[pa.RecordBatch, Judged]]:
+) -> Iterator[tuple[pa.RecordBatch, Unreadable]]:
     """As `read_split`, with masks of the unreadable values, which are null or have U+FFFD."""
-    for batch in as_written(split, schema, batch_rows, dictionaries):
+    for batch in read_uncast(split, schema, batch_rows, dictionaries):
         yield _cast_batch(batch, schema, dictionaries)
 
 
@@ -110,7 +115,7 @@ def stream_rows(
 ) -> Iterator[pa.RecordBatch]:
     """Read some rows of a split, a batch at a time. `rows` must be in ascending order."""
     first = 0
-    for batch in as_written(split, schema, _BATCH_ROWS):
+    for batch in read_uncast(split, schema, _BATCH_ROWS):
         low, high = np.searchsorted(rows, [first, first + batch.num_rows])
         taken = batch.cast(without_views(batch.schema)).take(pa.array(rows[low:high] - first))
         yield _cast_batch(taken, schema)[0]
@@ -131,7 +136,7 @@ def _row_groups(metadata: Any, split: Split) -> list[int]:  # noqa: ANN401  (not
     rows = 0
     for at in range(metadata.num_row_groups):
         group = metadata.row_group(at)
-        if rows < split.rows and middle_of(group) >= split.start:
+        if rows < split.rows and row_group_middle(group) >= split.start:
             taken.append(at)
             rows += group.num_rows
     if rows != split.rows:
@@ -142,7 +147,7 @@ def _row_groups(metadata: Any, split: Split) -> list[int]:  # noqa: ANN401  (not
     return taken
 
 
-def middle_of(group: Any) -> int:  # noqa: ANN401  (not exported)
+def row_group_middle(group: Any) -> int:  # noqa: ANN401  (not exported)
     """Return the byte offset by which Parquet's own reader assigns a row group to a split."""
     columns = [group.column(at) for at in range(group.num_columns)]
     first = columns[0]
@@ -150,7 +155,7 @@ def middle_of(group: Any) -> int:  # noqa: ANN401  (not exported)
     return int(min(starts) + sum(x.total_compressed_size for x in columns) // 2)
 
 
-def as_written(
+def read_uncast(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[pa.RecordBatch]:
     """Yield a split's rows with those of the schema's columns that the file has, as stored."""
@@ -169,7 +174,7 @@ def as_written(
 
 def _cast_batch(
     batch: pa.RecordBatch, schema: pa.Schema, dictionaries: Sequence[str] = ()
-) -> tuple[pa.RecordBatch, Judged]:
+) -> tuple[pa.RecordBatch, Unreadable]:
     """Cast a batch to a schema, with nulls for missing columns, and mask the unreadable values."""
     columns: list[pa.Array] = []
     masks: dict[str, NDArray[np.bool_]] = {}
@@ -179,7 +184,7 @@ def _cast_batch(
             columns.append(pa.nulls(batch.num_rows, field.type))
             continue
         try:
-            cells, unread = in_type(
+            cells, unread = convert_cells(
                 batch.column(at), field.type, as_words=field.name in dictionaries
             )
         except pa.ArrowException as error:
@@ -194,7 +199,7 @@ def _cast_batch(
     return pa.record_batch(columns, names=schema.names), masks
 
 
-ASKED: Final = REQUEST[1:]
+MESSAGE_REQUEST: Final = REQUEST[1:]
 """The columns of a message that form its request. The snapshot follows from the put time."""
 
 NO_ERROR: Final = 0
@@ -219,13 +224,13 @@ class Requests:
         self._snapshots = snapshots
         self._valid_from = valid_from
         self._words: dict[str | None, int] = {}
-        self._numberings = [Numbering() for _ in ASKED]
+        self._numberings = [Numbering() for _ in MESSAGE_REQUEST]
         self._lock = Lock()
 
     @classmethod
     def under(cls, snapshots: Sequence[SnapshotRef]) -> "Requests":
         """Create an empty numbering. A timeline's requests belong to its first snapshot."""
-        heads = heads_of(snapshots)
+        heads = timeline_starts(snapshots)
         since = np.array([x.valid_from for x in heads], np.int64)
         return cls([x.snapshot_id for x in heads], since)
 
@@ -240,7 +245,7 @@ class Requests:
 
     def numbers_of(self, batch: pa.RecordBatch) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
         """Return the numbers of a batch's distinct requests, and each row's index into them."""
-        columns = [coded(batch[name]) for name in ASKED]
+        columns = [dictionary_codes(batch[name]) for name in MESSAGE_REQUEST]
         at = _snapshots_at(batch[c.PUT_TIME], self._valid_from)
         of_row = _number_distinct_rows([at + 1, *(codes for codes, _ in columns)])
         first = np.empty(int(of_row.max(initial=-1)) + 1, dtype=np.int64)
@@ -278,7 +283,9 @@ class Requests:
         cells: list[list[str | None]] = []
         rules = np.full(len(columns[0][0]), len(_RULES))
         for name, (codes, dictionary) in zip(REQUEST, columns, strict=True):
-            values = [DEFAULTS.get(name) if value is None else value for value in dictionary]
+            values = [
+                MESSAGE_DEFAULTS.get(name) if value is None else value for value in dictionary
+            ]
             rules = np.minimum(
                 rules, np.array([_first_rejecting_rule(name, x) for x in values])[codes]
             )
@@ -297,7 +304,7 @@ def _effective_scope(object_type: str | None, scope: str | None) -> str | None:
     return scope if object_type == ObjectType.TOPIC and scope == Reach.QMGR else None
 
 
-def coded(column: pa.Array) -> tuple[NDArray[np.int64], list[str | None]]:
+def dictionary_codes(column: pa.Array) -> tuple[NDArray[np.int64], list[str | None]]:
     """Return each row's dictionary code, and the dictionary, whose last entry is None."""
     if not pa.types.is_dictionary(column.type):
         column = column.dictionary_encode()
@@ -340,7 +347,7 @@ def _first_rejecting_rule(column: str, value: str | None) -> int:
 _RULES: Final = [
     x
     for x in REJECT_RULES
-    if x.condition is not Condition.UNREAD and not {*REQUEST}.isdisjoint(x.columns)
+    if x.condition is not RejectCondition.UNREAD and not {*REQUEST}.isdisjoint(x.columns)
 ]
 """The rules for the columns of a request, in the order in which they apply."""
 _ERRORS: Final = np.array([*(error_number(x.error) for x in _RULES), NO_ERROR], dtype=np.int8)
@@ -348,7 +355,7 @@ _ERRORS: Final = np.array([*(error_number(x.error) for x in _RULES), NO_ERROR], 
 
 
 SPLIT_ROW: Final = "split_row"
-_DICTIONARY_COLUMNS: Final = (*ASKED, c.BIND)
+_DICTIONARY_COLUMNS: Final = (*MESSAGE_REQUEST, c.BIND)
 _REQUEST_NAMES: Final = (*_DICTIONARY_COLUMNS, c.PUT_SEQ, c.PUT_TIME)
 _REQUEST_COLUMNS: Final = MESSAGES.arrow(_REQUEST_NAMES)
 _KEY_NAMES: Final = (*_REQUEST_NAMES, c.OPEN_ID, c.GROUP_ID)
@@ -357,20 +364,23 @@ _UNKNOWN_BIND: Final = -1
 _ROW_RULES: Final = tuple(
     x
     for x in REJECT_RULES
-    if x.condition is Condition.UNREAD or not {c.SNAPSHOT_ID, *ASKED}.issuperset(x.columns)
+    if x.condition is RejectCondition.UNREAD
+    or not {c.SNAPSHOT_ID, *MESSAGE_REQUEST}.issuperset(x.columns)
 )
 """The rules for a message's other columns. `Requests` applies the rest."""
 _REASONS: Final = pa.array([None, *(x.value for x in ERRORS)], pa.string())
 
 
-def keys_of(split: Split, requests: Requests, carried: Sequence[str] = ()) -> Iterator[pa.Table]:
+def routing_keys(
+    split: Split, requests: Requests, carried: Sequence[str] = ()
+) -> Iterator[pa.Table]:
     """Yield the columns of a split's messages that routing needs, about GATHERED_ROWS at a time.
 
     Grain: one row per message, in file order: (qmgr, put_seq, put_time in microseconds, plan_id,
     bind, open_id, group_id, split_row, reject), and the columns `carried`.
     """
     first, columns = 0, MESSAGES.arrow([*dict.fromkeys((*_KEY_NAMES, *carried))])
-    for batch, unread in read_judged(split, columns, GATHERED_ROWS, _DICTIONARY_COLUMNS):
+    for batch, unread in read_with_unreadable(split, columns, GATHERED_ROWS, _DICTIONARY_COLUMNS):
         distinct, of_row, errors = _validate_batch(batch, unread, requests)
         plan_ids = requests.plan_ids[distinct]
         yield pa.table(
@@ -390,11 +400,11 @@ def keys_of(split: Split, requests: Requests, carried: Sequence[str] = ()) -> It
         first += batch.num_rows
 
 
-def requests_of(splits: Iterable[Split], requests: Requests) -> set[int]:
+def routable_request_numbers(splits: Iterable[Split], requests: Requests) -> set[int]:
     """Return the numbers of the distinct requests of the splits' routable messages."""
     numbers: set[int] = set()
     for split in splits:
-        for batch, unread in read_judged(
+        for batch, unread in read_with_unreadable(
             split, _REQUEST_COLUMNS, GATHERED_ROWS, _DICTIONARY_COLUMNS
         ):
             distinct, of_row, errors = _validate_batch(batch, unread, requests)
@@ -423,7 +433,7 @@ def duplicate_rows(split: Split, rows: pa.ChunkedArray) -> Iterator[pa.Table]:
 
 
 def _validate_batch(
-    batch: pa.RecordBatch, unread: Judged, requests: Requests
+    batch: pa.RecordBatch, unread: Unreadable, requests: Requests
 ) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.int8]]:
     """Return a batch's distinct request numbers, and each row's index into them and error."""
     distinct, of_row = requests.numbers_of(batch)
@@ -435,29 +445,31 @@ def _validate_batch(
 
 
 def _rows_breaking(
-    rule: RejectRule, batch: pa.RecordBatch, unread: Judged
+    rule: RejectRule, batch: pa.RecordBatch, unread: Unreadable
 ) -> Iterator[NDArray[np.bool_]]:
     """Yield a mask of the rows that break a rule, for each of its columns in which any may."""
     for name in rule.columns:
-        if rule.condition is Condition.UNREAD:
+        if rule.condition is RejectCondition.UNREAD:
             if name in unread:
                 yield unread[name]
-        elif rule.condition is Condition.ABSENT:
+        elif rule.condition is RejectCondition.ABSENT:
             if batch[name].null_count:
                 absent = batch[name].is_null().to_numpy(zero_copy_only=False)
                 yield absent & ~unread.get(name, np.False_)
         else:
-            codes, values = coded(batch[name])
-            rejected = [rule.rejects(DEFAULTS.get(name) if x is None else x) for x in values]
+            codes, values = dictionary_codes(batch[name])
+            rejected = [
+                rule.rejects(MESSAGE_DEFAULTS.get(name) if x is None else x) for x in values
+            ]
             if any(rejected):
                 yield np.array(rejected, dtype=np.bool_)[codes]
 
 
 def _bind_codes(column: pa.Array) -> NDArray[np.int8]:
     """Return each row's MQOO_BIND code; _UNKNOWN_BIND for an invalid value."""
-    codes, values = coded(column)
+    codes, values = dictionary_codes(column)
     by_code = [
-        BIND_CODES.get(DEFAULTS[c.BIND] if value is None else value, _UNKNOWN_BIND)
+        BIND_CODES.get(MESSAGE_DEFAULTS[c.BIND] if value is None else value, _UNKNOWN_BIND)
         for value in values
     ]
     return np.array(by_code, dtype=np.int8)[codes]

@@ -24,7 +24,13 @@ from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.pipeline.intake.by_arrow import group_by_rows
 from clwl_spark.pipeline.ledger.run_record import Note, Run
 from clwl_spark.routing.blocks import WAS_ROUTED, from_ipc
-from clwl_spark.routing.duplicates import IS_TWICE, KEY, TOLD, SpilledKeys, by_qmgr
+from clwl_spark.routing.duplicates import (
+    IS_LOOKED_UP,
+    IS_TWICE,
+    KEY,
+    SpilledKeys,
+    routed_keys_by_qmgr,
+)
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.store.lake import Lake
@@ -48,7 +54,7 @@ def routed_in_parts(
     with Path(file).open("wb") as spilled:
         for parts in group_by_rows(sorted(suspects, key=lambda x: x.low), max_keys):
             keys = pa.concat_tables(x.read() for x in parts)
-            for qmgr, routed in by_qmgr(keys, routed_before(lake, run, keys)).items():
+            for qmgr, routed in routed_keys_by_qmgr(keys, routed_before(lake, run, keys)).items():
                 spills = earlier.setdefault(qmgr, [])
                 if from_ipc(routed).num_rows:
                     spills.append(SpilledKeys.write(routed, spilled))
@@ -168,4 +174,4 @@ class DuplicateNotes:
 
     def with_told(self, facts: DataFrame) -> DataFrame:
         """Add a column that says whether the messages carry the result of the lookup."""
-        return facts.withColumn(TOLD, F.lit(self.set_aside is not None))
+        return facts.withColumn(IS_LOOKED_UP, F.lit(self.set_aside is not None))

@@ -34,18 +34,18 @@ from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.pipeline.intake.by_arrow import (
     Requests,
     Split,
-    middle_of,
     read_split,
-    requests_of,
+    routable_request_numbers,
+    row_group_middle,
     without_views,
 )
-from clwl_spark.pipeline.intake.stream import MESSAGE_KEY, first_missing, gone
-from clwl_spark.pipeline.ledger.progress import newest, taken_before, taken_by_batch
+from clwl_spark.pipeline.intake.stream import MESSAGE_KEY, first_missing_file, lost_file_error
+from clwl_spark.pipeline.ledger.progress import mark_before, mark_in_checkpoint, newest_mark
 from clwl_spark.pipeline.ledger.run_record import NOTHING, UNKNOWN, IntakeMark, Run
-from clwl_spark.pipeline.ledger.runs import DONE, begin
+from clwl_spark.pipeline.ledger.runs import DONE, begin_run
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.spark.parallel import cores, has_all_cores
-from clwl_spark.store.commits import unreadable
+from clwl_spark.spark.parallel import runs_on_this_machine, session_cores
+from clwl_spark.store.commits import why_unreadable
 from clwl_spark.store.delta_log import logged_transactions
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
@@ -68,7 +68,7 @@ _SCATTERS: Final = np.uint64(0x9E3779B97F4A7C15)
 """Fibonacci hashing: a producer may count in steps of a thousand."""
 
 
-def unrouted(
+def copy_unrouted(
     among: Files, taken: Files, routed: Sequence[Dataset], folder: Path, *, rewritten: bool
 ) -> Files:
     """Copy the rows of `among` whose keys are in neither `taken` nor `routed`, in order.
@@ -212,12 +212,12 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | N
     if run.restates is not None and run.upto is not None:
         period = _period_files(lake, run.restates, run.upto.version, scratch / "period")
         return PendingMessages(tuple(_to_splits(period)), run.upto, run.upto)
-    before, upto = taken_before(lake, run), _batch_end(lake, run)
+    before, upto = mark_before(lake, run), _batch_end(lake, run)
     if before is None or upto is None:
         return None
     if before.version != NOTHING and before.table_id != upto.table_id:
         before = IntakeMark(upto.table_id, UNKNOWN)  # a row of `runs` has one id for both versions
-    source, now = _IntakeScope(lake, run, scratch), newest(lake) or upto
+    source, now = _IntakeScope(lake, run, scratch), newest_mark(lake) or upto
     can_grow = run.resumed and run.written is None and upto != now
     try:
         files = _new_message_files(source, before, upto)
@@ -235,7 +235,7 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | N
 def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Files:
     """Return files with exactly a period's messages. Only files with other rows too are copied."""
     files = active_files(lake.path(MESSAGES.name), version, period.at_least)
-    if files is None or first_missing(files):
+    if files is None or first_missing_file(files):
         raise LostMessagesError(
             f"cannot restate lake {lake.root}: files of Delta version {version} of the messages "
             "table are missing. Restore them from a backup"
@@ -254,8 +254,8 @@ def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Fil
 
 def _batch_end(lake: Lake, run: Run) -> IntakeMark | None:
     """Return the version of `messages` that a batch ends with: as claimed, or else the newest."""
-    now = newest(lake)
-    begun = run.upto or (taken_by_batch(lake, run) if run.resumed else None)
+    now = newest_mark(lake)
+    begun = run.upto or (mark_in_checkpoint(lake, run) if run.resumed else None)
     if begun is None or now is None:
         return begun or now
     if begun.table_id == now.table_id or run.written is not None:
@@ -285,7 +285,7 @@ def _new_message_files(source: _IntakeScope, before: IntakeMark, upto: IntakeMar
     folder = lake.path(MESSAGES.name)
     if before.version == NOTHING:
         active = active_files(folder, upto.version)
-        is_whole = active is None or first_missing(active) is None
+        is_whole = active is None or first_missing_file(active) is None
         return active if is_whole else _unrouted_by_key(source, upto)
     if before.version > upto.version:
         raise LakeStateError(
@@ -296,7 +296,7 @@ def _new_message_files(source: _IntakeScope, before: IntakeMark, upto: IntakeMar
     added = None
     if before.version != UNKNOWN:
         added = new_files(folder, before.version, upto.version)
-    if added is None or first_missing([*added.appended, *added.changed]):
+    if added is None or first_missing_file([*added.appended, *added.changed]):
         return _unrouted_by_key(source, upto)
     return [
         *added.appended,
@@ -314,15 +314,15 @@ def _unrouted_by_key(source: _IntakeScope, upto: IntakeMark) -> Files | None:
     """
     lake, folder = source.lake, source.lake.path(MESSAGES.name)
     active = active_files(folder, upto.version)
-    missing = first_missing(active or [])
+    missing = first_missing_file(active or [])
     if active is None or missing is None:
         return None if active is None else _copy_unrouted_rows(source, active, [])
     now = newest_version(folder) or upto.version
     later, newest_files = new_files(folder, upto.version, now), active_files(folder, now)
     if later is None or newest_files is None or later.changed:
-        raise gone(lake, missing)
-    if lost := first_missing([*newest_files, *later.appended]):
-        raise gone(lake, lost)
+        raise lost_file_error(lake, missing)
+    if lost := first_missing_file([*newest_files, *later.appended]):
+        raise lost_file_error(lake, lost)
     return _copy_unrouted_rows(source, newest_files, later.appended)
 
 
@@ -339,7 +339,7 @@ def _copy_unrouted_rows(
         _rows_before_batch(source.lake, source.run, x.name) for x in (OUTCOMES, REJECTED_MESSAGES)
     )
     routed = [x for x in tables if x is not None]
-    return unrouted(among, taken, routed, source.scratch / "unrouted", rewritten=rewritten)
+    return copy_unrouted(among, taken, routed, source.scratch / "unrouted", rewritten=rewritten)
 
 
 def _rows_before_batch(lake: Lake, run: Run, table: str) -> Dataset | None:
@@ -376,7 +376,7 @@ def _split_large_file(path: str, rows: int) -> list[Split]:
         if last is not None and last.rows + group.num_rows <= _SPLIT_ROWS:
             parts[-1] = Split(path, last.start, last.rows + group.num_rows)
         else:
-            parts.append(Split(path, middle_of(group) if parts else 0, group.num_rows))
+            parts.append(Split(path, row_group_middle(group) if parts else 0, group.num_rows))
     return parts
 
 
@@ -393,19 +393,21 @@ def few_requests(lake: Lake, run: Run) -> list[Request] | None:
     a stream can find them.
     """
     is_plain = lake.backend.shows_files and not (run.resumed or run.is_by_key or lake.left_out)
-    if not is_plain or unreadable(lake.path(MESSAGES.name), MESSAGES):
+    if not is_plain or why_unreadable(lake.path(MESSAGES.name), MESSAGES):
         return None
-    before, upto = taken_before(lake, run), newest(lake)
+    before, upto = mark_before(lake, run), newest_mark(lake)
     if before is None or upto is None or before.table_id not in ("", upto.table_id):
         return None
     files = new_files(lake.path(MESSAGES.name), before.version, upto.version)
     if files is None:
         return None
-    if sum(rows for _, rows in files.appended) > FEW_MESSAGES and not has_all_cores(lake.spark):
+    if sum(rows for _, rows in files.appended) > FEW_MESSAGES and not runs_on_this_machine(
+        lake.spark
+    ):
         return None
     splits = [Split(path, 0, rows) for path, rows in files.appended]
     try:
-        return _read_distinct_requests(splits, run.pins, cores(lake.spark))
+        return _read_distinct_requests(splits, run.refs, session_cores(lake.spark))
     except (SplitError, OSError):
         return None
 
@@ -417,7 +419,7 @@ def _read_distinct_requests(
     requests = Requests.under(snapshots)
     numbers: set[int] = set()
     with ThreadPoolExecutor(threads) as pool:
-        for of_split in pool.map(lambda x: requests_of([x], requests), splits):
+        for of_split in pool.map(lambda x: routable_request_numbers([x], requests), splits):
             numbers |= of_split
             if len(numbers) > FEW_REQUESTS:
                 pool.shutdown(cancel_futures=True)
@@ -453,13 +455,13 @@ def _pending_in_format_1(lake: Lake) -> int:
 def _pending_by_files(lake: Lake) -> int | None:
     """Count the waiting messages from the table's files; None if that needs Spark."""
     with tempfile.TemporaryDirectory(prefix="clwl-backlog-") as scratch:
-        pending = pending_messages(lake, begin(lake), Path(scratch))
+        pending = pending_messages(lake, begin_run(lake), Path(scratch))
     return None if pending is None else pending.rows
 
 
 def _pending_by_history(lake: Lake) -> int | None:
     """Sum the rows that the commits since the last run report as added; None if one does not."""
-    taken = taken_before(lake, begin(lake))
+    taken = mark_before(lake, begin_run(lake))
     if taken is None:
         return None
     if taken.version == NOTHING:

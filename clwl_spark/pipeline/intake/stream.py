@@ -14,8 +14,8 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import LostMessagesError
 from clwl_spark.filesystem import files
 from clwl_spark.filesystem.files import is_file, parquet_file, parquet_source
-from clwl_spark.filesystem.locations import name_of
-from clwl_spark.pipeline.ledger.progress import newest, taken_by_batch
+from clwl_spark.filesystem.locations import base_name
+from clwl_spark.pipeline.ledger.progress import mark_in_checkpoint, newest_mark
 from clwl_spark.pipeline.ledger.run_record import NOTHING, UNKNOWN, IntakeMark, Run
 from clwl_spark.pipeline.ledger.runs import written_end
 from clwl_spark.store.delta_log import Commit
@@ -36,18 +36,18 @@ def unreadable_messages(lake: Lake, *, reads: bool) -> LostMessagesError | None:
         for path, rows in data_files:
             why = why_unreadable(path, rows)
             if why:
-                return gone(lake, path, why)
+                return lost_file_error(lake, path, why)
     return None
 
 
-def first_missing(data_files: Sequence[tuple[str, int]]) -> str | None:
+def first_missing_file(data_files: Sequence[tuple[str, int]]) -> str | None:
     """Return the path of the first (path, rows) that does not exist; None if all do."""
     return files.first_missing([path for path, _ in data_files])
 
 
-def gone(lake: Lake, path: str, why: str = "gone") -> LostMessagesError:
+def lost_file_error(lake: Lake, path: str, why: str = "gone") -> LostMessagesError:
     """Build the error for a message file that is in the Delta log, but is gone or damaged."""
-    name = name_of(path)
+    name = base_name(path)
     return LostMessagesError(
         f"the data file {name} of the messages table in lake {lake.root} is {why}. Restore it "
         "from a backup. To discard its messages instead, delete the file and remove it from the "
@@ -102,7 +102,7 @@ def needs_keys(lake: Lake, run: Run) -> bool:
     """
     if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
         return False
-    upto = run.upto or newest(lake)
+    upto = run.upto or newest_mark(lake)
     return upto is not None and _is_more_than_appends(lake, run.taken, upto)
 
 
@@ -116,7 +116,7 @@ def _is_more_than_appends(lake: Lake, taken: IntakeMark, upto: IntakeMark) -> bo
     if not _may_be_vacuumed(commits):
         return False
     added = lake.backend.appended_files(MESSAGES.name, taken.version, upto.version)
-    return first_missing(added) is not None
+    return first_missing_file(added) is not None
 
 
 def _may_be_vacuumed(commits: Sequence[Commit]) -> bool:
@@ -124,7 +124,7 @@ def _may_be_vacuumed(commits: Sequence[Commit]) -> bool:
     return any(x.new_rows == 0 for x in commits)
 
 
-def is_mended_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
+def is_fixed_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
     """Return whether a stream failed on missing commits or files, or on a change of the schema.
 
     It is False once the batch has begun to write, because it then has to keep its messages.
@@ -144,10 +144,13 @@ def is_mended_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
 
 def has_lost_its_end(lake: Lake, run: Run) -> bool:
     """Return whether a killed batch may have written rows, and a stream would now take more."""
-    return run.upto is not None and run.upto not in (taken_by_batch(lake, run), newest(lake))
+    return run.upto is not None and run.upto not in (
+        mark_in_checkpoint(lake, run),
+        newest_mark(lake),
+    )
 
 
-def by_key(lake: Lake, run: Run, operator: str) -> Run:
+def with_checkpoint_by_key(lake: Lake, run: Run, operator: str) -> Run:
     """Give a run that has written nothing a new checkpoint, which finds new messages by key."""
     keyed = run.with_new_checkpoint(operator, tuple(map(lake.version, _ROUTED)))
     return replace(keyed, taken=replace(run.taken or IntakeMark(), version=UNKNOWN))

@@ -27,10 +27,10 @@ from py4j.protocol import Py4JError
 
 from clwl_spark.errors import LakeBusyError, StorageError
 from clwl_spark.filesystem import files
-from clwl_spark.filesystem.locations import is_store, is_uri, joined
-from clwl_spark.pipeline.ledger.runs import routed_elsewhere
+from clwl_spark.filesystem.locations import is_store, is_uri, join_path
+from clwl_spark.pipeline.ledger.runs import lake_busy_error
 from clwl_spark.spark.files import HadoopPath, hadoop_path
-from clwl_spark.spark.signals import repeating
+from clwl_spark.spark.signals import repeating_in_background
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import RUNS
 
@@ -43,7 +43,7 @@ _FAULTS: Final = (OSError, StorageError, Py4JError)
 
 
 @dataclass(frozen=True, slots=True)
-class OwnPath:
+class DirectPath:
     """A file that this process reaches without Spark, with the methods of a `HadoopPath`."""
 
     file: str
@@ -72,7 +72,7 @@ class OwnPath:
         files.delete_file(self.file)
 
 
-def is_another_alive(file: OwnPath | HadoopPath) -> bool:
+def is_another_alive(file: DirectPath | HadoopPath) -> bool:
     """Return whether another run writes the heartbeat file, and take the file over if none does.
 
     After a kill this takes `SILENT_BEATS` beats. An inaccessible file counts as no run.
@@ -94,7 +94,7 @@ def is_another_alive(file: OwnPath | HadoopPath) -> bool:
 
 
 def _wait_for_beat(
-    file: OwnPath | HadoopPath, before: tuple[object, ...]
+    file: DirectPath | HadoopPath, before: tuple[object, ...]
 ) -> tuple[object, ...] | None:
     """Wait until the file's fingerprint changes, or the silence is over, and return it."""
     for _ in range(SILENT_BEATS * _LOOKS_A_BEAT):
@@ -105,10 +105,10 @@ def _wait_for_beat(
 
 
 @contextmanager
-def beating(file: OwnPath | HadoopPath) -> Iterator[None]:
+def beating(file: DirectPath | HadoopPath) -> Iterator[None]:
     """Rewrite the heartbeat file during the block, ignoring failures, and then delete it."""
     try:
-        with repeating(lambda: file.write_over(_beat_text()), BEAT_SECONDS, _FAULTS):
+        with repeating_in_background(lambda: file.write_over(_beat_text()), BEAT_SECONDS, _FAULTS):
             yield
     finally:
         with suppress(*_FAULTS):
@@ -156,7 +156,7 @@ def one_runner(lake: Lake) -> Iterator[None]:
         is_owned = lake.path(RUNS.name) in _OWNED.get()
         if not is_owned and not _lock_runs_folder(lake, stack) and (file := _heartbeat_file(lake)):
             if is_another_alive(file):
-                raise routed_elsewhere(lake)
+                raise lake_busy_error(lake)
             stack.enter_context(beating(file))
         yield
 
@@ -172,12 +172,12 @@ def _lock_runs_folder(lake: Lake, stack: ExitStack) -> bool:
         fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:
         if error.errno in _LOCK_IS_TAKEN:
-            raise routed_elsewhere(lake) from None
+            raise lake_busy_error(lake) from None
         return False
     return True
 
 
-def _heartbeat_file(lake: Lake) -> OwnPath | HadoopPath | None:
+def _heartbeat_file(lake: Lake) -> DirectPath | HadoopPath | None:
     """Return the heartbeat file: in the folder of `runs`, or next to a catalog's checkpoints.
 
     It is None if only a Connect server reaches it, whose jobs would wait for those that route.
@@ -189,8 +189,8 @@ def _heartbeat_file(lake: Lake) -> OwnPath | HadoopPath | None:
     if not folder:
         return None
     if direct := folder if lake.backend.shows_files else _local_folder(folder):
-        return OwnPath(joined(direct, name))
-    return hadoop_path(lake.spark, joined(folder, name))
+        return DirectPath(join_path(direct, name))
+    return hadoop_path(lake.spark, join_path(folder, name))
 
 
 def _local_folder(location: str) -> str:

@@ -18,38 +18,38 @@ import pyarrow.compute as pc
 from pyarrow.dataset import Dataset, dataset
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.filesystem.locations import joined
+from clwl_spark.filesystem.locations import join_path
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, Run
-from clwl_spark.pipeline.ledger.runs import DONE, after, run_of_batch
+from clwl_spark.pipeline.ledger.runs import DONE, run_after, run_of_batch
 from clwl_spark.spark.files import hadoop_path
 from clwl_spark.store.delta_log import Offsets, undone_by_restore
-from clwl_spark.store.history import changes_after
+from clwl_spark.store.history import has_changes_after
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.protocol import NO_TRANSACTION
 from clwl_spark.store.retention import transaction_lifetime
-from clwl_spark.store.spark_tables import is_appended
+from clwl_spark.store.spark_tables import has_transaction_by_spark
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS, TABLES
 from clwl_spark.tables import columns as c
 
 
-def all_taken(lake: Lake, run: Run) -> bool:
+def is_all_routed(lake: Lake, run: Run) -> bool:
     """Return whether it is certain that there is nothing new to route."""
-    taken = taken_before(lake, run)
+    taken = mark_before(lake, run)
     if taken is None or taken.version < 0:
         return False
-    now = newest(lake)
+    now = newest_mark(lake)
     if now is None or taken.table_id != now.table_id:
         return False
-    return changes_after(lake, MESSAGES.name, taken.version, now.version) is False
+    return has_changes_after(lake, MESSAGES.name, taken.version, now.version) is False
 
 
-def newest(lake: Lake) -> IntakeMark | None:
+def newest_mark(lake: Lake) -> IntakeMark | None:
     """Return the ID and newest version of `messages`; None if its log is unreadable."""
     identity = lake.backend.identity(MESSAGES.name)
     return None if identity is None else IntakeMark(*identity)
 
 
-def taken_before(lake: Lake, run: Run) -> IntakeMark | None:
+def mark_before(lake: Lake, run: Run) -> IntakeMark | None:
     """Return how far the earlier batches have read `messages`; None if only the stream knows."""
     if run.taken is not None:
         return run.taken
@@ -59,7 +59,7 @@ def taken_before(lake: Lake, run: Run) -> IntakeMark | None:
     return _mark_after(offsets, before) if offsets.is_last(before) else None
 
 
-def taken_by_batch(lake: Lake, run: Run) -> IntakeMark | None:
+def mark_in_checkpoint(lake: Lake, run: Run) -> IntakeMark | None:
     """Return where the run's batch ends according to Spark's checkpoint; None if it lacks it."""
     if not run.checkpoint:
         return None
@@ -98,7 +98,7 @@ def reopen_batch(lake: Lake, run: Run) -> None:
         return
     # The stream may have begun a next batch, which no run has claimed.
     for name in (f"offsets/{batch + 1}", f"commits/{batch}"):
-        if (file := hadoop_path(lake.spark, joined(offsets.folder, name))) is None:
+        if (file := hadoop_path(lake.spark, join_path(offsets.folder, name))) is None:
             raise LakeStateError(
                 f"an earlier `clwl route` on lake {lake.root} was interrupted in batch "
                 f"{run.batch_id}, which cannot be resumed through Spark Connect. Run it once in a "
@@ -115,7 +115,8 @@ def _mark_after(offsets: Offsets, batch: int) -> IntakeMark | None:
 
 def _checkpoint_offsets(lake: Lake, run: Run) -> Offsets:
     return Offsets(
-        joined(lake.checkpoint_root, run.checkpoint), lake.backend.session_for(lake.checkpoint_root)
+        join_path(lake.checkpoint_root, run.checkpoint),
+        lake.backend.session_for(lake.checkpoint_root),
     )
 
 
@@ -154,13 +155,13 @@ class Losses:
         return {table: batches for table, batches in lost if batches}
 
 
-def refuse_losses(lake: Lake, *, may_write: bool = False) -> None:
+def require_no_losses(lake: Lake, *, may_write: bool = False) -> None:
     """Raise `LakeStateError` if a table has lost a batch that `runs` lists as finished."""
     repair = (
         "run `clwl state repair`, which routes those messages again and recreates the same rows"
     )
     remedy = repair if lake.backend.shows_files else _RESTORE
-    for table, batches in losses(lake, may_write=may_write).by_table().items():
+    for table, batches in find_losses(lake, may_write=may_write).by_table().items():
         raise LakeStateError(
             f"table {lake.name_of(table)} of lake {lake.root} has lost batch {batches[0]} of the "
             f"routing results, although the log of routing runs (table {lake.name_of(RUNS.name)}) "
@@ -168,7 +169,7 @@ def refuse_losses(lake: Lake, *, may_write: bool = False) -> None:
         )
 
 
-def losses(lake: Lake, *, may_write: bool = False) -> Losses:
+def find_losses(lake: Lake, *, may_write: bool = False) -> Losses:
     """Compare the tables with `runs`, and return the batches that they have lost.
 
     Without `may_write`, Spark can only check `router_memory` (`probe_transaction`).
@@ -177,7 +178,7 @@ def losses(lake: Lake, *, may_write: bool = False) -> Losses:
         LakeStateError: `runs` or `messages` is older than the other tables.
     """
     rows = lake.greatest(RUNS.name, BATCH)
-    state_batch = remembered_batch(lake)
+    state_batch = state_batch_id(lake)
     last = rows[0][BATCH] if rows else NO_BATCH
     if state_batch > last:
         raise _table_behind_error(
@@ -188,10 +189,10 @@ def losses(lake: Lake, *, may_write: bool = False) -> Losses:
     _require_routed_version(lake, rows[0])
     runs = lake.dataset(RUNS.name)
     if runs is None:
-        return _losses_by_spark(lake, after(rows[0]), state_batch, may_write=may_write)
+        return _losses_by_spark(lake, run_after(rows[0]), state_batch, may_write=may_write)
     lost = {}
     for table, count in _COUNTED.items():
-        application = after(rows[0]).once(table).application
+        application = run_after(rows[0]).once(table).application
         transaction = lake.newest_transaction(table, application)
         if transaction > last:
             raise _table_behind_error(
@@ -237,19 +238,19 @@ def surplus_rows(lake: Lake) -> dict[str, tuple[int, int]]:
     return {x: (written, stored) for x, (written, stored) in counts.items() if stored > written}
 
 
-def done_after(lake: Lake, batch_id: int) -> tuple[int, ...]:
+def finished_batches_after(lake: Lake, batch_id: int) -> tuple[int, ...]:
     """Return the finished batches after one that have outcomes; none if only Spark reads `runs`."""
     runs = lake.dataset(RUNS.name)
     return () if runs is None else _finished_batches(runs, batch_id, "outcomes")
 
 
-def refuse_foreign_checkpoint(lake: Lake, run: Run) -> None:
+def require_matching_checkpoint(lake: Lake, run: Run) -> None:
     """Raise if Spark's checkpoint has batches that `runs` lacks, or has read other messages."""
     committed = committed_batch(lake, run)
     if committed is None:
         return
     before = replace(run, batch_id=run.batch_id - 1)
-    end = taken_by_batch(lake, before) if committed == before.batch_id else None
+    end = mark_in_checkpoint(lake, before) if committed == before.batch_id else None
     is_other = None not in (end, run.taken) and end != run.taken and not run.begins_checkpoint
     if committed >= run.batch_id or is_other:
         raise LakeStateError(
@@ -260,7 +261,7 @@ def refuse_foreign_checkpoint(lake: Lake, run: Run) -> None:
         )
 
 
-def remembered_batch(lake: Lake) -> int:
+def state_batch_id(lake: Lake) -> int:
     """Return the newest batch that has written to `router_memory`; NO_BATCH if none has."""
     greatest = pc.max(lake.in_memory(ROUTER_MEMORY.name, names=[BATCH])[BATCH]).as_py()
     return NO_BATCH if greatest is None else int(greatest)
@@ -268,7 +269,7 @@ def remembered_batch(lake: Lake) -> int:
 
 def _require_routed_version(lake: Lake, row: Mapping[str, Any]) -> None:
     """Raise if `messages` is the same table, but older than the version that was routed."""
-    now, version = newest(lake), row.get("messages_version")
+    now, version = newest_mark(lake), row.get("messages_version")
     version = row.get("messages_from") if version is None else version
     if now is None or version is None or now.table_id != row["messages_id"]:
         return
@@ -293,7 +294,9 @@ def _losses_by_spark(lake: Lake, run: Run, state_batch: int, *, may_write: bool)
     lost = {"memory": _finished_batches(runs, state_batch, "outcomes")}
     for table, count in _COUNTED.items() if may_write else ():
         last = _finished_batches(runs, NO_BATCH, count)[-1:]
-        if not last or is_appended(lake, TABLES[table], replace(run, batch_id=last[0]).once(table)):
+        if not last or has_transaction_by_spark(
+            lake, TABLES[table], replace(run, batch_id=last[0]).once(table)
+        ):
             continue
         if _lacks_rows(lake, table, runs) and last[0] in _not_expired(lake, table, runs):
             lost[count] = last

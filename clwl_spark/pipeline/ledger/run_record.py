@@ -11,7 +11,7 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.routing.options import APPLY, TRANSFORM
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.spark.files import without_patterns
+from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import Period
@@ -75,7 +75,7 @@ class Run:
     """A run that has begun.
 
     Attributes:
-        pins: the valid snapshots that it uses, in order.
+        refs: the valid snapshots that it uses, in order.
         router_id: names the lake's transactions and checkpoints; starts with the number of buckets.
         memory_version: the version of `router_memory` that the batch starts from.
         taken: how far earlier batches have read; None = only Spark's checkpoint knows.
@@ -99,7 +99,7 @@ class Run:
 
     run_id: str
     batch_id: int
-    pins: tuple[SnapshotRef, ...]
+    refs: tuple[SnapshotRef, ...]
     semantics: Semantics
     router_id: str
     started_at: datetime
@@ -185,7 +185,7 @@ def first_checkpoint(router_id: str) -> str:
     return f"{'buckets' if '-' in router_id else 'route'}-{router_id}"
 
 
-def own_opens(lake: Lake) -> int:
+def count_own_opens(lake: Lake) -> int:
     """Count the ON_OPEN messages without an open_id that runs treated as separate opens."""
     ((count,),) = lake.read_or_empty(RUNS.name).agg(F.sum("own_opens")).collect()
     return count or 0
@@ -225,7 +225,7 @@ class Note:
         spark = self.lake.spark
         try:
             reader = spark.read.schema(f"{self.schema}, {c.RUN_ID} string")
-            rows = reader.parquet(without_patterns(self._folder))
+            rows = reader.parquet(escape_glob(self._folder))
             of_run = rows.where(F.col(c.RUN_ID) == self.run.run_id).drop(c.RUN_ID)
             # With Spark Connect, this is the call that finds out whether the folder exists.
             return of_run.select(of_run.columns)

@@ -32,28 +32,28 @@ from clwl_spark.pipeline.ledger.run_record import (
     first_checkpoint,
 )
 from clwl_spark.pipeline.snapshots.listing import (
-    hash_of,
     omissible,
     omits_start_of,
-    snapshots_of,
-    usable_pins,
+    omitted_hash,
+    run_snapshots,
+    usable_snapshots,
 )
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rows import Row
-from clwl_spark.settings import duration, duration_text
-from clwl_spark.snapshots.catalog import SnapshotRef, semantics_in, snapshot_catalog
+from clwl_spark.settings import format_duration, parse_duration
+from clwl_spark.snapshots.catalog import SnapshotRef, run_semantics, snapshot_catalog
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.store.delta_log import logged_transactions
-from clwl_spark.store.history import is_made_after
+from clwl_spark.store.history import is_committed_after
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.local_reads import new_files
 from clwl_spark.store.periods import Period
 from clwl_spark.store.protocol import Transaction
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.require import require
+from clwl_spark.tables.require import conform_to_table
 from clwl_spark.tables.runs import MESSAGES_EXPECTED, NEWEST_PUT_TIME, OMITTED_SNAPSHOTS, RESTATES
-from clwl_spark.tables.timestamps import FIRST, LAST, micros, moment_at
+from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros, to_epoch_micros
 from clwl_spark.version import __version__
 
 
@@ -97,7 +97,7 @@ _STREAM: Final = "stream"
 _EXIT: Final = "exit_function"
 
 
-def begin(
+def begin_run(
     lake: Lake,
     requested: SemanticsOptions = ANY,
     duplicates: Duplicates = Duplicates.KEEP,
@@ -119,15 +119,15 @@ def begin(
         router_id = f"{BUCKETS}-{uuid.uuid4().hex}"
         run = Run(uuid.uuid4().hex, 0, (), used, router_id, datetime.now(UTC))
     else:
-        _require_same_semantics(lake, semantics_in(last), requested)
+        _require_same_semantics(lake, run_semantics(last), requested)
         if last[c.STATUS] == RUNNING:
             run = _run_from_row(lake, last)
             return replace(run, upto=run.upto or _reached_end(lake, run))
         run = next_run(lake, last)
-    snapshots = usable_pins(lake, only_checked=only_checked)
+    snapshots = usable_snapshots(lake, only_checked=only_checked)
     return replace(
         run,
-        pins=snapshots,
+        refs=snapshots,
         omitted_snapshots=0 if last is None else omissible(last, _snapshot_ids(snapshots)),
         memory_version=lake.version(ROUTER_MEMORY.name),
         outcomes_version=lake.version(OUTCOMES.name) if duplicates == Duplicates.REJECT else None,
@@ -137,11 +137,11 @@ def begin(
 
 def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
     """As `run_after`, but notice if `messages` was replaced by an older copy since."""
-    run = after(last)
-    return replace(run, taken=still_taken(lake, run.taken, last["finished_at"]))
+    run = run_after(last)
+    return replace(run, taken=verified_mark(lake, run.taken, last["finished_at"]))
 
 
-def still_taken(
+def verified_mark(
     lake: Lake, taken: IntakeMark | None, finished_at: datetime | None
 ) -> IntakeMark | None:
     """Return a run's mark, with version UNKNOWN if `messages` is an older copy that grew again.
@@ -150,17 +150,17 @@ def still_taken(
     """
     if taken is None or taken.version < 0 or finished_at is None:
         return taken
-    is_other = is_made_after(lake, MESSAGES.name, taken.version, finished_at)
+    is_other = is_committed_after(lake, MESSAGES.name, taken.version, finished_at)
     return replace(taken, version=UNKNOWN) if is_other else taken
 
 
-def after(row: Mapping[str, Any]) -> Run:
+def run_after(row: Mapping[str, Any]) -> Run:
     """Return the run that follows a finished row of `runs`, without its snapshots yet."""
     return Run(
         uuid.uuid4().hex,
         row[_BATCH] + 1,
         (),
-        semantics_in(row),
+        run_semantics(row),
         row["router_id"],
         datetime.now(UTC),
         taken=_end_mark(row),
@@ -171,7 +171,7 @@ def after(row: Mapping[str, Any]) -> Run:
     )
 
 
-def without_checkpoint(lake: Lake, row: Mapping[str, Any]) -> None:
+def detach_checkpoint(lake: Lake, row: Mapping[str, Any]) -> None:
     """Make the batch after a finished run start from `router_memory`, and not Spark's checkpoint.
 
     Raises:
@@ -209,7 +209,7 @@ def claim(lake: Lake, run: Run) -> None:
     if claimed != [run.run_id]:
         if run.run_id in claimed:  # a third one's commit gave the two different transactions
             abandon(lake, run)
-        raise routed_elsewhere(lake)
+        raise lake_busy_error(lake)
 
 
 def written_end(lake: Lake, run: Run) -> IntakeMark | None:
@@ -244,17 +244,17 @@ def write_end(lake: Lake, run: Run) -> None:
     """
     end = _recorded_end(lake, run)
     if end not in (None, run.upto):
-        raise routed_elsewhere(lake)
+        raise lake_busy_error(lake)
     if end is None and run.upto != run.expected:
-        write_again(lake, run)
+        update_claim(lake, run)
 
 
-def write_again(lake: Lake, run: Run) -> None:
+def update_claim(lake: Lake, run: Run) -> None:
     """Rewrite the RUNNING row of a run whose checkpoint, end or starting state has changed."""
     _merge_row(lake, _build_row(lake, run, RunSummary(run.run_id), RUNNING))
 
 
-def routed_elsewhere(lake: Lake) -> LakeBusyError:
+def lake_busy_error(lake: Lake) -> LakeBusyError:
     """Build the error for a lake that another run is routing."""
     return LakeBusyError(
         f"lake {lake.root} is being routed by another run of `clwl route` or `clwl restate`. Wait "
@@ -272,7 +272,7 @@ def _require_same_semantics(lake: Lake, first: Semantics, requested: SemanticsOp
         )
 
 
-def previous(lake: Lake, run: Run) -> Run:
+def previous_run(lake: Lake, run: Run) -> Run:
     """Return the run of the batch before this run's."""
     return run_of_batch(lake, run.batch_id - 1)
 
@@ -303,7 +303,7 @@ def last_restatement(lake: Lake) -> int:
 
 def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
     """Rebuild a run from its row of `runs`, as a resumed one with its original snapshots."""
-    snapshots = snapshot_catalog(lake).pins_of(snapshots_of(lake, row))
+    snapshots = snapshot_catalog(lake).refs_for(run_snapshots(lake, row))
     omitted = row.get(OMITTED_SNAPSHOTS) if omits_start_of(row, _snapshot_ids(snapshots)) else None
     before, upto = row["messages_from"], _end_mark(row)
     memory_version, expected = row["memory_version"], row.get(MESSAGES_EXPECTED)
@@ -311,7 +311,7 @@ def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
         row[c.RUN_ID],
         row[_BATCH],
         snapshots,
-        semantics_in(row),
+        run_semantics(row),
         row["router_id"],
         row["started_at"],
         lake.version(ROUTER_MEMORY.name) if memory_version is None else memory_version,
@@ -342,7 +342,7 @@ def finish(
     _merge_row(lake, _build_row(lake, run, summary, DONE, stream))
 
 
-def write_stream(lake: Lake, run: Run, metrics: Mapping[str, int]) -> None:
+def write_stream_metrics(lake: Lake, run: Run, metrics: Mapping[str, int]) -> None:
     """Add Spark's stream metrics to a finished run. Spark reports them only after the batch.
 
     A process that is killed in between only leaves them null.
@@ -362,13 +362,13 @@ def _merge_row(lake: Lake, row: pa.Table) -> None:
     lake.merge(RUNS.name, row, None, _BATCH)
 
 
-def summary_of(lake: Lake, run: Run) -> RunSummary:
+def stored_summary(lake: Lake, run: Run) -> RunSummary:
     """Read a run's counts from `runs`; they are zero if it has not finished."""
     row = _find_rows(lake, run)[0]
     if row[c.STATUS] != DONE:
         return RunSummary(run.run_id)
     fields = {name: row[name] for name in RunSummary.__slots__ if row.get(name) is not None}
-    fields |= {"by_reason": dict(sorted(fields["by_reason"])), "snapshots": _snapshot_ids(run.pins)}
+    fields |= {"by_reason": dict(sorted(fields["by_reason"])), "snapshots": _snapshot_ids(run.refs)}
     return RunSummary(**fields)
 
 
@@ -382,7 +382,7 @@ def _build_row(
 ) -> pa.Table:
     """Return a run's row for `runs`, with a status and its counts."""
     end = run.upto or run.taken
-    names, omitted = _snapshot_ids(run.pins), run.omitted_snapshots
+    names, omitted = _snapshot_ids(run.refs), run.omitted_snapshots
     row = (
         run.run_id,
         run.started_at,
@@ -413,14 +413,14 @@ def _build_row(
         list(stream.items()) if stream else None,
         run.exit_function,
         omitted or None,
-        hash_of(names[:omitted]),
-        None if run.newest_put_time == FIRST else moment_at(run.newest_put_time),
-        None if run.stale_from == LAST else moment_at(run.stale_from),
+        omitted_hash(names[:omitted]),
+        None if run.newest_put_time == FIRST else from_epoch_micros(run.newest_put_time),
+        None if run.stale_from == LAST else from_epoch_micros(run.stale_from),
         run.restates and run.restates.to_text(),
         run.binding_ttl,
         run.message_exit,
         run.expected.version if run.expected and not run.upto else None,
-        None if run.oldest_put_time == LAST else moment_at(run.oldest_put_time),
+        None if run.oldest_put_time == LAST else from_epoch_micros(run.oldest_put_time),
     )
     return lake.arrow_rows(RUNS.name, [row])
 
@@ -492,7 +492,7 @@ def _outcomes_from_log(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
 def _outcomes_from_history(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
     """Find the commit by its size and time, because Spark's history shows no transactions."""
     at = F.unix_micros("timestamp")
-    early, late = micros(run["started_at"]) - at, at - micros(run["finished_at"])
+    early, late = to_epoch_micros(run["started_at"]) - at, at - to_epoch_micros(run["finished_at"])
     written = F.try_element_at("operationMetrics", F.lit("numOutputRows"))
     # delta-rs records no row count under this name.
     may_fit = written.isNull() | (written == str(run["outcomes"]))
@@ -505,7 +505,7 @@ def _outcomes_from_history(lake: Lake, run: Mapping[str, Any]) -> DataFrame | No
     for version, _ in commits.orderBy("distance").limit(1).collect():
         after, before = (lake.frame_as_of(OUTCOMES.name, x) for x in (version, version - 1))
         if after.count() - before.count() == run["outcomes"]:
-            return require(after, OUTCOMES).exceptAll(require(before, OUTCOMES))
+            return conform_to_table(after, OUTCOMES).exceptAll(conform_to_table(before, OUTCOMES))
     return None
 
 
@@ -515,7 +515,7 @@ _SETTINGS: Final = {_TTL: _TTL, "exit_function": "exit", "message_exit": "messag
 _DEFAULTS: Final = RouteOptions()
 
 
-def as_last_run(lake: Lake, options: RouteOptions) -> RouteOptions:
+def with_last_run_settings(lake: Lake, options: RouteOptions) -> RouteOptions:
     """Return the options, with the latest run's settings in place of those that were not given.
 
     Raises:
@@ -528,7 +528,7 @@ def as_last_run(lake: Lake, options: RouteOptions) -> RouteOptions:
     return _with_settings_of(runs[:1], options)
 
 
-def as_routed(lake: Lake, options: RouteOptions, period: Period) -> RouteOptions:
+def with_period_settings(lake: Lake, options: RouteOptions, period: Period) -> RouteOptions:
     """Return the options, with the settings of a period's runs in place of those not given.
 
     Raises:
@@ -551,7 +551,7 @@ def _runs_in_period(runs: Sequence[Row], period: Period) -> Iterator[Row]:
     """Yield the runs whose results in the period no restatement has replaced."""
     start = _period_start(period)
     for run in runs:
-        if run[NEWEST_PUT_TIME] and micros(run[NEWEST_PUT_TIME]) >= start:
+        if run[NEWEST_PUT_TIME] and to_epoch_micros(run[NEWEST_PUT_TIME]) >= start:
             yield run
         if run[RESTATES] and _period_start(Period.from_text(run[RESTATES])) <= start:
             return
@@ -565,7 +565,7 @@ def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOption
     """Adopt the runs' binding_ttl, warn about changed settings, and raise if one must be given."""
     for column, setting in _SETTINGS.items():
         value = getattr(options, column)
-        now = duration_text(value) if isinstance(value, timedelta) else value
+        now = format_duration(value) if isinstance(value, timedelta) else value
         used = [*dict.fromkeys(x[column] for x in runs if x[column] is not None)]
         if used in ([], [now]):
             continue
@@ -574,7 +574,7 @@ def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOption
             why = f"{setting} was {listed} in earlier runs and is now {now or 'none'}"
             structlog.get_logger().warning("other setting", why=f"{why}, so outcomes may change")
         elif column == _TTL and len(used) == 1:
-            options = replace(options, binding_ttl=duration(used[0]))
+            options = replace(options, binding_ttl=parse_duration(used[0]))
         else:
             # An exit is never loaded from here: whoever can write a table could then run code.
             raise LakeStateError(

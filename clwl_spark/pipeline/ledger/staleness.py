@@ -39,23 +39,26 @@ from clwl_spark.tables.timestamps import (
     LAST,
     SECOND,
     WRONG_CLOCK,
-    micros,
-    moment_at,
-    moment_text,
+    format_timestamp,
+    from_epoch_micros,
+    to_epoch_micros,
 )
 
 
 def credible_from(lake: Lake, horizon: datetime | None) -> int:
     """Return the first day that a snapshot covers, unless that is long before the horizon."""
-    snapshots = snapshot_catalog(lake).pins if lake.exists(SNAPSHOTS.name) else ()
+    snapshots = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
     covered = snapshots[0].valid_from // DAY * DAY if snapshots else FIRST
-    return covered if horizon is None else max(covered, micros(horizon) - WRONG_CLOCK)
+    return covered if horizon is None else max(covered, to_epoch_micros(horizon) - WRONG_CLOCK)
 
 
 def credible_until(lake: Lake) -> int:
     """Return the time after which a put is far ahead of both today and all routed puts."""
     newest = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
-    return max(int(time.time()) * SECOND, FIRST if newest is None else micros(newest)) + WRONG_CLOCK
+    return (
+        max(int(time.time()) * SECOND, FIRST if newest is None else to_epoch_micros(newest))
+        + WRONG_CLOCK
+    )
 
 
 class Change(NamedTuple):
@@ -68,12 +71,14 @@ class Change(NamedTuple):
     recorded_at: datetime
 
 
-def recorded(lake: Lake, *kinds: ChangeKind) -> list[Change]:
+def recorded_changes(lake: Lake, *kinds: ChangeKind) -> list[Change]:
     """Return the changes of some kinds. An EARLY one is STALE once a snapshot covers its time."""
     rows = [Change(**x) for x in lake.in_memory(DATA_CHANGES.name).to_pylist()]
     if any(x.kind == ChangeKind.EARLY for x in rows):
         since = _credible_from(lake, rows)
-        covered = {x for x in rows if x.kind == ChangeKind.EARLY and micros(x.put_time) >= since}
+        covered = {
+            x for x in rows if x.kind == ChangeKind.EARLY and to_epoch_micros(x.put_time) >= since
+        }
         rows = [x._replace(kind=ChangeKind.STALE.value) if x in covered else x for x in rows]
     return [x for x in rows if x.kind in kinds]
 
@@ -86,14 +91,14 @@ def _credible_from(lake: Lake, rows: Sequence[Change]) -> int:
 
 def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
     """Record changes to the puts at some times, of which a wrong clock's must not hide the rest."""
-    since = _credible_from(lake, recorded(lake, ChangeKind.EXPIRED))
-    marks = [(ChangeKind.EARLY, moment_at(x)) for x in times if x < since]
+    since = _credible_from(lake, recorded_changes(lake, ChangeKind.EXPIRED))
+    marks = [(ChangeKind.EARLY, from_epoch_micros(x)) for x in times if x < since]
     if later := [x for x in times if x >= since]:
-        marks.append((ChangeKind.STALE, moment_at(min(later))))
+        marks.append((ChangeKind.STALE, from_epoch_micros(min(later))))
     _append_changes(lake, marks, reason)
 
 
-def record(lake: Lake, kind: ChangeKind, put_time: datetime, reason: str) -> None:
+def record_change(lake: Lake, kind: ChangeKind, put_time: datetime, reason: str) -> None:
     """Record a change. Call this before making it, so that a kill cannot hide it."""
     _append_changes(lake, [(kind, put_time)], reason)
 
@@ -104,7 +109,7 @@ def _append_changes(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], re
     lake.append(DATA_CHANGES.name, lake.arrow_rows(DATA_CHANGES.name, rows))
 
 
-def forget(lake: Lake, changes: Sequence[Change]) -> None:
+def delete_changes(lake: Lake, changes: Sequence[Change]) -> None:
     """Delete changes that have been dealt with."""
     if changes:
         lake.delete(DATA_CHANGES.name, CHANGE_ID, *(x.change_id for x in changes))
@@ -120,7 +125,7 @@ def changing_messages(lake: Lake, since: datetime, reason: str) -> Iterator[None
     """
     with exclusively(lake, PATIENCE):
         if lake.count(RUNS.name):
-            record(lake, ChangeKind.STALE, since, reason)
+            record_change(lake, ChangeKind.STALE, since, reason)
         yield
 
 
@@ -135,16 +140,16 @@ class StaleCause(NamedTuple):
 
     def to_json(self) -> dict[str, str]:
         """Return its part of the documents of `clwl route` and `clwl restate`."""
-        return {"since": moment_text(self.since), "reason": self.reason}
+        return {"since": format_timestamp(self.since), "reason": self.reason}
 
 
 def stale_causes(lake: Lake) -> list[StaleCause]:
     """Return the causes that no restatement has dealt with, earliest first."""
-    marks = recorded(lake, ChangeKind.STALE, ChangeKind.RESTATING)
+    marks = recorded_changes(lake, ChangeKind.STALE, ChangeKind.RESTATING)
     causes = {StaleCause(x.put_time, x.reason) for x in marks}
     if runs := _answerable_runs(lake):
-        if _need_audit(runs) and (since := _audit(lake, snapshot_catalog(lake).pins)[1]) < LAST:
-            runs[-1][STALE_FROM] = moment_at(since)
+        if _need_audit(runs) and (since := _audit(lake, snapshot_catalog(lake).refs)[1]) < LAST:
+            runs[-1][STALE_FROM] = from_epoch_micros(since)
         late = _late_causes(runs, "messages or snapshots arrived after later puts were routed")
         causes.update(late, _changed_snapshots(lake, runs), _covered_rejects(lake))
     causes.update(_ingested_again(lake, {x.reason: x.put_time for x in marks}))
@@ -158,11 +163,11 @@ def dropped_reason(snapshot_id: str) -> str:
 
 def _ingested_again(lake: Lake, marks: Mapping[str, datetime]) -> Iterator[StaleCause]:
     """Yield the dropped snapshots that are back with an earlier start. Runs know only names."""
-    for snapshot in snapshot_catalog(lake).pins if marks else ():
+    for snapshot in snapshot_catalog(lake).refs if marks else ():
         since = marks.get(dropped_reason(snapshot.snapshot_id))
-        if since is not None and snapshot.valid_from < micros(since):
+        if since is not None and snapshot.valid_from < to_epoch_micros(since):
             reason = f"snapshot {snapshot.snapshot_id} was ingested again with an earlier start"
-            yield StaleCause(moment_at(snapshot.valid_from), reason)
+            yield StaleCause(from_epoch_micros(snapshot.valid_from), reason)
 
 
 def late_arrivals(lake: Lake) -> list[StaleCause]:
@@ -174,7 +179,7 @@ def with_earlier_releases(lake: Lake, run: Run) -> Run:
     """Let the first run after an upgrade record the put times that earlier runs did not."""
     if run.knows_times or not run.batch_id or not _need_audit(_answerable_runs(lake)):
         return run
-    newest, stale = _audit(lake, run.pins)
+    newest, stale = _audit(lake, run.refs)
     newest, stale = max(newest, run.newest_put_time), min(stale, run.stale_from)
     return replace(run, newest_put_time=newest, stale_from=stale)
 
@@ -221,7 +226,7 @@ def _late_causes(runs: Sequence[Row], reason: str) -> list[StaleCause]:
 def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
     """Yield the snapshots that became valid or invalid after a run routed puts of their time."""
     catalog = snapshot_catalog(lake)
-    newest = {x[BATCH]: micros(x[NEWEST_PUT_TIME]) for x in runs if x[NEWEST_PUT_TIME]}
+    newest = {x[BATCH]: to_epoch_micros(x[NEWEST_PUT_TIME]) for x in runs if x[NEWEST_PUT_TIME]}
     for group in known_snapshots(lake, runs[0][BATCH]):
         # The newest put_time of the runs that knew exactly n, and at most n, of these snapshots.
         exactly = [FIRST] * (len(group.names) + 1)
@@ -235,12 +240,12 @@ def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
             if head.valid_from is not None and reached > FIRST and head.valid_from <= reached:
                 change = "arrived" if head.is_valid else "was withdrawn"
                 reason = f"snapshot {head.snapshot_id} {change} after later puts were routed"
-                yield StaleCause(moment_at(head.valid_from), reason)
+                yield StaleCause(from_epoch_micros(head.valid_from), reason)
 
 
 def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:
     """Yield a cause if a snapshot now covers messages that were rejected for lack of one."""
-    snapshots = snapshot_catalog(lake).pins
+    snapshots = snapshot_catalog(lake).refs
     if not snapshots or not any(lake.in_memory(RUNS.name, names=["rejected"])[0].to_pylist()):
         return
     time, start = F.unix_micros(c.PUT_TIME), snapshots[0].valid_from
@@ -252,4 +257,6 @@ def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:
     covered = covered.join(lake.read(MESSAGES.name), [c.QMGR, c.PUT_SEQ, c.PUT_TIME], "left_semi")
     ((first,),) = covered.agg(F.min(time)).collect()
     if first is not None:
-        yield StaleCause(moment_at(first), "a snapshot now covers messages that were rejected")
+        yield StaleCause(
+            from_epoch_micros(first), "a snapshot now covers messages that were rejected"
+        )

@@ -11,16 +11,16 @@ from pathlib import Path
 from typing import Any, Final
 
 from clwl_spark.errors import MissingLakeError, UsageError
-from clwl_spark.filesystem.files import folders_in
-from clwl_spark.filesystem.locations import is_uri, name_of
+from clwl_spark.filesystem.files import list_folders
+from clwl_spark.filesystem.locations import base_name, is_uri
 from clwl_spark.logs import OnProgress
-from clwl_spark.pipeline.hops.migration import later_hops
-from clwl_spark.pipeline.ledger.progress import taken_before
-from clwl_spark.pipeline.ledger.runs import RUNNING, after, newest_run, still_taken
+from clwl_spark.pipeline.hops.migration import later_hop_lakes
+from clwl_spark.pipeline.ledger.progress import mark_before
+from clwl_spark.pipeline.ledger.runs import RUNNING, newest_run, run_after, verified_mark
 from clwl_spark.pipeline.run import WRITTEN
-from clwl_spark.settings import duration
+from clwl_spark.settings import parse_duration
 from clwl_spark.store.delta_log import Offsets
-from clwl_spark.store.history import brings_rows, changes_after, versions_of
+from clwl_spark.store.history import has_changes_after, may_add_rows_after, table_versions
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.maintenance import Permission, TableUpkeep
 from clwl_spark.store.table_maintenance import maintain_table
@@ -51,7 +51,7 @@ def followers(lake: Lake) -> list[Follower]:
     root = lake.checkpoint_root if lake.backend.shows_files else ""
     if not root or not lake.backend.can_list(root):
         return []
-    streams = map(_read_follower, folders_in(root))
+    streams = map(_read_follower, list_folders(root))
     return [x for x in streams if x is not None]
 
 
@@ -64,11 +64,11 @@ def _read_follower(checkpoint: str) -> Follower | None:
         return None
     done = [x for x in batches if offsets.is_done(x)]
     if not done:
-        return Follower(name_of(checkpoint), table_id, BEFORE_ALL)
+        return Follower(base_name(checkpoint), table_id, BEFORE_ALL)
     end = offsets.whole_end(done[-1])
     before = offsets.end(max(done[-1] - 1, 0))
     version = None if end is None else end[1]
-    return Follower(name_of(checkpoint), table_id, version, before.get("reservoirVersion", 0))
+    return Follower(base_name(checkpoint), table_id, version, before.get("reservoirVersion", 0))
 
 
 _OF_ROUTER: Final = re.compile(
@@ -113,7 +113,7 @@ def _is_behind(lake: Lake, stream: Follower) -> bool:
     """Return whether `messages` may have changed since a stream last read it."""
     if stream.version is None:
         return True
-    return changes_after(lake, MESSAGES.name, stream.version) is not False
+    return has_changes_after(lake, MESSAGES.name, stream.version) is not False
 
 
 def _router_ids(lake: Lake) -> set[str]:
@@ -127,7 +127,7 @@ def _checkpoints_in_use(lake: Lake) -> set[str]:
     row = newest_run(lake) if lake.exists(RUNS.name) else None
     if row is None:
         return set()
-    run = after(row)
+    run = run_after(row)
     return {run.checkpoint, f"plan-{run.planning_checkpoint}"}
 
 
@@ -155,9 +155,9 @@ def _is_old(folder: Path, keep: timedelta) -> bool:
     return datetime.fromtimestamp(newest, UTC) <= datetime.now(UTC) - keep
 
 
-ROUTERS_OWN: Final = ("buckets-", "route-", "transform-", "plan-")
+ROUTER_PREFIXES: Final = ("buckets-", "route-", "transform-", "plan-")
 """The checkpoints of routing's own streams, whose progress `routed_until` reports."""
-OF_HOPS: Final = "hops-"
+HOPS_PREFIX: Final = "hops-"
 """Checkpoints with which earlier releases followed outcomes. Nothing reads them any more."""
 _WRITTEN: Final = frozenset(x.name for x in WRITTEN)
 _RUNS: Final = "a routing run is in progress or was killed (RUNNING in table runs)"
@@ -169,7 +169,9 @@ def is_running(lake: Lake) -> bool:
     return any(row[c.STATUS] == RUNNING for row in _newest_runs(lake))
 
 
-def permission(lake: Lake, table: str, streams: Sequence[Follower], *, running: bool) -> Permission:
+def table_permission(
+    lake: Lake, table: str, streams: Sequence[Follower], *, running: bool
+) -> Permission:
     """Decide what maintenance may do to a table, given its streams and whether routing runs.
 
     A commit and its files must stay until every stream has read them. A table with streams is
@@ -179,7 +181,7 @@ def permission(lake: Lake, table: str, streams: Sequence[Follower], *, running: 
     if running:
         return _permission_during_run(table)
     following = [
-        x for x in _streams_following(lake, table, streams) if not x.name.startswith(OF_HOPS)
+        x for x in _streams_following(lake, table, streams) if not x.name.startswith(HOPS_PREFIX)
     ]
     taken = _versions_read(lake, table, following)
     if not taken:
@@ -205,7 +207,7 @@ def _permission_with_streams(
         return _only_checkpoint(
             "clwl cannot determine how much of the table `clwl route` has processed"
         )
-    changed = brings_rows(lake, table, min(versions))
+    changed = may_add_rows_after(lake, table, min(versions))
     if changed is None:
         return _only_checkpoint(
             "its Delta log has lost commits that `clwl route` has not processed yet"
@@ -228,8 +230,8 @@ def routed_until(lake: Lake) -> int | None:
     rows = _newest_runs(lake)
     if not rows:
         return BEFORE_ALL
-    taken = taken_before(lake, after(rows[0]))
-    taken = still_taken(lake, taken, rows[0].get("finished_at"))
+    taken = mark_before(lake, run_after(rows[0]))
+    taken = verified_mark(lake, taken, rows[0].get("finished_at"))
     return None if taken is None else taken.version
 
 
@@ -249,14 +251,14 @@ def _only_checkpoint(reason: str) -> Permission:
 
 def _streams_following(lake: Lake, table: str, streams: Sequence[Follower]) -> list[Follower]:
     """Return those of the streams that read this table."""
-    versions = versions_of(lake, [table])
+    versions = table_versions(lake, [table])
     table_id = versions[0][0] if versions and versions[0] else None
     return [x for x in streams if x.table_id == table_id]
 
 
 def _versions_read(lake: Lake, table: str, streams: Sequence[Follower]) -> list[int | None]:
     """Return how far each reader of a table has come. For `messages`, routing is one of them."""
-    taken = [x.version for x in streams if not x.name.startswith(ROUTERS_OWN)]
+    taken = [x.version for x in streams if not x.name.startswith(ROUTER_PREFIXES)]
     if table == MESSAGES.name:
         taken.append(routed_until(lake))
     return taken
@@ -292,10 +294,10 @@ class Upkeep:
         }
 
 
-def read_keep(text: str) -> timedelta:
+def parse_keep(text: str) -> timedelta:
     """Parse `--keep`, which must be a duration of at least an hour."""
     try:
-        keep = duration(text)
+        keep = parse_duration(text)
     except UsageError as error:
         raise UsageError(f"--keep {error}") from error
     if keep < _MIN_KEEP:
@@ -316,7 +318,7 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgr
         MissingLakeError: there is no table at all.
         InputError: a table is damaged.
     """
-    lakes = [lake, *later_hops(lake)]
+    lakes = [lake, *later_hop_lakes(lake)]
     tables = [(owner, name) for owner in lakes for name in _existing_tables(owner, lake)]
     if not tables:
         raise MissingLakeError(MESSAGES.name, f"lake {lake.root}")
@@ -326,7 +328,7 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgr
         on_progress("tables", done, len(tables))
         if not dry_run:
             running = is_running(lake)
-        allowed = permission(owner, name, followers(owner), running=running)
+        allowed = table_permission(owner, name, followers(owner), running=running)
         reports.append(maintain_table(owner, name, allowed, keep, dry_run=dry_run))
     on_progress("tables", len(tables), len(tables))
     folders = [] if is_running(lake) else _deletable_checkpoints(lakes, reports, keep)

@@ -9,25 +9,30 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, UsageError
-from clwl_spark.pipeline.hops.migration import later_hops
+from clwl_spark.pipeline.hops.migration import later_hop_lakes
 from clwl_spark.pipeline.hops.state import HopLog, finished_batch
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.intake.stream import with_new_keys
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
 from clwl_spark.pipeline.ledger.staleness import (
+    delete_changes,
     dropped_reason,
-    forget,
-    record,
-    recorded,
+    record_change,
+    recorded_changes,
     stale_causes,
 )
 from clwl_spark.pipeline.maintenance.compaction import is_running
 from clwl_spark.pipeline.maintenance.restate import all_stale_causes
-from clwl_spark.pipeline.snapshots.listing import derived_snapshots, snapshots_of
-from clwl_spark.pipeline.snapshots.write import DROPPED, first_used, refuse_followed, withdraw
-from clwl_spark.settings import duration, moment
+from clwl_spark.pipeline.snapshots.listing import derived_snapshots, run_snapshots
+from clwl_spark.pipeline.snapshots.write import (
+    DROPPED,
+    first_used,
+    require_no_later_steps,
+    withdraw,
+)
+from clwl_spark.settings import parse_duration, parse_timestamp
 from clwl_spark.snapshots.catalog import require_snapshots, snapshot_catalog
-from clwl_spark.snapshots.comparison import OF_SNAPSHOTS
+from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     DATA_CHANGES,
@@ -43,9 +48,9 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import CUT_OFF, ENDS, HOP
 from clwl_spark.tables.runs import NEXT_PUT_TIME, ChangeKind
-from clwl_spark.tables.timestamps import DAY, micros, moment_at
+from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
 
-DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, *OF_SNAPSHOTS)
+DROPPED_FROM: Final = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name, *SNAPSHOT_TABLES)
 
 
 def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
@@ -58,11 +63,11 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
         LakeStateError: a timeline follows it, or an unfinished run is using it.
     """
     require_snapshots(lake, snapshot_id)
-    refuse_followed(lake, snapshot_id)
+    require_no_later_steps(lake, snapshot_id)
     with exclusively(lake, PATIENCE):
         _reject_if_in_use(lake, snapshot_id)
         if (since := _stale_since(lake, snapshot_id)) is not None:
-            record(lake, ChangeKind.STALE, since, dropped_reason(snapshot_id))
+            record_change(lake, ChangeKind.STALE, since, dropped_reason(snapshot_id))
         existing = [TABLES[x] for x in DROPPED_FROM if lake.exists(x)]
         lake.create(existing)  # those of an earlier version get what they lack
         withdraw(lake, frozenset({snapshot_id}), DROPPED)
@@ -76,7 +81,7 @@ def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
     head = next(x for x in snapshot_catalog(lake).ordered if x.snapshot_id == snapshot_id)
     if head.valid_from is None or not lake.count(RUNS.name):
         return None
-    start = moment_at(head.valid_from)
+    start = from_epoch_micros(head.valid_from)
     if not head.is_valid:
         # Once its row is gone, nothing else shows that the restatement is still due.
         return start if any(x.since == start for x in stale_causes(lake)) else None
@@ -92,7 +97,7 @@ def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
 def _reject_if_in_use(lake: Lake, snapshot_id: str) -> None:
     """Raise if an unfinished routing run uses the snapshot."""
     runs = lake.read_or_empty(RUNS.name).where(F.col("finished_at").isNull()).collect()
-    if any(snapshot_id in snapshots_of(lake, x.asDict()) for x in runs):
+    if any(snapshot_id in run_snapshots(lake, x.asDict()) for x in runs):
         raise LakeStateError(
             f"an unfinished routing run in {lake.root} is using snapshot '{snapshot_id}'; "
             "nothing was deleted. Run `clwl route` to finish it first."
@@ -113,19 +118,19 @@ _EXPIRED_BY: Final = {
 }
 
 
-def read_expiry(given: str) -> datetime:
+def parse_expiry(given: str) -> datetime:
     """Return the start of the UTC day that a date, or an age such as 90d, falls on."""
     try:
         if "-" in given:
-            time = moment(given if ":" in given else f"{given}T00:00:00Z")
+            time = parse_timestamp(given if ":" in given else f"{given}T00:00:00Z")
         else:
-            time = datetime.now(UTC) - duration(given)
+            time = datetime.now(UTC) - parse_duration(given)
     except (UsageError, OverflowError) as error:
         raise UsageError(
             f"--expire-before {given!r} is not valid. Specify a date such as 2026-06-30, or an "
             "age such as 90d"
         ) from error
-    return moment_at(micros(time) // DAY * DAY)
+    return from_epoch_micros(to_epoch_micros(time) // DAY * DAY)
 
 
 def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, int]:
@@ -145,19 +150,21 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
             for owner, table in counts:
                 owner.check_deletable([table])
             lake.check_writable([DATA_CHANGES.name], deletes=True)
-            earlier = recorded(lake, ChangeKind.EXPIRED)
+            earlier = recorded_changes(lake, ChangeKind.EXPIRED)
             if all(x.put_time < before for x in earlier):
-                record(lake, ChangeKind.EXPIRED, before, "clwl maintain --expire-before")
-                forget(lake, earlier)
-            forget(lake, [x for x in recorded(lake, ChangeKind.EARLY) if x.put_time < before])
+                record_change(lake, ChangeKind.EXPIRED, before, "clwl maintain --expire-before")
+                delete_changes(lake, earlier)
+            delete_changes(
+                lake, [x for x in recorded_changes(lake, ChangeKind.EARLY) if x.put_time < before]
+            )
             for owner, table in counts:
-                owner.delete_before(table, _EXPIRED_BY[table], micros(before))
+                owner.delete_before(table, _EXPIRED_BY[table], to_epoch_micros(before))
     return {owner.name_of(table): count for (owner, table), count in counts.items()}
 
 
 def _expiring_tables(lake: Lake) -> Iterator[tuple[Lake, str]]:
     """Yield (lake or hop, table) for each existing table that expires, in deletion order."""
-    lakes = [lake, *later_hops(lake)]
+    lakes = [lake, *later_hop_lakes(lake)]
     for table in _EXPIRED_BY:
         owners = (x for x in lakes if x is lake or x.name_of(table) != table)
         yield from ((x, table) for x in owners if x.exists(table))
@@ -176,7 +183,7 @@ def _require_routed(lake: Lake, before: datetime) -> None:
     log = HopLog.of(lake)
     command = f"route --hops {log.limit}" if log.depth else "route"
     stale = [x for x in all_stale_causes(lake) if x.since < before]
-    if is_running(lake) or recorded(lake, ChangeKind.RESTATING):
+    if is_running(lake) or recorded_changes(lake, ChangeKind.RESTATING):
         why = "a routing run has not finished"
     elif _has_unrouted(lake, before) or (log.depth and _has_unfollowed(lake, log, before)):
         why = "some of those messages are not routed yet"
@@ -201,7 +208,7 @@ def _has_unrouted(lake: Lake, before: datetime) -> bool:
 
 def _has_unfollowed(lake: Lake, log: HopLog, before: datetime) -> bool:
     """Return whether an outcome from before a time still lacks some of its later hops."""
-    if any(x.oldest < micros(before) for x in log.after(finished_batch(lake))):
+    if any(x.oldest < to_epoch_micros(before) for x in log.after(finished_batch(lake))):
         return True
     hops = _rows_before(lake, HOPS.name, before)
     is_cut_off = (F.col(HOP) < log.limit) & F.col(ENDS).isin([x.value for x in CUT_OFF])

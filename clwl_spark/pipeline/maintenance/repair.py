@@ -15,7 +15,7 @@ from deltalake.exceptions import DeltaError
 from clwl_spark.errors import EngineError, LakeStateError, LostMessagesError
 from clwl_spark.logs import OnProgress
 from clwl_spark.pipeline.commit import commit_lost
-from clwl_spark.pipeline.engines.choose import unfit_embedded
+from clwl_spark.pipeline.engines.choose import why_not_embedded
 from clwl_spark.pipeline.engines.embedded import EmbeddedEngine, EmbeddedResult
 from clwl_spark.pipeline.engines.plans import FactsCache
 from clwl_spark.pipeline.engines.workers import workers
@@ -26,11 +26,11 @@ from clwl_spark.pipeline.ledger.progress import (
     BATCH,
     NO_BATCH,
     Losses,
-    done_after,
-    losses,
+    find_losses,
+    finished_batches_after,
     may_have_expired,
-    newest,
-    remembered_batch,
+    newest_mark,
+    state_batch_id,
 )
 from clwl_spark.pipeline.ledger.run_record import Run
 from clwl_spark.pipeline.ledger.runs import (
@@ -38,25 +38,25 @@ from clwl_spark.pipeline.ledger.runs import (
     imported_before,
     newest_run,
     run_of_batch,
-    summary_of,
-    write_again,
+    stored_summary,
+    update_claim,
 )
 from clwl_spark.pipeline.run import WRITTEN
 from clwl_spark.pipeline.state import (
     PAYLOAD,
-    current_rows,
-    damaged_memories,
-    history_of,
-    memories_in,
-    memory_rows,
-    rows_before,
+    current_state_rows,
+    damaged_states,
+    history_rows,
     starting_states,
+    state_rows,
+    state_rows_before,
+    states_in,
 )
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.routing.history import from_bytes, is_damaged
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.state import is_damaged, parse_state
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.catalog import apart
+from clwl_spark.snapshots.catalog import without_timelines
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import BALANCE_HISTORY, HOP_STATES, HOPS, OUTCOMES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
@@ -104,15 +104,15 @@ def _repair_first_hop(
 ) -> list[RepairedBatch]:
     """Repair the lost batches and the damaged states of the first hop."""
     lake.create(WRITTEN)
-    if why := unfit_embedded(lake):
+    if why := why_not_embedded(lake):
         raise EngineError(f"lake {lake.root} cannot be repaired: {why}; {_RESTORE}")
     with one_runner(lake), workers() as pool:
-        lost = losses(lake)
+        lost = find_losses(lake)
         engine = EmbeddedEngine(pool, FactsCache())
         repaired = [
             _repair_batch(lake, engine, lost, x, options, on_progress) for x in lost.batches
         ]
-        for batch_id, qmgrs in damaged_memories(lake).items():
+        for batch_id, qmgrs in damaged_states(lake).items():
             repaired.append(_repair_states(lake, engine, batch_id, qmgrs, (options, on_progress)))
         _align_history(lake)
         if repaired:
@@ -125,9 +125,9 @@ def _update_killed_run(lake: Lake) -> None:
     last = newest_run(lake)
     if last is None or last[c.STATUS] != RUNNING or last.get("memory_version") is None:
         return
-    if remembered_batch(lake) < last[BATCH]:
+    if state_batch_id(lake) < last[BATCH]:
         run = run_of_batch(lake, last[BATCH])
-        write_again(lake, replace(run, memory_version=lake.version(ROUTER_MEMORY.name)))
+        update_claim(lake, replace(run, memory_version=lake.version(ROUTER_MEMORY.name)))
 
 
 def _repair_states(
@@ -144,14 +144,14 @@ def _repair_states(
             "(table router_memory). Import it again with `clwl state import FILE --replace`"
         )
     again, run = _reroute(lake, engine, batch_id, *how)
-    written = (starting_states(lake, run) if run.restates else {}) | again.memories
+    written = (starting_states(lake, run) if run.restates else {}) | again.sender_states
     states = {x: written[x] for x in qmgrs if x in written}
     if states.keys() != qmgrs:
         raise LakeStateError(
             f"cannot repair the routing state of queue manager {min(qmgrs - states.keys())}: "
             f"routing batch {run.batch_id} of the messages again did not recreate it; {_RESTORE}"
         )
-    lake.merge(ROUTER_MEMORY.name, memory_rows(lake, batch_id, states))
+    lake.merge(ROUTER_MEMORY.name, state_rows(lake, batch_id, states))
     return RepairedBatch(batch_id, again.summary.messages, (lake.name_of(ROUTER_MEMORY.name),))
 
 
@@ -183,7 +183,7 @@ def _reroute(
     _require_known_messages(lake, run)
     rule_set = RuleSet(run.semantics, load_exit(options.exit_function))
     if rule_set.exit_function is not None:
-        run = replace(run, pins=apart(run.pins))
+        run = replace(run, refs=without_timelines(run.refs))
     try:
         again = engine.route_again(lake, run, options, rule_set, on_progress)
     except (LostMessagesError, OSError, pa.ArrowException) as error:
@@ -203,7 +203,7 @@ def _cannot_reroute_error(run: Run, why: str) -> LakeStateError:
 
 def _require_known_messages(lake: Lake, run: Run) -> None:
     """Raise unless `runs` says which messages a batch had, in the current `messages` table."""
-    now = newest(lake)
+    now = newest_mark(lake)
     if run.taken is None or run.upto is None:
         raise _cannot_reroute_error(
             run, "the log of routing runs (table runs) does not record which messages were in it"
@@ -214,11 +214,11 @@ def _require_known_messages(lake: Lake, run: Run) -> None:
 
 def _with_starting_state(lake: Lake, run: Run) -> Run:
     """Return the run with the version of `router_memory` from just before its batch, or raise."""
-    if remembered_batch(lake) < run.batch_id:
+    if state_batch_id(lake) < run.batch_id:
         # The batches before are there, or were repaired just now, in versions of their own.
         run = replace(run, memory_version=lake.version(ROUTER_MEMORY.name))
     try:
-        table = rows_before(lake, run)
+        table = state_rows_before(lake, run)
     except _GONE as error:
         raise _cannot_reroute_error(
             run,
@@ -226,7 +226,7 @@ def _with_starting_state(lake: Lake, run: Run) -> Run:
             "are missing",
         ) from error
     batch = max(table[BATCH].to_pylist(), default=NO_BATCH)
-    between = [x for x in done_after(lake, batch) if x < run.batch_id]
+    between = [x for x in finished_batches_after(lake, batch) if x < run.batch_id]
     if batch >= run.batch_id or between:
         raise _cannot_reroute_error(
             run,
@@ -253,12 +253,12 @@ def _with_earlier_outcomes(lake: Lake, run: Run) -> Run:
 
 def _require_same_result(lake: Lake, run: Run, again: EmbeddedResult) -> None:
     """Raise if a batch now gives other counts or another routing state than the first time."""
-    was, now = summary_of(lake, run), again.summary
+    was, now = stored_summary(lake, run), again.summary
     rows = [x for x in _states_after(lake, run).to_pylist() if x[BATCH] == run.batch_id]
     states = {x[c.QMGR]: x[PAYLOAD] for x in rows if not is_damaged(x[PAYLOAD])}
-    both = states.keys() & again.memories.keys()
+    both = states.keys() & again.sender_states.keys()
     differ = [name for name in _COMPARED if getattr(was, name) != getattr(now, name)]
-    if any(from_bytes(states[x]) != from_bytes(again.memories[x]) for x in both):
+    if any(parse_state(states[x]) != parse_state(again.sender_states[x]) for x in both):
         differ.append(ROUTER_MEMORY.name)
     if differ:
         raise LakeStateError(
@@ -270,16 +270,16 @@ def _require_same_result(lake: Lake, run: Run, again: EmbeddedResult) -> None:
 
 def _states_after(lake: Lake, run: Run) -> pa.Table:
     """Return `router_memory` from just after a run's batch if possible, or else as it is now."""
-    if imported_before(lake) <= run.batch_id < remembered_batch(lake):
+    if imported_before(lake) <= run.batch_id < state_batch_id(lake):
         following = run_of_batch(lake, run.batch_id + 1)
         with suppress(*_GONE):
-            return rows_before(lake, following)
-    return current_rows(lake)
+            return state_rows_before(lake, following)
+    return current_state_rows(lake)
 
 
 def _align_history(lake: Lake) -> None:
     """Rewrite the rows of `balance_history` that differ from the routing state."""
-    expected = history_of(lake, memories_in(current_rows(lake)))
+    expected = history_rows(lake, states_in(current_state_rows(lake)))
     existing = lake.in_memory(BALANCE_HISTORY.name)
     differ = expected.join(existing, expected.column_names, join_type="left anti")
     lake.merge(BALANCE_HISTORY.name, differ.select(expected.column_names).cast(expected.schema))

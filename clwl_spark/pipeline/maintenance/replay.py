@@ -25,15 +25,15 @@ from pyarrow.dataset import FileSystemDataset
 
 from clwl_spark.errors import EngineError
 from clwl_spark.mq.algorithm.choose import Choices
-from clwl_spark.mq.algorithm.replay import FAILED, LOCAL, NONE_MADE, replay
+from clwl_spark.mq.algorithm.replay import FAILED, LOCAL, NONE_MADE, replay_choices
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.pipeline.state import Position
-from clwl_spark.routing.blocks import message_order
+from clwl_spark.routing.blocks import rank_message_ids
 from clwl_spark.routing.bucket_plans import BucketPlans
-from clwl_spark.routing.history import RoutingState, balance_array
+from clwl_spark.routing.state import RoutingState, balance_array
 from clwl_spark.store.delta_log import transactions_of_files
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.local_reads import read_among
+from clwl_spark.store.local_reads import read_selected
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
 
@@ -87,7 +87,7 @@ class Resets:
 class ReplayResult:
     """By queue manager: its replayed state without bindings, or why it cannot be replayed."""
 
-    memories: dict[str, RoutingState] = field(default_factory=dict)
+    sender_states: dict[str, RoutingState] = field(default_factory=dict)
     untold: dict[str, str] = field(default_factory=dict)
 
 
@@ -107,7 +107,7 @@ class Outcomes:
     order: pa.Table
 
 
-def outcomes_of(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
+def encode_outcomes(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
     """Combine the (batch, rows) of some files into arrays, and number their distinct answers."""
     batch = np.concatenate([np.full(x.num_rows, at, np.int64) for at, x in parts])
     rows = pa.concat_tables([x for _, x in parts])
@@ -122,7 +122,7 @@ def outcomes_of(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
     return Outcomes(codes, answers, batch, rows.select(ORDER).combine_chunks())
 
 
-def replayed(
+def replay_outcomes(
     outcomes: Outcomes,
     choices: "AnswerChoices",
     before: Mapping[str, RoutingState],
@@ -139,7 +139,7 @@ def replayed(
     sender = choices.sender[outcomes.answer]
     by_sender = np.argsort(sender, kind="stable")
     ends = np.searchsorted(sender[by_sender], np.arange(len(plans.qmgrs) + 1))
-    is_one = is_whole and is_one_list(batches)
+    is_one = is_whole and snapshots_only_grew(batches)
     late = outcomes.order[c.OUT_OF_ORDER].to_numpy(zero_copy_only=False)
     for at, qmgr in enumerate(plans.qmgrs):
         rows = by_sender[ends[at] : ends[at + 1]]
@@ -154,11 +154,11 @@ def replayed(
         rows = rows[_routing_order(outcomes, choices, rows, batch)]
         state = before.get(qmgr, RoutingState())
         replayer = _QmgrReplay(choices, at, state)
-        rebuilt.memories[qmgr] = replayer.replay(outcomes, rows, np.sort(batch), batches)
+        rebuilt.sender_states[qmgr] = replayer.replay(outcomes, rows, np.sort(batch), batches)
     return rebuilt
 
 
-def is_one_list(batches: Mapping[int, Resets]) -> bool:
+def snapshots_only_grew(batches: Mapping[int, Resets]) -> bool:
     """Return whether each batch's snapshots are a prefix of the last batch's."""
     last = batches[max(batches)].snapshots if batches else ()
     return all(x == last[: len(x)] for x in (y.snapshots for y in batches.values()))
@@ -175,7 +175,7 @@ def _routing_order(
         return order
     columns = outcomes.order.take(pa.array(rows))
     put_time = columns[c.PUT_TIME].cast(pa.int64()).to_numpy()
-    ids = message_order(columns[c.MESSAGE_ID])
+    ids = rank_message_ids(columns[c.MESSAGE_ID])
     plan_id = outcomes.answers[c.PLAN_ID].to_numpy()[outcomes.answer[rows]]
     return np.lexsort((choice, plan_id, put_time, ids, put_seq, batch))
 
@@ -286,7 +286,7 @@ class _QmgrReplay:
         channel = np.where(channel >= 0, channel - plans.first_channel[at], channel)
         taken = (channel, choices.choice[answer] - first_choice, choices.step[answer])
         resets = self._mark_resets(choices.snapshot[answer], batch, batches)
-        replay(taken, resets, self._choices_for_kernel(), self._counter, self._balance)
+        replay_choices(taken, resets, self._choices_for_kernel(), self._counter, self._balance)
         highest = outcomes.order[c.PUT_SEQ].to_numpy()[rows].max(initial=self._highest)
         values = map(tuple, self._balance.tolist())
         return RoutingState(
@@ -383,12 +383,12 @@ class OutcomeParts:
             (
                 batch,
                 self._after_starts(
-                    read_among(file, [*_COLUMNS], selection).cast(self._none.schema)
+                    read_selected(file, [*_COLUMNS], selection).cast(self._none.schema)
                 ),
             )
             for batch, file in self._files
         ]
-        return outcomes_of([(NOT_KNOWN, self._none), *tables])
+        return encode_outcomes([(NOT_KNOWN, self._none), *tables])
 
     def _after_starts(self, rows: pa.Table) -> pa.Table:
         """Keep the outcomes that were routed after their sender's starting state."""

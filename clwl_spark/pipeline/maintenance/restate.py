@@ -21,26 +21,43 @@ from clwl_spark.pipeline.hops.state import HopLog, followed_hops
 from clwl_spark.pipeline.horizon import horizon
 from clwl_spark.pipeline.intake.pending import count_backlog
 from clwl_spark.pipeline.ledger.lock import PATIENCE, exclusively
-from clwl_spark.pipeline.ledger.progress import newest
+from clwl_spark.pipeline.ledger.progress import newest_mark
 from clwl_spark.pipeline.ledger.run_record import IntakeMark, RunSummary
-from clwl_spark.pipeline.ledger.runs import as_last_run, as_routed, imported_before
+from clwl_spark.pipeline.ledger.runs import (
+    imported_before,
+    with_last_run_settings,
+    with_period_settings,
+)
 from clwl_spark.pipeline.ledger.staleness import (
     StaleCause,
     credible_until,
-    forget,
-    record,
-    recorded,
+    delete_changes,
+    record_change,
+    recorded_changes,
     stale_causes,
 )
 from clwl_spark.pipeline.run import WRITTEN, check_restatable, resume, route, route_again
-from clwl_spark.pipeline.state import Chain, chains, earliest_after, initial_states, last_before
+from clwl_spark.pipeline.state import (
+    Chain,
+    earliest_after,
+    initial_states,
+    last_before,
+    state_chains,
+)
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.periods import PERIOD_COLUMNS, Period
 from clwl_spark.tables import DATA_CHANGES, HOP_SAVED_STATES, HOPS, MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import ChangeKind
-from clwl_spark.tables.timestamps import DAY, FIRST, WRONG_CLOCK, micros, moment_at, moment_text
+from clwl_spark.tables.timestamps import (
+    DAY,
+    FIRST,
+    WRONG_CLOCK,
+    format_timestamp,
+    from_epoch_micros,
+    to_epoch_micros,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,9 +111,9 @@ def restate(
     lake.expect(MESSAGES.name)
     lake.create(WRITTEN)
     with exclusively(lake, PATIENCE):
-        latest = as_last_run(lake, options)
+        latest = with_last_run_settings(lake, options)
         finish_restatement(lake, latest, progress)
-        upto = newest(lake)
+        upto = newest_mark(lake)
         waiting = route(lake, latest, progress).messages
         depth, limit = followed_hops(lake)
         if depth:
@@ -105,19 +122,23 @@ def restate(
         period = _period_to_restate(lake, causes, since)
         if period is None:
             return Restatement(new_messages=waiting)
-        summary = _restate_period(lake, as_routed(lake, options, period), period, upto, progress)
-        forget(lake, recorded(lake, ChangeKind.STALE))
+        summary = _restate_period(
+            lake, with_period_settings(lake, options, period), period, upto, progress
+        )
+        delete_changes(lake, recorded_changes(lake, ChangeKind.STALE))
     return Restatement(causes, period, summary.messages, summary, waiting)
 
 
 def finish_restatement(lake: Lake, options: RouteOptions, progress: OnProgress) -> None:
     """Complete a restatement of several hops that was killed. Nothing else may be routed first."""
-    if not recorded(lake, ChangeKind.RESTATING):
+    if not recorded_changes(lake, ChangeKind.RESTATING):
         return
     with exclusively(lake):
-        for mark in recorded(lake, ChangeKind.RESTATING):
+        for mark in recorded_changes(lake, ChangeKind.RESTATING):
             resume(lake, options)
-            _restate_hops(lake, options, Period(_none_if_first(micros(mark.put_time))), progress)
+            _restate_hops(
+                lake, options, Period(_none_if_first(to_epoch_micros(mark.put_time))), progress
+            )
 
 
 def check_restatement(lake: Lake) -> None:
@@ -140,8 +161,8 @@ def _restate_period(
     has_hops = followed_hops(lake)[0] > 0
     check_restatement(lake)
     if has_hops:
-        start = moment_at(FIRST if period.start is None else period.start)
-        record(lake, ChangeKind.RESTATING, start, "a restatement has not finished")
+        start = from_epoch_micros(FIRST if period.start is None else period.start)
+        record_change(lake, ChangeKind.RESTATING, start, "a restatement has not finished")
     summary = route_again(lake, options, period, upto, progress)
     if has_hops:
         _restate_hops(lake, options, period, progress)
@@ -152,7 +173,7 @@ def _restate_hops(lake: Lake, options: RouteOptions, period: Period, progress: O
     """Route a period's later hops again, and clear the mark of the unfinished restatement."""
     since = FIRST if period.start is None else period.start
     HopFollower(lake, options, progress).follow(followed_hops(lake)[1], since)
-    forget(lake, recorded(lake, ChangeKind.RESTATING))
+    delete_changes(lake, recorded_changes(lake, ChangeKind.RESTATING))
 
 
 def _period_to_restate(
@@ -161,12 +182,12 @@ def _period_to_restate(
     """Return the period to restate, if there is one."""
     if (since is None and not causes) or not lake.count(RUNS.name):
         return None
-    states = chains(lake)
+    states = state_chains(lake)
     oldest = horizon(lake, states)
-    first_day = FIRST if oldest is None else micros(oldest) // DAY * DAY
-    times = [micros(x.since) for x in causes]
+    first_day = FIRST if oldest is None else to_epoch_micros(oldest) // DAY * DAY
+    times = [to_epoch_micros(x.since) for x in causes]
     if since is not None:  # the user accepts that causes before the horizon cannot be corrected
-        times = [micros(since), *(x for x in times if x >= first_day)]
+        times = [to_epoch_micros(since), *(x for x in times if x >= first_day)]
     if oldest is not None and min(times) < first_day:
         raise _before_horizon_error(min(times), oldest, causes[0].reason if since is None else "")
     return _period_from(lake, states, min(times), oldest, is_forced=since is not None)
@@ -193,7 +214,7 @@ def _period_from(
             raise _before_horizon_error(time or FIRST, oldest, "there is no saved routing state")
         return _whole_period(lake)
     since = time // DAY * DAY
-    kept = FIRST if oldest is None else micros(oldest)
+    kept = FIRST if oldest is None else to_epoch_micros(oldest)
     first_day, (first_puts, first_ahead) = kept // DAY * DAY, _first_put_seqs(lake, since)
     stragglers, with_ahead, start = [], [], since
     for qmgr, chain in sorted(states.items()):
@@ -253,7 +274,7 @@ def _before_horizon_error(time: int, oldest: datetime, reason: str) -> LakeState
     """Build the error for a restatement that needs messages which were deleted."""
     why = f" ({reason})" if reason else ""
     return LakeStateError(
-        f"cannot restate from {moment_text(moment_at(time))}{why}: that needs messages from before "
-        f"the lake's horizon, {moment_text(oldest)}, which were expired or deleted. Specify a "
-        "later time with --from, or load all the messages into a new lake"
+        f"cannot restate from {format_timestamp(from_epoch_micros(time))}{why}: that needs "
+        f"messages from before the lake's horizon, {format_timestamp(oldest)}, which were expired "
+        "or deleted. Specify a later time with --from, or load all the messages into a new lake"
     )

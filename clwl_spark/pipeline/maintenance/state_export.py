@@ -13,36 +13,42 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import InputError, LakeStateError, UsageError
 from clwl_spark.mq.algorithm.rules import ANY, NEWEST, Semantics, SemanticsOptions
 from clwl_spark.pipeline.ledger.lock import one_runner
-from clwl_spark.pipeline.ledger.progress import BATCH, NO_BATCH, refuse_losses, remembered_batch
+from clwl_spark.pipeline.ledger.progress import BATCH, NO_BATCH, require_no_losses, state_batch_id
 from clwl_spark.pipeline.ledger.runs import (
     RUNNING,
-    after,
+    detach_checkpoint,
     imported_semantics,
     mark_imported,
     newest_run,
-    without_checkpoint,
+    run_after,
 )
 from clwl_spark.pipeline.run import WRITTEN
-from clwl_spark.pipeline.state import PAYLOAD, current_rows, history_of, memories_in, memory_rows
-from clwl_spark.routing.history import (
+from clwl_spark.pipeline.state import (
+    PAYLOAD,
+    current_state_rows,
+    history_rows,
+    state_rows,
+    states_in,
+)
+from clwl_spark.routing.state import (
     RoutingState,
     Span,
     StoredBindings,
     chosen_channels,
-    from_bytes,
-    to_bytes,
+    parse_state,
+    serialize_state,
 )
-from clwl_spark.snapshots.catalog import semantics_in
+from clwl_spark.snapshots.catalog import run_semantics
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, ROUTER_MEMORY, RUNS, SAVED_STATES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import moment_at, moment_text
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 _NEVER: Final = RoutingState().highest_put_seq
 
 
 @dataclass(frozen=True, slots=True)
-class QmgrMemory:
+class QmgrStateSummary:
     """A summary of one queue manager's routing state after a batch.
 
     Attributes:
@@ -69,20 +75,20 @@ class QmgrMemory:
     def to_json(self) -> dict[str, Any]:
         """Return its part of the document of `clwl state --json`."""
         ends = {"oldest": self.oldest, "newest": self.newest}
-        times = {x: at and moment_text(at) for x, at in ends.items()}
+        times = {x: at and format_timestamp(at) for x, at in ends.items()}
         return {**asdict(self), **times, "brought": list(self.brought)}
 
 
-def list_memories(lake: Lake, qmgr: str | None = None) -> list[QmgrMemory]:
+def list_states(lake: Lake, qmgr: str | None = None) -> list[QmgrStateSummary]:
     """Summarize the routing state of all queue managers, or of one, in order of name."""
-    rows = current_rows(lake).to_pylist()
+    rows = current_state_rows(lake).to_pylist()
     states = [_summarize_row(x) for x in rows if qmgr in (None, x[c.QMGR])]
     if not rows:
         states = [x for x in _summaries_of_format_1(lake) if qmgr in (None, x.qmgr)]
     return sorted(states, key=lambda x: x.qmgr)
 
 
-def _summaries_of_format_1(lake: Lake) -> list[QmgrMemory]:
+def _summaries_of_format_1(lake: Lake) -> list[QmgrStateSummary]:
     """Summarize a format 1 lake's state, as far as its tables show it without the checkpoint."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None or last.get("memory_version") is not None:
@@ -94,24 +100,26 @@ def _summaries_of_format_1(lake: Lake) -> list[QmgrMemory]:
     )
     senders = lake.read_or_empty(OUTCOMES.name).groupBy(c.QMGR).agg(F.max(c.PUT_SEQ))
     return [
-        QmgrMemory(qmgr, last[BATCH], choices or 0, count or 0, None, None, None, highest, (), 0)
+        QmgrStateSummary(
+            qmgr, last[BATCH], choices or 0, count or 0, None, None, None, highest, (), 0
+        )
         for qmgr, highest, choices, count in senders.join(channels, c.QMGR, "left").collect()
     ]
 
 
-def _summarize_row(row: dict[str, Any]) -> QmgrMemory:
+def _summarize_row(row: dict[str, Any]) -> QmgrStateSummary:
     """Summarize a row of `router_memory`."""
-    state = from_bytes(row[PAYLOAD], row[c.QMGR])
+    state = parse_state(row[PAYLOAD], row[c.QMGR])
     times = StoredBindings.of(state.bindings).time_range()
     highest = state.highest_put_seq
-    return QmgrMemory(
+    return QmgrStateSummary(
         row[c.QMGR],
         row[BATCH],
         state.counter,
         chosen_channels(state).num_rows,
         len(state.bindings),
-        moment_at(min(times)) if times else None,
-        moment_at(max(times)) if times else None,
+        from_epoch_micros(min(times)) if times else None,
+        from_epoch_micros(max(times)) if times else None,
         None if highest == _NEVER else highest,
         tuple(sorted(state.brought)),
         len(row[PAYLOAD]),
@@ -123,7 +131,7 @@ _FORMAT: Final = 1
 
 
 @dataclass(frozen=True, slots=True)
-class MemoryTransfer:
+class TransferredState:
     """The routing state that was exported or imported, and its semantics.
 
     Attributes:
@@ -143,13 +151,13 @@ class MemoryTransfer:
         return {name: x for name, x in asdict(self).items() if x is not None}
 
 
-def export_memory(lake: Lake, file: Path) -> MemoryTransfer:
+def export_routing_state(lake: Lake, file: Path) -> TransferredState:
     """Write the routing state after the last batch to a file, replacing the file if it exists.
 
     Raises:
         LakeStateError: there is no state, tables have lost a batch, or a run is unfinished.
     """
-    rows = current_rows(lake)
+    rows = current_state_rows(lake)
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if rows.num_rows == 0 or last is None:
         raise LakeStateError(
@@ -157,8 +165,8 @@ def export_memory(lake: Lake, file: Path) -> MemoryTransfer:
             "yet. Run clwl route first"
         )
     _require_finished_run(lake, last)
-    refuse_losses(lake)
-    run = after(last)
+    require_no_losses(lake)
+    run = run_after(last)
     metadata = {"format": _FORMAT, **run.semantics.to_json(), "buckets": run.buckets}
     try:
         pq.write_table(rows.replace_schema_metadata({_META: json.dumps(metadata)}), file.absolute())
@@ -166,12 +174,12 @@ def export_memory(lake: Lake, file: Path) -> MemoryTransfer:
         raise UsageError(
             f"{file} cannot be written ({error.strerror}). Choose another path"
         ) from error
-    return MemoryTransfer(str(file), **run.semantics.to_json(), queue_managers=rows.num_rows)
+    return TransferredState(str(file), **run.semantics.to_json(), queue_managers=rows.num_rows)
 
 
-def import_memory(
+def import_routing_state(
     lake: Lake, file: Path, *, replace: bool, wanted: SemanticsOptions = ANY
-) -> MemoryTransfer:
+) -> TransferredState:
     """Make the lake's next batch start from the routing state in an exported file.
 
     Args:
@@ -183,21 +191,21 @@ def import_memory(
         LakeStateError: the lake has state or other semantics, or a run is unfinished.
     """
     table, metadata = _read_export(file)
-    states = {x: _without_span(y, x) for x, y in memories_in(table).items()}
+    states = {x: _without_span(y, x) for x, y in states_in(table).items()}
     lake.create(WRITTEN)
     with one_runner(lake):
-        semantics = semantics_in(metadata)
+        semantics = run_semantics(metadata)
         replaced = _write_imported(lake, states, semantics, wanted, replace=replace)
-    return MemoryTransfer(
+    return TransferredState(
         str(file), **semantics.to_json(), queue_managers=len(states), replaced=replaced
     )
 
 
 def _without_span(payload: bytes, qmgr: str) -> bytes:
     """Drop the part of a state that describes the other lake's messages."""
-    state = from_bytes(payload, qmgr)
+    state = parse_state(payload, qmgr)
     state.span = Span()
-    return to_bytes(state)
+    return serialize_state(state)
 
 
 def _write_imported(
@@ -209,19 +217,19 @@ def _write_imported(
     replace: bool,
 ) -> int:
     """Write the imported states, and return how many queue managers had one before."""
-    last, before = newest_run(lake), memories_in(current_rows(lake))
+    last, before = newest_run(lake), states_in(current_state_rows(lake))
     _require_same_semantics(lake, last, semantics, requested)
     if not replace:
         _require_never_routed(lake, last, before)
     batch_id = NO_BATCH
     if last is not None:
         _require_finished_run(lake, last)
-        refuse_losses(lake)
-        batch_id = remembered_batch(lake)
-        without_checkpoint(lake, last)
+        require_no_losses(lake)
+        batch_id = state_batch_id(lake)
+        detach_checkpoint(lake, last)
         lake.delete_period(SAVED_STATES.name, None)
-    _replace_states(lake, ROUTER_MEMORY.name, memory_rows(lake, batch_id, states), before)
-    _replace_states(lake, BALANCE_HISTORY.name, history_of(lake, states), before)
+    _replace_states(lake, ROUTER_MEMORY.name, state_rows(lake, batch_id, states), before)
+    _replace_states(lake, BALANCE_HISTORY.name, history_rows(lake, states), before)
     mark_imported(lake, semantics, batch_id + 1)
     return len(before)
 
@@ -259,7 +267,7 @@ def _not_an_export_error(file: Path) -> InputError:
 def _require_same_semantics(
     lake: Lake, last: dict[str, Any] | None, imported: Semantics, requested: SemanticsOptions
 ) -> None:
-    current = semantics_in(last) if last is not None else imported_semantics(lake)
+    current = run_semantics(last) if last is not None else imported_semantics(lake)
     if current is None:
         # Only delta-rs can record the imported semantics. Elsewhere the first run decides them.
         current = requested.or_those(imported if lake.backend.shows_transactions else NEWEST)

@@ -27,7 +27,7 @@ from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.algorithm.replay import NONE_MADE
 from clwl_spark.mq.vocabulary import Bind, ObjectType
 from clwl_spark.pipeline.hops.dispositions import PUT, recorded_request
-from clwl_spark.pipeline.hops.migration import lake_at
+from clwl_spark.pipeline.hops.migration import hop_lake_at
 from clwl_spark.pipeline.hops.state import (
     HopLog,
     StateHistory,
@@ -37,14 +37,14 @@ from clwl_spark.pipeline.hops.state import (
 )
 from clwl_spark.pipeline.horizon import first_put_time, horizon
 from clwl_spark.pipeline.intake.stream import MESSAGE_KEY
-from clwl_spark.pipeline.ledger.progress import BATCH, losses, surplus_rows
+from clwl_spark.pipeline.ledger.progress import BATCH, find_losses, surplus_rows
 from clwl_spark.pipeline.ledger.runs import (
     DONE,
-    after,
     imported_before,
     imported_semantics,
     last_restatement,
     newest_run,
+    run_after,
     run_of_batch,
 )
 from clwl_spark.pipeline.maintenance.replay import (
@@ -55,33 +55,33 @@ from clwl_spark.pipeline.maintenance.replay import (
     Outcomes,
     ReplayResult,
     Resets,
-    is_one_list,
-    outcomes_of,
-    replayed,
+    encode_outcomes,
+    replay_outcomes,
+    snapshots_only_grew,
 )
 from clwl_spark.pipeline.snapshots.listing import known_snapshots
 from clwl_spark.pipeline.state import (
     ORIGIN,
     Position,
-    chains,
-    current_rows,
+    current_state_rows,
     earliest_after,
-    memories_before,
-    memories_in,
+    state_chains,
     states_at,
+    states_before,
+    states_in,
 )
-from clwl_spark.planning.facts import FACTS, read_document
+from clwl_spark.planning.facts import FACTS, parse_facts
 from clwl_spark.planning.plan_ids import spark_hash
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.bucket_plans import BY_GROUP, BY_OPEN, read_facts
-from clwl_spark.routing.history import Key, Route, RoutingState, from_bytes
-from clwl_spark.routing.hops import no_trail, timeline_heads, unpacked
-from clwl_spark.routing.plan_cache import HeldPlans, PlanScope, gather_facts
-from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
-from clwl_spark.snapshots.history_resets import neighbours, resets_among
+from clwl_spark.routing.hops import empty_bytes, timeline_heads, unpack_ticket
+from clwl_spark.routing.plan_cache import InMemoryPlans, PlanScope, gather_facts
+from clwl_spark.routing.state import BindingKey, Route, RoutingState, parse_state
+from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
+from clwl_spark.snapshots.history_resets import consecutive_pairs, read_resets
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.local_reads import read_among
+from clwl_spark.store.local_reads import read_selected
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     HOP_ENDINGS,
@@ -93,19 +93,19 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
-from clwl_spark.tables.timestamps import FIRST, micros
+from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
 
 _KEY: Final = "key"
 _ROW: Final = "row"
 _KIND: Final = "kind"
 _NAMES_NONE: Final = "names_none"
-Astray = tuple[str, str, str, str]
+WrongBinding = tuple[str, str, str, str]
 """(qmgr, the key, the stored route, the last message's route), as text."""
 
 
-def bindings_astray(
+def find_wrong_bindings(
     lake: Lake, states: Mapping[str, RoutingState], outcomes: Outcomes, choices: AnswerChoices
-) -> tuple[int, list[Astray]]:
+) -> tuple[int, list[WrongBinding]]:
     """Compare each binding with the last outcome of its key.
 
     Return how many had a message in the lake to compare with, and those that differ.
@@ -127,7 +127,7 @@ def bindings_astray(
     return len(last), wrong
 
 
-def _messages_with_keys(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
+def _messages_with_keys(lake: Lake, keys: list[tuple[str, BindingKey]]) -> pa.Table:
     """Return the messages that may have one of the binding keys.
 
     Grain: one row per message: (qmgr, put_seq, message_id, bind), `key` as an index into `keys`,
@@ -145,7 +145,7 @@ def _messages_with_keys(lake: Lake, keys: list[tuple[str, Key]]) -> pa.Table:
         ids = pa.array(
             [x[1][1] for _, x in of_kind], lake.arrow_schema(MESSAGES.name).field(name).type
         )
-        puts = read_among(rows.filter(is_theirs), [*columns, name], (name, ids))
+        puts = read_selected(rows.filter(is_theirs), [*columns, name], (name, ids))
         is_put = pc.not_equal(pc.fill_null(puts[c.OBJECT_TYPE], ""), ObjectType.TOPIC.value)
         puts = _fill_nulls(puts.filter(is_put), c.OBJECT_QMGR, "")
         puts = _fill_nulls(_joinable(puts, name), c.BIND, Bind.AS_Q_DEF.value)
@@ -227,7 +227,7 @@ def _answer_route(answer: Mapping[str, Any]) -> tuple[Any, ...]:
     return tuple(answer[x] for x in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER))
 
 
-def _describe_key(key: Key) -> str:
+def _describe_key(key: BindingKey) -> str:
     by_group, key_id, name, qmgr = key
     group = key_id.hex() if isinstance(key_id, bytes) else key_id
     which = (
@@ -243,7 +243,7 @@ _ANSWER: Final = "answer"
 _SETS: Final = "sets"
 
 
-def doubled_messages(lake: Lake, outcomes: Outcomes) -> Counter[str]:
+def count_doubled_messages(lake: Lake, outcomes: Outcomes) -> Counter[str]:
     """Count, by queue manager, the messages that were routed more often than they were put.
 
     A message that is no longer in the table cannot be checked and is not counted.
@@ -298,8 +298,8 @@ class HopReplay:
     def __init__(self, lake: Lake) -> None:
         """Read the saved states. If old hops were deleted, start from a later one."""
         self._lake, self._history = lake, StateHistory(lake)
-        self._hops, self._pins = lake.read(HOPS.name), snapshot_catalog(lake).pins
-        self._plans = HeldPlans(lake, RuleSet(semantics_of(lake), is_onward=True))
+        self._hops, self._pins = lake.read(HOPS.name), snapshot_catalog(lake).refs
+        self._plans = InMemoryPlans(lake, RuleSet(lake_semantics(lake), is_onward=True))
         kept, outcomes = first_put_time(self._hops), lake.read_or_empty(OUTCOMES.name)
         if horizon(lake) is None and kept <= first_put_time(outcomes):
             kept = FIRST
@@ -328,8 +328,8 @@ class HopReplay:
         states = history.at({(hop, x): self._starts[hop, x] for x in qmgrs})
         for qmgr in qmgrs:
             chain, at = history.chains[hop, qmgr], self._starts[hop, qmgr]
-            stored[qmgr] = from_bytes(history.latest[hop, qmgr], qmgr)
-            before[qmgr] = from_bytes(states[hop, qmgr], qmgr)
+            stored[qmgr] = parse_state(history.latest[hop, qmgr], qmgr)
+            before[qmgr] = parse_state(states[hop, qmgr], qmgr)
             starts.append((qmgr, chain[at].put_seq, earliest_after(chain, at)))
             if at and at == len(chain) - 1:
                 untold[qmgr] = _HOPS_EXPIRED
@@ -337,14 +337,14 @@ class HopReplay:
         unmarked = rows.filter(rows[c.BOUND].is_null())[c.QMGR].unique().to_pylist()
         result = ReplayResult(before, untold | dict.fromkeys(unmarked, _EARLIER))
         if rows.num_rows:
-            outcomes = outcomes_of([(0, rows)])
+            outcomes = encode_outcomes([(0, rows)])
             names = tuple(x.snapshot_id for x in self._pins)
-            resets = {0: Resets(names, resets_among(self._lake, neighbours(names)))}
-            found = replayed(outcomes, self._plan_choices(rows, outcomes), before, resets)
-            result = ReplayResult(before | found.memories, found.untold | result.untold)
+            resets = {0: Resets(names, read_resets(self._lake, consecutive_pairs(names)))}
+            found = replay_outcomes(outcomes, self._plan_choices(rows, outcomes), before, resets)
+            result = ReplayResult(before | found.sender_states, found.untold | result.untold)
         # Which snapshots a state has seen depends on when its hops were routed.
-        result.memories = {
-            x: replace(y, brought=stored[x].brought) for x, y in result.memories.items()
+        result.sender_states = {
+            x: replace(y, brought=stored[x].brought) for x, y in result.sender_states.items()
         }
         return stored, result
 
@@ -370,7 +370,7 @@ class HopReplay:
         requests = (x._replace(snapshot_id=heads[x.snapshot_id]) for x in recorded)
         by_id = {spark_hash(x): x for x in requests}
         facts = self._plans.facts(by_id, self._pins, has_state=True, is_complete=True)
-        documents = {x[c.QMGR]: read_document(x[FACTS]) for x in facts.to_pylist()}
+        documents = {x[c.QMGR]: parse_facts(x[FACTS]) for x in facts.to_pylist()}
         return AnswerChoices(outcomes.answers, read_facts(documents, [*heads]), [*heads])
 
 
@@ -411,10 +411,10 @@ def _with_rejected(lake: Lake, later: DataFrame) -> DataFrame:
     names = [*_MESSAGE, j.HOP, j.AT_QMGR]
     parts = [later.select(*names)]
     for hop in range(2, HopLog.of(lake).depth + 1):
-        if (hop_lake := lake_at(lake, hop)).exists(REJECTED_MESSAGES.name):
+        if (hop_lake := hop_lake_at(lake, hop)).exists(REJECTED_MESSAGES.name):
             rows = hop_lake.read(REJECTED_MESSAGES.name)
             rows = rows.withColumns({j.AT_QMGR: F.col(c.QMGR), j.HOP: F.lit(hop)})
-            parts.append(rows.withColumns(unpacked(F.col(c.MESSAGE_ID), hop)).select(*names))
+            parts.append(rows.withColumns(unpack_ticket(F.col(c.MESSAGE_ID), hop)).select(*names))
     return reduce(DataFrame.union, parts)
 
 
@@ -424,7 +424,7 @@ def _surplus(
     """Return the `qmgr` of values that `others` lack or, with `once`, have in fewer rows."""
 
     def cell(name: str) -> Column:
-        return F.coalesce(F.col(name), no_trail()) if name == c.MESSAGE_ID else F.col(name)
+        return F.coalesce(F.col(name), empty_bytes()) if name == c.MESSAGE_ID else F.col(name)
 
     key = F.xxhash64(*map(cell, names)).alias("key")
     counted = rows.groupBy(c.QMGR, key).count()
@@ -451,7 +451,7 @@ _ONLY_IN_CHECKPOINT: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class MemoryMismatch:
+class StateMismatch:
     """A value that differs between the stored state and the replayed one. `qmgr` may be blank."""
 
     qmgr: str
@@ -470,7 +470,7 @@ class Verification:
     queue_managers: int = 0
     outcomes: int = 0
     bindings: int = 0
-    differences: list[MemoryMismatch] = field(default_factory=list)
+    differences: list[StateMismatch] = field(default_factory=list)
     untold: dict[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
@@ -491,11 +491,11 @@ def verify(
     """
     verdict, faults = _verify_first_hop(lake, on_progress, at_once), [*state_faults(lake)]
     verdict.differences += [
-        MemoryMismatch(qmgr, f"hop {hop}: last arrival", found, str(expected or _NOTHING))
+        StateMismatch(qmgr, f"hop {hop}: last arrival", found, str(expected or _NOTHING))
         for (hop, qmgr), found, expected in faults
     ]
     if has_whole_hops(lake):
-        verdict.differences += [MemoryMismatch(x, y, "0", str(z)) for x, y, z in broken_paths(lake)]
+        verdict.differences += [StateMismatch(x, y, "0", str(z)) for x, y, z in broken_paths(lake)]
         _verify_later_hops(lake, verdict, {x[0] for x in faults}, at_once)
     elif followed_hops(lake)[0]:
         verdict.untold[HOPS.name] = _UNFINISHED
@@ -511,16 +511,16 @@ def _verify_later_hops(
         return
     replay, is_ambiguous = (
         HopReplay(lake),
-        not is_one_list(_resets_by_batch(lake, _runs_since(lake, 0))[0]),
+        not snapshots_only_grew(_resets_by_batch(lake, _runs_since(lake, 0))[0]),
     )
     for hop, qmgrs in replay.parts(at_once):
         stored, rebuilt = replay.replay(hop, qmgrs)
         for qmgr in (x for x in qmgrs if (hop, x) not in faulty):
-            differ = [*_differences(stored[qmgr], rebuilt.memories[qmgr])]
+            differ = [*_differences(stored[qmgr], rebuilt.sender_states[qmgr])]
             if why := rebuilt.untold.get(qmgr, _REORDERED if differ and is_ambiguous else ""):
                 verdict.untold[f"{qmgr} at hop {hop}"] = why
             else:
-                found = (MemoryMismatch(qmgr, f"hop {hop}: {x}", y, z) for x, y, z in differ)
+                found = (StateMismatch(qmgr, f"hop {hop}: {x}", y, z) for x, y, z in differ)
                 verdict.differences += found
 
 
@@ -536,7 +536,7 @@ def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Veri
         )
     verdict = Verification(differences=[*_lost_or_surplus(lake)])
     runs = _runs_since(lake, imported_before(lake))
-    stored = {x: from_bytes(y, x) for x, y in memories_in(current_rows(lake)).items()}
+    stored = {x: parse_state(y, x) for x, y in states_in(current_state_rows(lake)).items()}
     before = _states_before(lake, runs)
     if before is None:
         verdict.untold = dict.fromkeys(sorted(stored), _IMPORT_DELETED if runs else _NOT_ROUTED)
@@ -544,8 +544,8 @@ def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Veri
         return verdict
     starts = _kept_from(lake, horizon(lake))
     saved = states_at(lake, ((x, y.put_seq) for x, y in starts.items()))
-    before |= {x: from_bytes(y, x) for x, y in saved.items()}
-    application, restated = after(last).once(OUTCOMES.name).application, last_restatement(lake)
+    before |= {x: parse_state(y, x) for x, y in saved.items()}
+    application, restated = run_after(last).once(OUTCOMES.name).application, last_restatement(lake)
     parts = OutcomeParts(lake, application, {x[BATCH] for x in runs}, restated, starts)
     runs = [x for x in runs if x[BATCH] >= restated]
     replay = _Replay(lake, stored, before, *_resets_by_batch(lake, runs), not imported_before(lake))
@@ -556,7 +556,7 @@ def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Veri
     rebuilt = replay.result
     if any(x["memory_version"] is None for x in runs):
         rebuilt.untold |= dict.fromkeys(
-            rebuilt.memories.keys() - stored.keys(), _ONLY_IN_CHECKPOINT
+            rebuilt.sender_states.keys() - stored.keys(), _ONLY_IN_CHECKPOINT
         )
     _compare_states(verdict, stored, rebuilt, before)
     _compare_history(lake, verdict, stored)
@@ -570,11 +570,12 @@ def _kept_from(lake: Lake, oldest: datetime | None) -> dict[str, Position]:
     if oldest is None:
         return {}
     kept = min(
-        micros(oldest), first_put_time(lake.read(OUTCOMES.name).where(~F.col(c.OUT_OF_ORDER)))
+        to_epoch_micros(oldest),
+        first_put_time(lake.read(OUTCOMES.name).where(~F.col(c.OUT_OF_ORDER))),
     )
     starts = {
         qmgr: next(x for at, x in enumerate(chain) if earliest_after(chain, at) >= kept)
-        for qmgr, chain in chains(lake).items()
+        for qmgr, chain in state_chains(lake).items()
     }
     return {qmgr: x for qmgr, x in starts.items() if x != ORIGIN}
 
@@ -602,17 +603,19 @@ class _Replay:
     used: set[str]
     is_whole: bool
     result: ReplayResult = field(default_factory=ReplayResult)
-    astray: list[MemoryMismatch] = field(default_factory=list)
+    astray: list[StateMismatch] = field(default_factory=list)
 
     def add(self, qmgrs: Sequence[str], outcomes: Outcomes, verdict: Verification) -> None:
         """Replay all outcomes of some queue managers, and count them in the verdict."""
         choices = _choices_made(self.lake, outcomes, self.used)
-        rebuilt = replayed(outcomes, choices, self.before, self.batches, is_whole=self.is_whole)
-        self.result.memories |= rebuilt.memories
+        rebuilt = replay_outcomes(
+            outcomes, choices, self.before, self.batches, is_whole=self.is_whole
+        )
+        self.result.sender_states |= rebuilt.sender_states
         self.result.untold |= rebuilt.untold
         states = {x: self.known[x] for x in qmgrs if x in self.known and x not in rebuilt.untold}
-        bindings, astray = bindings_astray(self.lake, states, outcomes, choices)
-        self.astray += [MemoryMismatch(*x) for x in astray]
+        bindings, astray = find_wrong_bindings(self.lake, states, outcomes, choices)
+        self.astray += [StateMismatch(*x) for x in astray]
         self._add_doubles(outcomes)
         verdict.outcomes += len(outcomes.answer)
         verdict.bindings += bindings
@@ -620,23 +623,21 @@ class _Replay:
     def _add_doubles(self, outcomes: Outcomes) -> None:
         """Add a mismatch for each queue manager with messages that were routed twice."""
         try:
-            doubled = doubled_messages(self.lake, outcomes)
+            doubled = count_doubled_messages(self.lake, outcomes)
         except EngineError:
             self.result.untold[MESSAGES.name] = _UNREAD
             return
         for qmgr, count in doubled.items():
-            self.astray.append(MemoryMismatch(qmgr, "messages routed twice", "0", str(count)))
+            self.astray.append(StateMismatch(qmgr, "messages routed twice", "0", str(count)))
 
 
-def _lost_or_surplus(lake: Lake) -> Iterator[MemoryMismatch]:
+def _lost_or_surplus(lake: Lake) -> Iterator[StateMismatch]:
     """Yield a mismatch for each table that has lost batches or has too many rows."""
-    for table, batches in losses(lake).by_table().items():
+    for table, batches in find_losses(lake).by_table().items():
         listed = ", ".join(map(str, batches))
-        yield MemoryMismatch(
-            "", f"batches of {table}", _NOTHING, f"{listed}: run clwl state repair"
-        )
+        yield StateMismatch("", f"batches of {table}", _NOTHING, f"{listed}: run clwl state repair")
     for table, (written, stored) in surplus_rows(lake).items():
-        yield MemoryMismatch("", f"rows of {table}", str(written), str(stored))
+        yield StateMismatch("", f"rows of {table}", str(written), str(stored))
 
 
 def _runs_since(lake: Lake, batch_id: int) -> list[dict[str, Any]]:
@@ -651,10 +652,10 @@ def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoic
     order = [x for x in _snapshots_by_validity(lake) if x in used]
     snapshots = [*order, *sorted(used.difference(order))]
     ids = frozenset(outcomes.answers[c.PLAN_ID].to_pylist())
-    gathered = gather_facts(lake, PlanScope(snapshots, ids, semantics_of(lake).by_factor))
+    gathered = gather_facts(lake, PlanScope(snapshots, ids, lake_semantics(lake).by_factor))
     facts: Any = gathered.facts
     rows = zip(*(facts[x].to_pylist() for x in (c.QMGR, FACTS)), strict=True)
-    documents = {qmgr: read_document(text) for qmgr, text in rows}
+    documents = {qmgr: parse_facts(text) for qmgr, text in rows}
     return AnswerChoices(outcomes.answers, read_facts(documents, snapshots), snapshots)
 
 
@@ -663,7 +664,7 @@ def _snapshots_by_validity(lake: Lake) -> list[str]:
     return [x.snapshot_id for x in snapshot_catalog(lake).ordered if x.valid_from is not None]
 
 
-def first_memories(lake: Lake) -> dict[str, RoutingState]:
+def imported_states(lake: Lake) -> dict[str, RoutingState]:
     """Return the states imported before the first batch; none once clean-up has deleted them."""
     if imported_semantics(lake) is None:
         return {}
@@ -680,10 +681,10 @@ def _states_before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, R
     if not runs:
         return None
     try:
-        states = memories_before(lake, run_of_batch(lake, runs[0][BATCH]))
+        states = states_before(lake, run_of_batch(lake, runs[0][BATCH]))
     except (EngineError, DeltaError, OSError, pa.ArrowException):
         return None
-    return {x: from_bytes(y, x) for x, y in states.items()}
+    return {x: parse_state(y, x) for x, y in states.items()}
 
 
 def _resets_by_batch(
@@ -695,7 +696,7 @@ def _resets_by_batch(
     used: set[str] = set()
     for group in known_snapshots(lake, min(batch_ids, default=0)):
         if counts := {x: y for x, y in group.counts.items() if x in batch_ids}:
-            resets = resets_among(lake, neighbours(group.names))
+            resets = read_resets(lake, consecutive_pairs(group.names))
             by_batch |= {x: Resets(group.names, resets, y) for x, y in counts.items()}
             used.update(group.names[: max(counts.values())])
     return dict(sorted(by_batch.items())), used
@@ -709,11 +710,11 @@ def _compare_states(
 ) -> None:
     """Add the differences between stored and replayed states, except bindings, to `verdict`."""
     verdict.untold = dict(sorted(rebuilt.untold.items()))
-    for qmgr in sorted((stored.keys() | rebuilt.memories.keys()) - rebuilt.untold.keys()):
+    for qmgr in sorted((stored.keys() | rebuilt.sender_states.keys()) - rebuilt.untold.keys()):
         verdict.queue_managers += 1
-        state = rebuilt.memories.get(qmgr, before.get(qmgr, RoutingState()))
+        state = rebuilt.sender_states.get(qmgr, before.get(qmgr, RoutingState()))
         differ = _differences(stored.get(qmgr, RoutingState()), state)
-        verdict.differences += [MemoryMismatch(qmgr, *x) for x in differ]
+        verdict.differences += [StateMismatch(qmgr, *x) for x in differ]
 
 
 def _differences(stored: RoutingState, rebuilt: RoutingState) -> Iterator[tuple[str, str, str]]:
@@ -754,4 +755,4 @@ def _compare_history(lake: Lake, verdict: Verification, stored: Mapping[str, Rou
     for qmgr, state in stored.items():
         chosen = {x: y for x, y in state.balance.items() if y[0] > 0}
         differ = _balance_differences(f"{BALANCE_HISTORY.name}: ", rows.get(qmgr, {}), chosen)
-        verdict.differences += [MemoryMismatch(qmgr, *x) for x in differ]
+        verdict.differences += [StateMismatch(qmgr, *x) for x in differ]

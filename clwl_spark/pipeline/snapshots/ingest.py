@@ -19,34 +19,34 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import IngestError, LakeStateError, first_names
 from clwl_spark.logs import OnProgress, ignore_progress
-from clwl_spark.mq.attributes import Role, columns_of, default_of
+from clwl_spark.mq.attributes import Role, column_default, columns_with_role
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import CHLAUTH, SnapshotStatus
-from clwl_spark.pipeline.snapshots.listing import derived_snapshots, is_stale
+from clwl_spark.pipeline.snapshots.listing import derived_snapshots, has_base_changed
 from clwl_spark.pipeline.snapshots.write import (
     DROPPED,
-    Snapshot,
-    commit,
+    SnapshotRow,
+    commit_snapshots,
     first_used,
     renew_base,
-    snapshot_row,
+    snapshot_frame,
 )
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect, inspect_parsed
+from clwl_spark.snapshots.comparison import CONTENT, Inspection, inspect_parsed, inspect_snapshots
 from clwl_spark.snapshots.default_view import RepositoryConflict
-from clwl_spark.snapshots.input_files import Sources, definitions_in
+from clwl_spark.snapshots.input_files import Sources, find_definition_sources
 from clwl_spark.snapshots.qmgr_update import Neighbours
 from clwl_spark.snapshots.reading import (
     ON_DEMAND,
-    OwnFiles,
+    QmgrFiles,
     SnapshotContent,
     Tables,
     as_table,
     read_snapshot,
     reject_rows,
-    reported,
-    standing_rejects,
+    remaining_rejects,
+    reported_counts,
 )
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
@@ -79,7 +79,7 @@ _AFTER_1_1: Final = tuple(
 )
 
 
-def as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> Inspection | None:
+def inspect_as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> Inspection | None:
     """Return an inspection without changes, if the ingest only adds what is newly stored.
 
     Each release stores more of the same files. A snapshot that routing has used cannot take the
@@ -100,13 +100,13 @@ def as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> Inspectio
     stored = lake.in_memory(QUEUE_MANAGERS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     if all(x.get(c.QUEUES_COMPLETE) is None for x in stored):
         frames = {name: _as_in_1_0(name, x) for name, x in frames.items()}
-    repeat = inspect(lake, [snapshot_id], frames)
+    repeat = inspect_snapshots(lake, [snapshot_id], frames)
     return None if repeat.changed_content else repeat
 
 
 def _as_in_1_1(table: str, frame: DataFrame) -> DataFrame:
     """Drop the columns that release 1.1 did not store."""
-    return frame.drop(*added) if (added := columns_of(table, Role.DELIVERY)) else frame
+    return frame.drop(*added) if (added := columns_with_role(table, Role.DELIVERY)) else frame
 
 
 def _as_in_1_0(table: str, frame: DataFrame) -> DataFrame:
@@ -116,7 +116,7 @@ def _as_in_1_0(table: str, frame: DataFrame) -> DataFrame:
     if table == MESSAGE_CHANNELS.name:
         frame = frame.where(F.col(c.CHLTYPE).isin("SDR", "SVR"))
     present: list[str] = [x for x in _REDIRECTING if x in frame.columns]
-    columns = {x: F.when(F.col(x) != default_of(table, x), F.col(x)) for x in present}
+    columns = {x: F.when(F.col(x) != column_default(table, x), F.col(x)) for x in present}
     return (frame.withColumns(columns) if columns else frame).drop(*_INFORMATIVE)
 
 
@@ -130,7 +130,7 @@ class FileDigests:
         """Hash the files. Do this before reading them, in case one changes meanwhile."""
         self._lake, self._snapshot_id, self._sources = lake, snapshot_id, sources
         self._files: dict[str, tuple[int, str]] = {}
-        for at, path in enumerate(sources.files if sources.are_many else ()):
+        for at, path in enumerate(sources.files if sources.needs_workers else ()):
             with suppress(OSError), path.open("rb") as file:  # Reading reports the error.
                 self._files[str(path)] = at, hashlib.file_digest(file, "sha256").hexdigest()
 
@@ -153,7 +153,7 @@ class FileDigests:
                     )
                     return replace(
                         content,
-                        given=reported(given),
+                        given=reported_counts(given),
                         used=True,
                         qmgrs=content.qmgrs.union(unchanged),
                         repeatable={**content.repeatable, **unchanged},
@@ -174,12 +174,12 @@ class FileDigests:
         table = as_table(INGESTED_FILES.name, rows)
         self._lake.replace(INGESTED_FILES.name, table, c.SNAPSHOT_ID, [self._snapshot_id])
 
-    def _unchanged_qmgrs(self) -> Mapping[str, OwnFiles]:
+    def _unchanged_qmgrs(self) -> Mapping[str, QmgrFiles]:
         """Return the queue managers whose files still have the stored digest."""
         rows = self._snapshot_rows(INGESTED_FILES.name) if self._files else []
         state = self._context_text() if rows else ""
         return {
-            x[c.QMGR]: OwnFiles(x["files"], dict(x["row_counts"]))
+            x[c.QMGR]: QmgrFiles(x["files"], dict(x["row_counts"]))
             for x in rows
             if x["digest"] and x["digest"] == self._digest(x["files"], state)
         }
@@ -308,7 +308,7 @@ def ingest(
         LakeStateError: routing has used the snapshot and it would change; it has another base; or
             its base has changed and it also has other files.
     """
-    sources = definitions_in(paths, options.observer, options.encoding)
+    sources = find_definition_sources(paths, options.observer, options.encoding)
     sources = replace(sources, members=parse_members(options.members))
     if lake.in_catalog:  # it may reject new tables, so find out before reading all files
         lake.create([SNAPSHOTS])
@@ -324,7 +324,7 @@ def ingest(
     )
     earlier = options.base or (snapshot_id if old else None)
     outcome, inspection, rebuilt = _read_and_inspect(work, earlier, old, base)
-    if old and (repeat := as_repeat(lake, snapshot_id, inspection)):
+    if old and (repeat := inspect_as_repeat(lake, snapshot_id, inspection)):
         note = (
             f"snapshot '{snapshot_id}' was left unchanged, because routing has used it. To get the "
             "attributes that earlier releases did not store, ingest the files as a new snapshot"
@@ -335,7 +335,7 @@ def ingest(
         changed = bool(inspection.changed_content)
         head = _new_snapshot_row((old, base), work, options, changed=changed, rebuilt=rebuilt)
         work.on_progress("writing", 0, 1)
-        commit(lake, inspection, snapshot_row(lake, head))
+        commit_snapshots(lake, inspection, snapshot_frame(lake, head))
         if old is not None:
             renew_base(lake, head)
         work.digests.record(outcome)
@@ -400,7 +400,7 @@ class _StoredSnapshot:
     def is_behind(self, base: "_StoredSnapshot") -> bool:
         """Return whether `base` is its base, and has changed since it was created."""
         is_of_it = self.base == base.snapshot_id
-        return is_of_it and is_stale(self.loaded_at, self.base_loaded_at, base.loaded_at)
+        return is_of_it and has_base_changed(self.loaded_at, self.base_loaded_at, base.loaded_at)
 
 
 @dataclass(frozen=True, slots=True)
@@ -431,7 +431,8 @@ class _IngestContext:
         rejects = outcome.rejects
         if merging and base:
             rejects = (
-                standing_rejects(self.lake, self.snapshot_id, self.sources, outcome, base) + rejects
+                remaining_rejects(self.lake, self.snapshot_id, self.sources, outcome, base)
+                + rejects
             )
         tables = {
             name: rows
@@ -490,7 +491,7 @@ def _new_snapshot_row(
     *,
     changed: bool,
     rebuilt: bool,
-) -> Snapshot:
+) -> SnapshotRow:
     """Build the snapshot's row, given the stored rows of the snapshot and of its base."""
     old, base_head = stored
     snapshot_id, sources = work.snapshot_id, work.sources
@@ -499,13 +500,13 @@ def _new_snapshot_row(
     start = options.valid_from or (old.valid_from if old else datetime.now(UTC))
     base = options.base if options.base != snapshot_id else None
     if old is None:
-        return Snapshot(snapshot_id, start, sources.named, valid, base, loaded)
+        return SnapshotRow(snapshot_id, start, sources.named, valid, base, loaded)
     then = loaded if rebuilt else old.base_loaded_at
     if changed or old.being_written:
         # The new content has to pass the gates again, whatever they said of the old.
         source = _merge_sources(old.source, sources.named)
-        return Snapshot(snapshot_id, start, source, valid, old.base or base, then)
-    return Snapshot(snapshot_id, start, old.source, old.status, old.base, then)
+        return SnapshotRow(snapshot_id, start, source, valid, old.base or base, then)
+    return SnapshotRow(snapshot_id, start, old.source, old.status, old.base, then)
 
 
 def _find_snapshot(lake: Lake, snapshot_id: str) -> _StoredSnapshot | None:

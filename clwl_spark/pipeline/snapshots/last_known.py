@@ -12,12 +12,12 @@ from typing import Any, Final
 
 from pyspark.sql import functions as F
 
-from clwl_spark.snapshots.collect.run import LAST_KNOWN, Replies, rows_in
-from clwl_spark.snapshots.default_view import is_shown
+from clwl_spark.snapshots.collect.run import LAST_KNOWN, Replies, read_saved_rows
+from clwl_spark.snapshots.default_view import is_from_repository
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
-from clwl_spark.snapshots.mqsc_writer import texts_of
-from clwl_spark.snapshots.qmgr_rows import OF, TEXT_OF, by_table, owned_rows
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
+from clwl_spark.snapshots.qmgr_rows import OWNER_COLUMN, TABLE_COLUMN, group_by_table, rows_as_json
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import columns as c
 
@@ -33,15 +33,15 @@ def keep_last_known(lake: Lake, snapshot_id: str, replies: Replies) -> list[str]
     files = {x.qmgr: Path(x.file).stem for x in replies.gaps}
     clusters, advertised = _repository_views(replies)
     earlier: dict[str, list[tuple[str, dict[str, Any]]]] = {}
-    condition = F.col(TEXT_OF).isin(*files) & F.col(OF).isin(*DEFINING_TABLES)
-    for qmgr, table, row in owned_rows(lake, snapshot_id).where(condition).collect():
+    condition = F.col(OWNER_COLUMN).isin(*files) & F.col(TABLE_COLUMN).isin(*DEFINING_TABLES)
+    for qmgr, table, row in rows_as_json(lake, snapshot_id).where(condition).collect():
         earlier.setdefault(qmgr, []).append((table, json.loads(row)))
     kept = []
     for qmgr, rows in earlier.items():
         if current := list(_still_true(rows, clusters, advertised)):
             kept.append(qmgr)
             head = f"{LAST_KNOWN} {json.dumps(snapshot_id)}.\n"
-            for number, text in enumerate(texts_of(qmgr, by_table(current))[0], 1):
+            for number, text in enumerate(qmgr_file_contents(qmgr, group_by_table(current))[0], 1):
                 name = f"{files[qmgr]}~last-known{number if number > 1 else ''}.mqsc"
                 (replies.folder / name).write_text(head + text, encoding="utf-8")
     return sorted(kept)
@@ -54,7 +54,7 @@ def _repository_views(replies: Replies) -> tuple[set[object], dict[_Key, _Values
     advertised: dict[_Key, _Values] = {}
     for result in (x for x in replies.answered if x.repository_for):
         clusters.update(result.repository_for)
-        for row in rows_in(replies.folder / result.file):
+        for row in read_saved_rows(replies.folder / result.file):
             values = row.values
             is_of_gap = (
                 values.get(c.QMGR) in gaps and values.get(c.CLUSTER) in result.repository_for
@@ -74,13 +74,13 @@ def _still_true(
 ) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield the earlier rows that no full repository contradicts, updated with what it shows."""
     for table, row in rows:
-        if row.get(c.OBSERVER, EVERYBODY) != EVERYBODY:
+        if row.get(c.OBSERVER, DEFAULT_OBSERVER) != DEFAULT_OBSERVER:
             continue
         if table == "listeners":
             yield table, {**row, c.STATUS: None}
         elif table not in _ADVERTISED or row[c.CLUSTER] not in clusters:
             yield table, row
-        elif _object_key(table, row) in advertised and not is_shown(row.get(c.SOURCE)):
+        elif _object_key(table, row) in advertised and not is_from_repository(row.get(c.SOURCE)):
             yield table, {**row, **advertised[_object_key(table, row)]}
 
 

@@ -28,7 +28,7 @@ from clwl_spark.tables import GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.gates import JUDGED_AT, SNAPSHOT_LOADED_AT
 from clwl_spark.tables.runs import OMITTED_HASH, OMITTED_SNAPSHOTS
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tables.topology import ADDED, CHANGE, REMOVED
 
 _MORE: Final = {ADDED: 1, REMOVED: -1}
@@ -61,13 +61,13 @@ class SnapshotEntry:
         """Return its part of the document of `clwl snapshots --json`."""
         return {
             "snapshot_id": self.snapshot_id,
-            "valid_from": self.valid_from and moment_text(self.valid_from),
+            "valid_from": self.valid_from and format_timestamp(self.valid_from),
             "status": self.status,
             "being_written": self.being_written,
             "source": self.source,
             "base": self.base,
             "base_changed": self.base_changed,
-            "loaded_at": self.loaded_at and moment_text(self.loaded_at),
+            "loaded_at": self.loaded_at and format_timestamp(self.loaded_at),
             "rows": self.rows,
             "replaced_by": self.replaced_by,
         }
@@ -87,7 +87,7 @@ def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
             being_written=bool(head[c.BEING_WRITTEN]),
             source=head[c.SOURCE],
             base=head[c.BASE],
-            base_changed=is_stale(
+            base_changed=has_base_changed(
                 head[c.LOADED_AT],
                 head[c.BASE_LOADED_AT],
                 rows[head[c.BASE]][c.LOADED_AT] if head[c.BASE] in rows else None,
@@ -106,7 +106,7 @@ def derived_snapshots(lake: Lake, snapshot_id: str) -> tuple[str, ...]:
     return tuple(sorted(x[c.SNAPSHOT_ID] for x in rows if x[c.BASE] == snapshot_id))
 
 
-def is_stale(
+def has_base_changed(
     made_at: datetime | None, base_then: datetime | None, base_now: datetime | None
 ) -> bool:
     """Return whether a snapshot's base has changed since the snapshot was created from it.
@@ -195,19 +195,19 @@ def unchecked_among(catalog: SnapshotCatalog, checked: Collection[str]) -> list[
     return unchecked
 
 
-def usable_pins(lake: TableSource, *, only_checked: bool) -> tuple[SnapshotRef, ...]:
+def usable_snapshots(lake: TableSource, *, only_checked: bool) -> tuple[SnapshotRef, ...]:
     """Return the snapshots for a batch. They are read once, so none can arrive after the check.
 
     Raises:
         UncheckedSnapshotError: `only_checked` is set, and one of them is unchecked.
     """
     if not only_checked:
-        return snapshot_catalog(lake).pins
+        return snapshot_catalog(lake).refs
     # In this order, because `validate` quarantines a snapshot before it records the results.
     checked, catalog = checked_snapshots(lake), snapshot_catalog(lake)
     if names := unchecked_among(catalog, checked):
         raise UncheckedSnapshotError.of(lake, names)
-    return catalog.pins
+    return catalog.refs
 
 
 def unchecked_snapshots(lake: TableSource) -> list[str]:
@@ -233,14 +233,14 @@ class KnownSnapshots:
     counts: dict[int, int]
 
 
-def hash_of(names: Sequence[str]) -> str | None:
+def omitted_hash(names: Sequence[str]) -> str | None:
     """Return the `omitted_hash` of a row that omits these snapshots."""
     return xxhash.xxh3_128_hexdigest("\0".join(names).encode()) if names else None
 
 
 def omits_start_of(row: Mapping[str, Any], names: Sequence[str]) -> bool:
     """Whether a list starts with the snapshots that a row of `runs` omits."""
-    return hash_of(names[: row.get(OMITTED_SNAPSHOTS) or 0]) == row.get(OMITTED_HASH)
+    return omitted_hash(names[: row.get(OMITTED_SNAPSHOTS) or 0]) == row.get(OMITTED_HASH)
 
 
 def omissible(previous: Mapping[str, Any], names: Sequence[str]) -> int:
@@ -253,7 +253,7 @@ def omissible(previous: Mapping[str, Any], names: Sequence[str]) -> int:
     return max(min(shared, len(names) - ALWAYS_LISTED), 0)
 
 
-def snapshots_of(lake: Lake, row: Mapping[str, Any]) -> Sequence[str]:
+def run_snapshots(lake: Lake, row: Mapping[str, Any]) -> Sequence[str]:
     """Return all snapshots that the run of a row of `runs` knew.
 
     Raises:
@@ -305,5 +305,5 @@ def _omitted_by_catalog(lake: Lake, row: Mapping[str, Any]) -> Sequence[str] | N
     """Return the snapshots that a row omits, if they are still the lake's oldest valid ones."""
     if not row.get(OMITTED_SNAPSHOTS):
         return ()
-    names = [x.snapshot_id for x in snapshot_catalog(lake).pins]
+    names = [x.snapshot_id for x in snapshot_catalog(lake).refs]
     return names[: row[OMITTED_SNAPSHOTS]] if omits_start_of(row, names) else None

@@ -19,11 +19,11 @@ from clwl_spark.errors import InputError, LakeStateError, TopologyError, UsageEr
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.catalog import SnapshotHead, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.comparison import (
-    GONE,
+    IS_DELETED,
     Inspection,
-    differences,
-    inspect,
     inspect_all,
+    inspect_snapshots,
+    rows_to_change,
     stored_values,
 )
 from clwl_spark.snapshots.table_source import select_rows
@@ -42,7 +42,7 @@ from clwl_spark.tables import (
     TABLES,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.require import require
+from clwl_spark.tables.require import conform_to_table
 from clwl_spark.tables.topology import REMOVED
 
 _BETWEEN: Final = ","
@@ -71,7 +71,7 @@ class RowChange:
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
+class TimelineStep:
     """A snapshot of a timeline. It has at least one change, and at most one for each row."""
 
     snapshot_id: str
@@ -95,7 +95,7 @@ class SnapshotLine:
     successor: SnapshotRef | None
 
 
-def line_of(lake: Lake, base: str) -> SnapshotLine:
+def read_timeline(lake: Lake, base: str) -> SnapshotLine:
     """Return the timeline that starts at a snapshot, which must be complete and stored whole."""
     catalog = snapshot_catalog(lake)
     root = catalog.whole(base)
@@ -110,11 +110,11 @@ def line_of(lake: Lake, base: str) -> SnapshotLine:
     name = base if last is None else last.snapshot_id
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])
     since = root.valid_from or 0
-    later = (x for x in catalog.pins if x.valid_from > since and x.snapshot_id not in steps)
+    later = (x for x in catalog.refs if x.valid_from > since and x.snapshot_id not in steps)
     return SnapshotLine(root, name, rows[0][c.VALID_FROM], next(later, None))
 
 
-def refuse_taken(lake: Lake, steps: Iterable[Moment]) -> None:
+def require_unused_names(lake: Lake, steps: Iterable[TimelineStep]) -> None:
     """Raise if a snapshot already has one of the steps' names, which would double its rows."""
     existing = {x.snapshot_id for x in snapshot_catalog(lake).ordered}
     for x in steps:
@@ -126,7 +126,7 @@ def refuse_taken(lake: Lake, steps: Iterable[Moment]) -> None:
             )
 
 
-def write_moments(lake: Lake, line: SnapshotLine, steps: Sequence[Moment]) -> None:
+def write_timeline(lake: Lake, line: SnapshotLine, steps: Sequence[TimelineStep]) -> None:
     """Append snapshots to a timeline, replacing any changes that a killed run left for them."""
     if not steps:
         return
@@ -142,7 +142,7 @@ def write_moments(lake: Lake, line: SnapshotLine, steps: Sequence[Moment]) -> No
     lake.append(SNAPSHOTS.name, lake.arrow_rows(SNAPSHOTS.name, heads))
 
 
-def _change_rows(step: Moment) -> Iterable[tuple[Any, ...]]:
+def _change_rows(step: TimelineStep) -> Iterable[tuple[Any, ...]]:
     """Yield a step's rows for `snapshot_changes`."""
     for x in step.changes:
         non_null = {name: value for name, value in x.row.items() if value is not None}
@@ -151,7 +151,7 @@ def _change_rows(step: Moment) -> Iterable[tuple[Any, ...]]:
 
 
 def _snapshot_rows(
-    before: str, base_loaded: datetime | None, steps: Sequence[Moment]
+    before: str, base_loaded: datetime | None, steps: Sequence[TimelineStep]
 ) -> Iterable[tuple[Any, ...]]:
     """Yield the steps' rows for `snapshots`, each based on the previous one."""
     now = datetime.now(UTC)
@@ -170,13 +170,13 @@ def _snapshot_rows(
         before, base_loaded = x.snapshot_id, now
 
 
-def _source_files(step: Moment) -> str:
+def _source_files(step: TimelineStep) -> str:
     """Return the files that reported a step's changes, as its `source`."""
     files = dict.fromkeys(x.source.rpartition(":")[0] or x.source for x in step.changes)
     return "; ".join(files)
 
 
-def refuse_steps(lake: Lake, snapshot_ids: Iterable[str]) -> None:
+def require_no_timeline(lake: Lake, snapshot_ids: Iterable[str]) -> None:
     """Raise if one of the snapshots is part of a timeline, or the root of one."""
     names = sorted(snapshot_ids)
     steps = lake.steps() if names else {}
@@ -190,7 +190,7 @@ def refuse_steps(lake: Lake, snapshot_ids: Iterable[str]) -> None:
             )
 
 
-def refuse_followed(lake: Lake, snapshot_id: str) -> None:
+def require_no_later_steps(lake: Lake, snapshot_id: str) -> None:
     """Raise if later snapshots of a timeline are built on this one."""
     steps = lake.steps()
     if not steps:
@@ -221,7 +221,7 @@ _ALSO_USED_IN: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Snapshot:
+class SnapshotRow:
     """A snapshot's row in `snapshots`. A `valid_from` without a zone is in UTC."""
 
     snapshot_id: str
@@ -253,14 +253,14 @@ def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int
             "one row for each snapshot"
         )
     snapshots = tables[SNAPSHOTS.name]
-    ids = [row[0] for row in require(snapshots, SNAPSHOTS).select(c.SNAPSHOT_ID).collect()]
+    ids = [row[0] for row in conform_to_table(snapshots, SNAPSHOTS).select(c.SNAPSHOT_ID).collect()]
     content = {name: frame for name, frame in tables.items() if name != SNAPSHOTS.name}
-    inspection = inspect(lake, ids, content)
+    inspection = inspect_snapshots(lake, ids, content)
     heads = inspect_all(lake, ids, {SNAPSHOTS.name: snapshots}).frames[SNAPSHOTS.name]
-    return commit(lake, inspection, heads)
+    return commit_snapshots(lake, inspection, heads)
 
 
-def snapshot_row(lake: Lake, snapshot: Snapshot) -> DataFrame:
+def snapshot_frame(lake: Lake, snapshot: SnapshotRow) -> DataFrame:
     """Return a snapshot's row as a frame, without its `loaded_at` yet."""
     start = snapshot.valid_from
     aware = start if start.tzinfo else start.replace(tzinfo=UTC)
@@ -276,7 +276,7 @@ def snapshot_row(lake: Lake, snapshot: Snapshot) -> DataFrame:
     return frame_from_rows(lake.spark, [cells], SNAPSHOTS.schema)
 
 
-def commit(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str, int]:
+def commit_snapshots(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str, int]:
     """Write the tables that an inspection found changed, and then the rows of `snapshots`.
 
     Raises:
@@ -357,7 +357,7 @@ def _record_replacements(
         lake.append(table, lake.arrow_rows(table, sorted(rows)))
 
 
-def renew_base(lake: Lake, snapshot: Snapshot) -> None:
+def renew_base(lake: Lake, snapshot: SnapshotRow) -> None:
     """Record which state of its base a snapshot comes from, if nothing else of it changed."""
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot.snapshot_id])
     now = {c.BASE_LOADED_AT: snapshot.base_loaded_at}
@@ -369,7 +369,7 @@ def _require_unused(lake: Lake, snapshot_ids: frozenset[str]) -> None:
     """Raise if routing or a timeline has used one of the snapshots."""
     if not snapshot_ids:
         return
-    refuse_steps(lake, snapshot_ids)
+    require_no_timeline(lake, snapshot_ids)
     if used := first_used(lake, snapshot_ids):
         raise LakeStateError(
             f"snapshot '{used}' in {lake.root} cannot be changed, because messages were already "
@@ -428,8 +428,8 @@ def _write_table(lake: Lake, table: str, inspection: Inspection) -> None:
     if changed and table in inspection.few:
         differ = inspection.edits.get(table)
         if differ is None:
-            differ = differences(lake, TABLES[table], frame, sorted(changed))
-        lake.change(table, differ, GONE, c.SNAPSHOT_ID, changed, rows)
+            differ = rows_to_change(lake, TABLES[table], frame, sorted(changed))
+        lake.change(table, differ, IS_DELETED, c.SNAPSHOT_ID, changed, rows)
         return
     keys = TABLES[table].keys or TABLES[table].names
     files = 1 + rows // _ROWS_PER_FILE

@@ -11,11 +11,11 @@ from rich.text import Text
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.render.output_files import html_page
 from clwl_spark.render.questions.running import QueryResult
-from clwl_spark.render.questions.sql import Question, View, tables_of, views_of
+from clwl_spark.render.questions.sql import Question, View, required_tables, required_views
 from clwl_spark.render.terminal import Listing, printable
 from clwl_spark.render.verdicts import verdict_lines
 from clwl_spark.render.wording import counted
-from clwl_spark.tables.timestamps import moment_text
+from clwl_spark.tables.timestamps import format_timestamp
 
 _IDENTIFIER_COLUMNS: Final = ("reason", "put_seq", "first_put_seq")
 """Columns whose numbers are identifiers, and so are written without separators."""
@@ -23,14 +23,14 @@ _IDENTIFIER_COLUMNS: Final = ("reason", "put_seq", "first_put_seq")
 _SHARES: Final = ("share", "_share", "share_before", "share_after", "_deviation")
 
 
-def cell(column: str, value: object) -> str:
+def format_cell(column: str, value: object) -> str:
     """Format a column's value for display: shares in percent, times in UTC, and null as ""."""
     if value is None:
         return ""
     if isinstance(value, bool):
         return "yes" if value else "no"
     if isinstance(value, datetime):
-        return moment_text(value, "seconds")
+        return format_timestamp(value, "seconds")
     if isinstance(value, float):
         return f"{value:.1%}" if column.endswith(_SHARES) else f"{value:,.1f}"
     if isinstance(value, int) and column not in _IDENTIFIER_COLUMNS:
@@ -62,8 +62,8 @@ def questions_document(questions: Iterable[Question]) -> dict[str, Any]:
                 "name": x.name,
                 "question": x.question,
                 "answers": x.answers,
-                "views": [view.name for view in views_of(x.sql)],
-                "tables": tables_of(x.sql),
+                "views": [view.name for view in required_views(x.sql)],
+                "tables": required_tables(x.sql),
             }
             for x in questions
         ]
@@ -79,8 +79,8 @@ def views_document(views: Mapping[str, View]) -> dict[str, Any]:
                 "title": x.title,
                 "row": x.row,
                 "columns": [{"name": name, "comment": y} for name, y in x.columns.items()],
-                "views": [view.name for view in views_of(x.sql)],
-                "tables": tables_of(x.sql),
+                "views": [view.name for view in required_views(x.sql)],
+                "tables": required_tables(x.sql),
             }
             for x in views.values()
         ]
@@ -89,7 +89,7 @@ def views_document(views: Mapping[str, View]) -> dict[str, Any]:
 
 def _jsonable(value: object) -> object:
     """Return a datetime as ISO 8601 text, and any other value unchanged."""
-    return moment_text(value) if isinstance(value, datetime) else value
+    return format_timestamp(value) if isinstance(value, datetime) else value
 
 
 _STYLE: Final = """
@@ -124,7 +124,9 @@ td.text { white-space: normal; min-width: 18rem; }
 """
 
 
-def page(lake: str, answers: Sequence[QueryResult], views: Iterable[View], at: datetime) -> str:
+def answers_page(
+    lake: str, answers: Sequence[QueryResult], views: Iterable[View], at: datetime
+) -> str:
     """Return an HTML page with each question's result and SQL, and then the views.
 
     `lake` is the lake's name, and `at` is when the questions were run, in UTC.
@@ -174,7 +176,7 @@ def _result_html(answer: QueryResult) -> str:
 
 def _cell_html(column: str, value: object, kind: str) -> str:
     """Return a formatted value as a `td` element; `kind` is its class attribute."""
-    return f"<td{kind}>{escape(cell(column, value))}</td>"
+    return f"<td{kind}>{escape(format_cell(column, value))}</td>"
 
 
 def _scrolling_table(heads: str, lines: str, label: str) -> str:
@@ -217,7 +219,7 @@ def answer_table(answer: QueryResult) -> list[RenderableType]:
         parts = [*_failures_report(rows, has_more=answer.more)] if rows else parts
     elif rows:
         headings = [x.replace("_", " ") for x in answer.columns]
-        cells = [[cell(*x) for x in row.items()] for row in rows]
+        cells = [[format_cell(*x) for x in row.items()] for row in rows]
         parts = [Listing(headings, cells, [x.replace("_", " ") for x in answer.numbers], title)]
     if answer.more:
         parts.append(Text(f"Showing the first {len(rows):,} rows; use --limit N for more", "dim"))
@@ -242,7 +244,7 @@ def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[
 
 def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
     """Yield how one put's messages fail, how many do, and when the last good put was."""
-    x = {name: cell(name, value) for name, value in row.items()}
+    x = {name: format_cell(name, value) for name, value in row.items()}
     target = " on ".join(filter(None, (x["object_name"], x["object_qmgr"])))
     count = counted(row["failed"], "expected message" if row["is_expected"] else "message")
     end = f"{x['disposition'].replace('_', ' ')} on {x['final_qmgr']}"

@@ -77,10 +77,10 @@ def run_questions(
     reading_hops = [x for x in questions if running.reads_hops(x.sql)]
     note = running.hops_note(context.lake, *span) if reading_hops else ""
     results = []
-    with running.prepared(context.lake, questions, context.routed_rule_set) as frames:
+    with running.question_sources(context.lake, questions, context.routed_rule_set) as frames:
         for done, question in enumerate(questions):
             context.progress("questions", done, len(questions))
-            result = running.ask(frames, question, limit)
+            result = running.run_question(frames, question, limit)
             results.append(replace(result, note=note) if question in reading_hops else result)
         context.progress("questions", len(questions), len(questions))
     return results

@@ -11,25 +11,25 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.pipeline.hops.dispositions import PUT, completed_tables, replanned
+from clwl_spark.pipeline.hops.dispositions import PUT, completed_tables, replan_hops
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.questions.sql import (
     Question,
     View,
     all_views,
-    for_spark,
-    tables_of,
-    views_of,
+    portable_spark_sql,
+    required_tables,
+    required_views,
 )
 from clwl_spark.spark.conf import with_settings
-from clwl_spark.spark.frames import MOST_ROWS, NamedFrames, frame_from_rows, named_frames, to_arrow
+from clwl_spark.spark.frames import MAX_LIMIT, NamedFrames, frame_from_rows, named_frames, to_arrow
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.spark_tables import name_in_catalog
 from clwl_spark.tables import HOP_ENDINGS, HOPS, ROUTE_CANDIDATES, ROUTE_PLANS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
-from clwl_spark.tables.timestamps import micros, moment_text
+from clwl_spark.tables.timestamps import format_timestamp, to_epoch_micros
 
 _MAX_PLANS: Final = 50_000
 """The newest plans are kept. `plan_traffic.whole_paths` marks the snapshots of the others."""
@@ -53,7 +53,7 @@ def with_later_plans(lake: Lake, get_rule_set: Callable[[], RuleSet]) -> dict[st
     )
     if not (puts := [x.asDict() for x in missing.collect()]):
         return {}
-    found = zip(puts, replanned(lake, puts, get_rule_set()), strict=True)
+    found = zip(puts, replan_hops(lake, puts, get_rule_set()), strict=True)
     plans = [y for x, y in found if y and y.plan[c.PLAN_ID] == x[c.PLAN_ID]]
     new = {
         ROUTE_PLANS: [x.plan for x in plans],
@@ -116,7 +116,7 @@ class QueryResult:
 
 
 @contextmanager
-def prepared(
+def question_sources(
     lake: Lake, questions: Iterable[Question], get_rule_set: Callable[[], RuleSet] | None = None
 ) -> Iterator[NamedFrames]:
     """Register the tables and views that the questions read, for the duration of the block.
@@ -166,21 +166,21 @@ def _register_sources(
     get_rule_set: Callable[[], RuleSet] | None,
 ) -> None:
     """Add the lake's tables and the views that the queries need to `sources`."""
-    tables = tables_of(*queries)
+    tables = required_tables(*queries)
     frames = dict(zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True))
-    needed = {view.name for sql in queries for view in views_of(sql)}
+    needed = {view.name for sql in queries for view in required_views(sql)}
     if get_rule_set and needed & _VIEWS_OF_PLANS:
         frames |= with_later_plans(lake, get_rule_set)
     for name, frame in frames.items():
         sources.add(name, frame)
     for name, view in all_views().items():
         if name in needed:
-            sources.add(name, sources.query(for_spark(view.sql)))
+            sources.add(name, sources.query(portable_spark_sql(view.sql)))
 
 
-def ask(sources: NamedFrames, question: Question, limit: int) -> QueryResult:
+def run_question(sources: NamedFrames, question: Question, limit: int) -> QueryResult:
     """Run a question on the result of `question_sources`, and return up to `limit` rows."""
-    table = to_arrow(sources.query(question.sql).limit(min(limit + 1, MOST_ROWS)))
+    table = to_arrow(sources.query(question.sql).limit(min(limit + 1, MAX_LIMIT)))
     rows = [tuple(row.values()) for row in table.to_pylist()]
     types = zip(table.column_names, map(str, table.schema.types), strict=True)
     numbers = frozenset(name for name, kind in types if kind.startswith(("int", "double")))
@@ -190,24 +190,32 @@ def ask(sources: NamedFrames, question: Question, limit: int) -> QueryResult:
 
 def reads_hops(sql: str) -> bool:
     """Return whether a query's result depends on the hops that were routed."""
-    return HOPS.name in tables_of(sql)
+    return HOPS.name in required_tables(sql)
 
 
 def hops_note(lake: Lake, since: datetime | None, until: datetime | None) -> str:
     """Describe the messages of a period whose later hops are missing; "" if there are none."""
     with named_frames(lake.spark) as sources:
-        for name in tables_of(_NOT_FOLLOWED):
+        for name in required_tables(_NOT_FOLLOWED):
             rows, time = lake.read_or_empty(name), F.col(c.PUT_TIME)
-            rows = rows.where(time >= F.timestamp_micros(F.lit(micros(since)))) if since else rows
-            rows = rows.where(time < F.timestamp_micros(F.lit(micros(until)))) if until else rows
+            rows = (
+                rows.where(time >= F.timestamp_micros(F.lit(to_epoch_micros(since))))
+                if since
+                else rows
+            )
+            rows = (
+                rows.where(time < F.timestamp_micros(F.lit(to_epoch_micros(until))))
+                if until
+                else rows
+            )
             sources.add(name, rows)
-        for view in views_of(_NOT_FOLLOWED):
-            sources.add(view.name, sources.query(for_spark(view.sql)))
+        for view in required_views(_NOT_FOLLOWED):
+            sources.add(view.name, sources.query(portable_spark_sql(view.sql)))
         (row,) = to_arrow(sources.query(_NOT_FOLLOWED)).to_pylist()
     missing, messages, first, last = row.values()
     if not missing:
         return ""
-    start, end = (moment_text(x, "seconds") for x in (first, last + timedelta(hours=1)))
+    start, end = (format_timestamp(x, "seconds") for x in (first, last + timedelta(hours=1)))
     return (
         f"Later hops are missing for {missing:,} of {messages:,} messages, which were put between "
         f"{start} and {end}, so this answer can miss part of their paths. Run "
@@ -226,7 +234,7 @@ def create_views(lake: Lake) -> list[str]:
     if not lake.in_catalog:
         raise FolderLakeError(lake.root)
     views = all_views().values()
-    lake.create([TABLES[name] for name in tables_of(*(view.sql for view in views))])
+    lake.create([TABLES[name] for name in required_tables(*(view.sql for view in views))])
     for view in views:
         _replace_view(lake, view)
     return [f"{lake.root}.{view.name}" for view in views]
@@ -256,7 +264,7 @@ def _create_view_statement(view: View, schema: str) -> str:
     comment = _sql_string(f"{view.title}. A row is {view.row}")
     return (
         f"CREATE OR REPLACE VIEW {name_in_catalog(schema, view.name)} (\n  {columns}\n) "
-        f"COMMENT {comment} AS\n{for_spark(view.sql, schema)}"
+        f"COMMENT {comment} AS\n{portable_spark_sql(view.sql, schema)}"
     )
 
 

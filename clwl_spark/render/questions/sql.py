@@ -19,7 +19,7 @@ from typing import Final
 
 from clwl_spark.errors import InputError, UsageError, did_you_mean
 from clwl_spark.filesystem.locations import is_uri
-from clwl_spark.mq.algorithm.rules import as_sql_values
+from clwl_spark.mq.algorithm.rules import rules_as_sql_values
 from clwl_spark.store.spark_tables import name_in_catalog
 from clwl_spark.tables import HOPS, SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, TABLES, Table
 
@@ -51,7 +51,7 @@ class UnknownQuestionError(UsageError):
 
 
 @dataclass(frozen=True, slots=True)
-class Text:
+class SqlFile:
     """A parsed SQL file: its header's values in order, and its query without the semicolon."""
 
     header: Mapping[str, str]
@@ -79,7 +79,7 @@ class Question:
     sql: str
 
 
-def read_text(content: str, file: str) -> Text:
+def parse_sql_file(content: str, file: str) -> SqlFile:
     """Split a SQL file's content into its header and its query; `file` names it in errors.
 
     Raises:
@@ -102,12 +102,12 @@ def read_text(content: str, file: str) -> Text:
     sql = "\n".join(lines[header:]).strip().rstrip(";").rstrip()
     if not sql:
         raise QuestionFileError(file, "there is no query")
-    return Text(values, sql)
+    return SqlFile(values, sql)
 
 
-def read_view(name: str, content: str) -> View:
+def parse_view(name: str, content: str) -> View:
     """Parse a view's file; raise `QuestionFileError` without a title, `row` or columns."""
-    text = read_text(content, f"{name}.sql")
+    text = parse_sql_file(content, f"{name}.sql")
     columns = {
         key.removeprefix(_COLUMN): meaning
         for key, meaning in text.header.items()
@@ -119,9 +119,9 @@ def read_view(name: str, content: str) -> View:
     return View(name, title, row, columns, text.sql)
 
 
-def read_question(name: str, content: str) -> Question:
+def parse_question(name: str, content: str) -> Question:
     """Parse a question's file; raise `QuestionFileError` without `question` or `answers`."""
-    text = read_text(content, f"{name}.sql")
+    text = parse_sql_file(content, f"{name}.sql")
     question, answers = _header_values(text, name, "question", "answers")
     return Question(name, question, answers, text.sql)
 
@@ -129,7 +129,7 @@ def read_question(name: str, content: str) -> Question:
 @cache
 def all_views() -> Mapping[str, View]:
     """Return the built-in views by name, each after the views that it uses."""
-    views = {name: read_view(name, content) for name, content in _read_sql_files("views")}
+    views = {name: parse_view(name, content) for name, content in _read_sql_files("views")}
     uses = {
         name: sorted(_referenced_names(view.sql, views)) for name, view in sorted(views.items())
     }
@@ -140,10 +140,10 @@ def all_views() -> Mapping[str, View]:
 @cache
 def all_questions() -> Mapping[str, Question]:
     """Return the built-in questions, sorted by name."""
-    return {name: read_question(name, content) for name, content in _read_sql_files("asked")}
+    return {name: parse_question(name, content) for name, content in _read_sql_files("asked")}
 
 
-def question_named(name: str) -> Question:
+def find_question(name: str) -> Question:
     """Return the built-in question with this name, or raise `UnknownQuestionError`."""
     questions = all_questions()
     if name not in questions:
@@ -151,7 +151,7 @@ def question_named(name: str) -> Question:
     return questions[name]
 
 
-def views_of(sql: str) -> list[View]:
+def required_views(sql: str) -> list[View]:
     """Return the views that a query needs, directly or indirectly, in an order to create them."""
     views = all_views()
     needed: set[str] = set()
@@ -164,14 +164,14 @@ def views_of(sql: str) -> list[View]:
     return [view for name, view in views.items() if name in needed]
 
 
-def tables_of(*queries: str) -> list[str]:
+def required_tables(*queries: str) -> list[str]:
     """Return the sorted names of the lake's tables that queries read, directly or through views."""
-    views = {view.name: view for sql in queries for view in views_of(sql)}
+    views = {view.name: view for sql in queries for view in required_views(sql)}
     read = (_referenced_names(sql, TABLES) for sql in (*queries, *(x.sql for x in views.values())))
     return sorted(set().union(*read))
 
 
-def for_spark(sql: str, schema: str = "") -> str:
+def portable_spark_sql(sql: str, schema: str = "") -> str:
     """Make a query independent of the Spark session that runs it.
 
     Hours are cut in UTC. With a `catalog.schema`, names are qualified, so that a temporary view
@@ -194,7 +194,7 @@ def _referenced_names(sql: str, names: Iterable[str]) -> set[str]:
     return set(_SOURCE.findall(_COMMENT_OR_TEXT.sub("", sql))) & set(names)
 
 
-def _header_values(text: Text, name: str, *keys: str) -> list[str]:
+def _header_values(text: SqlFile, name: str, *keys: str) -> list[str]:
     """Return the values of required header keys; raise `QuestionFileError` if one is missing."""
     missing = [key for key in keys if key not in text.header]
     if missing:
@@ -206,7 +206,7 @@ def _read_sql_files(folder: str) -> list[tuple[str, str]]:
     """Return the name and content of each SQL file in a folder, with the rules filled in."""
     paths = sorted((_FOLDER / folder).glob("*.sql"))
     texts = (path.read_text(encoding="utf-8") for path in paths)
-    filled = (text.replace(_RULES_PLACEHOLDER, as_sql_values()) for text in texts)
+    filled = (text.replace(_RULES_PLACEHOLDER, rules_as_sql_values()) for text in texts)
     return list(zip((path.stem for path in paths), filled, strict=True))
 
 
@@ -283,14 +283,18 @@ def question_script(question: Question, lake: str = "") -> str:
     `lake` is a lake's folder or URI. If it is blank, the reader must supply the tables.
     """
     head = _comment_lines(f"{question.question} {question.answers}")
-    views = views_of(question.sql)
-    if HOPS.name in tables_of(question.sql):
+    views = required_views(question.sql)
+    if HOPS.name in required_tables(question.sql):
         head += _comment_lines(
             "Later hops are counted only where `clwl route --hops` has routed them: see the view "
             "hop_coverage."
         )
     return "\n".join(
-        [*head, *_table_statements(tables_of(question.sql), lake), *map(_create_view_sql, views)]
+        [
+            *head,
+            *_table_statements(required_tables(question.sql), lake),
+            *map(_create_view_sql, views),
+        ]
     ) + (f"\n{question.sql};\n")
 
 
@@ -298,11 +302,11 @@ def views_script(lake: str = "") -> str:
     """Return a DuckDB script that creates all views, on the tables in `lake` if it is given."""
     views = all_views().values()
     head = _comment_lines("The views used by the `clwl ask` questions.")
-    tables = tables_of(*(view.sql for view in views))
+    tables = required_tables(*(view.sql for view in views))
     return "\n".join([*head, *_table_statements(tables, lake), *map(_create_view_sql, views)])
 
 
-def empty_table(table: Table) -> str:
+def empty_table_sql(table: Table) -> str:
     """Return a DuckDB query that has the table's columns and no rows."""
     columns = (f'  CAST(NULL AS {_TYPES[x.type]}) AS "{x.name}"' for x in table.columns)
     return "SELECT\n" + ",\n".join(columns) + "\nWHERE false"
@@ -339,13 +343,13 @@ def _table_scan_sql(lake: str, table: str) -> str:
     """Return a DuckDB query that reads a lake's table; an empty one if the folder lacks it."""
     root = Path(lake)
     if root.is_dir() and not _table_exists(lake, table):
-        return empty_table(TABLES[table])
+        return empty_table_sql(TABLES[table])
     location = f"{root.absolute() if root.is_dir() else lake.rstrip('/')}/{table}"
     quoted = location.replace("'", "''")
     scan = f"SELECT * FROM delta_scan('{quoted}')"  # noqa: S608  (the path is quoted)
     # Tables of earlier releases and of other writers can lack the optional columns.
     optional = replace(TABLES[table], columns=tuple(x for x in TABLES[table].columns if x.optional))
-    return f"{scan}\nUNION ALL BY NAME {empty_table(optional)}" if optional.columns else scan
+    return f"{scan}\nUNION ALL BY NAME {empty_table_sql(optional)}" if optional.columns else scan
 
 
 def _create_view_sql(view: View) -> str:

@@ -26,14 +26,14 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Step
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.queues import Subscription
-from clwl_spark.routing.hops import PathsOf
-from clwl_spark.snapshots.snapshot import consistent_topology
+from clwl_spark.routing.hops import OpenPaths
+from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.materialize import Materialize, checkpoint, inline
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import DAY, HOUR, MILLISECOND, MINUTE, SECOND, moment_at
+from clwl_spark.tables.timestamps import DAY, HOUR, MILLISECOND, MINUTE, SECOND, from_epoch_micros
 
 COUNT: Final = "outcomes"
 OUT_OF_ORDER: Final = "late"
@@ -75,7 +75,7 @@ _WIDTHS: Final = (
     *(n * DAY for n in (1, 2, 4, 7, 14, 28, 56, 112, 224, 448)),
 )
 """Round bucket lengths, each at most two and a half times the one before."""
-MOST_BUCKETS: Final = 60
+MAX_BUCKETS: Final = 60
 
 
 class NothingRoutedError(InputError):
@@ -87,7 +87,7 @@ class NothingRoutedError(InputError):
 
 
 @dataclass(frozen=True, slots=True)
-class Aggregate:
+class OutcomeSums:
     """The lake's outcomes, summed up and materialized.
 
     Attributes:
@@ -108,7 +108,7 @@ class Aggregate:
     keep: Materialize
 
 
-def aggregated(lake: Lake) -> Aggregate:
+def sum_outcomes(lake: Lake) -> OutcomeSums:
     """Sum up the lake's outcomes by plan and route, and count them over time.
 
     Raises:
@@ -125,11 +125,11 @@ def aggregated(lake: Lake) -> Aggregate:
         bucket_width(first or 0, last or 0),
         inline if count <= _MAX_DRIVER_ROWS else checkpoint,
     )
-    return Aggregate(
+    return OutcomeSums(
         keep(summed.withColumn(FIRST, F.unix_micros(FIRST)).drop(_LAST)),
         _count_over_time(lake, width),
-        moment_of(first),
-        moment_of(last),
+        optional_datetime(first),
+        optional_datetime(last),
         width,
         keep,
     )
@@ -141,13 +141,13 @@ def bucket_width(first: int, last: int) -> int:
     All values are microseconds, and buckets begin at multiples of the width since 1970. There are
     at least 24 buckets, unless even the shortest width gives fewer.
     """
-    fitting = (x for x in _WIDTHS if last // x - first // x < MOST_BUCKETS)
+    fitting = (x for x in _WIDTHS if last // x - first // x < MAX_BUCKETS)
     return next(fitting, _WIDTHS[-1])
 
 
-def moment_of(microseconds: int | None) -> datetime | None:
+def optional_datetime(microseconds: int | None) -> datetime | None:
     """Convert microseconds since 1970 to a UTC datetime, and None to None."""
-    return None if microseconds is None else moment_at(microseconds)
+    return None if microseconds is None else from_epoch_micros(microseconds)
 
 
 def _read_outcomes(lake: Lake) -> DataFrame:
@@ -176,7 +176,7 @@ PAIR: Final = (c.QMGR, c.OBJECT_NAME)
 """The report computes shares for each sender and object."""
 
 
-def expected_ways(lake: TableSource, aggregate: Aggregate) -> DataFrame:
+def expected_route_shares(lake: TableSource, aggregate: OutcomeSums) -> DataFrame:
     """Return each route's long-run share according to the plans that routing used.
 
     Each plan is taken by itself, and an object's plans are weighted by their outcomes.
@@ -191,7 +191,7 @@ def expected_ways(lake: TableSource, aggregate: Aggregate) -> DataFrame:
     ends = route_shares(
         plans,
         candidates.join(plans.select(c.PLAN_ID), c.PLAN_ID, "left_semi"),
-        consistent_topology(lake, ids),
+        read_checked_topology(lake, ids),
     )
     outcomes = F.col(COUNT) / F.col("choices") * F.col(SHARE)
     arrives = (F.col(c.REASON) == 0) & F.col(c.DEST_QMGR).isNotNull()
@@ -262,7 +262,7 @@ class _TopicOutcomes:
         return sum(count for _, _, count in self.ways)
 
 
-def publications(aggregate: Aggregate, paths_of: PathsOf) -> tuple[Publication, ...]:
+def follow_publications(aggregate: OutcomeSums, paths_of: OpenPaths) -> tuple[Publication, ...]:
     """Follow the busiest publications to their subscribers, for up to `TOP_SNAPSHOTS` snapshots."""
     by_snapshot = defaultdict[str, list[_TopicOutcomes]](list)
     for topic in _busiest_topics(aggregate):
@@ -275,7 +275,7 @@ def publications(aggregate: Aggregate, paths_of: PathsOf) -> tuple[Publication, 
     return tuple(sorted(followed, key=lambda x: (-x.outcomes, x.qmgr, x.topic, x.snapshot_id)))
 
 
-def _busiest_topics(aggregate: Aggregate) -> list[_TopicOutcomes]:
+def _busiest_topics(aggregate: OutcomeSums) -> list[_TopicOutcomes]:
     """Return the `TOP_TOPICS` publishers and topics with the most outcomes, busiest first."""
     key = (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME)
     arrived = aggregate.rows.where(

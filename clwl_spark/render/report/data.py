@@ -60,7 +60,7 @@ class TrafficShift:
 
 
 @dataclass(frozen=True, slots=True)
-class ChannelStory:
+class ChannelFinding:
     """A channel that was idle, avoided or down, with the messages that this concerns.
 
     Attributes:
@@ -128,7 +128,7 @@ class SnapshotUse:
 
 
 @dataclass(frozen=True, slots=True)
-class Head:
+class ReportHead:
     """The lake, period and totals that the report covers.
 
     Attributes:
@@ -158,7 +158,7 @@ class Head:
 
 
 @dataclass(frozen=True, slots=True)
-class Share:
+class ReportedShare:
     """The messages that took one route, and its expected share from 0 to 1 (None = unknown)."""
 
     dest_qmgr: str
@@ -181,7 +181,7 @@ class ObjectShares:
     qmgr: str
     object_name: str
     messages: int
-    shares: tuple[Share, ...]
+    shares: tuple[ReportedShare, ...]
     others: int = 0
     ways: int = 0
 
@@ -232,19 +232,19 @@ class ReportData:
         paths: the path engine of the latest valid snapshot, if there is one.
     """
 
-    head: Head
+    head: ReportHead
     puts: tuple[dict[str, Any], ...] = ()
     shares: tuple[ObjectShares, ...] = ()
     pairs: int = 0
     paired: int = 0
     deviations: tuple[Deviation, ...] = ()
     moves: tuple[TrafficShift, ...] = ()
-    idle: tuple[ChannelStory, ...] = ()
-    avoided: tuple[ChannelStory, ...] = ()
+    idle: tuple[ChannelFinding, ...] = ()
+    avoided: tuple[ChannelFinding, ...] = ()
     funnel: Funnel = field(default_factory=Funnel)
     timeline: FlowSeries = field(default_factory=FlowSeries)
     failures: Failures = field(default_factory=Failures)
-    held: tuple[ChannelStory, ...] = ()
+    held: tuple[ChannelFinding, ...] = ()
     conformity: Conformity | None = None
     publications: tuple[Publication, ...] = ()
     dispositions: DispositionCounts = field(default_factory=DispositionCounts)

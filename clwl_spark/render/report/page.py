@@ -15,21 +15,28 @@ from importlib.resources import files
 from shlex import quote
 from typing import Any, Final, TypeVar
 
-from clwl_spark.analyses.conform.causes import summary
-from clwl_spark.checks.findings import Finding, Impact, rank
+from clwl_spark.analyses.conform.causes import conformity_summary
+from clwl_spark.checks.findings import Finding, Impact, finding_sort_key
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, EXIT, ORDER, PUT_ENABLED, RESUMED
 from clwl_spark.mq.vocabulary import ObjectType, RejectError, reason_text
 from clwl_spark.pipeline.ledger.run_record import own_opens_notes
 from clwl_spark.render import conform
 from clwl_spark.render.report.data import (
-    ChannelStory,
+    ChannelFinding,
     Deviation,
     FailedPuts,
     ReportData,
     TrafficShift,
 )
 from clwl_spark.render.terminal import printable
-from clwl_spark.render.wording import count, counted, named, percent, request, way
+from clwl_spark.render.wording import (
+    counted,
+    display_name,
+    format_count,
+    format_share,
+    object_at_qmgr,
+    route_over_channel,
+)
 from clwl_spark.rows import Row
 
 
@@ -46,7 +53,7 @@ class SurpriseKind(StrEnum):
     LATE = "LATE"
 
 
-_Found = TypeVar("_Found", ChannelStory, FailedPuts)
+_Found = TypeVar("_Found", ChannelFinding, FailedPuts)
 
 
 def _surprise(kind: SurpriseKind, about: str, messages: int, text: str, ask: str = "") -> Finding:
@@ -60,9 +67,9 @@ def surprise_json(finding: Finding) -> dict[str, Any]:
     return dict(zip(("kind", "about", "messages", "sentence", "ask"), values, strict=True))
 
 
-def surprises(data: ReportData) -> list[Finding]:
+def first_hop_findings(data: ReportData) -> list[Finding]:
     """Return the findings at the first hop, those with the most messages first."""
-    ranked = sorted(_all_findings(data), key=lambda x: (rank(x), x.summary))
+    ranked = sorted(_all_findings(data), key=lambda x: (finding_sort_key(x), x.summary))
     lake_option = data.head.place
     return [
         replace(x, confirm=f"{x.confirm} {lake_option}") if x.confirm and lake_option else x
@@ -94,19 +101,19 @@ def _without_default_snapshot(finding: _Found, newest: str) -> _Found:
 
 def _failed_puts_finding(failure: FailedPuts) -> Finding:
     """Build the finding that some or all puts to an object failed with a reason code."""
-    name = request(failure.object_name, failure.object_qmgr)
+    name = object_at_qmgr(failure.object_name, failure.object_qmgr)
     which = (
         f"All {counted(failure.messages, 'message')}"
         if failure.messages == failure.asked > 1
         else "The only message"
         if failure.asked == 1
-        else f"{count(failure.messages)} of {counted(failure.asked, 'message')}"
+        else f"{format_count(failure.messages)} of {counted(failure.asked, 'message')}"
     )
     return _surprise(
         SurpriseKind.FAILS,
         name,
         failure.messages,
-        f"{which} put on {named(failure.qmgr)} to {name} failed with "
+        f"{which} put on {display_name(failure.qmgr)} to {name} failed with "
         f"{reason_text(failure.reason)}.",
         _explain_command(failure, failure.object_qmgr, failure.snapshot_id),
     )
@@ -137,10 +144,10 @@ def _rejected_messages_finding(error: str, messages: int) -> Finding:
     """Build the finding that messages were rejected with an error code."""
     why = why_rejected(error)
     verb = "was" if messages == 1 else "were"
-    sentence = f"{counted(messages, 'message')} {verb} rejected with {named(error)}"
+    sentence = f"{counted(messages, 'message')} {verb} rejected with {display_name(error)}"
     return _surprise(
         SurpriseKind.REJECTED,
-        named(error),
+        display_name(error),
         messages,
         f"{sentence}: {why}." if why else f"{sentence}.",
     )
@@ -150,9 +157,9 @@ def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
     """Build the finding that a sender's messages arrived after later ones were routed."""
     return _surprise(
         SurpriseKind.LATE,
-        named(qmgr),
+        display_name(qmgr),
         messages,
-        f"{counted(messages, 'outcome')} on {named(qmgr)} arrived out of order. "
+        f"{counted(messages, 'outcome')} on {display_name(qmgr)} arrived out of order. "
         "A higher put_seq had already been routed, so the predicted destination may differ from "
         "the real one.",
     )
@@ -160,15 +167,15 @@ def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
 
 def _deviation_finding(deviation: Deviation) -> Finding:
     """Build the finding that a route's share differs from the expected one."""
-    name = named(deviation.object_name)
+    name = display_name(deviation.object_name)
     return _surprise(
         SurpriseKind.DEVIATES,
         name,
         deviation.misplaced,
-        f"{way(deviation.dest_qmgr, deviation.channel)} received "
-        f"{percent(deviation.share)} of the puts from {named(deviation.qmgr)} "
-        f"to {name}; {percent(deviation.expected)} was expected. "
-        f"The difference is {count(deviation.misplaced)} of "
+        f"{route_over_channel(deviation.dest_qmgr, deviation.channel)} received "
+        f"{format_share(deviation.share)} of the puts from {display_name(deviation.qmgr)} "
+        f"to {name}; {format_share(deviation.expected)} was expected. "
+        f"The difference is {format_count(deviation.misplaced)} of "
         f"{counted(deviation.messages, 'message')}.",
         _explain_command(deviation),
     )
@@ -176,36 +183,40 @@ def _deviation_finding(deviation: Deviation) -> Finding:
 
 def _traffic_shift_finding(move: TrafficShift) -> Finding:
     """Build the finding that messages changed routes with a new snapshot."""
-    name = named(move.object_name)
+    name = display_name(move.object_name)
     return _surprise(
         SurpriseKind.MOVED,
         name,
         move.moved,
-        f"Under snapshot {named(move.snapshot_id)}, {count(move.moved)} of "
-        f"{counted(move.messages, 'message')} that {named(move.qmgr)} put to {name} changed "
-        f"route. The share of {way(move.dest_qmgr, move.channel)} went from "
-        f"{percent(move.before)} to {percent(move.after)}.",
+        f"Under snapshot {display_name(move.snapshot_id)}, {format_count(move.moved)} of "
+        f"{counted(move.messages, 'message')} that {display_name(move.qmgr)} put to {name} changed "
+        f"route. The share of {route_over_channel(move.dest_qmgr, move.channel)} went from "
+        f"{format_share(move.before)} to {format_share(move.after)}.",
         _explain_command(move, snapshot_id=move.snapshot_id),
     )
 
 
-def _channel_down_finding(item: ChannelStory) -> Finding:
+def _channel_down_finding(item: ChannelFinding) -> Finding:
     """Build the finding that messages had to wait for a channel that was down."""
-    channel = named(item.channel)
+    channel = display_name(item.channel)
     return _surprise(
         SurpriseKind.HELD,
         channel,
         item.messages,
-        f"{counted(item.messages, 'message')} put on {named(item.qmgr)} had to wait for "
-        f"{channel} to {named(item.dest_qmgr)}, which was down. Most were put to "
+        f"{counted(item.messages, 'message')} put on {display_name(item.qmgr)} had to wait for "
+        f"{channel} to {display_name(item.dest_qmgr)}, which was down. Most were put to "
         f"{_request_text(item)}.",
         _explain_command(item, item.object_qmgr, item.snapshot_id),
     )
 
 
-def _avoided_channel_finding(item: ChannelStory) -> Finding:
+def _avoided_channel_finding(item: ChannelFinding) -> Finding:
     """Build the finding that a status, suspension or PUT(DISABLED) kept puts off a channel."""
-    channel, dest, status = named(item.channel), named(item.dest_qmgr), named(item.status)
+    channel, dest, status = (
+        display_name(item.channel),
+        display_name(item.dest_qmgr),
+        display_name(item.status),
+    )
     because = {
         PUT_ENABLED: f"the instance on {dest} is put-disabled (rule 5)",
         RESUMED: f"{dest} is suspended (rule 7)",
@@ -217,38 +228,38 @@ def _avoided_channel_finding(item: ChannelStory) -> Finding:
         SurpriseKind.AVOIDED,
         channel,
         item.messages,
-        f"{counted(item.messages, 'message')} put on {named(item.qmgr)} could not use "
+        f"{counted(item.messages, 'message')} put on {display_name(item.qmgr)} could not use "
         f"{channel} to {dest} because {because}. Most were put to {_request_text(item)}.",
         _explain_command(item, item.object_qmgr, item.snapshot_id),
     )
 
 
-def _idle_channel_finding(item: ChannelStory) -> Finding:
+def _idle_channel_finding(item: ChannelFinding) -> Finding:
     """Build the finding that a channel carried nothing, although it was a valid route."""
     return _surprise(
         SurpriseKind.IDLE,
-        named(item.channel),
+        display_name(item.channel),
         item.messages,
-        f"{named(item.channel)} to {named(item.dest_qmgr)} carried nothing from "
-        f"{named(item.qmgr)}, although it was a valid route for "
+        f"{display_name(item.channel)} to {display_name(item.dest_qmgr)} carried nothing from "
+        f"{display_name(item.qmgr)}, although it was a valid route for "
         f"{counted(item.messages, 'message')}. Most were put to {_request_text(item)}.",
         _explain_command(item, item.object_qmgr, item.snapshot_id),
     )
 
 
-def _request_text(item: ChannelStory) -> str:
+def _request_text(item: ChannelFinding) -> str:
     """Return the object that most of a channel finding's messages were put to."""
-    return request(item.object_name, item.object_qmgr)
+    return object_at_qmgr(item.object_name, item.object_qmgr)
 
 
 def _explain_command(
-    finding: Deviation | TrafficShift | ChannelStory | FailedPuts,
+    finding: Deviation | TrafficShift | ChannelFinding | FailedPuts,
     object_qmgr: str = "",
     snapshot_id: str = "",
 ) -> str:
     """Return the `clwl explain` command for a finding's put; "" if a name is not printable."""
     names = (finding.qmgr, finding.object_name, object_qmgr, snapshot_id)
-    if any(name and named(name, len(name)) != name for name in names):
+    if any(name and display_name(name, len(name)) != name for name in names):
         return ""
     arguments = ["clwl explain --from", quote(finding.qmgr), "--object", quote(finding.object_name)]
     if object_qmgr.strip():
@@ -265,7 +276,9 @@ _IMPORT: Final = re.compile(r'^(import .* from ")\./(.*)(";)$', re.MULTILINE)
 _ENTRY: Final = "report.js"
 
 
-def page(title: str, documents: Mapping[str, Row], lead: Sequence[str], html: str = "") -> str:
+def report_page(
+    title: str, documents: Mapping[str, Row], lead: Sequence[str], html: str = ""
+) -> str:
     """Return the report's HTML file. Its security policy allows only its own scripts.
 
     Args:
@@ -369,8 +382,8 @@ def conformity_section(data: ReportData) -> str:
     """Return the comparison with MQ's own records, as `clwl conform --html` shows it."""
     if not data.conformity:
         return ""
-    lead = escape(printable(summary(data.conformity)))
+    lead = escape(printable(conformity_summary(data.conformity)))
     return (
         f'<details id="conformity"><summary><strong>Predicted and observed routes</strong>: {lead}'
-        f"</summary>{conform.parts(data.conformity)}</details>"
+        f"</summary>{conform.conformity_html(data.conformity)}</details>"
     )

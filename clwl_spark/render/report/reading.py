@@ -9,46 +9,46 @@ from pyspark.sql import Window
 from pyspark.sql import functions as F
 
 from clwl_spark.analyses.conform.conform import conform
-from clwl_spark.analyses.conform.match import ALL
+from clwl_spark.analyses.conform.match import ALL_RECORDS
 from clwl_spark.analyses.conform.model import Conformity
 from clwl_spark.pipeline.hops.dispositions import count_dispositions
-from clwl_spark.pipeline.ledger.run_record import own_opens
+from clwl_spark.pipeline.ledger.run_record import count_own_opens
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.render.report.aggregate import (
     COUNT,
     FIRST,
     OUT_OF_ORDER,
-    Aggregate,
-    aggregated,
-    expected_ways,
-    moment_of,
-    publications,
+    OutcomeSums,
+    expected_route_shares,
+    follow_publications,
+    optional_datetime,
+    sum_outcomes,
 )
 from clwl_spark.render.report.data import (
     FailedPuts,
     Failures,
     FlowSeries,
-    Head,
     ReportData,
+    ReportHead,
     SnapshotUse,
 )
 from clwl_spark.render.report.routes import (
+    actual_and_expected_shares,
     avoided_channels,
     busiest_objects,
-    deviations,
-    funnel,
+    find_deviations,
+    find_traffic_shifts,
     holding_channels,
     idle_channels,
     join_plan_traffic,
     messages_routed,
-    moves,
-    shares,
+    rule_funnel,
 )
 from clwl_spark.routing.hops import paths_by_snapshot
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rows import Row
 from clwl_spark.rules.exit import load_exit
-from clwl_spark.snapshots.catalog import semantics_of, snapshot_catalog
+from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import greatest_by
 from clwl_spark.spark.parallel import run_parallel
@@ -63,7 +63,7 @@ _ALL: Final = "in_all"
 _VALID: Final = "valid"
 
 
-def snapshots_used(lake: TableSource, aggregate: Aggregate) -> tuple[SnapshotUse, ...]:
+def snapshots_used(lake: TableSource, aggregate: OutcomeSums) -> tuple[SnapshotUse, ...]:
     """Return the snapshots that outcomes were routed with, in order of validity."""
     valid = lake.read_or_empty(SNAPSHOTS.name).select(
         c.SNAPSHOT_ID, F.unix_micros(c.VALID_FROM).alias(_VALID)
@@ -76,10 +76,12 @@ def snapshots_used(lake: TableSource, aggregate: Aggregate) -> tuple[SnapshotUse
         .orderBy(F.coalesce(_VALID, FIRST), c.SNAPSHOT_ID)
         .collect()
     )
-    return tuple(SnapshotUse(x[c.SNAPSHOT_ID], moment_of(x[_VALID]), x[COUNT]) for x in rows)
+    return tuple(
+        SnapshotUse(x[c.SNAPSHOT_ID], optional_datetime(x[_VALID]), x[COUNT]) for x in rows
+    )
 
 
-def outcome_counts(aggregate: Aggregate) -> tuple[int, int]:
+def outcome_counts(aggregate: OutcomeSums) -> tuple[int, int]:
     """Return the number of outcomes, and how many of them failed."""
     failing = F.when(F.col(c.REASON) != 0, F.col(COUNT)).otherwise(0)
     ((outcomes, failed),) = aggregate.rows.agg(
@@ -88,14 +90,14 @@ def outcome_counts(aggregate: Aggregate) -> tuple[int, int]:
     return outcomes, failed
 
 
-def busiest_puts(aggregate: Aggregate, limit: int) -> tuple[dict[str, Any], ...]:
+def busiest_puts(aggregate: OutcomeSums, limit: int) -> tuple[dict[str, Any], ...]:
     """Return the combinations of sender and object that have the most outcomes."""
     put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
     puts = aggregate.rows.groupBy(*put).agg(F.sum(COUNT).alias("messages"))
     return tuple(x.asDict() for x in puts.orderBy(F.desc("messages"), *put).limit(limit).collect())
 
 
-def timeline(aggregate: Aggregate) -> FlowSeries:
+def messages_over_time(aggregate: OutcomeSums) -> FlowSeries:
     """Count messages per time bucket for the busiest destinations, and for the others together."""
     in_all: Counter[str] = Counter()
     for (_, dest), count in aggregate.over_time.items():
@@ -107,7 +109,7 @@ def timeline(aggregate: Aggregate) -> FlowSeries:
     return FlowSeries(aggregate.width, tuple(busiest), dict(counts))
 
 
-def failures(lake: TableSource, aggregate: Aggregate, failed: int) -> Failures:
+def read_failures(lake: TableSource, aggregate: OutcomeSums, failed: int) -> Failures:
     """Return the largest groups of failed puts, the rejects by error, and the late messages."""
     request = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
     main_snapshot = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
@@ -146,7 +148,7 @@ def _count_rejects_by_error(lake: TableSource) -> dict[str, int]:
     return {x[c.ERROR]: x[COUNT] for x in counts.orderBy(F.desc(COUNT), c.ERROR).collect()}
 
 
-def _count_out_of_order(aggregate: Aggregate) -> dict[str, int]:
+def _count_out_of_order(aggregate: OutcomeSums) -> dict[str, int]:
     """Count the messages that arrived out of order by sender, largest first."""
     late = aggregate.rows.where(F.col(OUT_OF_ORDER) > 0)
     counts = late.groupBy(c.QMGR).agg(F.sum(OUT_OF_ORDER).alias(OUT_OF_ORDER))
@@ -156,7 +158,7 @@ def _count_out_of_order(aggregate: Aggregate) -> dict[str, int]:
 
 _DEFAULTS: Final = RouteOptions()
 LISTED_PUTS: Final = 100
-LOOKED_INTO: Final = 10
+EXPLAINED_DISAGREEMENTS: Final = 10
 """The number of queue managers whose first disagreement is explained; `clwl conform` does more."""
 _HEAD_FIELDS: Final = ("outcomes", "failed", "waiting", "rejected", "snapshots", "algorithm")
 
@@ -170,8 +172,8 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
         MissingLakeError: there are neither outcomes nor messages.
         NothingRoutedError: there are no outcomes yet.
     """
-    aggregate = aggregated(lake)
-    rule_set = RuleSet(semantics_of(lake), load_exit(options.exit_function))
+    aggregate = sum_outcomes(lake)
+    rule_set = RuleSet(lake_semantics(lake), load_exit(options.exit_function))
     # Each is a row of small questions about few rows: while one is planned, another one runs.
     parts: list[Callable[[], Row]] = [
         lambda: _path_fields(lake, aggregate, rule_set),  # the longest
@@ -182,9 +184,9 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
     ]
     sections = run_parallel(lake.spark, lambda part: part(), parts)
     fields = {name: value for part in sections for name, value in part.items()}
-    head = Head(
+    head = ReportHead(
         lake=lake.root,
-        own_opens=own_opens(lake),
+        own_opens=count_own_opens(lake),
         newest=latest_snapshot(lake),
         place=f"{lake.option} {quote(lake.root)}",
         first=aggregate.first,
@@ -196,13 +198,13 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
     return ReportData(head, **content)
 
 
-def _path_fields(lake: Lake, aggregate: Aggregate, rule_set: RuleSet) -> Row:
+def _path_fields(lake: Lake, aggregate: OutcomeSums, rule_set: RuleSet) -> Row:
     """Return the report's fields that need the path engine: dispositions and publications."""
     paths_of, newest = paths_by_snapshot(lake, rule_set), latest_snapshot(lake)
     return {
         "paths": paths_of(newest) if newest else None,
         "dispositions": count_dispositions(lake, rule_set, paths_of=paths_of),
-        "publications": publications(aggregate, paths_of),
+        "publications": follow_publications(aggregate, paths_of),
     }
 
 
@@ -216,47 +218,49 @@ def _compare_with_observed(lake: Lake, options: RouteOptions) -> Conformity | No
     """Compare predictions with the lake's observed routes; None if it has none."""
     if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
         return None
-    return conform(lake, ALL, LOOKED_INTO, options.binding_ttl)
+    return conform(lake, ALL_RECORDS, EXPLAINED_DISAGREEMENTS, options.binding_ttl)
 
 
-def _count_fields(lake: Lake, aggregate: Aggregate) -> Row:
+def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
     """Return the report's totals, failures, shifts and time series, which need no plans."""
     outcomes, failed = outcome_counts(aggregate)
-    used, missing = snapshots_used(lake, aggregate), failures(lake, aggregate, failed)
+    used, missing = snapshots_used(lake, aggregate), read_failures(lake, aggregate, failed)
     return {
         "outcomes": outcomes,
         "failed": failed,
         "rejected": sum(missing.rejected.values()),
         "snapshots": used,
         "failures": missing,
-        "moves": moves(aggregate, used),
-        "timeline": timeline(aggregate),
+        "moves": find_traffic_shifts(aggregate, used),
+        "timeline": messages_over_time(aggregate),
         "puts": busiest_puts(aggregate, LISTED_PUTS),
     }
 
 
-def _plan_fields(lake: Lake, aggregate: Aggregate) -> Row:
+def _plan_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
     """Return the report's fields that need the plans: the rule funnel and channel findings."""
     plans = join_plan_traffic(lake, aggregate)
     holding, waiting = holding_channels(lake, aggregate, plans)
     return {
         "routed": messages_routed(plans),
-        "algorithm": semantics_of(lake).algorithm,
+        "algorithm": lake_semantics(lake).algorithm,
         "idle": idle_channels(plans),
         "avoided": avoided_channels(plans),
         "held": holding,
         "waiting": waiting,
-        "funnel": funnel(plans),
+        "funnel": rule_funnel(plans),
     }
 
 
-def _share_fields(lake: Lake, aggregate: Aggregate) -> Row:
+def _share_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
     """Return the report's fields that compare each route's share with the expected one."""
-    route_shares = aggregate.keep(shares(aggregate, expected_ways(lake, aggregate)))
+    route_shares = aggregate.keep(
+        actual_and_expected_shares(aggregate, expected_route_shares(lake, aggregate))
+    )
     busiest, pairs, paired = busiest_objects(route_shares)
     return {
         "shares": busiest,
         "pairs": pairs,
         "paired": paired,
-        "deviations": deviations(route_shares),
+        "deviations": find_deviations(route_shares),
     }

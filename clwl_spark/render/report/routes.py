@@ -7,20 +7,20 @@ from typing import Any, Final
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.analyses.what_if.comparison import WAY, ways_that_wait
-from clwl_spark.render.report.aggregate import COUNT, EXPECTED, PAIR, Aggregate
+from clwl_spark.analyses.what_if.comparison import SENDER_CHANNEL_KEY, waiting_channels
+from clwl_spark.render.report.aggregate import COUNT, EXPECTED, PAIR, OutcomeSums
 from clwl_spark.render.report.data import (
-    ChannelStory,
+    ChannelFinding,
     Deviation,
     Funnel,
     ObjectShares,
-    Share,
+    ReportedShare,
     SnapshotUse,
     TrafficShift,
 )
 from clwl_spark.rules.marking import keep_most_recently_used
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import with_limit
+from clwl_spark.snapshots.views import with_clwlmruc
 from clwl_spark.spark.frames import frame_from_rows, greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
@@ -33,7 +33,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 
 TOP_FINDINGS: Final = 50
-ROUTE: Final = -1
+NOT_ELIMINATED: Final = -1
 """Stands in for the rule of a candidate that survived. It cannot be 0, which is a rule."""
 STATE_RULES: Final = (5, 7, 8, 9, 10, 11)
 """The rules that depend on an object's current state, not on the cluster's design."""
@@ -58,7 +58,7 @@ _DIGITS: Final = 6
 
 
 @dataclass(frozen=True, slots=True)
-class LadderTraffic:
+class PlanTraffic:
     """Plans, candidates and channels with their numbers of messages, materialized.
 
     Attributes:
@@ -76,7 +76,7 @@ class LadderTraffic:
     channels: DataFrame
 
 
-def join_plan_traffic(lake: TableSource, aggregate: Aggregate) -> LadderTraffic:
+def join_plan_traffic(lake: TableSource, aggregate: OutcomeSums) -> PlanTraffic:
     """Join the plans and their candidates with the numbers of messages that used them."""
     weights = aggregate.keep(_messages_per_plan(lake, aggregate))
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name)
@@ -89,29 +89,29 @@ def join_plan_traffic(lake: TableSource, aggregate: Aggregate) -> LadderTraffic:
     channels = both.groupBy(*_LINK).agg(
         *(F.max(x).alias(x) for x in usage.columns if x not in _LINK)
     )
-    return LadderTraffic(weights, weighted, _with_rule_15(lake, weighted), checkpoint(channels))
+    return PlanTraffic(weights, weighted, _with_rule_15(lake, weighted), checkpoint(channels))
 
 
-def messages_routed(traffic: LadderTraffic) -> int:
+def messages_routed(traffic: PlanTraffic) -> int:
     """Count the routed messages. A publication with several copies counts once."""
     messages: float
     ((messages,),) = traffic.weights.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
     return round(messages)
 
 
-def funnel(traffic: LadderTraffic) -> Funnel:
+def rule_funnel(traffic: PlanTraffic) -> Funnel:
     """Count the candidates that each rule eliminated, once per message that had them."""
-    rule = F.coalesce(c.ELIMINATED_BY, F.lit(ROUTE)).alias(_RULE)
+    rule = F.coalesce(c.ELIMINATED_BY, F.lit(NOT_ELIMINATED)).alias(_RULE)
     counts = traffic.after_rule_15.groupBy(rule).agg(F.sum(_MESSAGES).alias(_MESSAGES)).collect()
     by_rule = {row[_RULE]: round(row[_MESSAGES]) for row in counts}
     candidates = sum(by_rule.values())
-    by_rule.pop(ROUTE, None)
+    by_rule.pop(NOT_ELIMINATED, None)
     plans = traffic.weighted.select(c.PLAN_ID, _MESSAGES).distinct()
     ((messages,),) = plans.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
     return Funnel(candidates, by_rule, round(messages))
 
 
-def idle_channels(traffic: LadderTraffic) -> tuple[ChannelStory, ...]:
+def idle_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
     """Return the channels that were valid routes for messages but carried none."""
     idle = (F.col(_CARRIED) == 0) & (F.col(_ROUTE_FOR) > 0)
     return _top_channel_findings(
@@ -119,7 +119,7 @@ def idle_channels(traffic: LadderTraffic) -> tuple[ChannelStory, ...]:
     )
 
 
-def avoided_channels(traffic: LadderTraffic) -> tuple[ChannelStory, ...]:
+def avoided_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
     """Return the channels that messages avoided because of a channel's or destination's state."""
     avoided = F.col(_AVOIDED) > 0
     return _top_channel_findings(
@@ -128,11 +128,11 @@ def avoided_channels(traffic: LadderTraffic) -> tuple[ChannelStory, ...]:
 
 
 def holding_channels(
-    lake: TableSource, aggregate: Aggregate, traffic: LadderTraffic
-) -> tuple[tuple[ChannelStory, ...], int]:
+    lake: TableSource, aggregate: OutcomeSums, traffic: PlanTraffic
+) -> tuple[tuple[ChannelFinding, ...], int]:
     """Return the channels that were down when messages were put to them, and their total."""
     name = F.struct(*_OBJECT, c.SNAPSHOT_ID)
-    waiting = aggregate.rows.join(ways_that_wait(lake, aggregate.rows), list(WAY))
+    waiting = aggregate.rows.join(waiting_channels(lake, aggregate.rows), list(SENDER_CHANNEL_KEY))
     main_snapshot = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
     by_object = waiting.groupBy(*_LINK, *_OBJECT).agg(F.sum(COUNT).alias(_MESSAGES), main_snapshot)
     rows = checkpoint(
@@ -149,7 +149,7 @@ def holding_channels(
 
 def _top_channel_findings(
     channels: DataFrame, weight: str, name: str, rule: Column
-) -> tuple[ChannelStory, ...]:
+) -> tuple[ChannelFinding, ...]:
     """Collect the channels with the most messages in the column `weight`, as findings."""
     rows: list[Any] = (
         channels.orderBy(F.desc(weight), *_LINK)
@@ -158,7 +158,7 @@ def _top_channel_findings(
         .collect()
     )
     return tuple(
-        ChannelStory(
+        ChannelFinding(
             row[c.QMGR], row[c.DEST_QMGR], row[c.CHANNEL], row[c.STATUS],
             row[name][c.OBJECT_NAME], round(row[weight]), row[_RULE], row[name][c.OBJECT_TYPE],
             row[name][c.OBJECT_QMGR], row[name][c.SNAPSHOT_ID] or "",
@@ -167,7 +167,7 @@ def _top_channel_findings(
     )  # fmt: skip
 
 
-def _messages_per_plan(lake: TableSource, aggregate: Aggregate) -> DataFrame:
+def _messages_per_plan(lake: TableSource, aggregate: OutcomeSums) -> DataFrame:
     """Count each plan's messages: its outcomes, divided by the copies of a publication."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, _CHOICES)
     request = (c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, *_OBJECT)
@@ -186,7 +186,7 @@ def _messages_per_plan(lake: TableSource, aggregate: Aggregate) -> DataFrame:
 
 def _with_rule_15(lake: TableSource, weighted: DataFrame) -> DataFrame:
     """Apply rule 15 (CLWLMRUC) to the candidates, using the latest balancing history."""
-    limited = with_limit(weighted, lake.read_or_empty(QUEUE_MANAGERS.name))
+    limited = with_clwlmruc(weighted, lake.read_or_empty(QUEUE_MANAGERS.name))
     return keep_most_recently_used(limited, lake.read_or_empty(BALANCE_HISTORY.name))
 
 
@@ -259,11 +259,11 @@ def _sum_where(condition: Column, messages: Column) -> Column:
 
 TOP_OBJECTS: Final = 12
 DESTINATIONS: Final = 8
-FAR: Final = 0.05
+MIN_DEVIATION: Final = 0.05
 """Shares are reported as deviating if at least this part of the messages is misplaced."""
-FEW: Final = 10
+MIN_MESSAGES: Final = 10
 """Fewer messages give no finding, because an unfinished round skews their shares."""
-MOVED: Final = 0.1
+MIN_SHIFT: Final = 0.1
 """Traffic has moved if at least this part of it takes a different route than before."""
 
 _ROUTE: Final = (*PAIR, c.DEST_QMGR, c.CHANNEL)
@@ -278,7 +278,7 @@ _BEFORE: Final = "before"
 _AFTER: Final = "after"
 
 
-def shares(aggregate: Aggregate, expected: DataFrame) -> DataFrame:
+def actual_and_expected_shares(aggregate: OutcomeSums, expected: DataFrame) -> DataFrame:
     """Combine the number of messages on each route with its `expected_route_shares`.
 
     Grain: one row per sender, object, destination and channel: (qmgr, object_name, dest_qmgr,
@@ -326,11 +326,11 @@ def busiest_objects(route_shares: DataFrame) -> tuple[tuple[ObjectShares, ...], 
     return tuple(_object_shares(pair, *by_pair[pair], rows) for pair in by_pair), pairs, paired
 
 
-def deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
+def find_deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
     """Return the senders and objects whose routes' shares are far from the expected ones."""
     off = F.col(_SHARE) - F.col(EXPECTED)
     rows = (
-        route_shares.where(F.col(EXPECTED).isNotNull() & (F.col(_TOTAL) >= FEW))
+        route_shares.where(F.col(EXPECTED).isNotNull() & (F.col(_TOTAL) >= MIN_MESSAGES))
         .withColumn(_SHARE, F.col(COUNT) / F.col(_TOTAL))
         .groupBy(*PAIR)
         .agg(
@@ -339,7 +339,7 @@ def deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
             F.sum(F.greatest(off, F.lit(0.0))).alias(_OFF),
             _most_changed_route(_SHARE, EXPECTED, off).alias(_WORST),
         )
-        .where(F.col(_OFF) >= FAR)
+        .where(F.col(_OFF) >= MIN_DEVIATION)
         .orderBy(F.desc(F.col(_OFF) * F.col(_TOTAL)), *PAIR)
         .limit(TOP_FINDINGS)
         .collect()
@@ -353,7 +353,9 @@ def deviations(route_shares: DataFrame) -> tuple[Deviation, ...]:
     )  # fmt: skip
 
 
-def moves(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> tuple[TrafficShift, ...]:
+def find_traffic_shifts(
+    aggregate: OutcomeSums, used: Sequence[SnapshotUse]
+) -> tuple[TrafficShift, ...]:
     """Return the senders and objects whose messages changed routes with a new snapshot.
 
     `used` has the snapshots in order of validity.
@@ -372,7 +374,7 @@ def moves(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> tuple[TrafficShi
             F.sum(_BEFORE).alias(_BEFORE),
         )
         # Both snapshots have to have traffic of the pair: what is new or gone did not move.
-        .where(F.col(_TOTAL).isNotNull() & (F.col(_BEFORE) > 0) & (F.col(_OFF) >= MOVED))
+        .where(F.col(_TOTAL).isNotNull() & (F.col(_BEFORE) > 0) & (F.col(_OFF) >= MIN_SHIFT))
         .orderBy(F.desc(F.col(_OFF) * F.col(_TOTAL)), _AT, *PAIR)
         .limit(TOP_FINDINGS)
         .collect()
@@ -386,7 +388,7 @@ def moves(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> tuple[TrafficShi
     )  # fmt: skip
 
 
-def _shares_before_and_after(aggregate: Aggregate, used: Sequence[SnapshotUse]) -> DataFrame:
+def _shares_before_and_after(aggregate: OutcomeSums, used: Sequence[SnapshotUse]) -> DataFrame:
     """Return each route's share under a snapshot and under the one before it.
 
     Grain: one row per index of the later snapshot in `used`, sender, object, destination and
@@ -404,7 +406,7 @@ def _shares_before_and_after(aggregate: Aggregate, used: Sequence[SnapshotUse]) 
         arrived.groupBy(c.SNAPSHOT_ID, *_ROUTE)
         .agg(_object_type(), F.sum(COUNT).alias(COUNT))
         .withColumn(_TOTAL, F.sum(COUNT).over(Window.partitionBy(c.SNAPSHOT_ID, *PAIR)))
-        .where(F.col(_TOTAL) >= FEW)
+        .where(F.col(_TOTAL) >= MIN_MESSAGES)
         .join(F.broadcast(order), c.SNAPSHOT_ID)
         .withColumn(_SHARE, F.col(COUNT) / F.col(_TOTAL))
     )
@@ -427,7 +429,9 @@ def _object_shares(
 ) -> ObjectShares:
     """Build the shares of one sender and object from the collected rows of all pairs."""
     pair_rows = [row for row in rows if (row[c.QMGR], row[c.OBJECT_NAME]) == pair]
-    listed = tuple(Share(x[c.DEST_QMGR], x[c.CHANNEL], x[COUNT], x[EXPECTED]) for x in pair_rows)
+    listed = tuple(
+        ReportedShare(x[c.DEST_QMGR], x[c.CHANNEL], x[COUNT], x[EXPECTED]) for x in pair_rows
+    )
     return ObjectShares(*pair, total, listed, total - sum(x.messages for x in listed), route_count)
 
 

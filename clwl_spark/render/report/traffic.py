@@ -11,22 +11,22 @@ from clwl_spark.analyses.diagnose.result import Diagnosis
 from clwl_spark.paths.verdicts import Assessment, Verdict
 from clwl_spark.pipeline.context import SNAPSHOT_TABLES, Context
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, count_dispositions
-from clwl_spark.render.report.aggregate import COUNT, NothingRoutedError, aggregated
+from clwl_spark.render.report.aggregate import COUNT, NothingRoutedError, sum_outcomes
 from clwl_spark.render.report.data import Failures, FlowSeries
 from clwl_spark.render.report.reading import (
     LISTED_PUTS,
     busiest_puts,
-    failures,
     latest_snapshot,
+    messages_over_time,
     outcome_counts,
-    timeline,
+    read_failures,
 )
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES, REJECTED_MESSAGES, XMITQ_LINKS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import SECOND, moment_at, moment_text
-from clwl_spark.text.lists import listed
+from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
+from clwl_spark.text.lists import join_names
 
 _MAX_PUTS: Final = 10_000
 
@@ -60,7 +60,11 @@ class Traffic:
             "bucket_seconds": self.over_time.width / SECOND,
             "destinations": list(self.over_time.destinations),
             "over_time": [
-                {"from": moment_text(moment_at(start)), c.DEST_QMGR: dest, "messages": count}
+                {
+                    "from": format_timestamp(from_epoch_micros(start)),
+                    c.DEST_QMGR: dest,
+                    "messages": count,
+                }
                 for (start, dest), count in counts
             ],
             "puts": list(self.puts[:LISTED_PUTS]),
@@ -104,7 +108,7 @@ class WholePaths:
         """Return the traffic with the verdict, `dispositions` and `problems`."""
         by_cause = [
             x[0][0].to_json()
-            | {"messages": sum(n for _, n in x), "qmgrs": listed(y.qmgr for y, _ in x)}
+            | {"messages": sum(n for _, n in x), "qmgrs": join_names(y.qmgr for y, _ in x)}
             for x in self._ranked.by_cause
         ]
         counts = self.dispositions.to_json() | {"problems_by_cause": by_cause}
@@ -130,7 +134,7 @@ def _aggregate_outcomes(lake: Lake) -> Traffic:
     if not lake.exists(OUTCOMES.name):
         return Traffic()
     try:
-        aggregate = aggregated(lake)
+        aggregate = sum_outcomes(lake)
     except NothingRoutedError:
         return Traffic()
     messages = F.sum(COUNT).alias("messages")
@@ -140,8 +144,8 @@ def _aggregate_outcomes(lake: Lake) -> Traffic:
     return Traffic(
         outcomes,
         failed,
-        timeline(aggregate),
+        messages_over_time(aggregate),
         Counter({(qmgr, channel, dest): count for qmgr, channel, dest, count in channels}),
         busiest_puts(aggregate, _MAX_PUTS),
-        failures(lake, aggregate, failed),
+        read_failures(lake, aggregate, failed),
     )

@@ -7,25 +7,25 @@ from pathlib import Path
 from typing import Final
 
 from clwl_spark.analyses.diagnose.estate import diagnose_paths
-from clwl_spark.analyses.diagnose.recorded import recorded_puts
 from clwl_spark.analyses.diagnose.result import Diagnosis
+from clwl_spark.analyses.diagnose.traffic import recorded_puts
 from clwl_spark.checks.findings import Finding
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
 from clwl_spark.pipeline.context import Context
-from clwl_spark.pipeline.hops.dispositions import amount
+from clwl_spark.pipeline.hops.dispositions import format_amount
 from clwl_spark.pipeline.skipped import skipped_text, watching_skipped
 from clwl_spark.render.estate import Inventory, map_estate
 from clwl_spark.render.flow_map import FlowMap, all_flows, flows_of_cause
-from clwl_spark.render.output_files import write_whole
+from clwl_spark.render.output_files import write_output_file
 from clwl_spark.render.report.data import ReportData
 from clwl_spark.render.report.page import (
     conformity_section,
     first_hop_document,
-    page,
+    first_hop_findings,
+    report_page,
     surprise_json,
-    surprises,
 )
 from clwl_spark.render.report.reading import read_report
 from clwl_spark.render.report.traffic import Traffic, WholePaths
@@ -82,7 +82,7 @@ def write_report(context: Context, folder: Path) -> ReportResult:
             snapshot_catalog(context.lake).note_skipped()
         warning = skipped_text(context, found) if (found := skipped()) else ""
     data = read_report(context.lake, route_options(context.settings))
-    head, first_hop, diagnosis = data.head, surprises(data), None
+    head, first_hop, diagnosis = data.head, first_hop_findings(data), None
     puts = recorded_puts(context, by_persistence=True)
     lake = {"has_messages": bool(puts), "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}}
     documents: dict[str, Row] = {
@@ -101,8 +101,8 @@ def write_report(context: Context, folder: Path) -> ReportResult:
     lead = [verdict.sentence, verdict.assumption, warning, totals_text(data)]
     lead += (f"{at}. {x.summary} {x.fix}" for at, x in enumerate(causes, 1))
     title, file = f"Routing report: {Path(head.lake).name}", folder / "report.html"
-    html = page(title, documents, [*filter(None, lead)], conformity_section(data))
-    write_whole(file, html, "report")
+    html = report_page(title, documents, [*filter(None, lead)], conformity_section(data))
+    write_output_file(file, html, "report")
     return ReportResult(file, data, traffic, first_hop, round(time.monotonic() - started, 3))
 
 
@@ -128,7 +128,7 @@ def totals_text(data: ReportData) -> str:
     head, dispositions = data.head, data.dispositions
     text = f"{counted(head.messages, 'message')} produced {counted(head.outcomes, 'outcome')}."
     if totals := [
-        f"{amount(y)} {x.value.replace('_', ' ')}" for x, y in dispositions.totals.items()
+        f"{format_amount(y)} {x.value.replace('_', ' ')}" for x, y in dispositions.totals.items()
     ]:
         kind = "Expected final" if dispositions.is_expected else "Final"
         text += f" {kind} dispositions: {', '.join(totals)}."

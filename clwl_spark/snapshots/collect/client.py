@@ -69,7 +69,7 @@ _ZOS_ERROR: Final = re.compile(r"CSQ\w\d{3}E|CSQM131I")
 _ZOS_DONE: Final = "CSQ9022I"
 
 
-def script() -> str:
+def display_script() -> str:
     """Return the DISPLAY commands that a collection runs, as a runmqsc script."""
     lines = [
         "* Run on every queue manager, then pass the output to clwl ingest:",
@@ -85,22 +85,22 @@ def script() -> str:
 
 def commands_for(qmgr_reply: Reply) -> Sequence[str]:
     """Return the commands that a queue manager supports, given its reply to DISPLAY QMGR."""
-    text = " ".join(lines_of(qmgr_reply))
+    text = " ".join(output_lines(qmgr_reply))
     if text.lstrip().startswith("CSQ"):
         return (*REQUIRED, QUEUE_STATUS)
     level = re.search(r"\bCMDLEVEL\((\d{1,9})\)", text)
     return (*REQUIRED, *(x for x, first in OPTIONAL.items() if not level or int(level[1]) >= first))
 
 
-def lines_of(reply: Reply) -> Iterator[str]:
+def output_lines(reply: Reply) -> Iterator[str]:
     """Yield the MQSC output in a reply."""
     for item in reply["commandResponse"]:
         yield from item.get("text", ())
 
 
-def refusal_in(reply: Reply) -> str:
+def refusal_reason(reply: Reply) -> str:
     """Return why MQ did not carry out all of a command; '' if it did, even if it found nothing."""
-    lines = [line.strip() for line in lines_of(reply)]
+    lines = [line.strip() for line in output_lines(reply)]
     if lines and lines[0].startswith("CSQ"):
         return _zos_refusal(lines)
     failures = [

@@ -29,11 +29,11 @@ from urllib3.exceptions import InsecureRequestWarning
 
 from clwl_spark.errors import UsageError, first_names
 from clwl_spark.logs import OnProgress
-from clwl_spark.mq.attributes import Role, columns_of
-from clwl_spark.mq.read.assemble import rows_of
+from clwl_spark.mq.attributes import Role, columns_with_role
+from clwl_spark.mq.read.assemble import assemble_rows
 from clwl_spark.mq.read.records import SourcedRow
 from clwl_spark.mq.read.rest import FAILED, GAP
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.snapshots.collect import client
 from clwl_spark.snapshots.collect.client import Client, Limits, Login, RequestError
 from clwl_spark.snapshots.collect.inventory import Target
@@ -48,12 +48,12 @@ def dynamic_queues(lines: Iterable[str]) -> set[str]:
     return {name[1] for x in lines if _DYNAMIC.search(x) and (name := _QUEUE.search(x))}
 
 
-def digest_of(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> str:
+def state_digest(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> str:
     """Hash a queue manager's rows, ignoring their order and what changes in normal operation."""
-    return combined(map(repr, _lasting_facts(rows, dynamic)))
+    return hash_texts(map(repr, _lasting_facts(rows, dynamic)))
 
 
-def combined(parts: Iterable[str]) -> str:
+def hash_texts(parts: Iterable[str]) -> str:
     """Hash a set of strings, ignoring their order and duplicates."""
     return hashlib.sha256("\n".join(sorted(set(parts))).encode()).hexdigest()[:12]
 
@@ -69,7 +69,7 @@ def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Ite
             if values["balanced"] in ("YES", "NO"):
                 yield "balanced", values["applname"], values["balanced"]
         elif row.table != "queue_status":
-            ignored = (*_IGNORED_COLUMNS, *columns_of(row.table, Role.COUNT))
+            ignored = (*_IGNORED_COLUMNS, *columns_with_role(row.table, Role.COUNT))
             yield row.table, sorted(x for x in values.items() if x[0] not in ignored)
         elif values["ipprocs"] == 0 and not name.startswith("SYSTEM."):
             yield "no reader", name, bool(values["curdepth"])
@@ -102,7 +102,7 @@ def hidden_folder(out: Path) -> Iterator[Path]:
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def publish(folder: Path, time: datetime, suffix: str) -> Path:
+def publish_folder(folder: Path, time: datetime, suffix: str) -> Path:
     """Rename a finished folder to its time and a suffix, such as 20260914T060000Z-incomplete."""
     while (path := folder.with_name(f"{time:%Y%m%dT%H%M%SZ}-{suffix}")).exists():
         time += timedelta(seconds=1)
@@ -156,15 +156,15 @@ def file_names(qmgrs: Sequence[str]) -> dict[str, str]:
     return names
 
 
-def save(path: Path, records: Sequence[Mapping[str, Any]]) -> None:
+def save_records(path: Path, records: Sequence[Mapping[str, Any]]) -> None:
     """Write a queue manager's records. Indenting gives each object its own line number."""
     path.write_text(json.dumps(records, indent=1) + "\n", encoding="utf-8")
 
 
-def rows_in(path: Path) -> list[SourcedRow]:
+def read_saved_rows(path: Path) -> list[SourcedRow]:
     """Read a saved file as ingest does."""
-    states = read_states(path.read_text(encoding="utf-8"), path.name).states
-    return [row for state in states for row in rows_of([state])[0]]
+    states = parse_file(path.read_text(encoding="utf-8"), path.name).states
+    return [row for state in states for row in assemble_rows([state])[0]]
 
 
 INCOMPLETE: Final = "incomplete"
@@ -246,8 +246,8 @@ def collect_replies(
         _run_visits(visits, run, progress)
         results = tuple(x.result or x.give_up(x.out_of_time()) for x in visits)
         is_complete = not any(x.gap for x in results)
-        digest = combined(f"{x.qmgr} {x.digest}" for x in results) if is_complete else INCOMPLETE
-        return Replies(publish(hidden, started, digest), started, digest, results)
+        digest = hash_texts(f"{x.qmgr} {x.digest}" for x in results) if is_complete else INCOMPLETE
+        return Replies(publish_folder(hidden, started, digest), started, digest, results)
 
 
 @dataclass(slots=True)
@@ -347,7 +347,7 @@ class _Visit:
                 self._skip(reason)
             return self._finish()
         self._records = []
-        save(self._path, [self._record((self._todo or [client.QMGR])[0], GAP, reason)])
+        save_records(self._path, [self._record((self._todo or [client.QMGR])[0], GAP, reason)])
         return QmgrResult(self._target.name, self._path.name, gap=reason)
 
     def _run_remaining_commands(self, url: str) -> QmgrResult:
@@ -365,7 +365,7 @@ class _Visit:
 
     def _accept(self, command: str, reply: client.Reply) -> str:
         """Record a reply and advance to the next command, or return the reason for a gap."""
-        if refusal := client.refusal_in(reply):
+        if refusal := client.refusal_reason(reply):
             refusal = " ".join(refusal.split())
             if command in client.REQUIRED:
                 return f"MQ refused {command}: {refusal}"
@@ -388,13 +388,13 @@ class _Visit:
     def _finish(self) -> QmgrResult:
         """Save the replies, check that they are this queue manager's, and return the result."""
         name = self._target.name
-        save(self._path, self._records)
-        rows = rows_in(self._path)
+        save_records(self._path, self._records)
+        rows = read_saved_rows(self._path)
         defined = (x.values for x in rows if x.table == "queue_managers")
         if [x["qmgr"] for x in defined if x["observer"] == "*"] != [name]:
             return self.give_up(f"the reply to {client.QMGR} does not show {name}")
         queues = next(x["reply"] for x in self._records if x["command"] == client.QUEUES)
-        digest = digest_of(rows, dynamic_queues(client.lines_of(queues)))
+        digest = state_digest(rows, dynamic_queues(client.output_lines(queues)))
         self._records = []
         local = (x.values for x in rows if x.values.get("qmgr") == name)
         clusters = frozenset(str(x["cluster"]) for x in local if x.get("qmtype") == "REPOS")

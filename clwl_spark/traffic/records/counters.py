@@ -20,13 +20,13 @@ import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 
-from clwl_spark.mq.traffic.records import ACCOUNTING, MOST
+from clwl_spark.mq.traffic.records import ACCOUNTING, MAX_COUNT
 from clwl_spark.rows import Row
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import COUNTER_READINGS, MESSAGES, OBSERVED_COUNTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import loading as t
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.traffic.tabular.series import MESSAGE_ID_BYTES
 
 FROM: Final = "from_time"
@@ -54,7 +54,7 @@ class ReadingCounts:
     split: tuple[Row, ...] = ()
 
 
-def added_up(rows: pa.Table) -> pa.Table:
+def sum_accounting_counts(rows: pa.Table) -> pa.Table:
     """Add up a file's accounting counts that have the same object and interval.
 
     Accounting counts each connection or task separately. Repeated statistics are the same count,
@@ -66,13 +66,13 @@ def added_up(rows: pa.Table) -> pa.Table:
     for at, row in enumerate(rows.to_pylist()):
         key = _count_key(row) if _is_accounting(row) else (at,)
         before = by_key.setdefault(key, {**row, COUNT: 0})
-        before[COUNT] = min(before[COUNT] + (row[COUNT] or 0), MOST)
+        before[COUNT] = min(before[COUNT] + (row[COUNT] or 0), MAX_COUNT)
     if len(by_key) == rows.num_rows:
         return rows
     return pa.Table.from_pylist([*by_key.values()], rows.schema)
 
 
-def settled(lake: Lake, rows: pa.Table, grown: Container[str]) -> pa.Table:
+def resolve_duplicate_counts(lake: Lake, rows: pa.Table, grown: Container[str]) -> pa.Table:
     """Reduce a load's counts to one per key, taking the lake's counts into account.
 
     Statistics and counters cover all puts, so they win over accounting, whichever came first. Among
@@ -104,7 +104,7 @@ def _choose_count(
     if not _is_accounting(before):
         return before
     if _source_file(row) == _source_file(before) and _source_file(row) in grown:
-        return {**row, COUNT: min((before[COUNT] or 0) + row[COUNT], MOST)}
+        return {**row, COUNT: min((before[COUNT] or 0) + row[COUNT], MAX_COUNT)}
     return row
 
 
@@ -123,7 +123,7 @@ def _source_file(count: Row) -> str:
     return str(count[c.SOURCE]).removesuffix(_ACCOUNTING_SUFFIX).rpartition(":")[0]
 
 
-def counted(lake: Lake, fresh: pa.Table) -> ReadingCounts:
+def counts_from_readings(lake: Lake, fresh: pa.Table) -> ReadingCounts:
     """Derive counts from new counter readings and their neighbours in the lake.
 
     Grain: one row per object and interval between two consecutive readings, at least one new.
@@ -221,7 +221,7 @@ def _sum_per_object(rows: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
     for row in rows:
         key = tuple(row[x] for x in (*_OBJECT, FROM, TO))
         if key in by_key:
-            by_key[key][COUNT] = min(by_key[key][COUNT] + row[COUNT], MOST)
+            by_key[key][COUNT] = min(by_key[key][COUNT] + row[COUNT], MAX_COUNT)
         else:
             by_key[key] = row
     yield from by_key.values()
@@ -232,7 +232,7 @@ _SYSTEM_PREFIX: Final = "SYSTEM."
 _NONE: Final = np.empty(0, np.int64)
 
 
-def is_usable(count: Mapping[str, Any]) -> bool:
+def counts_application_puts(count: Mapping[str, Any]) -> bool:
     """Return whether a row of `observed_counts` counts applications' puts to a queue."""
     return bool(
         count[c.OBJECT_TYPE] == "QUEUE"
@@ -242,19 +242,24 @@ def is_usable(count: Mapping[str, Any]) -> bool:
     )
 
 
-def identity(count: Mapping[str, Any]) -> str:
+def count_hash(count: Mapping[str, Any]) -> str:
     """Return the hash that records a count's synthetic puts in `loads`. It ignores their number."""
-    parts = (count[c.QMGR], count[c.OBJECT_NAME], micros(count[FROM]), micros(count[TO]))
+    parts = (
+        count[c.QMGR],
+        count[c.OBJECT_NAME],
+        to_epoch_micros(count[FROM]),
+        to_epoch_micros(count[TO]),
+    )
     return hashlib.sha256(repr(("synthetic", *parts)).encode()).hexdigest()
 
 
-def puts_of(counts: Iterable[Mapping[str, Any]], seed: int) -> pa.Table:
+def synthesize_puts(counts: Iterable[Mapping[str, Any]], seed: int) -> pa.Table:
     """Generate as many messages as each count says, at random times within its interval.
 
     Grain: one row per message, `put_seq` null, in put order within a count.
     """
     used = list(counts)
-    hashes = [bytes.fromhex(identity(x)) for x in used]
+    hashes = [bytes.fromhex(count_hash(x)) for x in used]
     drawn = [_draw_put_times(x, y, seed) for x, y in zip(used, hashes, strict=True)]
     sizes = [len(x) for x in drawn]
     at = pa.array(np.repeat(np.arange(len(used)), sizes))
@@ -275,7 +280,7 @@ def puts_of(counts: Iterable[Mapping[str, Any]], seed: int) -> pa.Table:
 def _draw_put_times(count: Mapping[str, Any], digest: bytes, seed: int) -> NDArray[np.int64]:
     """Draw a sorted random time for each message of a count, in microseconds since 1970."""
     random = np.random.default_rng([seed, int.from_bytes(digest[:8])])
-    begin, end = micros(count[FROM]), micros(count[TO])
+    begin, end = to_epoch_micros(count[FROM]), to_epoch_micros(count[TO])
     return np.sort(random.integers(begin, end, count[COUNT]))
 
 

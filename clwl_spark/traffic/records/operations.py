@@ -15,11 +15,19 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
-from clwl_spark.mq.read.records import SHOWN_TEXT
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.activity import FIELDS, ActivityEvent, OperationKind, Operations
-from clwl_spark.mq.traffic.read import Refusal
-from clwl_spark.tables.timestamps import micros
-from clwl_spark.traffic.spool import Gatherer, Longs, Mask, pieces, rows_alike, scratch, slices
+from clwl_spark.mq.traffic.read import RejectedRecord
+from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.traffic.spool import (
+    Gatherer,
+    Longs,
+    Mask,
+    count_slices,
+    indices_of_duplicates,
+    scratch_array,
+    table_slices,
+)
 
 KIND, LINE, EVENT, PLACE = "kind", "line", "event", "place"
 QMGR, CONNECTION, IS_CONNECTION, SEQUENCE = "qmgr", "connection", "is_connection", "sequence"
@@ -62,11 +70,13 @@ _SET_BY_PUTTER: Final = 0x200 | 0x800
 """MQPMO_PASS_ALL_CONTEXT and MQPMO_SET_ALL_CONTEXT: put date and time are another message's."""
 _WARNING: Final = re.compile(r"warning|^1$", re.IGNORECASE)
 """MQCC_WARNING, as any of the tools writes it."""
-Wrong = dict[int, str]
+RowErrors = dict[int, str]
 """Row index -> why the row is rejected."""
 
 
-def operations_of(operations: Operations, zone: ZoneInfo | None) -> tuple[pa.Table, list[Refusal]]:
+def operations_table(
+    operations: Operations, zone: ZoneInfo | None
+) -> tuple[pa.Table, list[RejectedRecord]]:
     """Convert parsed MQI calls to a table with `SCHEMA`. Return it and the rejected calls.
 
     `zone` applies to times that MQ writes without one. Without it, puts with only such a time are
@@ -75,7 +85,7 @@ def operations_of(operations: Operations, zone: ZoneInfo | None) -> tuple[pa.Tab
     if not operations.rows:
         return SCHEMA.empty_table(), []
     raw = dict(zip((KIND, EVENT, PLACE, *FIELDS), zip(*operations.rows, strict=True), strict=True))
-    errors: Wrong = {}
+    errors: RowErrors = {}
     columns = {
         name: _convert_column(name, values, errors)
         for name, values in raw.items()
@@ -89,9 +99,9 @@ def operations_of(operations: Operations, zone: ZoneInfo | None) -> tuple[pa.Tab
     if not errors:
         return table, []
     rejects = [
-        Refusal(
+        RejectedRecord(
             operations.events[raw[EVENT][at]].line,
-            f"{raw['operationid'][at]} {raw['objectname'][at] or ''}"[:SHOWN_TEXT].rstrip(),
+            f"{raw['operationid'][at]} {raw['objectname'][at] or ''}"[:MAX_REJECT_TEXT].rstrip(),
             why,
         )
         for at, why in sorted(errors.items())
@@ -134,7 +144,7 @@ def _to_arrow(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
     return pa.array(values, kind)
 
 
-def _convert_column(name: str, values: Sequence[Any], errors: Wrong) -> pa.Array:
+def _convert_column(name: str, values: Sequence[Any], errors: RowErrors) -> pa.Array:
     """Convert a field's values to its type in `SCHEMA`. Invalid ones go to `errors`, as null."""
     kind = SCHEMA.field(name).type
     types = set(map(type, values))
@@ -154,7 +164,7 @@ def _convert_column(name: str, values: Sequence[Any], errors: Wrong) -> pa.Array
     return _int32_column(name, values, kind, errors)
 
 
-def _name_column(name: str, values: Sequence[Any], types: set[type], errors: Wrong) -> pa.Array:
+def _name_column(name: str, values: Sequence[Any], types: set[type], errors: RowErrors) -> pa.Array:
     """Convert names to a dictionary array without trailing blanks; a blank name becomes null."""
     try:
         plain = (
@@ -173,7 +183,7 @@ def _name_column(name: str, values: Sequence[Any], types: set[type], errors: Wro
 
 
 def _parse_each(
-    name: str, values: Iterable[Any], read: Callable[[Any], Any], errors: Wrong
+    name: str, values: Iterable[Any], read: Callable[[Any], Any], errors: RowErrors
 ) -> list[Any]:
     """Apply `read` to each value. One that fails is added to `errors` and becomes null."""
     parsed: list[Any] = []
@@ -186,7 +196,9 @@ def _parse_each(
     return parsed
 
 
-def _int32_column(name: str, values: Sequence[Any], kind: pa.DataType, errors: Wrong) -> pa.Array:
+def _int32_column(
+    name: str, values: Sequence[Any], kind: pa.DataType, errors: RowErrors
+) -> pa.Array:
     """Build an integer column. A value beyond 32 bits is added to `errors` and becomes null."""
     try:
         numbers = pa.array(values, kind)
@@ -237,7 +249,7 @@ def _parse_name(value: object) -> str | None:
 
 
 def _operation_times(
-    raw: Mapping[str, Sequence[Any]], options: pa.Array, zone: ZoneInfo | None, errors: Wrong
+    raw: Mapping[str, Sequence[Any]], options: pa.Array, zone: ZoneInfo | None, errors: RowErrors
 ) -> tuple[pa.Array, pa.Array]:
     """Return each operation's time, and whether it has microsecond precision.
 
@@ -282,7 +294,7 @@ def _parse_put_time(fields: Sequence[Any], zone: ZoneInfo | None, *, by_putter: 
     put_date, put_time, date, time = fields
     if put_date and put_time and not by_putter:
         digits = f"{put_date}{put_time}0000"[:20]
-        return micros(datetime.strptime(f"{digits}+0000", "%Y%m%d%H%M%S%f%z"))
+        return to_epoch_micros(datetime.strptime(f"{digits}+0000", "%Y%m%d%H%M%S%f%z"))
     if not date or not time:
         raise ValueError(
             "the traced MQI call has no timestamp: it needs highresTime, or operationDate and "
@@ -291,7 +303,7 @@ def _parse_put_time(fields: Sequence[Any], zone: ZoneInfo | None, *, by_putter: 
     if zone is None:
         raise ValueError("the timestamps have no time zone: use --time-zone")
     when = datetime.fromisoformat(f"{date}T{str(time).replace('.', ':')}")
-    return micros(when.replace(tzinfo=zone))
+    return to_epoch_micros(when.replace(tzinfo=zone))
 
 
 class Connections:
@@ -327,13 +339,13 @@ def _dictionary_codes(names: pa.DictionaryArray) -> Longs:
     return indices
 
 
-def filled(table: pa.Table, name: str, absent: int = 0) -> Longs:
+def int_column(table: pa.Table, name: str, absent: int = 0) -> Longs:
     """Return an integer column as a NumPy array, with `absent` in place of null."""
     numbers: Longs = pc.fill_null(table[name], absent).to_numpy().astype(np.int64)
     return numbers
 
 
-def begins(ordered: Longs) -> Mask:
+def run_starts(ordered: Longs) -> Mask:
     """Return a mask of the positions where a sorted array's value changes, including the first."""
     is_first = np.ones(len(ordered), dtype=np.bool_)
     is_first[1:] = np.diff(ordered) != 0
@@ -348,7 +360,7 @@ _COLUMNS: Final = (
 )  # fmt: skip
 
 
-def looked_through(operations: pa.Table, connections: Connections) -> tuple[Mask, bool]:
+def find_duplicate_operations(operations: pa.Table, connections: Connections) -> tuple[Mask, bool]:
     """Return a mask of the repeated operations, and whether each connection's events are in order.
 
     An operation is a duplicate if an earlier one has the same connection, microsecond and message
@@ -356,12 +368,12 @@ def looked_through(operations: pa.Table, connections: Connections) -> tuple[Mask
     are compared instead. New connections are added to `connections`.
     """
     operations = operations.select(_COLUMNS)
-    sums = scratch(operations.num_rows)
+    sums = scratch_array(operations.num_rows)
     last: dict[int, int] = {}
     is_ordered = True
-    for start, part in slices(operations):
+    for start, part in table_slices(operations):
         codes = connections.codes(part)
-        sequence = filled(part, SEQUENCE)
+        sequence = int_column(part, SEQUENCE)
         is_ordered = is_ordered and _are_in_order(codes, sequence, last)
         keys = [codes, *_duplicate_keys(part).values()]
         with np.errstate(over="ignore"):
@@ -377,7 +389,7 @@ def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
     """
     order = np.argsort(codes, kind="stable")
     sorted_codes, number = codes[order], sequence[order]
-    first = np.flatnonzero(begins(sorted_codes))
+    first = np.flatnonzero(run_starts(sorted_codes))
     ends = np.append(first[1:], len(sorted_codes)) - 1
     less = np.diff(number) < 0
     less[first[1:] - 1] = False
@@ -393,11 +405,11 @@ def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
 def _duplicate_keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
     """Return the columns, except for the message ID, that identify a connection's operations."""
     is_exact = operations[IS_EXACT].to_numpy() & operations["msgid"].is_valid().to_numpy()
-    position = (filled(operations, SEQUENCE) << 32) | filled(operations, PLACE)
+    position = (int_column(operations, SEQUENCE) << 32) | int_column(operations, PLACE)
     time = pc.fill_null(operations[TIME].cast(pa.int64()), 0).to_numpy()
     return {
-        "hobj": filled(operations, "hobj", _NONE),
-        KIND: filled(operations, KIND),
+        "hobj": int_column(operations, "hobj", _NONE),
+        KIND: int_column(operations, KIND),
         "is_exact": is_exact,
         "at": np.where(is_exact, time, position),
     }
@@ -406,11 +418,11 @@ def _duplicate_keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
 def _mark_duplicates(operations: pa.Table, sums: Longs, connections: Connections) -> Mask:
     """Return a mask of the operations that equal an earlier one. `sums` hashes their keys."""
     repeated = np.zeros(len(sums), dtype=np.bool_)
-    alike = rows_alike(sums)
+    alike = indices_of_duplicates(sums)
     if not len(alike):
         return repeated
     source = Gatherer(operations)
-    buckets = pieces(len(alike))
+    buckets = count_slices(len(alike))
     for bucket in range(buckets):
         rows = alike[sums[alike] % buckets == bucket]
         if not len(rows):

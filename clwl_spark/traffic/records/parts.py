@@ -18,17 +18,17 @@ from zoneinfo import ZoneInfo
 
 import pyarrow as pa
 
-from clwl_spark.mq.traffic.read import Bytes, Refusal, beginnings, text_of
-from clwl_spark.mq.traffic.read import records_of as records_of_text
-from clwl_spark.mq.traffic.records import ACCOUNTING, LocalMoment, Record
+from clwl_spark.mq.traffic.read import Bytes, RejectedRecord, decode_records, record_start_pattern
+from clwl_spark.mq.traffic.read import parse_mq_records as records_of_text
+from clwl_spark.mq.traffic.records import ACCOUNTING, LocalTime, Record
 from clwl_spark.pipeline.engines.workers import workers
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
-from clwl_spark.text.encoding import decode, marked, unmarked
-from clwl_spark.traffic.records.operations import SCHEMA, operations_of
+from clwl_spark.text.encoding import decode, encoding_from_bom, encoding_from_content
+from clwl_spark.traffic.records.operations import SCHEMA, operations_table
 from clwl_spark.traffic.spool import memory_map
-from clwl_spark.traffic.tabular.cells import Reading
-from clwl_spark.traffic.tabular.formats import is_text, lines_of
+from clwl_spark.traffic.tabular.cells import ReadOptions
+from clwl_spark.traffic.tabular.formats import count_line_feeds, is_text
 
 _FROM: Final = "from_time"
 _TO: Final = "to_time"
@@ -46,13 +46,13 @@ class RecordedRows:
     """
 
     rows: Mapping[str, pa.Table]
-    refused: list[Refusal] = field(default_factory=list)
+    refused: list[RejectedRecord] = field(default_factory=list)
     needless: Counter[str] = field(default_factory=Counter)
     operations: pa.Table = field(default_factory=SCHEMA.empty_table)
 
 
-def recorded(
-    text: str, file: str, options: Reading, first_line: int = 1, head: str = ""
+def rows_from_records(
+    text: str, file: str, options: ReadOptions, first_line: int = 1, head: str = ""
 ) -> RecordedRows:
     """Parse JSON documents or a tool's output into rows of the lake's tables.
 
@@ -71,18 +71,18 @@ def recorded(
         values = _values_in_utc(record, options.zone)
         if values is None:
             why = "the timestamps have no time zone: use --time-zone"
-            rejects.append(Refusal(line, record.table, why))
+            rejects.append(RejectedRecord(line, record.table, why))
             continue
         values[c.QMGR] = values.get(c.QMGR) or options.observer
         if values[c.QMGR] is None:
             why = "the record does not name a queue manager: specify one with --observer"
-            rejects.append(Refusal(line, record.table, why))
+            rejects.append(RejectedRecord(line, record.table, why))
             continue
         if c.SOURCE in TABLES[record.table].names:
             values[c.SOURCE] = f"{file}:{line}" + (f" ({record.kind})" if record.kind else "")
         rows.setdefault(record.table, []).append((line, values))
     tables = {name: _build_valid_rows(name, x, rejects) for name, x in rows.items()}
-    operations, unusable = operations_of(parsed.operations, options.zone)
+    operations, unusable = operations_table(parsed.operations, options.zone)
     rejects = sorted([*rejects, *unusable], key=lambda x: x.line)
     return RecordedRows(tables, rejects, parsed.needless + parsed.operations.others, operations)
 
@@ -91,7 +91,7 @@ def _values_in_utc(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | No
     """Return a record's values with local times in UTC; None if that needs a missing zone."""
     values: dict[str, Any] = {}
     for name, value in record.values.items():
-        if not isinstance(value, LocalMoment):
+        if not isinstance(value, LocalTime):
             values[name] = value
         elif zone is None:
             return None
@@ -109,7 +109,7 @@ def _resolve_repeated_hour(record: Record, values: dict[str, Any], zone: ZoneInf
     accounting may have an empty interval.
     """
     begin, end = (record.values.get(x) for x in (_FROM, _TO))
-    if zone is None or not isinstance(begin, LocalMoment) or not isinstance(end, LocalMoment):
+    if zone is None or not isinstance(begin, LocalTime) or not isinstance(end, LocalTime):
         return
     later_begin, later_end = (_to_utc(x.when.replace(fold=1), zone) for x in (begin, end))
     is_nearer = end.near is not None and abs(later_end - end.near) < abs(values[_TO] - end.near)
@@ -128,7 +128,7 @@ def _to_utc(when: datetime, zone: ZoneInfo) -> datetime:
 
 
 def _build_valid_rows(
-    name: str, rows: list[tuple[int, dict[str, Any]]], rejects: list[Refusal]
+    name: str, rows: list[tuple[int, dict[str, Any]]], rejects: list[RejectedRecord]
 ) -> pa.Table:
     """Build a table from (line, row) pairs. Rows that do not fit its types go to `rejects`."""
     try:
@@ -140,7 +140,7 @@ def _build_valid_rows(
                 _rows_to_arrow(name, [row])
             except _CONVERSION_ERRORS:
                 rejects.append(
-                    Refusal(
+                    RejectedRecord(
                         line,
                         name,
                         "a field of the record has the wrong type or is out of range, so the "
@@ -164,7 +164,7 @@ HEAD_BYTES: Final = 64 << 10
 PART_BYTES: Final = 8 << 20
 MAPPED_BYTES: Final = 256 << 10
 """Files from this size on are mapped into memory, not read."""
-HERE_BYTES: Final = 12 << 20
+IN_PROCESS_BYTES: Final = 12 << 20
 """Smaller loads are read in this process, because workers take a second to start."""
 _HANDLE_SEARCH_BYTES: Final = 1 << 20
 _HANDLES: Final = re.compile(rb'"activityTrace"|^MonitoringType: MQI', re.MULTILINE)
@@ -189,12 +189,12 @@ class FilePart:
     stop: int
     line: int
     is_known: bool
-    how: Reading
+    how: ReadOptions
     data: bytes | None = None
     head: str = ""
 
 
-def contents(path: Path) -> Bytes:
+def read_or_map(path: Path) -> Bytes:
     """Return a file's bytes, memory-mapped if it is large."""
     if path.stat().st_size < MAPPED_BYTES:
         return path.read_bytes()
@@ -202,7 +202,7 @@ def contents(path: Path) -> Bytes:
         return memory_map(file)
 
 
-def as_text(data: Bytes) -> Bytes:
+def convert_to_utf8(data: Bytes) -> Bytes:
     """Convert UTF-16, UTF-32, EBCDIC or text with a byte order mark to UTF-8.
 
     Lakes recognize loaded files by the hash of this result, so it must never change. That is why
@@ -210,31 +210,31 @@ def as_text(data: Bytes) -> Bytes:
     """
     if data[:3] == codecs.BOM_UTF8:
         return data[3:]
-    if codec := marked(data[:4]):
+    if codec := encoding_from_bom(data[:4]):
         return data[:].decode(codec, "replace")[1:].encode()
-    encoding = unmarked(data[:HEAD_BYTES])
+    encoding = encoding_from_content(data[:HEAD_BYTES])
     if encoding and encoding.startswith("utf"):
         text = data[:].decode(encoding, "replace")
         return text.replace("\r\n", "\n").replace("\r", "\n").encode()
     return decode(data[:], encoding).encode(errors="replace") if encoding else data
 
 
-def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
+def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
     """Split a file at record boundaries. `file.start` is where its new content begins.
 
     The content before that is included if it may hold the MQOPENs of later puts.
     """
-    pattern = beginnings(data)
+    pattern = record_start_pattern(data)
     head = decode(data[:HEAD_BYTES]) if file.start else ""
     if pattern is None:
-        text = text_of(data[: file.stop], file.start)
+        text = decode_records(data[: file.stop], file.start)
         # Counted from the end: earlier lines may have been put before the new ones.
-        first = max(1, 1 + lines_of(data, 0, file.stop) - text.count("\n"))
+        first = max(1, 1 + count_line_feeds(data, 0, file.stop) - text.count("\n"))
         yield replace(file, line=first, data=text.encode(errors="replace"), head=head)
         return
     has_handles = bool(_HANDLES.search(data[:_HANDLE_SEARCH_BYTES]))
     begin = 0 if has_handles else file.start
-    line = 1 + lines_of(data, 0, begin)
+    line = 1 + count_line_feeds(data, 0, begin)
     for end in (file.start, file.stop):
         at, begin = begin, max(begin, end)
         while at < end:
@@ -245,20 +245,20 @@ def parts_of(data: Bytes, file: FilePart) -> Iterator[FilePart]:
             yield replace(
                 file, start=at, stop=stop, line=line, is_known=is_known, data=in_memory, head=head
             )
-            line += lines_of(data, at, stop)
+            line += count_line_feeds(data, at, stop)
             at = stop
 
 
-def known_parts(path: Path, options: Reading) -> Iterator[FilePart]:
+def loaded_trace_parts(path: Path, options: ReadOptions) -> Iterator[FilePart]:
     """Yield the parts of an already loaded file that may hold the MQOPENs of later puts."""
-    data = contents(path)
+    data = read_or_map(path)
     if not is_text(data[:HEAD_BYTES]):
         return
-    data = as_text(data)
-    if beginnings(data) and _HANDLES.search(data[:_HANDLE_SEARCH_BYTES]):
+    data = convert_to_utf8(data)
+    if record_start_pattern(data) and _HANDLES.search(data[:_HANDLE_SEARCH_BYTES]):
         in_memory = None if isinstance(data, mmap.mmap) else data
         size = len(data)
-        yield from parts_of(
+        yield from split_into_parts(
             data, FilePart(0, path.absolute(), "", size, size, 1, True, options, in_memory)
         )
 
@@ -266,7 +266,7 @@ def known_parts(path: Path, options: Reading) -> Iterator[FilePart]:
 def read_parts(parts: Sequence[FilePart]) -> Iterator[tuple[FilePart, RecordedRows]]:
     """Yield each part with its rows, in order. Large loads are read by worker processes."""
     size = sum(x.stop - x.start for x in parts)
-    if size < HERE_BYTES or len(parts) < 2:  # noqa: PLR2004  (no two to share out)
+    if size < IN_PROCESS_BYTES or len(parts) < 2:  # noqa: PLR2004  (no two to share out)
         yield from zip(parts, map(read_part, parts), strict=True)
         return
     with workers() as pool:
@@ -281,7 +281,9 @@ def read_part(part: FilePart) -> RecordedRows:
             file.seek(part.start)
             data = file.read(part.stop - part.start)
     with _gc_paused():
-        return recorded(data.decode(errors="replace"), part.name, part.how, part.line, part.head)
+        return rows_from_records(
+            data.decode(errors="replace"), part.name, part.how, part.line, part.head
+        )
 
 
 @contextmanager

@@ -25,19 +25,19 @@ from clwl_spark.tables.loading import LOAD_ID, RESOLVED
 from clwl_spark.traffic.records import operations as o
 from clwl_spark.traffic.records.operations import (
     Connections,
-    begins,
-    filled,
-    looked_through,
+    find_duplicate_operations,
+    int_column,
+    run_starts,
 )
 from clwl_spark.traffic.spool import (
     Gatherer,
     Longs,
     Mask,
     TableSpool,
-    ranges,
-    scratch,
-    several,
-    slices,
+    duplicate_values,
+    index_slices,
+    scratch_array,
+    table_slices,
 )
 
 _NONE: Final = -1
@@ -65,17 +65,17 @@ class Handles:
     set_back: Counter[str]
 
 
-def handles_of(operations: pa.Table) -> Handles:
+def match_puts_to_opens(operations: pa.Table) -> Handles:
     """Find the MQOPEN of each put's handle, and the duplicates, in the operations of all files."""
     connections = Connections()
-    is_duplicate, is_ordered = looked_through(operations, connections)
+    is_duplicate, is_ordered = find_duplicate_operations(operations, connections)
     walk = _HandleWalk(connections, is_duplicate)
     if is_ordered:
-        for start, part in slices(operations.select(_COLUMNS)):
+        for start, part in table_slices(operations.select(_COLUMNS)):
             walk.advance(part, np.arange(start, start + part.num_rows))
     else:
         order, source = _order_by_sequence(operations), Gatherer(operations.select(_COLUMNS))
-        for at in ranges(len(order)):
+        for at in index_slices(len(order)):
             walk.advance(source.take(order[at]), order[at])
     qmgrs = dict.fromkeys(x or "" for x, _ in connections.names)
     set_back = Counter({x: walk.set_back[x] for x in qmgrs if x in walk.set_back})
@@ -85,7 +85,7 @@ def handles_of(operations: pa.Table) -> Handles:
 def _order_by_sequence(operations: pa.Table) -> Longs:
     """Return the row indices sorted by event sequence number, which orders each connection."""
     sequence = pc.fill_null(operations[o.SEQUENCE], 0).to_numpy()
-    order: Longs = scratch(len(sequence))
+    order: Longs = scratch_array(len(sequence))
     order[:] = np.argsort(sequence, kind="stable")
     return order
 
@@ -94,7 +94,7 @@ class _HandleWalk:
     """Tracks the open handles while it scans each connection's operations in order."""
 
     def __init__(self, connections: Connections, is_duplicate: Mask) -> None:
-        self.opened: Longs = scratch(len(is_duplicate))
+        self.opened: Longs = scratch_array(len(is_duplicate))
         self.set_back: Counter[str] = Counter()
         self._is_duplicate = is_duplicate
         self._connections = connections
@@ -105,15 +105,15 @@ class _HandleWalk:
         """Process the next operations: one chunk with `_COLUMNS`, whose indices are `rows`."""
         code = self._connections.codes(part)
         is_new = ~self._is_duplicate[rows]
-        kind = filled(part, o.KIND)
-        is_bad = filled(part, "reasoncode") != 0
+        kind = int_column(part, o.KIND)
+        is_bad = int_column(part, "reasoncode") != 0
         is_mark = is_new & (
             (kind == OperationKind.CLOSE) | ((kind == OperationKind.OPEN) & ~is_bad)
         )
-        handle = (code << 32) | (filled(part, "hobj", _NONE) & 0xFFFF_FFFF)
+        handle = (code << 32) | (int_column(part, "hobj", _NONE) & 0xFFFF_FFFF)
         opened = self._find_open_rows(handle, np.where(is_mark, kind, _NONE), rows)
         self.opened[rows] = np.where(is_new & (kind == OperationKind.PUT), opened, _NONE)
-        is_attempt = is_new & taken_of(part)
+        is_attempt = is_new & put_attempts(part)
         time = pc.fill_null(part[o.TIME].cast(pa.int64()), 0).to_numpy()
         if is_attempt.any():
             self._count_clock_setbacks(code[is_attempt], time[is_attempt])
@@ -122,7 +122,7 @@ class _HandleWalk:
         """Return the row of the MQOPEN that opened each operation's handle; -1 if unknown."""
         order = np.argsort(handle, kind="stable")
         handle, mark, row = handle[order], mark[order], rows[order]
-        position, is_first = np.arange(len(order)), begins(handle)
+        position, is_first = np.arange(len(order)), run_starts(handle)
         last = np.maximum.accumulate(np.where(mark != _NONE, position, _NONE))
         starts = np.flatnonzero(is_first)
         sizes = np.diff(np.append(starts, len(order)))
@@ -148,7 +148,7 @@ class _HandleWalk:
         """Count the puts that are earlier than the previous put in their connection."""
         order = np.argsort(code, kind="stable")
         code, time = code[order], time[order]
-        starts = np.flatnonzero(begins(code))
+        starts = np.flatnonzero(run_starts(code))
         back = np.zeros(len(code), dtype=np.bool_)
         back[1:] = np.diff(time) < 0
         connections = code[starts].tolist()
@@ -163,11 +163,11 @@ class _HandleWalk:
             self.set_back[self._connections.names[at][0] or ""] += int(count)
 
 
-def taken_of(operations: pa.Table) -> Mask:
+def put_attempts(operations: pa.Table) -> Mask:
     """Return a mask of the puts, and of the MQOPENs for output that failed before any put."""
-    kind = filled(operations, o.KIND)
-    failed: Mask = (kind == OperationKind.OPEN) & (filled(operations, "reasoncode") != 0)
-    failed &= (filled(operations, "openoptions") & _MQOO_OUTPUT) != 0
+    kind = int_column(operations, o.KIND)
+    failed: Mask = (kind == OperationKind.OPEN) & (int_column(operations, "reasoncode") != 0)
+    failed &= (int_column(operations, "openoptions") & _MQOO_OUTPUT) != 0
     failed &= operations[o.TIME].is_valid().to_numpy()
     is_attempt: Mask = failed | (kind >= OperationKind.PUT)
     return is_attempt
@@ -176,20 +176,20 @@ def taken_of(operations: pa.Table) -> Mask:
 def _assign_open_ids(operations: pa.Table, opened: Longs) -> Longs:
     """Return an open_id for each MQOPEN that has puts, from its connection, handle and time."""
     is_used = np.zeros(len(opened), dtype=np.bool_)
-    for at in ranges(len(opened)):
+    for at in index_slices(len(opened)):
         is_used[opened[at][opened[at] >= 0]] = True
-    ids: Longs = scratch(len(opened))
-    ordered: Longs = scratch(int(np.count_nonzero(is_used)))
+    ids: Longs = scratch_array(len(opened))
+    ordered: Longs = scratch_array(int(np.count_nonzero(is_used)))
     columns = operations.select((*_HANDLE_KEY, o.OPENED_AT))
     done = 0
-    for start, part in slices(columns):
+    for start, part in table_slices(columns):
         rows = np.flatnonzero(is_used[start : start + part.num_rows])
-        numbers = [number_of(*x, 0) for x in words_of(part, rows)]
+        numbers = [hash_to_open_id(*x, 0) for x in row_tuples(part, rows)]
         ids[start + rows] = numbers
         ordered[done : done + len(rows)] = numbers
         done += len(rows)
     ordered.sort()
-    twice = several(ordered)
+    twice = duplicate_values(ordered)
     if len(twice):
         _separate_equal_opens(columns, ids, is_used, twice)
     return ids
@@ -198,28 +198,28 @@ def _assign_open_ids(operations: pa.Table, opened: Longs) -> Longs:
 def _separate_equal_opens(columns: pa.Table, ids: Longs, is_used: Mask, twice: Longs) -> None:
     """Give distinct IDs to MQOPENs that have the same connection, handle and time."""
     occurrences: Counter[tuple[Any, ...]] = Counter()
-    for start, part in slices(columns):
+    for start, part in table_slices(columns):
         at = slice(start, start + part.num_rows)
         rows = np.flatnonzero(is_used[at] & np.isin(ids[at], twice))
-        for row, key in zip(rows.tolist(), words_of(part, rows), strict=True):
-            ids[start + row] = number_of(*key, occurrences[key])
+        for row, key in zip(rows.tolist(), row_tuples(part, rows), strict=True):
+            ids[start + row] = hash_to_open_id(*key, occurrences[key])
             occurrences[key] += 1
 
 
-def words_of(operations: pa.Table, rows: NDArray[np.int64]) -> list[tuple[Any, ...]]:
+def row_tuples(operations: pa.Table, rows: NDArray[np.int64]) -> list[tuple[Any, ...]]:
     """Return the values of the given rows as tuples."""
     selected = operations.take(pa.array(rows))
     return list(zip(*(x.to_pylist() for x in selected.columns), strict=True))
 
 
-def lone_ids(operations: pa.Table, rows: Longs) -> list[int]:
+def ids_without_open(operations: pa.Table, rows: Longs) -> list[int]:
     """Return an open_id for each of these puts, whose MQOPEN is unknown: one ID per handle."""
-    keys = words_of(operations.select(_HANDLE_KEY), rows)
-    numbers = {x: number_of(*x) for x in set(keys)}
+    keys = row_tuples(operations.select(_HANDLE_KEY), rows)
+    numbers = {x: hash_to_open_id(*x) for x in set(keys)}
     return [numbers[x] for x in keys]
 
 
-def number_of(*values: object) -> int:
+def hash_to_open_id(*values: object) -> int:
     """Hash values to a repeatable number below 2**63."""
     digest = hashlib.blake2b("|".join(map(str, values)).encode(), digest_size=8).digest()
     return int.from_bytes(digest) >> 1
@@ -266,15 +266,15 @@ class ActivityRows:
     set_back: Counter[str]
 
 
-def traced(operations: pa.Table, files: Sequence[str]) -> ActivityRows:
+def derive_traced_puts(operations: pa.Table, files: Sequence[str]) -> ActivityRows:
     """Derive messages and observed routes from the operations of all files, with column `file`.
 
     Grain: messages: one row per put that succeeded; routes: one row per put that failed, or whose
     destination the trace shows.
     """
-    handles = handles_of(operations)
+    handles = match_puts_to_opens(operations)
     collector = _TraceCollector(handles, operations, files)
-    for start, part in slices(operations):
+    for start, part in table_slices(operations):
         collector.add(start, part)
     return collector.result()
 
@@ -288,7 +288,7 @@ class _TraceCollector:
         self._names = pa.array(files, pa.string())
         self._messages = TableSpool(MESSAGES.arrow(MESSAGES.names))
         self._routes = TableSpool(OBSERVED_ROUTES.arrow(OBSERVED_ROUTES.names))
-        self._message_of = scratch(operations.num_rows)
+        self._message_of = scratch_array(operations.num_rows)
         self._messages_of, self._routes_of, self._repeated = (
             np.zeros(len(files), dtype=np.int64) for _ in range(3)
         )
@@ -301,9 +301,9 @@ class _TraceCollector:
     def add(self, start: int, part: pa.Table) -> None:
         """Add the puts in a slice of operations that begins at row `start`, except duplicates."""
         is_duplicate = self._handles.is_duplicate[start : start + part.num_rows]
-        is_repeated_put = is_duplicate & (filled(part, o.KIND) >= OperationKind.PUT)
-        self._repeated += self._count_by_file(filled(part, FILE)[is_repeated_put])
-        attempts = start + np.flatnonzero(~is_duplicate & taken_of(part))
+        is_repeated_put = is_duplicate & (int_column(part, o.KIND) >= OperationKind.PUT)
+        self._repeated += self._count_by_file(int_column(part, FILE)[is_repeated_put])
+        attempts = start + np.flatnonzero(~is_duplicate & put_attempts(part))
         if len(attempts):
             self._add_attempts(part.take(pa.array(attempts - start)), attempts)
 
@@ -315,19 +315,19 @@ class _TraceCollector:
             opened = np.where(is_stale, _NONE, opened)
             opens = self._fetch_opens(opened)
         rows = _combine_puts_and_opens(puts, opens, self._open_ids(puts, opened))
-        is_put = filled(puts, o.KIND) == OperationKind.PUT
+        is_put = int_column(puts, o.KIND) == OperationKind.PUT
         unopened = ~_is_not_null(opens["openoptions"]) & is_put
-        has_name, is_good = _is_not_null(rows[c.OBJECT_NAME]), filled(puts, "reasoncode") == 0
+        has_name, is_good = _is_not_null(rows[c.OBJECT_NAME]), int_column(puts, "reasoncode") == 0
         is_message, is_route = has_name & is_good, has_name & (~is_good | _has_destination(rows))
         number = np.where(is_message, np.cumsum(is_message) - 1 + self._messages.rows, _NONE)
         done, routes_done = self._messages.rows, self._routes.rows
-        self._messages.write(_as_messages(rows_of(rows, is_message)))
-        self._routes.write(self._as_observed_routes(rows_of(rows, is_route)))
+        self._messages.write(_as_messages(slice_or_filter(rows, is_message)))
+        self._routes.write(self._as_observed_routes(slice_or_filter(rows, is_route)))
         is_exact = puts[o.IS_EXACT].to_numpy()
         self._is_exact[done : self._messages.rows] = is_exact[is_message]
         self._is_exact_route[routes_done : self._routes.rows] = is_exact[is_route]
         self._message_of[routes_done : self._routes.rows] = number[is_route]
-        file = filled(puts, FILE)
+        file = int_column(puts, FILE)
         self._messages_of += self._count_by_file(file[is_message])
         self._routes_of += self._count_by_file(file[is_route])
         self._refused += _reject_nameless_puts(
@@ -349,10 +349,10 @@ class _TraceCollector:
     def _open_ids(self, puts: pa.Table, opened: Longs) -> pa.Array:
         """Return the open_id of each MQPUT, and null for other operations."""
         ids = np.where(opened >= 0, self._handles.ids[opened], 0)
-        is_put = filled(puts, o.KIND) == OperationKind.PUT
+        is_put = int_column(puts, o.KIND) == OperationKind.PUT
         lone = np.flatnonzero(is_put & (opened < 0))
         if len(lone):
-            ids[lone] = lone_ids(puts, lone)
+            ids[lone] = ids_without_open(puts, lone)
         return pa.array(ids, mask=~is_put)
 
     def _as_observed_routes(self, rows: pa.Table) -> pa.Table:
@@ -382,7 +382,7 @@ class _TraceCollector:
         )
 
 
-def rows_of(table: pa.Table, mask: Mask) -> pa.Table:
+def slice_or_filter(table: pa.Table, mask: Mask) -> pa.Table:
     """Return the rows that a mask selects, without a copy if they are consecutive."""
     at = np.flatnonzero(mask)
     if len(at) and at[-1] - at[0] + 1 == len(at):
@@ -418,7 +418,7 @@ def _combine_puts_and_opens(puts: pa.Table, opens: pa.Table, open_ids: pa.Array)
     is_topic = pc.or_kleene(_is_topic(opens), _is_topic(puts))
     topic = pc.coalesce(*(_string_column(x, y) for y in _TOPIC_NAMES for x in (opens, puts)))
     queue = pc.coalesce(_string_column(opens, "objectname"), _string_column(puts, "objectname"))
-    options, put_options = opens["openoptions"], filled(puts, "putoptions")
+    options, put_options = opens["openoptions"], int_column(puts, "putoptions")
     bound_there = pc.equal(_has_option(options, 0x4000), True)
     route = {
         x: pc.coalesce(

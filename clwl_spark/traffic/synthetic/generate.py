@@ -36,7 +36,7 @@ _ONE_PARTITION_ROWS: Final = 100_000
 _STEPS: Final = 1_000_000
 
 
-def rows(spark: SparkSession, count: int) -> DataFrame:
+def numbered_rows(spark: SparkSession, count: int) -> DataFrame:
     """Return the numbers 0..count-1 in `id`, in partitions that make files of a good size."""
     partitions = (
         1
@@ -46,22 +46,22 @@ def rows(spark: SparkSession, count: int) -> DataFrame:
     return spark.range(0, count, 1, partitions)
 
 
-def grid(spark: SparkSession, sizes: Mapping[str, int]) -> DataFrame:
+def number_grid(spark: SparkSession, sizes: Mapping[str, int]) -> DataFrame:
     """Return a row for every combination of the numbers 0..size-1, with a column per size.
 
     The last column changes fastest.
     """
     columns = []
     below = prod(sizes.values())
-    frame = rows(spark, below)
+    frame = numbered_rows(spark, below)
     for name, size in sizes.items():
         below //= max(size, 1)
-        digit = whole(F.col(ID), max(below, 1)) % F.lit(max(size, 1))
+        digit = floor_div(F.col(ID), max(below, 1)) % F.lit(max(size, 1))
         columns.append(digit.alias(name))
     return frame.select(*columns)
 
 
-def whole(value: Column, by: Column | int) -> Column:
+def floor_div(value: Column, by: Column | int) -> Column:
     """Divide a non-negative column by `by`, and drop the remainder."""
     return F.call_function("div", value, F.lit(by))
 
@@ -76,80 +76,84 @@ def draw_below(drawn: Column, limit: Column | int) -> Column:
     return F.pmod(drawn, F.lit(limit))
 
 
-def hits(drawn: Column, share: float) -> Column:
+def in_random_share(drawn: Column, share: float) -> Column:
     """Return a condition that is true for the given share of random numbers."""
     return F.pmod(drawn, F.lit(_STEPS)) < F.lit(round(share * _STEPS))
 
 
-def name(prefix: str, value: Column, count: int) -> Column:
+def numbered_name(prefix: str, value: Column, count: int) -> Column:
     """Return the prefix followed by value + 1, zero-padded to as many digits as `count` has."""
     digits = F.lpad((value + 1).cast("string"), len(str(count)), "0")
     return F.concat(F.lit(prefix), digits)
 
 
-def qmgr_name(spec: GenerateSpec, qmgr: Column) -> Column:
+def generated_qmgr_name(spec: GenerateSpec, qmgr: Column) -> Column:
     """Return the name for a queue manager's number, such as QM01."""
-    return name("QM", qmgr, spec.qmgrs)
+    return numbered_name("QM", qmgr, spec.qmgrs)
 
 
-def cluster_name(spec: GenerateSpec, cluster: Column) -> Column:
+def generated_cluster_name(spec: GenerateSpec, cluster: Column) -> Column:
     """Return the name for a cluster's number, such as CLUS1."""
-    return name("CLUS", cluster, spec.clusters)
+    return numbered_name("CLUS", cluster, spec.clusters)
 
 
-def queue_name(spec: GenerateSpec, queue: Column) -> Column:
+def generated_queue_name(spec: GenerateSpec, queue: Column) -> Column:
     """Return the name for a cluster queue's number, such as Q01."""
-    return name("Q", queue, spec.queues)
+    return numbered_name("Q", queue, spec.queues)
 
 
-def alias_name(spec: GenerateSpec, queue: Column) -> Column:
+def generated_alias_name(spec: GenerateSpec, queue: Column) -> Column:
     """Return the name of a cluster queue's QALIAS, such as A.Q01."""
-    return name("A.Q", queue, spec.queues)
+    return numbered_name("A.Q", queue, spec.queues)
 
 
 def has_alias(spec: GenerateSpec, queue: Column) -> Column:
     """True where the cluster's members have a QALIAS for the queue."""
-    return hits(random_number(spec, "alias", queue), spec.aliases)
+    return in_random_share(random_number(spec, "alias", queue), spec.aliases)
 
 
-def topic_name(spec: GenerateSpec, topic: Column) -> Column:
+def generated_topic_name(spec: GenerateSpec, topic: Column) -> Column:
     """Return the name for a topic object's number, such as T1."""
-    return name("T", topic, spec.topics)
+    return numbered_name("T", topic, spec.topics)
 
 
-def topic_string(spec: GenerateSpec, topic: Column) -> Column:
+def generated_topic_string(spec: GenerateSpec, topic: Column) -> Column:
     """Return the TOPICSTR for a topic object's number, such as clwl/T1."""
-    return F.concat(F.lit("clwl/"), topic_name(spec, topic))
+    return F.concat(F.lit("clwl/"), generated_topic_name(spec, topic))
 
 
-def channel_name(spec: GenerateSpec, cluster: Column, qmgr: Column, channel: Column) -> Column:
+def generated_channel_name(
+    spec: GenerateSpec, cluster: Column, qmgr: Column, channel: Column
+) -> Column:
     """Return the name of a CLUSRCVR: CLUSTER.QMGR.NUMBER."""
     parts = (
-        cluster_name(spec, cluster),
-        qmgr_name(spec, qmgr),
+        generated_cluster_name(spec, cluster),
+        generated_qmgr_name(spec, qmgr),
         (channel + 1).cast("string"),
     )
     return F.concat_ws(".", *parts)
 
 
-def cluster_of(spec: GenerateSpec, qmgr: Column, slot: Column | int) -> Column:
+def cluster_in_slot(spec: GenerateSpec, qmgr: Column, slot: Column | int) -> Column:
     """Return the number of a queue manager's home cluster (slot 0) or second cluster (slot 1)."""
     return (qmgr + F.lit(slot)) % F.lit(spec.clusters)
 
 
-def in_slot(spec: GenerateSpec, qmgr: Column, slot: Column) -> Column:
+def uses_slot(spec: GenerateSpec, qmgr: Column, slot: Column) -> Column:
     """True where a queue manager is in a cluster through this slot; always for its home, slot 0."""
     if spec.clusters == 1:
         return slot == F.lit(0)
-    return (slot == F.lit(0)) | hits(random_number(spec, "overlap", qmgr), spec.overlap)
+    return (slot == F.lit(0)) | in_random_share(random_number(spec, "overlap", qmgr), spec.overlap)
 
 
-def home_members(spec: GenerateSpec, cluster: Column) -> Column:
+def count_home_members(spec: GenerateSpec, cluster: Column) -> Column:
     """Return how many queue managers have this cluster as their home."""
-    return whole(F.lit(spec.qmgrs + spec.clusters - 1) - cluster, spec.clusters)
+    return floor_div(F.lit(spec.qmgrs + spec.clusters - 1) - cluster, spec.clusters)
 
 
-def member(spec: GenerateSpec, cluster: Column, index: Column, slot: Column | int = 0) -> Column:
+def nth_member(
+    spec: GenerateSpec, cluster: Column, index: Column, slot: Column | int = 0
+) -> Column:
     """Return the number of a cluster's index-th queue manager in a slot, which may not exist."""
     home = F.pmod(cluster - F.lit(slot), F.lit(spec.clusters))
     return home + index * F.lit(spec.clusters)
@@ -161,21 +165,23 @@ def host_number(spec: GenerateSpec, object_no: Column, instance: Column) -> Colu
     Object n is shared in cluster n modulo `clusters`, and its instances are spread evenly.
     """
     cluster = object_no % F.lit(spec.clusters)
-    turn = whole(object_no, spec.clusters) * F.lit(spec.instances) + instance
-    return member(spec, cluster, turn % home_members(spec, cluster))
+    turn = floor_div(object_no, spec.clusters) * F.lit(spec.instances) + instance
+    return nth_member(spec, cluster, turn % count_home_members(spec, cluster))
 
 
-def snapshot_name(spec: GenerateSpec) -> Column:
+def generated_snapshot_id(spec: GenerateSpec) -> Column:
     """Return the ID for the row's snapshot number, such as S1."""
-    return name("S", F.col(SNAPSHOT_NO), spec.snapshots)
+    return numbered_name("S", F.col(SNAPSHOT_NO), spec.snapshots)
 
 
-def observed(spec: GenerateSpec) -> dict[str, Column]:
+def default_view_columns(spec: GenerateSpec) -> dict[str, Column]:
     """Return snapshot_id and the observer '*', which is the full repositories' view."""
-    return {c.SNAPSHOT_ID: snapshot_name(spec), c.OBSERVER: F.lit("*")}
+    return {c.SNAPSHOT_ID: generated_snapshot_id(spec), c.OBSERVER: F.lit("*")}
 
 
-def shaped(frame: DataFrame, table: Table, columns: Mapping[str, Column]) -> DataFrame:
+def select_table_columns(
+    frame: DataFrame, table: Table, columns: Mapping[str, Column]
+) -> DataFrame:
     """Select a table's columns in order and typed from these expressions; the others are null."""
     expressions = []
     for column in table.columns:
@@ -198,18 +204,18 @@ def _maybe_null(value: Column) -> Column:
 _SUBSCRIBERS: Final = 3
 
 
-def topics(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+def generate_topics(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate topic objects: TOPICHOST ones on `instances` hosts, DIRECT ones on the first.
 
     Grain: one row per snapshot, topic and queue manager that defines it.
     """
     topic, instance = F.col(OBJECT_NO), F.col(INSTANCE_NO)
     hosted = v.ClusterRoute.TOPICHOST.value
-    columns = observed(spec) | {
-        c.QMGR: qmgr_name(spec, host_number(spec, topic, instance)),
-        c.TOPIC: topic_name(spec, topic),
-        c.CLUSTER: cluster_name(spec, topic % F.lit(spec.clusters)),
-        c.TOPICSTR: topic_string(spec, topic),
+    columns = default_view_columns(spec) | {
+        c.QMGR: generated_qmgr_name(spec, host_number(spec, topic, instance)),
+        c.TOPIC: generated_topic_name(spec, topic),
+        c.CLUSTER: generated_cluster_name(spec, topic % F.lit(spec.clusters)),
+        c.TOPICSTR: generated_topic_string(spec, topic),
         c.CLROUTE: F.when(_is_direct(spec, topic), v.ClusterRoute.DIRECT.value).otherwise(hosted),
         c.PUB_ENABLED: F.lit(True),
         c.SUB_ENABLED: F.lit(True),
@@ -220,11 +226,11 @@ def topics(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         OBJECT_NO: spec.topics,
         INSTANCE_NO: spec.instances,
     }
-    frame = grid(spark, sizes).where(~_is_direct(spec, topic) | (instance == F.lit(0)))
-    return shaped(frame, schemas.TOPICS, columns)
+    frame = number_grid(spark, sizes).where(~_is_direct(spec, topic) | (instance == F.lit(0)))
+    return select_table_columns(frame, schemas.TOPICS, columns)
 
 
-def subscriptions(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+def generate_subscriptions(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate subscriptions to the DIRECT topics, with proxies on the cluster's other members.
 
     Grain: one row per snapshot, topic, subscriber and queue manager that holds it.
@@ -232,19 +238,24 @@ def subscriptions(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     topic, holder = F.col(OBJECT_NO), F.col(QMGR_NO)
     subscriber = host_number(spec, topic, F.col(INSTANCE_NO))
     is_local = subscriber == holder
-    proxy = F.concat_ws(".", F.lit("PROXY"), topic_name(spec, topic), qmgr_name(spec, subscriber))
+    proxy = F.concat_ws(
+        ".",
+        F.lit("PROXY"),
+        generated_topic_name(spec, topic),
+        generated_qmgr_name(spec, subscriber),
+    )
     columns = {
-        c.SNAPSHOT_ID: snapshot_name(spec),
-        c.QMGR: qmgr_name(spec, holder),
-        c.SUB_NAME: F.when(is_local, F.concat(F.lit("SUB."), topic_name(spec, topic))).otherwise(
-            proxy
-        ),
-        c.TOPICSTR: F.concat(topic_string(spec, topic), F.lit("/#")),
+        c.SNAPSHOT_ID: generated_snapshot_id(spec),
+        c.QMGR: generated_qmgr_name(spec, holder),
+        c.SUB_NAME: F.when(
+            is_local, F.concat(F.lit("SUB."), generated_topic_name(spec, topic))
+        ).otherwise(proxy),
+        c.TOPICSTR: F.concat(generated_topic_string(spec, topic), F.lit("/#")),
         c.SUBTYPE: F.when(is_local, v.SubType.USER.value).otherwise(v.SubType.PROXY.value),
-        c.DEST: F.when(is_local, F.concat(F.lit("IN."), topic_name(spec, topic))).otherwise(
-            "SYSTEM.INTER.QMGR.PUBS"
-        ),
-        c.DEST_QMGR: qmgr_name(spec, subscriber),
+        c.DEST: F.when(
+            is_local, F.concat(F.lit("IN."), generated_topic_name(spec, topic))
+        ).otherwise("SYSTEM.INTER.QMGR.PUBS"),
+        c.DEST_QMGR: generated_qmgr_name(spec, subscriber),
     }
     sizes = {
         SNAPSHOT_NO: spec.snapshots,
@@ -252,21 +263,21 @@ def subscriptions(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         INSTANCE_NO: min(spec.instances, _SUBSCRIBERS),
         QMGR_NO: spec.qmgrs,
     }
-    frame = grid(spark, sizes).where(
+    frame = number_grid(spark, sizes).where(
         _is_direct(spec, topic) & _is_in_topic_cluster(spec, topic, holder)
     )
-    return shaped(frame, schemas.SUBSCRIPTIONS, columns)
+    return select_table_columns(frame, schemas.SUBSCRIPTIONS, columns)
 
 
 def _is_direct(spec: GenerateSpec, topic: Column) -> Column:
     """True where a topic has CLROUTE(DIRECT), which every second topic of a cluster has."""
-    return whole(topic, spec.clusters) % F.lit(2) == F.lit(1)
+    return floor_div(topic, spec.clusters) % F.lit(2) == F.lit(1)
 
 
 def _is_in_topic_cluster(spec: GenerateSpec, topic: Column, qmgr: Column) -> Column:
     cluster = topic % F.lit(spec.clusters)
-    at_home = cluster_of(spec, qmgr, 0) == cluster
-    second = (cluster_of(spec, qmgr, 1) == cluster) & in_slot(spec, qmgr, F.lit(1))
+    at_home = cluster_in_slot(spec, qmgr, 0) == cluster
+    second = (cluster_in_slot(spec, qmgr, 1) == cluster) & uses_slot(spec, qmgr, F.lit(1))
     return at_home | second
 
 
@@ -278,41 +289,41 @@ _RUNNING: Final = 0.5
 _MANY_CHANNELS: Final = 8
 
 
-def topology(spark: SparkSession, spec: GenerateSpec) -> dict[str, DataFrame]:
+def generate_topology(spark: SparkSession, spec: GenerateSpec) -> dict[str, DataFrame]:
     """Generate all topology tables of a spec, by table name. The observer is always '*'."""
     return {
-        schemas.SNAPSHOTS.name: snapshots(spark, spec),
-        schemas.QUEUE_MANAGERS.name: queue_managers(spark, spec),
-        schemas.CLUSTER_CHANNELS.name: cluster_channels(spark, spec),
-        schemas.CHANNEL_STATUS.name: channel_status(spark, spec),
-        schemas.QUEUES.name: queues(spark, spec),
-        schemas.TOPICS.name: topics(spark, spec),
-        schemas.SUBSCRIPTIONS.name: subscriptions(spark, spec),
+        schemas.SNAPSHOTS.name: generate_snapshots(spark, spec),
+        schemas.QUEUE_MANAGERS.name: generate_queue_managers(spark, spec),
+        schemas.CLUSTER_CHANNELS.name: generate_cluster_channels(spark, spec),
+        schemas.CHANNEL_STATUS.name: generate_channel_status(spark, spec),
+        schemas.QUEUES.name: generate_queues(spark, spec),
+        schemas.TOPICS.name: generate_topics(spark, spec),
+        schemas.SUBSCRIPTIONS.name: generate_subscriptions(spark, spec),
     }
 
 
-def snapshots(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+def generate_snapshots(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate one valid snapshot every `snapshot_interval` from `start`."""
     start = F.lit(spec.start_micros)
     offset = F.col(SNAPSHOT_NO) * F.lit(spec.interval_micros)
     columns = {
-        c.SNAPSHOT_ID: snapshot_name(spec),
+        c.SNAPSHOT_ID: generated_snapshot_id(spec),
         c.VALID_FROM: F.timestamp_micros(start + offset),
         c.STATUS: F.lit(v.SnapshotStatus.VALID.value),
         c.SOURCE: F.lit(GENERATED),
         c.LOADED_AT: F.timestamp_micros(start + offset),
     }
-    frame = grid(spark, {SNAPSHOT_NO: spec.snapshots})
-    return shaped(frame, schemas.SNAPSHOTS, columns)
+    frame = number_grid(spark, {SNAPSHOT_NO: spec.snapshots})
+    return select_table_columns(frame, schemas.SNAPSHOTS, columns)
 
 
-def queue_managers(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+def generate_queue_managers(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate a row per snapshot and queue manager. A non-default CLWLMRUC is 1..8."""
     qmgr = F.col(QMGR_NO)
-    owner = qmgr_name(spec, qmgr)
+    owner = generated_qmgr_name(spec, qmgr)
     mruc = (draw_below(random_number(spec, "mruc", qmgr), _MANY_CHANNELS) + 1).cast("int")
-    is_non_default = hits(random_number(spec, "mruc?", qmgr), spec.non_default)
-    columns = observed(spec) | {
+    is_non_default = in_random_share(random_number(spec, "mruc?", qmgr), spec.non_default)
+    columns = default_view_columns(spec) | {
         c.QMGR: owner,
         c.QMID: F.concat(owner, F.lit(spec.start.strftime("_%Y-%m-%d_%H.%M.%S"))),
         c.CLWLUSEQ: F.lit(str(spec.clwluseq)),
@@ -321,35 +332,35 @@ def queue_managers(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         c.DEFXMITQ: F.lit(""),
         c.QSGNAME: F.lit(""),
     }
-    frame = grid(spark, {SNAPSHOT_NO: spec.snapshots, QMGR_NO: spec.qmgrs})
-    return shaped(frame, schemas.QUEUE_MANAGERS, columns)
+    frame = number_grid(spark, {SNAPSHOT_NO: spec.snapshots, QMGR_NO: spec.qmgrs})
+    return select_table_columns(frame, schemas.QUEUE_MANAGERS, columns)
 
 
-def cluster_channels(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+def generate_cluster_channels(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate the CLUSRCVRs, with two full repositories a cluster and changing weights.
 
     Grain: one row per snapshot, queue manager, cluster it is in, and channel.
     """
     qmgr, slot = F.col(QMGR_NO), F.col(SLOT)
-    cluster = cluster_of(spec, qmgr, slot)
+    cluster = cluster_in_slot(spec, qmgr, slot)
     key = (qmgr, slot, F.col(CHANNEL_NO))
     repository = (slot == F.lit(0)) & (qmgr < F.lit(_REPOSITORIES * spec.clusters))
-    columns = observed(spec) | {
-        c.QMGR: qmgr_name(spec, qmgr),
-        c.CHANNEL: channel_name(spec, cluster, qmgr, F.col(CHANNEL_NO)),
-        c.CLUSTER: cluster_name(spec, cluster),
+    columns = default_view_columns(spec) | {
+        c.QMGR: generated_qmgr_name(spec, qmgr),
+        c.CHANNEL: generated_channel_name(spec, cluster, qmgr, F.col(CHANNEL_NO)),
+        c.CLUSTER: generated_cluster_name(spec, cluster),
         c.CLWLRANK: _draw_rank(spec, c.CLWLRANK, *key),
         c.CLWLPRTY: _draw_rank(spec, c.CLWLPRTY, *key),
         c.CLWLWGHT: _draw_weight(spec),
         c.NETPRTY: _draw_rank(spec, c.NETPRTY, *key),
-        c.SUSPENDED: hits(random_number(spec, c.SUSPENDED, qmgr, slot), spec.suspended),
-        c.CONNAME: F.concat(F.lower(qmgr_name(spec, qmgr)), F.lit(".example.com(1414)")),
+        c.SUSPENDED: in_random_share(random_number(spec, c.SUSPENDED, qmgr, slot), spec.suspended),
+        c.CONNAME: F.concat(F.lower(generated_qmgr_name(spec, qmgr)), F.lit(".example.com(1414)")),
         c.QMTYPE: F.when(repository, v.QmType.REPOS.value).otherwise(v.QmType.NORMAL.value),
     }
-    return shaped(_receiver_grid(spark, spec), schemas.CLUSTER_CHANNELS, columns)
+    return select_table_columns(_receiver_grid(spark, spec), schemas.CLUSTER_CHANNELS, columns)
 
 
-def channel_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+def generate_channel_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate the status of both ends of each cluster channel, unless it is INACTIVE.
 
     Grain: one row per snapshot and channel instance.
@@ -357,21 +368,23 @@ def channel_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     return _sender_status(spark, spec).unionByName(_receiver_status(spark, spec))
 
 
-def queues(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+def generate_queues(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate the instances of the cluster queues, and the local aliases for them.
 
     Grain: one row per snapshot, queue and instance; and per snapshot, alias and member.
     """
     queue, instance = F.col(OBJECT_NO), F.col(INSTANCE_NO)
     key = (queue, instance)
-    useq = hits(random_number(spec, "useq?", *key), spec.non_default)
+    useq = in_random_share(random_number(spec, "useq?", *key), spec.non_default)
     word = F.when(draw_below(random_number(spec, "useq", *key), 2) == 0, v.UseQueue.ANY.value)
-    columns = observed(spec) | {
-        c.QMGR: qmgr_name(spec, host_number(spec, queue, instance)),
-        c.QUEUE: queue_name(spec, queue),
-        c.CLUSTER: cluster_name(spec, queue % F.lit(spec.clusters)),
+    columns = default_view_columns(spec) | {
+        c.QMGR: generated_qmgr_name(spec, host_number(spec, queue, instance)),
+        c.QUEUE: generated_queue_name(spec, queue),
+        c.CLUSTER: generated_cluster_name(spec, queue % F.lit(spec.clusters)),
         c.QTYPE: F.lit(v.QueueType.QLOCAL.value),
-        c.PUT_ENABLED: ~hits(random_number(spec, c.PUT_ENABLED, *key), spec.put_disabled),
+        c.PUT_ENABLED: ~in_random_share(
+            random_number(spec, c.PUT_ENABLED, *key), spec.put_disabled
+        ),
         c.CLWLRANK: _draw_rank(spec, "queue rank", *key),
         c.CLWLPRTY: _draw_rank(spec, "queue prty", *key),
         c.CLWLUSEQ: F.when(useq, F.coalesce(word, F.lit(v.UseQueue.LOCAL.value))).otherwise(
@@ -385,29 +398,29 @@ def queues(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         OBJECT_NO: spec.queues,
         INSTANCE_NO: spec.instances,
     }
-    shared = shaped(grid(spark, sizes), schemas.QUEUES, columns)
+    shared = select_table_columns(number_grid(spark, sizes), schemas.QUEUES, columns)
     return shared.unionByName(_generate_aliases(spark, spec)) if spec.aliases else shared
 
 
 def _generate_aliases(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate local QALIASes: one row per snapshot, aliased queue and queue manager."""
     queue, qmgr = F.col(OBJECT_NO), F.col(QMGR_NO)
-    columns = observed(spec) | {
-        c.QMGR: qmgr_name(spec, qmgr),
-        c.QUEUE: alias_name(spec, queue),
+    columns = default_view_columns(spec) | {
+        c.QMGR: generated_qmgr_name(spec, qmgr),
+        c.QUEUE: generated_alias_name(spec, queue),
         c.CLUSTER: F.lit(""),
         c.QTYPE: F.lit(v.QueueType.QALIAS.value),
         c.PUT_ENABLED: F.lit(True),
         c.DEFBIND: F.lit(str(spec.defbind)),
-        c.TARGET: queue_name(spec, queue),
+        c.TARGET: generated_queue_name(spec, queue),
     }
     sizes = {
         SNAPSHOT_NO: spec.snapshots,
         OBJECT_NO: spec.queues,
         QMGR_NO: spec.qmgrs,
     }
-    frame = grid(spark, sizes).where(has_alias(spec, queue))
-    return shaped(frame, schemas.QUEUES, columns)
+    frame = number_grid(spark, sizes).where(has_alias(spec, queue))
+    return select_table_columns(frame, schemas.QUEUES, columns)
 
 
 def _receiver_grid(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
@@ -418,21 +431,21 @@ def _receiver_grid(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         SLOT: SLOTS,
         CHANNEL_NO: spec.channels,
     }
-    return grid(spark, sizes).where(in_slot(spec, F.col(QMGR_NO), F.col(SLOT)))
+    return number_grid(spark, sizes).where(uses_slot(spec, F.col(QMGR_NO), F.col(SLOT)))
 
 
 def _sender_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate the status rows of the CLUSSDRs from each queue manager to the other members."""
     sender, slot = F.col(QMGR_NO), F.col(SLOT)
-    cluster = cluster_of(spec, sender, slot)
-    other = member(spec, cluster, F.col(MEMBER_NO), F.col(MEMBER_SLOT))
+    cluster = cluster_in_slot(spec, sender, slot)
+    other = nth_member(spec, cluster, F.col(MEMBER_NO), F.col(MEMBER_SLOT))
     key = (sender, slot, other, F.col(CHANNEL_NO))
     columns = {
-        c.SNAPSHOT_ID: snapshot_name(spec),
-        c.QMGR: qmgr_name(spec, sender),
-        c.CHANNEL: channel_name(spec, cluster, other, F.col(CHANNEL_NO)),
+        c.SNAPSHOT_ID: generated_snapshot_id(spec),
+        c.QMGR: generated_qmgr_name(spec, sender),
+        c.CHANNEL: generated_channel_name(spec, cluster, other, F.col(CHANNEL_NO)),
         c.CHLTYPE: F.lit(v.ChannelType.CLUSSDR.value),
-        c.REMOTE_QMGR: qmgr_name(spec, other),
+        c.REMOTE_QMGR: generated_qmgr_name(spec, other),
         c.STATUS: _draw_status(spec, *key),
         c.XMITQ: F.lit(v.SCTQ),
     }
@@ -445,31 +458,31 @@ def _sender_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
         CHANNEL_NO: spec.channels,
     }
     pairs = (
-        grid(spark, sizes)
-        .where(in_slot(spec, sender, slot) & (other < F.lit(spec.qmgrs)))
-        .where(in_slot(spec, other, F.col(MEMBER_SLOT)) & (other != sender))
+        number_grid(spark, sizes)
+        .where(uses_slot(spec, sender, slot) & (other < F.lit(spec.qmgrs)))
+        .where(uses_slot(spec, other, F.col(MEMBER_SLOT)) & (other != sender))
         .where(_draw_status(spec, *key) != F.lit(v.DEFAULT_STATUS))
     )
-    return shaped(pairs, schemas.CHANNEL_STATUS, columns)
+    return select_table_columns(pairs, schemas.CHANNEL_STATUS, columns)
 
 
 def _receiver_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate a status row per snapshot and CLUSRCVR, with the next member as its partner."""
     qmgr, slot = F.col(QMGR_NO), F.col(SLOT)
-    cluster = cluster_of(spec, qmgr, slot)
+    cluster = cluster_in_slot(spec, qmgr, slot)
     key = (qmgr, slot, F.col(CHANNEL_NO))
     partner = (qmgr + F.lit(spec.clusters)) % F.lit(spec.qmgrs)
     columns = {
-        c.SNAPSHOT_ID: snapshot_name(spec),
-        c.QMGR: qmgr_name(spec, qmgr),
-        c.CHANNEL: channel_name(spec, cluster, qmgr, F.col(CHANNEL_NO)),
+        c.SNAPSHOT_ID: generated_snapshot_id(spec),
+        c.QMGR: generated_qmgr_name(spec, qmgr),
+        c.CHANNEL: generated_channel_name(spec, cluster, qmgr, F.col(CHANNEL_NO)),
         c.CHLTYPE: F.lit(v.ChannelType.CLUSRCVR.value),
-        c.REMOTE_QMGR: qmgr_name(spec, partner),
+        c.REMOTE_QMGR: generated_qmgr_name(spec, partner),
         c.STATUS: _draw_status(spec, *key),
         c.XMITQ: F.lit(""),
     }
     frame = _receiver_grid(spark, spec).where(_draw_status(spec, *key) != F.lit(v.DEFAULT_STATUS))
-    return shaped(frame, schemas.CHANNEL_STATUS, columns)
+    return select_table_columns(frame, schemas.CHANNEL_STATUS, columns)
 
 
 def _draw_status(spec: GenerateSpec, *key: Column) -> Column:
@@ -478,12 +491,14 @@ def _draw_status(spec: GenerateSpec, *key: Column) -> Column:
     In later snapshots, the `changed` share is drawn again.
     """
     snapshot = F.col(SNAPSHOT_NO)
-    is_redrawn = hits(random_number(spec, "status?", snapshot, *key), spec.changed)
+    is_redrawn = in_random_share(random_number(spec, "status?", snapshot, *key), spec.changed)
     key = (F.when(is_redrawn, snapshot).otherwise(F.lit(0)), *key)
     statuses = F.array(*(F.lit(word) for word in _BAD_STATUSES))
     which = draw_below(random_number(spec, "bad", *key), len(_BAD_STATUSES)).cast("int")
-    running = F.when(hits(random_number(spec, "running", *key), _RUNNING), F.lit("RUNNING"))
-    bad = hits(random_number(spec, "bad?", *key), spec.bad_status)
+    running = F.when(
+        in_random_share(random_number(spec, "running", *key), _RUNNING), F.lit("RUNNING")
+    )
+    bad = in_random_share(random_number(spec, "bad?", *key), spec.bad_status)
     return F.when(bad, F.get(statuses, which)).otherwise(
         F.coalesce(running, F.lit(v.DEFAULT_STATUS))
     )
@@ -493,7 +508,7 @@ def _draw_rank(spec: GenerateSpec, purpose: str, *key: Column) -> Column:
     """Draw a rank or priority: 0, or 1..9 for the non-default share."""
     value = (draw_below(random_number(spec, purpose, *key), v.MAX_RANK) + 1).cast("int")
     return F.when(
-        hits(random_number(spec, f"{purpose}?", *key), spec.non_default), value
+        in_random_share(random_number(spec, f"{purpose}?", *key), spec.non_default), value
     ).otherwise(0)
 
 
@@ -503,14 +518,14 @@ def _draw_weight(spec: GenerateSpec) -> Column:
     key = (qmgr, slot, F.col(CHANNEL_NO))
     others = v.MAX_WEIGHT - 1
     drawn = draw_below(random_number(spec, "weight", *key), others)
-    special = hits(random_number(spec, "weight?", *key), spec.non_default)
+    special = in_random_share(random_number(spec, "weight?", *key), spec.non_default)
     base = F.when(special, _shift_weight(F.lit(v.DEFAULT_WEIGHT), drawn)).otherwise(
         v.DEFAULT_WEIGHT
     )
     again = draw_below(random_number(spec, "change", snapshot, *key), others)
-    home = cluster_of(spec, qmgr, 0)
-    turn = whole(qmgr, spec.clusters) == snapshot % home_members(spec, home)
-    changed = hits(random_number(spec, "change?", snapshot, *key), spec.changed) | turn
+    home = cluster_in_slot(spec, qmgr, 0)
+    turn = floor_div(qmgr, spec.clusters) == snapshot % count_home_members(spec, home)
+    changed = in_random_share(random_number(spec, "change?", snapshot, *key), spec.changed) | turn
     later = (snapshot > F.lit(0)) & changed & F.lit(spec.changed > 0)
     return F.when(later, _shift_weight(base, again)).otherwise(base).cast("int")
 
@@ -532,45 +547,47 @@ _OBJECT: Final = "thing"
 _OPEN_DRAW: Final = "open_draw"
 
 
-def messages(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
+def generate_messages(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
     """Generate the messages of a spec in put order; put_seq counts from 1 on each sender.
 
     Grain: one row per message; partitions, and so files, follow one another in time.
     """
-    numbered = rows(spark, spec.messages)
+    numbered = numbered_rows(spark, spec.messages)
     opened = _assign_opens(_assign_senders(numbered, spec), spec)
-    return shaped(_assign_objects(opened, spec), schemas.MESSAGES, _message_columns(spec))
+    return select_table_columns(
+        _assign_objects(opened, spec), schemas.MESSAGES, _message_columns(spec)
+    )
 
 
 def _assign_senders(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
     """Add each message's sender and put_seq: round robin, with the hot sender spread evenly."""
     message = F.col(ID)
     hot_steps = round(spec.hot_sender * _HOT_STEPS)
-    if hot_steps == 0 or spec.sending == 1:
-        return _assign_round_robin(numbered, spec.sending)
+    if hot_steps == 0 or spec.sender_count == 1:
+        return _assign_round_robin(numbered, spec.sender_count)
     if hot_steps == _HOT_STEPS:
         return _assign_round_robin(numbered, 1)
-    hot_before = whole(message * F.lit(hot_steps), _HOT_STEPS)
-    hot_after = whole((message + F.lit(1)) * F.lit(hot_steps), _HOT_STEPS)
+    hot_before = floor_div(message * F.lit(hot_steps), _HOT_STEPS)
+    hot_after = floor_div((message + F.lit(1)) * F.lit(hot_steps), _HOT_STEPS)
     is_hot = hot_after > hot_before
-    others = spec.sending - 1
+    others = spec.sender_count - 1
     rest = message - hot_before
     sender = F.when(is_hot, F.lit(0)).otherwise(F.lit(1) + rest % F.lit(others))
-    sequence = F.when(is_hot, hot_before).otherwise(whole(rest, others)) + F.lit(1)
+    sequence = F.when(is_hot, hot_before).otherwise(floor_div(rest, others)) + F.lit(1)
     return numbered.withColumns({_SENDER: sender, c.PUT_SEQ: sequence})
 
 
 def _assign_round_robin(numbered: DataFrame, senders: int) -> DataFrame:
     """Add each message's sender and put_seq, with all senders taking equal turns."""
     message = F.col(ID)
-    sequence = whole(message, senders) + F.lit(1)
+    sequence = floor_div(message, senders) + F.lit(1)
     return numbered.withColumns({_SENDER: message % F.lit(senders), c.PUT_SEQ: sequence})
 
 
 def _assign_opens(sent: DataFrame, spec: GenerateSpec) -> DataFrame:
     """Add each message's open_id. A sender alternates between eight opens at a time."""
     before = F.col(c.PUT_SEQ) - F.lit(1)
-    block = whole(before, min(_LANES * spec.messages_per_open, spec.messages))
+    block = floor_div(before, min(_LANES * spec.messages_per_open, spec.messages))
     opens = block * F.lit(_LANES) + before % F.lit(_LANES) + F.lit(1)
     draw = random_number(spec, "open", F.col(_SENDER), F.col(c.OPEN_ID))
     return sent.withColumn(c.OPEN_ID, opens).withColumn(_OPEN_DRAW, draw)
@@ -579,12 +596,12 @@ def _assign_opens(sent: DataFrame, spec: GenerateSpec) -> DataFrame:
 def _assign_objects(opened: DataFrame, spec: GenerateSpec) -> DataFrame:
     """Add whether each message is a publication, and its queue or topic in a sender's cluster."""
     sender = F.col(_SENDER)
-    elsewhere = in_slot(spec, sender, F.lit(1)) & (_draw_per_open(spec, "slot", 2) == F.lit(1))
+    elsewhere = uses_slot(spec, sender, F.lit(1)) & (_draw_per_open(spec, "slot", 2) == F.lit(1))
     slot = F.when(elsewhere, F.lit(1)).otherwise(F.lit(0))
-    cluster = cluster_of(spec, sender, slot)
+    cluster = cluster_in_slot(spec, sender, slot)
     is_topic = _in_share_of_opens(spec, "publish", spec.publications)
     count = F.when(is_topic, F.lit(spec.topics)).otherwise(F.lit(spec.queues))
-    in_cluster = whole(count - cluster + F.lit(spec.clusters - 1), spec.clusters)
+    in_cluster = floor_div(count - cluster + F.lit(spec.clusters - 1), spec.clusters)
     object_no = cluster + F.lit(spec.clusters) * _draw_per_open(spec, "thing", in_cluster)
     return opened.withColumns({_IS_TOPIC: is_topic, _OBJECT: object_no})
 
@@ -595,7 +612,7 @@ def _message_columns(spec: GenerateSpec) -> dict[str, Column]:
     micros = F.floor(F.col(ID) * F.lit(spec.put_interval_micros)).cast("long")
     object_type = F.when(F.col(_IS_TOPIC), v.ObjectType.TOPIC.value)
     return {
-        c.QMGR: qmgr_name(spec, F.col(_SENDER)),
+        c.QMGR: generated_qmgr_name(spec, F.col(_SENDER)),
         c.PUT_SEQ: F.col(c.PUT_SEQ),
         c.MESSAGE_ID: _build_identifier(spec, "AMQ ", F.col(ID)),
         c.PUT_TIME: F.timestamp_micros(F.lit(spec.start_micros) + micros),
@@ -607,23 +624,23 @@ def _message_columns(spec: GenerateSpec) -> dict[str, Column]:
         c.GROUP_ID: F.when(_is_group(spec), _build_identifier(spec, "GRP ", F.col(c.OPEN_ID))),
         c.LOGICAL_ORDER: _is_group(spec),
         c.VIA: F.lit(v.Via.LOCAL.value),
-        c.PERSISTENT: hits(body, _PERSISTENT),
+        c.PERSISTENT: in_random_share(body, _PERSISTENT),
         c.MSG_LENGTH: draw_below(F.shiftright(body, 20), _LONGEST) + F.lit(1),
     }
 
 
 def _object_name(spec: GenerateSpec) -> Column:
     """Return the name that a put opens: a queue, an alias, an unknown queue or a topic string."""
-    queue = queue_name(spec, F.col(_OBJECT))
+    queue = generated_queue_name(spec, F.col(_OBJECT))
     by_alias = has_alias(spec, F.col(_OBJECT)) & (_draw_per_open(spec, "alias", 2) == F.lit(1))
     if spec.aliases:
-        queue = F.when(by_alias, alias_name(spec, F.col(_OBJECT))).otherwise(queue)
+        queue = F.when(by_alias, generated_alias_name(spec, F.col(_OBJECT))).otherwise(queue)
     if spec.unknown:
         missing = _in_share_of_opens(spec, "unknown", spec.unknown)
         queue = F.when(missing, F.lit("NO.SUCH.QUEUE")).otherwise(queue)
     if not spec.publications:
         return queue
-    level = F.concat(topic_string(spec, F.col(_OBJECT)), F.lit("/price"))
+    level = F.concat(generated_topic_string(spec, F.col(_OBJECT)), F.lit("/price"))
     return F.when(F.col(_IS_TOPIC), level).otherwise(queue)
 
 
@@ -633,7 +650,7 @@ def _object_qmgr(spec: GenerateSpec) -> Column:
         return F.lit("")
     host = host_number(spec, F.col(_OBJECT), _draw_per_open(spec, "instance", spec.instances))
     is_addressed = _in_share_of_opens(spec, "named", spec.named_qmgr) & ~F.col(_IS_TOPIC)
-    return F.when(is_addressed, qmgr_name(spec, host)).otherwise("")
+    return F.when(is_addressed, generated_qmgr_name(spec, host)).otherwise("")
 
 
 def _draw_bind(spec: GenerateSpec) -> Column:
@@ -654,7 +671,7 @@ def _in_share_of_opens(spec: GenerateSpec, purpose: str, share: float) -> Column
     """True for a random share of the opens. A share of 0 or 1 gives a literal."""
     if share in (0, 1):
         return F.lit(share == 1)
-    return hits(random_number(spec, purpose, F.col(_OPEN_DRAW)), share)
+    return in_random_share(random_number(spec, purpose, F.col(_OPEN_DRAW)), share)
 
 
 def _draw_per_open(spec: GenerateSpec, purpose: str, limit: Column | int) -> Column:
@@ -664,7 +681,7 @@ def _draw_per_open(spec: GenerateSpec, purpose: str, limit: Column | int) -> Col
 
 def _build_identifier(spec: GenerateSpec, prefix: str, number: Column) -> Column:
     """Build a 24-byte ID like MQ's: a prefix, 12 characters of the sender's name and a counter."""
-    qmgr = F.rpad(qmgr_name(spec, F.col(_SENDER)), _QMGR_PART, " ")
+    qmgr = F.rpad(generated_qmgr_name(spec, F.col(_SENDER)), _QMGR_PART, " ")
     text = F.concat(F.lit(prefix), qmgr)
     counter = F.unhex(F.lpad(F.hex(number), 16, "0"))
     return F.concat(F.encode(text, "UTF-8"), counter)

@@ -131,7 +131,7 @@ class GenerateSpec:
         _check_traffic(self)
 
     @property
-    def sending(self) -> int:
+    def sender_count(self) -> int:
         """The number of queue managers that put messages."""
         return self.qmgrs if self.senders is None else self.senders
 
@@ -192,7 +192,7 @@ def _check_traffic(spec: GenerateSpec) -> None:
     """Reject traffic options that are out of range or do not fit the topology."""
     _reject(
         f"senders must be from 1 to {spec.qmgrs} (the value of qmgrs), not {spec.senders}",
-        when=not 1 <= spec.sending <= spec.qmgrs,
+        when=not 1 <= spec.sender_count <= spec.qmgrs,
     )
     _reject(
         f"on_open and on_group add up to {spec.on_open + spec.on_group}: their sum must be at most "

@@ -24,10 +24,16 @@ from clwl_spark.traffic.tabular.mapping import (
     PUT_DATE,
     TOPIC_STRING,
     is_topic_field,
-    normalized,
+    normalize_table_field,
 )
 from clwl_spark.traffic.tabular.timestamps import TimestampReader
-from clwl_spark.traffic.tabular.values import as_text, cleaned, converted, matches, unwrapped
+from clwl_spark.traffic.tabular.values import (
+    cells_as_text,
+    cells_matching,
+    clean_cells,
+    convert_distinct,
+    decode_cells,
+)
 
 _SCHEMA: Final = MESSAGES.arrow(MESSAGES.names)
 _NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
@@ -43,7 +49,7 @@ _MAX_QUOTED: Final = 80
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class ReadOptions:
     """The user's defaults for what a file does not specify.
 
     Attributes:
@@ -71,7 +77,7 @@ class Remark(NamedTuple):
 
 
 @dataclass(slots=True)
-class Cells:
+class ConvertedRows:
     """The rows of a table as messages.
 
     Attributes:
@@ -102,11 +108,13 @@ class Cells:
 
 
 def timestamp_reader(
-    fields: Mapping[str, str], options: Reading, all_cells: Callable[[str], Iterable[pa.Array]]
+    fields: Mapping[str, str], options: ReadOptions, all_cells: Callable[[str], Iterable[pa.Array]]
 ) -> TimestampReader:
     """Create a file's timestamp reader; `all_cells` returns every cell of one of its fields."""
     time, date = fields.get(c.PUT_TIME, ""), fields.get(PUT_DATE, "")
-    is_mqmd = normalized(date).endswith("putdate") and normalized(time).endswith("puttime")
+    is_mqmd = normalize_table_field(date).endswith("putdate") and normalize_table_field(
+        time
+    ).endswith("puttime")
     zone = ZoneInfo("UTC") if time.upper().endswith(("(UTC)", "(GMT)")) else options.zone
     return TimestampReader(
         zone,
@@ -117,12 +125,12 @@ def timestamp_reader(
     )
 
 
-def messages_of(
+def convert_to_messages(
     rows: pa.Table,
     fields: Mapping[str, str],
-    options: Reading,
+    options: ReadOptions,
     clock: TimestampReader | None = None,
-) -> Cells:
+) -> ConvertedRows:
     """Convert each row of a user's table to a message, and mark the invalid ones.
 
     Args:
@@ -132,8 +140,8 @@ def messages_of(
     Raises:
         DateOrderError: the order of day and month is ambiguous.
     """
-    given = {name: unwrapped(rows[x].combine_chunks()) for name, x in fields.items()}
-    cells = Cells(_SCHEMA.empty_table(), np.ones(rows.num_rows, dtype=np.bool_))
+    given = {name: decode_cells(rows[x].combine_chunks()) for name, x in fields.items()}
+    cells = ConvertedRows(_SCHEMA.empty_table(), np.ones(rows.num_rows, dtype=np.bool_))
     columns = {x.name: pa.nulls(rows.num_rows, x.type) for x in _SCHEMA}
     is_put1 = _keep_puts(given[OPERATION], cells) if OPERATION in given else False
     for name in MESSAGES.names:
@@ -146,7 +154,7 @@ def messages_of(
     if c.PUT_TIME in given:
         clock = clock or timestamp_reader(fields, options, lambda x: rows[x].chunks)
         columns[c.PUT_TIME] = _parse_put_times(given[c.PUT_TIME], given.get(PUT_DATE), clock, cells)
-    texts = {x: as_text(given.get(x, columns[c.QMGR])) for x in (*_NAMES, TOPIC_STRING)}
+    texts = {x: cells_as_text(given.get(x, columns[c.QMGR])) for x in (*_NAMES, TOPIC_STRING)}
     if is_topic_field(fields.get(c.OBJECT_NAME, "")):
         texts[c.OBJECT_NAME], texts[TOPIC_STRING] = texts[TOPIC_STRING], texts[c.OBJECT_NAME]
     columns |= _parse_destinations(texts, columns[c.OBJECT_TYPE], cells)
@@ -159,10 +167,10 @@ def messages_of(
     return cells
 
 
-def _keep_puts(operations: pa.Array, cells: Cells) -> pa.Array:
+def _keep_puts(operations: pa.Array, cells: ConvertedRows) -> pa.Array:
     """Mark the rows of other MQI calls as unusable, and return a mask of the MQPUT1 rows."""
-    texts = as_text(operations).fill_null("")
-    names = converted(texts, values.call_of, pa.string())[0]
+    texts = cells_as_text(operations).fill_null("")
+    names = convert_distinct(texts, values.parse_mqi_call, pa.string())[0]
     cells.reject(
         names.is_null(),
         lambda at: (
@@ -175,28 +183,32 @@ def _keep_puts(operations: pa.Array, cells: Cells) -> pa.Array:
     return pc.equal(names, values.PUT1).fill_null(False)
 
 
-def column_of(name: str, given: pa.Array) -> tuple[pa.Array, pa.Array]:
+def convert_column(name: str, given: pa.Array) -> tuple[pa.Array, pa.Array]:
     """Convert a column other than a name or the time. Return it, and which cells are invalid."""
     kind = _SCHEMA.field(name).type
     all_valid = pa.repeat(False, len(given))
     if pa.types.is_binary(kind):
         if values.is_bytes(given.type):
             return given.cast(kind), all_valid
-        return converted(as_text(given), values.identifier, kind)
+        return convert_distinct(cells_as_text(given), values.parse_hex_identifier, kind)
     if name in values.CONSTANTS:
-        return converted(as_text(given), partial(values.constant, name), kind)
+        return convert_distinct(cells_as_text(given), partial(values.parse_constant, name), kind)
     try:
-        return (given if pa.types.is_integer(given.type) else as_text(given)).cast(kind), all_valid
+        return (given if pa.types.is_integer(given.type) else cells_as_text(given)).cast(
+            kind
+        ), all_valid
     except pa.ArrowInvalid:
-        return converted(as_text(given), partial(values.whole_number, kind.bit_width), kind)
+        return convert_distinct(
+            cells_as_text(given), partial(values.parse_integer, kind.bit_width), kind
+        )
 
 
-def _convert_and_check(name: str, given: pa.Array, cells: Cells) -> pa.Array:
+def _convert_and_check(name: str, given: pa.Array, cells: ConvertedRows) -> pa.Array:
     """Convert a column. An invalid cell rejects its row if routing needs it, or else warns."""
-    column, is_invalid = column_of(name, given)
+    column, is_invalid = convert_column(name, given)
     if not is_invalid.true_count:
         return column
-    texts = as_text(given)
+    texts = cells_as_text(given)
 
     def why(at: int) -> str:
         """Return the message for the invalid cell at an index."""
@@ -231,7 +243,7 @@ def _explain_invalid_value(name: str, text: str) -> str:
 
 
 def _parse_put_times(
-    times: pa.Array, dates: pa.Array | None, clock: TimestampReader, cells: Cells
+    times: pa.Array, dates: pa.Array | None, clock: TimestampReader, cells: ConvertedRows
 ) -> pa.Array:
     """Return put_time in UTC, and reject the rows whose time is invalid or has no zone."""
     column = clock.read(times, dates)
@@ -243,10 +255,10 @@ def _parse_put_times(
         cells.remark(PUT_DATE, column.is_valid(), lambda _: serial)
     if not column.null_count:
         return column
-    texts = cleaned(as_text(times))
+    texts = clean_cells(cells_as_text(times))
     in_utc = column if clock.zone else replace(clock, zone=ZoneInfo("UTC")).read(times, dates)
     if dates is not None:
-        texts = pc.binary_join_element_wise(as_text(dates).fill_null(""), texts, " ")
+        texts = pc.binary_join_element_wise(cells_as_text(dates).fill_null(""), texts, " ")
     cells.reject(
         pc.and_(column.is_null(), in_utc.is_valid()),
         lambda at: f"put_time {_quote(texts, at)} has no time zone: use --time-zone",
@@ -262,7 +274,7 @@ def _parse_put_times(
 
 
 def _parse_destinations(
-    texts: Mapping[str, pa.Array], types: pa.Array, cells: Cells
+    texts: Mapping[str, pa.Array], types: pa.Array, cells: ConvertedRows
 ) -> dict[str, pa.Array]:
     """Return object_type, object_name and object_qmgr from names, topic strings and JMS URIs."""
     written, qmgrs = texts[c.OBJECT_NAME], _clean_object_qmgrs(texts[c.OBJECT_QMGR], cells)
@@ -296,7 +308,7 @@ def _parse_destinations(
     return {c.OBJECT_TYPE: types, c.OBJECT_NAME: names, c.OBJECT_QMGR: qmgrs}
 
 
-def _clean_object_qmgrs(texts: pa.Array, cells: Cells) -> pa.Array:
+def _clean_object_qmgrs(texts: pa.Array, cells: ConvertedRows) -> pa.Array:
     """Clean the object queue manager names. Placeholders such as NULL become null, and warn."""
     names = _clean_names(texts)
     placeholders = [x for x in names.unique().to_pylist() if x and x.lower() in values.NULL_WORDS]
@@ -317,7 +329,7 @@ def _clean_object_qmgrs(texts: pa.Array, cells: Cells) -> pa.Array:
 
 
 def _split_jms_uris(
-    types: pa.Array, names: pa.Array, qmgrs: pa.Array, cells: Cells
+    types: pa.Array, names: pa.Array, qmgrs: pa.Array, cells: ConvertedRows
 ) -> tuple[pa.Array, pa.Array, pa.Array]:
     """Split queue://QMGR/QUEUE and topic://STRING into type, name and queue manager."""
     parts = pc.extract_regex(names, jms.URI).flatten()
@@ -336,14 +348,14 @@ def _split_jms_uris(
 def _clean_names(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
     """Strip padding and quotes from names, once per distinct value."""
     distinct = texts.unique()
-    clean = cleaned(distinct, is_topic=is_topic)
+    clean = clean_cells(distinct, is_topic=is_topic)
     return texts if clean is distinct else clean.take(pc.index_in(texts, distinct))
 
 
-def _check_names(column: str, names: pa.Array, cells: Cells) -> None:
+def _check_names(column: str, names: pa.Array, cells: ConvertedRows) -> None:
     """Reject the rows whose name in this column is not a valid MQ name."""
     distinct = names.unique().drop_null()
-    invalid = distinct.filter(pc.invert(matches(distinct, _NAME)))
+    invalid = distinct.filter(pc.invert(cells_matching(distinct, _NAME)))
     if len(invalid):
         cells.reject(
             pc.is_in(names, invalid), lambda at: f"{column} {_quote(names, at)} {_NAME_RULE}"

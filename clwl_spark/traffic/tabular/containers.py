@@ -17,10 +17,10 @@ from typing import IO, Final, NamedTuple
 
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.text import limits
-from clwl_spark.text.archives import HEAD_BYTES, ArchiveError, container_of, members
-from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, header_of
+from clwl_spark.text.archives import HEAD_BYTES, ArchiveError, detect_container, read_members
+from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, find_header
 from clwl_spark.traffic.tabular.file_table import LoadReject
-from clwl_spark.traffic.tabular.mapping import NEEDED, needed_among
+from clwl_spark.traffic.tabular.mapping import NEEDED, count_needed_columns
 
 _OLE: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
 """The start of an .xls file, and of any encrypted workbook."""
@@ -35,7 +35,7 @@ class PlainFile(NamedTuple):
 
 
 @dataclass(slots=True)
-class Unpacking:
+class Unpacker:
     """Opens the containers of one load.
 
     Attributes:
@@ -58,7 +58,7 @@ class Unpacking:
         """
         with path.open("rb") as file:
             head = file.read(HEAD_BYTES)
-            if not container_of(head) and not head.startswith(_OLE):
+            if not detect_container(head) and not head.startswith(_OLE):
                 return [PlainFile(name, path)]
             file.seek(0)
             try:
@@ -74,7 +74,7 @@ class Unpacking:
 
     def _extract_members(self, file: IO[bytes], name: str) -> Iterator[PlainFile]:
         """Copy each member of an archive to a temporary file, and each sheet of a workbook."""
-        for member in members(file, name):
+        for member in read_members(file, name):
             if "/_delta_log/" in member.name.removeprefix(name):
                 raise ArchiveError(
                     "the archive contains a Delta table: unpack it and load the folder"
@@ -87,7 +87,7 @@ class Unpacking:
                 copy.write(head)
                 shutil.copyfileobj(member.stream, copy)
             # `members` opens every zip file except an Office document.
-            if head.startswith(_OLE) or container_of(head):
+            if head.startswith(_OLE) or detect_container(head):
                 yield from self._extract_sheets(member.name, Path(copy.name))
             else:
                 yield PlainFile(member.name, Path(copy.name))
@@ -104,7 +104,7 @@ class Unpacking:
         if reader.returncode < 0 or b"MemoryError" in reader.stderr:
             raise limits.LimitError(
                 f"{name}: reading the Excel workbook exceeds the limit of "
-                f"{limits.size_text(limits.WORKBOOK_MEMORY)} of memory or "
+                f"{limits.format_limit(limits.WORKBOOK_MEMORY)} of memory or "
                 f"{limits.WORKBOOK_SECONDS} seconds. Save the sheet with the puts as CSV and load "
                 "that"
             )
@@ -124,5 +124,5 @@ class Unpacking:
     def _has_puts(self, sheet: Path) -> bool:
         """Return whether a sheet's header has a time column and a queue or topic column."""
         with sheet.open("rb") as file:
-            names = header_of(file.read(HEADER_BYTES), self.given).cells
-        return needed_among(map(str.strip, names), self.given) == len(NEEDED)
+            names = find_header(file.read(HEADER_BYTES), self.given).cells
+        return count_needed_columns(map(str.strip, names), self.given) == len(NEEDED)

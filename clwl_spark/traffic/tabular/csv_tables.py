@@ -19,11 +19,11 @@ import pyarrow.csv
 from clwl_spark.mq.traffic.read import Bytes
 from clwl_spark.traffic.spool import TableSpool, end_of_line
 from clwl_spark.traffic.tabular.file_table import LINES, FileTable, UnreadableFileError
-from clwl_spark.traffic.tabular.mapping import NEEDED, needed_among
+from clwl_spark.traffic.tabular.mapping import NEEDED, count_needed_columns
 
 HEADER_BYTES: Final = 1 << 20
 """The header is within this many bytes of the start."""
-MOST_CELLS: Final = 16_384
+MAX_CELLS: Final = 16_384
 """Excel's number of columns. Cells beyond it are not split."""
 LINE: Final = re.compile(rb"([^\r\n]*)(?:\r\n?|\n|\Z)")
 NO_CELLS: Final = re.compile(r'[\s,;|]*+|"?sep=."?\s*|```\w*\s*', re.IGNORECASE)
@@ -56,19 +56,19 @@ class Header:
     @property
     def cells(self) -> list[str]:
         """The line's cells, including blank ones."""
-        return cells_of(self.text, self.separator)[0]
+        return split_csv_record(self.text, self.separator)[0]
 
 
-def cells_of(record: str, separator: str) -> tuple[list[str], bool]:
+def split_csv_record(record: str, separator: str) -> tuple[list[str], bool]:
     """Split a record. Return its cells, and whether one has an opening quote but no closing one.
 
     Such a quote stays in the cell as an ordinary character. The csv module cannot do that, and it
     limits the size of a cell.
     """
     if '"' not in record:
-        return record.split(separator, MOST_CELLS), False
+        return record.split(separator, MAX_CELLS), False
     cells, is_open = [], False
-    for match in islice(_cell_pattern(separator).finditer(record + separator), MOST_CELLS + 1):
+    for match in islice(_cell_pattern(separator).finditer(record + separator), MAX_CELLS + 1):
         quoted, plain = match.groups()
         cells.append(plain if quoted is None else quoted.replace('""', '"'))
         is_open |= quoted is None and plain.lstrip(" ")[:1] == '"' and plain.count('"') % 2 == 1
@@ -89,7 +89,7 @@ def lines_with_cells(text: bytes, start: int = 0) -> Iterator[Header]:
     return islice((x for x in every if not NO_CELLS.fullmatch(x.text)), _HEADER_LINES)
 
 
-def header_of(text: bytes, given: Mapping[str, str] | None = None) -> Header:
+def find_header(text: bytes, given: Mapping[str, str] | None = None) -> Header:
     """Find the header in the start of a CSV file: its first line with values, unless a title.
 
     It is a title if a later line names the fields that a put needs and has more values than each
@@ -100,7 +100,7 @@ def header_of(text: bytes, given: Mapping[str, str] | None = None) -> Header:
     widest = 0
     for line in lines:
         filled = [x.strip() for x in line.cells if x.strip()]
-        if len(filled) > widest and needed_among(filled, given or {}) == len(NEEDED):
+        if len(filled) > widest and count_needed_columns(filled, given or {}) == len(NEEDED):
             return line
         widest = max(widest, len(filled))
     return lines[0] if lines else Header("")
@@ -113,7 +113,7 @@ _TIME_LIKE: Final = re.compile(r"\d[:.]\d\d|\d{8}")
 _UNCLOSED: Final = "a quote is opened but not closed"
 
 
-def csv_table(
+def read_csv_table(
     text: Bytes, given: Mapping[str, str], header: Header | None = None, first_line: int = 1
 ) -> FileTable:
     """Read UTF-8 CSV as a table of text cells; raise `UnreadableFileError` if it is not one.
@@ -124,7 +124,7 @@ def csv_table(
     head = text[:HEADER_BYTES]
     table, start = FileTable(pa.table({})), 0
     if header is None:
-        header = header_of(head, given)
+        header = find_header(head, given)
         start, first_line = header.end, header.line + 1
         if not header.text:
             raise UnreadableFileError("the file is empty")
@@ -140,13 +140,13 @@ def csv_table(
 def _field_names(header: Header, sample: list[str]) -> list[str]:
     """Return a distinct name for each cell of a row, from the header and some sample rows."""
     names = [x.strip().replace("\0", "") for x in header.cells]
-    if not 1 < len(names) <= MOST_CELLS or header.end == HEADER_BYTES:
+    if not 1 < len(names) <= MAX_CELLS or header.end == HEADER_BYTES:
         raise UnreadableFileError(
             "the first line is not a header row: add a line with the field names"
         )
     # Some tools end each row with a separator but not the header, or the other way round. In
     # single rows it is not accepted, because there it suggests that the cells have shifted.
-    rows = [cells_of(x, header.separator)[0] for x in sample]
+    rows = [split_csv_record(x, header.separator)[0] for x in sample]
     if len(widths := {len(x) for x in rows}) == 1:
         width = widths.pop()
         extra = [*names[width:], *(cell for row in rows for cell in row[len(names) :])]
@@ -201,7 +201,7 @@ class _CsvReader:
             last = block.rstrip(b"\r\n")
             last = last[max(last.rfind(b"\n"), last.rfind(b"\r")) + 1 :]
             is_padded = f'{self._separator} "'.encode() in block
-            if is_padded or cells_of(last.decode(errors="replace"), self._separator)[1]:
+            if is_padded or split_csv_record(last.decode(errors="replace"), self._separator)[1]:
                 return None
         try:
             rows = pa.csv.read_csv(
@@ -227,10 +227,10 @@ class _CsvReader:
         lines: list[int] = []
         while at < stop and (match := LINE.match(self._text, at)):
             record = match[1].decode(errors="replace")
-            cells, is_open = cells_of(record, self._separator)
+            cells, is_open = split_csv_record(record, self._separator)
             if is_open and (longer := self._match_multiline_record(at)):
                 match, record = longer, longer[1].decode(errors="replace")
-                cells, is_open = cells_of(record, self._separator)
+                cells, is_open = split_csv_record(record, self._separator)
             # A quote that is open at the very end may belong to a value that is still written.
             if len(cells) == len(self._names) and not (is_open and match[0] == match[1]):
                 rows.append(cells)
@@ -253,7 +253,7 @@ class _CsvReader:
     def _is_row(self, line: bytes) -> bool:
         """Return whether a line has the header's number of cells and something like a time."""
         text = line.decode(errors="replace")
-        is_full = len(cells_of(text, self._separator)[0]) == len(self._names)
+        is_full = len(split_csv_record(text, self._separator)[0]) == len(self._names)
         return is_full and bool(_TIME_LIKE.search(text))
 
 

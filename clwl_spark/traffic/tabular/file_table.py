@@ -8,8 +8,8 @@ import numpy as np
 import pyarrow as pa
 
 from clwl_spark.errors import InputError
-from clwl_spark.mq.read.records import SHOWN_TEXT
-from clwl_spark.mq.traffic.read import Refusal
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT
+from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.text import limits
 from clwl_spark.traffic.spool import Longs
 
@@ -43,7 +43,7 @@ class LoadReject:
     reason: str
 
 
-def writable(text: str) -> str:
+def replace_surrogates(text: str) -> str:
     """Replace the lone surrogates that JSON allows and UTF-8 does not."""
     return text.encode(errors="replace").decode()
 
@@ -62,7 +62,7 @@ class FileTable:
 
     rows: pa.Table
     first_line: int = 1
-    refused: list[Refusal] = field(default_factory=list)
+    refused: list[RejectedRecord] = field(default_factory=list)
     warnings: list[tuple[int, str]] = field(default_factory=list)
     cut_line: int = 0
     earlier: Callable[[], pa.Table] | None = None
@@ -92,4 +92,4 @@ class FileTable:
                 f"not loaded. Correct the file. The first error is: {first.reason}",
                 first.line,
             )
-        self.refused.append(Refusal(line, text[:SHOWN_TEXT], reason))
+        self.refused.append(RejectedRecord(line, text[:MAX_REJECT_TEXT], reason))

@@ -11,14 +11,14 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from clwl_spark.mq.read.records import SHOWN_TEXT
-from clwl_spark.mq.traffic.read import Bytes, Refusal
-from clwl_spark.tables.cells import with_readable_texts
-from clwl_spark.text.encoding import marked, to_utf8
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT
+from clwl_spark.mq.traffic.read import Bytes, RejectedRecord
+from clwl_spark.tables.cells import with_valid_utf8
+from clwl_spark.text.encoding import encoding_from_bom, to_utf8
 from clwl_spark.traffic.spool import end_of_line, mapped_bytes
-from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, csv_table, header_of
+from clwl_spark.traffic.tabular.csv_tables import HEADER_BYTES, find_header, read_csv_table
 from clwl_spark.traffic.tabular.file_table import FileTable, UnreadableFileError
-from clwl_spark.traffic.tabular.json_tables import BETWEEN, json_table
+from clwl_spark.traffic.tabular.json_tables import BETWEEN, read_json_table
 
 PARQUET: Final = b"PAR1"
 ARROW: Final = b"ARROW1"
@@ -29,15 +29,15 @@ _JSON: Final = re.compile(rf"{BETWEEN}(\{{|\[(?![A-Za-z][\w ]*\]))".encode())
 _LINE_END: Final = re.compile(rb"\r\n?|\n|\Z")
 
 
-def read_table(data: Bytes, given: Mapping[str, str]) -> FileTable:
+def read_file_table(data: Bytes, given: Mapping[str, str]) -> FileTable:
     """Read a whole file as a table; raise `UnreadableFileError` if it is not one.
 
     `given` is the user's mapping, which helps to find the puts in it.
     """
     if not is_text(data):
         return FileTable(_read_parquet_or_arrow(data))
-    text = plain_text(data)
-    return json_table(text, given) if _JSON.match(text) else csv_table(text, given)
+    text = file_as_utf8(data)
+    return read_json_table(text, given) if _JSON.match(text) else read_csv_table(text, given)
 
 
 def _read_parquet_or_arrow(data: Bytes) -> pa.Table:
@@ -45,7 +45,7 @@ def _read_parquet_or_arrow(data: Bytes) -> pa.Table:
     try:
         source = pa.BufferReader(pa.py_buffer(data))
         if data[:4] == PARQUET:
-            rows = with_readable_texts(pq.read_table(source, coerce_int96_timestamp_unit="us"))
+            rows = with_valid_utf8(pq.read_table(source, coerce_int96_timestamp_unit="us"))
         else:
             rows = pa.ipc.open_file(source).read_all()
             rows.validate(full=True)  # Damaged data would otherwise crash the process.
@@ -72,7 +72,7 @@ def is_text(data: Bytes) -> bool:
     return data[:4] != PARQUET and data[:6] != ARROW
 
 
-def lines_of(data: Bytes, start: int, stop: int) -> int:
+def count_line_feeds(data: Bytes, start: int, stop: int) -> int:
     """Count the line feeds between two offsets, a block at a time."""
     steps = range(start, stop, _BLOCK)
     return sum(data[at : min(at + _BLOCK, stop)].count(b"\n") for at in steps)
@@ -80,7 +80,7 @@ def lines_of(data: Bytes, start: int, stop: int) -> int:
 
 def start_of_line(data: Bytes, from_end: int) -> int:
     """Return the offset of the last line, or of the one `from_end` lines before it."""
-    codec = marked(data[:4])
+    codec = encoding_from_bom(data[:4])
     if codec is None:
         at = len(data)
         for _ in range(from_end + 1):
@@ -91,7 +91,7 @@ def start_of_line(data: Bytes, from_end: int) -> int:
     return len(text[: len(text) - len("\n".join(rest))].encode(codec))
 
 
-def read_rest(data: Bytes, start: int, given: Mapping[str, str]) -> FileTable:
+def read_appended_rows(data: Bytes, start: int, given: Mapping[str, str]) -> FileTable:
     """Read the rows that were appended to a text file after its first `start` bytes were loaded.
 
     If the last line had no end when it was loaded, and it now continues, the rest is rejected.
@@ -99,11 +99,11 @@ def read_rest(data: Bytes, start: int, given: Mapping[str, str]) -> FileTable:
     Raises:
         UnreadableFileError: it is not a table.
     """
-    codec = marked(data[:4])
+    codec = encoding_from_bom(data[:4])
     mark = "\ufeff".encode(codec) if codec else b""
     rest = to_utf8(mark + data[start:])
     head = to_utf8(data[: min(start, HEADER_BYTES)])
-    line = 1 + (lines_of(data, 0, start) or data[:start].count(b"\r"))
+    line = 1 + (count_line_feeds(data, 0, start) or data[:start].count(b"\r"))
     ending = data[max(start - 4, 0) : start]
     is_at_end = ending.endswith("\n".encode(codec or "utf-8")) or (
         ending.endswith("\r".encode(codec or "utf-8")) and not rest.startswith(b"\n")
@@ -115,22 +115,24 @@ def read_rest(data: Bytes, start: int, given: Mapping[str, str]) -> FileTable:
                 "the start of this line was loaded earlier, while the line was still incomplete, "
                 "so the rest is rejected"
             )
-            refused.append(Refusal(line, cut[:SHOWN_TEXT].decode(errors="replace"), why))
+            refused.append(
+                RejectedRecord(line, cut[:MAX_REJECT_TEXT].decode(errors="replace"), why)
+            )
         rest, line = rest[end.end() :], line + 1
     if not rest.strip():
         return FileTable(pa.table({}), line, refused)
     if _JSON.match(head):
-        table = json_table(rest, given, line)
+        table = read_json_table(rest, given, line)
     else:
-        table = csv_table(rest, given, header_of(head, given), line)
+        table = read_csv_table(rest, given, find_header(head, given), line)
     table.refused[:0] = refused
-    table.earlier = cache(lambda: read_table(data[:start], given).rows)
+    table.earlier = cache(lambda: read_file_table(data[:start], given).rows)
     return table
 
 
-def plain_text(data: Bytes) -> Bytes:
+def file_as_utf8(data: Bytes) -> Bytes:
     """Convert a file to UTF-8. Only UTF-16 and UTF-32 need the whole file in memory for that."""
-    if isinstance(data, bytes) or marked(data[:4]) or data.find(b"\0") >= 0:
+    if isinstance(data, bytes) or encoding_from_bom(data[:4]) or data.find(b"\0") >= 0:
         return to_utf8(data[:])
     if all(to_utf8(block) is block for block in _blocks_of_lines(data)):
         return data

@@ -25,7 +25,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.json
 
-from clwl_spark.mq.read.records import SHOWN_TEXT
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.read import Bytes, is_truncated_document
 from clwl_spark.rows import Row
 from clwl_spark.text import limits
@@ -37,9 +37,9 @@ from clwl_spark.traffic.tabular.file_table import (
     FileTable,
     TableLimitError,
     UnreadableFileError,
-    writable,
+    replace_surrogates,
 )
-from clwl_spark.traffic.tabular.mapping import NEEDED, OUTER, meaning_of, needed_among
+from clwl_spark.traffic.tabular.mapping import NEEDED, OUTER, count_needed_columns, suggested_column
 
 _DOCUMENT: Final = "resourcespans"
 _ATTRIBUTES: Final = ("spanattributes", "attributes")
@@ -51,14 +51,14 @@ _NUMERIC_SUFFIXES: Final = ("body.size", "reason_code")
 _FLAGS: Final = {"true": True, "false": False}
 
 
-def is_of_spans(names: Sequence[str]) -> bool:
+def is_span_table(names: Sequence[str]) -> bool:
     """Return whether these field names are those of a table of OpenTelemetry spans."""
     plain = {_letters_and_digits(x) for x in names}
     is_row_per_span = plain & {*_ATTRIBUTES} and plain & {*_START}
     return _DOCUMENT in plain or bool(is_row_per_span and plain & {_SERVICE, *_RESOURCE})
 
 
-def text_of_spans(rows: pa.Table) -> str:
+def spans_to_otlp(rows: pa.Table) -> str:
     """Convert a table of spans to OTLP JSON lines, as the collector's file exporter writes them."""
     plain = [_letters_and_digits(x) for x in rows.column_names]
     spans = (dict(zip(plain, row.values(), strict=True)) for row in rows.to_pylist())
@@ -164,12 +164,12 @@ _LARGE: Final = object()
 _NO_ROW: Final = "the record is not a JSON object with at least one field"
 
 
-def flattened(row: Mapping[str, Any], prefix: str = "") -> JsonRow:
+def flatten_objects(row: Mapping[str, Any], prefix: str = "") -> JsonRow:
     """Replace nested objects by fields with dotted names."""
     flat: JsonRow = {}
     for name, value in row.items():
         if isinstance(value, dict):
-            flat |= flattened(value, f"{prefix}{name}.")
+            flat |= flatten_objects(value, f"{prefix}{name}.")
         else:
             flat[prefix + name] = value
     return flat
@@ -190,8 +190,8 @@ class JsonRecords:
         self._text, self._at = "", 0
         self._is_first = True
         self._decoder = codecs.getincrementaldecoder("utf-8")("replace")
-        self._needed = lru_cache(maxsize=256)(lambda names: needed_among(names, given))
-        self._is_span = lru_cache(maxsize=256)(is_of_spans)
+        self._needed = lru_cache(maxsize=256)(lambda names: count_needed_columns(names, given))
+        self._is_span = lru_cache(maxsize=256)(is_span_table)
 
     def rows(self) -> Iterator[tuple[int, JsonRow]]:
         """Yield (line, record) until the window ends between two values.
@@ -256,19 +256,19 @@ class JsonRecords:
             if value is _LARGE or self._holds_puts(value):
                 is_wrapper = True
                 inherited = {
-                    x: y for x, y in flattened(plain, OUTER).items() if type(y) is not list
+                    x: y for x, y in flatten_objects(plain, OUTER).items() if type(y) is not list
                 }
                 yield from self._records_in_value(value, end, outer | inherited, depth + 1)
             else:
                 plain[name] = value
                 self._move_to(end)
         self._move_to(self._at + 1)
-        if not is_wrapper or self._needed((*flattened(plain),)) == len(NEEDED):
+        if not is_wrapper or self._needed((*flatten_objects(plain),)) == len(NEEDED):
             yield line, outer | self._to_record(plain)
 
     def _to_record(self, value: JsonRow) -> JsonRow:
         """Flatten a JSON object into a record, unless it is a span."""
-        return value if self._is_span((*value,)) else flattened(value)
+        return value if self._is_span((*value,)) else flatten_objects(value)
 
     def _holds_puts(self, value: object) -> bool:
         """Return whether a value is a list of puts, or has one inside and is not a put itself."""
@@ -276,14 +276,14 @@ class JsonRecords:
             return any(self._is_like_put(x) or self._holds_puts(x) for x in value)
         if not isinstance(value, dict) or self._is_span((*value,)):
             return False
-        flat = flattened(value)
+        flat = flatten_objects(value)
         lists = [x for x in flat.values() if isinstance(x, list)]
         is_candidate = bool(lists) and self._needed((*flat,)) < len(NEEDED)
         return is_candidate and any(map(self._holds_puts, lists))
 
     def _is_like_put(self, value: object) -> bool:
         """Return whether a value is an object with a field for a put's time or object name."""
-        return isinstance(value, dict) and self._needed((*flattened(value),)) > 0
+        return isinstance(value, dict) and self._needed((*flatten_objects(value),)) > 0
 
     def _peek(self, start: str) -> tuple[object, int]:
         """Parse the value at the position without moving. Return it and its end, or `_LARGE`."""
@@ -303,7 +303,7 @@ class JsonRecords:
             if start in "{[" and size >= WHOLE_BYTES:
                 return _LARGE, 0
             if size >= limits.JSON_RECORD_BYTES:
-                limit = limits.size_text(limits.JSON_RECORD_BYTES)
+                limit = limits.format_limit(limits.JSON_RECORD_BYTES)
                 raise TableLimitError(
                     f"a single JSON value exceeds the limit of {limit}. Check that this is the "
                     "right file, and write one record per line",
@@ -333,7 +333,7 @@ class JsonRecords:
             reason += f" (lines {self.line} to {self.line + lines})"
             if match is None and is_truncated_document(text):
                 self._table.cut_line = self.line
-        self._table.reject(self.line, text[:SHOWN_TEXT].partition("\n")[0], reason)
+        self._table.reject(self.line, text[:MAX_REJECT_TEXT].partition("\n")[0], reason)
         self._move_to(end)
 
     def _move_to(self, to: int) -> None:
@@ -357,7 +357,7 @@ _EXACT: Final = 2.0**53
 """From here on, a whole number loses digits in a column of floats."""
 
 
-def json_table(text: Bytes, given: Mapping[str, str], first_line: int = 1) -> FileTable:
+def read_json_table(text: Bytes, given: Mapping[str, str], first_line: int = 1) -> FileTable:
     """Read UTF-8 JSON as a table of text cells. Nested objects become fields with dotted names.
 
     Raises:
@@ -416,7 +416,7 @@ class _JsonReader:
         """Convert (line, record) pairs to a table of text cells with line numbers."""
         names = dict.fromkeys(name for _, row in batch for name in row)
         columns = {
-            writable(name): pa.array(
+            replace_surrogates(name): pa.array(
                 [_value_as_text(row.get(name)) for _, row in batch], pa.string()
             )
             for name in names
@@ -429,7 +429,7 @@ class _JsonReader:
 
         Without a limit, an object keyed by identifiers would add a column for each record.
         """
-        room = limits.JSON_FIELDS * (2 if meaning_of(name) else 1) - len(self._names)
+        room = limits.JSON_FIELDS * (2 if suggested_column(name) else 1) - len(self._names)
         if name in self._names or name in self._given.values() or room > 0:
             self._names.add(name)
             return True
@@ -474,10 +474,10 @@ class _JsonReader:
             return None
         sample = block[: end_of_line(block, _SAMPLE_BYTES)]
         kind = pa.infer_type([load_json(x) for x in sample.splitlines()])
-        if not pa.types.is_struct(kind) or is_of_spans([x.name for x in kind]):
+        if not pa.types.is_struct(kind) or is_span_table([x.name for x in kind]):
             return None
         has_lists = "list<" in str(kind)
-        if has_lists and needed_among((x.name for x in kind), self._given) < len(NEEDED):
+        if has_lists and count_needed_columns((x.name for x in kind), self._given) < len(NEEDED):
             return None  # The lists may hold the puts.
         return pa.schema([*kind])
 
@@ -495,7 +495,7 @@ def _column_as_text(column: pa.ChunkedArray) -> pa.ChunkedArray | pa.Array:
 def _value_as_text(value: object) -> str | None:
     """Return a JSON value as text. NaN gives None, because some writers use it for no value."""
     if isinstance(value, str):
-        return value if value.isascii() else writable(value)
+        return value if value.isascii() else replace_surrogates(value)
     if value is None or (isinstance(value, float) and isnan(value)):
         return None
     if isinstance(value, float) and value.is_integer() and abs(value) < _EXACT:

@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import Final
 
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.small_files import read_small_text
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID
+from clwl_spark.text.small_files import read_small_text
 
-Mapped = dict[str, str]
+FieldMapping = dict[str, str]
 """Column -> field of the file."""
 NEEDED: Final = (c.PUT_TIME, c.OBJECT_NAME)
 """The columns that every table of puts has."""
@@ -107,13 +107,13 @@ class _Match(IntEnum):
     NESTED = 4
 
 
-def normalized(name: str) -> str:
+def normalize_table_field(name: str) -> str:
     """Remove case, separators and a unit in parentheses from a name."""
     return re.sub(r"\((?:utc|gmt|bytes|hex)\)|[^a-z0-9]", "", name.lower())
 
 
 _COLUMN_BY_NAME: Final = {
-    normalized(name): (column, match)
+    normalize_table_field(name): (column, match)
     for match, table in (
         (_Match.VAGUE, _VAGUE),
         (_Match.ALIAS, _ALIASES),
@@ -125,13 +125,17 @@ _COLUMN_BY_NAME: Final = {
 
 
 @lru_cache(maxsize=4096)
-def meaning_of(field: str) -> tuple[str, _Match] | None:
+def suggested_column(field: str) -> tuple[str, _Match] | None:
     """Return the column that a field's name suggests, and how strongly."""
     field = _KEYWORD.sub("", field)
-    if not field.startswith(OUTER) and (found := _COLUMN_BY_NAME.get(normalized(field))):
+    if not field.startswith(OUTER) and (found := _COLUMN_BY_NAME.get(normalize_table_field(field))):
         return found
     path, _, leaf = field.rpartition(".")
-    if not path or not (found := _COLUMN_BY_NAME.get(normalized(leaf))) or found[0] in SERIES:
+    if (
+        not path
+        or not (found := _COLUMN_BY_NAME.get(normalize_table_field(leaf)))
+        or found[0] in SERIES
+    ):
         return None
     if found[0] == OPERATION and "http" not in path.lower():
         return OPERATION, _Match.ENVELOPED
@@ -143,34 +147,34 @@ def meaning_of(field: str) -> tuple[str, _Match] | None:
     return found[0], _Match.NESTED
 
 
-def rivals_of(field: str, fields: Iterable[str]) -> list[str]:
+def rival_fields(field: str, fields: Iterable[str]) -> list[str]:
     """Return the fields that name the queue manager or the object as plausibly as this one."""
-    meaning = meaning_of(field)
+    meaning = suggested_column(field)
     if meaning is None or meaning[0] not in _RIVALS:
         return []
     if meaning[1] == _Match.NESTED:
-        return [x for x in fields if _RIVALS[meaning[0]].fullmatch(normalized(x))]
-    return [x for x in fields if meaning_of(x) == meaning]
+        return [x for x in fields if _RIVALS[meaning[0]].fullmatch(normalize_table_field(x))]
+    return [x for x in fields if suggested_column(x) == meaning]
 
 
 def is_topic_field(field: str) -> bool:
     """Return whether a field's name says that it holds topic strings."""
-    meaning = meaning_of(field)
+    meaning = suggested_column(field)
     return meaning is not None and meaning[0] == TOPIC_STRING
 
 
-def needed_among(fields: Iterable[str], given: Mapping[str, str]) -> int:
+def count_needed_columns(fields: Iterable[str], given: Mapping[str, str]) -> int:
     """Count the `NEEDED` columns that these names provide, to recognize a header or a put."""
     names = [*fields]
     present = {column: field for column, field in given.items() if field in names}
-    return len(mapped(names, present).keys() & NEEDED)
+    return len(map_fields(names, present).keys() & NEEDED)
 
 
-def mapped(
+def map_fields(
     fields: Sequence[str],
     given: Mapping[str, str],
     fits: Callable[[str, str], bool] = lambda _column, _field: True,
-) -> Mapped:
+) -> FieldMapping:
     """Choose the field for each column of `messages`, and return column -> field.
 
     Args:
@@ -191,10 +195,12 @@ def mapped(
     free = [x for x in fields if x not in given.values() and x not in copies]
     candidates: dict[str, list[tuple[_Match, str]]] = {}
     for field in free:
-        if (meaning := meaning_of(field)) and meaning[0] not in given:
+        if (meaning := suggested_column(field)) and meaning[0] not in given:
             candidates.setdefault(meaning[0], []).append((meaning[1], field))
     chosen = {column: _best_field(column, x, fits) for column, x in candidates.items()} | {**given}
-    start = given.get(c.PUT_TIME) or next((x for x in free if normalized(x) == _START), "")
+    start = given.get(c.PUT_TIME) or next(
+        (x for x in free if normalize_table_field(x) == _START), ""
+    )
     if start and chosen.get(COUNT) and chosen.get(INTERVAL):
         chosen[c.PUT_TIME] = start
     else:
@@ -224,13 +230,13 @@ def _best_field(
     return next((x for _, x in ranked if fits(column, x)), first if is_certain else "")
 
 
-def read_maps(texts: Sequence[str]) -> Mapped:
+def parse_map_options(texts: Sequence[str]) -> FieldMapping:
     """Parse the `COLUMN=FIELD` values of --map; `@FILE` stands for the lines of a file.
 
     Raises:
         UsageError: a value is invalid, or names no column of `messages`.
     """
-    given: Mapped = {}
+    given: FieldMapping = {}
     for text in (x for option in texts for x in _expand_map_file(option)):
         column, equals, field = text.partition("=")
         if not equals:
@@ -260,7 +266,7 @@ def _expand_map_file(text: str) -> Sequence[str]:
     return [x.strip() for x in lines if x.strip() and not x.startswith("#")]
 
 
-def save_map(file: Path, mappings: Mapping[str, Mapped], unmapped: Iterable[str] = ()) -> str:
+def save_map(file: Path, mappings: Mapping[str, FieldMapping], unmapped: Iterable[str] = ()) -> str:
     """Write the files' common mapping for `--map @FILE`. Return why not, or "" if it was saved.
 
     `mappings` has each loaded file's mapping, and `unmapped` the columns that the user unmapped.

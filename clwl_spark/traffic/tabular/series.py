@@ -13,13 +13,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import UsageError
-from clwl_spark.settings import duration
+from clwl_spark.settings import parse_duration
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import LAST
 from clwl_spark.text import limits
-from clwl_spark.traffic.spool import Longs, ranges
+from clwl_spark.traffic.spool import Longs, index_slices
 from clwl_spark.traffic.tabular.mapping import COUNT, INTERVAL, PER_GROUP, PER_OPEN
-from clwl_spark.traffic.tabular.values import whole_number
+from clwl_spark.traffic.tabular.values import parse_integer
 
 MESSAGE_ID_BYTES: Final = 24
 _PER_LINE: Final = 1_000_000
@@ -44,14 +44,14 @@ class Series(NamedTuple):
     per_group: int
 
 
-def series_of(number: int, cells: Mapping[str, str | None], start: int) -> Series:
+def parse_series(number: int, cells: Mapping[str, str | None], start: int) -> Series:
     """Parse a line's count, interval, per_open and per_group; `start` is in microseconds.
 
     Raises:
         UsageError: one of them is invalid.
     """
     interval = cells.get(INTERVAL) or ""
-    step = duration(interval.lower().replace(" ", "")) // timedelta(microseconds=1)
+    step = parse_duration(interval.lower().replace(" ", "")) // timedelta(microseconds=1)
     count = _parse_count(COUNT, cells)
     if start + (count - 1) * step > LAST:
         raise UsageError(
@@ -68,7 +68,7 @@ def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
     """Parse a line's count, per_open or per_group; raise `UsageError` if it is out of range."""
     text = cells.get(name) or ""
     try:
-        number = whole_number(64, text)
+        number = parse_integer(64, text)
     except ValueError:
         number = 0
     if not 0 < number <= limits.SERIES_LINE_PUTS:
@@ -77,7 +77,7 @@ def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
     return number
 
 
-def expanded(
+def expand_series(
     firsts: pa.Table, series: Sequence[Series], given: Collection[str]
 ) -> Iterator[tuple[pa.Table, Longs]]:
     """Yield the puts of all series a slice at a time, with the index of each put's series.
@@ -88,7 +88,7 @@ def expanded(
     """
     numbers, counts, steps, per_open, per_group = np.array(series, dtype=np.int64).reshape(-1, 5).T
     ends = np.cumsum(counts)
-    for at in ranges(int(counts.sum())):
+    for at in index_slices(int(counts.sum())):
         positions = np.arange(at.start, at.stop)
         series_index = np.searchsorted(ends, positions, side="right")
         index, number = positions - (ends - counts)[series_index], numbers[series_index]

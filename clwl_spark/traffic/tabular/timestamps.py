@@ -19,9 +19,9 @@ import pyarrow.compute as pc
 from dateutil import parser
 
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.tables.cells import in_type
+from clwl_spark.tables.cells import convert_cells
 from clwl_spark.tables.timestamps import DAY, HOUR, MINUTE, SECOND
-from clwl_spark.traffic.tabular.values import as_text, cleaned, matches
+from clwl_spark.traffic.tabular.values import cells_as_text, cells_matching, clean_cells
 
 NUMERIC_DATE: Final = r"^\D*(?P<date>\d{1,2}[./-]\d{1,2}[./-](?:\d{4}|\d\d))(?:\D|$)"
 """Finds a date whose order of day, month and year has to be decided. Arrow runs it too."""
@@ -59,7 +59,7 @@ class DateOrderError(InputError):
         self.example = example
 
 
-def order_of(dates: Sequence[str]) -> str:
+def detect_date_order(dates: Sequence[str]) -> str:
     """Decide from all numeric dates of a file whether they are 'dmy', 'mdy' or 'ymd'.
 
     Dates with dots are day first unless they show otherwise. Dates that are invalid in every
@@ -114,7 +114,7 @@ def _date_or_none(year: int, month: int, day: int) -> date | None:
 
 
 @lru_cache(maxsize=4096)
-def date_of(text: str, order: str) -> date | None:
+def parse_date(text: str, order: str) -> date | None:
     """Parse a date, reading a numeric one in the given order. None = invalid or incomplete."""
     text = _WEEKDAY.sub("", text.strip(" ,"))
     if match := _YEAR_FIRST.fullmatch(text):
@@ -136,7 +136,7 @@ def _any_zone(name: str | None, offset: int | None) -> tzinfo | None:
     return None if name is None and offset is None else UTC
 
 
-def zone_of(suffix: str, default: ZoneInfo | None) -> tzinfo | None:
+def parse_zone_suffix(suffix: str, default: ZoneInfo | None) -> tzinfo | None:
     """Parse what follows the time: an offset, an abbreviation or a zone name. None = unknown."""
     if not suffix:
         return default
@@ -228,10 +228,10 @@ class TimestampReader:
             DateOrderError: the order of day and month is ambiguous.
         """
         if pa.types.is_timestamp(times.type) and times.type.tz is not None:
-            return in_type(times, _UTC)[0]
+            return convert_cells(times, _UTC)[0]
         if pa.types.is_timestamp(times.type) or pa.types.is_date(times.type):
-            return _local_to_utc(in_type(times, _UTC)[0].view(pa.int64()), self.zone)
-        texts = as_text(times)
+            return _local_to_utc(convert_cells(times, _UTC)[0].view(pa.int64()), self.zone)
+        texts = cells_as_text(times)
         if (
             dates is None
             and self.time_format is None
@@ -242,16 +242,18 @@ class TimestampReader:
         if dates is None:
             return self._parse_any_format(texts, texts)
         days = pc.replace_substring_regex(_single_spaced(dates), r"[T ]00:00(:00(\.0+)?)?Z?$", "")
-        needs_date = matches(texts, TIME_OF_DAY)
+        needs_date = cells_matching(texts, TIME_OF_DAY)
         if self.is_serial:
-            is_serial = matches(days, SERIAL)
-            is_fraction = pc.and_(is_serial, matches(texts, DAY_FRACTION))
+            is_serial = cells_matching(days, SERIAL)
+            is_fraction = pc.and_(is_serial, cells_matching(texts, DAY_FRACTION))
             whole = pc.binary_join_element_wise(days, pc.utf8_slice_codeunits(texts, 1), "")
             texts, needs_date = (
                 pc.if_else(is_fraction, whole, texts),
                 pc.and_not(needs_date, is_fraction),
             )
-            days = pc.coalesce(as_text(_serial_micros(days).view(_LOCAL).cast(pa.date32())), days)
+            days = pc.coalesce(
+                cells_as_text(_serial_micros(days).view(_LOCAL).cast(pa.date32())), days
+            )
         written, spelled = (
             pc.if_else(needs_date, pc.binary_join_element_wise(days, x, " "), texts)
             for x in (texts, self._with_colons(texts))
@@ -269,8 +271,8 @@ class TimestampReader:
         first = next((x for x in self.all_dates() if x.null_count < len(x)), None)
         if first is None or pa.types.is_temporal(first.type):
             return False
-        sample = cleaned(as_text(first[:_SAMPLE])).drop_null()
-        return bool(2 * matches(sample, SERIAL).true_count > len(sample))
+        sample = clean_cells(cells_as_text(first[:_SAMPLE])).drop_null()
+        return bool(2 * cells_matching(sample, SERIAL).true_count > len(sample))
 
     def _cast_iso(self, texts: pa.Array) -> pa.Array | None:
         """Cast cells that are all ISO 8601, with or without a zone. None = some are not."""
@@ -305,9 +307,9 @@ class TimestampReader:
         """Parse cells with a strptime format to UTC; null where they do not match."""
         cells = texts.to_numpy(zero_copy_only=False)
         # pandas reads 'now' and 'today' whatever the format is.
-        cells[~matches(texts, r"\d").to_numpy(zero_copy_only=False)] = None
+        cells[~cells_matching(texts, r"\d").to_numpy(zero_copy_only=False)] = None
         parsed = pd.to_datetime(cells, format=time_format, errors="coerce", utc=True)
-        micros = in_type(pa.array(parsed), _UTC)[0].view(pa.int64())
+        micros = convert_cells(pa.array(parsed), _UTC)[0].view(pa.int64())
         has_zone = re.search("%[zZ]|Z|UTC|GMT", time_format)
         return _local_to_utc(micros, _GMT if has_zone else self.zone)
 
@@ -318,25 +320,27 @@ class TimestampReader:
     def _parse_compact(self, texts: pa.Array) -> pa.Array:
         """Parse timestamps without separators, such as 20260914T080000."""
         original = texts
-        for pattern, replacement in _COMPACT if matches(texts, r"^20|^\d{8}\D").true_count else ():
+        for pattern, replacement in (
+            _COMPACT if cells_matching(texts, r"^20|^\d{8}\D").true_count else ()
+        ):
             texts = pc.replace_substring_regex(texts, pattern, replacement)
         return self._parse_date_time_zone(pc.if_else(pc.equal(texts, original), None, texts))
 
     def _parse_date_time_zone(self, texts: pa.Array) -> pa.Array:
         """Parse a date followed by an optional time and zone."""
-        texts = pc.if_else(matches(texts, r"^\d+([.,]\d+)?$"), None, texts)
+        texts = pc.if_else(cells_matching(texts, r"^\d+([.,]\d+)?$"), None, texts)
         split = pc.extract_regex(texts, _PARTS)
         parts = dict(zip((x.name for x in split.type), split.flatten(), strict=True))
         date_texts = pc.binary_join_element_wise(
             parts["date"], parts["year"], ""
         ).dictionary_encode()
-        days = [date_of(x, self._date_order_for(x)) for x in date_texts.dictionary.to_pylist()]
+        days = [parse_date(x, self._date_order_for(x)) for x in date_texts.dictionary.to_pylist()]
         numbers = (
             pa.array(days, pa.date32()).view(pa.int32()).cast(pa.int64()).take(date_texts.indices)
         )
         local = pc.add(pc.multiply(numbers, DAY), _time_of_day(parts))
         suffixes = parts["zone"].dictionary_encode()
-        zones = [zone_of(x, self.zone) for x in suffixes.dictionary.to_pylist()]
+        zones = [parse_zone_suffix(x, self.zone) for x in suffixes.dictionary.to_pylist()]
         offsets = [x.utcoffset(None) if isinstance(x, timezone) else None for x in zones]
         shift = pa.array(offsets, pa.duration("us")).view(pa.int64()).take(suffixes.indices)
         parsed = _valid_timestamps(pc.subtract(local, shift))
@@ -358,33 +362,35 @@ class TimestampReader:
         """The file's distinct dates whose order of day and month has to be decided."""
         dates: dict[str, None] = {}
         for cells in self.all_dates():
-            extracted = pc.extract_regex(cleaned(as_text(cells)), NUMERIC_DATE).flatten()[0]
+            extracted = pc.extract_regex(clean_cells(cells_as_text(cells)), NUMERIC_DATE).flatten()[
+                0
+            ]
             dates |= dict.fromkeys(extracted.drop_null().unique().to_pylist())
         return [*dates]
 
     @cached_property
     def _dotted_order(self) -> str:
         """The order of day, month and year in the file's dates with dots."""
-        return order_of([x for x in self._numeric_dates if "." in x])
+        return detect_date_order([x for x in self._numeric_dates if "." in x])
 
     @cached_property
     def _other_order(self) -> str:
         """The order of day, month and year in the file's dates with slashes or hyphens."""
-        return order_of([x for x in self._numeric_dates if "." not in x])
+        return detect_date_order([x for x in self._numeric_dates if "." not in x])
 
     @cached_property
     def _time_width(self) -> int:
         """The width of times that are only digits; a spreadsheet drops their leading zeros."""
         longest = 0
         for cells in self.all_times():
-            texts = cleaned(as_text(cells))
-            lengths = pc.utf8_length(texts.filter(matches(texts, r"^\d{1,9}$")))
+            texts = clean_cells(cells_as_text(cells))
+            lengths = pc.utf8_length(texts.filter(cells_matching(texts, r"^\d{1,9}$")))
             longest = max(longest, pc.max(lengths).as_py() or 0)
         return next(x for x in (0, 4, 6, 8, 9) if x >= longest)
 
     def _with_colons(self, texts: pa.Array) -> pa.Array:
         """Rewrite times of day that are only digits as HH:MM:SS.fff."""
-        is_digits = matches(texts, r"^\d{1,9}$")
+        is_digits = cells_matching(texts, r"^\d{1,9}$")
         if not is_digits.true_count:
             return texts
         padded = pc.utf8_rpad(pc.utf8_lpad(texts, self._time_width, "0"), len("HHMMSSfff"), "0")
@@ -400,9 +406,13 @@ def _date_order_in_format(time_format: str) -> str:
 
 def _single_spaced(cells: pa.Array) -> pa.Array:
     """Return cells as cleaned text, with each run of spaces or tabs reduced to one space."""
-    texts = cleaned(as_text(cells))
+    texts = clean_cells(cells_as_text(cells))
     odd = "[ \t\u00a0\u202f]{2,}|[\t\u00a0\u202f]"
-    return pc.replace_substring_regex(texts, odd, " ") if matches(texts, odd).true_count else texts
+    return (
+        pc.replace_substring_regex(texts, odd, " ")
+        if cells_matching(texts, odd).true_count
+        else texts
+    )
 
 
 def _digits_to_int(digits: pa.Array) -> pa.Array:
@@ -440,20 +450,22 @@ def _parse_epoch(texts: pa.Array, *, is_certain: bool = False) -> pa.Array:
         return _valid_timestamps(micros)
     first, last = (x * SECOND for x in _USUAL_SECONDS)
     is_usual = pc.and_(pc.greater_equal(micros, first), pc.less(micros, last))
-    is_possible = pc.and_not(pc.less(micros, _LAST_SECOND * SECOND), matches(texts, _LIKE_A_DATE))
+    is_possible = pc.and_not(
+        pc.less(micros, _LAST_SECOND * SECOND), cells_matching(texts, _LIKE_A_DATE)
+    )
     return pc.if_else(pc.or_(is_usual, is_possible), micros, None).view(_UTC)
 
 
 def _serial_micros(texts: pa.Array) -> pa.Array:
     """Convert Excel's serial dates to wall-clock time, rounded to its precision of 1 ms."""
-    serials = pc.replace_substring(pc.if_else(matches(texts, SERIAL), texts, None), ",", ".")
+    serials = pc.replace_substring(pc.if_else(cells_matching(texts, SERIAL), texts, None), ",", ".")
     days = pc.subtract(serials.cast(pa.float64()), _SERIAL_OF_1970)
     return pc.multiply(pc.round(pc.multiply(days, DAY / 1_000)).cast(pa.int64()), 1_000)
 
 
 def _valid_timestamps(micros: pa.Array) -> pa.Array:
     """Return UTC microseconds as timestamps; null outside the years 1 to 9999."""
-    return in_type(micros.view(_UTC), _UTC)[0]
+    return convert_cells(micros.view(_UTC), _UTC)[0]
 
 
 def _local_to_utc(micros: pa.Array, zone: ZoneInfo | None) -> pa.Array:
@@ -469,4 +481,4 @@ def _local_to_utc(micros: pa.Array, zone: ZoneInfo | None) -> pa.Array:
     local = micros.view(_LOCAL)
     zoned = pc.assume_timezone(local, zone.key, ambiguous="earliest", nonexistent="earliest")
     skipped = pc.subtract(local, pc.local_timestamp(zoned))
-    return in_type(pc.add(zoned.cast(_UTC), skipped), _UTC)[0]
+    return convert_cells(pc.add(zoned.cast(_UTC), skipped), _UTC)[0]

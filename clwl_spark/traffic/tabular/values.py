@@ -10,7 +10,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.cells import in_type
+from clwl_spark.tables.cells import convert_cells
 
 NULL_WORDS: Final = frozenset({"null", "(null)", "<null>", "none", "nan", "n/a", "#n/a", "na", "-"})
 """What exports write for a missing value, in lower case."""
@@ -77,7 +77,7 @@ CONSTANTS: Final[Mapping[str, Mapping[str, object]]] = {
 """Column -> spelling, in upper case without separators or MQ's prefix -> value."""
 
 
-def matches(texts: pa.Array, pattern: str) -> pa.Array:
+def cells_matching(texts: pa.Array, pattern: str) -> pa.Array:
     """Return which cells match an RE2 pattern; null does not."""
     return pc.fill_null(pc.match_substring_regex(texts, pattern), False)
 
@@ -88,7 +88,7 @@ def is_bytes(kind: pa.DataType) -> bool:
     return bool(kind in plain or pa.types.is_fixed_size_binary(kind))
 
 
-def unwrapped(cells: pa.Array) -> pa.Array:
+def decode_cells(cells: pa.Array) -> pa.Array:
     """Decode dictionaries and extension types, and turn NaN into null."""
     if isinstance(cells, pa.ExtensionArray):
         cells = cells.storage
@@ -99,14 +99,14 @@ def unwrapped(cells: pa.Array) -> pa.Array:
     return cells
 
 
-def as_text(cells: pa.Array) -> pa.Array:
+def cells_as_text(cells: pa.Array) -> pa.Array:
     """Convert cells of any type to text."""
-    cells = unwrapped(cells)
+    cells = decode_cells(cells)
     kind = cells.type
     if kind == pa.string():
         return cells
     if is_bytes(kind) or kind in (pa.large_string(), pa.string_view()):
-        return in_type(cells, pa.string())[0]
+        return convert_cells(cells, pa.string())[0]
     if pa.types.is_integer(kind) or pa.types.is_boolean(kind) or pa.types.is_temporal(kind):
         return (
             cells.cast(pa.string()) if not pa.types.is_interval(kind) else _stringify_cells(cells)
@@ -130,23 +130,23 @@ def _value_text(value: object) -> str:
     return str(value)
 
 
-def cleaned(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
+def clean_cells(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
     """Remove what exports and pasting put around a value; an empty value becomes null."""
-    if matches(texts, _CLEAN).true_count + texts.null_count == len(texts):
+    if cells_matching(texts, _CLEAN).true_count + texts.null_count == len(texts):
         return texts
     for pattern, replacement in _CLEANING if is_topic else (*_CLEANING, *_MORE_CLEANING):
         texts = pc.replace_substring_regex(texts, pattern, replacement)
     return pc.if_else(pc.equal(texts, ""), None, texts)
 
 
-def converted(
+def convert_distinct(
     texts: pa.Array, convert: Callable[[str], object], kind: pa.DataType
 ) -> tuple[pa.Array, pa.Array]:
     """Convert each distinct value once. Return the column, and which cells raised ValueError."""
     encoded = texts.dictionary_encode()
     values: list[object] = []
     invalid = [False] * len(encoded.dictionary)
-    for text in cleaned(encoded.dictionary).to_pylist():
+    for text in clean_cells(encoded.dictionary).to_pylist():
         try:
             values.append(None if text is None else convert(text))
         except ValueError:
@@ -156,7 +156,7 @@ def converted(
     return pa.array(values, kind).take(encoded.indices), is_invalid
 
 
-def constant(column: str, text: str) -> object:
+def parse_constant(column: str, text: str) -> object:
     """Parse a spelling of one of a column's `CONSTANTS`; raise ValueError if it is unknown."""
     whole = _WHOLE.fullmatch(text)
     word = whole[1] if whole else _PREFIXES.sub("", re.sub(r"[ _-]", "", text.upper()))
@@ -165,7 +165,7 @@ def constant(column: str, text: str) -> object:
     return CONSTANTS[column][word]
 
 
-def identifier(text: str) -> bytes:
+def parse_hex_identifier(text: str) -> bytes:
     """Parse a hexadecimal ID as MQ, JMS and MQSC show it; raise ValueError if it is not one."""
     try:
         return bytes.fromhex(text)
@@ -173,7 +173,7 @@ def identifier(text: str) -> bytes:
         return bytes.fromhex(re.sub(r"(?i)^(?:0x|ID:)|^x'(.*)'$", r"\1", text))
 
 
-def whole_number(bits: int, text: str) -> int:
+def parse_integer(bits: int, text: str) -> int:
     """Parse a signed integer of `bits` bits, or raise ValueError. Zero decimals are allowed."""
     if (match := _WHOLE.fullmatch(text)) and not has_thousands(text):
         number = int(match[1])
@@ -208,7 +208,7 @@ _SYNONYMS: Final = {
 }
 
 
-def call_of(text: str) -> str:
+def parse_mqi_call(text: str) -> str:
     """Return the MQI call for a value such as MQXF_PUT, Get or receive, or raise ValueError."""
     if not (match := _match_call(text)):
         raise ValueError(text)

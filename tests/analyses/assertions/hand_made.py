@@ -4,7 +4,7 @@ APP1 puts to ORDERS, which QM1, QM2 and QM3 host, all in cluster K; GATE is in K
 where GUEST is too; AUDIT is on QM1 alone.
 """
 
-from clwl_spark.analyses.assertions.evaluate import judge
+from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
 from clwl_spark.analyses.assertions.model import (
     Answer,
     Assertion,
@@ -15,9 +15,9 @@ from clwl_spark.analyses.assertions.model import (
     Inventory,
     KnownChannel,
     RouteShare,
-    WholeWay,
+    WholePath,
 )
-from clwl_spark.analyses.assertions.parse import parse
+from clwl_spark.analyses.assertions.parse import parse_statement
 
 MEMBERS = {"K": ("APP1", "QM1", "QM2", "QM3", "GATE"), "PUBLIC": ("GATE", "GUEST")}
 HOSTS = {"ORDERS": ("QM1", "QM2", "QM3"), "AUDIT": ("QM1",)}
@@ -62,7 +62,7 @@ def answered(question):
     routes = [
         RouteShare(dest_qmgr=x, channel=f"TO.{x}", cluster="K", share=1 / len(left)) for x in left
     ]
-    way = WholeWay(
+    way = WholePath(
         ends=tuple(Destination(qmgr=x, share=1 / len(left)) for x in left),
         hops=1,
         clusters=frozenset({"K"}),
@@ -85,12 +85,12 @@ def hits(qmgr, hit):
 def assertions(*facts):
     """An assertion per fact, in a file by hand."""
     return [
-        Assertion(name=x, statement=parse(x), file="ci/facts.yml", line=at)
+        Assertion(name=x, statement=parse_statement(x), file="ci/facts.yml", line=at)
         for at, x in enumerate(facts, 2)
     ]
 
 
 def only(fact, engine=None):
     """The one result of a fact."""
-    (result,) = judge(assertions(fact), engine or HandMade()).results
+    (result,) = evaluate_assertions(assertions(fact), engine or HandMade()).results
     return result

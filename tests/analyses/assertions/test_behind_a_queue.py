@@ -6,9 +6,9 @@ from analyses.trace.way_files import lake_of
 from small_worlds import qmgr, queue, rcvr, remote
 
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers
-from clwl_spark.analyses.assertions.evaluate import judge
+from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
 from clwl_spark.analyses.assertions.results import AssertionVerdict
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.planning.plans import RuleSet
 
 FACTS = {
@@ -44,8 +44,8 @@ def results(spark, tmp_path_factory):
     for table, row in told:
         rows.setdefault(table, []).append({"observer": "*", **row})
     lake = lake_of(spark, tmp_path_factory.mktemp("behind") / "lake", {"S1": rows})
-    network = network_of(lake, "S1", {("ME", "B"): "B", ("ME", "N"): "N"})
-    report = judge(assertions(*FACTS), SnapshotAnswers(network, RuleSet()))
+    network = open_network(lake, "S1", {("ME", "B"): "B", ("ME", "N"): "N"})
+    report = evaluate_assertions(assertions(*FACTS), SnapshotAnswers(network, RuleSet()))
     return dict(zip(FACTS, report.results, strict=True))
 
 

@@ -3,15 +3,15 @@
 import pytest
 from analyses.assertions.hand_made import NETWORK
 
-from clwl_spark.analyses.assertions.evaluate import MOST_CASES, cases_of
-from clwl_spark.analyses.assertions.model import Inventory, KnownChannel, case_words
-from clwl_spark.analyses.assertions.parse import parse
+from clwl_spark.analyses.assertions.evaluate import MAX_CASES, expand_cases
+from clwl_spark.analyses.assertions.model import Inventory, KnownChannel, case_text
+from clwl_spark.analyses.assertions.parse import parse_statement
 
 
 def told(fact, network=NETWORK):
-    cases, problems = cases_of(parse(fact), network)
+    cases, problems = expand_cases(parse_statement(fact), network)
     assert not (cases and problems)
-    return [case_words(x) for x in cases] or problems
+    return [case_text(x) for x in cases] or problems
 
 
 CASES = {
@@ -137,7 +137,7 @@ def test_a_sweep_over_nothing_is_no_pass():
 
 def test_sweeps_of_too_many_cases_are_refused():
     pairs = "reachable(ORDERS from APP1) when any qmgr down and any qmgr down"
-    assert MOST_CASES == 100**2
+    assert MAX_CASES == 100**2
     assert len(told(pairs, of_size(100))) == 100 * 99 / 2 + 100
     (said,) = told(pairs, of_size(101))
     assert "10,201 combinations of outages, but the limit is 10,000" in said

@@ -5,7 +5,7 @@ import json
 import pytest
 from analyses.assertions.hand_made import HandMade, assertions, only
 
-from clwl_spark.analyses.assertions.evaluate import UnansweredError, judge
+from clwl_spark.analyses.assertions.evaluate import UnansweredError, evaluate_assertions
 from clwl_spark.analyses.assertions.model import Answer, DownClause
 from clwl_spark.analyses.assertions.results import AssertionVerdict
 
@@ -54,7 +54,7 @@ def test_a_condition_is_told_with_what_was_found():
 
 def test_the_engine_is_asked_once_and_nothing_twice():
     engine = HandMade()
-    report = judge(
+    report = evaluate_assertions(
         assertions(
             "share(ORDERS from APP1 to QM1) <= 0.4",
             "hops(ORDERS from APP1) <= 1",
@@ -77,7 +77,7 @@ def test_the_engine_is_asked_once_and_nothing_twice():
 
 def test_nothing_is_asked_where_nothing_can_be():
     engine = HandMade()
-    report = judge(assertions("reachable(TYPO from APP1)"), engine)
+    report = evaluate_assertions(assertions("reachable(TYPO from APP1)"), engine)
     assert engine.calls == []
     assert report.broken
     assert not report.failed
@@ -102,7 +102,7 @@ def test_an_engine_that_leaves_something_out_is_told_of():
 
 
 def test_the_document_has_every_failing_case():
-    report = judge(
+    report = evaluate_assertions(
         assertions(
             "destinations(ORDERS from APP1) >= 3 when any channel down",
             "reachable(ORDERS from APP1)",

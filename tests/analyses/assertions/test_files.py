@@ -7,8 +7,12 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.analyses.assertions.files import AssertionFilesError, load_assertions, read_written
-from clwl_spark.analyses.assertions.parse import parse
+from clwl_spark.analyses.assertions.files import (
+    AssertionFilesError,
+    load_assertions,
+    parse_yaml_file,
+)
+from clwl_spark.analyses.assertions.parse import parse_statement
 
 GOOD = """\
 # what the auditors want
@@ -42,7 +46,7 @@ def test_a_file_is_read(tmp_path):
     assert (first.file, first.line, first.why) == (str(path), 3, "")
     assert (second.name, second.line) == ("audit stays inside", 4)
     assert second.why == "the auditors said so"
-    assert second.statement == parse("never crosses cluster PUBLIC (AUDIT from APP1)")
+    assert second.statement == parse_statement("never crosses cluster PUBLIC (AUDIT from APP1)")
     assert (third.name, third.statement.fact.request.object_name) == ("2085", "a: #b")
 
 
@@ -153,7 +157,7 @@ def test_every_character_is_found_where_it_is_written(words, style):
     value = " ".join(words)
     text = yaml.dump({"assertions": [value]}, default_style=style, width=20)
     place = ("assertions", 0)
-    file = read_written(text, "f.yml")
+    file = parse_yaml_file(text, "f.yml")
     assert file.content == {"assertions": [value]}
     lines = text.split("\n")
     for offset, character in enumerate(value):

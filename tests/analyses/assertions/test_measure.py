@@ -7,7 +7,7 @@ from clwl_spark.analyses.assertions.model import (
     Answer,
     Destination,
     RouteShare,
-    WholeWay,
+    WholePath,
     XmitqLine,
 )
 from clwl_spark.analyses.assertions.results import AssertionVerdict
@@ -18,7 +18,7 @@ TWO_FIFTHS = Answer(
         RouteShare(dest_qmgr="QM1", channel="TO.QM1.B", cluster="K", share=0.1),
         RouteShare(dest_qmgr="QM2", channel="TO.QM2", cluster="K", share=0.6),
     ),
-    way=WholeWay(
+    way=WholePath(
         ends=(Destination(qmgr="QM1", share=0.4), Destination(qmgr="QM2", share=0.6)),
         hops=2,
         clusters=frozenset({"K", "PUBLIC"}),
@@ -27,7 +27,7 @@ TWO_FIFTHS = Answer(
 )
 HALF_LOST = TWO_FIFTHS.model_copy(
     update={
-        "way": WholeWay(
+        "way": WholePath(
             ends=(
                 Destination(qmgr="QM1", share=0.5),
                 Destination(qmgr="QM2", share=0.3, missed="dead-lettered on QM2"),
@@ -138,12 +138,12 @@ def test_a_fact_holds_or_not(fact, answer, holds):
         ),
         (
             "not reachable(ORDERS from APP1)",
-            Answer(way=WholeWay(ends=(Destination(qmgr="QM1", share=1),), loop=("GATE", "GUEST"))),
+            Answer(way=WholePath(ends=(Destination(qmgr="QM1", share=1),), loop=("GATE", "GUEST"))),
             "100% of the messages reach a queue",
         ),
         (
             "not reachable(topic 'news' from APP1)",
-            Answer(way=WholeWay(ends=(Destination(qmgr="APP1", share=1),))),
+            Answer(way=WholePath(ends=(Destination(qmgr="APP1", share=1),))),
             "100% of the messages reach the end of their path (with or without subscribers)",
         ),
         (

@@ -5,22 +5,30 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from clwl_spark.analyses.assertions import model as m
-from clwl_spark.analyses.assertions.model import KEYWORDS, statement_words
-from clwl_spark.analyses.assertions.parse import FactError, parse
+from clwl_spark.analyses.assertions.model import KEYWORDS, statement_text
+from clwl_spark.analyses.assertions.parse import FactError, parse_statement
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 
 ORDERS = m.PutClause(object_name="ORDERS", sender="APP1")
 READ = {
     "share(ORDERS from APP1 to QM1) <= 0.4 when QM2 down": m.Statement(
-        fact=m.ShareFact(request=ORDERS, to="QM1", comparison=m.Comparison.AT_MOST, figure="0.4"),
+        fact=m.ShareFact(
+            request=ORDERS, to="QM1", comparison=m.ComparisonOperator.AT_MOST, figure="0.4"
+        ),
         conditions=(m.DownClause(qmgr="QM2"),),
     ),
     "share(ORDERS from APP1 over channel TO.QM1) > 40 %": m.Statement(
-        fact=m.ShareFact(request=ORDERS, over="TO.QM1", comparison=m.Comparison.MORE, figure="40%")
+        fact=m.ShareFact(
+            request=ORDERS, over="TO.QM1", comparison=m.ComparisonOperator.MORE, figure="40%"
+        )
     ),
     "share(ORDERS from APP1 to QM1 over TO.QM1) != 5/7": m.Statement(
         fact=m.ShareFact(
-            request=ORDERS, to="QM1", over="TO.QM1", comparison=m.Comparison.UNEQUAL, figure="5/7"
+            request=ORDERS,
+            to="QM1",
+            over="TO.QM1",
+            comparison=m.ComparisonOperator.UNEQUAL,
+            figure="5/7",
         )
     ),
     "never crosses cluster PUBLIC (ORDERS from APP1)": m.Statement(
@@ -40,17 +48,20 @@ READ = {
         fact=m.CountFact(
             kind="hops",
             request=m.PutClause(object_name="a/b #'c", sender="APP1", is_topic=True),
-            comparison=m.Comparison.LESS,
+            comparison=m.ComparisonOperator.LESS,
             count=2,
         )
     ),
     "reason(ORDERS from APP1) = mqrc_unknown_object_name": m.Statement(
-        fact=m.ReasonIs(request=ORDERS, comparison=m.Comparison.EQUAL, reason=2085)
+        fact=m.ReasonIs(request=ORDERS, comparison=m.ComparisonOperator.EQUAL, reason=2085)
     ),
     "not destinations(ORDERS from APP1) >= 2 when QM1 is down and channel TO.QM3 stopped": (
         m.Statement(
             fact=m.CountFact(
-                kind="destinations", request=ORDERS, comparison=m.Comparison.AT_LEAST, count=2
+                kind="destinations",
+                request=ORDERS,
+                comparison=m.ComparisonOperator.AT_LEAST,
+                count=2,
             ),
             is_negated=True,
             conditions=(m.DownClause(qmgr="QM1"), m.ChannelStopped(channel="TO.QM3")),
@@ -128,28 +139,30 @@ WRONG = {
 
 @pytest.mark.parametrize("text", READ)
 def test_a_fact_is_read(text):
-    assert parse(text) == READ[text]
+    assert parse_statement(text) == READ[text]
 
 
 @pytest.mark.parametrize("text", WRONG)
 def test_a_text_that_is_no_fact_is_refused_with_its_place(text):
     offset, said = WRONG[text]
     with pytest.raises(FactError) as refused:
-        parse(text)
+        parse_statement(text)
     assert said in str(refused.value)
     assert refused.value.offset == offset
     assert refused.value.exit_code == 2
 
 
 def test_keywords_are_in_any_case_and_names_in_their_own():
-    assert parse("REACHABLE(orders FROM App1) WHEN qm1 DOWN") == m.Statement(
+    assert parse_statement("REACHABLE(orders FROM App1) WHEN qm1 DOWN") == m.Statement(
         fact=m.ReachableFact(request=m.PutClause(object_name="orders", sender="App1")),
         conditions=(m.DownClause(qmgr="qm1"),),
     )
 
 
 def test_a_name_may_begin_like_a_keyword():
-    fact = parse("reachable(TOPIC.A at AT1 from FROM.B) when channel TO.ANY to TO1 on ON1 stopped")
+    fact = parse_statement(
+        "reachable(TOPIC.A at AT1 from FROM.B) when channel TO.ANY to TO1 on ON1 stopped"
+    )
     assert fact.fact.request == m.PutClause(
         object_name="TOPIC.A", object_qmgr="AT1", sender="FROM.B"
     )
@@ -160,8 +173,8 @@ def test_a_name_may_begin_like_a_keyword():
     ("text", "value"), [("0.4", 0.4), ("40%", 0.4), (".4", 0.4), ("2/5", 0.4), ("100%", 1)]
 )
 def test_a_share_is_a_number_a_percentage_or_a_fraction(text, value):
-    fact = parse(f"share(ORDERS from APP1 to QM1) = {text}").fact
-    assert float(m.fraction_of(fact.figure)) == value
+    fact = parse_statement(f"share(ORDERS from APP1 to QM1) = {text}").fact
+    assert float(m.parse_share(fact.figure)) == value
 
 
 LETTERS = st.sampled_from("ABCXYZabcxyz0189._/%")
@@ -175,7 +188,7 @@ FIGURES = (
     | st.integers(0, 100).map(lambda x: f"{x}%")
     | st.tuples(st.integers(1, 99), st.integers(1, 99)).map(lambda x: f"{min(x)}/{max(x)}")
 )
-SIGNS = st.sampled_from(m.Comparison)
+SIGNS = st.sampled_from(m.ComparisonOperator)
 REQUESTS = st.builds(
     m.PutClause, object_name=NAMES, sender=NAMES, object_qmgr=NAMES | st.just("")
 ) | st.builds(m.PutClause, object_name=TOPICS, sender=NAMES, is_topic=st.just(True))
@@ -200,7 +213,7 @@ FACTS = (
     | st.builds(
         m.ReasonIs,
         request=REQUESTS,
-        comparison=st.sampled_from((m.Comparison.EQUAL, m.Comparison.UNEQUAL)),
+        comparison=st.sampled_from((m.ComparisonOperator.EQUAL, m.ComparisonOperator.UNEQUAL)),
         reason=st.sampled_from(sorted(REASON_TEXTS)),
     )
     | st.builds(m.ReachableFact, request=REQUESTS)
@@ -225,18 +238,18 @@ STATEMENTS = st.builds(
 @settings(deadline=None, max_examples=300)
 @given(STATEMENTS)
 def test_what_is_printed_is_read_back(statement):
-    assert parse(statement_words(statement)) == statement
+    assert parse_statement(statement_text(statement)) == statement
 
 
 @settings(deadline=None, max_examples=300)
 @given(STATEMENTS, st.data())
 def test_any_text_is_read_or_refused_with_a_place_in_it(statement, data):
-    words = statement_words(statement)
+    words = statement_text(statement)
     start = data.draw(st.integers(0, len(words)))
     text = words[:start] + data.draw(st.text(max_size=5)) + words[start + 2 :]
     refused, read = tried(text)
     if refused is None:
-        assert parse(statement_words(read)) == read
+        assert parse_statement(statement_text(read)) == read
     else:
         assert 0 <= refused.offset <= len(text)
         assert str(refused).startswith("expected ")
@@ -244,6 +257,6 @@ def test_any_text_is_read_or_refused_with_a_place_in_it(statement, data):
 
 def tried(text):
     try:
-        return None, parse(text)
+        return None, parse_statement(text)
     except FactError as error:
         return error, None

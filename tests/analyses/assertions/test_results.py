@@ -9,9 +9,13 @@ import pytest
 from analyses.assertions.hand_made import HandMade, assertions
 from rich.console import Console
 
-from clwl_spark.analyses.assertions.evaluate import judge
+from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
 from clwl_spark.analyses.assertions.results import AssertionReport, CaseResult, junit_xml
-from clwl_spark.render.assertions import explained, headline, report_table
+from clwl_spark.render.assertions import (
+    assertions_headline,
+    assertions_table,
+    explain_failed_assertions,
+)
 
 FACTS = (
     "reachable(ORDERS from APP1)",
@@ -24,7 +28,7 @@ NOON = datetime(2026, 1, 2, 12, tzinfo=UTC)
 
 @pytest.fixture
 def report():
-    found = judge(assertions(*FACTS), HandMade())
+    found = evaluate_assertions(assertions(*FACTS), HandMade())
     return replace(found, judged_at=NOON, seconds=2.0)
 
 
@@ -88,7 +92,7 @@ def test_many_cases_are_cut_and_counted(report):
     text = read(junit_xml(several))[0][0][0].text
     assert "- case 19: no\nand 10 more cases" in text
     assert "case 20" not in text
-    shown = rendered(*explained(several))
+    shown = rendered(*explain_failed_assertions(several))
     assert "- case 9: no" in shown
     assert "and 20 more cases" in shown
     assert "case 10:" not in shown
@@ -109,8 +113,8 @@ def rendered(*parts):
 
 def test_the_terminal_shows_what_was_found_and_why(report):
     named = changed(report, 1, name="[red]fair[/red]", why="the contract")
-    assert headline(named) == "1 of 4 assertions passed, 2 failed, 1 not evaluated"
-    shown = rendered(report_table(named), *explained(named))
+    assert assertions_headline(named) == "1 of 4 assertions passed, 2 failed, 1 not evaluated"
+    shown = rendered(assertions_table(named), *explain_failed_assertions(named))
     assert "[red]fair[/red]" in shown
     assert "FAILED ci/facts.yml:3: [red]fair[/red]" in shown
     assert "Why: the contract" in shown

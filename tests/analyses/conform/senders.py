@@ -7,7 +7,7 @@ message after another went; `.` is one of which nothing was seen.
 import pandas as pd
 import pyarrow as pa
 
-from clwl_spark.analyses.conform.evidence import SEEN, Evidence
+from clwl_spark.analyses.conform.evidence import SEEN_COLUMNS, SenderEvidence
 from clwl_spark.analyses.conform.hypotheses import MismatchCause, Supposition
 from clwl_spark.analyses.conform.observed_sender import ObservedSender
 from clwl_spark.mq.algorithm.rules import Semantics
@@ -61,10 +61,10 @@ def evidence(candidates, puts, plans=(), strays=(), **more):
     snapshots = sorted({x["snapshot_id"] for x in plans})
     senders = [{"snapshot_id": x, "clwlmruc": 999_999_999, "defclxq": "SCTQ"} for x in snapshots]
     others = [(name, int(at * SECOND), 0, host, None, None) for name, at, host in strays]
-    return Evidence(
+    return SenderEvidence(
         qmgr="APP1",
         puts=pd.DataFrame(rows),
-        strays=pd.DataFrame(others, columns=["object_name", "put_time", *SEEN]),
+        strays=pd.DataFrame(others, columns=["object_name", "put_time", *SEEN_COLUMNS]),
         plans=pa.Table.from_pylist(plans, ROUTE_PLANS.arrow(PLAN_COLUMNS)),
         candidates=routes(candidates),
         snapshots=snapshots,

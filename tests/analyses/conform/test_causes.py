@@ -3,9 +3,9 @@
 import pytest
 from analyses.conform.senders import chosen, hosts, routes, sender
 
-from clwl_spark.analyses.conform.causes import Trials
+from clwl_spark.analyses.conform.causes import HypothesisSearch
 from clwl_spark.analyses.conform.hypotheses import MismatchCause, Supposition
-from clwl_spark.routing.history import RoutingState
+from clwl_spark.routing.state import RoutingState
 
 EVEN = dict.fromkeys("ABC", 50)
 TO_B = ("B", "TO.B")
@@ -15,7 +15,7 @@ B_DOWN = Supposition(
 
 
 def ranked(went, candidates=None, variants=(B_DOWN,), **more):
-    return Trials(sender(candidates or hosts("ABC"), went, variants, **more)).ranked()
+    return HypothesisSearch(sender(candidates or hosts("ABC"), went, variants, **more)).ranked()
 
 
 def altered(before, after, *, resets):

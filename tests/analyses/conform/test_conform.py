@@ -29,15 +29,15 @@ from worlds import put_rows
 
 from clwl_spark.analyses.conform import conform as find
 from clwl_spark.analyses.conform import match
-from clwl_spark.analyses.conform.causes import summary
+from clwl_spark.analyses.conform.causes import conformity_summary
 from clwl_spark.analyses.conform.conform import conform
 from clwl_spark.analyses.conform.match import RecordFilter, SkipReason
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError
 from clwl_spark.mq.vocabulary import NullOpenId
-from clwl_spark.pipeline.maintenance.state_export import export_memory, import_memory
+from clwl_spark.pipeline.maintenance.state_export import export_routing_state, import_routing_state
 from clwl_spark.pipeline.run import RouteOptions, route
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 
 @pytest.fixture
@@ -94,7 +94,7 @@ def test_the_best_copy_is_looked_for_only_where_there_are_several(lake_of, monke
         return best_copy(pairs, *key)
 
     monkeypatch.setattr(match, "_best_copy", telling)
-    pairs = match.matched(lake_of(world(), puts, [*records, records[0]])).collect()
+    pairs = match.match_records(lake_of(world(), puts, [*records, records[0]])).collect()
     assert sorted((x["put_seq"], x["agrees"]) for x in pairs) == [(x, True) for x in (1, 2, 3, 3)]
     assert asked == {3}
 
@@ -183,7 +183,9 @@ def test_a_copy_that_went_another_way_is_held_against_the_one_to_its_queue_manag
         model[name] = more[name]
     put = message("APP1", "prices", 1, object_type="TOPIC")
     other = [{**x, "channel": f"OTHER.{x['dest_qmgr']}"} for x in ways(model, [put])]
-    monkeypatch.setattr(find, "tallied", lambda x: match.tallied(x).orderBy(F.desc("dest_qmgr")))
+    monkeypatch.setattr(
+        find, "tally_matches", lambda x: match.tally_matches(x).orderBy(F.desc("dest_qmgr"))
+    )
     found = conform(lake_of(model, [put], other), RecordFilter())
     assert only(found).seen["channel"] == "OTHER.SRV1"
     assert (found.compared, found.agree) == (2, 0)
@@ -238,7 +240,7 @@ def test_what_an_exit_takes_away_is_looked_into(
 def test_object_queue_manager_and_time_narrow_it(lake_of):
     puts = messages(9, "APP1", "ORDERS")
     lake = lake_of(world(), puts, ways(world(), puts))
-    since, until = (micros(NOON + timedelta(seconds=x)) for x in (3, 5))
+    since, until = (to_epoch_micros(NOON + timedelta(seconds=x)) for x in (3, 5))
     assert conform(lake, RecordFilter(since=since, until=until)).seen == 3
     assert conform(lake, RecordFilter(object_name="ORDERS", qmgr="APP1")).agree == 9
     assert conform(lake, RecordFilter(object_name="OTHER")).seen == 0
@@ -262,9 +264,11 @@ def test_a_history_before_the_trace_is_estimated_and_told(lake_of):
 def test_hypotheses_begin_with_a_memory_that_was_imported(spark, tmp_path):
     truth = world(weight={"SRV2": 20}, status={"SRV3": "STOPPED"})
     puts = messages(64, "APP1", "ORDERS")
-    export_memory(routed_lake(spark, tmp_path / "old", truth, puts[:4], SECOND), tmp_path / "file")
+    export_routing_state(
+        routed_lake(spark, tmp_path / "old", truth, puts[:4], SECOND), tmp_path / "file"
+    )
     lake = lake_with(spark, tmp_path / "new")
-    import_memory(lake, tmp_path / "file", replace=False)
+    import_routing_state(lake, tmp_path / "file", replace=False)
     later = {"messages": puts[4:], "observed_routes": ways(truth, puts)[4:]}
     for name, rows in {**world(weight={"SRV2": 20}), **later}.items():
         put_rows(lake, name, rows)
@@ -480,13 +484,13 @@ def test_nearly_all_is_not_all(lake_of):
     puts = messages(3, "APP1", "ORDERS")
     found = conform(lake_of(world(), puts, ways(world(), puts)), RecordFilter())
     for agree, told in ((0, "0.00%"), (1, "<0.01%"), (99_999, ">99.99%"), (100_000, "100.00%")):
-        assert f"({told})" in summary(replace(found, compared=100_000, agree=agree))
+        assert f"({told})" in conformity_summary(replace(found, compared=100_000, agree=agree))
 
 
 def test_a_first_disagreement_far_behind_the_start_is_held_from_near_it(lake_of, monkeypatch):
     """What comes before goes into the history, and nothing is held against it."""
-    monkeypatch.setattr("clwl_spark.analyses.conform.observed_sender.LOOKED_AT", 200)
-    monkeypatch.setattr("clwl_spark.analyses.conform.observed_sender.BEFORE", 20)
+    monkeypatch.setattr("clwl_spark.analyses.conform.observed_sender.TRIAL_MESSAGES", 200)
+    monkeypatch.setattr("clwl_spark.analyses.conform.observed_sender.MESSAGES_BEFORE", 20)
     puts = messages(500, "APP1", "ORDERS")
     weight = {"SRV1": 30}
     truth = world(weight=weight)
@@ -502,7 +506,7 @@ def test_a_first_disagreement_far_behind_the_start_is_held_from_near_it(lake_of,
     assert one.of < 200
     first = one.hypotheses[0]
     assert first["from_put_seq"] is None or 380 < first["from_put_seq"] <= one.put_seq
-    monkeypatch.setattr("clwl_spark.analyses.conform.evidence.MOST", 300)
+    monkeypatch.setattr("clwl_spark.analyses.conform.evidence.MAX_MESSAGES", 300)
     beyond = only(conform(lake, RecordFilter()))
     assert (beyond.put_seq, beyond.cause) == (one.put_seq, "")
 

@@ -3,8 +3,8 @@
 import pytest
 from analyses.conform.senders import candidate, evidence, hosts, plan, put
 
-from clwl_spark.analyses.conform.hypotheses import MismatchCause, supposed
-from clwl_spark.rules import eliminate
+from clwl_spark.analyses.conform.hypotheses import MismatchCause, build_suppositions
+from clwl_spark.rules import apply_rules
 
 WORLDS = {
     "even": evidence(hosts("ABC"), "A"),
@@ -40,7 +40,7 @@ WORLDS = {
 @pytest.fixture(scope="module")
 def found(spark):
     """All at once, as those of several queue managers are."""
-    return dict(zip(WORLDS, supposed(spark, [*WORLDS.values()]), strict=True))
+    return dict(zip(WORLDS, build_suppositions(spark, [*WORLDS.values()]), strict=True))
 
 
 def left(one):
@@ -153,12 +153,12 @@ def test_of_plans_that_differ_in_their_names_alone_one_is_judged(spark, monkeypa
 
     def counting(frame, algorithm):
         judged.append(frame.count())
-        return eliminate(frame, algorithm)
+        return apply_rules(frame, algorithm)
 
-    monkeypatch.setattr("clwl_spark.analyses.conform.hypotheses.eliminate", counting)
+    monkeypatch.setattr("clwl_spark.analyses.conform.hypotheses.apply_rules", counting)
     ends = [(at, host) for at in range(30) for host in ("ABC", "BCD")[at % 2]]
     rows = [candidate(host, plan_id=at, dest_object=f"Q{at}") for at, host in ends]
-    (each,) = supposed(spark, [evidence(rows, "A", plans=[plan(at) for at in range(30)])])
+    (each,) = build_suppositions(spark, [evidence(rows, "A", plans=[plan(at) for at in range(30)])])
     (one,) = (x for x in each if x.claim == "TO.D to D was down")
     assert [(x["plan_id"], x["dest_object"], x["dest_qmgr"]) for x in one.routes.to_pylist()] == [
         (at, f"Q{at}", host) for at, host in ends if host != "D"

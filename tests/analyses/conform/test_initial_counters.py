@@ -5,17 +5,17 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from clwl_spark.analyses.conform.hypotheses import Trial
-from clwl_spark.analyses.conform.observed_sender import least_start
+from clwl_spark.analyses.conform.observed_sender import infer_initial_counters
 
 
 def counters(of):
     """Numbers and factors, each in route order."""
-    start = least_start(of)
+    start = infer_initial_counters(of)
     return start and (start.number.tolist(), start.factor.tolist())
 
 
 def wrong_after_all(of):
-    return of.run_trial(Trial(start=least_start(of))).wrong
+    return of.run_trial(Trial(start=infer_initial_counters(of))).wrong
 
 
 def test_there_is_no_start_to_tell_where_an_empty_history_fits_or_nothing_was_seen():

@@ -4,7 +4,12 @@ import numpy as np
 import pytest
 from analyses.conform.senders import SECOND, candidate, hosts, plan, put, routes, sender
 
-from clwl_spark.analyses.conform.hypotheses import MismatchCause, Start, Supposition, Trial
+from clwl_spark.analyses.conform.hypotheses import (
+    InitialCounters,
+    MismatchCause,
+    Supposition,
+    Trial,
+)
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm
 
@@ -116,12 +121,12 @@ def test_a_weight_that_is_altered_goes_on_from_the_factors_unless_it_resets_them
 
 
 def test_a_history_from_before_decides_the_first_turns():
-    start = Start(np.array([7, 9, 8]), np.zeros(3, np.int64))
+    start = InitialCounters(np.array([7, 9, 8]), np.zeros(3, np.int64))
     assert verdicts(sender(hosts("ABC"), "ACBACB"), start=start) == "++++++"
 
 
 def test_the_older_algorithm_goes_by_factors_though_all_weights_are_50():
-    start = Start(np.zeros(2, np.int64), np.array([50, 0]))
+    start = InitialCounters(np.zeros(2, np.int64), np.array([50, 0]))
     v7 = sender(hosts("AB"), "BBBA", semantics=Semantics(Algorithm.V7))
     assert verdicts(v7, start=start) == "++++"
     assert verdicts(sender(hosts("AB"), "ABAB"), start=start) == "++++"

@@ -6,7 +6,7 @@ from xml.etree.ElementTree import XML, Element
 import pytest
 
 from clwl_spark.analyses.conform.model import Conformity, Disagreement
-from clwl_spark.render.conform import page, parts
+from clwl_spark.render.conform import conformity_html, conformity_page
 
 NOTHING = Conformity(0, 0, 0, [], [], [], [])
 TO_A = {"reason": 0, "dest_qmgr": "A", "channel": "TO.A", "xmitq": None}
@@ -15,7 +15,7 @@ FIRST = Disagreement("L", 12345, None, "Q", TO_A, {**TO_A, "reason": 2085}, "", 
 
 def shown(level=2, **found) -> Element:
     """The parts as a tree; every element that is opened has to be closed."""
-    return XML(f"<main>{parts(replace(NOTHING, **found), level)}</main>")
+    return XML(f"<main>{conformity_html(replace(NOTHING, **found), level)}</main>")
 
 
 def texts(tree, tag):
@@ -23,7 +23,7 @@ def texts(tree, tag):
 
 
 def test_only_what_has_rows_has_a_heading_and_disagreements_come_first():
-    assert parts(NOTHING) == ""
+    assert conformity_html(NOTHING) == ""
     tree = shown(4, not_compared=[{"reason": "late", "n": 1}], first_disagreements=[FIRST])
     assert texts(tree, "h4") == ["First disagreements", "Not compared"]
     assert texts(tree, "h5") == ["L:12345 to Q"]
@@ -76,4 +76,6 @@ def test_what_others_wrote_is_text_wherever_it_stands():
     first = Disagreement(name, 1, name, name, end, end, name, name, settle=name, candidates=rows)
     tree = shown(first_disagreements=[first], by_channel=rows)
     assert "".join(tree.itertext()).count("<script>&\ufffd\ufffd") == 8 + 2 * 3
-    assert "<script" not in page(replace(NOTHING, first_disagreements=[first], by_channel=rows))
+    assert "<script" not in conformity_page(
+        replace(NOTHING, first_disagreements=[first], by_channel=rows)
+    )

@@ -13,7 +13,7 @@ import pytest
 from recorded_files import as_spans, as_statistics
 
 from clwl_spark.analyses.conform.conform import conform
-from clwl_spark.analyses.conform.match import ALL
+from clwl_spark.analyses.conform.match import ALL_RECORDS
 from clwl_spark.cli import main
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import SNAPSHOT_CONTENT, SNAPSHOTS
@@ -87,7 +87,7 @@ def told(puts):
 
 def check(lake, puts):
     """All that succeeded was compared, and agrees; those that failed are told with their reason."""
-    found = conform(lake, ALL)
+    found = conform(lake, ALL_RECORDS)
     good = [x for x in puts if not x["reason"]]
     assert (found.compared, found.agree, found.first_disagreements) == (len(good), len(good), [])
     assert found.seen == len(told(puts))
@@ -146,6 +146,6 @@ def test_a_count_that_is_changed_is_told(plain_truth, tmp_path):
     at = text.index('"msgs": ') + len('"msgs": ')
     changed = f"{text[:at]}9{text[at:]}"
     other = loaded(lake, tmp_path, as_spans(puts), changed, more=("--time-zone", "UTC"))
-    first, *others = conform(other, ALL).counts
+    first, *others = conform(other, ALL_RECORDS).counts
     assert first["counted"] > first["predicted"]
     assert [x for x in others if x["counted"] != x["predicted"]] == []

@@ -8,7 +8,7 @@ from worlds import put_rows
 
 from clwl_spark.analyses.conform import conform, evidence
 from clwl_spark.analyses.conform.match import RecordFilter
-from clwl_spark.render.conform import _disagreement_lines, page
+from clwl_spark.render.conform import _disagreement_lines, conformity_page
 
 APPS = ("APP1", "APP2")
 HOSTS = [f"SRV{x}" for x in range(9)]
@@ -36,14 +36,14 @@ def test_the_cause_is_found_among_them(spark, tmp_path, monkeypatch, truth, why)
     puts = [message(app, f"Q{x % 3}", x) for app in APPS for x in range(1, 181)]
     lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
     put_rows(lake, "observed_routes", ways(world(**truth), puts))
-    supposed, parts = conform.supposed, []
+    supposed, parts = conform.build_suppositions, []
 
     def telling(session, evidence):
         found = supposed(session, evidence)
         parts.append([{x.of[0] for x in own if x.of} for own in found])
         return found
 
-    monkeypatch.setattr(conform, "supposed", telling)
+    monkeypatch.setattr(conform, "build_suppositions", telling)
     monkeypatch.setattr(evidence, "_MAX_PAIRS", 40)
     found = conform.conform(lake, RecordFilter()).first_disagreements
     assert [(x.qmgr, x.fits, why in x.why) for x in found] == [(x, 180, True) for x in APPS]
@@ -64,7 +64,7 @@ def test_the_answer_says_what_was_left_out(spark, tmp_path, monkeypatch, pairs, 
     (one,) = found.first_disagreements
     named = one.to_json()["suspects"]
     assert (named and len(named)) == tried
-    for text in (page(found), " ".join(x.plain for x in _disagreement_lines(one))):
+    for text in (conformity_page(found), " ".join(x.plain for x in _disagreement_lines(one))):
         assert ("too many channels" in text) is bool(said)
         assert ("the cause may be among them" in text) is (tried == 2)
         assert said in text

@@ -9,7 +9,7 @@ from clwl_spark.analyses.diagnose.failures import browsed_failures, call_finding
 from clwl_spark.analyses.diagnose.files import evidence_files
 from clwl_spark.analyses.diagnose.logs import log_findings
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined
-from clwl_spark.checks.findings import ranked
+from clwl_spark.checks.findings import merge_and_rank
 from clwl_spark.text.limits import LimitError
 
 
@@ -22,7 +22,7 @@ def diagnosed(data, status=None):
             found += call_findings(files.calls, None)
             found += failure_findings([*browsed_failures(files.browsed)], None)
     examined = Examined(1, files.logs.ids.total(), files.browsed.count)
-    return Diagnosis(ranked(found), examined, files.damage)
+    return Diagnosis(merge_and_rank(found), examined, files.damage)
 
 
 def check_evidence(data):

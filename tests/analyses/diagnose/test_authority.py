@@ -4,7 +4,7 @@ import pytest
 from analyses.diagnose.evidence_laws import diagnosed
 from analyses.diagnose.test_calls import findings, opened
 
-from clwl_spark.checks.findings import Impact, ranked
+from clwl_spark.checks.findings import Impact, merge_and_rank
 
 NOW = "2026-09-14T08:15:02.713Z"
 
@@ -102,7 +102,7 @@ def test_a_blocked_client_gets_the_command_that_shows_the_rule():
 
 def test_the_server_explains_the_clients_2035_for_the_same_queue_only():
     calls = findings(opened(2035) + opened(2035, "OTHER"))
-    causes = ranked([*diagnosed(denied()).findings, *calls])
+    causes = merge_and_rank([*diagnosed(denied()).findings, *calls])
     assert [(x.kind, len(x.evidence)) for x in causes] == [
         ("not-authorized", 2),
         ("reason-2035", 1),

@@ -6,7 +6,7 @@ import pytest
 
 import clwl_spark as cw
 from clwl_spark.analyses.diagnose.failures import call_findings
-from clwl_spark.checks.findings import Impact, ranked
+from clwl_spark.checks.findings import Impact, merge_and_rank
 from clwl_spark.mq.evidence.failed_calls import Call, FailedCalls
 from clwl_spark.mq.evidence.passages import Passage, Source
 from clwl_spark.text import limits
@@ -47,7 +47,7 @@ def read(text):
 
 
 def findings(text, paths=None):
-    return ranked(call_findings(read(text), paths))
+    return merge_and_rank(call_findings(read(text), paths))
 
 
 SHOP = {"qmgr": "SHOP", "host": "shop.example(1414)"}

@@ -16,12 +16,12 @@ from scenario_files import read_scenario
 from small_worlds import at, qmgr, queue, rcvr, tables, topic
 from worlds import put_rows
 
-from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_by
+from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.pipeline.snapshots.write import write_topology
-from clwl_spark.render.explain import headline, render
+from clwl_spark.render.explain import explanation_headline, render_explanation
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
@@ -190,7 +190,7 @@ def test_a_queue_manager_that_nobody_defined_is_answered_with_a_warning(lake):
     explanation = explain(lake, ExplainRequest("NOBODY", "ORDERS", snapshot_id="suspended"))
     assert explanation.plan["reason"] == 2085
     assert "NOBODY" in explanation.warnings[0]
-    assert "2085 MQRC_UNKNOWN_OBJECT_NAME" in headline(explanation)
+    assert "2085 MQRC_UNKNOWN_OBJECT_NAME" in explanation_headline(explanation)
     known = explain(lake, ExplainRequest("GATE", "NO.SUCH", snapshot_id="suspended"))
     assert known.plan["reason"] == 2085
     assert known.warnings == []
@@ -219,7 +219,7 @@ def test_shares_that_differ_from_the_ratio_of_the_weights_get_a_note(
     for name, rows in tables(*at("S1", *cluster)).items():
         put_rows(lake, name, rows)
     console = Console(file=StringIO(), width=100)
-    console.print(render(explain(lake, ExplainRequest("APP", "Q"))))
+    console.print(render_explanation(explain(lake, ExplainRequest("APP", "Q"))))
     assert share in console.file.getvalue()
     assert ("rounds 1000 / CLWLWGHT down" in console.file.getvalue()) is has_note
 
@@ -227,7 +227,7 @@ def test_shares_that_differ_from_the_ratio_of_the_weights_get_a_note(
 def test_the_rendering_says_it_all_in_a_hundred_columns(lake):
     explanation = explain(lake, ExplainRequest("GATE", "ORDERS", snapshot_id="suspended"))
     console = Console(file=StringIO(), width=100)
-    console.print(render(explanation))
+    console.print(render_explanation(explanation))
     text = console.file.getvalue()
     assert "GATE puts to ORDERS: cluster queue ORDERS, 2 routes from 5 candidates" in text
     assert "rule 7: suspended in cluster" in text
@@ -308,4 +308,4 @@ def test_a_first_open_and_a_scope_are_told(spark, tmp_path):
         semantics = Semantics(edition=Edition(edition))
         asked = ExplainRequest("APP2", string, object_type="TOPIC", semantics=semantics)
         assert explain(lake, asked).notes == [why, view]
-        assert explain_by(plan_cache, lake, asked).notes == [why, view]
+        assert explain_cached(plan_cache, lake, asked).notes == [why, view]

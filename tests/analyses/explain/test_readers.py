@@ -6,25 +6,25 @@ import pytest
 from mq.read.mqsc_texts import HEADER, session, two_columns
 
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers
-from clwl_spark.analyses.assertions.evaluate import judge
+from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
 from clwl_spark.analyses.assertions.model import Assertion
-from clwl_spark.analyses.assertions.parse import parse
-from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_by
-from clwl_spark.analyses.incident.evidence import WhichPuts
-from clwl_spark.analyses.incident.incident import IncidentQuestion, incident
-from clwl_spark.checks.gates.results import Scope
+from clwl_spark.analyses.assertions.parse import parse_statement
+from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
+from clwl_spark.analyses.incident.evidence import PutFilter
+from clwl_spark.analyses.incident.incident import IncidentQuestion, investigate_incident
+from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
-from clwl_spark.checks.gates.validate import judge_rows
-from clwl_spark.checks.gates.views import read_rows
-from clwl_spark.paths.network import network_of
+from clwl_spark.checks.gates.validate import run_gates_on_rows
+from clwl_spark.checks.gates.views import read_gate_tables
+from clwl_spark.paths.network import open_network
 from clwl_spark.paths.queues import readers_at
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.snapshots.diff import diff
-from clwl_spark.snapshots.export import export
+from clwl_spark.snapshots.diff import diff_frame
+from clwl_spark.snapshots.export import export_snapshot
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.store.lake import Lake
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 HOSTS = ("A", "B", "C")
 QUEUES = """
@@ -96,8 +96,8 @@ def test_explain_reports_the_unread_share_and_readers_change_no_route(lake):
     assert [x for x in before.notes if "order reader" in x and "not reconnectable" in x]
     assert not [x for x in (*after.notes, *after.warnings) if "reader" in x]
     assert before.routes == after.routes
-    assert diff(lake, "S1", "S2").isEmpty()
-    cached = explain_by(PlanCache(), lake, before.request)
+    assert diff_frame(lake, "S1", "S2").isEmpty()
+    cached = explain_cached(PlanCache(), lake, before.request)
     assert cached.to_json() == before.to_json()
 
 
@@ -117,8 +117,11 @@ def test_unknown_triggered_aliased_shared_and_transmission_queues(lake, name, st
 
 
 def test_lint_names_the_same_instances(lake):
-    gates = load_gates(Scope.TOPOLOGY).only_lint()
-    rows = {x.gate: x.found.rows for x in judge_rows(None, read_rows(lake, "S1", 999), gates)}
+    gates = load_gates(GateScope.TOPOLOGY).only_lint()
+    rows = {
+        x.gate: x.found.rows
+        for x in run_gates_on_rows(None, read_gate_tables(lake, "S1", 999), gates)
+    }
     unread = {(x["qmgr"], x["queue"]) for x in rows["instance-without-reader"]}
     assert unread == {("C", "WORK"), ("C", "IDLE"), ("B", "BASE")}
     assert len(rows["application-unbalanced"]) == len(rows["application-too-few"]) == 1
@@ -133,14 +136,18 @@ def test_consumed_holds_only_if_every_reader_is_known(lake):
         "not consumed(UNSEEN from APP)": "FAILED",
         "not consumed(WORK at C from APP)": "PASSED",
     }
-    assertions = [Assertion(name=x, statement=parse(x)) for x in facts]
-    report = judge(assertions, SnapshotAnswers(network_of(lake, "S1", {}), RuleSet()))
+    assertions = [Assertion(name=x, statement=parse_statement(x)) for x in facts]
+    report = evaluate_assertions(
+        assertions, SnapshotAnswers(open_network(lake, "S1", {}), RuleSet())
+    )
     assert {x.assertion.name: x.verdict.name for x in report.results} == facts
 
 
 def test_incident_names_the_instance_without_a_reader(lake):
-    question = IncidentQuestion(WhichPuts("WORK", "APP", None), micros(at(2)), micros(at(3)))
-    study = incident(lake, question, RuleSet())
+    question = IncidentQuestion(
+        PutFilter("WORK", "APP", None), to_epoch_micros(at(2)), to_epoch_micros(at(3))
+    )
+    study = investigate_incident(lake, question, RuleSet())
     assert "WORK on C" in study.warnings[0]
     assert "WORK on C" in study.advice[0]
 
@@ -152,7 +159,7 @@ def test_newer_status_replaces_instances_and_survives_an_export(lake, tmp_path):
 
     status = ("application_status", "subject", "applname", "instances", "immreasn")
     assert [x[0] for x in rows(lake, "S2", *status)] == ["", "three"]
-    export(lake, "S2", None, tmp_path / "out")
+    export_snapshot(lake, "S2", None, tmp_path / "out")
     other = Lake(lake.spark, str(tmp_path / "lake"))
     assert ingest(other, [tmp_path / "out"], "S").rejects == ()
     for table in (status, ("queues", "qmgr", "queue", "triggered")):

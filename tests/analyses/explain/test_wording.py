@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.analyses.explain.wording import reasons_why, verdict_text
+from clwl_spark.analyses.explain.wording import elimination_reasons, verdict_text
 from clwl_spark.mq.vocabulary import Algorithm
 
 
@@ -20,7 +20,7 @@ def row(qmgr, eliminated_by=None, channel="", **attributes):
 
 
 def why(*rows, via="LOCAL", algorithm=Algorithm.V9):
-    return reasons_why(rows, "QM1", via, algorithm)
+    return elimination_reasons(rows, "QM1", via, algorithm)
 
 
 A, B = row("QM2"), row("QM3")

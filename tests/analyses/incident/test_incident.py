@@ -25,8 +25,12 @@ from waiting_worlds import SECOND, routed_lake
 from worlds import put_rows
 
 import clwl_spark as cw
-from clwl_spark.analyses.incident.evidence import WhichPuts, down_channels
-from clwl_spark.analyses.incident.incident import IncidentQuestion, advice, incident
+from clwl_spark.analyses.incident.evidence import PutFilter, down_channels
+from clwl_spark.analyses.incident.incident import (
+    IncidentQuestion,
+    investigate_incident,
+    recovery_steps,
+)
 from clwl_spark.analyses.incident.model import IncidentPut, IncidentWay
 from clwl_spark.analyses.reallocate.events import ChannelEvent
 from clwl_spark.analyses.reallocate.reallocate import reallocate
@@ -34,7 +38,7 @@ from clwl_spark.cli import main
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import MissingSnapshotError
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 SINCE = NOON + timedelta(hours=1)
 AT = "2024-05-06T13:00:00Z"
@@ -65,8 +69,10 @@ def lake(spark, tmp_path_factory):
 
 
 def study(lake, until=None, **puts):
-    return incident(
-        lake, IncidentQuestion(WhichPuts("ORDERS", **puts), micros(SINCE), until), RuleSet(SECOND)
+    return investigate_incident(
+        lake,
+        IncidentQuestion(PutFilter("ORDERS", **puts), to_epoch_micros(SINCE), until),
+        RuleSet(SECOND),
     )
 
 
@@ -127,13 +133,17 @@ def test_who_waited_is_told_after_a_later_reallocation_as_before_it(spark, tmp_p
     put = message("APP1", "SOLE", put_time=SINCE + timedelta(minutes=1))
     lake = routed_lake(spark, tmp_path, tables(*rows), [put], SECOND)
     question = IncidentQuestion(
-        WhichPuts("SOLE"), micros(SINCE), until=micros(SINCE + timedelta(minutes=10))
+        PutFilter("SOLE"),
+        to_epoch_micros(SINCE),
+        until=to_epoch_micros(SINCE + timedelta(minutes=10)),
     )
-    before = incident(lake, question, RuleSet(SECOND)).waiting
-    later = ChannelEvent("APP1", "TO.SRV1", "RETRYING", micros(SINCE + timedelta(minutes=20)))
+    before = investigate_incident(lake, question, RuleSet(SECOND)).waiting
+    later = ChannelEvent(
+        "APP1", "TO.SRV1", "RETRYING", to_epoch_micros(SINCE + timedelta(minutes=20))
+    )
     (summary,) = reallocate(lake, [later], RuleSet(SECOND)).events
     assert summary.counts["still_favoured"] == 1
-    assert incident(lake, question, RuleSet(SECOND)).waiting == before
+    assert investigate_incident(lake, question, RuleSet(SECOND)).waiting == before
     assert [(x.channel, x.messages) for x in before] == [("TO.SRV1", 1)]
 
 
@@ -156,7 +166,9 @@ def changed_world(spark, tmp_path, before, after, name, **put):
         message("APP1", name, n, put_time=NOON + timedelta(minutes=at), **put) for n, at in minutes
     ]
     lake = routed_lake(spark, tmp_path, tables(*rows), puts, SECOND)
-    return incident(lake, IncidentQuestion(WhichPuts(name), micros(SINCE)), RuleSet(SECOND))
+    return investigate_incident(
+        lake, IncidentQuestion(PutFilter(name), to_epoch_micros(SINCE)), RuleSet(SECOND)
+    )
 
 
 def told(found):
@@ -298,8 +310,10 @@ def test_channels_of_one_name_have_their_backlogs_together(spark, tmp_path):
 
 
 def test_a_time_without_a_change_has_nothing_to_tell(lake):
-    later = micros(SINCE + timedelta(minutes=10))
-    found = incident(lake, IncidentQuestion(WhichPuts("ORDERS"), later), RuleSet(SECOND))
+    later = to_epoch_micros(SINCE + timedelta(minutes=10))
+    found = investigate_incident(
+        lake, IncidentQuestion(PutFilter("ORDERS"), later), RuleSet(SECOND)
+    )
     assert (found.before, found.after, found.between, found.changes) == ("S2", "S2", [], [])
     assert not any(way.is_lost for put in found.puts for way in put.ways)
 
@@ -318,11 +332,15 @@ def test_the_command_tells_it(lake, capsys):
 
 def test_what_cannot_be_studied_is_refused(lake):
     with pytest.raises(InputError, match="no message to NOBODY was routed"):
-        incident(lake, IncidentQuestion(WhichPuts("NOBODY"), micros(SINCE)), RuleSet(SECOND))
+        investigate_incident(
+            lake, IncidentQuestion(PutFilter("NOBODY"), to_epoch_micros(SINCE)), RuleSet(SECOND)
+        )
     with pytest.raises(UsageError, match="--until must be later than --since"):
-        study(lake, until=micros(SINCE))
+        study(lake, until=to_epoch_micros(SINCE))
     with pytest.raises(MissingSnapshotError, match="no snapshot covers the time before"):
-        incident(lake, IncidentQuestion(WhichPuts("ORDERS"), micros(NOON)), RuleSet(SECOND))
+        investigate_incident(
+            lake, IncidentQuestion(PutFilter("ORDERS"), to_epoch_micros(NOON)), RuleSet(SECOND)
+        )
 
 
 def test_the_last_of_many_queue_managers_is_looked_at_too(spark, tmp_path):
@@ -344,7 +362,7 @@ def test_of_many_remedies_the_first_are_told_and_how_many_there_are():
         )
         for n in range(45)
     ]
-    assert advice("lake", lost, [], [], 0)[19:] == [
+    assert recovery_steps("lake", lost, [], [], 0)[19:] == [
         "start on APP19",
         "and 25 more: --json lists the fix for each route",
     ]

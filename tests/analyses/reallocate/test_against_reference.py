@@ -23,11 +23,11 @@ from worlds import World, random_cases
 
 from clwl_spark.analyses.reallocate.events import ChannelEvent
 from clwl_spark.analyses.reallocate.reallocate import reallocate
-from clwl_spark.analyses.reallocate.waiting import waiting_outcomes
+from clwl_spark.analyses.reallocate.waiting import outcomes_on_channels
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 CASES = int(os.environ.get("CLWL_CASES", "80"))
 CLOSING, MOVING = "SHUT.", "MOVE."
@@ -86,7 +86,12 @@ class Chain:
         self.rng.shuffle(stops)
         wanted = [
             ChannelEvent(
-                x.qmgr, x.channel, x.status, micros(x.at), x.since and micros(x.since), x.backlog
+                x.qmgr,
+                x.channel,
+                x.status,
+                to_epoch_micros(x.at),
+                x.since and to_epoch_micros(x.since),
+                x.backlog,
             )
             for x in stops
         ]
@@ -102,7 +107,7 @@ class Chain:
         pairs = lake.read("outcomes").select("qmgr", "channel")
         moved = lake.read("reallocations").selectExpr("qmgr", "to_channel AS channel")
         everywhere = pairs.union(moved).where("channel IS NOT NULL").distinct()
-        rows = waiting_outcomes(lake, everywhere).select("qmgr", "put_seq", "channel", "xmitq")
+        rows = outcomes_on_channels(lake, everywhere).select("qmgr", "put_seq", "channel", "xmitq")
         return Counter(tuple(row) for row in rows.collect())
 
     def expected_places(self) -> Counter[tuple[Any, ...]]:

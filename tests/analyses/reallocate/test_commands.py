@@ -15,7 +15,7 @@ from clwl_spark.cli import main
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import CHANNEL_EVENTS
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 AT = "2024-05-06T12:01:00Z"
 EVENT = ["--qmgr", "GATE", "--channel", "TO.QM1", "--status", "stopped", "--at", AT]
@@ -41,7 +41,7 @@ def test_a_killed_run_leaves_nothing_and_the_next_one_does_it_all(capsys, lake, 
     def die(*_):
         raise Killed
 
-    event = ChannelEvent("GATE", "TO.QM1", "STOPPED", micros(NOON + timedelta(minutes=1)))
+    event = ChannelEvent("GATE", "TO.QM1", "STOPPED", to_epoch_micros(NOON + timedelta(minutes=1)))
     with monkeypatch.context() as patch:
         patch.setattr(Lake, "merge", die)
         with pytest.raises(Killed):

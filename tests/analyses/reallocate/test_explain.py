@@ -3,7 +3,7 @@
 import pytest
 
 from clwl_spark.analyses.reallocate.explain import EventOutcome, describe_outcome
-from clwl_spark.tables.analyses import IneligibleReason, Reallocation
+from clwl_spark.tables.waiting import IneligibleReason, Reallocation
 
 
 def told(outcome, **more):

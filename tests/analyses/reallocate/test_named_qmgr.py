@@ -12,7 +12,7 @@ from clwl_spark.cli import main
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 V7 = Semantics(Algorithm.V7, Edition.SECOND)
 ALONE = ("NOT_ELIGIBLE", "NAMED_QMGR", None)
@@ -50,7 +50,7 @@ def rows():
 
 def outcomes(lake, semantics):
     """What became of the messages by what they named; TO.QM2 was down, so all wait for TO.QM1."""
-    at = micros(NOON + timedelta(hours=1))
+    at = to_epoch_micros(NOON + timedelta(hours=1))
     stop = ChannelEvent("GATE", "TO.QM1", "STOPPED", at, backlog=100)
     reallocate(lake, [stop], RuleSet(semantics))
     found = {row.put_seq: row for row in lake.read("reallocations").collect()}

@@ -8,12 +8,12 @@ from waiting_worlds import SECOND, routed_lake
 
 from clwl_spark.analyses.reallocate.events import ChannelEvent, senders_frame
 from clwl_spark.analyses.reallocate.reallocate import reallocate
-from clwl_spark.analyses.reallocate.waiting import rank_newest_first, waiting_outcomes
+from clwl_spark.analyses.reallocate.waiting import outcomes_on_channels, rank_newest_first
 from clwl_spark.analyses.xmitq.associations import Association
 from clwl_spark.analyses.xmitq.steps import Pace
-from clwl_spark.analyses.xmitq.switch import SwitchRequest, simulate
+from clwl_spark.analyses.xmitq.switch import SwitchRequest, simulate_switch
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,9 @@ def test_scope_comes_before_the_way_of_the_topic(spark, tmp_path, now, expected)
     )
     put = message("PUB", "/news", object_type="TOPIC")
     lake = routed_lake(spark, tmp_path, rows, [put], SECOND)
-    stop = ChannelEvent("PUB", "TO.HOST", "STOPPED", micros(NOON + timedelta(hours=2)), backlog=1)
+    stop = ChannelEvent(
+        "PUB", "TO.HOST", "STOPPED", to_epoch_micros(NOON + timedelta(hours=2)), backlog=1
+    )
     reallocate(lake, [stop], RuleSet(SECOND))
     (row,) = lake.read("reallocations").collect()
     assert (row.outcome, row.ineligible_reason, row.to_channel, row.to_qmgr) == expected
@@ -66,7 +68,9 @@ def test_a_binding_holds_after_its_alias_points_to_a_local_topic(
     later = NOON + timedelta(minutes=90)
     puts = [message("PUB", "OUT", **options), message("PUB", "OUT", 2, put_time=later, **options)]
     lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
-    stop = ChannelEvent("PUB", "TO.HOST", "STOPPED", micros(NOON + timedelta(hours=2)), backlog=2)
+    stop = ChannelEvent(
+        "PUB", "TO.HOST", "STOPPED", to_epoch_micros(NOON + timedelta(hours=2)), backlog=2
+    )
     reallocate(lake, [stop], RuleSet(SECOND))
     bound = {x.put_seq: x.bound for x in lake.read("outcomes").collect()}
     reasons = {x.put_seq: x.ineligible_reason for x in lake.read("reallocations").collect()}
@@ -76,7 +80,7 @@ def test_a_binding_holds_after_its_alias_points_to_a_local_topic(
 
 NAMES = [f"SUB{number}" for number in range(5)]
 TIMES = [NOON + timedelta(minutes=x) for x in (1, 2)]
-LATER = micros(NOON + timedelta(hours=1))
+LATER = to_epoch_micros(NOON + timedelta(hours=1))
 
 
 @pytest.fixture
@@ -89,10 +93,10 @@ def lake(spark, tmp_path):
 
 
 def test_a_backlog_counts_equal_keys_by_their_put_and_copies_by_where_they_go(spark, lake):
-    going = waiting_outcomes(lake, senders_frame(spark, [("PUB", "TO.ANY")]))
+    going = outcomes_on_channels(lake, senders_frame(spark, [("PUB", "TO.ANY")]))
     rows = rank_newest_first(going, LATER).orderBy("rank").collect()
     assert [(x.put_at, x.dest_qmgr) for x in rows] == [
-        (micros(time), name) for time in TIMES[::-1] for name in NAMES[::-1]
+        (to_epoch_micros(time), name) for time in TIMES[::-1] for name in NAMES[::-1]
     ]
 
     reallocate(lake, [ChannelEvent("PUB", "TO.ANY", "STOPPED", LATER, backlog=3)], RuleSet(SECOND))
@@ -102,6 +106,8 @@ def test_a_backlog_counts_equal_keys_by_their_put_and_copies_by_where_they_go(sp
 
 def test_a_switch_moves_them_in_the_order_that_a_backlog_counts(lake):
     of = Association("TO.ANY", NAMES[0], "OLD", "NEW", (), "SCTQ")
-    simulate(lake, SwitchRequest("PUB", "S1", of, Pace(LATER, 1, 1), backlog=8), RuleSet(SECOND))
+    simulate_switch(
+        lake, SwitchRequest("PUB", "S1", of, Pace(LATER, 1, 1), backlog=8), RuleSet(SECOND)
+    )
     rows = lake.read("switched_messages").orderBy("position").collect()
     assert [x.arrived_at.astimezone(UTC) for x in rows] == [TIMES[0]] * 3 + [TIMES[1]] * 5

@@ -19,9 +19,9 @@ from clwl_spark.analyses.where import (
     MessageQuery,
     MessageState,
     UnknownMessageError,
+    locate_messages,
+    parse_message_identifier,
     summarize_hops,
-    wanted_message,
-    where_is,
 )
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
@@ -30,10 +30,10 @@ from clwl_spark.mq.vocabulary import Edition
 from clwl_spark.pipeline.hops.following import follow_messages
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.render.transmission import render_message__from_where
+from clwl_spark.render.transmission import render_message_hops
 from clwl_spark.store.local_writes import append_rows
 from clwl_spark.tables import REALLOCATIONS, TABLES
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 PUTS = {1: 1, 2: 2, 3: 3, 4: 5, 5: 7, 6: 9, 7: 9.5}
 
@@ -45,8 +45,10 @@ def lake(spark, tmp_path):
 
 
 def states(lake, when, numbers=PUTS, edition=Edition.SECOND, **told):
-    wanted = {x: MessageQuery(micros(half(when)), None, "GATE", x, **told) for x in numbers}
-    return {x: where_is(lake, y, edition)[0]["state"] for x, y in wanted.items()}
+    wanted = {
+        x: MessageQuery(to_epoch_micros(half(when)), None, "GATE", x, **told) for x in numbers
+    }
+    return {x: locate_messages(lake, y, edition)[0]["state"] for x, y in wanted.items()}
 
 
 @pytest.mark.parametrize("when", [1.5, 2.5, 5.5, 7.5, 9.2, 10])
@@ -73,7 +75,9 @@ def test_one_that_was_set_aside_is_told_beside_one_that_was_routed(spark, tmp_pa
         for n, x in ((8, 3), (7, -9))
     ]
     lake = routed_lake(spark, tmp_path, world(), puts, SECOND)
-    aside, routed = where_is(lake, MessageQuery(micros(half(5)), b"same"), Edition.SECOND)
+    aside, routed = locate_messages(
+        lake, MessageQuery(to_epoch_micros(half(5)), b"same"), Edition.SECOND
+    )
     assert (aside["put_seq"], aside["state"], aside["hops"]) == (7, "REJECTED", [])
     assert (routed["put_seq"], len(routed["hops"])) == (8, 1)
 
@@ -86,14 +90,16 @@ def test_those_of_one_key_are_told_in_the_order_of_their_puts(spark, tmp_path):
         for x, name in enumerate(names)
     ]
     lake = routed_lake(spark, tmp_path, world(), puts[::-1], SECOND)
-    routed, *aside = where_is(lake, MessageQuery(micros(half(5)), b"same"), Edition.SECOND)
+    routed, *aside = locate_messages(
+        lake, MessageQuery(to_epoch_micros(half(5)), b"same"), Edition.SECOND
+    )
     stories = explain_message(lake, b"same", None, RuleSet(SECOND))
     for told in (routed["hops"], aside, stories):
         assert [x["object_name"] for x in told] == names
 
 
 def test_since_and_backlog_say_who_waits_and_the_first_edition_has_all_wait(lake):
-    assert states(lake, 7.5, (3, 4, 5), since=micros(half(3))) == {
+    assert states(lake, 7.5, (3, 4, 5), since=to_epoch_micros(half(3))) == {
         3: "SENT", 4: "WAITS", 5: "WAITS"
     }  # fmt: skip
     assert states(lake, 7.5, (3, 4, 5), backlog=1) == {3: "SENT", 4: "SENT", 5: "WAITS"}
@@ -115,7 +121,9 @@ def test_why_is_told(lake, capsys):
     assert main(words) == 0
     shown = " ".join(capsys.readouterr().out.split())
     assert "waiting on SYSTEM.CLUSTER.TRANSMIT.QUEUE at GATE for channel TO.QM1." in shown
-    (counted,) = where_is(lake, MessageQuery(micros(half(9.2)), None, "GATE", 6), Edition.SECOND)
+    (counted,) = locate_messages(
+        lake, MessageQuery(to_epoch_micros(half(9.2)), None, "GATE", 6), Edition.SECOND
+    )
     assert counted["hops"][0]["why"] == (
         "TO.QM1 had 2 messages left to send, and this one is number 1 from the end"
     )
@@ -131,13 +139,17 @@ def test_a_message_that_was_moved_waits_where_it_is_now(spark, tmp_path):
     heads = [snapshot("S1", 0), *at("S1", *there, *rows, *links)]
     lake = routed_lake(spark, tmp_path, tables(*heads), puts, SECOND)
     before = [
-        where_is(lake, MessageQuery(micros(half(1.5)), None, "GATE", x), Edition.SECOND)
+        locate_messages(
+            lake, MessageQuery(to_epoch_micros(half(1.5)), None, "GATE", x), Edition.SECOND
+        )
         for x in (1, 2)
     ]
     assert {x["hops"][0]["dest_qmgr"] for (x,) in before} == {"QM1", "QM2"}
     (of_one,) = (x["put_seq"] for (x,) in before if x["hops"][0]["dest_qmgr"] == "QM1")
     run(lake, event(2, channel="TO.QM1"))
-    (now,) = where_is(lake, MessageQuery(micros(half(3)), None, "GATE", of_one), Edition.SECOND)
+    (now,) = locate_messages(
+        lake, MessageQuery(to_epoch_micros(half(3)), None, "GATE", of_one), Edition.SECOND
+    )
     hop = now["hops"][0]
     assert (hop["channel"], hop["dest_qmgr"], hop["state"]) == ("TO.QM2", "QM2", "WAITS")
     told = f"reallocated at {moment(2)}, originally routed to QM1 via TO.QM1; TO.QM2 has been down"
@@ -159,8 +171,8 @@ def two_ways(spark, tmp_path):
 
 
 def hop_of(lake, when, number=1):
-    (found,) = where_is(
-        lake, MessageQuery(micros(half(when)), None, "GATE", number), Edition.SECOND
+    (found,) = locate_messages(
+        lake, MessageQuery(to_epoch_micros(half(when)), None, "GATE", number), Edition.SECOND
     )
     return found["hops"][0]
 
@@ -172,11 +184,11 @@ def new_way(hop):
 @pytest.mark.parametrize("told", [{}, {"backlog": 2}])
 def test_where_it_was_before_a_reallocation_stays_the_answer_after_it(spark, tmp_path, told):
     lake = two_ways(spark, tmp_path)
-    wanted = [MessageQuery(micros(half(1.5)), None, "GATE", x, **told) for x in (1, 2)]
-    before = [where_is(lake, x, Edition.SECOND) for x in wanted]
+    wanted = [MessageQuery(to_epoch_micros(half(1.5)), None, "GATE", x, **told) for x in (1, 2)]
+    before = [locate_messages(lake, x, Edition.SECOND) for x in wanted]
     (summary,) = run(lake, event(2.5))
     assert (summary.counts["moved"], summary.counts["still_favoured"]) == (1, 1)
-    assert [where_is(lake, x, Edition.SECOND) for x in wanted] == before
+    assert [locate_messages(lake, x, Edition.SECOND) for x in wanted] == before
     assert [x["state"] for (x,) in before] == ["WAITS", "WAITS"]
 
 
@@ -214,10 +226,14 @@ def test_it_goes_on_hop_by_hop_until_it_waits(spark, tmp_path):
     put_rows(lake, "messages", puts)
     options = RouteOptions(state_partitions=2, wanted=WantedSemantics(edition=Edition.SECOND))
     route(lake, options)
-    (alone,) = where_is(lake, wanted_message("01" * 24, micros(START)), Edition.SECOND)
+    (alone,) = locate_messages(
+        lake, parse_message_identifier("01" * 24, to_epoch_micros(START)), Edition.SECOND
+    )
     assert [x["hop"] for x in alone["hops"]] == [1]
     follow_messages(lake, options, 5)
-    (found,) = where_is(lake, wanted_message("QMA:1", micros(START)), Edition.SECOND)
+    (found,) = locate_messages(
+        lake, parse_message_identifier("QMA:1", to_epoch_micros(START)), Edition.SECOND
+    )
     last = found["hops"][-1]
     assert [x["hop"] for x in found["hops"]] == list(range(1, len(found["hops"]) + 1))
     assert len(found["hops"]) > 1
@@ -227,8 +243,8 @@ def test_it_goes_on_hop_by_hop_until_it_waits(spark, tmp_path):
     assert found["summary"].startswith(
         f"It is on the queue {last['dest_object']} at {last['qmgr']}"
     )
-    (waits,) = where_is(
-        lake, MessageQuery(micros(START), None, "QMA", 1, backlog=10), Edition.SECOND
+    (waits,) = locate_messages(
+        lake, MessageQuery(to_epoch_micros(START), None, "QMA", 1, backlog=10), Edition.SECOND
     )
     assert [x["state"] for x in waits["hops"]] == ["WAITS", *["NOT_YET"] * (len(found["hops"]) - 1)]
     assert waits["hops"][0]["why"] == (
@@ -239,8 +255,8 @@ def test_it_goes_on_hop_by_hop_until_it_waits(spark, tmp_path):
         (START, "2 from the end; the lake has only 2"),
         (late, "5 from the end"),
     ):
-        wanted = MessageQuery(micros(at_gateway), None, "QMA", 1, backlog=5)
-        (waits,) = where_is(lake, wanted, Edition.SECOND)
+        wanted = MessageQuery(to_epoch_micros(at_gateway), None, "QMA", 1, backlog=5)
+        (waits,) = locate_messages(lake, wanted, Edition.SECOND)
         assert [x["state"] for x in waits["hops"][:2]] == ["SENT", "WAITS"]
         assert f"this one is number {told}" in waits["hops"][1]["why"]
 
@@ -251,7 +267,9 @@ def test_a_copy_was_chosen_from_the_routes_to_its_own_queue_manager(spark, tmp_p
     puts = [message("GATE", "news", object_type="TOPIC", put_time=half(1))]
     rows = tables(snapshot("S1", 0), *at("S1", *there, news))
     lake = routed_lake(spark, tmp_path, rows, puts, SECOND)
-    (found,) = where_is(lake, MessageQuery(micros(half(2)), None, "GATE", 1), Edition.SECOND)
+    (found,) = locate_messages(
+        lake, MessageQuery(to_epoch_micros(half(2)), None, "GATE", 1), Edition.SECOND
+    )
     chosen_from = [[x["channel"] for x in hop["chosen_from"]] for hop in found["hops"]]
     assert chosen_from == [["TO.QM1"], ["TO.QM2"]]
 
@@ -261,7 +279,7 @@ def test_a_publication_at_its_topic_host_is_from_a_queue_manager_and_not_on_it()
     hop = {**put, "hop": 2, "qmgr": "HOST", "object_qmgr": "PUB", "way": "", "state": "", "why": ""}
     hop |= {"causes": [], "notes": [], "warnings": []}
     for kind, word in (("TOPIC", "from"), ("QUEUE", "on")):
-        shown = render_message__from_where({**put, "object_type": kind, "hops": [hop]})
+        shown = render_message_hops({**put, "object_type": kind, "hops": [hop]})
         assert f"HOST  news {word} PUB" in shown.renderables[1].plain
 
 
@@ -289,22 +307,22 @@ def test_what_goes_on_from_a_transmission_queue_of_no_cluster_is_one_message():
 def test_what_has_no_outcome_is_told(lake):
     before = message("GATE", "SOLE", 20, put_time=half(-9))
     put_rows(lake, "messages", [before])
-    wanted = MessageQuery(micros(half(5)), None, "GATE", 20)
-    (found,) = where_is(lake, wanted, Edition.SECOND)
+    wanted = MessageQuery(to_epoch_micros(half(5)), None, "GATE", 20)
+    (found,) = locate_messages(lake, wanted, Edition.SECOND)
     assert (found["state"], found["hops"]) == ("NOT_ROUTED", [])
     route(lake, RouteOptions(state_partitions=2))
-    (found,) = where_is(lake, wanted, Edition.SECOND)
+    (found,) = locate_messages(lake, wanted, Edition.SECOND)
     assert (found["state"], found["summary"]) == ("REJECTED", "It was rejected: NO_SNAPSHOT.")
     with pytest.raises(UnknownMessageError, match="no message GATE:77"):
-        where_is(lake, MessageQuery(0, None, "GATE", 77), Edition.SECOND)
+        locate_messages(lake, MessageQuery(0, None, "GATE", 77), Edition.SECOND)
     for text in ("GATE:x", "GATE:²", f"GATE:{2**63}", ""):
         with pytest.raises(UsageError, match="not a valid message identifier"):
-            wanted_message(text, 0)
+            parse_message_identifier(text, 0)
     with pytest.raises(UsageError, match="queue manager GATE, but --qmgr is QM1"):
-        wanted_message("GATE:5", 0, "QM1")
+        parse_message_identifier("GATE:5", 0, "QM1")
 
 
 def test_a_number_too_long_for_python_to_read_names_no_message_and_zeros_before_one_do_no_harm():
     with pytest.raises(UsageError, match="not a valid message identifier"):
-        wanted_message("GATE:" + "9" * 5000, 0)
-    assert wanted_message("GATE:" + "0" * 5000 + "7", 0).put_seq == 7
+        parse_message_identifier("GATE:" + "9" * 5000, 0)
+    assert parse_message_identifier("GATE:" + "0" * 5000 + "7", 0).put_seq == 7

@@ -21,8 +21,8 @@ from clwl_spark.cli import main
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import CHANNEL_EVENTS
-from clwl_spark.tables.analyses import WaitingBy
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.tables.waiting import WaitingBy
 
 SENDER = ("GATE", "TO.QM1")
 HALF = timedelta(minutes=30)
@@ -39,8 +39,8 @@ def moment(number):
 
 
 def event(number, since=None, backlog=None, channel="TO.QM1"):
-    at = None if since is None else micros(half(since))
-    return ChannelEvent("GATE", channel, "STOPPED", micros(half(number)), at, backlog)
+    at = None if since is None else to_epoch_micros(half(since))
+    return ChannelEvent("GATE", channel, "STOPPED", to_epoch_micros(half(number)), at, backlog)
 
 
 def world():
@@ -74,7 +74,7 @@ def waited(lake, summary):
 def test_a_tier_that_is_not_1_tells_since_when_the_channel_is_down(lake):
     """In S3; S2 is down as well, S1 is not; Q3, in which it is up, is no valid snapshot."""
     early, later = run(lake, event(5.5), event(5.6))
-    assert early.event.waits == WaitingFilter(WaitingBy.TIER, put_from=micros(half(2)))
+    assert early.event.waits == WaitingFilter(WaitingBy.TIER, put_from=to_epoch_micros(half(2)))
     assert waited(lake, early) == [2, 3, 4]
     assert waited(lake, later) == [2, 3, 4]
     (row,) = lake.read("reallocation_events").where("event_number = 1").collect()
@@ -279,8 +279,8 @@ def test_several_senders_of_one_name_count_together(spark, tmp_path):
         WaitingFilter(WaitingBy.STATUS_BACKLOG, last=3),
         WaitingFilter(WaitingBy.STATUS_BACKLOG, last=1),
         NONE_WAITS,
-        WaitingFilter(WaitingBy.TIER, put_from=micros(NOON + timedelta(hours=3))),
-        WaitingFilter(WaitingBy.TIER, put_from=micros(NOON + timedelta(hours=3))),
+        WaitingFilter(WaitingBy.TIER, put_from=to_epoch_micros(NOON + timedelta(hours=3))),
+        WaitingFilter(WaitingBy.TIER, put_from=to_epoch_micros(NOON + timedelta(hours=3))),
     ]
     assert [waited(lake, x) for x in found[:2]] == [[7, 8, 9], [9]]
     assert [waited(lake, x) for x in found[3:]] == [[10], [10]]

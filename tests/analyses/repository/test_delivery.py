@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from analyses.repository.stories import event, started, story
 
-from clwl_spark.analyses.repository.knowledge import knowledge_of
+from clwl_spark.analyses.repository.knowledge import inspect_repository
 from clwl_spark.analyses.repository.model import (
     Event,
     Interest,
@@ -16,7 +16,7 @@ from clwl_spark.analyses.repository.model import (
     RepositoryError,
     chosen_repositories,
 )
-from clwl_spark.analyses.repository.simulation import apply_event, play
+from clwl_spark.analyses.repository.simulation import apply_event, simulate_scenario
 
 TWO = ("QM1", "QM2")
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -24,7 +24,7 @@ START = datetime(2026, 1, 1, tzinfo=UTC)
 
 def after(*events, until=None, periods=None):
     end = None if until is None else START + timedelta(days=until)
-    return play(story(*events), end, periods)
+    return simulate_scenario(story(*events), end, periods)
 
 
 def sent_by(before, *then):
@@ -90,7 +90,7 @@ def test_a_definition_and_an_open_go_through_no_whole_repository(monkeypatch):
 
 def test_a_queue_that_nobody_has_yet_is_told_of_when_it_is_defined():
     before = [*started(TWO), event("2d", "open", "QM2", queue="Q")]
-    assert knowledge_of(after(*before), "QM2", "Q").known == []
+    assert inspect_repository(after(*before), "QM2", "Q").known == []
     cluster = after(*before, event("3d", "define", "QM1", queue="Q"))
     assert names(cluster, "QM2") == {"Q"}
     assert "QM1" in names(cluster, "QM2", RecordKind.QMGR)
@@ -106,7 +106,7 @@ def test_a_change_is_told_by_both_full_repositories_that_were_asked():
     assert sent_by(before, changed) == {
         MessageKind.PUBLICATION: 2, MessageKind.BETWEEN_FULL: 1, MessageKind.NOTICE: 2,
     }  # fmt: skip
-    (row,) = knowledge_of(after(*before, changed), "QM2", "Q").known
+    (row,) = inspect_repository(after(*before, changed), "QM2", "Q").known
     assert row["attributes"] == {"clwlprty": 4}
     assert names(after(*before, changed), "QM3") == set()
 
@@ -115,7 +115,7 @@ def test_suspend_and_resume_are_attributes_of_the_queue_manager():
     before = [*started(TWO), event("2d", "open", "QM2", of="QM1")]
 
     def suspended(*events):
-        rows = knowledge_of(after(*before, *events), "QM2", "QM1").known
+        rows = inspect_repository(after(*before, *events), "QM2", "QM1").known
         return [row["attributes"]["suspended"] for row in rows]
 
     assert suspended() == [False]
@@ -203,7 +203,7 @@ def test_subscriptions_and_publications_are_renewed_in_their_periods():
     assert cluster.node("QM2").subscriptions[Interest(RecordKind.QUEUE, "Q")] == START + timedelta(
         days=31
     )
-    (row,) = knowledge_of(after(*before, until=28), "QM2", "Q").known
+    (row,) = inspect_repository(after(*before, until=28), "QM2", "Q").known
     assert row["published"] == "2026-01-29T00:00:00Z"
     assert row["expires"] == "2026-04-29T00:00:00Z"
     assert periods.of(RecordKind.TOPIC) == timedelta(days=30)
@@ -217,7 +217,7 @@ def test_a_stopped_queue_manager_renews_when_it_starts():
         event("2d", "stop", "QM1"),
     ]
     assert names(after(*before, until=90), "QM2") == {"Q"}
-    expired = knowledge_of(after(*before, until=92), "QM2", "Q")
+    expired = inspect_repository(after(*before, until=92), "QM2", "Q")
     assert [(row["why"], row["since"]) for row in expired.missing] == [
         ("EXPIRED", "2026-04-02T00:00:00Z")
     ]
@@ -267,14 +267,14 @@ def test_a_promoted_queue_manager_knows_everything():
     told = [*started(TWO), event("2d", "define", "QM1", queue="Q")]
     cluster = after(*told, event("3d", "promote", "QM2"))
     assert names(cluster, "QM2") == {"Q"}
-    assert knowledge_of(cluster, "QM2").full
+    assert inspect_repository(cluster, "QM2").full
     assert "QM2" in names(cluster, "QM1", RecordKind.QMGR)
 
 
 @pytest.mark.parametrize("day", [3, 60])
 def test_who_was_told_of_a_full_repository_is_told_that_it_is_none_any_more(day):
     told = [*started(("QM1",), ("FR1", "FR2", "FR3")), event("2d", "demote", "FR1")]
-    view = knowledge_of(after(*told, until=day), "QM1")
+    view = inspect_repository(after(*told, until=day), "QM1")
     types = {x["qmgr"]: x["attributes"]["qmtype"] for x in view.known}
     assert types == {"FR1": "NORMAL", "FR2": "REPOS", "FR3": "REPOS", "QM1": "NORMAL"}
     assert view.stale == []
@@ -300,7 +300,7 @@ def test_who_was_told_by_reason_of_a_topic_is_told_when_it_is_gone_too(owner):
         event("3d", "delete", owner, topic="T"),
         event("4d", "suspend", "QM1"),
     ]
-    view = knowledge_of(after(*told), "QM2")
+    view = inspect_repository(after(*told), "QM2")
     assert [x["attributes"]["suspended"] for x in view.known if x["qmgr"] == "QM1"] == [True]
     assert "QM1" not in names(after(*told, event("5d", "leave", "QM1")), "QM2", RecordKind.QMGR)
 
@@ -348,21 +348,21 @@ def test_a_reset_is_told_to_everybody_but_the_one_that_is_removed():
 
 def test_news_that_does_not_come_is_told_in_mqs_words_until_it_expires():
     story_of = (*started(TWO), event("1d", "define", "QM1", topic="T"), event("2d", "lose", "QM1"))
-    assert knowledge_of(after(*story_of, until=27), "QM2").overdue == []
-    told = {x["kind"]: x for x in knowledge_of(after(*story_of, until=29), "QM2").overdue}
+    assert inspect_repository(after(*story_of, until=27), "QM2").overdue == []
+    told = {x["kind"]: x for x in inspect_repository(after(*story_of, until=29), "QM2").overdue}
     assert told["TOPIC"]["text"] == (
         "AMQ9465/AMQ9466 (z/OS: CSQX465I/CSQX466I): QM2 expected QM1 to republish topic T by "
         "2026-01-29T00:00:00Z, but has received no update. "
         "The definition expires at 2026-02-01T00:00:00Z"
     )
-    kinds = {x["kind"] for x in knowledge_of(after(*story_of, until=60), "QM2").overdue}
+    kinds = {x["kind"] for x in inspect_repository(after(*story_of, until=60), "QM2").overdue}
     assert kinds == {"QMGR"}
 
 
 def test_what_is_not_known_says_where_it_stopped():
     cut = event("2d", "disconnect", "FR1", of="FR2")
     new = event("3d", "define", "FR1", queue="NEW")
-    (row,) = knowledge_of(after(*started(TWO), cut, new, until=4), "FR2", "NEW").missing
+    (row,) = inspect_repository(after(*started(TWO), cut, new, until=4), "FR2", "NEW").missing
     assert row["path"] == [{"qmgr": "FR1", "knows": True}]
     assert row["stopped"] == "between the full repositories and FR2: FR1 has it"
 

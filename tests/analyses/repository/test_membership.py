@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from clwl_spark.analyses.repository.knowledge import describe_where_stopped
 from clwl_spark.analyses.repository.model import RepositoryError, UnknownReason
-from clwl_spark.analyses.repository.simulation import advance_time, apply_event, play
+from clwl_spark.analyses.repository.simulation import advance_time, apply_event, simulate_scenario
 
 USED = [
     *started(("QM2",)),
@@ -27,7 +27,7 @@ def after(*events, before=USED):
         event(f"{day}d", do, qmgr, **(more[0] if more else {}))
         for day, (do, qmgr, *more) in enumerate(events, 2)
     ]
-    return play(story(*before, *told))
+    return simulate_scenario(story(*before, *told))
 
 
 def rank(value):
@@ -141,7 +141,7 @@ def test_what_has_expired_since_a_backup_is_forgotten_when_it_is_restored():
 
 
 def test_one_that_is_made_anew_twice_in_a_second_is_three_queue_managers_of_one_name():
-    cluster = play(story(*started(("QM1",)), *[event("1d", "recreate", "QM1")] * 2))
+    cluster = simulate_scenario(story(*started(("QM1",)), *[event("1d", "recreate", "QM1")] * 2))
     assert len({x.key.owner for x in held(cluster, "FR2", "QM1")}) == 3
     assert [x.name for x in cluster.alive()] == ["FR1", "FR2", "QM1"]
 

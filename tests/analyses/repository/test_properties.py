@@ -6,9 +6,9 @@ from analyses.repository.stories import event, happenings, started, story
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.analyses.repository.knowledge import knowledge_of, story_json
+from clwl_spark.analyses.repository.knowledge import inspect_repository, scenario_json
 from clwl_spark.analyses.repository.model import RecordKind
-from clwl_spark.analyses.repository.simulation import play
+from clwl_spark.analyses.repository.simulation import simulate_scenario
 
 
 def keys(rows):
@@ -62,9 +62,9 @@ def defined(cluster):
 @given(happenings())
 def test_known_and_missing_are_all_that_is_defined(told):
     events, _ = told
-    cluster = play(story(*events))
+    cluster = simulate_scenario(story(*events))
     for node in cluster.alive():
-        found = knowledge_of(cluster, node.name)
+        found = inspect_repository(cluster, node.name)
         known, missing, stale = keys(found.known), keys(found.missing), keys(found.stale)
         assert not known & missing
         assert known | missing >= defined(cluster)
@@ -79,7 +79,7 @@ def test_known_and_missing_are_all_that_is_defined(told):
 @given(happenings())
 def test_nobody_knows_of_a_version_that_is_not_yet_made(told):
     events, _ = told
-    cluster = play(story(*events))
+    cluster = simulate_scenario(story(*events))
     for node in cluster.alive():
         for record in node.cache.values():
             last_version, made = cluster.changed[record.key][-1]
@@ -101,9 +101,9 @@ def test_when_all_run_again_all_is_known_where_it_must_be(told):
     events, down = told
     last = int(events[-1]["at"][:-1])
     events = [*events, *(event(f"{last}d", "start", name) for name in sorted(down))]
-    cluster = play(story(*events, event(f"{last + 31}d", "wait", "FR1")))
+    cluster = simulate_scenario(story(*events, event(f"{last + 31}d", "wait", "FR1")))
     for node in cluster.alive():
-        found = knowledge_of(cluster, node.name)
+        found = inspect_repository(cluster, node.name)
         assert found.stale == []
         if node.full:
             assert keys(found.known) == defined(cluster)
@@ -124,7 +124,7 @@ def test_after_ninety_days_nothing_of_a_lost_queue_manager_is_left(told, more):
     last = int(events[-1]["at"][:-1])
     events = [*events, *(event(f"{last}d", "start", name) for name in sorted(down))]
     lost = event(f"{last}d", "lose", "QM1")
-    cluster = play(story(*events, lost, event(f"{last + 90 + more}d", "wait", "FR1")))
+    cluster = simulate_scenario(story(*events, lost, event(f"{last + 90 + more}d", "wait", "FR1")))
     for node in cluster.alive():
         assert not any(record.qmgr == "QM1" for record in node.cache.values())
 
@@ -136,13 +136,13 @@ def test_a_moment_in_between_is_what_the_whole_story_went_through(told, days):
     events, _ = told
     whole = story(*events)
     until = whole.start + timedelta(days=days)
-    at_once = play(whole, until)
+    at_once = simulate_scenario(whole, until)
     shorter = [x for x in events if int(x["at"][:-1]) <= days]
-    again = play(story(*shorter), until)
+    again = simulate_scenario(story(*shorter), until)
     names = sorted(node.name for node in at_once.alive())
 
     def told_of(cluster):
-        return story_json(cluster, [knowledge_of(cluster, name) for name in names])
+        return scenario_json(cluster, [inspect_repository(cluster, name) for name in names])
 
     assert told_of(at_once) == told_of(again)
 
@@ -153,23 +153,23 @@ def test_reset_removes_one_owner_everywhere_and_refresh_brings_it_back(told):
     events, down = told
     last = int(events[-1]["at"][:-1])
     events = [*events, *(event(f"{last}d", "start", name) for name in sorted(down))]
-    before = play(story(*events))
+    before = simulate_scenario(story(*events))
     qmid = before.node("QM2").qmid
     removed = [*events, event(f"{last}d", "reset", "FR1", qmid=qmid)]
-    after = play(story(*removed))
+    after = simulate_scenario(story(*removed))
     for node in after.alive():
         if node.qmid != qmid:
             kept = {key for key in before.nodes[node.qmid].cache if key.owner != qmid}
             assert set(node.cache) == kept
-    back = play(story(*removed, event(f"{last}d", "refresh", "QM2")))
+    back = simulate_scenario(story(*removed, event(f"{last}d", "refresh", "QM2")))
     assert all(key in back.node("FR2").cache for key in back.node("QM2").own)
 
 
 def test_messages_are_few_while_nothing_changes():
     """Between two renewals nothing is sent at all (Hughson: every 30 days, and on changes)."""
-    quiet = play(story(*started(), event("20d", "wait", "FR1")))
-    joined = play(story(*started()))
+    quiet = simulate_scenario(story(*started(), event("20d", "wait", "FR1")))
+    joined = simulate_scenario(story(*started()))
     assert quiet.sent == joined.sent
-    assert sum(play(story(*started(), event("28d", "wait", "FR1"))).sent.values()) > sum(
-        joined.sent.values()
-    )
+    assert sum(
+        simulate_scenario(story(*started(), event("28d", "wait", "FR1"))).sent.values()
+    ) > sum(joined.sent.values())

@@ -8,17 +8,17 @@ from hypothesis import strategies as st
 from clwl_spark.analyses.repository.model import MessageKind
 from clwl_spark.analyses.repository.refresh_cost import (
     RefreshCase,
-    cost_table,
     estimate_refresh_cost,
+    refresh_cost_table,
 )
-from clwl_spark.analyses.repository.simulation import play
+from clwl_spark.analyses.repository.simulation import simulate_scenario
 from clwl_spark.errors import UsageError
 
 
 def counted(events, then):
     """Messages that further events cause, by kind."""
-    before = play(story(*events)).sent
-    after = play(story(*events, *then)).sent
+    before = simulate_scenario(story(*events)).sent
+    after = simulate_scenario(story(*events, *then)).sent
     after.subtract(before)
     return after
 
@@ -101,7 +101,7 @@ def test_a_case_by_hand():
 
 
 def test_cost_grows_with_the_cluster_only_where_others_are_told():
-    small, large = cost_table([100, 1000])
+    small, large = refresh_cost_table([100, 1000])
     assert small["client"] == large["client"]
     assert large["server"] / small["server"] == pytest.approx(10, rel=0.03)
     assert large["pubsub"] / small["pubsub"] == pytest.approx(10, rel=0.15)
@@ -111,6 +111,6 @@ def test_cost_grows_with_the_cluster_only_where_others_are_told():
 @pytest.mark.parametrize("sizes", [[2], [0], [1], [-5]])
 def test_a_cluster_needs_full_and_partial_repositories(sizes):
     with pytest.raises(UsageError, match="at least one full and one partial"):
-        cost_table(sizes)
+        refresh_cost_table(sizes)
     with pytest.raises(UsageError, match="0 or more, not -1"):
-        cost_table([10], queues=-1)
+        refresh_cost_table([10], queues=-1)

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from clwl_spark.analyses.repository.knowledge import knowledge_of
-from clwl_spark.analyses.repository.model import read_story
-from clwl_spark.analyses.repository.simulation import play
-from clwl_spark.settings import duration
+from clwl_spark.analyses.repository.knowledge import inspect_repository
+from clwl_spark.analyses.repository.model import read_scenario
+from clwl_spark.analyses.repository.simulation import simulate_scenario
+from clwl_spark.settings import parse_duration
 
 FOLDERS = sorted(path for path in (Path(__file__).parent / "scenarios").iterdir() if path.is_dir())
 DETAIL = {"known": "how", "missing": "why"}
@@ -30,11 +30,12 @@ def details(what, rows):
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 def test_scenario(folder):
     assert "Hughson's deck" in (folder / "scenario.md").read_text()
-    story = read_story(folder / "events.toml")
+    story = read_scenario(folder / "events.toml")
     with (folder / "expected.csv").open() as lines:
         for line in csv.DictReader(lines):
-            knowledge = knowledge_of(
-                play(story, story.moment_of(duration(line["at"]))), line["qmgr"]
+            knowledge = inspect_repository(
+                simulate_scenario(story, story.absolute_time(parse_duration(line["at"]))),
+                line["qmgr"],
             )
             what = line["what"]
             if what.startswith("unknown"):

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import clwl_spark as cw
-from clwl_spark.analyses.review.result import Acceptance, patterns_in
+from clwl_spark.analyses.review.result import Acceptance, read_accept_patterns
 from clwl_spark.paths.model import Put
 
 
@@ -54,7 +54,7 @@ def test_comments_in_the_file_are_not_patterns(tmp_path):
     comments = ["*", "*****", "* Retired *", "*OLD", "*-- 2026 --*", "*.*", "*@*", "/***/", "# OLD"]
     names = ["OLD", "A", "OLD.*", "*@QM9", "*.V1", "IN=V2", "farm/big news"]
     (file := tmp_path / "accept").write_text("\n".join([*comments, *names, "Q # why"]))
-    assert patterns_in(file) == [*names, "Q"]
+    assert read_accept_patterns(file) == [*names, "Q"]
 
 
 @pytest.mark.parametrize(

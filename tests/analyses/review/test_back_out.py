@@ -7,11 +7,11 @@ import pytest
 from seed import SEED
 
 from clwl_spark.analyses.review.edits import edits_between
-from clwl_spark.analyses.review.scripts import back_out, run_scripts
+from clwl_spark.analyses.review.scripts import build_back_out, run_scripts
 from clwl_spark.mq import syntax
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
-from clwl_spark.snapshots.mqsc_writer import texts_of
+from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
@@ -37,13 +37,13 @@ SET AUTHREC PROFILE(A) OBJTYPE(QUEUE) GROUP('g') AUTHADD(PUT)
 def network(spark, folder, text):
     (folder / "QM1.mqsc").write_text(text)
     tables = read_snapshot([folder / "QM1.mqsc"]).tables
-    return network_of(MemoryTables(spark, tables=tables), "files")
+    return open_network(MemoryTables(spark, tables=tables), "files")
 
 
 def undone(before, script):
     run = run_scripts(before, {"QM1.mqsc": script}, None)
     edits = edits_between(before.snapshot, run.snapshot, run.statements, is_scripted=True)
-    return run, back_out(before.snapshot, run.snapshot, edits, run.statements)
+    return run, build_back_out(before.snapshot, run.snapshot, edits, run.statements)
 
 
 @pytest.mark.parametrize(
@@ -148,6 +148,6 @@ def test_mq_accepts_the_back_out_and_the_export_of_a_random_change(spark, tmp_pa
     assert undo.verified, (SEED, undo.limits)
 
     rows = {x: run.snapshot.select(x, lambda col: col("qmgr") == "QM1") for x in DEFINING_TABLES}
-    (text,), _ = texts_of("QM1", {x: y.to_pylist() for x, y in rows.items()})
+    (text,), _ = qmgr_file_contents("QM1", {x: y.to_pylist() for x, y in rows.items()})
     empty = network(spark, tmp_path, "* Queue manager name: QM1\nALTER QMGR DESCR(' ')")
     assert [x.summary for x in run_scripts(empty, {"QM1.mqsc": text}, None).concerns] == [], SEED

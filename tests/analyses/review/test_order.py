@@ -8,13 +8,13 @@ from estates import Command, Estate
 from seed import SEED
 
 from clwl_spark.analyses.review import order
-from clwl_spark.analyses.review.review import Change, Criteria, review_change
-from clwl_spark.analyses.review.scripts import applied, run_statements
-from clwl_spark.analyses.review.statements import Statement
+from clwl_spark.analyses.review.review import Criteria, ReviewedChange, review_change
+from clwl_spark.analyses.review.scripts import apply_statements, run_statements
+from clwl_spark.analyses.review.statements import ScriptStatement
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, entry_points, network_of
+from clwl_spark.paths.network import Network, entry_points, open_network
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 
@@ -22,13 +22,15 @@ CASES = max(2, int(os.environ.get("CLWL_CASES", "30")) // 10)
 
 
 def network_in(spark, folder):
-    return network_of(MemoryTables(spark, tables=read_snapshot([folder]).tables), "files")
+    return open_network(MemoryTables(spark, tables=read_snapshot([folder]).tables), "files")
 
 
 def checked(network, lines, traffic=()):
     """Return the commands that ran, and the findings about their order. A line is (qmgr, text)."""
-    run = run_statements(network, [Statement(*x, "script", at) for at, x in enumerate(lines, 1)])
-    change = Change(network, Network(run.snapshot), run.statements, is_scripted=True)
+    run = run_statements(
+        network, [ScriptStatement(*x, "script", at) for at, x in enumerate(lines, 1)]
+    )
+    change = ReviewedChange(network, Network(run.snapshot), run.statements, is_scripted=True)
     review = review_change(change, Criteria(traffic=dict(traffic), only_verdict=True))
     return run.statements, [x for x in review.concerns if x.kind == "order"]
 
@@ -36,13 +38,15 @@ def checked(network, lines, traffic=()):
 def step_by_step(start, statements):
     """Return the puts that begin to fail after each line, and that work again in the end."""
     states = [
-        Network(applied(start.snapshot, statements[: at + 1])[0], baseline=start)
+        Network(apply_statements(start.snapshot, statements[: at + 1])[0], baseline=start)
         for at in range(len(statements))
     ]
     puts = {*entry_points(start), *entry_points(states[-1])}
     old, *later = (Paths(x).flows(puts) for x in (start, *states))
     puts = {x for x in puts if not FlowChange(old[x], later[-1][x]).new_harm}
-    failing = [{x for x in puts if order.failure_of(FlowChange(old[x], y[x]))} for y in later]
+    failing = [
+        {x for x in puts if order.temporary_failure(FlowChange(old[x], y[x]))} for y in later
+    ]
     return {
         x.line: now - was
         for x, was, now in zip(statements, [set(), *failing], failing, strict=False)
@@ -112,7 +116,9 @@ def small(spark, tmp_path):
 def test_every_command_of_a_long_script_is_checked_in_a_few_snapshots(small, monkeypatch):
     names, calls = [f"Q{x}" for x in range(120)], []
     start = small(*(f"DEFINE QLOCAL({x})\nDEFINE QALIAS({x}.IN) TARGET({x})" for x in names))
-    monkeypatch.setattr(order, "applied", lambda *x: calls.append(x) or applied(*x))
+    monkeypatch.setattr(
+        order, "apply_statements", lambda *x: calls.append(x) or apply_statements(*x)
+    )
     lines = []
     for x in names:
         steps = [f"DEFINE QLOCAL({x}.V2)", f"ALTER QALIAS({x}.IN) TARGET({x}.V2)"]
@@ -125,7 +131,7 @@ def test_every_command_of_a_long_script_is_checked_in_a_few_snapshots(small, mon
 
 def test_commands_that_take_nothing_away_need_no_snapshot(small, monkeypatch):
     start = small("DEFINE QLOCAL(Q)", "DEFINE QLOCAL(OLD)")
-    monkeypatch.setattr(order, "applied", None)
+    monkeypatch.setattr(order, "apply_statements", None)
     lines = [f"ALTER QLOCAL(Q) MAXDEPTH({x}) DESCR('{x}')" for x in (6000, 7000, 8000)]
     lines += ["DEFINE QALIAS(NEW) TARGET(NEW.Q)", "DEFINE QLOCAL(NEW.Q)", "DELETE QLOCAL(OLD)"]
     assert checked(start, [("QM", x) for x in lines])[1] == []

@@ -13,7 +13,7 @@ import clwl_spark as cw
 from clwl_spark import cli
 from clwl_spark.errors import IngestError, InputError
 from clwl_spark.logs import ignore_progress
-from clwl_spark.snapshots.input_files import definitions_in, read_with_notes
+from clwl_spark.snapshots.input_files import find_definition_sources, read_with_notes
 from clwl_spark.snapshots.project import PROJECT_FILE
 
 QUEUE = "DEFINE QLOCAL(MILK) REPLACE\n"
@@ -68,7 +68,7 @@ def commit():
 
 
 def read(*paths):
-    readings, _ = read_with_notes(definitions_in([*map(Path, paths)]), ignore_progress)
+    readings, _ = read_with_notes(find_definition_sources([*map(Path, paths)]), ignore_progress)
     return {x.qmgr: {y.name for y in x.objects.values()} for z in readings for x in z.states}
 
 
@@ -126,8 +126,8 @@ files:
     }
     write(".", files)
     assert read("prod") == {"A": {"EAST.MILK"}, "B": {"EAST.MILK"}}
-    assert len(definitions_in([Path("prod")]).skipped) == 3
-    assert [x.name for x in definitions_in([Path("prod/rollback")]).files] == ["A.mqsc"]
+    assert len(find_definition_sources([Path("prod")]).skipped) == 3
+    assert [x.name for x in find_definition_sources([Path("prod/rollback")]).files] == ["A.mqsc"]
 
 
 def test_a_script_that_defines_backout_queues_is_not_a_back_out():

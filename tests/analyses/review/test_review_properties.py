@@ -10,7 +10,7 @@ from seed import SEED
 
 import clwl_spark as cw
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import entry_points, network_of
+from clwl_spark.paths.network import entry_points, open_network
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.reading import read_snapshot
@@ -38,7 +38,7 @@ def test_it_finds_exactly_the_flows_that_differ_and_backs_out(spark, tmp_path, m
     review = cw.review(folders[0], back_out=tmp_path / "undo", **given).value
 
     start, end = (read_snapshot([x]).tables for x in folders)
-    networks = [network_of(MemoryTables(spark, tables=x), "files") for x in (start, end)]
+    networks = [open_network(MemoryTables(spark, tables=x), "files") for x in (start, end)]
     puts = {x for network in networks for x in entry_points(network)}
     # After a change, a channel's old RUNNING status no longer outweighs its definition.
     networks[1] = replace(networks[1], baseline=networks[0])

@@ -13,7 +13,7 @@ from clwl_spark.commands import review, what_if
 from clwl_spark.commands.review import ReviewOptions
 from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.errors import InputError
-from clwl_spark.mq.attributes import Risk, command_declaration, declaration_of
+from clwl_spark.mq.attributes import Risk, attribute_declaration, command_declaration
 from clwl_spark.mq.read.keywords import DEFINED, OTHER_OBJECTS, OTHER_VERBS
 from clwl_spark.pipeline.context import Context
 
@@ -471,7 +471,9 @@ CANNOT_BE_WORSE = {"DEFPRTY", "DEFXMITQ", "MSGDLVSQ", "SHARE", "TRIGGER"}
 def every_command():
     for start, group in ON_A_PATH.items():
         for keyword in sorted(DEFINED[group] - OPTIONS - CANNOT_BE_WORSE):
-            declaration = declaration_of(group[0], re.sub("^NO(?=HARD|SHARE|TRIG)", "", keyword))
+            declaration = attribute_declaration(
+                group[0], re.sub("^NO(?=HARD|SHARE|TRIG)", "", keyword)
+            )
             is_xmitq = "XMITQ" in declaration.modelled_on and "QLOCAL(DESK)" in start
             if not (is_xmitq or any(f"({x})" in start for x in declaration.modelled_on)):
                 yield f"{start} {keyword}{WORSE.get(keyword, '(2)')}", declaration

@@ -5,9 +5,9 @@ from analyses.assertions.hand_made import assertions
 from analyses.separation.conftest import NEAR
 
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers
-from clwl_spark.analyses.assertions.evaluate import judge
+from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
 from clwl_spark.analyses.assertions.results import AssertionVerdict
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.planning.plans import RuleSet
 
 FACTS = {
@@ -49,8 +49,8 @@ def results(lake):
 
 
 def judged(lake):
-    network = network_of(lake, "S1", {})
-    report = judge(assertions(*FACTS), SnapshotAnswers(network, RuleSet()))
+    network = open_network(lake, "S1", {})
+    report = evaluate_assertions(assertions(*FACTS), SnapshotAnswers(network, RuleSet()))
     return dict(zip(FACTS, report.results, strict=True))
 
 

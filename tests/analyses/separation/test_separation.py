@@ -12,22 +12,22 @@ from worlds import put_rows
 from clwl_spark.analyses.separation import (
     SeparationQuestion,
     UnknownQueueError,
-    separation,
-    separation_of,
+    analyse_separation,
+    read_separation,
 )
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.algorithm.transmit import now
-from clwl_spark.paths.put_plans import planned
-from clwl_spark.planning.facts import senders, transmission_queues
+from clwl_spark.mq.algorithm.transmit import current_xmitq
+from clwl_spark.paths.put_plans import plan_requests
+from clwl_spark.planning.facts import sender_attributes, transmission_queues
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.snapshots.views import UnknownQueueManagerError, names_defined, read_topology
+from clwl_spark.snapshots.views import UnknownQueueManagerError, defined_qmgr_names, read_topology
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import inline
 
 
 def lines_of(lake, **question):
-    found = separation_of(lake, SeparationQuestion(limit=2**63, **question), RuleSet())
+    found = read_separation(lake, SeparationQuestion(limit=2**63, **question), RuleSet())
     assert found.lines_total == len(found.lines)
     return {(x["qmgr"], x["xmitq"], x["channel"]): x for x in found.lines}
 
@@ -66,7 +66,9 @@ def test_the_host_of_a_queue_does_not_send_it(lake):
 
 def test_a_queue_is_told_who_is_with_it_and_who_is_beside_it(lake):
     question = SeparationQuestion(qmgr="GATE", objects=["SAFE", "STOCK"])
-    safe, stock = sorted(separation_of(lake, question, RuleSet()).queues, key=lambda x: x["queue"])
+    safe, stock = sorted(
+        read_separation(lake, question, RuleSet()).queues, key=lambda x: x["queue"]
+    )
     assert (safe["channels"], safe["xmitqs"]) == (["OWN.QM1 to QM1"], [NEAR])
     assert (safe["on_channel"], safe["on_channel_names"]) == (1, ["IN.SAFE"])
     assert (safe["on_xmitq"], safe["on_xmitq_names"]) == (2, ["ORDERS", "STOCK"])
@@ -78,7 +80,7 @@ def test_a_queue_is_told_who_is_with_it_and_who_is_beside_it(lake):
 
 def test_a_queue_that_is_alone_has_nobody_beside_it(lake):
     question = SeparationQuestion(qmgr="GATE", objects=["AWAY"])
-    (away,) = separation_of(lake, question, RuleSet()).queues
+    (away,) = read_separation(lake, question, RuleSet()).queues
     assert away == {
         "queue": "AWAY", "channels": [], "xmitqs": ["TO.FAR"],
         "on_channel": 0, "on_channel_names": [], "on_xmitq": 0, "on_xmitq_names": [],
@@ -87,12 +89,12 @@ def test_a_queue_that_is_alone_has_nobody_beside_it(lake):
 
 def test_queues_on_a_transmission_queue_that_definitions_name_share_its_channel(lake):
     question = SeparationQuestion(qmgr="SPLIT", objects=["AT.EAST"])
-    (east,) = separation_of(lake, question, RuleSet()).queues
+    (east,) = read_separation(lake, question, RuleSet()).queues
     assert (east["on_channel_names"], east["on_xmitq"]) == (["AT.WEST"], 0)
 
 
 def test_lists_are_as_long_as_is_asked_for(lake):
-    found = separation_of(lake, SeparationQuestion(qmgr="APP", limit=1), RuleSet())
+    found = read_separation(lake, SeparationQuestion(qmgr="APP", limit=1), RuleSet())
     assert (len(found.lines), len(found.queues)) == (1, 1)
     assert found.lines_total == 2
     assert found.queues[0]["queue"] == "BILLS"
@@ -100,11 +102,11 @@ def test_lists_are_as_long_as_is_asked_for(lake):
 
 def test_unknown_names_are_refused(lake):
     with pytest.raises(UnknownQueueManagerError, match="no queue manager 'NOBODY'"):
-        separation_of(lake, SeparationQuestion(qmgr="NOBODY"), RuleSet())
+        read_separation(lake, SeparationQuestion(qmgr="NOBODY"), RuleSet())
     with pytest.raises(UnknownQueueError, match="queue 'NOTHING' are sent from APP"):
-        separation_of(lake, SeparationQuestion(qmgr="APP", objects=["NOTHING"]), RuleSet())
+        read_separation(lake, SeparationQuestion(qmgr="APP", objects=["NOTHING"]), RuleSet())
     with pytest.raises(UsageError, match="specify one with --qmgr"):
-        separation_of(lake, SeparationQuestion(objects=["ORDERS"]), RuleSet())
+        read_separation(lake, SeparationQuestion(objects=["ORDERS"]), RuleSet())
 
 
 def ways_one_by_one(topology, snapshot_id, qmgrs, names):
@@ -115,13 +117,13 @@ def ways_one_by_one(topology, snapshot_id, qmgrs, names):
     of = frame_from_rows(spark, rows, "snapshot_id string, viewer string")
     queues = {
         row["viewer"]: transmission_queues(row.asDict(recursive=True))
-        for row in senders(of, topology).collect()
+        for row in sender_attributes(of, topology).collect()
     }
     ways = set()
-    for request, found in planned(asked, topology, RuleSet()).items():
+    for request, found in plan_requests(asked, topology, RuleSet()).items():
         for x in found.candidates:
             if not x["is_local"] and x["eliminated_by"] not in (1, 2, 3, 4, 5, 6):
-                xmitq = now(x["channel"], x["dest_qmgr"], queues[request.qmgr])
+                xmitq = current_xmitq(x["channel"], x["dest_qmgr"], queues[request.qmgr])
                 way = (xmitq, x["channel"], x["dest_qmgr"])
                 ways.add((request.qmgr, request.object_name, way))
         if found.plan["kind"] == "XMITQ" and not found.plan["reason"]:
@@ -138,12 +140,12 @@ def test_stand_ins_find_what_puts_planned_one_by_one_find(spark, tmp_path, seeds
         put_rows(lake, name, rows)
     snapshot_id = min(row["snapshot_id"] for row in tables["snapshots"])
     topology = read_topology(lake, [snapshot_id], inline)
-    qmgrs = sorted(names_defined(topology))
+    qmgrs = sorted(defined_qmgr_names(topology))
     aliases = (topology.queues.qtype == "QREMOTE") & (topology.queues.rname == "")
     names = topology.queues.where(~aliases).select("queue").distinct().collect()
     ways = ways_one_by_one(topology, snapshot_id, qmgrs, sorted(x[0] for x in names))
     question = SeparationQuestion(limit=10_000)
-    found = separation(topology, snapshot_id, question, RuleSet())
+    found = analyse_separation(topology, snapshot_id, question, RuleSet())
     expected = Counter((q, *way) for q, _, way in ways)
     assert {
         (x["qmgr"], x["xmitq"], x["channel"], x["dest_qmgr"]): x["queues"] for x in found.lines
@@ -161,7 +163,7 @@ def test_stand_ins_find_what_puts_planned_one_by_one_find(spark, tmp_path, seeds
     )
     for qmgr in qmgrs[:: len(qmgrs) // 4]:
         one = SeparationQuestion(qmgr=qmgr, limit=10_000)
-        told = separation(topology, snapshot_id, one, RuleSet()).queues
+        told = analyse_separation(topology, snapshot_id, one, RuleSet()).queues
         assert {x["queue"]: (x["on_channel"], x["on_xmitq"]) for x in told} == neighbours_of(
             {(name, way) for q, name, way in ways if q == qmgr}
         )

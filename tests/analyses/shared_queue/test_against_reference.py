@@ -8,7 +8,7 @@ from analyses.shared_queue.reference_queue import run_once
 
 from clwl_spark.analyses.shared_queue import simulation
 from clwl_spark.analyses.shared_queue.group import make_group
-from clwl_spark.analyses.shared_queue.simulation import HOW, group_to_arrays, run_seeds
+from clwl_spark.analyses.shared_queue.simulation import GET_CAUSES, group_to_arrays, run_seeds
 
 CASES = 24
 RUNS = 120
@@ -49,7 +49,9 @@ def random_group(seed):
 @pytest.mark.parametrize("seed", range(CASES))
 def test_means_agree(seed):
     group = random_group(seed)
-    counts, totals = simulation.simulate(group_to_arrays(group), group.messages, run_seeds(group))
+    counts, totals = simulation.simulate_runs(
+        group_to_arrays(group), group.messages, run_seeds(group)
+    )
     plain = [run_once(group, 1000 * seed + run) for run in range(RUNS)]
     pairs = {
         "transitions": (totals[:, simulation.TRANSITIONS], [x["transitions"] for x in plain]),
@@ -60,7 +62,7 @@ def test_means_agree(seed):
         ),
     }
     for at, member in enumerate(group.queue_managers):
-        for how, name in enumerate(HOW):
+        for how, name in enumerate(GET_CAUSES):
             pairs[member.name, name] = (
                 counts[:, at, how],
                 [x[member.name, name] for x in plain],

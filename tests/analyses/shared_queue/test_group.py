@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.analyses.shared_queue.group import SharingGroupError, make_group, read_entries
+from clwl_spark.analyses.shared_queue.group import SharingGroupError, make_group, read_group_file
 
 TOLD = {
     "queue_managers": [{"name": "A", "getters": 1}],
@@ -69,11 +69,11 @@ def test_values_have_to_be_possible(changes, place):
 
 def test_a_file_that_cannot_be_read_is_named(tmp_path):
     with pytest.raises(SharingGroupError, match="No such file"):
-        read_entries(tmp_path / "none.toml")
+        read_group_file(tmp_path / "none.toml")
     broken = tmp_path / "broken.toml"
     broken.write_text("runs = ")
     with pytest.raises(SharingGroupError, match=r"broken\.toml is not valid TOML: "):
-        read_entries(broken)
+        read_group_file(broken)
     broken.write_bytes(b"\xff\xfe\xff")
     with pytest.raises(SharingGroupError, match="not valid TOML"):
-        read_entries(broken)
+        read_group_file(broken)

@@ -18,7 +18,7 @@ def group_of(members, putters, **more):
 
 
 def simulated(group):
-    return simulation.simulate(group_to_arrays(group), group.messages, run_seeds(group))
+    return simulation.simulate_runs(group_to_arrays(group), group.messages, run_seeds(group))
 
 
 def test_even_puts_to_a_fixed_getter_by_hand():

@@ -5,7 +5,7 @@ import pytest
 
 from clwl_spark.analyses.shared_queue.group import make_group
 from clwl_spark.analyses.shared_queue.simulation import (
-    HOW,
+    GET_CAUSES,
     estimate_mean,
     simulate_group,
     student_quantile,
@@ -61,7 +61,7 @@ def test_the_document_adds_up():
     members = answer["queue_managers"]
     assert sum(x["share"]["mean"] for x in members) == pytest.approx(1)
     assert sum(x["mean"] for x in answer["how"].values()) == pytest.approx(1)
-    for how in HOW:
+    for how in GET_CAUSES:
         parts = sum(x["how"][how]["mean"] for x in members)
         assert parts == pytest.approx(answer["how"][how]["mean"])
     told = sum(x["notifications"]["mean"] for x in members)

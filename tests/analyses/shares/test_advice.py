@@ -10,13 +10,13 @@ from small_worlds import alias, message, qmgr, queue, rcvr, remote, tables, topi
 from waiting_worlds import routed_lake
 
 import clwl_spark as cw
-from clwl_spark.analyses.shares.advice import NotAdvisableError, advise, wanted_shares
+from clwl_spark.analyses.shares.advice import NotAdvisableError, advise_weights, parse_share_ratio
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
-from clwl_spark.paths.changes.parser import understood
+from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import TABLES
 
@@ -38,11 +38,11 @@ def world(weights=None):
 
 def paths_of(spark, rows):
     held = {x: pa.Table.from_pylist(y, TABLES[x].arrow(TABLES[x].names)) for x, y in rows.items()}
-    return Paths(network_of(MemoryTables(spark, tables=held), "S1"))
+    return Paths(open_network(MemoryTables(spark, tables=held), "S1"))
 
 
 def advised(spark, **wanted):
-    return advise(ORDERS, wanted, paths_of(spark, world()))
+    return advise_weights(ORDERS, wanted, paths_of(spark, world()))
 
 
 @pytest.mark.parametrize("wanted", [{"A": 1, "B": 2, "C": 4}, {"A": 5, "B": 3, "C": 1}])
@@ -67,7 +67,7 @@ def test_others_that_move_are_told_and_those_that_stay_are_not(spark):
 
 
 def test_what_is_as_wanted_stays(spark):
-    found = advise(PutVolume("ME", "BILLS"), {"A": 1, "B": 1}, paths_of(spark, world()))
+    found = advise_weights(PutVolume("ME", "BILLS"), {"A": 1, "B": 1}, paths_of(spark, world()))
     assert (found.commands, found.error, found.others) == ([], 0, [])
 
 
@@ -92,7 +92,7 @@ def test_weights_of_now_that_come_as_near_stay(spark, weights, more, wanted, is_
     tables["cluster_channels"] += [
         {**row, "qmgr": x, "channel": f"MORE.{x}", "clwlwght": weight} for x, weight in more.items()
     ]
-    found = advise(PutVolume("ME", "BILLS"), wanted, paths_of(spark, tables))
+    found = advise_weights(PutVolume("ME", "BILLS"), wanted, paths_of(spark, tables))
     assert (found.commands, found.others, found.error == 0) == ([], [], is_met)
     for x in found.shares:
         assert x["after"] == x["before"] == pytest.approx(x["wanted"], rel=float(found.error))
@@ -109,13 +109,13 @@ def test_weights_of_now_that_come_as_near_stay(spark, weights, more, wanted, is_
 )
 def test_what_cannot_be_advised(spark, name, wanted, words):
     with pytest.raises(NotAdvisableError, match=words):
-        advise(PutVolume("ME", name), wanted, paths_of(spark, world()))
+        advise_weights(PutVolume("ME", name), wanted, paths_of(spark, world()))
 
 
 @pytest.mark.parametrize("words", ["A", "A=0", "A=1,A=2", "=1", "A=1.5", "A=1,", ""])
 def test_words_that_say_no_shares(words):
     with pytest.raises(UsageError, match="list each queue manager once"):
-        wanted_shares(words)
+        parse_share_ratio(words)
 
 
 def test_aliases_of_the_queue_manager_are_among_the_others(spark):
@@ -126,7 +126,7 @@ def test_aliases_of_the_queue_manager_are_among_the_others(spark):
         alias("ME", "X", "OTHER"),
     )
     tables["queues"] += [{**row, "snapshot_id": "S1", "observer": "*"} for _, row in more]
-    found = advise(ORDERS, {"A": 1, "B": 3, "C": 1}, paths_of(spark, tables))
+    found = advise_weights(ORDERS, {"A": 1, "B": 3, "C": 1}, paths_of(spark, tables))
     assert {x["object_name"] for x in found.others} == {"BILLS", "MY.A", "MY.R"}
     assert found.objects == 6
 
@@ -138,7 +138,7 @@ def test_routed_topics_and_queue_manager_aliases_are_among_the_others(spark):
         routed = topic(host, "T", "ORDERS", clroute="TOPICHOST")
         for name, row in (routed, remote(host, "ANY", "", "", cluster="K")):
             tables.setdefault(name, []).append({**row, "snapshot_id": "S1", "observer": "*"})
-    found = advise(ORDERS, {"A": 1, "B": 3, "C": 1}, paths_of(spark, tables))
+    found = advise_weights(ORDERS, {"A": 1, "B": 3, "C": 1}, paths_of(spark, tables))
     moved = {
         (x["object_type"], x["object_name"], x["object_qmgr"]): x["moved"] for x in found.others
     }
@@ -150,14 +150,14 @@ def test_weights_that_clwlmruc_makes_void_are_not_advised(spark):
     tables = world()
     tables["queue_managers"][0]["clwlmruc"] = 2
     with pytest.raises(NotAdvisableError, match=r"CLWLMRUC\(2\) on ME limits ORDERS to 2 of 3"):
-        advise(ORDERS, {"A": 1, "B": 1, "C": 2}, paths_of(spark, tables))
+        advise_weights(ORDERS, {"A": 1, "B": 1, "C": 2}, paths_of(spark, tables))
 
 
 def test_names_in_lower_case_are_in_quotes(spark):
     tables = world()
     for row in tables["cluster_channels"]:
         row["channel"] = row["channel"].lower()
-    found = advise(ORDERS, {"A": 1, "B": 1, "C": 1}, paths_of(spark, tables))
+    found = advise_weights(ORDERS, {"A": 1, "B": 1, "C": 1}, paths_of(spark, tables))
     assert found.commands == ["ALTER CHANNEL('to.c') CHLTYPE(CLUSRCVR) CLWLWGHT(50) ON C"]
 
 
@@ -185,7 +185,7 @@ def test_the_command_gives_words_that_what_if_takes(tmp_path, capsys):
     assert main(["advise", *lake, "--from", "ME", "--object", "ORDERS", "--want", "A=2,B=1"]) == 0
     found = json.loads(capsys.readouterr().out)
     assert [x["after"] for x in found["shares"]] == pytest.approx([2 / 3, 1 / 3])
-    (change,) = (understood(x) for x in found["commands"])
+    (change,) = (parse_change(x) for x in found["commands"])
     assert (change.on, change.command.attributes) == (
         "B",
         {"CHLTYPE": "CLUSRCVR", "CLWLWGHT": "25"},

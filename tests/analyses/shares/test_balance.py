@@ -7,7 +7,7 @@ from analyses.what_if.plain import topology_of
 from reference import Reference
 from small_worlds import alias, message, proxy, qmgr, queue, rcvr, remote, seen_by, tables, topic
 
-from clwl_spark.analyses.shares.balance import alike, balance
+from clwl_spark.analyses.shares.balance import compute_balance, equivalent_weights
 from clwl_spark.analyses.shares.expected import PutVolume
 from clwl_spark.planning.plans import RuleSet
 
@@ -15,7 +15,7 @@ PERIODS = 400
 
 
 def balanced(spark, world, *puts):
-    return balance(puts, "S1", topology_of(spark, world), RuleSet())
+    return compute_balance(puts, "S1", topology_of(spark, world), RuleSet())
 
 
 def shares(found):
@@ -128,4 +128,4 @@ def test_what_others_see_of_the_sender_does_not_hide_its_clwlmruc(spark):
     ],
 )
 def test_weights_with_one_quotient_count_alike(weights, groups):
-    assert sorted(alike(weights)) == groups
+    assert sorted(equivalent_weights(weights)) == groups

@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 
 from clwl_spark.analyses.shares import mix
-from clwl_spark.analyses.shares.mix import MixShares, Stream, mixed_shares
+from clwl_spark.analyses.shares.mix import MixShares, RequestStream, mixed_shares
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 
 ALL = 999_999_999
@@ -111,7 +111,7 @@ def random_mix(rng, weights):
         some = rng.sample(channels, rng.randint(1, len(channels)))
         routes = sorted(some, key=lambda route: route.key)
         if not routes[0].is_local or len(routes) > 1:
-            streams.append(Stream(routes, rng.randint(1, 5)))
+            streams.append(RequestStream(routes, rng.randint(1, 5)))
     return streams, rng.choice((1, 2, 3, ALL, ALL))
 
 
@@ -165,7 +165,7 @@ def test_shares_that_do_not_repeat_soon_are_counted_and_close(weights):
     """Requests for all channels and for the heavier half of them: factors stay side by side."""
     routes = [far(f"Q{at:02d}", weight) for at, weight in enumerate(weights)]
     half = len(routes) // 2
-    found = mixed_shares([Stream(routes, 3), Stream(routes[half:], 1)], ALL)
+    found = mixed_shares([RequestStream(routes, 3), RequestStream(routes[half:], 1)], ALL)
     assert not found.is_exact
     together = [3 * share for share in found.shares[0]]
     together[half:] = [x + y for x, y in zip(together[half:], found.shares[1], strict=True)]
@@ -176,15 +176,15 @@ def test_shares_that_do_not_repeat_soon_are_counted_and_close(weights):
 def test_a_request_for_one_channel_takes_its_turns_from_the_others():
     """A is used by the request for A alone, so that the other one goes to B until they are even."""
     routes = [far("A"), far("B")]
-    found = mixed_shares([Stream(routes, 1), Stream(routes[:1], 1)], ALL)
+    found = mixed_shares([RequestStream(routes, 1), RequestStream(routes[:1], 1)], ALL)
     assert found == MixShares([[Fraction(0), Fraction(1)], [Fraction(1)]], is_exact=True)
 
 
 def test_weights_have_an_effect_on_requests_that_take_turns():
     """The heavier channel C lags behind: its factor grows by 12, that of A by 20."""
     turns, weighted = [far("A"), far("B")], [far("A"), far("C", 80)]
-    found = mixed_shares([Stream(turns, 1), Stream(weighted, 1)], ALL)
-    plain = Plain([Stream(turns, 1), Stream(weighted, 1)], ALL)
+    found = mixed_shares([RequestStream(turns, 1), RequestStream(weighted, 1)], ALL)
+    plain = Plain([RequestStream(turns, 1), RequestStream(weighted, 1)], ALL)
     plain.put(500)
     counted = shares_of(plain.put(1_800), plain.streams)
     assert farthest(found.shares, counted) < 1e-3
@@ -193,7 +193,7 @@ def test_weights_have_an_effect_on_requests_that_take_turns():
 
 def test_messages_of_a_request_are_spread_over_the_period():
     """Three to A or B, one to A or C: turns as they fall, not three and then one."""
-    streams = [Stream([far("A"), far("B")], 3), Stream([far("A"), far("C")], 1)]
+    streams = [RequestStream([far("A"), far("B")], 3), RequestStream([far("A"), far("C")], 1)]
     plain = Plain(streams, ALL)
     assert plain.period == [0, 0, 1, 0]
     assert mixed_shares(streams, ALL).shares == shares_of(plain.repeating(50), streams)
@@ -202,29 +202,35 @@ def test_messages_of_a_request_are_spread_over_the_period():
 def test_clwlmruc_keeps_channels_that_another_request_used_last():
     """Of A, B, C one is kept: C, since the other request uses it all the time."""
     every, last = [far("A"), far("B"), far("C")], [far("C")]
-    found = mixed_shares([Stream(every, 1), Stream(last, 5)], 1)
+    found = mixed_shares([RequestStream(every, 1), RequestStream(last, 5)], 1)
     assert found.shares[0] == [0, 0, 1]
-    assert mixed_shares([Stream(every, 1)], 1).shares[0] == [1, 0, 0]
+    assert mixed_shares([RequestStream(every, 1)], 1).shares[0] == [1, 0, 0]
 
 
 def test_the_local_queue_is_neither_counted_nor_cut_by_clwlmruc():
     routes = [near(), far("A"), far("B")]
-    found = mixed_shares([Stream(routes, 1), Stream(routes[1:], 1)], 1)
+    found = mixed_shares([RequestStream(routes, 1), RequestStream(routes[1:], 1)], 1)
     assert found.shares == [[1, 0, 0], [1, 0]]
     assert found.is_exact
 
 
 @pytest.mark.parametrize("scale", [2, 10])
 def test_only_the_proportions_of_messages_count(scale):
-    streams = [Stream([far("A"), far("B", 20)], 3), Stream([far("B", 20), far("C")], 2)]
-    larger = [Stream(x.routes, x.messages * scale) for x in streams]
+    streams = [
+        RequestStream([far("A"), far("B", 20)], 3),
+        RequestStream([far("B", 20), far("C")], 2),
+    ]
+    larger = [RequestStream(x.routes, x.messages * scale) for x in streams]
     assert mixed_shares(larger, ALL) == mixed_shares(streams, ALL)
 
 
 def test_billions_of_messages_have_nearly_the_shares_of_their_proportion():
-    streams = [Stream([far("A"), far("B", 20)], 3), Stream([far("B", 20), far("C")], 2)]
-    many = [Stream(x.routes, x.messages * 10**12 + 1) for x in streams]
-    found = mixed_shares([*many, Stream([far("D"), far("E")], 1)], ALL, choices=100_000)
+    streams = [
+        RequestStream([far("A"), far("B", 20)], 3),
+        RequestStream([far("B", 20), far("C")], 2),
+    ]
+    many = [RequestStream(x.routes, x.messages * 10**12 + 1) for x in streams]
+    found = mixed_shares([*many, RequestStream([far("D"), far("E")], 1)], ALL, choices=100_000)
     assert not found.is_exact
     *often, rare = found.shares
     assert often == [pytest.approx(x, abs=1e-3) for x in mixed_shares(streams, ALL).shares]
@@ -232,15 +238,17 @@ def test_billions_of_messages_have_nearly_the_shares_of_their_proportion():
 
 
 def test_a_long_period_that_does_not_repeat_is_played_less_often(monkeypatch):
-    played, choose = [], mix.route_in_turn
+    played, choose = [], mix.choose_in_order
 
     def counted(puts, choices, history, ttl, chosen, flags):
         played.append(len(chosen))
         choose(puts, choices, history, ttl, chosen, flags)
 
-    monkeypatch.setattr(mix, "route_in_turn", counted)
+    monkeypatch.setattr(mix, "choose_in_order", counted)
     routes = [far(f"QM{x}", x) for x in (7, 11, 13, 17, 19)]
-    found = mixed_shares([Stream(routes, 5_003), Stream(routes[1:], 4_001)], ALL, choices=100_000)
+    found = mixed_shares(
+        [RequestStream(routes, 5_003), RequestStream(routes[1:], 4_001)], ALL, choices=100_000
+    )
     assert not found.is_exact
     assert 100_000 < sum(played) <= 200_000
 
@@ -250,6 +258,6 @@ def test_no_requests_have_no_shares():
 
 
 def test_the_plain_period_is_even():
-    period = Plain([Stream([far("A")], 4), Stream([far("B")], 2)], ALL).period
+    period = Plain([RequestStream([far("A")], 4), RequestStream([far("B")], 2)], ALL).period
     gaps = [y - x for x, y in pairwise([at for at, of in enumerate(period) if of == 0])]
     assert max(gaps) <= 2

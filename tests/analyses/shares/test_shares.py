@@ -6,7 +6,7 @@ from fractions import Fraction
 import numpy as np
 import pytest
 
-from clwl_spark.mq.algorithm.choose import NO_KEY, Choices, History, Puts, route_in_turn
+from clwl_spark.mq.algorithm.choose import NO_KEY, Choices, History, Puts, choose_in_order
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 
 ALL = 999_999_999
@@ -45,7 +45,7 @@ def counted(routes, mruc, messages):
     balance = np.zeros((len(keys), 2), np.int64)
     history = History(one.copy(), balance, one.copy(), np.zeros(1, np.bool_), none, none)
     chosen = np.full(messages, -1, np.int64)
-    route_in_turn(puts, choices, history, 0, chosen, np.zeros(messages, np.bool_))
+    choose_in_order(puts, choices, history, 0, chosen, np.zeros(messages, np.bool_))
     return np.bincount(chosen, minlength=len(routes)) / messages
 
 

@@ -7,7 +7,7 @@ import pytest
 from analyses.trace.way_files import lake_of
 from readings import read_text
 
-from clwl_spark.analyses.topics import TopicQuestion, design_of
+from clwl_spark.analyses.topics import TopicQuestion, analyse_topics
 
 FOLDER = Path(__file__).parent / "scenarios"
 NAMES = sorted(folder.name for folder in FOLDER.iterdir() if folder.is_dir())
@@ -35,7 +35,7 @@ def lake(spark, tmp_path_factory):
 @pytest.mark.parametrize("name", NAMES)
 def test_a_design_is_judged_as_expected(lake, name):
     expected = tomllib.loads((FOLDER / name / "design.toml").read_text(encoding="utf-8"))
-    found = design_of(lake, TopicQuestion(snapshot_id=name)).to_json()
+    found = analyse_topics(lake, TopicQuestion(snapshot_id=name)).to_json()
     said = [
         f"{x['code']} {x['cluster']} {x['topic']} {x['qmgr']} {x['attribute']}({x['value']})"
         for x in found["conflicts"]

@@ -4,7 +4,7 @@ import pytest
 from analyses.trace.way_files import lake_of
 from readings import read_texts
 
-from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_by
+from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
 from clwl_spark.analyses.trace import TraceRequest, trace
 from clwl_spark.api.answers import Explained, Traced
 from clwl_spark.paths.model import Put
@@ -124,7 +124,7 @@ def lake(spark, tmp_path_factory):
 @pytest.fixture(scope="module")
 def ask(lake):
     cache = PlanCache()
-    return lambda *put, **more: explain_by(cache, lake, ExplainRequest(*put, **more))
+    return lambda *put, **more: explain_cached(cache, lake, ExplainRequest(*put, **more))
 
 
 def traced(lake, *put, **more):
@@ -213,7 +213,7 @@ def test_doubts_that_cannot_change_the_answer_are_left_out(ask, put):
 def test_a_snapshot_too_large_to_hold_gives_the_same_answers(lake, ask, monkeypatch):
     puts = [("CUT", "lower"), ("APP", "LOWER"), ("APP", "OUTER")]
     held = [ask(*put) for put in puts]
-    monkeypatch.setattr(snapshot, "MOST_HELD", 0)
+    monkeypatch.setattr(snapshot, "MAX_ROWS_IN_MEMORY", 0)
     assert [explain(lake, ExplainRequest(*put)) for put in puts] == held
 
 

@@ -20,20 +20,20 @@ from scenario_files import START
 from small_worlds import alias, at, qmgr, queue, rcvr, tables
 from worlds import put_rows
 
-from clwl_spark.analyses.where import wanted_message, where_is
+from clwl_spark.analyses.where import locate_messages, parse_message_identifier
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.mq.algorithm.rules import SemanticsOptions
 from clwl_spark.mq.vocabulary import Edition, NullOpenId
-from clwl_spark.pipeline.hops.following import HopFollower, follow_messages, hop_figures
-from clwl_spark.pipeline.hops.migration import lake_at
-from clwl_spark.pipeline.hops.state import HopLog, HopNote, claim
+from clwl_spark.pipeline.hops.following import HopFollower, count_hops, follow_messages
+from clwl_spark.pipeline.hops.migration import hop_lake_at
+from clwl_spark.pipeline.hops.state import HopLog, HopNote, claim_hop_batch
 from clwl_spark.pipeline.maintenance.repair import repair
 from clwl_spark.pipeline.maintenance.verify import verify
 from clwl_spark.pipeline.run import RouteOptions, route
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import HOPS, TABLES
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 OPTIONS = RouteOptions(state_partitions=2)
 COMPARED = [x.name for x in HOPS.columns if x.name != "plan_id" and not x.optional]
@@ -101,7 +101,7 @@ def assert_each_message_ends_once(rows, keys):
 @pytest.mark.parametrize("form", ["{}", "ID:{}", "X'{}'", "0x{}"])
 @pytest.mark.parametrize("digits", ["414d5120" * 6, "0" * 47 + "7"])
 def test_a_message_id_is_accepted_as_applications_print_it(form, digits):
-    assert wanted_message(form.format(digits), 0).message_id == bytes.fromhex(digits)
+    assert parse_message_identifier(form.format(digits), 0).message_id == bytes.fromhex(digits)
 
 
 def test_bouncing_messages_end_in_time_and_a_closed_loop_is_cut_off(spark, tmp_path):
@@ -237,10 +237,10 @@ def test_messages_whose_snapshot_was_quarantined_are_not_lost_without_a_word(spa
     later = "snapshot_id = 'S2'"
     DeltaTable(lake.path("snapshots")).update(new_values={"status": "VALID"}, predicate=later)
     follow_messages(lake, OPTIONS, 2)
-    assert hop_figures(lake)[1:] == [{"hop": 2, "messages": 3, "ends": {"REJECTED": 3}}]
-    assert {x["error"] for x in lake_at(lake, 2).rows("rejected_messages")} == {"NO_SNAPSHOT"}
-    wanted = wanted_message("QMA:2", micros(START.replace(hour=12)))
-    (found,) = where_is(lake, wanted, Edition.SECOND)
+    assert count_hops(lake)[1:] == [{"hop": 2, "messages": 3, "ends": {"REJECTED": 3}}]
+    assert {x["error"] for x in hop_lake_at(lake, 2).rows("rejected_messages")} == {"NO_SNAPSHOT"}
+    wanted = parse_message_identifier("QMA:2", to_epoch_micros(START.replace(hour=12)))
+    (found,) = locate_messages(lake, wanted, Edition.SECOND)
     assert [x["state"] for x in (*found["hops"], found)] == ["SENT", "REJECTED", "REJECTED"]
     assert found["summary"] == f"It was rejected on {found['hops'][0]['dest_qmgr']}: NO_SNAPSHOT."
     assert verify(lake).differences == []
@@ -259,8 +259,10 @@ def test_where_gives_the_cause_and_the_dead_letter_queue_of_a_later_hop(spark, t
     lake = lake_of(spark, tmp_path / "lake", {"S1": rows})
     put(lake, "QMA", "IN", 1)
     followed(lake, 2)
-    (found,) = where_is(
-        lake, wanted_message("QMA:1", micros(START.replace(hour=12))), Edition.SECOND
+    (found,) = locate_messages(
+        lake,
+        parse_message_identifier("QMA:1", to_epoch_micros(START.replace(hour=12))),
+        Edition.SECOND,
     )
     (cause,) = found["hops"][1]["causes"]
     assert (found["state"], cause["reason"], cause["object"]) == ("FAILED", 2082, "WORK")
@@ -320,9 +322,9 @@ def test_of_two_runs_only_one_claims_a_batch(spark, tmp_path):
     lake = some_on_their_way(spark, tmp_path / "lake")
     follow_messages(lake, OPTIONS, 1)
     first, second = (replace(HopLog.of(lake).last, batch_id=1, runs_upto=x) for x in (1, 2))
-    claim(lake, first, [HopNote()])
+    claim_hop_batch(lake, first, [HopNote()])
     with pytest.raises(LakeStateError, match="being routed by another run"):
-        claim(lake, second, [HopNote()])
+        claim_hop_batch(lake, second, [HopNote()])
     assert sorted(x["batch_id"] for x in lake.rows("hop_batches")) == [0, 1]
 
 
@@ -375,7 +377,7 @@ def test_a_follower_takes_up_what_another_run_has_cut_off_meanwhile(twice):
     put(twice, "QMA", "ACQ1", 3, first=34)
     followed(twice, 1)
     follower.follow(2)
-    assert hop_figures(twice)[0] == {"hop": 1, "messages": 36, "ends": {"GOES_ON": 36}}
+    assert count_hops(twice)[0] == {"hop": 1, "messages": 36, "ends": {"GOES_ON": 36}}
     version = twice.version("hops")
     follower.follow(2)
     assert twice.version("hops") == version
@@ -502,7 +504,7 @@ def followed_as_by_the_plain_router(spark, tmp_path, worlds, edition, null_open_
     keys = {(x["qmgr"], x["put_seq"]) for x in batch} - rejected
     assert_each_message_ends_once(rows, keys)
     assert max(row["hop"] for row in rows) == 3
-    return rows, {end for row in hop_figures(lake) for end in row["ends"]}
+    return rows, {end for row in count_hops(lake) for end in row["ends"]}
 
 
 @pytest.mark.parametrize(

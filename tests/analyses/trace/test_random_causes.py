@@ -7,10 +7,10 @@ from random_clusters import merged_tables, random_case
 from seed import SEED
 from worlds import put_rows
 
-from clwl_spark.analyses.explain.caveats import caveats_of
+from clwl_spark.analyses.explain.caveats import collect_caveats
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.paths.causes import causes_of
-from clwl_spark.paths.put_plans import PlannedPut, planned
+from clwl_spark.paths.causes import put_failures
+from clwl_spark.paths.put_plans import PlannedPut, plan_requests
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import read_topology
@@ -34,13 +34,13 @@ def test_each_reason_code_of_a_put_has_a_cause(spark, tmp_path):
         put_rows(lake, name, rows)
     requests = {x for case in cases for x in puts_in(case, rng)}
     index, failures = Snapshot.of(lake, "S1"), 0
-    for request, x in planned(requests, read_topology(lake, ["S1"]), RuleSet()).items():
+    for request, x in plan_requests(requests, read_topology(lake, ["S1"]), RuleSet()).items():
         put = PlannedPut(index, x.plan, x.candidates, x.routes, request.via == "CLUSTER")
-        causes = causes_of(put)
+        causes = put_failures(put)
         reasons = {put.reason, *(route["put_reason"] for route in x.routes)} - {0, None}
         assert {cause.reason for cause in causes} == reasons, request
         assert all(bool(cause.consequence) == put.has_arrived for cause in causes), request
-        notes, warnings = caveats_of([put])
+        notes, warnings = collect_caveats([put])
         sentences = [*notes, *warnings, *(f"{cause.text} {cause.fix}" for cause in causes)]
         # A lookup that found nothing leaves a gap or a None in its sentence.
         assert not [text for text in sentences if "  " in text or "None" in text], request

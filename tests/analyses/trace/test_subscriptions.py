@@ -8,7 +8,7 @@ from analyses.trace.way_files import definitions, lake_of
 from reports import saved_documents
 from small_worlds import proxy, qmgr, rcvr, tables, topic
 
-from clwl_spark.analyses.topics import TopicQuestion, design_of
+from clwl_spark.analyses.topics import TopicQuestion, analyse_topics
 from clwl_spark.analyses.trace import TraceRequest, trace
 from clwl_spark.cli import main
 from clwl_spark.paths.model import Put
@@ -126,7 +126,7 @@ def test_in_the_report_topic_hosts_ask_the_exit_of_the_settings(lake, tmp_path):
 
 
 def test_topics_count_the_subscriptions_that_go_to_others(lake):
-    found = design_of(lake, TopicQuestion("direct"))
+    found = analyse_topics(lake, TopicQuestion("direct"))
     (news,) = found.scopes
     # Of D's: /n/here by ALL, and /n/h* once by characters and once by levels; OWN stays on L.
     assert (news["asked"], news["stays"]) == (4, 1)

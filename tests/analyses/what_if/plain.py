@@ -13,7 +13,7 @@ from worlds import frame
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.snapshots.views import DEFAULTS, TopologyFrames, read_topology
+from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS, TopologyFrames, read_topology
 
 Row = dict[str, Any]
 End = tuple[int, int, str | None, str | None, str | None, bool]
@@ -25,8 +25,8 @@ _AT_FIRST: Final = 50
 
 def topology_of(spark: SparkSession, tables: dict[str, list[Row]]) -> TopologyFrames:
     """The tables as `read_topology` would give them."""
-    frames = {x: frame(spark, x, tables.get(x, [])) for x in DEFAULTS}
-    names = sorted({row["snapshot_id"] for x in DEFAULTS for row in tables.get(x, [])})
+    frames = {x: frame(spark, x, tables.get(x, [])) for x in TOPOLOGY_DEFAULTS}
+    names = sorted({row["snapshot_id"] for x in TOPOLOGY_DEFAULTS for row in tables.get(x, [])})
     return read_topology(MemoryTables(spark, frames), names)
 
 

@@ -11,19 +11,19 @@ from small_worlds import queue, rcvr, sender
 from topology_frames import frames, write_snapshot
 from worlds import frame
 
-from clwl_spark.analyses.what_if.comparison import replay
-from clwl_spark.analyses.what_if.result import hosts_added
+from clwl_spark.analyses.what_if.comparison import compare_by_replay
+from clwl_spark.analyses.what_if.result import advise_added_hosts
 from clwl_spark.errors import InputError
 from clwl_spark.logs import ignore_progress
-from clwl_spark.paths.changes.apply import changed_by_words, changed_to
+from clwl_spark.paths.changes.apply import apply_changes, sides_from_snapshots
 from clwl_spark.paths.changes.mqsc import NothingHitError
-from clwl_spark.paths.changes.parser import understood
+from clwl_spark.paths.changes.parser import parse_change
 from clwl_spark.pipeline.run import route
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
-from clwl_spark.pipeline.snapshots.write import Snapshot
+from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.snapshots.comparison import STATE
+from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import TABLES
 
@@ -39,12 +39,14 @@ def copied(lake, folder):
 
 def content(tables):
     """Rows of a snapshot's tables, less its name and where they are from."""
-    told = {name: [x for x in TABLES[name].names if x not in UNTOLD] for name in STATE}
+    told = {
+        name: [x for x in TABLES[name].names if x not in UNTOLD] for name in CONFIGURATION_TABLES
+    }
     return {name: Counter(map(tuple, tables[name].select(*told[name]).collect())) for name in told}
 
 
 def snapshot_rows(lake, snapshot_id):
-    tables = {name: lake.read_or_empty(name) for name in STATE}
+    tables = {name: lake.read_or_empty(name) for name in CONFIGURATION_TABLES}
     return {x: table.where(table.snapshot_id == snapshot_id) for x, table in tables.items()}
 
 
@@ -61,13 +63,13 @@ def files_below(lake):
 
 
 def changed(lake, *words):
-    return changed_by_words(lake, "demo", [understood(x) for x in words])
+    return apply_changes(lake, "demo", [parse_change(x) for x in words])
 
 
 def answer(lake, words):
     sides = changed(lake, *words)
     before = files_below(lake)
-    found = replay(lake, sides, (), OPTIONS, ignore_progress)
+    found = compare_by_replay(lake, sides, (), OPTIONS, ignore_progress)
     assert files_below(lake) == before
     assert not list(Path(lake.root).rglob("what-if-*"))
     return sides, found
@@ -117,7 +119,7 @@ def grouped(counts, *positions):
 def as_it_is(lake, tmp_path_factory):
     """Outcomes of the messages on the demo's topology."""
     found = copied(lake, tmp_path_factory.mktemp("demo") / "as-it-is")
-    write_snapshot(found, Snapshot("now", EVER, "test"), snapshot_rows(found, "demo"))
+    write_snapshot(found, SnapshotRow("now", EVER, "test"), snapshot_rows(found, "demo"))
     return routed(found)
 
 
@@ -173,7 +175,7 @@ def test_channels_and_queue_managers_fail_as_their_status_says(lake, as_it_is, t
         row["status"] = "RETRYING"
     status["SHOP1", "FREIGHT.DEPOT1", "CLUSSDR", "DEPOT1"]["status"] = "STOPPED"
     tables["channel_status"] = frame(lake.spark, "channel_status", list(status.values()))
-    write_snapshot(other, Snapshot("then", EVER, "test"), tables)
+    write_snapshot(other, SnapshotRow("then", EVER, "test"), tables)
 
     words = ("STOP CHANNEL(FREIGHT.DEPOT1) ON SHOP1", "ENDMQM DEPOT2")
     sides, moves = answer(lake, words)
@@ -191,7 +193,7 @@ def rows_changed(sides):
     """Rows that a change takes away and adds, by table, as dictionaries of what tells them."""
     before, after = content(sides.before), content(sides.after)
     found = {}
-    for name in STATE:
+    for name in CONFIGURATION_TABLES:
         told = [x for x in TABLES[name].names if x not in UNTOLD]
         gone, new = before[name] - after[name], after[name] - before[name]
         if gone or new:
@@ -256,8 +258,8 @@ def test_scripts_come_before_words(lake, tmp_path):
     script.write_text(
         "Starting MQSC for queue manager SHOP1.\nALTER QALIAS(PARCEL.IN) TARGET(TARIFF)\n"
     )
-    words = [understood("ALTER QALIAS(PARCEL.IN) DEFBIND(OPEN) ON SHOP1")]
-    _, (row,) = rows_changed(changed_by_words(lake, "demo", words, [script]))["queues"]
+    words = [parse_change("ALTER QALIAS(PARCEL.IN) DEFBIND(OPEN) ON SHOP1")]
+    _, (row,) = rows_changed(apply_changes(lake, "demo", words, [script]))["queues"]
     assert (row["target"], row["defbind"]) == ("TARIFF", "OPEN")
 
 
@@ -274,8 +276,8 @@ def test_words_that_say_otherwise_than_a_script_count(lake, tmp_path, head):
         f"{head}DEFINE QALIAS(NEW) TARGET(TARIFF) REPLACE\nALTER QMGR CLWLUSEQ(ANY)\n"
     )
     said = ("DEFINE QALIAS(NEW) TARGET(PARCEL.BOOK) REPLACE", "ALTER QMGR CLWLUSEQ(LOCAL)")
-    words = [understood(f"{x} ON SHOP1") for x in said]
-    found = rows_changed(changed_by_words(lake, "demo", words, [script]))
+    words = [parse_change(f"{x} ON SHOP1") for x in said]
+    found = rows_changed(apply_changes(lake, "demo", words, [script]))
     _, (row,) = found["queues"]
     assert (row["queue"], row["target"]) == ("NEW", "PARCEL.BOOK")
     _, new = found["queue_managers"]
@@ -297,9 +299,9 @@ def test_a_channel_fails_that_an_earlier_change_defines(
 ):
     script = tmp_path / "change.mqsc"
     script.write_text(f"Starting MQSC for queue manager DEPOT1.\n{ANOTHER}\n")
-    words = [understood(change)] if is_in_script else [understood(f"{ANOTHER} ON DEPOT1")]
-    words += [] if is_in_script else [understood(change)]
-    sides = changed_by_words(lake, "demo", words, [script] if is_in_script else [])
+    words = [parse_change(change)] if is_in_script else [parse_change(f"{ANOTHER} ON DEPOT1")]
+    words += [] if is_in_script else [parse_change(change)]
+    sides = apply_changes(lake, "demo", words, [script] if is_in_script else [])
     _, new = rows_changed(sides)["channel_status"]
     found = {x["qmgr"]: x["status"] for x in new if x["channel"] == "FREIGHT.DEPOT1.B"}
     assert found["SHOP1"] == status
@@ -314,19 +316,19 @@ def test_channels_are_stopped_and_started_by_a_script_as_by_words(lake, tmp_path
     )
     script = tmp_path / "change.mqsc"
     script.write_text(f"Starting MQSC for queue manager SHOP1.\n{commands}")
-    rows = changed_by_words(lake, "demo", [], [script]).after["channel_status"].collect()
+    rows = apply_changes(lake, "demo", [], [script]).after["channel_status"].collect()
     status = {x["channel"]: x["status"] for x in rows if x["qmgr"] == "SHOP1"}
     assert (status["FREIGHT.DEPOT1"], status["FREIGHT.DEPOT2"]) == ("STOPPED", "RUNNING")
     script.write_text(commands)
     with pytest.raises(InputError, match="Starting MQSC for queue manager"):
-        changed_by_words(lake, "demo", [], [script])
+        apply_changes(lake, "demo", [], [script])
 
 
 def test_words_find_what_a_script_defines(lake, tmp_path):
     script = tmp_path / "change.mqsc"
     script.write_text("Starting MQSC for queue manager SHOP1.\nDEFINE QLOCAL(NEW.Q)\n")
-    words = [understood("ALTER QLOCAL(NEW.Q) PUT(DISABLED)")]
-    _, (row,) = rows_changed(changed_by_words(lake, "demo", words, [script]))["queues"]
+    words = [parse_change("ALTER QLOCAL(NEW.Q) PUT(DISABLED)")]
+    _, (row,) = rows_changed(apply_changes(lake, "demo", words, [script]))["queues"]
     assert (row["qmgr"], row["put_enabled"]) == ("SHOP1", False)
 
 
@@ -353,14 +355,14 @@ def test_a_change_that_changes_nothing_is_refused(lake, words):
 
 def test_a_snapshot_alike_is_refused(lake):
     with pytest.raises(NothingHitError, match=r"demo with itself.*--snapshot"):
-        changed_to(lake, "demo", "demo")
+        sides_from_snapshots(lake, "demo", "demo")
 
 
 def test_an_unreachable_queue_manager_that_ends_puts_nothing_any_more(spark, tmp_path):
     """QM2's channel is RETRYING already, so that no row changes; its own puts end all the same."""
     own = lake_with(spark, tmp_path / "lake", ["snapshots"])
     rows = (rcvr("QM1"), rcvr("QM2"), queue("QM1", "Q", "K"), sender("QM1", "QM2", "RETRYING"))
-    write_snapshot(own, Snapshot("demo", EVER, "test"), frames(spark, *rows, snapshot_id="demo"))
+    write_snapshot(own, SnapshotRow("demo", EVER, "test"), frames(spark, *rows, snapshot_id="demo"))
     assert changed(own, "ENDMQM QM2").down == {"QM2"}
 
 
@@ -378,7 +380,7 @@ def test_a_null_of_another_programs_row_stays_the_default(spark, tmp_path, chang
     defined = queue("QM1", "Q", "K", put_enabled=False, clwlprty=5, clwlrank=0)
     shown = queue("QM1", "Q", "K", observer="QM1", put_enabled=None, clwlprty=4, clwlrank=None)
     rows = (rcvr("QM1"), rcvr("QM2"), defined, shown)
-    write_snapshot(own, Snapshot("demo", EVER, "test"), frames(spark, *rows, snapshot_id="demo"))
+    write_snapshot(own, SnapshotRow("demo", EVER, "test"), frames(spark, *rows, snapshot_id="demo"))
     queues = changed(own, change).after["queues"].where("observer = 'QM1'").collect()
     assert [(x["put_enabled"], x["clwlprty"], x["clwlrank"]) for x in queues] == [(True, 4, rank)]
 
@@ -389,7 +391,7 @@ def test_a_null_of_another_programs_definition_is_passed_on_as_the_default(spark
     defined = queue("QM2", "Q", "K", put_enabled=None, clwlrank=None, clwlprty=5)
     view = queue("QM2", "Q", "K", observer="QM1", put_enabled=False, clwlrank=4, clwlprty=3)
     rows = (rcvr("QM1"), rcvr("QM2"), defined, view)
-    write_snapshot(own, Snapshot("demo", EVER, "test"), frames(spark, *rows, snapshot_id="demo"))
+    write_snapshot(own, SnapshotRow("demo", EVER, "test"), frames(spark, *rows, snapshot_id="demo"))
     queues = changed(own, "ALTER QLOCAL(Q) CLWLPRTY(6) ON QM2").after["queues"]
     told = {tuple(x) for x in queues.select("put_enabled", "clwlrank", "clwlprty").collect()}
     assert told == {(True, 0, 6)}
@@ -404,6 +406,6 @@ def test_a_new_host_may_be_the_only_one_that_puts_to_its_queue(lake, tmp_path):
     script.write_text(
         "Starting MQSC for queue manager DEPOT3.\nDEFINE QLOCAL(PARCEL.BOOK) CLUSTER(FREIGHT)\n"
     )
-    sides = changed_by_words(lake, "demo", [], [script])
+    sides = apply_changes(lake, "demo", [], [script])
     puts = [{"qmgr": "DEPOT3", "object_name": "PARCEL.BOOK", "object_qmgr": "", "before": 0}]
-    assert hosts_added(lake, "demo", sides, puts, RuleSet()) == []
+    assert advise_added_hosts(lake, "demo", sides, puts, RuleSet()) == []

@@ -8,11 +8,11 @@ from lakes import lake_with
 from small_worlds import NOON, queue, rcvr
 from topology_frames import frames, write_snapshot
 
-from clwl_spark.analyses.what_if.result import hosts_added
+from clwl_spark.analyses.what_if.result import advise_added_hosts
 from clwl_spark.cli import main
-from clwl_spark.paths.changes.apply import changed_by_words
-from clwl_spark.paths.changes.parser import understood
-from clwl_spark.pipeline.snapshots.write import Snapshot
+from clwl_spark.paths.changes.apply import apply_changes
+from clwl_spark.paths.changes.parser import parse_change
+from clwl_spark.pipeline.snapshots.write import SnapshotRow
 from clwl_spark.planning.plans import RuleSet
 
 
@@ -79,9 +79,9 @@ def test_a_new_host_comes_with_what_it_needs_beside(called):
 def test_new_hosts_of_a_queue_that_nobody_puts_to_hide_no_other(lake):
     added = [("PARCEL.BOOK", x) for x in ("HUB1", "HUB2", "SHOP2")] + [("PARCEL.LABEL", "HUB1")]
     words = [f"DEFINE QLOCAL({name}) CLUSTER(FREIGHT) ON {host}" for name, host in added]
-    sides = changed_by_words(lake, "demo", [understood(x) for x in words])
+    sides = apply_changes(lake, "demo", [parse_change(x) for x in words])
     puts = [{"qmgr": "SHOP1", "object_name": "PARCEL.LABEL", "object_qmgr": "", "before": 1}]
-    assert [x.new for x in hosts_added(lake, "demo", sides, puts, RuleSet())] == ["HUB1"]
+    assert [x.new for x in advise_added_hosts(lake, "demo", sides, puts, RuleSet())] == ["HUB1"]
 
 
 def test_people_are_told_in_tables(lake, capsys):
@@ -256,7 +256,7 @@ def test_predictions_follow_the_algorithm_of_the_settings(spark, tmp_path, capsy
     rows = [rcvr(x) for x in ("APP", "QM1", "QM2", "QM3")]
     rows += [queue("QM1", "Q", "K", clwlrank=5, put_enabled=False)]
     rows += [queue(x, "Q", "K") for x in ("QM2", "QM3")]
-    write_snapshot(own, Snapshot("S1", NOON, "test"), frames(spark, *rows, snapshot_id="S1"))
+    write_snapshot(own, SnapshotRow("S1", NOON, "test"), frames(spark, *rows, snapshot_id="S1"))
     facts = tmp_path / "facts.yml"
     facts.write_text("assertions:\n  - reason(Q from APP) = 0\n")
 

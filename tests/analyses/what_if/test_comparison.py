@@ -4,7 +4,7 @@ import pytest
 from lakes import lake_with
 from worlds import put_rows
 
-from clwl_spark.analyses.what_if.comparison import moves
+from clwl_spark.analyses.what_if.comparison import compare_routed_lakes
 
 PUT = {"qmgr": "ME", "object_type": "QUEUE", "object_name": "Q", "object_qmgr": ""}
 VIAS = ("LOCAL", "CLUSTER")
@@ -34,13 +34,13 @@ def test_another_queue_is_elsewhere_and_another_topic_object_is_not(spark, tmp_p
         return [(to("A", dest_object=name), 3), (to("A", dest_object=name, object_type="TOPIC"), 2)]
 
     before, after = (side(spark, tmp_path / name, ends(name)) for name in ("OLD", "NEW"))
-    assert moves(before, after).moved == 3
+    assert compare_routed_lakes(before, after).moved == 3
 
 
 def test_what_goes_elsewhere_or_fails_is_moved(spark, tmp_path):
     before = side(spark, tmp_path / "before", [(to("A"), 6), (to("B"), 4)])
     after = side(spark, tmp_path / "after", [(to("A"), 2), (to("B"), 5), (FAILED, 3)])
-    found = moves(before, after)
+    found = compare_routed_lakes(before, after)
     assert (found.before, found.after, found.moved) == (10, 10, 4)
     assert found.failed == (0, 3)
     assert found.waiting == (0, 0)
@@ -66,7 +66,7 @@ def stuck(spark, tmp_path_factory):
     """All messages keep their only route, which is stopped."""
     folder = tmp_path_factory.mktemp("stuck")
     before = side(spark, folder / "before", [(to("A"), 10)])
-    return moves(before, side(spark, folder / "after", [(to("A"), 10)], STUCK))
+    return compare_routed_lakes(before, side(spark, folder / "after", [(to("A"), 10)], STUCK))
 
 
 def test_messages_that_wait_for_their_only_channel_are_stranded(stuck):
@@ -77,7 +77,9 @@ def test_messages_that_wait_for_their_only_channel_are_stranded(stuck):
 
 def test_own_puts_are_stranded_though_what_came_over_a_channel_stays_here(spark, tmp_path):
     ends = [(to("A"), 3), (to("ME", plan_id=2, channel=None, is_local=True), 2)]
-    found = moves(side(spark, tmp_path / "up", ends), side(spark, tmp_path / "down", ends, STUCK))
+    found = compare_routed_lakes(
+        side(spark, tmp_path / "up", ends), side(spark, tmp_path / "down", ends, STUCK)
+    )
     assert found.stranded == [{**PUT, "via": "LOCAL", "before": 3, "after": 3}]
 
 

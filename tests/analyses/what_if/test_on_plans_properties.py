@@ -17,11 +17,11 @@ from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
 from clwl_spark.commands import what_if
 from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.errors import InputError
-from clwl_spark.mq.syntax import named
+from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import STATUS_TIERS
-from clwl_spark.paths.changes.scope import changed_rows, scope_of
+from clwl_spark.paths.changes.scope import affected_puts, changed_rows
 from clwl_spark.paths.network import Network
-from clwl_spark.paths.put_plans import planned, with_statuses
+from clwl_spark.paths.put_plans import plan_requests, replan_with_statuses
 from clwl_spark.pipeline.context import Context
 from clwl_spark.planning.plans import RuleSet
 from clwl_spark.settings import read_settings
@@ -48,7 +48,7 @@ def lake(spark, tmp_path_factory, cases):
     requests = [x for case in cases for x in requests_of(case, ["S1"])]
     random.Random(SEED).shuffle(requests)
     # A sender's last request counts. Few random ones have a choice, so put those last.
-    plans = planned(requests, read_topology(lake, ["S1"]), RuleSet())
+    plans = plan_requests(requests, read_topology(lake, ["S1"]), RuleSet())
     requests.sort(key=lambda x: len(plans[x].routes) > 1)
     messages = [
         {**x._asdict(), "put_seq": at, "put_time": START, "bind": "NOT_FIXED"}
@@ -62,12 +62,12 @@ def lake(spark, tmp_path_factory, cases):
 def random_change(case, rng):
     channels = [x for x in case.tables["cluster_channels"] if x["snapshot_id"] == "S1"]
     row = rng.choice([x for x in channels if x["observer"] == "*" and x["cluster"]] or channels)
-    channel, qmgr = named(row["channel"]), named(row["qmgr"])
+    channel, qmgr = quote_name(row["channel"]), quote_name(row["qmgr"])
     return rng.choice(
         [
             f"STOP CHANNEL({channel}) ON {qmgr}",
             f"ENDMQM {qmgr}",
-            f"SUSPEND QMGR({qmgr}) CLUSTER({named(row['cluster'])})",
+            f"SUSPEND QMGR({qmgr}) CLUSTER({quote_name(row['cluster'])})",
             f"ALTER CHANNEL({channel}) CHLTYPE(CLUSRCVR) CLWLWGHT({rng.randint(10, 99)}) ON {qmgr}",
             f"ALTER CHANNEL({channel}) CHLTYPE(CLUSRCVR) CLWLRANK({rng.randint(0, 9)}) ON {qmgr}",
         ]
@@ -130,7 +130,7 @@ def test_a_request_that_is_not_touched_keeps_its_plan(lake, cases):
     differing = [*changed_rows(before, other, TOPOLOGY_TABLES)]
     requests = {case.prefix: requests_of(case, ["S1"]) for case in cases}
     everything = [x for own in requests.values() for x in own]
-    old = planned(everything, read_topology(before, ["S1"]), RuleSet())
+    old = plan_requests(everything, read_topology(before, ["S1"]), RuleSet())
     rng, untouched = random.Random(SEED), 0
     for _ in range(2):
         after, chosen = before, {}
@@ -139,10 +139,10 @@ def test_a_request_that_is_not_touched_keeps_its_plan(lake, cases):
             if own:
                 chosen[prefix] = rng.choice(own)
                 after = with_row(after, chosen[prefix])
-        new = planned(everything, read_topology(after, ["S1"]), RuleSet())
+        new = plan_requests(everything, read_topology(after, ["S1"]), RuleSet())
         networks = Network(before), Network(after)
         for prefix, row in chosen.items():
-            touched = scope_of([row], *networks)
+            touched = affected_puts([row], *networks)
             for request in (x for x in requests[prefix] if x not in touched):
                 untouched += 1
                 assert without_ids(new[request]) == without_ids(old[request]), (row, request)
@@ -161,7 +161,9 @@ def with_row(snapshot, change):
 def test_the_rows_selected_for_some_requests_give_the_same_plans(lake, cases):
     snapshot, rng = Snapshot.of(lake, "S1"), random.Random(SEED)
     requests = [requests_of(x, ["S1"]) for x in cases]
-    whole = planned([x for own in requests for x in own], read_topology(lake, ["S1"]), RuleSet())
+    whole = plan_requests(
+        [x for own in requests for x in own], read_topology(lake, ["S1"]), RuleSet()
+    )
     aliasing = snapshot.names("queues", "qmgr", lambda col: col("targtype") == "TOPIC")
     for is_wanted in (
         lambda x: x.object_type == "QUEUE" and x.qmgr not in aliasing,
@@ -170,7 +172,9 @@ def test_the_rows_selected_for_some_requests_give_the_same_plans(lake, cases):
     ):
         wanted = ([*filter(is_wanted, own)] for own in requests)
         some = [rng.choice(own) for own in wanted if own]
-        assert planned(some, snapshot.topology_for(some), RuleSet()) == {x: whole[x] for x in some}
+        assert plan_requests(some, snapshot.topology_for(some), RuleSet()) == {
+            x: whole[x] for x in some
+        }
 
 
 def test_the_candidate_patch_gives_the_plans_of_a_full_pass(lake, cases):
@@ -181,11 +185,13 @@ def test_the_candidate_patch_gives_the_plans_of_a_full_pass(lake, cases):
     # The copy to a MUSTDUP queue is planned before the rules, so the patch does not revise it.
     streaming = before.names("queues", "qmgr", lambda col: col("strmqos") == "MUSTDUP")
     requests = [x for case in cases for x in requests_of(case, ["S1"]) if x.qmgr not in streaming]
-    old, new = (planned(requests, read_topology(x, ["S1"]), RuleSet()) for x in (before, after))
+    old, new = (
+        plan_requests(requests, read_topology(x, ["S1"]), RuleSet()) for x in (before, after)
+    )
     changed = [x for x in old if old[x] != new[x]]
     variants = [
         (old[x], {(y["dest_qmgr"], y["channel"]): y["status"] for y in new[x].candidates})
         for x in changed
     ]
     assert changed
-    assert with_statuses(variants, before, RuleSet()) == [new[x] for x in changed]
+    assert replan_with_statuses(variants, before, RuleSet()) == [new[x] for x in changed]

@@ -20,19 +20,19 @@ from clwl_spark.analyses.xmitq.associations import (
     Association,
     CurrentXmitq,
     SwitchCause,
-    associations,
     backlog_text,
-    beside_sentences,
+    read_associations,
+    shared_xmitq_warnings,
     switch_cause,
 )
-from clwl_spark.snapshots.catalog import MissingSnapshotError, chosen_snapshot
+from clwl_spark.snapshots.catalog import MissingSnapshotError, select_snapshot
 from clwl_spark.snapshots.views import UnknownQueueManagerError
 
 OLD = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 
 
 def test_each_channel_of_the_clusters_with_now_next_and_matches(lake):
-    found = [x.to_json() for x in associations(lake, "GATE", "S1")]
+    found = [x.to_json() for x in read_associations(lake, "GATE", "S1")]
     names = ("channel", "remote_qmgr", "current", "next", "pending")
     assert [tuple(x[name] for name in names) for x in found] == [
         ("CL1.QM1", "QM1", OLD, "XMITQ.CL1.QM1", True),
@@ -52,15 +52,15 @@ def test_each_channel_of_the_clusters_with_now_next_and_matches(lake):
 
 
 def test_a_queue_manager_in_no_cluster_has_no_channels(lake):
-    assert associations(lake, "LONE", "S1") == []
+    assert read_associations(lake, "LONE", "S1") == []
 
 
 def test_unknown_names_are_refused(lake):
     with pytest.raises(UnknownQueueManagerError, match="no queue manager 'NOBODY'"):
-        associations(lake, "NOBODY", "S1")
+        read_associations(lake, "NOBODY", "S1")
     with pytest.raises(MissingSnapshotError, match="no snapshot 'S7'"):
-        chosen_snapshot(lake, "S7")
-    assert chosen_snapshot(lake, None) == chosen_snapshot(lake, "S1") == "S1"
+        select_snapshot(lake, "S7")
+    assert select_snapshot(lake, None) == select_snapshot(lake, "S1") == "S1"
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ def test_why_one_definition_wins(matches, why):
 
 
 def test_a_pending_switch_says_which_change_it_comes_from(lake):
-    switching, stays, _ = associations(lake, "GATE", "S1")
+    switching, stays, _ = read_associations(lake, "GATE", "S1")
     assert (switching.cause, stays.cause, stays.text) == (
         SwitchCause.ANOTHER_FITS_BETTER,
         None,
@@ -132,7 +132,7 @@ def test_a_queue_that_is_gone_a_backlog_and_a_dynamic_queue(spark, tmp_path):
         sender("GATE", "QM2", "STOPPED", xmitq=OLD, backlog=1200),
     )  # fmt: skip
     lake = routed_lake(spark, tmp_path, rows, [message("GATE", "Q")])
-    gone, default = (x.to_json() for x in associations(lake, "GATE", "S1"))
+    gone, default = (x.to_json() for x in read_associations(lake, "GATE", "S1"))
     assert (gone["cause"], gone["kind_of_change"], gone["current_is_gone"]) == (
         "PRESENT_IS_GONE", 1, True,
     )  # fmt: skip
@@ -152,7 +152,7 @@ def test_a_queue_manager_whose_last_queue_was_deleted_has_none(spark, tmp_path):
     rows = tables(*heads, *at("S1", *there, own, link), *at("S2", *there, link))
     for name, found in rows.items():
         put_rows(lake, name, found)
-    (gone,) = (x.to_json() for x in associations(lake, "GATE", "S2"))
+    (gone,) = (x.to_json() for x in read_associations(lake, "GATE", "S2"))
     assert (gone["cause"], gone["current_is_gone"]) == ("PRESENT_IS_GONE", True)
     assert "XMIT.A does not exist" in gone["text"]
 
@@ -177,7 +177,7 @@ def test_sender_and_server_channels_on_the_same_queues_are_told(spark, tmp_path)
     ]
     for name, found in rows.items():
         put_rows(lake, name, found)
-    found = associations(lake, "GATE", "S1")
+    found = read_associations(lake, "GATE", "S1")
     assert [(x.channel, [y.channel for y in x.beside]) for x in found] == [
         ("TO.QM1", ["A.NOW", "B.NEXT"]), ("TO.QM2", ["A.NOW"]), ("TO.QM3", ["A.NOW"]),
     ]  # fmt: skip
@@ -189,10 +189,12 @@ def test_sender_and_server_channels_on_the_same_queues_are_told(spark, tmp_path)
         "channel": "B.NEXT", "chltype": "SDR", "xmitq": "NEW", "conname": "far(1414)",
         "text": text,
     }  # fmt: skip
-    first, second = beside_sentences((x.channel, x.beside) for x in found)
+    first, second = shared_xmitq_warnings((x.channel, x.beside) for x in found)
     assert f"{OLD}, the transmission queue of cluster-sender channel TO.QM1 and 2 others" in first
     assert second == text
 
 
 def test_where_no_channel_is_beside_it_says_none(lake):
-    assert [x.to_json()["message_channels"] for x in associations(lake, "GATE", "S1")] == [[]] * 3
+    assert [x.to_json()["message_channels"] for x in read_associations(lake, "GATE", "S1")] == [
+        []
+    ] * 3

@@ -7,7 +7,7 @@ import pytest
 from analyses.trace.way_files import lake_of
 from readings import read_text
 
-from clwl_spark.analyses.xmitq.associations import IBM_CHANGE_NUMBERS, associations
+from clwl_spark.analyses.xmitq.associations import IBM_CHANGE_NUMBERS, read_associations
 
 FOLDER = Path(__file__).parent / "scenarios"
 NAMES = sorted(folder.name for folder in FOLDER.iterdir() if folder.is_dir())
@@ -50,7 +50,7 @@ def lake(spark, tmp_path_factory):
 @pytest.mark.parametrize("name", NAMES)
 def test_scenario(lake, name):
     before, after = (
-        {x.channel: x for x in associations(lake, SEEN_ON, f"{name}.{when}")}
+        {x.channel: x for x in read_associations(lake, SEEN_ON, f"{name}.{when}")}
         for when in ("before", "after")
     )
     found = {

@@ -10,13 +10,13 @@ from waiting_worlds import FIRST
 from worlds import put_rows
 
 from clwl_spark.analyses.xmitq import switch
-from clwl_spark.analyses.xmitq.associations import associations
+from clwl_spark.analyses.xmitq.associations import read_associations
 from clwl_spark.analyses.xmitq.steps import Pace
-from clwl_spark.analyses.xmitq.switch import SwitchRequest, simulate, step_sentences
+from clwl_spark.analyses.xmitq.switch import SwitchRequest, describe_switch, simulate_switch
 from clwl_spark.cli import main
 from clwl_spark.planning.plans import RuleSet
-from clwl_spark.settings import moment
-from clwl_spark.tables.timestamps import micros
+from clwl_spark.settings import parse_timestamp
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 OLD = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 NEW = "XMITQ.CL1.QM1"
@@ -24,11 +24,11 @@ DAY = "2024-05-06T12:00:"
 
 
 def at(seconds):
-    return micros(moment(f"{DAY}{seconds:02d}Z"))
+    return to_epoch_micros(parse_timestamp(f"{DAY}{seconds:02d}Z"))
 
 
 def request(lake, start, **more):
-    (of,) = [x for x in associations(lake, "GATE", "S1") if x.pending]
+    (of,) = [x for x in read_associations(lake, "GATE", "S1") if x.pending]
     pace = Pace(at(start), more.pop("moves", 10), more.pop("batch", 2))
     return SwitchRequest("GATE", "S1", of, pace, **more)
 
@@ -55,7 +55,7 @@ def test_waiting_messages_move_and_later_ones_go_to_the_new_queue(lake):
 
 
 def check_that_messages_move(lake):
-    summary = simulate(lake, request(lake, 25), RuleSet(FIRST))
+    summary = simulate_switch(lake, request(lake, 25), RuleSet(FIRST))
     rows = rows_of(lake, summary)
     check_all_there(lake, rows)
     assert (summary.figures["waiting"], summary.figures["switched"]) == (15, 16)
@@ -63,7 +63,7 @@ def check_that_messages_move(lake):
     assert {(row.how, row.xmitq) for row in rows} == {("SWITCHED", NEW), ("PUT_ON_NEW", NEW)}
     moved = [row.placed_at for row in rows if row.how == "SWITCHED"]
     assert moved == sorted(moved)
-    told = step_sentences(summary)
+    told = describe_switch(summary)
     assert told[-1].endswith(f"AMQ7341: The transmission queue for channel CL1.QM1 is {NEW}.")
     assert not summary.outrun
     (kept,) = lake.read("switches").where(f"switch_id = '{summary.switch_id}'").collect()
@@ -72,35 +72,35 @@ def check_that_messages_move(lake):
 
 def test_arrivals_that_outrun_the_move_are_told_of(lake):
     slow = request(lake, 21, moves=1, batch=1)
-    summary = simulate(lake, slow, RuleSet(FIRST))
+    summary = simulate_switch(lake, slow, RuleSet(FIRST))
     assert summary.figures["switched"] == 20
     assert summary.outrun is False
     assert summary.figures["arrived_in_step_1"] == 9
-    early = simulate(
+    early = simulate_switch(
         lake, request(lake, 20, moves=1, batch=1, interruptions=((at(21), at(40)),)), RuleSet(FIRST)
     )
     assert early.outrun
-    assert any("arrive faster than they are moved" in words for words in step_sentences(early))
+    assert any("arrive faster than they are moved" in words for words in describe_switch(early))
     check_all_there(lake, rows_of(lake, early))
 
 
 @pytest.mark.parametrize("stop", [25, 26])
 def test_an_interruption_for_good_leaves_the_rest_where_it_is(lake, stop):
     asked = request(lake, 25, moves=4, interruptions=((at(stop), None),))
-    summary = simulate(lake, asked, RuleSet(FIRST))
+    summary = simulate_switch(lake, asked, RuleSet(FIRST))
     rows = rows_of(lake, summary)
     check_all_there(lake, rows)
     assert summary.figures["step_2_at"] is None
     assert {row.xmitq for row in rows if row.how == "LEFT"} == {OLD}
-    assert "Step 2 is not reached" in step_sentences(summary)[-1]
+    assert "Step 2 is not reached" in describe_switch(summary)[-1]
     assert summary.outrun == (stop == 25)
-    assert "finishes" not in " ".join(step_sentences(summary))
+    assert "finishes" not in " ".join(describe_switch(summary))
 
 
 def test_a_quick_restart_shares_the_messages_between_balancing_and_the_switch(lake, monkeypatch):
     monkeypatch.setattr(switch, "ROWS_AT_A_TIME", 4)
     asked = request(lake, 33, moves=2, batch=1, stopped_at=at(31), rebalanced_per_second=2)
-    summary = simulate(lake, asked, RuleSet(FIRST))
+    summary = simulate_switch(lake, asked, RuleSet(FIRST))
     rows = rows_of(lake, summary)
     check_all_there(lake, rows)
     assert summary.figures["rebalanced"] == 4
@@ -108,9 +108,9 @@ def test_a_quick_restart_shares_the_messages_between_balancing_and_the_switch(la
     taken = [row for row in rows if row.how == "REBALANCED"]
     assert {row.xmitq for row in taken} == {"XMITQ.CL1"}
     slow = request(lake, 59, stopped_at=at(31), rebalanced_per_second=100)
-    summary = simulate(lake, slow, RuleSet(FIRST))
+    summary = simulate_switch(lake, slow, RuleSet(FIRST))
     assert (summary.figures["rebalanced"], summary.figures["switched"]) == (10, 10)
-    assert "workload balancing" in step_sentences(summary)[0]
+    assert "workload balancing" in describe_switch(summary)[0]
 
 
 def test_nothing_waiting_begins_with_step_2(lake):
@@ -195,10 +195,10 @@ def test_wrong_words_are_one_sentence(capsys, lake, more, said):
 def test_events_after_the_moment_that_is_looked_at_have_not_been(lake, tmp_path):
     shutil.copytree(lake.root, tmp_path / "lake")
     copy = replace(lake, root=str(tmp_path / "lake"))
-    before = simulate(copy, request(copy, 25, backlog=9), RuleSet(FIRST))
+    before = simulate_switch(copy, request(copy, 25, backlog=9), RuleSet(FIRST))
     channel = ["--qmgr", "GATE", "--channel", "CL1.QM1", "--status", "STOPPED"]
     channel += ["--at", "2024-05-06T12:01:00Z", "--backlog", "9"]
     assert main(["reallocate", "--lake", copy.root, *channel]) == 0
     assert copy.read("reallocations").where("outcome <> 'NOT_ELIGIBLE'").count()
-    after = simulate(copy, request(copy, 25, backlog=9), RuleSet(FIRST))
+    after = simulate_switch(copy, request(copy, 25, backlog=9), RuleSet(FIRST))
     assert after.figures == before.figures

@@ -24,18 +24,18 @@ from small_worlds import (
 )
 
 from clwl_spark.checks.gates import views
-from clwl_spark.checks.gates.results import GateResult, Verdict
+from clwl_spark.checks.gates.results import GateResult, GateVerdict
 from clwl_spark.checks.gates.suites import Gates
-from clwl_spark.checks.gates.validate import judge_rows
+from clwl_spark.checks.gates.validate import run_gates_on_rows
 from clwl_spark.checks.gates.views import (
-    BEFORE,
+    QUEUE_STATUS_BEFORE,
     SNAPSHOT_TABLES,
     PathTables,
     SnapshotRows,
-    with_derived,
+    with_derived_tables,
 )
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.planning import put_authority
 from clwl_spark.snapshots import applications
 from clwl_spark.snapshots.table_source import MemoryTables
@@ -123,7 +123,7 @@ def good_world() -> World:
         ("cluster_channels", rcvr("QM2", clwlrank=0)[1] | {"observer": "QM1"}),
     ]
     world: World = {table.name: [] for table in SNAPSHOT_TABLES}
-    world[BEFORE] = []
+    world[QUEUE_STATUS_BEFORE] = []
     world[views.ORDERED_WORDS] = []
     for table, row in definitions:
         world[table].append({"snapshot_id": "S1", "observer": "*", **row})
@@ -132,7 +132,7 @@ def good_world() -> World:
 
 def declared(name: str) -> Table:
     """The declaration of a table; the status of queues before has that of their status."""
-    return QUEUE_STATUS if name == BEFORE else TABLES[name]
+    return QUEUE_STATUS if name == QUEUE_STATUS_BEFORE else TABLES[name]
 
 
 def rows_of(world: World, spark: SparkSession | None = None) -> SnapshotRows:
@@ -147,8 +147,8 @@ def rows_of(world: World, spark: SparkSession | None = None) -> SnapshotRows:
         cells = [{column: row.get(column) for column in table.names} for row in rows]
         arrow[name] = pa.Table.from_pylist(cells, table.arrow(table.names))
     lake = MemoryTables(spark, tables=arrow)
-    paths = PathTables(spark and (lambda: Paths(network_of(lake, "S1"))))
-    return SnapshotRows(with_derived(arrow), {}, paths)
+    paths = PathTables(spark and (lambda: Paths(open_network(lake, "S1"))))
+    return SnapshotRows(with_derived_tables(arrow), {}, paths)
 
 
 DDLS = {
@@ -183,14 +183,14 @@ def judged(world: World, gates: Gates, spark=None) -> list[GateResult]:
     good = good_world()
     there = tuple(x for x in gates.expectations if world[x.table] != good[x.table])
     gates = Gates(there, gates.rules)
-    return judge_rows(None, rows_of(world, spark), gates)  # type: ignore[arg-type]  (all is in memory)
+    return run_gates_on_rows(None, rows_of(world, spark), gates)  # type: ignore[arg-type]  (all is in memory)
 
 
 def complaints(world: World, gates: Gates, spark=None) -> set[str]:
     """Names of the gates that say no; none may be unable to."""
     results = judged(world, gates, spark)
-    assert [x.gate for x in results if x.verdict == Verdict.ERROR] == []
-    return {x.gate for x in results if x.verdict == Verdict.FAILED}
+    assert [x.gate for x in results if x.verdict == GateVerdict.ERROR] == []
+    return {x.gate for x in results if x.verdict == GateVerdict.FAILED}
 
 
 def setting(table: str, where: dict[str, Any], /, **values: Any) -> Change:

@@ -8,8 +8,8 @@ from small_worlds import messages, qmgr, rcvr, tables
 from waiting_worlds import routed_lake
 from worlds import put_rows
 
-from clwl_spark.analyses.conform.gates import conformity
-from clwl_spark.checks.gates.results import Scope
+from clwl_spark.analyses.conform.gates import agreement_table
+from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.cli import main
 
@@ -74,14 +74,14 @@ def test_records_alone_are_enough_and_records_of_nobody_are_none(spark, tmp_path
     lake = routed_lake(spark, tmp_path / "lake", world(), puts)
     lake.remove_folder(lake.path("observed_counts"))
     put_rows(lake, "observed_routes", [{**x, "qmgr": "NOBODY"} for x in ways(world(), puts)])
-    assert conformity(lake, 0.99).num_rows == 0
+    assert agreement_table(lake, 0.99).num_rows == 0
     assert [*failing(lake, capsys)[1]] == ["observed.some"]
     put_rows(lake, "observed_routes", ways(world(), puts))
     assert failing(lake, capsys) == (0, {})
 
 
 def test_gates_on_what_was_observed_say_why_and_what_to_do():
-    gates = load_gates(Scope.OBSERVED)
+    gates = load_gates(GateScope.OBSERVED)
     for gate in (*gates.expectations, *gates.rules):
         for text in (gate.words.title, gate.words.why, gate.words.remedy):
             assert text.endswith("."), gate.words.id

@@ -9,9 +9,9 @@ from clwl_spark.checks.gates.counts import (
     RoutedCounts,
     TimeWindow,
     attributed_counts,
-    compare,
-    of_plans,
-    room,
+    compare_counts,
+    counts_by_plan,
+    max_deviation,
 )
 
 SECOND = 1_000_000
@@ -77,20 +77,20 @@ def test_a_put_that_failed_is_counted_nowhere():
 
 
 def test_the_spread_is_that_of_drawing_by_lot_with_one_message_added_to_each_side():
-    row = on_channel(of_plans(routed(sent("A", 24), sent("B", 74)), HOUR), "A")
+    row = on_channel(counts_by_plan(routed(sent("A", 24), sent("B", 74)), HOUR), "A")
     assert (row.outcomes, row.tried) == (24, 98)
     assert row.spread == row.open_spread == pytest.approx(98 * 0.25 * 0.75)
 
 
 def test_a_route_that_got_nothing_leaves_room_for_chance_and_a_single_route_none():
-    found = of_plans(routed(sent("A", 8), sent("A", 8, plan=2), unused=[sent("B", 0)]), HOUR)
+    found = counts_by_plan(routed(sent("A", 8), sent("A", 8, plan=2), unused=[sent("B", 0)]), HOUR)
     assert on_channel(found, "B").spread == pytest.approx(8 * 0.1 * 0.9)
     assert on_channel(found, "A", plan=2).spread == 0
 
 
 def test_opens_with_messages_in_the_window_widen_the_spread():
     opens = [(1, -5, 0, 6, 3), (1, 7, 9, 2, 2), (1, HOUR.end, HOUR.end, 90, 10), (1, -5, -1, 20, 5)]
-    row = on_channel(of_plans(routed(sent("A", 5), sent("B", 5), opens=opens), HOUR), "A")
+    row = on_channel(counts_by_plan(routed(sent("A", 5), sent("B", 5), opens=opens), HOUR), "A")
     assert (row.largest, row.open_spread) == (3, (10 + 6 + 2) / 4)
 
 
@@ -102,7 +102,7 @@ def test_plans_of_a_sender_disturb_one_another_where_they_share_some_channels(
     putter, others, is_shared
 ):
     second = [sent(dest, 5, plan=2, putter=putter) for dest in others]
-    found = of_plans(routed(sent("A", 5), sent("B", 5), *second), HOUR)
+    found = counts_by_plan(routed(sent("A", 5), sent("B", 5), *second), HOUR)
     assert on_channel(found, "A").shared == is_shared
 
 
@@ -110,12 +110,15 @@ def test_plans_of_a_sender_disturb_one_another_where_they_share_some_channels(
     ("reset", "counts"), [(("L", 0), True), (("L", HOUR.end), False), (("M", MIDDLE), False)]
 )
 def test_a_reset_counts_for_its_queue_manager_within_the_window(reset, counts):
-    assert on_channel(of_plans(routed(sent("A", 5), resets=[reset]), HOUR), "A").was_reset == counts
+    assert (
+        on_channel(counts_by_plan(routed(sent("A", 5), resets=[reset]), HOUR), "A").was_reset
+        == counts
+    )
 
 
 @pytest.mark.parametrize(("variance", "largest"), [(0, 1), (25, 1), (400, 30)])
 def test_room_is_where_bernstein_s_bound_reaches_the_level(variance, largest):
-    (far,) = room(pd.Series([variance]), largest, 6.0)
+    (far,) = max_deviation(pd.Series([variance]), largest, 6.0)
     assert far**2 / 2 / (variance + largest * far / 3) == pytest.approx(6.0)
 
 
@@ -123,7 +126,7 @@ def compared(found, *counts):
     """Counts (qmgr, type, name, messages) of the hour, by name."""
     rows = [(qmgr, kind, name, "", HOUR.start, HOUR.end, n) for qmgr, kind, name, n in counts]
     frame = pd.DataFrame(rows, columns=[*OBJECT, "from_time", "to_time", "messages"])
-    return compare(frame, found).set_index("object_name")
+    return compare_counts(frame, found).set_index("object_name")
 
 
 @pytest.mark.parametrize(("messages", "to_a"), [(10, 5), (200, 100), (400, 4), (400, 390)])

@@ -5,14 +5,14 @@ from checks.gates.gate_worlds import changed, rows_of
 from checks.gates.mutants import MUTANTS
 
 from clwl_spark.checks.gates.expectations import data_docs
-from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import Gates, load_gates
-from clwl_spark.checks.gates.validate import judge_rows
+from clwl_spark.checks.gates.validate import run_gates_on_rows
 from clwl_spark.errors import UsageError
 
 
 def _of_queues():
-    gates = load_gates(Scope.TOPOLOGY)
+    gates = load_gates(GateScope.TOPOLOGY)
     return Gates(tuple(x for x in gates.expectations if x.table == "queues"), ())
 
 
@@ -24,7 +24,7 @@ def test_pages_of_a_run_are_exported(tmp_path, monkeypatch):
     (folder / "ours.txt").write_text("stays")
     for _ in range(2):
         with data_docs(folder) as keep:
-            judge_rows(None, rows, _of_queues(), keep)
+            run_gates_on_rows(None, rows, _of_queues(), keep)
     index = (folder / "index.html").read_text()
     assert "expectations/queues.html" in index
     (suite,) = (folder / "expectations").glob("*.html")
@@ -38,7 +38,7 @@ def test_pages_of_a_run_are_exported(tmp_path, monkeypatch):
 def test_nothing_is_made_where_nobody_asks(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with data_docs(None) as keep:
-        judge_rows(None, rows_of(changed()), _of_queues(), keep)
+        run_gates_on_rows(None, rows_of(changed()), _of_queues(), keep)
     assert list(tmp_path.iterdir()) == []
 
 

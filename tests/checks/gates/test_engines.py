@@ -11,18 +11,18 @@ from checks.gates.gate_worlds import changed, complaints, frames_of, rows_of
 from checks.gates.mutants import LINT, ON_PATHS, REFERENCES
 
 from clwl_spark.checks.gates.engines import SparkSqlEngine, SqliteEngine, SqlView
-from clwl_spark.checks.gates.evaluate import run_rules, snapshot_judged
+from clwl_spark.checks.gates.evaluate import run_rules, snapshot_gate_input
 from clwl_spark.checks.gates.expectations import TableRows, run_expectations
 from clwl_spark.checks.gates.outcomes import OUTCOME_INDEXES
-from clwl_spark.checks.gates.results import KEPT_ROWS, Scope, Verdict
+from clwl_spark.checks.gates.results import KEPT_ROWS, GateScope, GateVerdict
 from clwl_spark.checks.gates.suites import Gates, load_gates
-from clwl_spark.checks.gates.views import SnapshotRows, in_memory
+from clwl_spark.checks.gates.views import SnapshotRows, collect_if_small
 from clwl_spark.store.lake import Lake
 
 SKIPPED = {"cluster-size", "publishing-cluster-size"}
 
 
-GATES = load_gates(Scope.TOPOLOGY)
+GATES = load_gates(GateScope.TOPOLOGY)
 RULES = Gates((), GATES.rules)
 
 
@@ -77,8 +77,8 @@ def check_that_both_say_the_same(spark, tmp_path, *, is_asked_again=True):
     for world in _worlds():
         rows = rows_of(world)
         asked = [x for x in GATES.rules if is_asked_again or x.words.id not in said]
-        small = _answers(snapshot_judged(lake, rows), "sqlite", asked)
-        judged = snapshot_judged(lake, SnapshotRows({}, frames_of(spark, rows)))
+        small = _answers(snapshot_gate_input(lake, rows), "sqlite", asked)
+        judged = snapshot_gate_input(lake, SnapshotRows({}, frames_of(spark, rows)))
         assert _answers(judged, "spark", asked) == small
         said |= {gate for gate, found in small.items() if found}
     assert said | SKIPPED >= (REFERENCES | LINT).keys()
@@ -89,8 +89,8 @@ def test_both_engines_say_the_same_of_paths(spark, tmp_path):
     lake, rules = Lake(spark, str(tmp_path)), [x for x in GATES.rules if x.words.id in ON_PATHS]
     gates = ("queue-rank-behind-stopped", "dead-end", "channel-cannot-start", "dead-letter-queue")
     rows = rows_of(changed(*(x for gate in gates for x in ON_PATHS[gate][0])), spark)
-    small = _answers(snapshot_judged(lake, rows), "sqlite", rules)
-    judged = snapshot_judged(lake, SnapshotRows({}, frames_of(spark, rows), rows.paths))
+    small = _answers(snapshot_gate_input(lake, rows), "sqlite", rules)
+    judged = snapshot_gate_input(lake, SnapshotRows({}, frames_of(spark, rows), rows.paths))
     assert _answers(judged, "spark", rules) == small
     assert all(small[x] for x in gates)
 
@@ -125,11 +125,11 @@ def test_an_expectation_that_raises_is_no_verdict_on_spark_either(spark, tmp_pat
         "suite: ours\ntable: queues\nexpectations:\n  - id: ours.raises\n    title: Raises.\n"
         "    expect: expect_column_values_to_match_regex\n    with: {column: queue, regex: '('}\n"
     )
-    gates = load_gates(Scope.TOPOLOGY, [path])
+    gates = load_gates(GateScope.TOPOLOGY, [path])
     ours = [x for x in gates.expectations if x.suite == "ours"]
     frame = spark.createDataFrame([("A",)], "queue string")
     (result,) = run_expectations(ours, {"queues": TableRows(frame, ("queue",))})
-    assert result.verdict == Verdict.ERROR
+    assert result.verdict == GateVerdict.ERROR
     assert (result.engine, result.found.failing) == ("spark", 0)
 
 
@@ -165,7 +165,7 @@ FAILING = {"range": 2, "words": 1, "there": 2, "length": 1, "form": 1, "once": 2
 
 def _ours(path):
     path.write_text(OURS)
-    return [x for x in load_gates(Scope.TOPOLOGY, [path]).expectations if x.suite == "ours"]
+    return [x for x in load_gates(GateScope.TOPOLOGY, [path]).expectations if x.suite == "ours"]
 
 
 def test_failing_rows_of_expectations_have_their_keys_on_both_engines(spark, tmp_path):
@@ -205,6 +205,8 @@ def test_views_mean_ours_whatever_the_session_has(spark):
 
 def test_rows_in_memory_are_in_order_whatever_order_the_engine_gives(spark):
     rows = spark.createDataFrame([("B", 1), ("A", 2), (None, 3), ("A", 1)], "qmgr string, n int")
-    found = in_memory({"up": rows.orderBy("n"), "down": rows.orderBy("n", ascending=False)}, 10)
+    found = collect_if_small(
+        {"up": rows.orderBy("n"), "down": rows.orderBy("n", ascending=False)}, 10
+    )
     assert found["up"].equals(found["down"])
     assert found["up"]["qmgr"].to_pylist() == ["A", "A", "B", None]

@@ -4,9 +4,9 @@ import pyarrow as pa
 
 from clwl_spark.checks.gates.evaluate import unexpected_rows
 from clwl_spark.checks.gates.expectations import TableRows, run_expectations
-from clwl_spark.checks.gates.results import Scope, Severity
+from clwl_spark.checks.gates.results import GateScope, Severity
 from clwl_spark.checks.gates.suites import load_gates
-from clwl_spark.checks.gates.views import TABLE_KEYS, pandas_of
+from clwl_spark.checks.gates.views import TABLE_KEYS, to_nullable_pandas
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.tables import TABLES
 
@@ -30,14 +30,16 @@ def awkward_rows(name, expectations):
 
 
 def test_the_same_rows_fail_as_in_great_expectations():
-    errors = [x for x in load_gates(Scope.TOPOLOGY).expectations if x.severity == Severity.ERROR]
+    errors = [
+        x for x in load_gates(GateScope.TOPOLOGY).expectations if x.severity == Severity.ERROR
+    ]
     names = {x.table for x in errors}
     assert names <= {*CONTENT}
     tables = {x: awkward_rows(x, [y for y in errors if y.table == x]) for x in names}
     counted = [x for x in errors if "row_count" in x.words.expect]
     failed = set()
     for gates, rows in ((errors, tables), (counted, {x: y[:0] for x, y in tables.items()})):
-        frames = {x: TableRows(pandas_of(y), TABLE_KEYS[x]) for x, y in rows.items()}
+        frames = {x: TableRows(to_nullable_pandas(y), TABLE_KEYS[x]) for x, y in rows.items()}
         for gate, result in zip(gates, run_expectations(gates, frames), strict=True):
             found = sum(
                 x.get("count_all", 1) for x in unexpected_rows(gate.words, rows[gate.table])

@@ -4,7 +4,7 @@ import pytest
 from checks.gates.gate_worlds import adding, changed, judged, setting
 from small_worlds import message_channel, queue
 
-from clwl_spark.checks.gates.results import Scope, Verdict
+from clwl_spark.checks.gates.results import GateScope, GateVerdict
 from clwl_spark.checks.gates.suites import load_gates
 
 SCTQ = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
@@ -13,8 +13,8 @@ BY_DEFAULT = "all without a dedicated queue"
 
 def told(*changes):
     """Details of the two gates, where they say anything."""
-    found = judged(changed(*changes), load_gates(Scope.TOPOLOGY).only_lint())
-    rows = {x.gate: x.found.rows for x in found if x.verdict == Verdict.FAILED}
+    found = judged(changed(*changes), load_gates(GateScope.TOPOLOGY).only_lint())
+    rows = {x.gate: x.found.rows for x in found if x.verdict == GateVerdict.FAILED}
     beside = rows.get("sender-beside-cluster-senders", ())
     shared = rows.get("senders-share-xmitq", ())
     return [(x["qmgr"], x["channel"], x["detail"]) for x in beside], [x["detail"] for x in shared]

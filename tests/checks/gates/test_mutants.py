@@ -13,11 +13,11 @@ from checks.gates.gate_worlds import (
 from checks.gates.mutants import LINT, MUTANTS, ON_PATHS
 from small_worlds import alias, qmgr, queue, rcvr, remote, sender
 
-from clwl_spark.checks.gates.results import Scope, Verdict
+from clwl_spark.checks.gates.results import GateScope, GateVerdict
 from clwl_spark.checks.gates.suites import Gates, load_gates
-from clwl_spark.checks.gates.validate import judge_rows
+from clwl_spark.checks.gates.validate import run_gates_on_rows
 
-GATES = load_gates(Scope.TOPOLOGY)
+GATES = load_gates(GateScope.TOPOLOGY)
 
 
 def test_every_gate_has_a_mutant():
@@ -27,8 +27,8 @@ def test_every_gate_has_a_mutant():
 
 
 def test_no_gate_says_anything_of_a_good_snapshot():
-    results = judge_rows(None, rows_of(good_world()), GATES)
-    assert {x.gate: x.found.error for x in results if x.verdict != Verdict.PASSED} == {}
+    results = run_gates_on_rows(None, rows_of(good_world()), GATES)
+    assert {x.gate: x.found.error for x in results if x.verdict != GateVerdict.PASSED} == {}
     assert [x.gate for x in results] == GATES.ids
 
 
@@ -204,7 +204,7 @@ def test_what_looks_like_a_name_and_is_none_is_told(gate, change):
 def _failing(gate, *changes):
     rules = tuple(x for x in GATES.rules if x.words.id == gate)
     (told,) = judged(changed(*changes), Gates((), rules))
-    assert told.verdict != Verdict.ERROR
+    assert told.verdict != GateVerdict.ERROR
     return told.found.failing
 
 

@@ -14,7 +14,7 @@ from small_worlds import NOON, at, message, queue, rcvr, sender, snapshot, table
 from waiting_worlds import routed_lake
 from worlds import put_rows
 
-from clwl_spark.analyses.conform.gates import comparisons
+from clwl_spark.analyses.conform.gates import count_comparisons
 from clwl_spark.cli import main
 from clwl_spark.tables import OBSERVED_COUNTS
 
@@ -69,7 +69,7 @@ def compared(lake, *counts):
     types["to_time"] = types["from_time"]
     schema = pa.schema([(x, types.get(x, pa.string())) for x in OBSERVED_COUNTS.names])
     cells = [{name: row.get(name) for name in schema.names} for row in counts]
-    found = comparisons(lake, pa.Table.from_pylist(cells, schema)).to_pylist()
+    found = count_comparisons(lake, pa.Table.from_pylist(cells, schema)).to_pylist()
     return {(x["qmgr"], x["object_name"]): (x["cause"], x["expected"]) for x in found}
 
 

@@ -14,8 +14,8 @@ from small_worlds import NOON, message, proxy, queue, rcvr, remote, tables, topi
 from waiting_worlds import routed_lake
 from worlds import put_rows
 
-from clwl_spark.checks.gates.outcomes import account
-from clwl_spark.checks.gates.results import Scope, Verdict
+from clwl_spark.checks.gates.outcomes import reconcile_lake
+from clwl_spark.checks.gates.results import GateScope, GateVerdict
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.checks.gates.validate import ValidateOptions, validate_outcomes
 from clwl_spark.cli import main
@@ -137,7 +137,7 @@ def _reported(lake, rows=1_500_000):
     report = validate_outcomes(lake, ValidateOptions(in_memory_rows=rows))
     assert report.broken == []
     found = defaultdict(set)
-    for result in report.having(Verdict.FAILED):
+    for result in report.having(GateVerdict.FAILED):
         found[result.gate] |= {row.get("qmgr") for row in result.found.rows}
         assert all(row["detail"] for row in result.found.rows), result.gate
     return dict(found)
@@ -183,7 +183,7 @@ def check_gates(lake):
         _corrupt(lake, name)
     found = _reported(lake)
     assert found == AS_PUT | REPORTED
-    gates = set(load_gates(Scope.OUTCOMES).ids)
+    gates = set(load_gates(GateScope.OUTCOMES).ids)
     assert gates == set(found) | {"outcomes.waiting", "outcomes.stale"}  # see test_unload.py
 
     in_spark = _reported(lake, rows=10)
@@ -208,7 +208,7 @@ def test_messages_that_are_not_routed_yet_hide_no_offence(spark, tmp_path):
     last = 6_000
     lake = _one_queue(spark, tmp_path / "lake", [message("APP", "Q", last)])
     put_rows(lake, "messages", [message("APP", "Q", seq) for seq in range(1, last + 1)])
-    found = account(lake).offences.where("offence = 'repeated'").collect()
+    found = reconcile_lake(lake).offences.where("offence = 'repeated'").collect()
     assert [x.put_seq for x in found] == [last]
 
 
@@ -217,4 +217,4 @@ def test_every_open_is_looked_into_however_many_took_several_routes(spark, tmp_p
     puts = [message("APP", "Q", x + 1, bind="ON_OPEN", open_id=x // 2) for x in range(2 * opens)]
     lake = _one_queue(spark, tmp_path / "lake", puts)
     DeltaTable(lake.path("outcomes")).update({"dest_qmgr": "'QM3'"}, predicate="bound")
-    assert account(lake).bindings.count() == opens
+    assert reconcile_lake(lake).bindings.count() == opens

@@ -9,24 +9,24 @@ from checks.gates.gate_worlds import changed, judged
 from checks.gates.mutants import MUTANTS
 from rich.console import Console
 
-from clwl_spark.checks.gates.results import GateFinding, Scope, ValidationReport, run_hook
+from clwl_spark.checks.gates.results import GateFinding, GateScope, ValidationReport, run_hook
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.errors import UsageError
-from clwl_spark.render.gates import explained, page, report_table, sentence
+from clwl_spark.render.gates import explain_failed_gates, gates_page, gates_summary, gates_table
 
 
 @pytest.fixture(scope="module")
 def report():
     changes = [*MUTANTS["queues.clwlrank"][0], *MUTANTS["bind-on-open"][0]]
-    results = judged(changed(*changes), load_gates(Scope.TOPOLOGY))
+    results = judged(changed(*changes), load_gates(GateScope.TOPOLOGY))
     return ValidationReport(
-        "v1", Scope.TOPOLOGY, "<monday>", datetime(2026, 1, 2, tzinfo=UTC), tuple(results),
+        "v1", GateScope.TOPOLOGY, "<monday>", datetime(2026, 1, 2, tzinfo=UTC), tuple(results),
         status="QUARANTINED", used="sunday",
     )  # fmt: skip
 
 
 def test_a_page_stands_alone(report):
-    html = page(report)
+    html = gates_page(report)
     assert "http" not in html
     assert "<script" not in html
     assert "src=" not in html
@@ -38,16 +38,16 @@ def test_a_page_stands_alone(report):
 
 
 def test_the_sentence_says_what_routing_does(report):
-    assert sentence(report).startswith("QUARANTINED: ")
-    assert "1 failed, 1 with warnings; routing continues with 'sunday'" in sentence(report)
-    assert "no earlier valid snapshot" in sentence(replace(report, used=None))
+    assert gates_summary(report).startswith("QUARANTINED: ")
+    assert "1 failed, 1 with warnings; routing continues with 'sunday'" in gates_summary(report)
+    assert "no earlier valid snapshot" in gates_summary(replace(report, used=None))
 
 
 def test_many_rows_are_cut_and_counted(report):
     failing = next(x for x in report.results if x.found.failing)
     rows = tuple({"queue": f"Q{n}", "detail": "bad"} for n in range(1000))
     many = replace(failing, found=GateFinding(4000, rows))
-    html = page(replace(report, results=(many,)))
+    html = gates_page(replace(report, results=(many,)))
     assert "4,000 failing" in html
     assert "and 3,900 more" in html
     assert "Q99<" in html
@@ -57,7 +57,7 @@ def test_many_rows_are_cut_and_counted(report):
 def test_names_in_data_are_text_and_rows_are_told_on_narrow_screens(report):
     failing = next(x for x in report.results if x.found.failing)
     row = {"queue": "<script>alert(1)</script>", "cluster": None, "detail": '"><b>bold</b>'}
-    html = page(replace(report, results=(replace(failing, found=GateFinding(1, (row,))),)))
+    html = gates_page(replace(report, results=(replace(failing, found=GateFinding(1, (row,))),)))
     assert "<script" not in html
     assert "<b>bold" not in html
     assert '<td data-name="queue">&lt;script&gt;alert(1)&lt;/script&gt;</td>' in html
@@ -66,7 +66,7 @@ def test_names_in_data_are_text_and_rows_are_told_on_narrow_screens(report):
 
 def test_the_terminal_shows_what_failed_and_why(report):
     console = Console(width=200, record=True, file=open("/dev/null", "w"))  # noqa: PTH123, SIM115
-    for part in (report_table(report), *explained(report)):
+    for part in (gates_table(report), *explain_failed_gates(report)):
         console.print(part)
     text = console.export_text()
     assert "FAILED" in text

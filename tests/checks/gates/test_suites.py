@@ -2,8 +2,8 @@
 
 import pytest
 
-from clwl_spark.checks.gates.expectations import check_words
-from clwl_spark.checks.gates.results import Scope, Severity
+from clwl_spark.checks.gates.expectations import check_expectation_arguments
+from clwl_spark.checks.gates.results import GateScope, Severity
 from clwl_spark.checks.gates.suites import load_gates, read_yaml
 from clwl_spark.errors import SettingsError
 
@@ -92,7 +92,7 @@ WRONG = {
 }
 
 
-def loaded(folder, text, scope=Scope.TOPOLOGY):
+def loaded(folder, text, scope=GateScope.TOPOLOGY):
     path = folder / "ours.yml"
     path.write_text(text)
     return load_gates(scope, [path])
@@ -125,7 +125,7 @@ def test_a_wrong_file_is_refused_with_its_line(what, tmp_path):
 def test_what_great_expectations_does_not_have_is_refused(before, after, said, tmp_path):
     gates = loaded(tmp_path, EXPECTATION.replace(before, after))
     with pytest.raises(SettingsError) as refused:
-        check_words(gates.expectations)
+        check_expectation_arguments(gates.expectations)
     assert f"{tmp_path / 'ours.yml'}:4: ours.prty: " in str(refused.value)
     assert said in str(refused.value)
 
@@ -133,7 +133,7 @@ def test_what_great_expectations_does_not_have_is_refused(before, after, said, t
 def test_files_and_folders_of_users_are_added(tmp_path):
     (tmp_path / "b.yaml").write_text(EXPECTATION)
     gates = loaded(tmp_path, RULE)
-    both = load_gates(Scope.TOPOLOGY, [tmp_path])
+    both = load_gates(GateScope.TOPOLOGY, [tmp_path])
     assert "ours.named" in gates.ids
     assert set(both.ids) - set(gates.ids) == {"ours.prty"}
     own = next(x for x in both.rules if x.words.id == "ours.named")
@@ -141,7 +141,7 @@ def test_files_and_folders_of_users_are_added(tmp_path):
 
 
 def test_a_gate_is_switched_off_or_weighed_by_users(tmp_path):
-    plain = load_gates(Scope.TOPOLOGY)
+    plain = load_gates(GateScope.TOPOLOGY)
     gates = loaded(tmp_path, "suite: ours\nseverities: {bind-on-open: off, single-way: error}\n")
     assert set(plain.ids) - set(gates.ids) == {"bind-on-open"}
     assert next(x for x in gates.rules if x.words.id == "single-way").severity == Severity.ERROR
@@ -149,10 +149,10 @@ def test_a_gate_is_switched_off_or_weighed_by_users(tmp_path):
 
 def test_what_is_not_there_is_refused(tmp_path):
     with pytest.raises(SettingsError, match="no such file"):
-        load_gates(Scope.TOPOLOGY, [tmp_path / "none.yml"])
+        load_gates(GateScope.TOPOLOGY, [tmp_path / "none.yml"])
     (tmp_path / "empty").mkdir()
     with pytest.raises(SettingsError, match="files of quality checks"):
-        load_gates(Scope.TOPOLOGY, [tmp_path / "empty"])
+        load_gates(GateScope.TOPOLOGY, [tmp_path / "empty"])
 
 
 def test_every_value_has_its_line():

@@ -7,7 +7,7 @@ from small_worlds import at, message, qmgr, queue, rcvr, snapshot, tables
 from waiting_worlds import routed_lake
 
 from clwl_spark.checks.gates.engines import SqliteEngine
-from clwl_spark.checks.gates.results import Scope
+from clwl_spark.checks.gates.results import GateScope
 from clwl_spark.checks.gates.suites import load_gates
 from clwl_spark.checks.gates.validate import ValidateOptions, validate_outcomes
 from clwl_spark.errors import SettingsError
@@ -53,7 +53,7 @@ def test_gates_on_outcomes_find_the_failed_puts(spark, tmp_path):
     assert [x.split()[-1] for x in report.notes] == ["of-queues", "no-rows"]
 
 
-@pytest.mark.parametrize("scope", Scope)
+@pytest.mark.parametrize("scope", GateScope)
 def test_each_gate_is_selected_or_named_in_a_note(tmp_path, scope):
     (tmp_path / "ours.yml").write_text(OURS)
     gates = load_gates(scope, [tmp_path])
@@ -67,8 +67,8 @@ def test_each_gate_is_selected_or_named_in_a_note(tmp_path, scope):
 def test_a_native_suite_without_a_clear_table_needs_the_option(tmp_path, name):
     file = native(tmp_path, name)
     with pytest.raises(SettingsError, match="--suite-table"):
-        load_gates(Scope.OUTCOMES, [file])
-    assert [x.table for x in load_gates(Scope.OUTCOMES, [file], "outcomes").of_users] == [
+        load_gates(GateScope.OUTCOMES, [file])
+    assert [x.table for x in load_gates(GateScope.OUTCOMES, [file], "outcomes").user_gates] == [
         "outcomes"
     ]
 

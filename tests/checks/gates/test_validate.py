@@ -12,9 +12,9 @@ from pyspark.sql import functions as F
 from small_worlds import snapshot
 from worlds import put_rows
 
-from clwl_spark.checks.gates.results import Verdict
+from clwl_spark.checks.gates.results import GateVerdict
 from clwl_spark.checks.gates.validate import ValidateOptions, validate_snapshot
-from clwl_spark.checks.gates.views import read_rows
+from clwl_spark.checks.gates.views import read_gate_tables
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError, SettingsError
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -67,7 +67,7 @@ def test_a_failed_snapshot_is_quarantined_and_routing_goes_on(lake, tmp_path, ca
     assert "QUARANTINED" in (tmp_path / "p" / "bad.html").read_text()
     assert "cluster_channels" in (tmp_path / "docs" / "index.html").read_text()
     assert statuses(lake) == {"GOOD": "VALID", "BAD": "QUARANTINED"}
-    assert [pin.snapshot_id for pin in snapshot_catalog(lake).pins] == ["GOOD"]
+    assert [pin.snapshot_id for pin in snapshot_catalog(lake).refs] == ["GOOD"]
     assert snapshot_catalog(lake).passed_over() == [("BAD", "GOOD")]
 
     results = lake.read("gate_results", "snapshot_id", ["BAD"]).collect()
@@ -136,7 +136,7 @@ def test_users_rules_find_rows_with_no_code(lake, tmp_path):
         "    sql: SELECT qmgr, queue FROM queues WHERE queue NOT RLIKE '^(APP|NEWS)'\n"
     )
     report = validate_snapshot(lake, "GOOD", ValidateOptions((tmp_path / "ours.yml",)))
-    found = {x.gate: x for x in report.having(Verdict.FAILED)}
+    found = {x.gate: x for x in report.having(GateVerdict.FAILED)}
     assert set(found) == {"ours.enabled", "ours.named"}
     assert {x["queue"] for x in found["ours.named"].found.rows} >= {"FAR.Q", "QM1.XMIT"}
     assert (found["ours.named"].engine, report.status) == ("spark", "QUARANTINED")
@@ -147,17 +147,17 @@ def test_users_rules_find_rows_with_no_code(lake, tmp_path):
 
 def test_a_snapshot_beyond_memory_is_judged_by_spark(lake):
     report = validate_snapshot(lake, "BAD", ValidateOptions(in_memory_rows=3))
-    assert {x.gate for x in report.having(Verdict.FAILED)} == set(BAD)
+    assert {x.gate for x in report.having(GateVerdict.FAILED)} == set(BAD)
     assert {x.engine for x in report.results} == {"spark"}
 
 
 def test_rows_are_judged_in_one_order_however_they_lie(lake):
     """Rules keep the first rows that fail, and show them in the order in which they meet them."""
-    before = read_rows(lake, "BAD", 1000).arrow["queues"]
+    before = read_gate_tables(lake, "BAD", 1000).arrow["queues"]
     lying = DeltaTable(lake.path("queues")).to_pyarrow_dataset().to_table()
     backwards = lying.take(list(reversed(range(lying.num_rows))))
     write_deltalake(lake.path("queues"), backwards, mode="overwrite")
-    assert read_rows(lake, "BAD", 1000).arrow["queues"].equals(before)
+    assert read_gate_tables(lake, "BAD", 1000).arrow["queues"].equals(before)
 
 
 @pytest.mark.fault(9)
@@ -165,7 +165,7 @@ def test_an_empty_snapshot_fails(lake):
     put_rows(lake, SNAPSHOTS.name, [snapshot("EMPTY")[1] | {"being_written": False}])
     report = validate_snapshot(lake, "EMPTY")
     assert report.status == "QUARANTINED"
-    assert {x.gate for x in report.having(Verdict.FAILED)} == {
+    assert {x.gate for x in report.having(GateVerdict.FAILED)} == {
         "queue_managers.some",
         "cluster_channels.some",
     }
@@ -215,8 +215,8 @@ def test_words_that_do_not_go_together_are_refused(words, said, capsys, tmp_path
 
 def test_the_topology_tables_have_suites():
     suites = {x.name for x in TOPOLOGY}
-    from clwl_spark.checks.gates.results import Scope  # noqa: PLC0415
+    from clwl_spark.checks.gates.results import GateScope  # noqa: PLC0415
     from clwl_spark.checks.gates.suites import load_gates  # noqa: PLC0415
 
-    gates = load_gates(Scope.TOPOLOGY)
+    gates = load_gates(GateScope.TOPOLOGY)
     assert {x.table for x in gates.expectations} >= suites

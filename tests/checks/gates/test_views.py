@@ -5,7 +5,7 @@ import pytest
 from deltalake import write_deltalake
 from small_worlds import NOON
 
-from clwl_spark.checks.gates.views import has_none, ordered_words
+from clwl_spark.checks.gates.views import count_ordered_messages, has_no_ordered_messages
 from clwl_spark.store.lake import Lake
 
 
@@ -19,5 +19,5 @@ def test_one_among_many_is_found(spark, tmp_path, before, others, last, counted)
     rows = [put | {"put_seq": at, "logical_order": x} for at, x in flags]
     write_deltalake(tmp_path / "messages", pa.Table.from_pylist(rows))
     lake = Lake(spark, str(tmp_path))
-    assert has_none(lake) == (not counted)
-    assert [x.messages for x in ordered_words(lake).collect()] == counted
+    assert has_no_ordered_messages(lake) == (not counted)
+    assert [x.messages for x in count_ordered_messages(lake).collect()] == counted

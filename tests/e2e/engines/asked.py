@@ -22,11 +22,11 @@ from clwl_spark.cli import main
 from clwl_spark.mq.algorithm.resolution import REQUEST_TYPES, Request
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm
-from clwl_spark.paths.changes.outages import OutageKind, components_of
+from clwl_spark.paths.changes.outages import OutageKind, list_components
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.planning.plans import RuleSet, make_plans, plan_id
-from clwl_spark.render.questions.running import prepared
+from clwl_spark.render.questions.running import question_sources
 from clwl_spark.render.questions.sql import Question as Asked
 from clwl_spark.render.questions.sql import all_questions, all_views
 from clwl_spark.snapshots.views import read_topology
@@ -155,8 +155,8 @@ def _swept(spark: SparkSession, _: Path, folder: Path) -> Answers:
         put_rows(lake, name, rows)
     snapshot_id = min(row["snapshot_id"] for row in merged_tables(cases)["snapshots"])
     puts = {(x["qmgr"], x["object_name"] or "") for x in _messages(cases) if x["qmgr"]}
-    network = network_of(lake, snapshot_id)
-    components = components_of(network)
+    network = open_network(lake, snapshot_id)
+    components = list_components(network)
     outages = components.outages([OutageKind.CHANNEL, OutageKind.QMGR])
     costs = FirstHopCosts(components, [(x,) for x in outages])
     costs.add(
@@ -172,14 +172,14 @@ def _views(spark: SparkSession, routed: Path, _: Path) -> Answers:
     lake = Lake(spark, str(routed))
     for name in all_views():
         whole = Asked(name=name, question=name, answers="", sql=f"SELECT * FROM {name}")  # noqa: S608
-        with prepared(lake, [whole]) as named:
+        with question_sources(lake, [whole]) as named:
             found[name] = _rows(named.query(whole.sql))
     return found
 
 
 def _asked(spark: SparkSession, routed: Path, _: Path) -> Answers:
     """Every question's answer, its rows in their order."""
-    with prepared(Lake(spark, str(routed)), all_questions().values()) as named:
+    with question_sources(Lake(spark, str(routed)), all_questions().values()) as named:
         return {
             name: [json.dumps(_steady(row.asDict(recursive=True)), default=str) for row in rows]
             for name, question in all_questions().items()

@@ -8,7 +8,7 @@ from store_faults import proxy_before
 
 from clwl_spark.filesystem import access
 from clwl_spark.filesystem.access import Storage
-from clwl_spark.pipeline.engines.workers import start_soon
+from clwl_spark.pipeline.engines.workers import start_fork_server
 
 
 @pytest.fixture(scope="session")
@@ -23,7 +23,7 @@ def server(tmp_path_factory):
 @pytest.fixture(scope="session")
 def between(server):
     """The proxy; this process is let in by the server, through it."""
-    start_soon()  # what workers are forked from has none of the variables that are set now
+    start_fork_server()  # what workers are forked from has none of the variables that are set now
     with proxy_before(server) as proxy, pytest.MonkeyPatch.context() as patched:
         for name in [x for x in os.environ if x.startswith("AWS_")]:
             patched.delenv(name)
@@ -38,10 +38,10 @@ def proxy(between):
     """The proxy, which has seen nothing and makes no fault yet."""
     between.faults.clear()
     between.seen.clear()
-    access.use(Storage(timeout_seconds=5, retries=4))
+    access.use_storage(Storage(timeout_seconds=5, retries=4))
     yield between
     between.faults.clear()
-    access.use(Storage())
+    access.use_storage(Storage())
 
 
 @pytest.fixture(autouse=True)

@@ -23,7 +23,7 @@ from clwl_spark.store.commits import mark_transaction
 from clwl_spark.store.creation import create_in_folder, delta_table
 from clwl_spark.store.local_reads import newest_version
 from clwl_spark.store.local_writes import append_rows, merge_rows
-from clwl_spark.store.protocol import opened, rows_of
+from clwl_spark.store.protocol import arrow_dataset, open_table
 from clwl_spark.tables import SNAPSHOTS
 
 QUICK = ("--set", "storage.timeout_seconds=1", "--set", "storage.retries=5")
@@ -34,7 +34,7 @@ DATA = re.compile(r"\.parquet$")
 @pytest.fixture
 def place(proxy, tmp_path):
     """A folder of the store."""
-    access.use(Storage(timeout_seconds=1, retries=5))
+    access.use_storage(Storage(timeout_seconds=1, retries=5))
     found = f"s3://{BUCKET}/{tmp_path.name}/lake"
     yield found
     proxy.faults.clear()
@@ -62,7 +62,7 @@ def snapshots(name, count=1):
 
 
 def ids(folder):
-    return sorted(rows_of(opened(folder)).to_table()["snapshot_id"].to_pylist())
+    return sorted(arrow_dataset(open_table(folder)).to_table()["snapshot_id"].to_pylist())
 
 
 FAULTS = {
@@ -113,10 +113,10 @@ def test_each_message_is_routed_once_whatever_goes_wrong(place, server, proxy, g
 
 
 def assert_routed_once(place):
-    outcomes = rows_of(opened(f"{place}/outcomes")).to_table(["qmgr", "put_seq"])
+    outcomes = arrow_dataset(open_table(f"{place}/outcomes")).to_table(["qmgr", "put_seq"])
     assert outcomes.num_rows == 500
     assert outcomes.group_by(["qmgr", "put_seq"]).aggregate([]).num_rows == 500
-    runs = rows_of(opened(f"{place}/runs")).to_table()
+    runs = arrow_dataset(open_table(f"{place}/runs")).to_table()
     assert runs["messages"].to_pylist() == [500]
     assert runs["status"].to_pylist() == ["DONE"]
     assert newest_version(f"{place}/outcomes") == 1
@@ -207,7 +207,7 @@ def test_a_commit_that_arrives_just_after_it_was_looked_for_is_not_made_again(
 def test_a_commit_that_is_always_late_is_sent_as_often_as_the_settings_say(place, proxy):
     folder = f"{place}/snapshots"
     create_in_folder(folder, SNAPSHOTS)
-    access.use(Storage(timeout_seconds=1, retries=1))
+    access.use_storage(Storage(timeout_seconds=1, retries=1))
     proxy.faults.append(Fault(of("PUT", COMMIT), "slow", 10, seconds=3600))
     with pytest.raises(StorageError, match="timed out") as said:
         mark_transaction(folder, "one", 1)
@@ -223,9 +223,9 @@ def test_a_table_is_made_once_though_many_make_it(place, proxy):
     assert newest_version(folder) == 0
     puts = [x for x in proxy.seen if of("PUT", COMMIT)(x)]
     assert puts
-    table = opened(folder)
+    table = open_table(folder)
     assert create_in_folder(folder, SNAPSHOTS) is False
-    assert opened(folder).metadata().id == table.metadata().id
+    assert open_table(folder).metadata().id == table.metadata().id
 
 
 def test_no_row_is_lost_where_several_append_at_once(place):
@@ -245,13 +245,13 @@ def test_a_commit_that_the_listing_lacks_is_waited_for(place, proxy):
     hidden = Fault(
         lambda x: bool(x.lists), "hidden", seconds=1, hides=r"1\.json", since=proxy.now()
     )
-    other = DeltaTable(folder, storage_options=access.options(folder))
+    other = DeltaTable(folder, storage_options=access.delta_options(folder))
     append_rows(folder, SNAPSHOTS, snapshots("A"))
-    access.use(Storage(timeout_seconds=3))
+    access.use_storage(Storage(timeout_seconds=3))
     assert other.version() == 0
     proxy.faults.append(hidden)
     hidden.since = proxy.now()
-    assert opened(folder).version() == 1
+    assert open_table(folder).version() == 1
     assert ids(folder) == ["A-0"]
 
 
@@ -282,7 +282,7 @@ def test_who_is_not_let_in_is_told_so_and_nothing_secret(place, capsys):
         planted.setenv("AWS_SECRET_ACCESS_KEY", "planted/wrong+secret+access+key")
         planted.setenv("AWS_SESSION_TOKEN", "planted-session-token")
         assert main([*words, *QUICK]) == 3
-    access.use(Storage())
+    access.use_storage(Storage())
     said = capsys.readouterr()
     assert "cannot be used" in said.err
     assert "403 Forbidden" in said.err

@@ -10,18 +10,20 @@ PLACES = ("s3://bucket/lake", "abfss://lakes@account.dfs.core.windows.net/lake",
 
 @pytest.fixture(autouse=True)
 def _told_nothing(monkeypatch):
-    before = access.in_use()
-    for name in access.variables():
+    before = access.current_storage()
+    for name in access.store_variables():
         monkeypatch.delenv(name)
-    access.use(Storage())
+    access.use_storage(Storage())
     yield
-    access.use(before)
+    access.use_storage(before)
 
 
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("is_prepared", [False, True])
 def test_address_patience_and_retries_are_handed_on(place, is_prepared):
-    access.use(Storage(endpoint="https://store.example:9000", timeout_seconds=77, retries=55))
+    access.use_storage(
+        Storage(endpoint="https://store.example:9000", timeout_seconds=77, retries=55)
+    )
     told = " ".join(spark_settings(place, is_prepared=is_prepared).values())
     assert all(x in told for x in ("store.example:9000", "77", "55"))
 

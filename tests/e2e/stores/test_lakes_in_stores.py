@@ -17,7 +17,7 @@ from store_faults import Fault
 import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.filesystem import access
-from clwl_spark.filesystem.files import delete_folder, files_in, write_new
+from clwl_spark.filesystem.files import delete_folder, list_files, write_new
 from clwl_spark.store.creation import delta_table
 from clwl_spark.store.maintenance import Permission, maintain_folder
 
@@ -43,7 +43,7 @@ def do(*words):
 def append_more(lake):
     """A producer appends a few messages, by a writer of its own."""
     place = f"{lake}/messages"
-    table = DeltaTable(place, storage_options=access.options(place))
+    table = DeltaTable(place, storage_options=access.delta_options(place))
     rows = (
         table.to_pyarrow_dataset()
         .to_table()
@@ -129,7 +129,7 @@ def test_texts_are_ingested(two, tmp_path):
         "DEFINE QLOCAL(ORDERS) CLUSTER(C)\n"
     )
     do("ingest", tmp_path / "QM1.mqsc", "--lake", lake, "--snapshot", "S1", "--observer", "QM1")
-    assert len(files_in(f"{lake}/queues/_delta_log")) >= 2
+    assert len(list_files(f"{lake}/queues/_delta_log")) >= 2
     delete_folder(lake)
     assert tables_of(lake) == set()
     assert main(["upgrade", "--lake", lake]) == 2
@@ -170,11 +170,13 @@ def test_files_that_no_version_needs_are_deleted_there(two):
     folder = f"{two[1]}/table"
     for number in (1, 2):
         rows = pa.table({"number": [number]})
-        write_deltalake(folder, rows, mode="overwrite", storage_options=access.options(folder))
+        write_deltalake(
+            folder, rows, mode="overwrite", storage_options=access.delta_options(folder)
+        )
     write_new(f"{folder}/part-of-a-killed-writer.parquet", "PAR1")
     assert not maintain_folder(folder, Permission(), timedelta(hours=1), dry_run=False).bytes_freed
     planned = maintain_folder(folder, Permission(), timedelta(0), dry_run=True)
-    assert len(files_in(folder)) == 3
+    assert len(list_files(folder)) == 3
     assert maintain_folder(folder, Permission(), timedelta(0), dry_run=False) == planned
-    assert (planned.files_deleted, planned.orphans, len(files_in(folder))) == (2, 1, 1)
+    assert (planned.files_deleted, planned.orphans, len(list_files(folder))) == (2, 1, 1)
     assert rows_of(two[1], "table") == {"{'number': 2}": 1}

@@ -15,10 +15,10 @@ from clwl_spark.filesystem.access import Storage
 from clwl_spark.filesystem.files import delete_folder
 from clwl_spark.store import local_writes, maintenance
 from clwl_spark.store.commits import mark_transaction
-from clwl_spark.store.creation import create_in_folder, delta_table, properties
+from clwl_spark.store.creation import create_in_folder, declared_properties, delta_table
 from clwl_spark.store.local_writes import add_columns, append_rows, renew_checks
 from clwl_spark.store.maintenance import Permission, maintain_folder
-from clwl_spark.store.protocol import opened, rows_of
+from clwl_spark.store.protocol import arrow_dataset, open_table
 from clwl_spark.tables import SNAPSHOTS
 
 NEVER = 3600
@@ -28,7 +28,7 @@ LATE = pytest.mark.parametrize("seconds", [1.1, NEVER], ids=["arrives after all"
 @pytest.fixture
 def folder(proxy, tmp_path):
     """Of a table in the store."""
-    access.use(Storage(timeout_seconds=1, retries=5))
+    access.use_storage(Storage(timeout_seconds=1, retries=5))
     found = f"s3://{BUCKET}/{tmp_path.name}/snapshots"
     yield found
     proxy.faults.clear()
@@ -57,12 +57,12 @@ def test_compaction_is_done_and_doubles_no_row(folder, proxy, kind, seconds):
     done = maintain_folder(folder, Permission(), timedelta(days=7), dry_run=False)
     table = delta_table(folder)
     assert (fault.met, done.files_after, len(table.file_uris())) == (1, 1, 1)
-    assert sorted(rows_of(table).to_table()["snapshot_id"].to_pylist()) == ["A", "B", "C"]
+    assert sorted(arrow_dataset(table).to_table()["snapshot_id"].to_pylist()) == ["A", "B", "C"]
 
 
 def test_compaction_that_is_always_late_ends_with_a_sentence_about_the_store(folder, proxy):
     three_files(folder)
-    access.use(Storage(timeout_seconds=1, retries=1))
+    access.use_storage(Storage(timeout_seconds=1, retries=1))
     fault = late_commits(proxy, NEVER, times=10)
     with pytest.raises(StorageError, match="timed out"):
         maintain_folder(folder, Permission(), timedelta(days=7), dry_run=False)
@@ -75,15 +75,15 @@ def test_compaction_in_passing_ends_no_run_and_keeps_each_row_once(
 ):
     monkeypatch.setattr(maintenance, "_AT_A_TIME", 3)
     three_files(folder)
-    access.use(Storage(timeout_seconds=5, retries=1))
+    access.use_storage(Storage(timeout_seconds=5, retries=1))
     late_commits(proxy, 0, times=10, kind=kind)
     maintenance.compact_in_passing(folder)
-    assert len(opened(folder).file_uris()) == files
+    assert len(open_table(folder).file_uris()) == files
     proxy.faults.clear()
     maintenance.compact_in_passing(folder)
     table = delta_table(folder)
     assert (table.version(), len(table.file_uris())) == (4, 1)
-    assert sorted(rows_of(table).to_table()["snapshot_id"].to_pylist()) == ["A", "B", "C"]
+    assert sorted(arrow_dataset(table).to_table()["snapshot_id"].to_pylist()) == ["A", "B", "C"]
 
 
 def test_commits_before_a_checkpoint_of_a_few_commits_ago_are_not_read(folder, proxy, monkeypatch):
@@ -114,5 +114,5 @@ def test_a_check_that_is_renewed_is_not_lost_on_the_way(folder, proxy, seconds):
     fault = late_commits(proxy, seconds)
     assert renew_checks(folder, SNAPSHOTS)
     found = delta_table(folder).metadata().configuration
-    assert (fault.met, found.keys()) == (1, properties(SNAPSHOTS).keys())
+    assert (fault.met, found.keys()) == (1, declared_properties(SNAPSHOTS).keys())
     assert "QUARANTINED" in found["delta.constraints.status_in_range"]

@@ -39,10 +39,12 @@ def test_what_a_place_is(place, kind, is_uri):
 
 
 def test_places_below_a_place():
-    assert locations.joined("s3://b/lake/", "runs", "_delta_log") == "s3://b/lake/runs/_delta_log"
-    assert locations.joined("/lake/", "runs") == "/lake/runs"
-    assert locations.name_of("s3://b/lake/runs") == "runs"
-    assert locations.parts_of("s3://b/lake/runs/") == ("s3://b", "lake/runs")
+    assert (
+        locations.join_path("s3://b/lake/", "runs", "_delta_log") == "s3://b/lake/runs/_delta_log"
+    )
+    assert locations.join_path("/lake/", "runs") == "/lake/runs"
+    assert locations.base_name("s3://b/lake/runs") == "runs"
+    assert locations.split_store_uri("s3://b/lake/runs/") == ("s3://b", "lake/runs")
     assert locations.absolute("gs://b/x") == "gs://b/x"
     assert not locations.is_plain_uri("s3://b/a b")
     assert locations.is_plain_uri("abfss://c@a.dfs.core.windows.net/x-1/y=2")

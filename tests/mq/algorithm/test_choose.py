@@ -11,7 +11,7 @@ from clwl_spark.mq.algorithm.choose import (
     Choices,
     History,
     Puts,
-    route_in_turn,
+    choose_in_order,
 )
 
 HOUR = 3_600_000_000
@@ -64,7 +64,7 @@ class Sender:
             np.arange(count, dtype=np.int64),
         )
         chosen, self.bound = np.full(count, NOT_CHOSEN, np.int64), np.zeros(count, np.bool_)
-        route_in_turn(puts, self.choices, self.history, ttl, chosen, self.bound)
+        choose_in_order(puts, self.choices, self.history, ttl, chosen, self.bound)
         return list(chosen)
 
 

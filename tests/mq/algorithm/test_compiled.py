@@ -10,7 +10,7 @@ import pytest
 from seed import SEED
 
 from clwl_spark.mq.algorithm import choose
-from clwl_spark.mq.algorithm.compiled import compile_now, interpreted
+from clwl_spark.mq.algorithm.compiled import compile_now, run_interpreted
 
 IMPORTING = """
 import sys
@@ -23,7 +23,7 @@ from clwl_spark.render.report import write
 assert "numba" not in sys.modules
 from clwl_spark.mq.algorithm import choose
 choose.load()
-assert len(choose.route_in_turn.nopython_signatures) == 1
+assert len(choose.choose_in_order.nopython_signatures) == 1
 """
 
 
@@ -32,11 +32,11 @@ def test_no_command_waits_for_numba_before_it_calls_a_loop():
 
 
 def test_a_loop_goes_to_another_process_by_its_name():
-    assert pickle.loads(pickle.dumps(choose.route_in_turn)) is choose.route_in_turn  # noqa: S301
+    assert pickle.loads(pickle.dumps(choose.choose_in_order)) is choose.choose_in_order  # noqa: S301
 
 
 def random_work(seed, messages):
-    """Arguments of `route_in_turn`, with weights, CLWLMRUC, bindings, copies and resets."""
+    """Arguments of `choose_in_order`, with weights, CLWLMRUC, bindings, copies and resets."""
     draw = np.random.default_rng(seed)
     plans, channels, keys, snapshots = 6, 9, 5, 3
     copies = draw.choice([1, 1, 1, 3], plans)
@@ -73,18 +73,18 @@ def random_work(seed, messages):
 def test_plain_python_and_compiled_code_give_the_same_choices_and_history():
     for seed in range(SEED, SEED + 100):
         plain, fast = random_work(seed, 200), random_work(seed, 200)
-        interpreted(choose.route_in_turn, *plain)
-        compile_now(choose.route_in_turn)(*fast)
+        run_interpreted(choose.choose_in_order, *plain)
+        compile_now(choose.choose_in_order)(*fast)
         np.testing.assert_equal(plain, fast, f"seed {seed}")
 
 
 SIZES = """
 import sys
 from mq.algorithm.test_compiled import choose, random_work
-choose.route_in_turn(*random_work(1, 5_000))
+choose.choose_in_order(*random_work(1, 5_000))
 assert "numba" not in sys.modules
-choose.route_in_turn(*random_work(1, 200_000))
-assert len(choose.route_in_turn.nopython_signatures) == 1
+choose.choose_in_order(*random_work(1, 200_000))
+assert len(choose.choose_in_order.nopython_signatures) == 1
 """
 
 

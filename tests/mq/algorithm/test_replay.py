@@ -4,17 +4,24 @@ import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN, Choices, History, Puts, route_in_turn
+from clwl_spark.mq.algorithm.choose import (
+    NO_KEY,
+    NOT_CHOSEN,
+    Choices,
+    History,
+    Puts,
+    choose_in_order,
+)
 from clwl_spark.mq.algorithm.replay import (
     AGREES,
     DIFFERS,
     LOCAL,
     NONE_MADE,
     NOT_SEEN,
-    Seen,
+    ObservedChoices,
     Verdicts,
-    follow,
-    replay,
+    compare_choices,
+    replay_choices,
 )
 
 WEIGHTS = st.lists(st.sampled_from([50, 50, 20, 99]), min_size=1, max_size=6)
@@ -55,7 +62,7 @@ def test_replayed_choices_lead_to_the_same_history(
     keys, first = np.full(messages, NO_KEY, np.int32), np.arange(messages, dtype=np.int64)
     chosen, bound = np.full(messages, NOT_CHOSEN, np.int64), np.zeros(messages, np.bool_)
     puts = Puts(nothing, put, keys, first, first)
-    route_in_turn(puts, choices, history, 1, chosen, bound)
+    choose_in_order(puts, choices, history, 1, chosen, bound)
     reached = np.maximum.accumulate(put)
     resets = np.zeros(messages, np.bool_)
     for snapshot in (1, 2):
@@ -63,7 +70,7 @@ def test_replayed_choices_lead_to_the_same_history(
             resets[at] = True
     made = np.where(chosen < local, LOCAL, chosen), nothing.astype(np.int64), step(chosen, weights)
     counter, balance = np.zeros(1, np.int64), np.zeros((routes, 2), np.int64)
-    replay(made, resets, choices, counter, balance)
+    replay_choices(made, resets, choices, counter, balance)
     assert counter[0] == messages
     assert balance.tolist() == history.balance.tolist()
 
@@ -78,7 +85,7 @@ def test_what_chose_nothing_changes_nothing_but_a_reset_does() -> None:
     choices = Choices(none, none, none, none, none.astype(np.bool_), none)
     counter, balance = np.array([7]), np.array([[7, 20]])
     made = np.array([NONE_MADE]), np.zeros(1, np.int64), np.zeros(1, np.int64)
-    replay(made, np.array([True]), choices, counter, balance)
+    replay_choices(made, np.array([True]), choices, counter, balance)
     assert (counter.tolist(), balance.tolist()) == ([7], [[7, 0]])
 
 
@@ -125,12 +132,12 @@ def test_what_the_algorithm_chose_agrees_and_leads_to_the_same_history(
     puts = Puts(np.zeros(size, np.int32), snapshots, keys, places, places)
     chosen, bound = np.full(size, NOT_CHOSEN, np.int64), np.zeros(size, np.bool_)
     made, again = empty_history(routes, 4), empty_history(routes, 4)
-    route_in_turn(puts, choices, made, 10, chosen, bound)
+    choose_in_order(puts, choices, made, 10, chosen, bound)
     shown = np.array([x for _, _, x in messages], np.bool_)
     pattern = np.where(shown, chosen, NOT_SEEN).astype(np.int32)
-    seen = Seen(pattern, np.eye(routes, dtype=np.bool_), np.zeros((routes, 1), np.bool_))
+    seen = ObservedChoices(pattern, np.eye(routes, dtype=np.bool_), np.zeros((routes, 1), np.bool_))
     verdict, extra = np.zeros(size, np.int32), np.zeros(size, np.int64)
-    follow(puts, choices, again, seen, (10, 0), Verdicts(verdict, extra))
+    compare_choices(puts, choices, again, seen, (10, 0), Verdicts(verdict, extra))
     assert verdict.tolist() == np.where(shown, AGREES, 0).tolist()
     assert again.balance.tolist() == made.balance.tolist()
     assert again.counter[0] == made.counter[0]
@@ -142,12 +149,14 @@ def test_choices_of_others_are_found_in_between() -> None:
     places = np.arange(5, dtype=np.int64)
     nothing = np.zeros(5, np.int32)
     puts = Puts(nothing, nothing, np.full(5, NO_KEY, np.int32), places, places)
-    seen = Seen(went, np.eye(routes, dtype=np.bool_), np.zeros((routes, 1), np.bool_))
+    seen = ObservedChoices(went, np.eye(routes, dtype=np.bool_), np.zeros((routes, 1), np.bool_))
     for most, verdicts, extras in (
         (0, [AGREES, AGREES, DIFFERS, DIFFERS, AGREES], [0] * 5),
         (5, [AGREES] * 5, [0, 0, 1, 0, 0]),
     ):
         verdict, extra = np.zeros(5, np.int32), np.zeros(5, np.int64)
-        follow(puts, choices, empty_history(routes, 0), seen, (10, most), Verdicts(verdict, extra))
+        compare_choices(
+            puts, choices, empty_history(routes, 0), seen, (10, most), Verdicts(verdict, extra)
+        )
         assert verdict.tolist() == verdicts
         assert extra.tolist() == extras

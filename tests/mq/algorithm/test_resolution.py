@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.mq.algorithm.resolution import QmgrView, QueueDefinition, resolve
+from clwl_spark.mq.algorithm.resolution import QmgrView, QueueDefinition, resolve_name
 
 LOCAL = QueueDefinition("QLOCAL")
 CLOSED = QueueDefinition("QLOCAL", put_enabled=False)
@@ -23,7 +23,9 @@ def remote(rname, rqmname, **more):
 def resolved(place, own, defxmitq=""):
     """At QM1, which sees the queue FAR (DEFBIND GROUP) and the queue manager QM2."""
     name, _, qmgr = place.partition("@")
-    return resolve(QmgrView("QM1", own, {"FAR": "GROUP"}, frozenset({"QM2"}), defxmitq), name, qmgr)
+    return resolve_name(
+        QmgrView("QM1", own, {"FAR": "GROUP"}, frozenset({"QM2"}), defxmitq), name, qmgr
+    )
 
 
 @pytest.mark.parametrize(
@@ -194,4 +196,4 @@ def test_whatever_is_defined_resolution_ends_at_something_that_is_there(own, nam
 )
 def test_an_open_fails_before_a_put_is_inhibited(place, own, reason):
     name, _, qmgr = place.partition("@")
-    assert resolve(QmgrView("QM1", own, queues_complete=True), name, qmgr).reason == reason
+    assert resolve_name(QmgrView("QM1", own, queues_complete=True), name, qmgr).reason == reason

@@ -5,8 +5,8 @@ import pickle
 from readings import Reading, read_texts
 
 from clwl_spark.mq.read.merge import KEYS
-from clwl_spark.mq.read.records import SHOWN_TEXT
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT
+from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.text.encoding import decode
 
 NAME = "folder/QM1.mqsc"
@@ -28,7 +28,7 @@ def check_reading(data: bytes) -> None:
     for table, rows in reading.rows.items():
         keys = [tuple(row[column] for column in KEYS[table]) for row in rows]
         assert len(set(keys)) == len(keys)
-    states = read_states(text, NAME, "{stem}")
+    states = parse_file(text, NAME, "{stem}")
     assert pickle.loads(pickle.dumps(states)) == states  # noqa: S301  (our own)
     more = _read(FRONT + text)
     assert more.rejects or "FRONT" in [row["queue"] for row in more.rows["queues"]]
@@ -41,7 +41,7 @@ def _read(text: str) -> Reading:
 def _check_places(reading: Reading, lines: int) -> None:
     for reject in reading.rejects:
         assert reject.reason
-        assert len(reject.text) <= SHOWN_TEXT
+        assert len(reject.text) <= MAX_REJECT_TEXT
     rows = [str(row["source"]) for rows in reading.rows.values() for row in rows]
     for place in [*rows, *(f"{x.file}:{x.line}" for x in reading.rejects)]:
         file, _, line = place.partition(",")[0].rpartition(":")

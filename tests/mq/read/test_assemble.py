@@ -6,7 +6,7 @@ from mq.read.mqsc_texts import chstatus, clusqmgr, one, queue, session
 from readings import apply_changes, combine, read_text, read_texts
 
 from clwl_spark.errors import IngestError
-from clwl_spark.mq.read.texts import observer_of, read_states
+from clwl_spark.mq.read.texts import expand_observer, parse_file
 
 OWN = "* Queue manager name: QM1\n"
 
@@ -17,7 +17,7 @@ def test_files_read_apart_and_sent_around_combine_like_files_read_together():
         ("b", OWN + "DEF NL(N) NAMES(K,J)\nDEF CHL(C) CHLTYPE(CLUSRCVR) CLUSTER(K)"),
         ("c", session("QM1", clusqmgr("CLUSQMGR(QM2)", "CHANNEL(C2)", "CLUSTER(K)"))),
     ]
-    apart = [pickle.loads(pickle.dumps(read_states(text, name))) for name, text in texts]  # noqa: S301
+    apart = [pickle.loads(pickle.dumps(parse_file(text, name))) for name, text in texts]  # noqa: S301
     assert combine(apart) == read_texts(texts)
     assert combine(apart) == combine(apart)
     assert [file.qmgrs for file in apart] == [("QM1",)] * 3
@@ -25,7 +25,7 @@ def test_files_read_apart_and_sent_around_combine_like_files_read_together():
 
 
 def test_a_nameless_file_stops_nothing_before_it_is_combined():
-    file = read_states("DEF QL(A)", "a.mqsc")
+    file = parse_file("DEF QL(A)", "a.mqsc")
     assert "--observer" in file.error
     with pytest.raises(IngestError, match=r"a\.mqsc"):
         combine([file])
@@ -36,7 +36,7 @@ def test_a_nameless_file_stops_nothing_before_it_is_combined():
     [("{stem}", "QM1"), ("{folder}", "prod"), ("Q.{folder}.{stem}", "Q.prod.QM1"), ("X", "X")],
 )
 def test_an_observer_may_be_made_of_the_files_path(pattern, name):
-    assert observer_of(pattern, "exports/prod/QM1.mqsc") == name
+    assert expand_observer(pattern, "exports/prod/QM1.mqsc") == name
     assert read_text("DEF QL(A)", "exports/prod/QM1.mqsc", pattern).qmgrs == (name,)
 
 

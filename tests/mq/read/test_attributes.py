@@ -4,8 +4,8 @@ import pytest
 from mq.read.mqsc_texts import HEADER, one, read_own, session, two_columns
 from readings import apply_changes, read_text, read_texts
 
-from clwl_spark.mq.read.texts import read_states
-from clwl_spark.snapshots.mqsc_writer import texts_of
+from clwl_spark.mq.read.texts import parse_file
+from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
 
 SCTQ = "SYSTEM.CLUSTER.TRANSMIT.QUEUE"
 
@@ -34,7 +34,7 @@ def shown_queue(*attributes):
 )
 def test_an_attribute_is_stored_and_survives_export(command, table, expected):
     reading = read_own(command)
-    (text,), left_out = texts_of("QM1", reading.rows)
+    (text,), left_out = qmgr_file_contents("QM1", reading.rows)
     again = read_text(text, "export")
     assert (reading.rejects, again.rejects, left_out) == ([], [], [])
     for row in (one(reading, table), one(again, table)):
@@ -46,7 +46,7 @@ def test_export_quotes_strings_but_not_keywords():
         "ALTER QMGR PSMODE(ENABLED) DEFCLXQ(CHANNEL)\nDEF QA(A) TARGET('b') DEFBIND(NOTFIXED)\n"
         "SET AUTHREC PROFILE(A) OBJTYPE(QUEUE) GROUP('g') AUTHADD(PUT)"
     )
-    (text,), _ = texts_of("QM1", read_own(script).rows)
+    (text,), _ = qmgr_file_contents("QM1", read_own(script).rows)
     wanted = {"PSMODE(ENABLED)", "DEFCLXQ(CHANNEL)", "DEFBIND(NOTFIXED)", "OBJTYPE(QUEUE)"}
     assert {*wanted, "TARGET('b')", "GROUP('g')"} <= set(text.split())
 
@@ -61,7 +61,7 @@ def test_an_unknown_attribute_is_noted_once_and_the_rest_is_used():
     reading = read_own(script)
     assert (reading.rejects, one(reading, "queue_managers")["clwluseq"]) == ([], "ANY")
     assert len(reading.rows["queues"]) == 2
-    assert read_states(script, "f", "QM1").states[0].unknown == {"AUTHEVSC": 1, "NOVEL": 2}
+    assert parse_file(script, "f", "QM1").states[0].unknown == {"AUTHEVSC": 1, "NOVEL": 2}
 
 
 def test_an_unknown_attribute_in_a_change_keeps_the_change():
@@ -152,7 +152,7 @@ def asked(command, output=LOCAL):
 )
 def test_queues_are_complete_unless_a_filter_may_hide_some(texts, complete):
     reading = read_texts([(f"f{at}", text) for at, text in enumerate(texts)], "QM1")
-    (text,), _ = texts_of("QM1", reading.rows)
+    (text,), _ = qmgr_file_contents("QM1", reading.rows)
     for rows in (reading, read_text(text, "export")):
         assert one(rows, "queue_managers")["queues_complete"] is complete
 
@@ -195,11 +195,11 @@ def test_a_list_of_exits_is_the_same_in_a_command_a_display_and_an_export():
     script = "DEF CHL(IN) CHLTYPE(RCVR) MSGEXIT('a(A)','b(B)')"
     reading = read_texts([("a", script), ("b", shown)], "QM1")
     assert (one(reading, "message_channels")["msgexit"], reading.rejects) == ("a(A),b(B)", [])
-    assert "MSGEXIT('a(A)','b(B)')" in texts_of("QM1", reading.rows)[0][0]
+    assert "MSGEXIT('a(A)','b(B)')" in qmgr_file_contents("QM1", reading.rows)[0][0]
 
 
 def test_export_writes_the_read_only_group_name_as_a_comment():
     row = {"observer": "*", "qmgr": "ZA1", "qsgname": "ZAG"}
-    (text,), _ = texts_of("ZA1", {"queue_managers": [row]})
+    (text,), _ = qmgr_file_contents("ZA1", {"queue_managers": [row]})
     assert [line[0] for line in text.splitlines() if "QSGNAME" in line] == ["*"]
     assert one(read_text(text, "export"), "queue_managers")["qsgname"] == "ZAG"

@@ -8,7 +8,7 @@ from mq.read.mqsc_texts import one, read_own, session, two_columns
 from mq.read.reading_laws import check_reading
 from readings import read_text
 
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 
 SAMPLES = Path(__file__).parents[3] / "data" / "samples" / "topology"
 
@@ -116,7 +116,7 @@ def test_an_attribute_of_a_later_release_costs_a_display_nothing_else():
     reading = read_text(session("QM1", block), "log")
     assert one(reading, "queues")["cluster"] == "K"
     assert reading.rejects == []
-    assert list(read_states(session("QM1", block), "log").states[0].unknown) == ["LATER"]
+    assert list(parse_file(session("QM1", block), "log").states[0].unknown) == ["LATER"]
 
 
 def test_a_displayed_type_that_mq_does_not_have_is_refused():

@@ -4,7 +4,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from clwl_spark.mq.read.display import clean, is_open, is_unclosed, pairs_of
+from clwl_spark.mq.read.display import (
+    ends_inside_value,
+    has_open_parenthesis,
+    parse_attribute_pairs,
+    strip_displayed_value,
+)
 
 
 @pytest.mark.parametrize(
@@ -22,7 +27,7 @@ from clwl_spark.mq.read.display import clean, is_open, is_unclosed, pairs_of
     ],
 )
 def test_keywords_and_values_come_in_their_order(line, pairs):
-    assert pairs_of(line) == pairs
+    assert parse_attribute_pairs(line) == pairs
 
 
 @pytest.mark.parametrize(
@@ -36,7 +41,7 @@ def test_keywords_and_values_come_in_their_order(line, pairs):
     ],
 )
 def test_a_value_that_opens_too_much_ends_before_a_keyword_or_with_the_line(line, pairs):
-    assert pairs_of(line) == pairs
+    assert parse_attribute_pairs(line) == pairs
 
 
 @pytest.mark.parametrize(
@@ -51,7 +56,7 @@ def test_a_value_that_opens_too_much_ends_before_a_keyword_or_with_the_line(line
     ],
 )
 def test_only_the_value_of_the_last_keyword_goes_on_in_the_next_line(line, opened, unclosed):
-    assert (is_open(line), is_unclosed(line)) == (opened, unclosed)
+    assert (has_open_parenthesis(line), ends_inside_value(line)) == (opened, unclosed)
 
 
 @pytest.mark.parametrize(
@@ -59,7 +64,7 @@ def test_only_the_value_of_the_last_keyword_goes_on_in_the_next_line(line, opene
     [(" ' a b ' ", "a b"), ("' '", ""), ("'", "'"), ("'a", "'a"), ("it's", "it's")],
 )
 def test_quotes_are_taken_off_only_as_a_pair(shown, value):
-    assert clean(shown) == value
+    assert strip_displayed_value(shown) == value
 
 
 MATCHED = st.recursive(
@@ -73,5 +78,5 @@ MATCHED = st.recursive(
 @given(st.lists(st.tuples(st.sampled_from(["DESCR", "CONNAME", "X9"]), MATCHED), max_size=4))
 def test_values_whose_parentheses_match_are_read_back(pairs):
     line = "  ".join(f"{key}({value})" for key, value in pairs)
-    assert pairs_of(line) == [(key, value.strip()) for key, value in pairs]
-    assert not is_unclosed(line)
+    assert parse_attribute_pairs(line) == [(key, value.strip()) for key, value in pairs]
+    assert not ends_inside_value(line)

@@ -5,7 +5,7 @@ import json
 from mq.read.mqsc_texts import HEADER, read_own, session, two_columns
 from readings import apply_changes, read_text
 
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 
 SENDER = "DEF CHL(OUT) CHLTYPE(SDR) XMITQ(FAR) CONNAME('far(1414)')\n"
 COLUMNS = ("channel", "chltype", "xmitq", "conname")
@@ -71,9 +71,9 @@ def test_a_display_tells_what_it_shows():
     reading = read_text(session("QM1", block), "log")
     assert told(reading) == [("OUT", "SDR", "FAR", None)]
     client = two_columns("AMQ8414I: Display Channel details.", ["CHANNEL(IN)", "CHLTYPE(SVRCONN)"])
-    assert read_states(session("QM1", client), "log").needless == {"SVRCONN channel": 1}
-    assert read_states(session("QM1", block), "log").needless == {}
-    assert read_states(SENDER, "own").needless == {}
+    assert parse_file(session("QM1", client), "log").needless == {"SVRCONN channel": 1}
+    assert parse_file(session("QM1", block), "log").needless == {}
+    assert parse_file(SENDER, "own").needless == {}
 
 
 def test_its_status_is_a_row_of_its_own_table():

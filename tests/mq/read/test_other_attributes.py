@@ -5,7 +5,7 @@ import json
 import pytest
 from mq.read.mqsc_texts import queue
 
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.snapshots.reading import read_snapshot
 
 FIRST = "DEFINE QLOCAL(A) DESCR('it''s') NOSHARE BOTHRESH(3) CLWLPRTY(1)\n"
@@ -14,7 +14,7 @@ KEPT = {"DESCR": "'it''s'", "SHARE": False, "BOTHRESH": "3"}
 
 def read(*texts, base=None):
     content = read_snapshot(
-        [read_states(x, f"f{at}", "QM1") for at, x in enumerate(texts)], base=base
+        [parse_file(x, f"f{at}", "QM1") for at, x in enumerate(texts)], base=base
     )
     assert content.rejects == []
     return content.tables

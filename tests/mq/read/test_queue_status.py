@@ -6,7 +6,7 @@ import pytest
 from mq.read.mqsc_texts import HEADER, one, queue, session, two_columns
 from readings import read_text, read_texts
 
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 
 COMMANDS = "SYSTEM.CLUSTER.COMMAND.QUEUE"
 
@@ -61,7 +61,7 @@ def test_who_has_a_queue_open_is_no_count_and_no_reject():
     handle = qstatus(f"QUEUE({COMMANDS})", "TYPE(HANDLE)", "APPLTAG(amqrrmfa)", "INPUT(SHARED)")
     reading = read_text(session("QM1", SHOWN, handle), "log")
     assert (counts(reading), reading.rejects) == (ROW, [])
-    assert read_states(session("QM1", handle), "log").needless == {"QSTATUS of handles": 1}
+    assert parse_file(session("QM1", handle), "log").needless == {"QSTATUS of handles": 1}
 
 
 def test_of_two_depths_the_later_one_counts_and_nothing_contradicts():
@@ -84,10 +84,10 @@ def test_commands_that_only_act_are_named_with_their_first_line():
         "DEFINE QLOCAL(A)\nREFRESH CLUSTER(K) REPOS(NO)\nREF CLUSTER(L)\n"
         "RESET CHL(TO.QM2) SEQNUM(1)\nRESET CLUSTER(K) QMNAME(QM9) ACTION(FORCEREMOVE)\n"
     )
-    found = read_states(text, "some.mqsc")
+    found = parse_file(text, "some.mqsc")
     assert found.actions == {"REFRESH CLUSTER": 3, "RESET CHANNEL": 5, "RESET CLUSTER": 6}
     assert (found.rejects, found.states[0].rejects) == ((), [])
-    alone = read_states(HEADER.format(qmgr="QM1") + "REFRESH CLUSTER(K)\n", "some.mqsc")
+    alone = parse_file(HEADER.format(qmgr="QM1") + "REFRESH CLUSTER(K)\n", "some.mqsc")
     assert (alone.needless, alone.actions) == ({"REFRESH CLUSTER": 1}, {})
 
 

@@ -6,7 +6,7 @@ import pytest
 from mq.read.mqsc_texts import clusqmgr, one, session
 from readings import apply_changes, read_text, read_texts
 
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 
 DENIED = "AMQ8135E: Not authorized."
 SEEN = clusqmgr("CLUSQMGR(QM2)", "CHANNEL(TO.QM2)", "CLUSTER(K)", "STATUS(RUNNING)")
@@ -60,7 +60,7 @@ def test_a_refusal_is_one_reject_and_leaves_the_view_unknown(text, unknown):
     ],
 )
 def test_an_empty_answer_is_noted_and_not_rejected(text):
-    reading = read_states(text, "capture")
+    reading = parse_file(text, "capture")
     assert (reading.rejects, reading.error) == ((), "")
     assert reading.needless
 

@@ -3,7 +3,7 @@ import json
 from mq.read.mqsc_texts import one
 from readings import read_text
 
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 
 
 def test_an_answer_of_the_rest_interface():
@@ -169,5 +169,5 @@ def test_an_answer_tells_backlogs_and_scopes():
 def test_a_queue_manager_with_all_its_attributes_is_not_a_chlauth_record():
     parameters = {"qmname": "QM1", "chlauth": "ENABLED", "defxmitq": "OUT"}
     reply = json.dumps({"commandResponse": [{"completionCode": 0, "parameters": parameters}]})
-    (state,) = read_states(reply, "reply.json").states
+    (state,) = parse_file(reply, "reply.json").states
     assert state.objects["qmgr", "QM1"].attributes["DEFXMITQ"] == "OUT"

@@ -3,21 +3,21 @@
 import pytest
 
 from clwl_spark.mq.read.records import (
-    BrokenPiece,
     CommandFailure,
     DisplayObject,
-    Hint,
     OtherLine,
+    QmgrHint,
     Script,
     SessionEnd,
     SessionStart,
-    SkippedPiece,
+    SkippedOutput,
+    UnreadableText,
 )
-from clwl_spark.mq.read.scan import scan
+from clwl_spark.mq.read.scan import scan_events
 
 
 def events(*lines):
-    return list(scan("\n".join(lines)))
+    return list(scan_events("\n".join(lines)))
 
 
 def kinds(*lines):
@@ -76,7 +76,7 @@ def test_a_session_in_another_language_is_known_by_the_copyright_above_it():
     ],
 )
 def test_a_shell_or_a_prompt_only_hints_at_a_queue_manager(line):
-    assert events(line) == [Hint(1, "QM1", line)]
+    assert events(line) == [QmgrHint(1, "QM1", line)]
 
 
 @pytest.mark.parametrize(
@@ -110,7 +110,7 @@ def test_comments_and_commands_of_authorities_in_a_shell_are_nothing():
 def test_a_semicolon_ends_a_command_only_outside_of_quotes():
     command, rest = events("DEF QL(A) DESCR('a;''b;'); DEF QL(B)")
     assert command.text == "DEF QL(A) DESCR('a;''b;')"
-    assert (type(rest), rest.text) == (BrokenPiece, "DEF QL(B)")
+    assert (type(rest), rest.text) == (UnreadableText, "DEF QL(B)")
     assert events("DEF QL(A);  ") == [Script(1, "DEF QL(A)", "DEF")]
 
 
@@ -140,12 +140,12 @@ def test_a_message_of_an_error_log_takes_its_explanation_with_it():
         "Start the channel again.",
         "----- amqrccca.c : 1090 ------",
         "DEF QL(A)",
-    ) == [(SkippedPiece, 1), (Script, 5)]
+    ) == [(SkippedOutput, 1), (Script, 5)]
 
 
 def test_a_display_that_gives_no_row_is_passed_over_by_its_name():
     found = events("AMQ8629I: Display service information details.", "   SERVICE(S)")
-    assert found == [SkippedPiece(1, "'Display service information details'")]
+    assert found == [SkippedOutput(1, "'Display service information details'")]
 
 
 def test_output_within_an_answer_has_the_line_of_its_item():
@@ -184,12 +184,17 @@ def test_answers_in_a_list_are_opened_and_an_item_that_failed_shows_nothing():
         ' {"completionCode": 2, "parameters": {"queue": "A"}},',
         ' {"completionCode": 0, "parameters": {"queue": "B"}}]},',
         ' {"commandResponse": [{"parameters": {"descr": "of nothing"}}]}]',
-    ) == [(CommandFailure, 2), (DisplayObject, 3), (BrokenPiece, 4)]
+    ) == [(CommandFailure, 2), (DisplayObject, 3), (UnreadableText, 4)]
 
 
 def test_documents_behind_a_list_that_breaks_off_are_read():
     found = kinds('[{"queue": "A"},', ' {"queue": "B"},', ' {"que', '{"queue": "C"}')
-    assert found == [(DisplayObject, 1), (DisplayObject, 2), (BrokenPiece, 2), (DisplayObject, 4)]
+    assert found == [
+        (DisplayObject, 1),
+        (DisplayObject, 2),
+        (UnreadableText, 2),
+        (DisplayObject, 4),
+    ]
 
 
 @pytest.mark.parametrize("first", ["[mqm@host ~]$ ls", "{{ header }}", '{"name": "x"}', "[1]"])

@@ -4,9 +4,9 @@ import pytest
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.records import DisplayObject, Script
-from clwl_spark.mq.read.scan import scan
-from clwl_spark.mq.read.sections import read_sections, unknown_lines
-from clwl_spark.mq.read.state import action_of, needless
+from clwl_spark.mq.read.scan import scan_events
+from clwl_spark.mq.read.sections import read_sections, reject_unknown_lines
+from clwl_spark.mq.read.state import action_name, count_skipped_content
 
 QUEUE = "AMQ8409I: Display Queue details.\n   QUEUE({}) TYPE(QLOCAL)"
 QMGR = "AMQ8408I: Display Queue Manager details.\n   QMNAME({})"
@@ -18,7 +18,7 @@ DUMP = "* Queue manager name: {}"
 
 
 def events(*parts):
-    return list(scan("\n".join(parts)))
+    return list(scan_events("\n".join(parts)))
 
 
 def owners(*parts, observer=None):
@@ -119,12 +119,14 @@ def test_a_misspelt_command_is_told_within_a_here_document_and_not_behind_it():
     ],
 )
 def test_a_line_of_a_script_is_noise_unless_it_has_the_shape_of_mqsc(line, why):
-    found = [(x.line, x.reason) for x in unknown_lines(events("DEF QL(A)", line), "text")]
+    found = [(x.line, x.reason) for x in reject_unknown_lines(events("DEF QL(A)", line), "text")]
     assert found == ([(2, f"not an MQSC command: {why}")] if why else [])
 
 
 def test_a_text_of_noise_is_refused_at_the_line_that_is_most_like_mqsc():
-    (reject,) = unknown_lines(events("#!/bin/sh", "  DEFIEN QL(A) " + "x" * 300, "y"), "text")
+    (reject,) = reject_unknown_lines(
+        events("#!/bin/sh", "  DEFIEN QL(A) " + "x" * 300, "y"), "text"
+    )
     assert (reject.line, reject.text[:12], len(reject.text)) == (2, "DEFIEN QL(A)", 200)
 
 
@@ -141,7 +143,7 @@ def test_a_text_of_noise_is_refused_at_the_line_that_is_most_like_mqsc():
     ],
 )
 def test_what_gives_no_row_is_counted_by_kind_and_questions_are_not(text, kind):
-    assert needless(events(text, "DISPLAY QLOCAL(*)", text, "END")) == {kind: 2}
+    assert count_skipped_content(events(text, "DISPLAY QLOCAL(*)", text, "END")) == {kind: 2}
 
 
 @pytest.mark.parametrize(
@@ -156,12 +158,12 @@ def test_what_gives_no_row_is_counted_by_kind_and_questions_are_not(text, kind):
     ],
 )
 def test_one_piece_that_may_give_a_row_makes_a_text_needed(text):
-    assert needless(events("DEF NL(M)", text, "DEF NL(N)")) == {}
+    assert count_skipped_content(events("DEF NL(M)", text, "DEF NL(N)")) == {}
 
 
 def test_a_description_does_not_tell_the_type_of_a_channel():
     text = "DEF CHL(C) DESCR('was CHLTYPE(RCVR)') CHLTYPE(CLUSRCVR) CLUSTER(K)"
-    assert needless(events(text)) == {}
+    assert count_skipped_content(events(text)) == {}
 
 
 @pytest.mark.parametrize(
@@ -169,4 +171,4 @@ def test_a_description_does_not_tell_the_type_of_a_channel():
     [("ref cluster(*)", "REFRESH CLUSTER"), ("RESET CHL(C)", "RESET CHANNEL"), ("RESUME QMGR", "")],
 )
 def test_an_action_is_named_in_full_words(command, action):
-    assert action_of(command) == action
+    assert action_name(command) == action

@@ -6,7 +6,7 @@ import pytest
 from mq.read.mqsc_texts import HEADER, one, session, two_columns
 from readings import read_text, read_texts
 
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 
 HEAD = HEADER.format(qmgr="QM1")
 DUMPED = """\
@@ -100,7 +100,7 @@ def test_a_record_of_nobody_is_left_out():
 
 
 def test_authorities_alone_are_no_needless_text():
-    assert read_states(HEAD + DUMPED, "own.mqsc").needless == {}
+    assert parse_file(HEAD + DUMPED, "own.mqsc").needless == {}
 
 
 ON_QMGR = "SET AUTHREC PROFILE('self') OBJTYPE(QMGR) GROUP('app') AUTHADD({})\n"

@@ -2,11 +2,11 @@
 
 import pytest
 
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 
 
 def queues(text, observer=None):
-    reading = read_states(text, "typed.txt", observer)
+    reading = parse_file(text, "typed.txt", observer)
     found = {(x.qmgr, y.name) for x in reading.states for y in x.objects.values()}
     return found, reading.rejects
 

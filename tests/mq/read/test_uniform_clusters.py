@@ -5,11 +5,11 @@ from readings import combine
 
 from clwl_spark.errors import IngestError, UsageError
 from clwl_spark.logs import ignore_progress
-from clwl_spark.mq.read.texts import read_states
+from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.mq.read.uniform import apply_to_members, parse_members
 from clwl_spark.pipeline.snapshots.ingest import IngestOptions, ingest
 from clwl_spark.snapshots import input_files
-from clwl_spark.snapshots.export import export
+from clwl_spark.snapshots.export import export_snapshot
 from clwl_spark.store.lake import Lake
 
 INI = """# shared by all members
@@ -40,7 +40,7 @@ def altered(name):
 
 
 def read(files, observer=None, members=()):
-    readings = [read_states(text, f"in/{name}", observer) for name, text in sorted(files.items())]
+    readings = [parse_file(text, f"in/{name}", observer) for name, text in sorted(files.items())]
     applied, notes = apply_to_members(readings, observer, parse_members(members))
     assert [x.error for x in applied if x.error] == []
     return combine(applied), notes
@@ -136,7 +136,7 @@ def test_without_an_ini_the_members_and_the_script_give_the_cluster_with_a_note(
     ]  # fmt: skip
     assert [x for x in notes if "assumed" in x]
     assert [x for x in notes if "+CONNAME+" in x]
-    assert "--member" in read_states(SCRIPT, "u.mqsc").error
+    assert "--member" in parse_file(SCRIPT, "u.mqsc").error
 
 
 def test_an_insert_without_a_value_is_rejected_by_name():
@@ -151,7 +151,7 @@ def test_an_insert_without_a_value_is_rejected_by_name():
     [("Uniform", "Other"), ("=Farm", "=$NAME"), ("Repository2Conname", "#"), ("1Name", "1Nmae")],
 )
 def test_an_invalid_stanza_is_rejected(old, new):
-    reading = read_states(INI.replace(old, new), "qm.ini")
+    reading = parse_file(INI.replace(old, new), "qm.ini")
     assert (reading.ini, [x.line for x in reading.rejects]) == (None, [4])
 
 
@@ -164,7 +164,7 @@ def test_folders_that_mq_named_belong_to_members_with_dots_and_slashes():
 
 
 def test_other_stanzas_are_ignored():
-    reading = read_states("TCP:\n  KeepAlive=Yes\n", "qm.ini")
+    reading = parse_file("TCP:\n  KeepAlive=Yes\n", "qm.ini")
     assert (reading.rejects, reading.needless, reading.error) == ((), {}, "")
 
 
@@ -183,7 +183,7 @@ def test_many_files_are_ingested_and_exported_as_a_uniform_cluster(spark, tmp_pa
     lake = Lake(spark, str(tmp_path / "lake"))
     summary = ingest(lake, [tmp_path / "in"], "S", IngestOptions(strict=True))
     assert summary.rows["cluster_channels"] == 2
-    export(lake, "S", None, tmp_path / "out")
-    sources = input_files.sources_of([tmp_path / "out"])
-    reading = combine(input_files.read_here(sources, ignore_progress))
+    export_snapshot(lake, "S", None, tmp_path / "out")
+    sources = input_files.find_sources([tmp_path / "out"])
+    reading = combine(input_files.read_sources(sources, ignore_progress))
     assert cells(reading, "queue_managers", "uniform_cluster") == [("Farm",)] * 2

@@ -6,7 +6,7 @@ from mq.read.mqsc_texts import chstatus
 from readings import read_text
 
 from clwl_spark.errors import IngestError
-from clwl_spark.snapshots.input_files import sources_of
+from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.snapshots.reading import read_snapshot
 
 DEFINE = "DEFINE QLOCAL(Q)"
@@ -124,11 +124,11 @@ def test_plain_scripts_are_named_after_their_files(tmp_path, scripts):
     content = read_snapshot(folder(tmp_path, **scripts))
     assert content.qmgrs == {"APP", "GW"}
     assert "APP, GW" in content.notes[0]
-    assert "{stem}" in read_snapshot(sources_of([tmp_path], "APP")).notes[0]
+    assert "{stem}" in read_snapshot(find_sources([tmp_path], "APP")).notes[0]
 
 
 def test_parts_of_one_queue_manager_are_not_taken_for_several(tmp_path):
     paths = folder(tmp_path, CHANNELS=receiver("TO.QM1"), QUEUES=DEFINE)
     with pytest.raises(IngestError, match=r"\{stem\}"):
         read_snapshot(paths)
-    assert read_snapshot(sources_of(paths, "QM1")).notes == ()
+    assert read_snapshot(find_sources(paths, "QM1")).notes == ()

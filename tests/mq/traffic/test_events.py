@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 import pytest
 
 from clwl_spark.mq.traffic.events import event_records, monitoring_items
-from clwl_spark.mq.traffic.read import records_of
-from clwl_spark.mq.traffic.records import NeedlessRecord, RecordRefusedError, UnusablePiece
+from clwl_spark.mq.traffic.read import parse_mq_records
+from clwl_spark.mq.traffic.records import InvalidRecord, RecordError, SkippedRecord
 
 TIMES = {
     "startDate": "2026-09-14",
@@ -30,7 +30,7 @@ def rows(kind, reason, data, **outer):
 
 def counted(kind, group, entries, **times):
     data = {"queueMgrName": "QM1", **TIMES, **times, group: entries}
-    return records_of(json.dumps({"eventType": {"value": kind}, "eventData": data}))
+    return parse_mq_records(json.dumps({"eventType": {"value": kind}, "eventData": data}))
 
 
 def test_a_channel_event_tells_type_and_other_end_without_padding():
@@ -68,7 +68,7 @@ def test_what_an_events_data_leave_blank_is_taken_from_its_head_or_is_null():
     ],
 )
 def test_an_event_without_its_whose_when_or_why_is_refused(outer, why):
-    with pytest.raises(RecordRefusedError, match=why):
+    with pytest.raises(RecordError, match=why):
         rows(46, 2282, {"channelName": "C"}, **outer)
 
 
@@ -168,9 +168,9 @@ def test_a_report_of_amqsmon_that_gives_no_row_says_why_and_the_next_is_read():
     text += report("ChannelStatistics", *channel, "RemoteQmgr: 'QM2'", "MsgCount: 3")
     *others, (line, last) = monitoring_items(text)
     assert others == [
-        (1, UnusablePiece("MonitoringType: Weather", "unknown MonitoringType")),
-        (7, NeedlessRecord("MQIAccounting")),
-        (14, UnusablePiece("ChannelStatistics", "C: 'many' is not a valid count of messages")),
+        (1, InvalidRecord("MonitoringType: Weather", "unknown MonitoringType")),
+        (7, SkippedRecord("MQIAccounting")),
+        (14, InvalidRecord("ChannelStatistics", "C: 'many' is not a valid count of messages")),
     ]
     assert (line, last.values["remote_qmgr"], last.values["messages"]) == (24, "QM2", 3)
 
@@ -179,5 +179,5 @@ def test_a_bad_group_of_amqsmon_costs_itself_alone():
     first = ["QueueStatistics: 0", "QueueName: 'A'", "PutCount: many"]
     second = ["QueueStatistics: 1", "QueueName: 'B'", "PutCount: 5"]
     (_, bad), (_, good) = monitoring_items(report("QueueStatistics", *first, *second))
-    assert bad == UnusablePiece("QueueStatistics", "A: 'many' is not a valid count of messages")
+    assert bad == InvalidRecord("QueueStatistics", "A: 'many' is not a valid count of messages")
     assert (good.values["object_name"], good.values["messages"]) == ("B", 5)

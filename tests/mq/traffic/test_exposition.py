@@ -4,8 +4,14 @@ from datetime import UTC, datetime
 
 import pytest
 
-from clwl_spark.mq.traffic.counters import OTHERS, Counter, counter_of, metric_items, whole
-from clwl_spark.mq.traffic.records import RecordRefusedError
+from clwl_spark.mq.traffic.counters import (
+    OTHERS,
+    Counter,
+    identify_counter,
+    metric_items,
+    parse_metric_count,
+)
+from clwl_spark.mq.traffic.records import RecordError
 
 PUTS = "ibmmq_queue_mqput_mqput1_count"
 SENT = "ibmmq_channel_messages"
@@ -22,13 +28,13 @@ def items(*lines):
     [("0", 0), ("-0", 0), ("1.47655e+05", 147_655), (7.0, 7), (str(2**53 + 1), 2**53 + 1)],
 )
 def test_a_count_may_be_written_as_a_float_and_loses_no_digit(written, number):
-    assert whole(written) == number
+    assert parse_metric_count(written) == number
 
 
 @pytest.mark.parametrize("written", ["-1", "1e-1", "+Inf", "1e19", str(2**63), "", None, True])
 def test_what_is_negative_a_fraction_or_beyond_a_bigint_is_no_count(written):
-    with pytest.raises(RecordRefusedError, match="is not a valid count"):
-        whole(written)
+    with pytest.raises(RecordError, match="is not a valid count"):
+        parse_metric_count(written)
 
 
 @pytest.mark.parametrize(
@@ -36,29 +42,29 @@ def test_what_is_negative_a_fraction_or_beyond_a_bigint_is_no_count(written):
     [("clussdr", True), ("MQCHT_CLUSSDR", True), ("CLUSRCVR", False), ("8", False), ("", False)],
 )
 def test_of_channels_only_cluster_senders_count(kind, counts):
-    assert (counter_of(SENT, {**SENDER, "type": kind}) is not None) is counts
+    assert (identify_counter(SENT, {**SENDER, "type": kind}) is not None) is counts
 
 
 @pytest.mark.parametrize(
     "name", ["ibmmq_queue_mqput_mqput1_bytes", "ibmmq_qmgr_mqput_mqput1_count", f"my_{SENT}"]
 )
 def test_a_metric_of_a_like_name_counts_nothing(name):
-    assert counter_of(name, {**SENDER, "queue": "A"}) is None
+    assert identify_counter(name, {**SENDER, "queue": "A"}) is None
 
 
 def test_labels_may_have_the_names_of_other_exporters_or_leave_the_queue_manager_out():
-    found = counter_of(PUTS, {"queue_manager": "QM1", "queue": "", "queue_name": "A"})
+    found = identify_counter(PUTS, {"queue_manager": "QM1", "queue": "", "queue_name": "A"})
     assert found == Counter("QM1", "QUEUE", "A", "", PUTS)
-    assert counter_of(PUTS, {"queue": "A"}).qmgr is None
+    assert identify_counter(PUTS, {"queue": "A"}).qmgr is None
 
 
 def test_a_dash_is_no_queue_manager_at_the_other_end():
-    ends = [counter_of(SENT, {**SENDER, "rqmname": x}).remote_qmgr for x in ("QM2", "-", "")]
+    ends = [identify_counter(SENT, {**SENDER, "rqmname": x}).remote_qmgr for x in ("QM2", "-", "")]
     assert ends == ["QM2", "", ""]
 
 
 def test_each_job_of_a_channel_has_a_counter_of_its_own():
-    jobs = [counter_of(SENT, {**SENDER, "jobname": x}) for x in ("0001", "0002", "0001")]
+    jobs = [identify_counter(SENT, {**SENDER, "jobname": x}) for x in ("0001", "0002", "0001")]
     assert jobs[0] == jobs[2] != jobs[1]
 
 

@@ -6,14 +6,14 @@ from datetime import UTC, datetime
 import pytest
 
 from clwl_spark.mq.traffic.counters import status_items
-from clwl_spark.mq.traffic.read import is_recorded
+from clwl_spark.mq.traffic.read import has_mq_records
 from clwl_spark.mq.traffic.records import (
     Headings,
-    LocalMoment,
-    NeedlessRecord,
-    RecordRefusedError,
-    UnusablePiece,
-    local_moment,
+    InvalidRecord,
+    LocalTime,
+    RecordError,
+    SkippedRecord,
+    parse_local_time,
 )
 
 EIGHT = datetime(2026, 9, 14, 8, tzinfo=UTC)
@@ -21,7 +21,7 @@ NINE = EIGHT.replace(hour=9)
 
 
 def local(moment):
-    return LocalMoment(moment.replace(tzinfo=None))
+    return LocalTime(moment.replace(tzinfo=None))
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_a_line_has_the_moment_of_the_last_heading_above_it():
 def test_many_blank_lines_take_no_time():
     start = time.process_time()
     assert Headings(" \n" * 1_200 + "a\n# 2026-09-14T08:00:00Z").before(1_203) == EIGHT
-    assert not is_recorded(b"\n" * 40_000 + b"a")
+    assert not has_mq_records(b"\n" * 40_000 + b"a")
     assert time.process_time() - start < 5
 
 
@@ -67,7 +67,7 @@ def test_many_blank_lines_take_no_time():
     ],
 )
 def test_a_date_and_a_time_may_be_written_as_any_of_mqs_tools_does(date, clock, micros):
-    assert local_moment(date, clock) == local(EIGHT.replace(microsecond=micros))
+    assert parse_local_time(date, clock) == local(EIGHT.replace(microsecond=micros))
 
 
 @pytest.mark.parametrize(
@@ -75,8 +75,8 @@ def test_a_date_and_a_time_may_be_written_as_any_of_mqs_tools_does(date, clock, 
     [("", ""), ("2026-09-14", ""), ("14/09/2026", "08.00.00"), ("2026-09-14", "08.60.00")],
 )
 def test_half_a_moment_or_one_of_no_calendar_is_refused(date, clock):
-    with pytest.raises(RecordRefusedError, match="is not a valid timestamp"):
-        local_moment(date, clock)
+    with pytest.raises(RecordError, match="is not a valid timestamp"):
+        parse_local_time(date, clock)
 
 
 def display(channel, shown):
@@ -122,11 +122,11 @@ def test_a_display_that_gives_no_reading_costs_no_other():
         x for _, x in status_items(session("Q", "08", *(display("A", x) for x in shown)))
     )
     assert others == [
-        NeedlessRecord("CHSTATUS without MSGS"),
-        UnusablePiece(
+        SkippedRecord("CHSTATUS without MSGS"),
+        InvalidRecord(
             "CHSTATUS(A)",
             "today 08.00.00 is not a valid timestamp; expected one like 2026-09-14 08.00.00",
         ),
-        UnusablePiece("CHSTATUS(A)", "-1 is not a valid count of messages: it must be 0 or more"),
+        InvalidRecord("CHSTATUS(A)", "-1 is not a valid count of messages: it must be 0 or more"),
     ]
     assert last.values["value"] == 2

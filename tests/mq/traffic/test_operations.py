@@ -2,16 +2,16 @@
 
 import pytest
 
-from clwl_spark.mq.read.records import BrokenPiece
+from clwl_spark.mq.read.records import UnreadableText
 from clwl_spark.mq.traffic.activity import (
     FIELDS,
     OperationKind,
     Operations,
-    plain,
-    records_of_amqsact,
-    take_operations,
+    add_operations,
+    normalize_field_name,
+    parse_amqsact,
 )
-from clwl_spark.mq.traffic.records import RecordRefusedError
+from clwl_spark.mq.traffic.records import RecordError
 
 START = "MonitoringType: MQI Activity Trace\n"
 RULE = "=" * 40
@@ -20,7 +20,7 @@ RULE = "=" * 40
 def taken(*operations, **data):
     found = Operations()
     told = {"queueMgrName": "QM1", "activityTrace": list(operations), **data}
-    take_operations({"eventData": told}, 7, found)
+    add_operations({"eventData": told}, 7, found)
     return found
 
 
@@ -38,7 +38,7 @@ def fields(row):
     ],
 )
 def test_a_field_is_the_same_in_the_spellings_of_all_tools(field, spellings):
-    assert set(map(plain, spellings)) == {field}
+    assert set(map(normalize_field_name, spellings)) == {field}
 
 
 @pytest.mark.parametrize(
@@ -102,12 +102,12 @@ def test_a_cluster_receiver_is_known_by_its_type(kind, by_cluster):
     ],
 )
 def test_an_event_that_lacks_what_all_its_operations_need_is_refused(data, why):
-    with pytest.raises(RecordRefusedError, match=why):
+    with pytest.raises(RecordError, match=why):
         taken({"operationId": "Put"}, **data)
 
 
 def data_of(*lines):
-    (piece,) = records_of_amqsact(START + "\n".join([*lines, RULE, "", ""]))
+    (piece,) = parse_amqsact(START + "\n".join([*lines, RULE, "", ""]))
     return piece.item["eventData"]
 
 
@@ -161,6 +161,6 @@ def test_a_line_of_terse_text_is_an_operation_and_a_dash_is_no_handle():
     ],
 )
 def test_what_stands_before_a_record_does_not_cost_it(before, why):
-    *others, last = records_of_amqsact(f"{before}{START}{RULE}\n\n")
+    *others, last = parse_amqsact(f"{before}{START}{RULE}\n\n")
     assert [x.item.reason for x in others] == why
-    assert (last.offset, isinstance(last.item, BrokenPiece)) == (len(before), False)
+    assert (last.offset, isinstance(last.item, UnreadableText)) == (len(before), False)

@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 import pytest
 
 from clwl_spark.mq.traffic.counters import metric_records
-from clwl_spark.mq.traffic.records import RecordRefusedError
-from clwl_spark.mq.traffic.spans import attributes, span_records
+from clwl_spark.mq.traffic.records import RecordError
+from clwl_spark.mq.traffic.spans import otlp_attributes, span_records
 
 TYPES = {str: "stringValue", int: "intValue", bool: "boolValue"}
 REASON = "ibmmq.application.reason_code"
@@ -39,8 +39,8 @@ def test_attributes_are_those_with_one_value_and_whole_numbers_may_be_texts():
         {"key": "two", "value": {"intValue": 1, "stringValue": "1"}},
         "no pair",
     ]
-    assert attributes({"attributes": pairs}) == {"size": 2**53 + 1, "name": "7", "odd": "many"}
-    assert attributes(None) == attributes({"attributes": 7}) == {}
+    assert otlp_attributes({"attributes": pairs}) == {"size": 2**53 + 1, "name": "7", "odd": "many"}
+    assert otlp_attributes(None) == otlp_attributes({"attributes": 7}) == {}
 
 
 def test_a_span_that_tells_little_is_a_put_of_which_the_rest_is_null():
@@ -77,7 +77,7 @@ def test_only_a_put_without_a_reason_is_a_message(code, reason):
 )
 def test_a_span_that_cannot_be_used_gives_no_row_and_costs_no_other(bad, why):
     error, *rest = of_spans(bad, span({}))
-    assert isinstance(error, RecordRefusedError)
+    assert isinstance(error, RecordError)
     assert why in str(error)
     assert [x.table for x in rest] == ["messages", "observed_routes"]
 
@@ -86,7 +86,7 @@ def test_spans_are_of_the_queue_manager_of_their_own_resource():
     batch = [resource(x, span({REASON: 2085})) for x in ("QM1", "", "QM2")]
     first, nameless, last = span_records({"resourceSpans": batch})
     assert (first.values["qmgr"], last.values["qmgr"]) == ("QM1", "QM2")
-    assert isinstance(nameless, RecordRefusedError)
+    assert isinstance(nameless, RecordError)
 
 
 def point(labels=None, **more):

@@ -6,7 +6,7 @@ import pytest
 
 from clwl_spark.mq.traffic import probes
 from clwl_spark.mq.traffic.probes import probe_items, probe_records
-from clwl_spark.mq.traffic.records import NeedlessRecord, RecordRefusedError, UnusablePiece
+from clwl_spark.mq.traffic.records import InvalidRecord, RecordError, SkippedRecord
 
 
 def operation(kind, qmgr, **fields):
@@ -106,7 +106,7 @@ def test_a_moment_or_an_identifier_that_cannot_be_read_is_null_and_the_put_count
 def test_a_put_of_no_queue_manager_is_told_with_its_line():
     (line, refused), (last, _) = probe_items("Activity:\n" + put("", "") + put("QM1", ""))
     assert (line, last) == (2, 6)
-    assert refused == UnusablePiece(
+    assert refused == InvalidRecord(
         "OperationType: Put",
         "the put in the dspmqrte output does not name its queue manager (no QMgrName), "
         "so the start of the route is unknown",
@@ -115,7 +115,7 @@ def test_a_put_of_no_queue_manager_is_told_with_its_line():
 
 def test_output_without_a_put_is_said_to_be_so():
     found = list(probe_items(send("QM1", "C") + operation("Discard", "")))
-    assert found == [(1, NeedlessRecord("dspmqrte output without a put"))]
+    assert found == [(1, SkippedRecord("dspmqrte output without a put"))]
 
 
 def of_json(*operations, **summary):
@@ -135,5 +135,5 @@ def test_a_put_that_is_shown_goes_before_the_command_and_has_its_moment_in_utc()
     (row,) = of_json(shown, parameters="-m QM1 -q A", finalQueueManager="QM2")
     assert (row["qmgr"], row["object_type"], row["object_name"]) == ("QM5", "TOPIC", "news")
     assert row["put_time"] == datetime(1970, 1, 1, 0, 0, 1, 1_000, tzinfo=UTC)
-    with pytest.raises(RecordRefusedError, match="epochMilliSec 'soon' is not a valid timestamp"):
+    with pytest.raises(RecordError, match="epochMilliSec 'soon' is not a valid timestamp"):
         of_json({**shown, "epochMilliSec": "soon"})

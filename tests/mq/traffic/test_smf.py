@@ -5,7 +5,7 @@ import io
 
 import pytest
 
-from clwl_spark.mq.traffic.records import NeedlessRecord, Record, RecordRefusedError, UnusablePiece
+from clwl_spark.mq.traffic.records import InvalidRecord, Record, RecordError, SkippedRecord
 from clwl_spark.mq.traffic.smf import smf_items, smf_records
 
 SESSION = {
@@ -78,8 +78,8 @@ def test_a_queue_has_no_other_end_and_may_be_open_for_no_time():
     [
         ("Cluster Sender", Record),
         ("CLUSSDRB", Record),
-        ("ClusRcvr", NeedlessRecord),
-        ("", NeedlessRecord),
+        ("ClusRcvr", SkippedRecord),
+        ("", SkippedRecord),
     ],
 )
 def test_a_cluster_sender_is_counted_even_where_it_sent_nothing(kind, expected):
@@ -88,7 +88,7 @@ def test_a_cluster_sender_is_counted_even_where_it_sent_nothing(kind, expected):
 
 def test_a_task_without_a_put_needs_no_end():
     idle = {**TASK, "Put1_Count": "0", "Close (DATE)": ""}
-    assert item(idle) == NeedlessRecord("SMF 116 WQ without a put")
+    assert item(idle) == SkippedRecord("SMF 116 WQ without a put")
     assert list(smf_records({"structure": "WQ", **idle})) == []
 
 
@@ -106,7 +106,7 @@ def test_a_session_that_cannot_be_used_is_told_by_its_channel(field, value, why)
     found = item({**SESSION, field: value})
     assert found.text == "QCST TO.QM2"
     assert why in found.reason
-    with pytest.raises(RecordRefusedError, match=why):
+    with pytest.raises(RecordError, match=why):
         list(smf_records({"structure": "QCST", **SESSION, field: value}))
 
 
@@ -114,7 +114,7 @@ def test_rows_have_the_line_that_they_begin_in_behind_whatever_stands_before():
     head, row = text(SESSION).splitlines(keepends=True)
     lines = [head, row.replace("QML1", '"QML1\n"'), "a,b\n", "x" * 200_000 + "\n", row]
     found = [(line, type(x)) for line, x in smf_items("".join(lines))]
-    assert found == [(2, Record), (4, UnusablePiece), (5, UnusablePiece), (6, Record)]
+    assert found == [(2, Record), (4, InvalidRecord), (5, InvalidRecord), (6, Record)]
 
 
 def test_names_of_fields_alone_give_nothing():

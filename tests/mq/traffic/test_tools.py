@@ -16,13 +16,13 @@ from traffic.tool_texts import (
     scrape,
 )
 
-from clwl_spark.mq.traffic.read import is_recorded, records_of
+from clwl_spark.mq.traffic.read import has_mq_records, parse_mq_records
 
 
 def rows(text, *columns):
     """The rows of a text, some of their columns."""
-    assert is_recorded(text.encode())
-    found = records_of(text)
+    assert has_mq_records(text.encode())
+    found = parse_mq_records(text)
     assert not found.refused
     return [tuple(x.values[name] for name in columns) for _, x in found.records]
 
@@ -39,7 +39,7 @@ def test_amqsmon_s_statistics_and_accounting_are_counts():
         ("CHANNEL", "TO.QM2", "QM2", 7),
         ("QUEUE", "ORDERS", "", 2),
     ]
-    found = records_of(AMQSMON)
+    found = parse_mq_records(AMQSMON)
     assert [x.kind for _, x in found.records] == ["", "", "", "accounting"]
     assert dict(found.needless) == {"MQIStatistics": 1}
     (times, *_) = rows(AMQSMON, "from_time", "to_time")
@@ -61,11 +61,11 @@ def test_a_display_of_channels_is_a_reading_at_the_moment_above_it():
     columns = ("qmgr", "object_name", "remote_qmgr", "value", "at")
     at = datetime(2026, 9, 14, 8, tzinfo=UTC)
     assert rows(chstatus(), *columns) == [("QM1", "TO.QM2", "QM2", 100, at)]
-    assert local(records_of(chstatus()).records[0][1].values["began"]) == "09:00:00.000000"
-    assert records_of(chstatus(kind="SDR")).needless
-    (refused,) = records_of(chstatus(at="when I looked")).refused
+    assert local(parse_mq_records(chstatus()).records[0][1].values["began"]) == "09:00:00.000000"
+    assert parse_mq_records(chstatus(kind="SDR")).needless
+    (refused,) = parse_mq_records(chstatus(at="when I looked")).refused
     assert refused.reason.startswith("the channel status has no timestamp")
-    (refused,) = records_of(chstatus(messages="many")).refused
+    (refused,) = parse_mq_records(chstatus(messages="many")).refused
     assert refused.reason == "'many' is not a valid count of messages"
 
 
@@ -119,7 +119,7 @@ def test_a_sample_may_have_a_moment_of_its_own(sample, at):
     ],
 )
 def test_a_sample_that_cannot_be_used_is_told(line, reason):
-    found = records_of(line)
+    found = parse_mq_records(line)
     assert [(x.line, x.reason[: len(reason)]) for x in found.refused] == [(1, reason)]
     assert not found.records
 
@@ -132,8 +132,8 @@ def test_metrics_of_the_collector_are_readings_or_counts_of_their_interval():
     columns = ("object_name", "messages", "from_time", "to_time")
     begin = datetime(2026, 9, 14, 8, tzinfo=UTC)
     assert rows(otlp(5, 1, temporality=1), *columns) == [("TO.QM2", 5, begin, at)]
-    assert records_of(otlp(name="ibmmq.queue.depth")).needless
-    assert records_of(otlp(value=-1)).refused
+    assert parse_mq_records(otlp(name="ibmmq.queue.depth")).needless
+    assert parse_mq_records(otlp(value=-1)).refused
 
 
 @pytest.mark.parametrize("text", [SMF_WQ, SMF_JSON])
@@ -141,7 +141,7 @@ def test_smf_116_counts_the_puts_of_a_task_to_what_it_opened(text):
     (row,) = rows(text, "qmgr", "object_type", "object_name", "messages", "from_time", "to_time")
     assert row[:4] == ("QML1", "QUEUE", "ORDERS", 101)
     assert [local(x) for x in row[4:]] == ["08:00:05.559301", "08:00:18.307147"]
-    assert sum(records_of(text).needless.values()) == 1
+    assert sum(parse_mq_records(text).needless.values()) == 1
 
 
 def test_smf_116_counts_what_a_session_of_a_cluster_sender_sent():
@@ -164,7 +164,7 @@ def test_smf_116_counts_what_a_session_of_a_cluster_sender_sent():
     ],
 )
 def test_a_row_of_smf_that_cannot_be_used_is_told(old, new, reason):
-    found = records_of(SMF_WQ.replace(old, new))
+    found = parse_mq_records(SMF_WQ.replace(old, new))
     assert [(x.line, x.reason[: len(reason)]) for x in found.refused] == [(2, reason)]
 
 
@@ -177,7 +177,7 @@ def test_a_probe_s_puts_are_routes_hop_by_hop():
     ]
     assert rows(DSPMQRTE, *columns) == hops
     assert rows(json.dumps(dspmqrtj()), *columns) == hops
-    found = records_of(DSPMQRTE)
+    found = parse_mq_records(DSPMQRTE)
     assert {x.kind for _, x in found.records} == {"probe"}
     first = found.records[0][1].values
     assert (local(first["put_time"]), first["message_id"]) == ("10:00:05.500000", b"\n\x0b")
@@ -191,7 +191,7 @@ def test_a_probe_without_its_put_is_one_that_its_command_asked_for():
     assert rows(failed, *columns) == [("QM1", "ORDERS", None, None, 2085)]
     lost = dspmqrtj(with_put=False)
     del lost["summary"]["finalQueueManager"]
-    (refused,) = records_of(json.dumps(lost)).refused
+    (refused,) = parse_mq_records(json.dumps(lost)).refused
     assert refused.reason.startswith("the dspmqrte output has no put operation")
 
 

@@ -6,7 +6,7 @@ from estates import Estate
 from clwl_spark.commands import ingest
 from clwl_spark.commands.ingest import IngestOptions
 from clwl_spark.paths.engine import Paths
-from clwl_spark.paths.network import network_of
+from clwl_spark.paths.network import open_network
 from clwl_spark.pipeline.context import Context
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
@@ -27,7 +27,7 @@ def context(spark, estate, tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def before(context):
-    return Paths(network_of(context.lake, "S"))
+    return Paths(open_network(context.lake, "S"))
 
 
 @pytest.fixture(scope="module")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from clwl_spark.paths.changes.apply import passed_on
+from clwl_spark.paths.changes.apply import propagate_to_views
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.store.lake import Lake
 
@@ -44,7 +44,7 @@ def after(snapshot, table, before, rows, members=MEMBERS, joined=()):
         for name, content in given.items():
             snapshot = snapshot.replacing(name, every_row, content)
         sides.append(snapshot)
-    return passed_on(*sides).select(table).to_pylist()
+    return propagate_to_views(*sides).select(table).to_pylist()
 
 
 def test_a_new_host_is_told_to_who_asked_for_its_queue_and_to_full_repositories(empty):

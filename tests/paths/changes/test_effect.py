@@ -8,19 +8,19 @@ from seed import SEED
 
 from clwl_spark.commands import what_if
 from clwl_spark.commands.what_if import WhatIfOptions
-from clwl_spark.paths.changes.apply import changed_by_words
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.paths.changes.apply import apply_changes
 from clwl_spark.paths.changes.effect import Effect
-from clwl_spark.paths.changes.parser import understood
-from clwl_spark.paths.compare import compare
+from clwl_spark.paths.changes.parser import parse_change
+from clwl_spark.paths.compare import compare_flows
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import Network, entry_points
-from clwl_spark.tables.hops import Disposition
 
 FAILS_NO_PUT = ("description", "local_queue_shadows", "cipher_mismatch")
 
 
 def effect_of(before, *commands):
-    sides = changed_by_words(before.network.snapshot, "S", [*map(understood, commands)])
+    sides = apply_changes(before.network.snapshot, "S", [*map(parse_change, commands)])
     return Effect(before, Network(sides.changed))
 
 
@@ -31,7 +31,7 @@ def differences(comparison):
 def assert_equals_full_planning(effect):
     puts = {*entry_points(effect.before.network), *entry_points(effect.changed)}
     puts = [x for x in puts if x.qmgr not in effect.changed.down]
-    full = compare(effect.before.flows(puts), Paths(effect.changed).flows(puts))
+    full = compare_flows(effect.before.flows(puts), Paths(effect.changed).flows(puts))
     narrowed = effect.comparison(dict.fromkeys(effect.possible_puts(members=True), 1))
     assert differences(narrowed) == differences(full)
 

@@ -3,8 +3,8 @@
 import pytest
 
 from clwl_spark.errors import InputError
-from clwl_spark.paths.changes.mqsc import NothingHitError, SnapshotOutline, texts_of
-from clwl_spark.paths.changes.parser import understood
+from clwl_spark.paths.changes.mqsc import NothingHitError, SnapshotOutline, build_change_texts
+from clwl_spark.paths.changes.parser import parse_change
 
 KNOWN = SnapshotOutline(
     qmgrs=frozenset({"QM1", "QM2", "QM3", "qm4", "ALONE"}),
@@ -33,7 +33,7 @@ KNOWN = SnapshotOutline(
 
 
 def texts(*words):
-    return texts_of([understood(x) for x in words], KNOWN)
+    return build_change_texts([parse_change(x) for x in words], KNOWN)
 
 
 def shown(qmgr, *statuses):

@@ -5,9 +5,9 @@ from analyses.assertions.hand_made import assertions
 
 from clwl_spark.analyses import sweep as end_to_end
 from clwl_spark.analyses.assertions.answering import SnapshotAnswers
-from clwl_spark.analyses.assertions.evaluate import judge
-from clwl_spark.analyses.assertions.model import statement_words
-from clwl_spark.analyses.assertions.parse import parse
+from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
+from clwl_spark.analyses.assertions.model import statement_text
+from clwl_spark.analyses.assertions.parse import parse_statement
 from clwl_spark.analyses.what_if.simulate import Proposal, apply_proposal
 from clwl_spark.commands import ingest, what_if
 from clwl_spark.commands.explain import ExplainOptions
@@ -17,15 +17,15 @@ from clwl_spark.commands.what_if import WhatIfOptions
 from clwl_spark.paths.changes.outages import (
     Outage,
     OutageKind,
-    changes_during,
-    components_of,
+    flow_changes_during,
+    list_components,
     paths_during,
     single_points_of_failure,
 )
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.model import Put
-from clwl_spark.paths.network import Network, entry_points, network_of
+from clwl_spark.paths.network import Network, entry_points, open_network
 from clwl_spark.pipeline.context import Context
 from clwl_spark.settings import read_settings
 from clwl_spark.store.lake import Lake
@@ -60,9 +60,12 @@ def test_only_unharmed_flows_are_skipped(context):
     standby = ("CLWLPRTY(5) ON HUBS1", "MAXDEPTH(0) ON HUBS2")
     base = Paths(changed(context, *(f"ALTER QLOCAL(HUB.SERVICE1) {x}" for x in standby)))
     flows = base.flows(entry_points(base.network))
-    cases = [(x,) for x in components_of(base.network).outages()]
+    cases = [(x,) for x in list_components(base.network).outages()]
     harmed = {
-        (case, x.put) for case, own in changes_during(base, flows, cases) for x in own if x.new_harm
+        (case, x.put)
+        for case, own in flow_changes_during(base, flows, cases)
+        for x in own
+        if x.new_harm
     }
     assert ((Outage(OutageKind.QMGR, "HUBS1"),), Put("Z1G1", "HUB.SERVICE1")) in harmed
     assert harmed == {
@@ -144,8 +147,8 @@ def test_all_commands_agree_when_a_full_repository_fails(spark, tmp_path, full, 
         "not reachable(Q from APP) when channel TO.FR stopped": verdict == "harm",
         "not reachable(Q from APP) when cluster K down": True,
     }
-    report = judge(
-        assertions(*facts), SnapshotAnswers(network_of(context.lake, "S"), context.rule_set())
+    report = evaluate_assertions(
+        assertions(*facts), SnapshotAnswers(open_network(context.lake, "S"), context.rule_set())
     )
     assert [x.verdict == "PASSED" for x in report.results] == [*facts.values()]
 
@@ -177,6 +180,6 @@ def test_assertions_follow_replies_and_sender_channels(context, before, names):
         "ALTER QMGR CLWLEXIT('pick(one)') ON Z1S2",
     )
     facts = [x.format(**names) for x in FACTS]
-    report = judge(assertions(*facts), SnapshotAnswers(network, before.ladder))
+    report = evaluate_assertions(assertions(*facts), SnapshotAnswers(network, before.rule_set))
     assert dict(zip(FACTS, (x.verdict for x in report.results), strict=True)) == FACTS
-    assert [statement_words(parse(x)) for x in facts] == facts
+    assert [statement_text(parse_statement(x)) for x in facts] == facts

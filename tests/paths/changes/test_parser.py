@@ -3,11 +3,11 @@
 import pytest
 
 from clwl_spark.paths.changes.parser import (
-    ChannelState,
+    ChannelCommand,
     DefinitionChange,
     QmgrDown,
     UnknownChangeError,
-    understood,
+    parse_change,
 )
 
 
@@ -27,7 +27,7 @@ from clwl_spark.paths.changes.parser import (
     ],
 )
 def test_a_definition_is_a_command_and_a_place(words, text, on):
-    found = understood(words)
+    found = parse_change(words)
     assert isinstance(found, DefinitionChange)
     assert (found.words, found.text, found.on) == (words, text, on)
 
@@ -46,7 +46,7 @@ def test_a_definition_is_a_command_and_a_place(words, text, on):
     ],
 )
 def test_an_operator_stops_and_starts_channels(words, channel, status, on, to):
-    assert understood(words) == ChannelState(words, channel, status, on, to)
+    assert parse_change(words) == ChannelCommand(words, channel, status, on, to)
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_an_operator_stops_and_starts_channels(words, channel, status, on, to):
     ],
 )
 def test_a_queue_manager_ends(words, qmgr):
-    assert understood(words) == QmgrDown(words, qmgr)
+    assert parse_change(words) == QmgrDown(words, qmgr)
 
 
 @pytest.mark.parametrize(
@@ -86,4 +86,4 @@ def test_a_queue_manager_ends(words, qmgr):
 )
 def test_words_that_are_not_understood_have_the_nearest_ones(words, said):
     with pytest.raises(UnknownChangeError, match=said):
-        understood(words)
+        parse_change(words)

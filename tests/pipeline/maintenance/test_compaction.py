@@ -15,10 +15,10 @@ from deltalake import DeltaTable, write_deltalake
 from deltalake.exceptions import CommitFailedError, DeltaError
 
 from clwl_spark.errors import OtherWriterError
-from clwl_spark.spark.machine import sweep
+from clwl_spark.spark.machine import delete_abandoned_folders
 from clwl_spark.store.history import commits_after
 from clwl_spark.store.lake import Lake
-from clwl_spark.store.maintenance import Permission, compact, maintain_folder, small_neighbours
+from clwl_spark.store.maintenance import Permission, compact, group_small_files, maintain_folder
 
 FAR = datetime(9999, 12, 31, 23, 59, 59, 999_999, tzinfo=UTC)
 
@@ -44,7 +44,7 @@ def rows_of(folder):
 
 def planned(folder):
     table = DeltaTable(folder)
-    return folder, table, small_neighbours(table)
+    return folder, table, group_small_files(table)
 
 
 def newest_commit(folder, kind):
@@ -125,7 +125,7 @@ def test_partitions_stay_apart_whatever_their_names(folder):
         "a b%",
     }
     assert (len(DeltaTable(folder).file_uris()), rows_of(folder)) == (5, before)
-    assert small_neighbours(DeltaTable(folder)) == []
+    assert group_small_files(DeltaTable(folder)) == []
 
 
 def respell(folder, spell):
@@ -152,7 +152,7 @@ def test_live_files_stay_however_the_log_spells_their_paths(tmp_path, prefix):
 def test_a_path_that_would_be_removed_under_another_spelling_is_not_compacted(folder):
     append(folder, *puts(1, 2))
     respell(folder, lambda x: x.replace("-", "%2D"))
-    assert small_neighbours(DeltaTable(folder)) == []
+    assert group_small_files(DeltaTable(folder)) == []
 
 
 def test_columns_of_the_change_data_feed_are_left_out(folder):
@@ -171,7 +171,7 @@ def test_files_become_one_while_they_fit_and_large_ones_stay(folder):
     many = pa.table({"qmgr": [f"QM{x}" for x in range(5000)], "put_seq": range(5000)})
     write_deltalake(folder, many, mode="append")
     DeltaTable(folder).alter.set_table_properties({"delta.targetFileSize": str(2 * size)})
-    assert [len(x) for x in small_neighbours(DeltaTable(folder))] == [2, 2]
+    assert [len(x) for x in group_small_files(DeltaTable(folder))] == [2, 2]
 
 
 def test_what_was_appended_meanwhile_stays(folder):
@@ -266,7 +266,7 @@ def test_one_that_is_killed_changes_no_row_and_what_it_leaves_goes(tmp_path, mon
     assert (orphans(), unfinished.exists()) == (1, False)
     assert (len(DeltaTable(folder).file_uris()), rows_of(folder)) == (1, puts(1, 2, 3))
     monkeypatch.setattr("tempfile.tempdir", str(killed))
-    sweep()
+    delete_abandoned_folders()
     assert not scratch.exists()
 
 

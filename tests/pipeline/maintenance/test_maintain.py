@@ -19,7 +19,7 @@ from lakes import lake_with
 from clwl_spark.cli import main
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.pipeline.maintenance import compaction
-from clwl_spark.pipeline.maintenance.compaction import maintain, read_keep
+from clwl_spark.pipeline.maintenance.compaction import maintain, parse_keep
 from clwl_spark.store import maintenance as delta_maintenance
 from clwl_spark.store.lake import Lake
 from clwl_spark.store.maintenance import Permission, compact, maintain_folder
@@ -533,7 +533,7 @@ def test_a_table_with_features_that_only_spark_knows_is_left_alone(lake, monkeyp
 @pytest.mark.parametrize("text", ["59m", "0s", "week", "-1h"])
 def test_keep_has_to_be_an_hour_at_least(capsys, tmp_path, text):
     with pytest.raises(UsageError, match=r"--keep\b.*7d"):
-        read_keep(text)
+        parse_keep(text)
     assert main(["maintain", "--lake", str(tmp_path), f"--keep={text}"]) == 2
     assert capsys.readouterr().err.startswith("clwl: --keep ")
 

@@ -14,9 +14,9 @@ from shared_lakes import play_pipeline
 from clwl_spark.errors import LakeBusyError, LakeStateError, UsageError
 from clwl_spark.pipeline.ledger.lock import one_runner
 from clwl_spark.pipeline.maintenance import restate
-from clwl_spark.pipeline.maintenance.deletion import read_expiry
+from clwl_spark.pipeline.maintenance.deletion import parse_expiry
 from clwl_spark.pipeline.run import RouteOptions, follow
-from clwl_spark.render.metrics import read_figures
+from clwl_spark.render.metrics import read_lake_metrics
 
 
 def routed(spark, folder, first_snapshot=0, days=4, **options):
@@ -34,7 +34,9 @@ def pipeline(spark, tmp_path):
 
 
 def metric(pipeline, name):
-    return next(x for x in read_figures(pipeline.lake).figures if x.name == name).samples[0].value
+    return (
+        next(x for x in read_lake_metrics(pipeline.lake).figures if x.name == name).samples[0].value
+    )
 
 
 @pytest.mark.core
@@ -240,7 +242,7 @@ def test_messages_that_are_waiting_or_stale_do_not_expire(pipeline):
 @pytest.mark.parametrize("given", ["", "soon", "2026-13-01", "-3d", "90", "999999999d"])
 def test_an_invalid_expiry_is_rejected(given):
     with pytest.raises(UsageError, match="--expire-before"):
-        read_expiry(given)
+        parse_expiry(given)
 
 
 @pytest.mark.parametrize("lake", range(2))

@@ -6,7 +6,7 @@ import pytest
 from pipeline_lakes import Pipeline, day
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.settings import duration, duration_text
+from clwl_spark.settings import format_duration, parse_duration
 
 
 @pytest.fixture
@@ -19,7 +19,9 @@ def pipeline(spark, tmp_path):
 
 @pytest.mark.parametrize("text", ["1ms", "90m", "24h", "30d", "1d1h1m1s1ms"])
 def test_a_duration_is_stored_exactly(text):
-    assert duration(duration_text(duration(text))) == duration(text) > timedelta()
+    assert (
+        parse_duration(format_duration(parse_duration(text))) == parse_duration(text) > timedelta()
+    )
 
 
 def test_restate_reuses_the_binding_lifetime_unless_one_is_given(pipeline):

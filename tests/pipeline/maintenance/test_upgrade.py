@@ -10,8 +10,8 @@ import pytest
 from deltalake import DeltaTable
 
 from clwl_spark.cli import main
-from clwl_spark.store.creation import old_checks
-from clwl_spark.store.local_writes import append_rows, merge_rows, takes_spark
+from clwl_spark.store.creation import outdated_checks
+from clwl_spark.store.local_writes import append_rows, merge_rows, needs_spark_writer
 from clwl_spark.tables import TABLES
 from clwl_spark.traffic.samples import samples_folder
 
@@ -53,7 +53,7 @@ def test_lakes_of_releases_get_what_they_lack_and_no_row_changes(lake, capsys):
         contract = TABLES[name]
         there = [x.name for x in table.schema().fields]
         assert {x.name for x in contract.columns if x.optional} <= set(there), name
-        assert not old_checks(table.metadata().configuration, contract), name
+        assert not outdated_checks(table.metadata().configuration, contract), name
         found = table.to_pyarrow_dataset().to_table()
         assert found.select(rows[name].column_names).equals(rows[name]), name
         for column in lacked.get(name, {"columns": []})["columns"]:
@@ -84,7 +84,7 @@ def test_cells_come_to_their_columns_in_a_table_that_got_some_of_them_later(lake
 
 
 def test_no_table_takes_spark_for_what_it_will_be_given_before_it_is_written(lake):
-    assert not [x for x, y in TABLES.items() if takes_spark(str(lake / x), y)]
+    assert not [x for x, y in TABLES.items() if needs_spark_writer(str(lake / x), y)]
 
 
 @pytest.mark.parametrize("lake", ["state-2"], indirect=True)

@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 import duckdb
 
-from clwl_spark.render.questions.running import ask
-from clwl_spark.render.questions.sql import Question, all_views, empty_table
+from clwl_spark.render.questions.running import run_question
+from clwl_spark.render.questions.sql import Question, all_views, empty_table_sql
 from clwl_spark.spark.frames import NamedFrames
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, TABLES
 
@@ -25,7 +25,7 @@ def select_all(view: str) -> str:
 
 def all_rows(named: NamedFrames, question: Question) -> list[dict[str, object]]:
     """A question's rows, from Spark."""
-    answer = ask(named, question, ALL_ROWS)
+    answer = run_question(named, question, ALL_ROWS)
     assert not answer.more
     return [dict(zip(answer.columns, row, strict=True)) for row in answer.rows]
 
@@ -47,7 +47,7 @@ def duck(datasets: Mapping[str, object] | None = None) -> duckdb.DuckDBPyConnect
         if name in (datasets or {}):
             connection.register(name, datasets[name])
         else:
-            connection.execute(f'CREATE VIEW "{name}" AS {empty_table(required(table))}')
+            connection.execute(f'CREATE VIEW "{name}" AS {empty_table_sql(required(table))}')
     return connection
 
 

@@ -12,7 +12,7 @@ from worlds import put_rows
 from clwl_spark.logs import ignore_progress
 from clwl_spark.pipeline.hops.following import follow_messages
 from clwl_spark.pipeline.run import RouteOptions, route
-from clwl_spark.render.questions.running import prepared
+from clwl_spark.render.questions.running import question_sources
 from clwl_spark.render.questions.sql import Question, all_questions, all_views
 from clwl_spark.tables import TABLES
 
@@ -93,7 +93,7 @@ def duckdb_lake(lake):
 @pytest.fixture(scope="package")
 def named(lake):
     views = [Question(x, "", "", select_all(x)) for x in all_views()]
-    with prepared(lake, [*views, *all_questions().values()]) as named:
+    with question_sources(lake, [*views, *all_questions().values()]) as named:
         yield named
 
 

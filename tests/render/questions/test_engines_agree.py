@@ -8,9 +8,9 @@ from render.questions.asking import EVIL, all_rows, comparable, rows_of, select_
 from clwl_spark.commands.ask import AskOptions, main
 from clwl_spark.commands.base.runner import Common
 from clwl_spark.errors import MissingLakeError
-from clwl_spark.mq.algorithm.rules import LADDER
-from clwl_spark.render.questions.running import ask, create_views, prepared
-from clwl_spark.render.questions.sql import Question, all_questions, all_views, tables_of
+from clwl_spark.mq.algorithm.rules import RULE_DESCRIPTIONS
+from clwl_spark.render.questions.running import create_views, question_sources, run_question
+from clwl_spark.render.questions.sql import Question, all_questions, all_views, required_tables
 from clwl_spark.store.lake import Lake
 
 ZONE = "spark.sql.session.timeZone"
@@ -35,7 +35,7 @@ def test_the_callers_session_is_left_as_it_is(spark, lake):
     zone = Question("", "", "", "SELECT current_timezone() AS zone")
     spark.conf.set(ZONE, "Asia/Tokyo")
     try:
-        with prepared(lake, all_questions().values()) as named:
+        with question_sources(lake, all_questions().values()) as named:
             views = [f"{named._mark}_{name}" for name in named._names]
             assert {"ladder", "outcomes"} <= set(named._names)
             assert all(map(spark.catalog.tableExists, views))
@@ -72,7 +72,7 @@ def test_views_are_permanent_in_a_catalog(spark, lake, duckdb_lake):
     spark.sql("CREATE SCHEMA clwl_asked")
     there = Lake(spark, "spark_catalog.clwl_asked", in_catalog=True)
     try:
-        for name in filter(lake.exists, tables_of(*(x.sql for x in all_views().values()))):
+        for name in filter(lake.exists, required_tables(*(x.sql for x in all_views().values()))):
             place = f"USING DELTA LOCATION '{lake.path(name)}'"
             spark.sql(f"CREATE TABLE {there.sql_name(name)} {place}")
         for _ in range(2):
@@ -84,7 +84,7 @@ def test_views_are_permanent_in_a_catalog(spark, lake, duckdb_lake):
         assert comparable(found) == comparable(rows_of(duckdb_lake, sql))
         comments = {x.name: x.metadata.get("comment") for x in frame.schema.fields}
         assert comments == dict(all_views()["queue_manager_balance"].columns)
-        assert spark.table("spark_catalog.clwl_asked.ladder").count() == len(LADDER)
+        assert spark.table("spark_catalog.clwl_asked.ladder").count() == len(RULE_DESCRIPTIONS)
     finally:
         spark.sql("DROP SCHEMA clwl_asked CASCADE")
 
@@ -92,8 +92,8 @@ def test_views_are_permanent_in_a_catalog(spark, lake, duckdb_lake):
 def test_a_folder_that_is_no_lake_is_told_of(spark, tmp_path):
     empty = Lake(spark, str(tmp_path))
     question = all_questions()["runs"]
-    with prepared(empty, [question]) as named:
-        assert ask(named, question, 1).rows == ()
+    with question_sources(empty, [question]) as named:
+        assert run_question(named, question, 1).rows == ()
     for words in (AskOptions("runs"), AskOptions(page=tmp_path / "answers.html")):
         with pytest.raises(MissingLakeError, match="no table 'outcomes'"):
             main(Common(lake=str(tmp_path)), words)

@@ -9,8 +9,13 @@ from rich.text import Text
 
 from clwl_spark.cli.entry import main
 from clwl_spark.commands.base.exit_codes import WRONG_USAGE
-from clwl_spark.render.notebook import text_of
-from clwl_spark.render.questions.answers import answer_document, answer_table, cell, page
+from clwl_spark.render.notebook import render_plain_text
+from clwl_spark.render.questions.answers import (
+    answer_document,
+    answer_table,
+    answers_page,
+    format_cell,
+)
 from clwl_spark.render.questions.running import QueryResult
 from clwl_spark.render.questions.sql import Question, all_views
 from clwl_spark.render.screen import Screen, note
@@ -26,11 +31,11 @@ def _answer(*rows, more=False):
 
 
 def _page(answer):
-    return page(f"lake of {EVIL}", [answer], all_views().values(), AT)
+    return answers_page(f"lake of {EVIL}", [answer], all_views().values(), AT)
 
 
 def _shown(answer):
-    return text_of(*answer_table(answer))
+    return render_plain_text(*answer_table(answer))
 
 
 def test_a_page_stands_alone_and_names_are_text():
@@ -70,7 +75,7 @@ def test_names_give_a_terminal_and_a_page_no_commands(capsys):
     assert out.getvalue().endswith("b\n")
     commands = {"\x1b", "\x07", "\u202e"}
     assert not commands & set(out.getvalue())
-    assert text_of(Text(evil)) == "\ufffd[31mQ\ufffd\nR"
+    assert render_plain_text(Text(evil)) == "\ufffd[31mQ\ufffd\nR"
     note(f"one\t{evil}")
     assert main(["explain", f"--{evil}"]) == WRONG_USAGE
     said = capsys.readouterr().err
@@ -98,7 +103,7 @@ def test_a_name_is_shown_as_it_is_in_titles_cells_and_sentences(name):
     parts = Listing(["the name in its cell"], [[name]], title=name), name
     out = StringIO()
     Screen(out).show(*parts)
-    for shown in (out.getvalue(), text_of(*parts)):
+    for shown in (out.getvalue(), render_plain_text(*parts)):
         assert [x.strip() for x in shown.splitlines()] == [name, "the name in its cell", name, name]
 
 
@@ -133,7 +138,7 @@ def test_names_are_no_markup_on_a_terminal():
     ],
 )
 def test_cells_are_told_to_readers(column, value, told):
-    assert cell(column, value) == told
+    assert format_cell(column, value) == told
 
 
 def test_the_document_keeps_fractions_and_has_moments_in_utc():

@@ -7,7 +7,7 @@ from render.questions.asking import all_rows, comparable, rows_of
 from small_worlds import NOON
 
 from clwl_spark.cli import main
-from clwl_spark.render.questions.sql import Question, question_named, with_parameters
+from clwl_spark.render.questions.sql import Question, find_question, with_parameters
 
 ONE, THREE = (NOON + timedelta(hours=x) for x in (1, 3))
 EAST = timezone(timedelta(hours=5))
@@ -22,7 +22,7 @@ EAST = timezone(timedelta(hours=5))
     ],
 )
 def test_shares_of_one_object_and_some_hours(named, answered, duckdb_lake, given, keeps):
-    question = with_parameters(question_named("shares-per-hour"), *given)
+    question = with_parameters(find_question("shares-per-hour"), *given)
     wanted = comparable([*filter(keeps, answered[question.name])])
     assert 0 < len(wanted) < len(answered[question.name])
     assert comparable(all_rows(named, question)) == wanted
@@ -30,7 +30,7 @@ def test_shares_of_one_object_and_some_hours(named, answered, duckdb_lake, given
 
 
 def test_days_count_by_their_beginning(named, answered):
-    question = question_named("changes-per-day")
+    question = find_question("changes-per-day")
     assert all_rows(named, with_parameters(question, None, None, NOON)) == answered[question.name]
     assert all_rows(named, with_parameters(question, None, NOON, None)) == []
 

@@ -13,12 +13,12 @@ from clwl_spark.render.questions.sql import (
     UnknownQuestionError,
     all_questions,
     all_views,
-    question_named,
-    read_question,
-    read_text,
-    read_view,
-    tables_of,
-    views_of,
+    find_question,
+    parse_question,
+    parse_sql_file,
+    parse_view,
+    required_tables,
+    required_views,
 )
 from clwl_spark.tables import OUTCOMES, TABLES
 
@@ -40,7 +40,7 @@ def empty():
 
 def test_a_header_is_read_and_its_lines_are_joined():
     lines = VIEW.splitlines()[:-1]
-    view = read_view("puts", "\n".join([*lines, "SELECT 1 -- why", "  AS qmgr;", ""]))
+    view = parse_view("puts", "\n".join([*lines, "SELECT 1 -- why", "  AS qmgr;", ""]))
     assert (view.title, view.row) == ("Puts", "a queue manager")
     assert view.columns == {"qmgr": "Where", "messages": "How many, failed ones among them"}
     assert view.sql == "SELECT 1 -- why\n  AS qmgr"
@@ -61,35 +61,35 @@ def test_a_header_is_read_and_its_lines_are_joined():
 )
 def test_a_header_that_cannot_be_read_is_told_with_its_line(content, wrong):
     with pytest.raises(QuestionFileError) as told:
-        read_text(content, "x.sql")
+        parse_sql_file(content, "x.sql")
     assert str(told.value).startswith(f"x.sql: {wrong}")
 
 
 def test_what_a_header_has_to_have():
     with pytest.raises(QuestionFileError, match=r"v.sql: 'column NAME' is missing"):
-        read_view("v", "-- title: a\n-- row: b\nSELECT 1")
+        parse_view("v", "-- title: a\n-- row: b\nSELECT 1")
     with pytest.raises(QuestionFileError, match=r"v.sql: 'row' is missing"):
-        read_view("v", "-- title: a\n-- column x: b\nSELECT 1 AS x")
+        parse_view("v", "-- title: a\n-- column x: b\nSELECT 1 AS x")
     with pytest.raises(QuestionFileError, match=r"q.sql: 'answers' is missing"):
-        read_question("q", "-- question: Why?\nSELECT 1")
+        parse_question("q", "-- question: Why?\nSELECT 1")
 
 
 def test_an_unknown_question_is_answered_with_the_nearest():
     with pytest.raises(UnknownQuestionError, match="did you mean 'failures'") as told:
-        question_named("failure")
+        find_question("failure")
     assert told.value.exit_code == 2
     with pytest.raises(UnknownQuestionError, match=r"available: busiest-channels, .* more"):
-        question_named("xyz")
-    assert question_named("failures").question.startswith("Why did messages fail")
+        find_question("xyz")
+    assert find_question("failures").question.startswith("Why did messages fail")
 
 
 def test_views_come_after_those_that_they_use():
     seen = set()
     for name, view in all_views().items():
-        assert {x.name for x in views_of(view.sql)} <= seen
+        assert {x.name for x in required_views(view.sql)} <= seen
         seen.add(name)
-    assert [x.name for x in views_of("SELECT * FROM rule_funnel")][-1] == "rule_funnel"
-    assert {x.name for x in views_of("SELECT * FROM rule_funnel")} == {
+    assert [x.name for x in required_views("SELECT * FROM rule_funnel")][-1] == "rule_funnel"
+    assert {x.name for x in required_views("SELECT * FROM rule_funnel")} == {
         "hop_coverage",
         "hop_outcomes",
         "ladder",
@@ -100,9 +100,9 @@ def test_views_come_after_those_that_they_use():
 
 def test_what_a_query_reads_is_found_where_it_reads_and_nowhere_else():
     sql = "SELECT messages, 'FROM queues' -- FROM runs\nfrom snapshots JOIN\n  topics ON true"
-    assert tables_of(sql) == ["snapshots", "topics"]
-    assert tables_of("SELECT * FROM share_per_hour") == ["hops", OUTCOMES.name]
-    assert views_of(sql) == []
+    assert required_tables(sql) == ["snapshots", "topics"]
+    assert required_tables("SELECT * FROM share_per_hour") == ["hops", OUTCOMES.name]
+    assert required_views(sql) == []
 
 
 def test_no_subquery_hides_a_table_or_a_view():

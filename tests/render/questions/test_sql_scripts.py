@@ -12,7 +12,7 @@ from render.questions.asking import duck
 from clwl_spark.render.questions.sql import (
     all_questions,
     all_views,
-    question_named,
+    find_question,
     question_script,
     views_script,
 )
@@ -41,16 +41,16 @@ def lake(tmp_path):
 
 def test_of_a_timeline_a_script_says_that_its_topology_is_not_whole(tmp_path):
     (tmp_path / "snapshot_changes" / "_delta_log").mkdir(parents=True)
-    script = question_script(question_named("unused-queues"), str(tmp_path))
+    script = question_script(find_question("unused-queues"), str(tmp_path))
     assert "-- This lake has a timeline" in script
-    assert "timeline" not in question_script(question_named("set-aside"), str(tmp_path))
+    assert "timeline" not in question_script(find_question("set-aside"), str(tmp_path))
 
 
 def test_a_question_is_printed_with_the_lakes_tables(lake):
-    script = question_script(question_named("set-aside"), str(lake))
+    script = question_script(find_question("set-aside"), str(lake))
     (row,) = duckdb.connect().execute(_without_extension(script)).fetchall()
     assert row == ("A", "UNKNOWN_BIND", "Q", "SOMETIMES", 2, 1, AT, AT)
-    assert script.startswith(f"-- {question_named('set-aside').question}")
+    assert script.startswith(f"-- {find_question('set-aside').question}")
 
 
 @pytest.mark.parametrize("name", sorted(all_questions()))
@@ -65,22 +65,22 @@ def test_optional_columns_that_a_table_lacks_are_null(lake):
     for table in (MESSAGES, OUTCOMES):
         schema = table.arrow([x.name for x in table.columns if not x.optional])
         write_deltalake(str(lake / table.name), pa.Table.from_pylist([put], schema))
-    script = question_script(question_named("puts"), str(lake))
+    script = question_script(find_question("puts"), str(lake))
     (row,) = duckdb.connect().execute(_without_extension(script)).fetchall()
     assert row == (AT, "A", 3, "Q", "refused", "A", *[None] * 5)
 
 
 def test_without_a_folder_the_tables_are_the_readers():
-    script = question_script(question_named("deciding-rules"))
+    script = question_script(find_question("deciding-rules"))
     assert "-- It reads the tables hops, outcomes, route_candidates, route_plans, runs." in script
     assert "delta" not in script
     assert duck().execute(script).fetchall() == []
 
 
 def test_a_uri_is_left_to_duckdb():
-    script = question_script(question_named("set-aside"), "s3://bucket/lake/")
+    script = question_script(find_question("set-aside"), "s3://bucket/lake/")
     assert "delta_scan('s3://bucket/lake/rejected_messages')" in script
-    script = question_script(question_named("unused-queues"), "s3://bucket/lake/")
+    script = question_script(find_question("unused-queues"), "s3://bucket/lake/")
     assert "-- If this lake has a timeline" in script
 
 

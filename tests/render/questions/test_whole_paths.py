@@ -8,9 +8,9 @@ from render.questions.asking import comparable, duck, rows_of, select_all, with_
 
 import clwl_spark as cw
 from clwl_spark.cli import main
-from clwl_spark.paths.model import UNREADABLE
+from clwl_spark.paths.model import UNREADABLE_CAUSES
 from clwl_spark.render.questions.running import reads_hops
-from clwl_spark.render.questions.sql import all_questions, all_views, question_named, views_of
+from clwl_spark.render.questions.sql import all_questions, all_views, find_question, required_views
 from clwl_spark.tables import TABLES
 
 ESTATE = """\
@@ -132,7 +132,7 @@ def test_every_query_on_traffic_reads_the_hops():
 def test_duckdb_agrees_and_marks_the_plans_that_it_lacks(mixed):
     connection = in_duckdb(mixed)
     for name in all_views():
-        if not {x.name for x in views_of(select_all(name))} & {"plan_traffic", "plan_routes"}:
+        if not {x.name for x in required_views(select_all(name))} & {"plan_traffic", "plan_routes"}:
             found = comparable(mixed.view(name).toArrow().to_pylist())
             expected = comparable(rows_of(connection, select_all(name)))
             assert sorted(map(repr, found)) == sorted(map(repr, expected)), name
@@ -160,4 +160,4 @@ def test_failures_include_every_message_that_the_verdict_counts(spark, tmp_path)
         lake.route(hops=3)
         failures = cells(lake.ask("failures"), "object_name", "disposition", "failed")
     assert [x[::2] for x in failures] == [("FLOUR", 3), ("LOST", 1)]
-    assert all(f"'{x}'" in question_named("failures").sql for x in UNREADABLE)
+    assert all(f"'{x}'" in find_question("failures").sql for x in UNREADABLE_CAUSES)

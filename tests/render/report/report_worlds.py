@@ -4,16 +4,16 @@ from datetime import UTC, datetime, timedelta
 
 from clwl_spark.analyses.conform.model import Conformity, Disagreement
 from clwl_spark.render.report.data import (
-    ChannelStory,
+    ChannelFinding,
     Deviation,
     FailedPuts,
     Failures,
     FlowSeries,
     Funnel,
-    Head,
     ObjectShares,
     ReportData,
-    Share,
+    ReportedShare,
+    ReportHead,
     SnapshotUse,
     TrafficShift,
 )
@@ -32,7 +32,7 @@ def parcels() -> ReportData:
         counts[start + step * STEP, "DEPOT2"] = 40 if step < 13 else 120
         counts[start + step * STEP, None] = 3
     return ReportData(
-        Head(
+        ReportHead(
             "build/lake", FIRST, FIRST + 4 * HOUR, 4_307, 4_300, 50, 7,
             snapshots=(
                 SnapshotUse("monday", FIRST - HOUR, 2_000),
@@ -44,12 +44,12 @@ def parcels() -> ReportData:
             ObjectShares(
                 "SHOP1", "PARCEL.IN", 1_400,
                 (
-                    Share("DEPOT1", "FREIGHT.DEPOT1", 1_000, 0.5),
-                    Share("DEPOT2", "FREIGHT.DEPOT2", 300, 0.5),
+                    ReportedShare("DEPOT1", "FREIGHT.DEPOT1", 1_000, 0.5),
+                    ReportedShare("DEPOT2", "FREIGHT.DEPOT2", 300, 0.5),
                 ),
                 100, 5,
             ),
-            ObjectShares("HUB1", "TARIFF", 500, (Share("HUB1", None, 500),), 0, 1),
+            ObjectShares("HUB1", "TARIFF", 500, (ReportedShare("HUB1", None, 500),), 0, 1),
         ),
         3, 2_000,
         (
@@ -59,9 +59,9 @@ def parcels() -> ReportData:
         ),
         (TrafficShift("noon", "SHOP1", "PARCEL.IN", 900, 450, "DEPOT2", "FREIGHT.DEPOT2",
                       0.25, 0.75),),
-        (ChannelStory("SHOP1", "HUB2", "RETAIL.HUB2", "INACTIVE", "TARIFF", 220),),
+        (ChannelFinding("SHOP1", "HUB2", "RETAIL.HUB2", "INACTIVE", "TARIFF", 220),),
         (
-            ChannelStory(
+            ChannelFinding(
                 "SHOP1", "DEPOT1", "FREIGHT.DEPOT1.SAT", "RETRYING", "PARCEL.IN", 1_700, 8
             ),
         ),

@@ -11,15 +11,19 @@ from reports import saved_documents
 
 from clwl_spark.analyses.diagnose.result import Diagnosis, Examined
 from clwl_spark.checks.findings import Finding
-from clwl_spark.mq.vocabulary import Algorithm
+from clwl_spark.mq.vocabulary import Algorithm, Disposition
 from clwl_spark.paths.model import Ending
 from clwl_spark.pipeline.hops.dispositions import DispositionCounts, EndingCount
 from clwl_spark.render.report.aggregate import bucket_width
 from clwl_spark.render.report.data import Funnel
-from clwl_spark.render.report.page import conformity_section, first_hop_document, page, surprises
+from clwl_spark.render.report.page import (
+    conformity_section,
+    first_hop_document,
+    first_hop_findings,
+    report_page,
+)
 from clwl_spark.render.report.traffic import Traffic, WholePaths
-from clwl_spark.render.wording import counted, named, percent
-from clwl_spark.tables.hops import Disposition
+from clwl_spark.render.wording import counted, display_name, format_share
 
 
 @pytest.mark.parametrize(
@@ -27,14 +31,14 @@ from clwl_spark.tables.hops import Disposition
 )
 def test_names_are_text_wherever_they_are(name, tmp_path):
     data = replace(parcels(), conformity=seen(name))
-    html = page(name, {"traffic": {"name": name}}, [name], conformity_section(data))
+    html = report_page(name, {"traffic": {"name": name}}, [name], conformity_section(data))
     assert name not in html
     (file := tmp_path / "report.html").write_text(html)
     assert saved_documents(file) == {"traffic": {"name": name}}
 
 
 def test_the_file_has_every_script_that_it_imports():
-    html = page("Report", {}, ["OK: all arrive"])
+    html = report_page("Report", {}, ["OK: all arrive"])
     imports = json.loads(re.search(r'"importmap">(.*?)</script>', html)[1])["imports"]
     assert {"clwl/flows.js", "clwl/traffic.js", "clwl/vendor/dagre.esm.js"} <= imports.keys()
     assert all(x.startswith("data:") for x in imports.values())
@@ -42,7 +46,7 @@ def test_the_file_has_every_script_that_it_imports():
 
 
 def test_surprises_come_by_messages_and_say_what_to_ask():
-    found = surprises(parcels())
+    found = first_hop_findings(parcels())
     assert [x.messages for x in found] == [1_700, 450, 300, 220, 25, 20, 12, 5, 2, 1]
     assert all(x >= y for x, y in pairwise([x.messages for x in found]))
     told = {x.messages: x for x in found}
@@ -135,8 +139,8 @@ def test_a_period_has_24_to_60_buckets(seconds):
 
 
 def test_words():
-    assert (percent(0), percent(1), percent(0.0001), percent(0.99999)) == (
+    assert (format_share(0), format_share(1), format_share(0.0001), format_share(0.99999)) == (
         "0.0%", "100.0%", "<0.1%", ">99.9%",
     )  # fmt: skip
     assert (counted(1, "message"), counted(2_000, "message")) == ("1 message", "2,000 messages")
-    assert named(" ") == named(None) == "(blank)"
+    assert display_name(" ") == display_name(None) == "(blank)"

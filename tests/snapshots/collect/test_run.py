@@ -26,7 +26,12 @@ from clwl_spark.logs import ignore_progress
 from clwl_spark.snapshots.collect import client
 from clwl_spark.snapshots.collect.client import REJECTED_FILE, Limits
 from clwl_spark.snapshots.collect.inventory import read_inventory
-from clwl_spark.snapshots.collect.run import LAST_KNOWN, collect_replies, delete_expired, rows_in
+from clwl_spark.snapshots.collect.run import (
+    LAST_KNOWN,
+    collect_replies,
+    delete_expired,
+    read_saved_rows,
+)
 
 LIMITS = Limits(concurrency=4, timeout=60, retries=1, deadline=600, reply_bytes=1 << 20, backoff=0)
 EVERY_COMMAND = [*client.REQUIRED, *client.OPTIONAL]
@@ -66,7 +71,7 @@ def records_of(replies):
 
 
 def meaning(replies, index=0):
-    rows = rows_in(replies.folder / replies.qmgrs[index].file)
+    rows = read_saved_rows(replies.folder / replies.qmgrs[index].file)
     return [(x.table, {**x.values, "backlog": None}) for x in rows]
 
 

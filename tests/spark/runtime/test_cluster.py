@@ -28,7 +28,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.traffic.synthetic.generate import messages, topology
+from clwl_spark.traffic.synthetic.generate import generate_messages, generate_topology
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 pytestmark = [pytest.mark.java, pytest.mark.platforms]
@@ -64,10 +64,10 @@ def unrouted(spark: SparkSession, tmp_path_factory: pytest.TempPathFactory) -> P
     """A lake with every kind of put, one in five hundred of them without an object."""
     lake = Lake(spark, str(tmp_path_factory.mktemp("unrouted") / "lake"))
     lake.create([SNAPSHOTS, *TOPOLOGY, MESSAGES])
-    for name, frame in topology(spark, SPEC).items():
+    for name, frame in generate_topology(spark, SPEC).items():
         lake.append(name, frame)
     nameless = F.when(F.col(c.PUT_SEQ) % 500 != 0, F.col(c.OBJECT_NAME))
-    put = messages(spark, SPEC).withColumn(c.OBJECT_NAME, nameless)
+    put = generate_messages(spark, SPEC).withColumn(c.OBJECT_NAME, nameless)
     lake.append(MESSAGES.name, put.repartition(4))
     return Path(lake.root)
 

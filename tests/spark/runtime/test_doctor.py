@@ -17,15 +17,15 @@ from clwl_spark.spark.doctor import (
     check_lock,
     check_python,
     check_workers,
-    checks,
     doctor_report,
     healthy,
+    run_static_checks,
 )
 from clwl_spark.spark.libraries import warn_if_untested
 
 
 def test_every_part_is_looked_at():
-    names = [check.name for check in checks()]
+    names = [check.name for check in run_static_checks()]
     assert names == [
         "python",
         "java",
@@ -42,7 +42,9 @@ def test_every_part_is_looked_at():
 
 def test_a_failing_check_always_has_a_remedy(tmp_path):
     env = {"PATH": "", "CLWL_JAVA_HOME": str(tmp_path), "CLWL_CACHE": str(tmp_path)}
-    bad = [check for check in checks(env | {"PYSPARK_PYTHON": "nowhere"}) if not check.ok]
+    bad = [
+        check for check in run_static_checks(env | {"PYSPARK_PYTHON": "nowhere"}) if not check.ok
+    ]
     assert {"java", "delta jars", "worker python"} <= {check.name for check in bad}
     assert all(check.remedy for check in bad)
 

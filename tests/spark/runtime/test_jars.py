@@ -7,7 +7,7 @@ import pytest
 
 from clwl_spark.errors import SetupError
 from clwl_spark.spark.doctor import check_jars
-from clwl_spark.spark.embedded import why_not_here
+from clwl_spark.spark.embedded import why_no_embedded_engine
 from clwl_spark.spark.runtime import cache_folder, jars
 from clwl_spark.spark.runtime.jars import (
     DELTA_JARS,
@@ -159,5 +159,5 @@ def test_a_pyspark_that_no_delta_goes_with_is_refused_with_the_one_that_does(
     with pytest.raises(SetupError, match=rf"no JAR for pyspark {version}.*pip install") as it:
         delta_jars(tmp_path, java, {})
     assert jar_faults(tmp_path) == (str(it.value),)
-    assert why_not_here() == ""  # the embedded engine needs no JAR
+    assert why_no_embedded_engine() == ""  # the embedded engine needs no JAR
     assert not check_jars({"CLWL_CACHE": str(tmp_path)}).ok

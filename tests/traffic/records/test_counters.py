@@ -7,8 +7,12 @@ import pytest
 from worlds import put_rows
 
 from clwl_spark.tables import TABLES
-from clwl_spark.traffic.records.counters import added_up, counted, settled
-from clwl_spark.traffic.writing import last_of_keys, with_counts
+from clwl_spark.traffic.records.counters import (
+    counts_from_readings,
+    resolve_duplicate_counts,
+    sum_accounting_counts,
+)
+from clwl_spark.traffic.writing import add_counts_from_readings, keep_last_per_key
 
 GREATEST = 2**63 - 1
 CHANNEL = {"qmgr": "QM1", "object_type": "CHANNEL", "object_name": "TO.QM2", "remote_qmgr": "QM2"}
@@ -39,7 +43,7 @@ def loaded_before(lake, name, rows):
 
 
 def of_readings(lake, *rows):
-    return counted(lake, table("counter_readings", rows))
+    return counts_from_readings(lake, table("counter_readings", rows))
 
 
 def of_counts(*rows):
@@ -129,20 +133,20 @@ def test_a_reading_of_before_those_of_the_lake_counts_up_to_the_first_of_them(la
 
 def test_counts_of_readings_come_behind_those_that_files_gave(lake):
     given = {"observed_counts": of_counts(count(3, object_name="OTHER"))}
-    assert with_counts(lake, given)[0] == given
+    assert add_counts_from_readings(lake, given)[0] == given
     readings = table("counter_readings", [reading(8, 1), reading(9, 5)])
-    tables, found = with_counts(lake, {**given, "counter_readings": readings})
+    tables, found = add_counts_from_readings(lake, {**given, "counter_readings": readings})
     assert (messages(tables["observed_counts"]), messages(found.rows)) == ([3, 4], [4])
 
 
 def test_accounting_is_added_up_by_object_and_time_and_statistics_are_left_as_they_are():
     others = [count(4, to_time=at(10)), count(8, object_name="OTHER")]
     rows = of_counts(count(1), count(90, "a:2"), *others, count(90, "a:3"), count(2), count(None))
-    assert messages(added_up(rows)) == [3, 90, 4, 8, 90]
+    assert messages(sum_accounting_counts(rows)) == [3, 90, 4, 8, 90]
 
 
 def test_the_sum_of_accounting_is_no_more_than_a_column_holds():
-    assert messages(added_up(of_counts(count(GREATEST), count(1)))) == [GREATEST]
+    assert messages(sum_accounting_counts(of_counts(count(GREATEST), count(1)))) == [GREATEST]
 
 
 @pytest.mark.parametrize(
@@ -155,14 +159,16 @@ def test_the_sum_of_accounting_is_no_more_than_a_column_holds():
     ],
 )
 def test_statistics_stand_before_accounting_and_of_alike_ones_the_last(lake, rows, stands):
-    assert messages(settled(lake, of_counts(*rows), ())) == [stands]
+    assert messages(resolve_duplicate_counts(lake, of_counts(*rows), ())) == [stands]
 
 
 def test_accounting_is_added_to_the_lakes_only_where_the_same_file_grew(lake):
     loaded_before(lake, "observed_counts", [count(5, "C:/mq/a:1 (accounting)")])
 
     def stands(file, *grown):
-        return messages(settled(lake, of_counts(count(7, f"{file}:20 (accounting)")), grown))
+        return messages(
+            resolve_duplicate_counts(lake, of_counts(count(7, f"{file}:20 (accounting)")), grown)
+        )
 
     assert stands("C:/mq/a", "C:/mq/a") == [12]
     assert stands("C:/mq/a", "C:/mq/b") == [7]
@@ -171,8 +177,8 @@ def test_accounting_is_added_to_the_lakes_only_where_the_same_file_grew(lake):
 
 def test_of_rows_with_one_key_the_last_stays_in_its_place():
     rows = of_counts(count(1), count(2, qmgr="QM2"), count(3), count(4, from_time=at(7)))
-    assert messages(last_of_keys(rows, "observed_counts")) == [2, 3, 4]
-    assert last_of_keys(of_counts(), "observed_counts") == of_counts()
+    assert messages(keep_last_per_key(rows, "observed_counts")) == [2, 3, 4]
+    assert keep_last_per_key(of_counts(), "observed_counts") == of_counts()
 
 
 def test_a_count_that_is_split_for_one_counter_keeps_what_another_gave(lake):

@@ -10,8 +10,8 @@ from worlds import put_rows
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS
 from clwl_spark.traffic.ledger import LoadedContents, TimeBounds
 from clwl_spark.traffic.model import FileOptions
-from clwl_spark.traffic.records.counters import identity, is_usable, puts_of
-from clwl_spark.traffic.writing import made_of_counts
+from clwl_spark.traffic.records.counters import count_hash, counts_application_puts, synthesize_puts
+from clwl_spark.traffic.writing import synthesize_new_puts
 
 TICK = timedelta(microseconds=1)
 
@@ -26,7 +26,7 @@ def count(messages=5, name="ORDERS", **more):
 
 
 def moments(*counts, seed=0):
-    return puts_of(counts, seed)["put_time"].to_pylist()
+    return synthesize_puts(counts, seed)["put_time"].to_pylist()
 
 
 @pytest.mark.parametrize(
@@ -44,26 +44,26 @@ def moments(*counts, seed=0):
     ],
 )
 def test_a_count_is_of_use_where_applications_put_something_in_some_time(told, usable):
-    assert is_usable(told) is usable
+    assert counts_application_puts(told) is usable
 
 
 def test_a_count_is_known_by_queue_manager_queue_and_time_whatever_it_counts():
     paris = timezone(timedelta(hours=2))
     same = [count(), count(9, source="other"), count(from_time=at(8).astimezone(paris))]
-    assert len({identity(x) for x in same}) == 1
+    assert len({count_hash(x) for x in same}) == 1
     others = [
         count(), count(name="STOCK"), count(qmgr="QM2"), count(from_time=at(8) + TICK),
         count(to_time=at(9) + timedelta(days=1)), count(qmgr="QM1O", name="RDERS"),
     ]  # fmt: skip
-    assert len({identity(x) for x in others}) == len(others)
+    assert len({count_hash(x) for x in others}) == len(others)
 
 
 def test_no_counts_give_a_table_of_messages_without_rows():
-    assert puts_of([], 0) == MESSAGES.arrow(MESSAGES.names).empty_table()
+    assert synthesize_puts([], 0) == MESSAGES.arrow(MESSAGES.names).empty_table()
 
 
 def test_each_put_is_of_its_count_and_has_an_identifier_of_its_own_as_long_as_mqs():
-    rows = puts_of([count(300), count(1, "STOCK"), count(2, qmgr="QM2")], 0).to_pylist()
+    rows = synthesize_puts([count(300), count(1, "STOCK"), count(2, qmgr="QM2")], 0).to_pylist()
     assert Counter((x["qmgr"], x["object_name"]) for x in rows) == {
         ("QM1", "ORDERS"): 300, ("QM1", "STOCK"): 1, ("QM2", "ORDERS"): 2,
     }  # fmt: skip
@@ -92,7 +92,9 @@ def test_moments_depend_on_seed_and_count_and_not_on_what_is_made_beside_them():
 
 
 def test_another_seed_makes_the_same_messages_at_other_moments():
-    assert puts_of([count()], 0)["message_id"] == puts_of([count()], 1)["message_id"]
+    assert (
+        synthesize_puts([count()], 0)["message_id"] == synthesize_puts([count()], 1)["message_id"]
+    )
 
 
 def test_of_the_lakes_counts_those_are_made_that_are_in_the_bounds_and_were_not_before(lake):
@@ -100,9 +102,9 @@ def test_of_the_lakes_counts_those_are_made_that_are_in_the_bounds_and_were_not_
     lake.create([OBSERVED_COUNTS])
     put_rows(lake, "observed_counts", [made, late, count(3, "OLD"), count(4, "AGAIN")])
     new = pa.Table.from_pylist([count(6, "AGAIN")], OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names))
-    known = LoadedContents({0: frozenset({identity(made)})})
+    known = LoadedContents({0: frozenset({count_hash(made)})})
     options = FileOptions(bounds=TimeBounds(until=at(9)), seed=0)
-    found = made_of_counts(lake, {"observed_counts": new}, known, options)
+    found = synthesize_new_puts(lake, {"observed_counts": new}, known, options)
     assert Counter(found.puts["object_name"].to_pylist()) == {"OLD": 3, "AGAIN": 6}
-    assert found.counts == {identity(count(name="OLD")): 3, identity(count(name="AGAIN")): 6}
-    assert made_of_counts(lake, {"observed_counts": new}, known, FileOptions()).counts == {}
+    assert found.counts == {count_hash(count(name="OLD")): 3, count_hash(count(name="AGAIN")): 6}
+    assert synthesize_new_puts(lake, {"observed_counts": new}, known, FileOptions()).counts == {}

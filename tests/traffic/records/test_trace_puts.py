@@ -6,9 +6,13 @@ import pytest
 
 from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.traffic import spool
-from clwl_spark.traffic.records.operations import SCHEMA, Connections, looked_through
-from clwl_spark.traffic.records.trace_puts import handles_of, lone_ids, taken_of
-from clwl_spark.traffic.spool import several
+from clwl_spark.traffic.records.operations import SCHEMA, Connections, find_duplicate_operations
+from clwl_spark.traffic.records.trace_puts import (
+    ids_without_open,
+    match_puts_to_opens,
+    put_attempts,
+)
+from clwl_spark.traffic.spool import duplicate_values
 
 OPEN, CLOSE, PUT, PUT1 = (
     {"kind": x}
@@ -35,12 +39,12 @@ def trace(*operations):
 
 
 def again(*operations):
-    return np.flatnonzero(looked_through(trace(*operations), Connections())[0]).tolist()
+    return np.flatnonzero(find_duplicate_operations(trace(*operations), Connections())[0]).tolist()
 
 
 def opens(*operations):
     """The row of the MQOPEN of each put, in the order of the puts' rows."""
-    found = handles_of(trace(*operations)).opened.tolist()
+    found = match_puts_to_opens(trace(*operations)).opened.tolist()
     return [x for x, y in zip(found, operations, strict=True) if y["kind"] >= OperationKind.PUT]
 
 
@@ -54,12 +58,12 @@ def test_connections_keep_their_numbers_however_a_slice_numbers_its_words():
 
 
 def test_numbers_that_are_there_several_times_are_told_once_each():
-    assert several(np.array([-4, -4, 0, 0, 1, 7, 7, 7, 9])).tolist() == [-4, 0, 7]
-    assert several(np.array([], np.int64)).tolist() == []
+    assert duplicate_values(np.array([-4, -4, 0, 0, 1, 7, 7, 7, 9])).tolist() == [-4, 0, 7]
+    assert duplicate_values(np.array([], np.int64)).tolist() == []
 
 
 def test_a_trace_without_operations_has_nothing():
-    found = handles_of(trace())
+    found = match_puts_to_opens(trace())
     assert (len(found.is_duplicate), len(found.opened), len(found.ids), found.set_back) == (
         0,
         0,
@@ -102,7 +106,7 @@ def test_nothing_is_certainly_there_twice_where_a_connection_has_no_identifier()
 )
 def test_events_are_in_order_where_no_connections_numbers_go_back(events, is_ordered):
     operations = trace(*(PUT | {"connection": x, "sequence": y} for x, y in events))
-    assert looked_through(operations, Connections())[1] is is_ordered
+    assert find_duplicate_operations(operations, Connections())[1] is is_ordered
 
 
 def test_a_put_is_of_the_last_mqopen_of_its_handle_until_that_is_closed():
@@ -135,7 +139,10 @@ def test_an_mqclose_that_comes_a_second_time_does_not_close_the_next_open():
 def test_an_open_has_the_same_number_in_whichever_load_and_row_it_comes():
     own = [OPEN | {"opened_at": "10:00:00"}, PUT]
     others = [x | {"connection": "C2"} for x in own] + [OPEN | {"opened_at": "09:00:00"}, PUT]
-    alone, among = handles_of(trace(*own)).ids, handles_of(trace(*others, *own)).ids
+    alone, among = (
+        match_puts_to_opens(trace(*own)).ids,
+        match_puts_to_opens(trace(*others, *own)).ids,
+    )
     assert alone[0] == among[4]
     assert len({*among[::2].tolist()}) == 3
     assert among[::2].min() > 0
@@ -143,14 +150,14 @@ def test_an_open_has_the_same_number_in_whichever_load_and_row_it_comes():
 
 def test_opens_of_one_handle_in_one_second_have_numbers_of_their_own():
     once = [OPEN | {"opened_at": "10:00:00"}, PUT, CLOSE]
-    found = handles_of(trace(*once * 3)).ids[::3].tolist()
+    found = match_puts_to_opens(trace(*once * 3)).ids[::3].tolist()
     assert len(set(found)) == 3
-    assert found[0] == handles_of(trace(*once)).ids[0]
+    assert found[0] == match_puts_to_opens(trace(*once)).ids[0]
 
 
 def test_puts_without_their_mqopen_are_one_open_for_each_handle():
     operations = trace(PUT, PUT | {"hobj": 4}, PUT | {"connection": "C2"}, PUT | {"time": 9})
-    found = lone_ids(operations, np.arange(4))
+    found = ids_without_open(operations, np.arange(4))
     assert (found[0] == found[3], len(set(found))) == (True, 3)
 
 
@@ -164,7 +171,7 @@ def test_of_mqopens_only_those_for_output_that_failed_at_a_known_moment_stand_fo
         {"time": None},
         CLOSE,
     ]
-    found = taken_of(trace(*taken, *(failed | x for x in others)))
+    found = put_attempts(trace(*taken, *(failed | x for x in others)))
     assert found.tolist() == [True] * 4 + [False] * 5
 
 
@@ -172,9 +179,9 @@ def test_a_clock_is_set_back_where_a_put_is_before_the_one_before_it_in_its_conn
     steady = [PUT | {"connection": "C2", "time": x} for x in (1, 1, 2)]
     back = [PUT | {"time": x} for x in (10, 20, 5, 6, 4)]
     other = [PUT | {"qmgr": "QM2", "time": x} for x in (3, 2)]
-    found = handles_of(trace(back[0], *steady, *back[1:], CLOSE, *other))
+    found = match_puts_to_opens(trace(back[0], *steady, *back[1:], CLOSE, *other))
     assert found.set_back == {"QM1": 2, "QM2": 1}
 
 
 def test_a_put_that_comes_again_sets_no_clock_back():
-    assert handles_of(trace(EXACT, EXACT | {"time": 9}, EXACT)).set_back == {}
+    assert match_puts_to_opens(trace(EXACT, EXACT | {"time": 9}, EXACT)).set_back == {}

@@ -15,12 +15,12 @@ from hypothesis import strategies as st
 
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.traffic.read import is_recorded, records_of, whole_size
+from clwl_spark.mq.traffic.read import complete_records_size, has_mq_records, parse_mq_records
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES
 from clwl_spark.traffic.records import parts
-from clwl_spark.traffic.records.operations import operations_of
-from clwl_spark.traffic.records.trace_puts import FILE, traced
+from clwl_spark.traffic.records.operations import operations_table
+from clwl_spark.traffic.records.trace_puts import FILE, derive_traced_puts
 from clwl_spark.traffic.samples import sample_messages, samples_folder
 from clwl_spark.traffic.unload import unload
 
@@ -229,7 +229,7 @@ def test_a_large_file_is_mapped_and_read_in_parts_by_workers(
     lines = [text[:x].count("\n") + 1 for x in _starts(text)]
     monkeypatch.setattr(parts, "PART_BYTES", 3000)
     monkeypatch.setattr(parts, "MAPPED_BYTES", 1)
-    monkeypatch.setattr(parts, "HERE_BYTES", 1)
+    monkeypatch.setattr(parts, "IN_PROCESS_BYTES", 1)
     file = tmp_path / "trace"
     half = _starts(text)[4]
     file.write_text(text[: half + 700])
@@ -357,7 +357,7 @@ def test_terse_text_gives_what_it_has(lake, load, tmp_path):
     }
     cut = file.read_text()[:-90]
     (tmp_path / "cut").write_text(cut)
-    assert whole_size(cut.encode()) == 0
+    assert complete_records_size(cut.encode()) == 0
 
 
 @pytest.mark.parametrize("form", [written.as_json, written.as_amqsact, written.as_terse])
@@ -379,8 +379,10 @@ def test_a_put_to_another_object_is_not_of_the_mqopen_before_a_gap_in_the_trace(
 
 
 def traced_of(text):
-    operations, _ = operations_of(records_of(text).operations, ZoneInfo("UTC"))
-    return traced(operations.append_column(FILE, pa.array([0] * len(operations))), ["file"])
+    operations, _ = operations_table(parse_mq_records(text).operations, ZoneInfo("UTC"))
+    return derive_traced_puts(
+        operations.append_column(FILE, pa.array([0] * len(operations))), ["file"]
+    )
 
 
 def event_with(change, count=2):
@@ -523,13 +525,13 @@ NOISE = [
 def taken(text):
     """What a reader makes of any text; what it cannot use is refused."""
     data = text.encode(errors="replace")
-    assert 0 <= whole_size(data) <= len(data)
-    is_recorded(data)
-    found = records_of(data.decode(errors="replace"))
-    table, refused = operations_of(found.operations, ZoneInfo("UTC"))
+    assert 0 <= complete_records_size(data) <= len(data)
+    has_mq_records(data)
+    found = parse_mq_records(data.decode(errors="replace"))
+    table, refused = operations_table(found.operations, ZoneInfo("UTC"))
     assert table.num_rows + len(refused) == len(found.operations.rows)
     table = table.append_column(FILE, pa.array([0] * table.num_rows, pa.int32()))
-    return traced(table, ["trace"])
+    return derive_traced_puts(table, ["trace"])
 
 
 @settings(deadline=None, max_examples=150)

@@ -8,7 +8,7 @@ import pytest
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
-from clwl_spark.traffic.synthetic.generate import topology
+from clwl_spark.traffic.synthetic.generate import generate_topology
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 RICH = GenerateSpec(
@@ -30,12 +30,12 @@ RICH = GenerateSpec(
 
 @pytest.fixture(scope="module")
 def rich(spark):
-    return {name: frame.cache() for name, frame in topology(spark, RICH).items()}
+    return {name: frame.cache() for name, frame in generate_topology(spark, RICH).items()}
 
 
 @pytest.fixture(scope="module")
 def plain(spark):
-    return {name: frame.cache() for name, frame in topology(spark, GenerateSpec()).items()}
+    return {name: frame.cache() for name, frame in generate_topology(spark, GenerateSpec()).items()}
 
 
 def values(frame, column):
@@ -76,7 +76,7 @@ def test_shares_of_nothing_leave_every_attribute_at_mq_s_default(plain):
 
 
 def test_shares_of_all_leave_no_attribute_at_mq_s_default(spark):
-    tables = topology(spark, GenerateSpec(non_default=1.0, bad_status=1.0))
+    tables = generate_topology(spark, GenerateSpec(non_default=1.0, bad_status=1.0))
     channels = tables["cluster_channels"]
     for attribute, default in {c.CLWLRANK: 0, c.CLWLPRTY: 0, c.CLWLWGHT: 50, c.NETPRTY: 0}.items():
         assert default not in values(channels, attribute)
@@ -124,7 +124,7 @@ def test_each_later_snapshot_changes_weights_of_every_cluster(rich):
 
 def test_statuses_are_drawn_again_where_a_later_snapshot_changes_them(spark):
     spec = GenerateSpec(bad_status=0.5, snapshots=2, changed=0.2)
-    status = topology(spark, spec)["channel_status"].drop(c.XMITQ)
+    status = generate_topology(spark, spec)["channel_status"].drop(c.XMITQ)
     first, later = (
         status.where(F.col(c.SNAPSHOT_ID) == x).drop(c.SNAPSHOT_ID) for x in ("S1", "S2")
     )

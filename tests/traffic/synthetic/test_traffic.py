@@ -8,7 +8,7 @@ import pytest
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.synthetic import generate as d
-from clwl_spark.traffic.synthetic.generate import messages, topology
+from clwl_spark.traffic.synthetic.generate import generate_messages, generate_topology
 from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
 RICH = GenerateSpec(
@@ -28,7 +28,7 @@ RICH = GenerateSpec(
 
 @pytest.fixture(scope="module")
 def rich(spark):
-    return messages(spark, RICH).cache()
+    return generate_messages(spark, RICH).cache()
 
 
 def per_sender(frame):
@@ -66,7 +66,7 @@ def test_messages_have_exactly_the_contract_s_schema(rich):
     ],
 )
 def test_put_seq_is_dense_from_1_on_every_sender(spark, settings, senders, hottest):
-    found = per_sender(messages(spark, GenerateSpec(messages=10_000, **settings)))
+    found = per_sender(generate_messages(spark, GenerateSpec(messages=10_000, **settings)))
     assert len(found) == senders
     assert found["QM01"][0] == hottest
     assert all(n == distinct == last and first == 1 for n, distinct, first, last in found.values())
@@ -86,21 +86,21 @@ def test_message_ids_are_24_bytes_and_differ(rich):
 
 
 def test_the_partition_count_changes_nothing(spark, rich, monkeypatch):
-    monkeypatch.setattr(d, "rows", lambda session, count: session.range(0, count, 1, 7))
-    again = messages(spark, RICH)
+    monkeypatch.setattr(d, "numbered_rows", lambda session, count: session.range(0, count, 1, 7))
+    again = generate_messages(spark, RICH)
     assert again.select(F.spark_partition_id()).distinct().count() == 7
     assert again.exceptAll(rich).count() == 0 == rich.exceptAll(again).count()
 
 
 def test_another_seed_puts_to_other_queues(spark):
-    first, other = (messages(spark, GenerateSpec(messages=1000, seed=x)) for x in (1, 2))
+    first, other = (generate_messages(spark, GenerateSpec(messages=1000, seed=x)) for x in (1, 2))
     keys = [c.QMGR, c.PUT_SEQ]
     same = first.join(other, [*keys, c.OBJECT_NAME]).count()
     assert same < 500
 
 
 def test_partitions_follow_one_another_in_time(spark):
-    frame = messages(spark, GenerateSpec(messages=300_000))
+    frame = generate_messages(spark, GenerateSpec(messages=300_000))
     placed = frame.select(F.spark_partition_id().alias("part"), c.PUT_TIME)
     spans = placed.groupBy("part").agg(
         F.min(c.PUT_TIME).alias("first"), F.max(c.PUT_TIME).alias("last")
@@ -129,7 +129,7 @@ def test_an_open_puts_its_messages_to_one_object(rich):
 
 def test_opens_may_be_longer_than_all_traffic(spark):
     spec = GenerateSpec(messages=20, senders=1, messages_per_open=2**63 - 1)
-    assert {row[c.OPEN_ID] for row in messages(spark, spec).collect()} == set(range(1, 9))
+    assert {row[c.OPEN_ID] for row in generate_messages(spark, spec).collect()} == set(range(1, 9))
 
 
 def test_groups_have_an_id_and_nothing_else_has(rich):
@@ -139,7 +139,7 @@ def test_groups_have_an_id_and_nothing_else_has(rich):
 
 
 def test_queues_are_put_to_from_their_cluster(spark, rich):
-    tables = topology(spark, RICH)
+    tables = generate_topology(spark, RICH)
     members = tables["cluster_channels"].select(c.QMGR, c.CLUSTER).distinct()
     queues = tables["queues"].where("cluster <> ''").select(c.QUEUE, c.CLUSTER).distinct()
     plain = rich.where((F.col(c.OBJECT_TYPE) == "QUEUE") & F.col(c.OBJECT_NAME).startswith("Q"))
@@ -149,7 +149,7 @@ def test_queues_are_put_to_from_their_cluster(spark, rich):
 
 
 def test_objects_exist_in_the_topology(spark, rich):
-    tables = topology(spark, RICH)
+    tables = generate_topology(spark, RICH)
     known = {row[0] for row in tables["queues"].select(c.QUEUE).distinct().collect()}
     put = rich.where(F.col(c.OBJECT_TYPE) == "QUEUE").select(c.OBJECT_NAME).distinct()
     assert {row[0] for row in put.collect()} - {"NO.SUCH.QUEUE"} <= known

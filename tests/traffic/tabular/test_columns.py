@@ -4,7 +4,7 @@ import pytest
 from traffic.tables_of_puts import AT, column, rejected, table
 
 from clwl_spark.text import limits
-from clwl_spark.traffic.tabular.put_tables import key_warnings
+from clwl_spark.traffic.put_tables import warn_of_duplicate_put_seq
 
 
 def puts(names, *rows, **options):
@@ -123,8 +123,11 @@ def test_duplicate_and_partly_empty_keys_are_reported():
     first = puts("queue;put_seq", "A;5", "no name;6", "A;", "A;4", "A;5")
     second = puts("queue;put_seq", "A;6", "A;4", "A;5")
     assert [(x.line, x.rows) for x in first.warnings] == [(4, 1)]
-    assert [(x.line, x.rows) for x in key_warnings([first, second])] == [(6, 1), (3, 2)]
-    assert not [*key_warnings([puts("queue;put_seq", "A;2", "A;1")])]
+    assert [(x.line, x.rows) for x in warn_of_duplicate_put_seq([first, second])] == [
+        (6, 1),
+        (3, 2),
+    ]
+    assert not [*warn_of_duplicate_put_seq([puts("queue;put_seq", "A;2", "A;1")])]
 
 
 SERIES = "Queue Manager;Queue;Start;Count;Interval"

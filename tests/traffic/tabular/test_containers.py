@@ -11,7 +11,7 @@ import pytest
 from traffic.tables_of_puts import AT, column, rejected, table
 
 from clwl_spark.text.limits import LimitError
-from clwl_spark.traffic.tabular.containers import Unpacking
+from clwl_spark.traffic.tabular.containers import Unpacker
 
 PUTS = f"qmgr,put_time,queue\nQM1,{AT},A\n"
 OFFICE = "http://schemas.openxmlformats.org"
@@ -61,7 +61,7 @@ def workbook(**sheets):
 
 def unpacked(folder, data):
     (folder / "file").write_bytes(data)
-    unpacking = Unpacking(folder, {})
+    unpacking = Unpacker(folder, {})
     return {x: y.read_bytes() for x, y in unpacking.files_in("file", folder / "file")}, unpacking
 
 

@@ -73,7 +73,7 @@ def test_an_item_of_an_indented_list_is_reported_with_its_line():
 
 def test_nothing_of_a_truncated_list_is_loaded_so_that_the_whole_list_can_follow():
     file = table(json.dumps([put("A"), put("B")], indent=1)[:-20])
-    assert (file.is_of_use, len(file.rejects)) == (False, 1)
+    assert (file.has_valid_content, len(file.rejects)) == (False, 1)
 
 
 def test_an_indented_record_that_is_cut_is_loaded_when_it_is_complete():

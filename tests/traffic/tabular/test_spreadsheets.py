@@ -9,8 +9,8 @@ from traffic.loading_laws import read
 from traffic.reader_samples import TEXTS
 
 from clwl_spark.traffic.ledger import LoadedContents
-from clwl_spark.traffic.tabular.cells import Reading, messages_of
-from clwl_spark.traffic.tabular.csv_tables import header_of
+from clwl_spark.traffic.tabular.cells import ReadOptions, convert_to_messages
+from clwl_spark.traffic.tabular.csv_tables import find_header
 
 NAMES = "qmgr;put_time;object_name;put_seq\n"
 ABOVE = ["\n", "sep=;\n", ";;;\r\n", "Puts, of Monday;;;\n;;;\n", "Made by;ops\nOn;Monday\n\n"]
@@ -41,7 +41,9 @@ def test_zeros_that_are_no_thousands_are_decimals(text, number):
 
 def test_a_decimal_of_a_typed_file_is_no_text():
     rows = pa.table({"n": [Decimal("25.000"), Decimal("25.500")]})
-    assert messages_of(rows, {"put_seq": "n"}, Reading()).rows["put_seq"].to_pylist() == [25, None]
+    assert convert_to_messages(rows, {"put_seq": "n"}, ReadOptions()).rows[
+        "put_seq"
+    ].to_pylist() == [25, None]
 
 
 @pytest.mark.parametrize("at", ["2026/02/01 08:00", "01.02.2026 08:00:00", "01.02.2026 09:00+01"])
@@ -58,7 +60,9 @@ def test_another_one_is_set_aside_with_an_example(at):
 
 
 def test_where_no_zone_is_given_the_reason_names_the_option():
-    cells = messages_of(pa.table({"at": ["2026-09-14 08:00:00"]}), {"put_time": "at"}, Reading())
+    cells = convert_to_messages(
+        pa.table({"at": ["2026-09-14 08:00:00"]}), {"put_time": "at"}, ReadOptions()
+    )
     assert "--time-zone" in cells.reasons[0]
 
 
@@ -85,7 +89,7 @@ def test_such_a_file_may_grow(above):
 
 
 def test_a_row_whose_cells_read_like_names_is_no_header():
-    assert header_of(b"Art,Ziel,Wann\nQUEUE,TIME,2026-09-14\n").cells == ["Art", "Ziel", "Wann"]
+    assert find_header(b"Art,Ziel,Wann\nQUEUE,TIME,2026-09-14\n").cells == ["Art", "Ziel", "Wann"]
 
 
 def test_counts_of_smf_that_were_saved_anew_are_not_advised_to_be_mapped_as_puts():

@@ -7,7 +7,7 @@ from traffic.tables_of_puts import column, rejected, table
 
 from clwl_spark.errors import UsageError
 from clwl_spark.traffic import spool
-from clwl_spark.traffic.options import reading_of
+from clwl_spark.traffic.options import parse_read_options
 
 EVENING = datetime(2026, 10, 23, 19, 5, 7, tzinfo=UTC)
 SPELLINGS = [
@@ -86,7 +86,7 @@ def test_one_date_anywhere_decides_the_order_for_the_whole_file(monkeypatch, las
 def test_an_ambiguous_file_is_not_loaded_until_the_format_is_given(dates):
     cells = [SPELLINGS[0], *(f"{x} 08:00" for x in dates)]
     file = puts(*cells)
-    assert (file.is_of_use, rejected(file)) == (False, [3])
+    assert (file.has_valid_content, rejected(file)) == (False, [3])
     assert "--time-format" in file.rejects[0].reason
     assert len(times(puts(*cells, time_format="%d/%m/%Y"))) == 2
 
@@ -109,7 +109,7 @@ def test_the_format_says_what_cannot_be_detected(text, time_format, expected):
 @pytest.mark.parametrize("time_format", ["", "dd/MM/yyyy", "%H:%M", "%d%m%Y%Q", "%d %m %Y %m"])
 def test_an_invalid_format_is_refused(time_format):
     with pytest.raises(UsageError, match="--time-format"):
-        reading_of(None, None, time_format)
+        parse_read_options(None, None, time_format)
 
 
 @pytest.mark.parametrize(
@@ -129,7 +129,7 @@ def test_date_and_time_columns_are_combined_where_the_time_needs_it(names, cells
 
 
 def test_a_date_without_its_time_column_is_not_taken_for_midnight():
-    assert not puts("2026-10-23;19:05", names="Date;Uhrzeit").is_of_use
+    assert not puts("2026-10-23;19:05", names="Date;Uhrzeit").has_valid_content
     file = puts("2026-10-23;19:05:07", "2026-10-23;", ";19:05:07", names="Date;Time")
     assert rejected(file) == [3, 4]
 

@@ -20,19 +20,19 @@ import pyarrow.compute as pc
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.mq.traffic.events import CHANNEL, DELETED, QMGR, QUEUE
-from clwl_spark.mq.traffic.read import Refusal
+from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.mq.vocabulary import ChannelType, QmType
 from clwl_spark.pipeline.snapshots.write import (
-    Moment,
     RowChange,
     SnapshotLine,
-    line_of,
-    refuse_taken,
-    write_moments,
+    TimelineStep,
+    read_timeline,
+    require_unused_names,
+    write_timeline,
 )
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import stored_values
-from clwl_spark.snapshots.views import EVERYBODY
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import (
     CHANNEL_STATUS,
@@ -46,7 +46,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ATTRIBUTES, CHANGE
-from clwl_spark.tables.timestamps import SECOND, micros, moment_text
+from clwl_spark.tables.timestamps import SECOND, format_timestamp, to_epoch_micros
 from clwl_spark.tables.topology import ADDED, CHANGED, REMOVED
 from clwl_spark.traffic.model import LoadFile
 
@@ -86,7 +86,7 @@ class ClockDifference(NamedTuple):
     pairs: int
 
 
-def out_of_order(times: Sequence[datetime]) -> list[OutOfOrder]:
+def find_out_of_order(times: Sequence[datetime]) -> list[OutOfOrder]:
     """Return the fewest events to remove so that one queue manager's timestamps are in order.
 
     A clock that jumps forward and back thus costs only the events in between, not all later ones.
@@ -151,7 +151,7 @@ def clock_differences(
     return differences
 
 
-TABLE_OF: Final = {
+TABLE_BY_OBJECT_TYPE: Final = {
     QUEUE: (QUEUES.name, c.QUEUE),
     CHANNEL: (CLUSTER_CHANNELS.name, c.CHANNEL),
     QMGR: (QUEUE_MANAGERS.name, ""),
@@ -161,7 +161,7 @@ _NEW_MEMBER: Final = {c.QMTYPE: QmType.NORMAL.value, c.SUSPENDED: None}
 Key = tuple[Any, ...]
 Object = tuple[str, str, str]
 """(table, queue manager, name)."""
-_NAME_COLUMN: Final = dict(TABLE_OF.values())
+_NAME_COLUMN: Final = dict(TABLE_BY_OBJECT_TYPE.values())
 
 
 class Definitions:
@@ -179,10 +179,10 @@ class Definitions:
         `receivers` are the CLUSRCVRs of the timeline's first snapshot. They supply what no event
         does: where a queue manager is suspended, and where it is a full repository.
         """
-        own_view = (x for x in receivers if x[c.OBSERVER] in (EVERYBODY, x[c.QMGR]))
+        own_view = (x for x in receivers if x[c.OBSERVER] in (DEFAULT_OBSERVER, x[c.QMGR]))
         self._standing = {
             (x[c.QMGR], x[c.CLUSTER]): {y: x[y] for y in _NEW_MEMBER}
-            for x in sorted(own_view, key=lambda x: x[c.OBSERVER] != EVERYBODY)
+            for x in sorted(own_view, key=lambda x: x[c.OBSERVER] != DEFAULT_OBSERVER)
         }
         self.rows: dict[Object, dict[Key, Row]] = defaultdict(dict)
         self._earlier: dict[Object, dict[Key, Row]] = {}
@@ -194,11 +194,13 @@ class Definitions:
 
     def apply(self, event: Row) -> None:
         """Create, change or delete an object according to a row of `config_events`."""
-        table, name = TABLE_OF[event["object_type"]]
+        table, name = TABLE_BY_OBJECT_TYPE[event["object_type"]]
         object_key = (table, event[c.QMGR], event["object_name"])
         rows = self.rows[object_key]
         self._earlier.setdefault(object_key, dict(rows))
-        keys = [x for x, row in rows.items() if row[c.OBSERVER] in (EVERYBODY, event[c.QMGR])]
+        keys = [
+            x for x, row in rows.items() if row[c.OBSERVER] in (DEFAULT_OBSERVER, event[c.QMGR])
+        ]
         before = [rows.pop(x) for x in keys]
         if event["change"] == DELETED:
             return
@@ -224,7 +226,7 @@ class Definitions:
     def is_receiver(self, qmgr: str, channel: str) -> bool:
         """Return whether a queue manager has this CLUSRCVR in a cluster, in its own view."""
         rows = self.rows[CLUSTER_CHANNELS.name, qmgr, channel].values()
-        return any(x[c.OBSERVER] in (EVERYBODY, qmgr) for x in rows)
+        return any(x[c.OBSERVER] in (DEFAULT_OBSERVER, qmgr) for x in rows)
 
     def pop_changes(self) -> list[RowChange]:
         """Return the rows that changed since the last call, sorted by object and key."""
@@ -239,7 +241,7 @@ class Definitions:
     def _blank_row(table: str, name: str, event: Row) -> Row:
         """Return a row without attributes for the object that an event creates."""
         row = dict.fromkeys(x for x in TABLES[table].names if x != c.SNAPSHOT_ID)
-        row |= {c.OBSERVER: EVERYBODY, c.QMGR: event[c.QMGR]}
+        row |= {c.OBSERVER: DEFAULT_OBSERVER, c.QMGR: event[c.QMGR]}
         if name:
             row |= {name: event["object_name"], c.CLUSTER: ""}
         return row
@@ -430,7 +432,7 @@ class TimelineSummary:
             "events": self.events,
             "elsewhere": self.elsewhere,
             "last": self.last[0],
-            "last_from": moment_text(self.last[1]),
+            "last_from": format_timestamp(self.last[1]),
             "clocks": [x._asdict() for x in self.clocks],
         }
 
@@ -448,7 +450,7 @@ class Timeline:
     line: SnapshotLine
     options: TimelineOptions
     known: Mapping[tuple[Any, ...], tuple[Any, ...]]
-    _moments: list[Moment] = field(default_factory=list)
+    _moments: list[TimelineStep] = field(default_factory=list)
 
     def reject_unusable_events(self, files: Iterable[LoadFile]) -> None:
         """Move the events that are out of order, or too old for the timeline, to the rejects."""
@@ -464,16 +466,16 @@ class Timeline:
 
     def _find_unusable_events(
         self, table: Table, events: Sequence[Mapping[str, Any]]
-    ) -> dict[int, Refusal]:
+    ) -> dict[int, RejectedRecord]:
         """Return a reject for each of a file's events that is out of order or too old, by index."""
         reasons: dict[int, str] = {}
         by_qmgr: dict[str, list[int]] = defaultdict(list)
         for at, event in enumerate(events):
             by_qmgr[event[c.QMGR]].append(at)
         for qmgr, indices in by_qmgr.items():
-            for fault in out_of_order([events[x][AT] for x in indices]):
+            for fault in find_out_of_order([events[x][AT] for x in indices]):
                 reasons[indices[fault.at]] = _explain_out_of_order(
-                    qmgr, moment_text(fault.other), is_ahead=fault.is_ahead
+                    qmgr, format_timestamp(fault.other), is_ahead=fault.is_ahead
                 )
         last = {_event_key(table, x): _payload(x) for x in events}
         for at, event in enumerate(events):
@@ -488,7 +490,7 @@ class Timeline:
     def _why_too_old(self, event: Mapping[str, Any], *, is_new: bool) -> str:
         """Return why an event is too old to extend the timeline; '' if it is not."""
         root, begins = self.line.root, self.line.root.valid_from or 0
-        if micros(event[AT]) < begins:
+        if to_epoch_micros(event[AT]) < begins:
             return (
                 f"the event is earlier than snapshot {root.snapshot_id}, where --timeline starts, "
                 "so it cannot be applied. To include it, give --timeline an earlier snapshot"
@@ -496,8 +498,8 @@ class Timeline:
         if self.line.last != root.snapshot_id and is_new and event[AT] <= self.line.last_from:
             return (
                 "this event is too old: `clwl load --timeline` has already created snapshots up to "
-                f"{moment_text(self.line.last_from)}, and can only add later events. To include "
-                "it, drop the snapshots that start at or after its timestamp with "
+                f"{format_timestamp(self.line.last_from)}, and can only add later events. To "
+                "include it, drop the snapshots that start at or after its timestamp with "
                 "`clwl snapshots --drop`, then load the event from a separate file"
             )
         return ""
@@ -526,9 +528,9 @@ class Timeline:
             changes = [*statuses.pop_changes(), *definitions.pop_changes()]
             if changes:
                 at = step[-1][AT]
-                name = f"{self.options.base}@{moment_text(at)}"
-                self._moments.append(Moment(name, at, changes))
-        refuse_taken(self.lake, self._moments)
+                name = f"{self.options.base}@{format_timestamp(at)}"
+                self._moments.append(TimelineStep(name, at, changes))
+        require_unused_names(self.lake, self._moments)
         last = (self.line.last, self.line.last_from)
         if self._moments:
             last = (self._moments[-1].snapshot_id, self._moments[-1].valid_from)
@@ -546,7 +548,7 @@ class Timeline:
 
     def write_snapshots(self) -> None:
         """Write the snapshots that `plan_snapshots` computed."""
-        write_moments(self.lake, self.line, self._moments)
+        write_timeline(self.lake, self.line, self._moments)
 
     def _read_statuses(self, receivers: Iterable[Row]) -> Statuses:
         """Read the channel statuses of the timeline's last snapshot."""
@@ -560,7 +562,7 @@ class Timeline:
     def _read_definitions(self, events: Iterable[Row], receivers: Iterable[Row]) -> Definitions:
         """Read the last snapshot's definitions for the queue managers that the events change."""
         qmgrs = {x[c.QMGR] for x in events}
-        tables = {table for table, _ in TABLE_OF.values()} if qmgrs else set()
+        tables = {table for table, _ in TABLE_BY_OBJECT_TYPE.values()} if qmgrs else set()
         by_table = {x: self.lake.in_memory(x, c.SNAPSHOT_ID, [self.line.last]) for x in tables}
         names = pa.array(sorted(qmgrs), pa.string())
         return Definitions(
@@ -579,7 +581,7 @@ class Timeline:
     def _precedes_successor(self, event: Mapping[str, Any]) -> bool:
         """Return whether an event is before the newer snapshot that ends the timeline, if any."""
         successor = self.line.successor
-        return successor is None or micros(event[AT]) < successor.valid_from
+        return successor is None or to_epoch_micros(event[AT]) < successor.valid_from
 
     def _is_after_end(self, at: datetime) -> bool:
         """Return whether a time is after the last snapshot starts, or equal if it is the base."""
@@ -598,7 +600,7 @@ def begin_timeline(lake: Lake, options: TimelineOptions) -> Timeline:
         LakeStateError: routing does not use it.
         UsageError: it is not the first of its timeline.
     """
-    line = line_of(lake, options.base)
+    line = read_timeline(lake, options.base)
     if not line.root.is_valid:
         raise LakeStateError(
             f"cannot use snapshot '{options.base}' of {lake.root} for --timeline, because it is "
@@ -643,7 +645,7 @@ def _group_by_step(
 ) -> Iterator[list[dict[str, Any]]]:
     """Group sorted events into intervals of `seconds`, and skip the empty intervals."""
     length = seconds * SECOND
-    for _, step in groupby(events, key=lambda x: micros(x[AT]) // length):
+    for _, step in groupby(events, key=lambda x: to_epoch_micros(x[AT]) // length):
         yield [*step]
 
 
@@ -671,9 +673,9 @@ def _explain_out_of_order(qmgr: str, timestamp: str, *, is_ahead: bool) -> str:
     )
 
 
-def _event_reject(event: Mapping[str, Any], why: str) -> Refusal:
+def _event_reject(event: Mapping[str, Any], why: str) -> RejectedRecord:
     """Build the reject for an event, with its line and a short description."""
     line = str(event[c.SOURCE] or "").rpartition(":")[2]
     what = [event.get(x) for x in (c.CHANNEL, c.STATUS, c.OBJECT_TYPE, c.OBJECT_NAME, "change")]
-    text = " ".join([event[c.QMGR], moment_text(event[AT]), *(str(x) for x in what if x)])
-    return Refusal(int(line) if line.isdigit() else 0, text, why)
+    text = " ".join([event[c.QMGR], format_timestamp(event[AT]), *(str(x) for x in what if x)])
+    return RejectedRecord(int(line) if line.isdigit() else 0, text, why)

@@ -15,18 +15,18 @@ from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
 from pyarrow.dataset import Fragment
 
-from clwl_spark.store.delta_log import actions_of
-from clwl_spark.store.protocol import rows_of
+from clwl_spark.store.delta_log import parse_commit
+from clwl_spark.store.protocol import arrow_dataset
 from clwl_spark.traffic.ledger import LoadedContents, NewPart
 from clwl_spark.traffic.model import FileOptions, LoadFile
-from clwl_spark.traffic.spool import spooled
+from clwl_spark.traffic.put_tables import add_table_puts
+from clwl_spark.traffic.spool import spool_tables
 from clwl_spark.traffic.tabular.file_table import FileTable, LoadReject, UnreadableFileError
-from clwl_spark.traffic.tabular.put_tables import take_table
 
 _LOG: Final = "_delta_log"
 
 
-def apart(files: Iterable[Path]) -> tuple[list[Path], list[Path]]:
+def separate_delta_tables(files: Iterable[Path]) -> tuple[list[Path], list[Path]]:
     """Return the files that are in no Delta table, and the folders of the tables with the rest."""
     plain: list[Path] = []
     tables: dict[Path, None] = {}
@@ -48,7 +48,9 @@ def _enclosing_table(folder: Path, cache: dict[Path, Path | None]) -> Path | Non
     return cache[folder]
 
 
-def table_of(folder: Path, loaded: LoadedContents, options: FileOptions) -> LoadFile | None:
+def read_delta_folder(
+    folder: Path, loaded: LoadedContents, options: FileOptions
+) -> LoadFile | None:
     """Read the puts appended to a Delta table since its last load; None if it is unchanged."""
     name = str(folder)
     try:
@@ -57,7 +59,9 @@ def table_of(folder: Path, loaded: LoadedContents, options: FileOptions) -> Load
         file = LoadFile(name, loaded.new_part(_table_hashes(table), options.bounds.name), size)
         if (start := file.part.start) == size:
             return None
-        take_table(file, FileTable(_read_versions(table, folder, range(start, file.size))), options)
+        add_table_puts(
+            file, FileTable(_read_versions(table, folder, range(start, file.size))), options
+        )
     except (DeltaError, UnreadableFileError, OSError, ValueError) as error:
         file = LoadFile(name, NewPart(0, name), 0)
         file.rejects.append(LoadReject(name, 0, "", f"cannot read the Delta table: {error}"))
@@ -75,10 +79,10 @@ def version_hashes(folder: Path) -> dict[int, str]:
 
 def _table_hashes(table: DeltaTable) -> dict[int, str]:
     """Return an open Delta table's hash in `loads` for each number of versions."""
-    return hashes_of(str(table.metadata().id), table.version() + 1)
+    return hash_versions(str(table.metadata().id), table.version() + 1)
 
 
-def hashes_of(table_id: str, versions: int) -> dict[int, str]:
+def hash_versions(table_id: str, versions: int) -> dict[int, str]:
     """Return the hash that identifies a table in `loads`, for each size from 1 to `versions`."""
     sizes = range(1, versions + 1)
     return {x: hashlib.sha256(f"delta {table_id} {x}".encode()).hexdigest() for x in sizes}
@@ -89,18 +93,20 @@ def _read_versions(table: DeltaTable, folder: Path, versions: range) -> pa.Table
     schema = pa.schema(table.schema().to_arrow())
     files = _data_files(table, folder, versions)
     batches = (y for x in files for y in x.to_batches(schema, batch_readahead=1))
-    return spooled(schema, map(pa.table, batches))
+    return spool_tables(schema, map(pa.table, batches))
 
 
 def _data_files(table: DeltaTable, folder: Path, versions: range) -> Iterator[Fragment]:
     """Yield the data files that the versions added, as fragments with their partition values."""
     if versions.start == 0:
-        yield from rows_of(table).get_fragments()
+        yield from arrow_dataset(table).get_fragments()
         return
     for version in versions:
         if added := set(_appended_files(folder, version)):
             table.load_as_version(version)
-            yield from (x for x in rows_of(table).get_fragments() if _ends_with_any(x.path, added))
+            yield from (
+                x for x in arrow_dataset(table).get_fragments() if _ends_with_any(x.path, added)
+            )
 
 
 def _appended_files(folder: Path, version: int) -> Iterator[str]:
@@ -115,7 +121,7 @@ def _appended_files(folder: Path, version: int) -> Iterator[str]:
             f"version {version} is no longer in the table's log, so clwl cannot determine which "
             "rows are new since the last load. Export the new rows to files and load those"
         )
-    for action in actions_of(log.read_text()):
+    for action in parse_commit(log.read_text()):
         if action.get("remove", {}).get("dataChange"):
             raise UnreadableFileError(
                 f"the Delta table's version {version} changes or deletes rows that may "

@@ -37,7 +37,7 @@ from clwl_spark.tables.timestamps import FIRST
 
 Route = tuple[str, str, str, str, bool]
 """(dest_qmgr, dest_object, channel, cluster, is_local): the route that a binding fixes (P16)."""
-Key = tuple[bool, int | bytes | None, str, str]
+BindingKey = tuple[bool, int | bytes | None, str, str]
 """(by group, open_id or group_id, object_name, object_qmgr); None = the open without an open_id."""
 
 IDS: Final = (c.OPEN_ID, c.GROUP_ID)
@@ -67,7 +67,7 @@ IdRanges = Mapping[str, tuple[Any, Any]]
 
 
 @dataclass(frozen=True)
-class Part:
+class BindingsPart:
     """Some bindings: a table of BINDINGS, or its compressed Arrow stream."""
 
     data: pa.Table | pa.Buffer
@@ -75,7 +75,7 @@ class Part:
     ranges: IdRanges | None
 
     @classmethod
-    def of(cls, rows: pa.Table, packed: pa.Buffer | None = None) -> "Part":
+    def of(cls, rows: pa.Table, packed: pa.Buffer | None = None) -> "BindingsPart":
         """Hold rows, compressed unless they are few. Pass `packed` if they already are."""
         if rows.num_rows <= PLAIN_ROWS:
             return cls(rows, rows.num_rows, None)
@@ -86,7 +86,7 @@ class Part:
         """Unpack the bindings."""
         return self.data if isinstance(self.data, pa.Table) else _read_bindings(self.data)
 
-    def may_have(self, ranges: IdRanges | None) -> bool:
+    def may_contain(self, ranges: IdRanges | None) -> bool:
         """Return whether the part may have an ID in these ranges."""
         if self.ranges is None or ranges is None:
             return True
@@ -94,17 +94,17 @@ class Part:
         return any(x[0] <= y[1] and y[0] <= x[1] for x, y in both)
 
 
-class StoredBindings(Mapping[Key, tuple[Route, int]]):
+class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
     """Bindings with their route and last put_time, least recently used first.
 
     Routing works on `parts`. Reading it as a mapping unpacks all bindings.
     """
 
-    def __init__(self, parts: Iterable[Part] = ()) -> None:
+    def __init__(self, parts: Iterable[BindingsPart] = ()) -> None:
         self.parts = tuple(parts)
 
     @classmethod
-    def of(cls, bindings: Mapping[Key, tuple[Route, int]]) -> "StoredBindings":
+    def of(cls, bindings: Mapping[BindingKey, tuple[Route, int]]) -> "StoredBindings":
         """Convert a mapping of bindings to this class, unless it is one already."""
         if isinstance(bindings, StoredBindings):
             return bindings
@@ -113,24 +113,24 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
             for (by_group, key_id, name, qmgr), (route, at) in bindings.items()
         )
         rows = [dict(zip(BINDINGS.names, x, strict=True)) for x in cells]
-        return cls(in_parts([pa.Table.from_pylist(rows, BINDINGS)] if rows else []))
+        return cls(cut_into_parts([pa.Table.from_pylist(rows, BINDINGS)] if rows else []))
 
     @classmethod
     def from_bytes(cls, data: pa.Buffer) -> "StoredBindings":
-        """Read what `to_bytes` wrote. Damaged data raises ArrowException, OSError or ValueError."""
+        """Parse serialized state. Damage raises ArrowException, OSError or ValueError."""
         if not data.size:
             return cls()
         stream = pa.BufferReader(data)
         if stream.read(len(_IN_PARTS)) != _IN_PARTS:
-            return cls(in_parts([_read_bindings(data)]))
+            return cls(cut_into_parts([_read_bindings(data)]))
         parts = []
         while length := stream.read(_LENGTH_BYTES):
             packed = stream.read_buffer(int.from_bytes(length, "little"))
-            parts.append(Part.of(_read_bindings(packed), packed))
+            parts.append(BindingsPart.of(_read_bindings(packed), packed))
         return cls(parts)
 
     def to_bytes(self) -> bytes:
-        """Serialize the parts, which `in_parts` has cut."""
+        """Serialize the parts, which `cut_into_parts` has cut."""
         if len(self) <= PLAIN_ROWS:
             return b"".join(to_ipc(x.rows()) for x in self.parts)
         packed = (
@@ -142,7 +142,9 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
 
     def routes(self) -> list[Route]:
         """Return the distinct routes of the bindings."""
-        routes = (y for x in self.parts for y in as_tuples(distinct(x.rows().select(ROUTE))[1]))
+        routes = (
+            y for x in self.parts for y in as_tuples(factorize_rows(x.rows().select(ROUTE))[1])
+        )
         return [*dict.fromkeys(routes)]
 
     def time_range(self) -> tuple[int, int] | None:
@@ -153,14 +155,14 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
     def __len__(self) -> int:
         return sum(x.count for x in self.parts)
 
-    def __iter__(self) -> Iterator[Key]:
+    def __iter__(self) -> Iterator[BindingKey]:
         return iter(self._by_key)
 
-    def __getitem__(self, key: Key) -> tuple[Route, int]:
+    def __getitem__(self, key: BindingKey) -> tuple[Route, int]:
         return self._by_key[key]
 
     @cached_property
-    def _by_key(self) -> dict[Key, tuple[Route, int]]:
+    def _by_key(self) -> dict[BindingKey, tuple[Route, int]]:
         """All bindings, unpacked into a dict."""
         rows = (y for x in self.parts for y in as_tuples(x.rows()))
         return {
@@ -169,16 +171,16 @@ class StoredBindings(Mapping[Key, tuple[Route, int]]):
         }
 
 
-def in_parts(tables: Iterable[pa.Table]) -> Iterator[Part]:
+def cut_into_parts(tables: Iterable[pa.Table]) -> Iterator[BindingsPart]:
     """Cut bindings into parts of PART_ROWS, so that equal bindings are stored as equal bytes."""
     waiting = BINDINGS.empty_table()
     for table in tables:
         waiting = pa.concat_tables([waiting, table])
         while waiting.num_rows >= PART_ROWS:
-            yield Part.of(_copy_slice(waiting[:PART_ROWS]))
+            yield BindingsPart.of(_copy_slice(waiting[:PART_ROWS]))
             waiting = waiting[PART_ROWS:]
     if waiting.num_rows:
-        yield Part.of(_copy_slice(waiting))
+        yield BindingsPart.of(_copy_slice(waiting))
 
 
 def id_ranges(rows: pa.Table) -> IdRanges | None:
@@ -189,7 +191,7 @@ def id_ranges(rows: pa.Table) -> IdRanges | None:
     return {name: (x["min"].as_py(), x["max"].as_py()) for name, x in ends.items()}
 
 
-def distinct(rows: pa.Table) -> tuple[NDArray[np.int64], pa.Table]:
+def factorize_rows(rows: pa.Table) -> tuple[NDArray[np.int64], pa.Table]:
     """Return the index of each row among the distinct rows, and the distinct rows."""
     codes = np.zeros(rows.num_rows, dtype=np.int64)
     for column in rows.columns:
@@ -224,7 +226,7 @@ def _read_bindings(data: pa.Buffer) -> pa.Table:
 
 STATE_SCHEMA: Final = "version int, payload binary"
 VERSION: Final = 2
-FORM: Final = 1
+SENDER_STATE_VERSION: Final = 1
 """The version of what `serialize_state` returns."""
 _VERSION_WITHOUT_BUCKETS: Final = 1
 """In this version, each queue manager had its own state, keyed by its name."""
@@ -237,8 +239,8 @@ _SEAL: Final = b"seal"
 """Comes before the hash."""
 _SEAL_BYTES: Final = len(_SEAL) + xxhash.xxh64().digest_size
 
-MEMORY: Final = "memory"
-_STATE: Final = pa.schema([(c.QMGR, pa.string()), (MEMORY, pa.large_binary())])
+SENDER_STATE: Final = "memory"
+_STATE: Final = pa.schema([(c.QMGR, pa.string()), (SENDER_STATE, pa.large_binary())])
 _HISTORY: Final = pa.schema(
     [
         (c.DEST_QMGR, pa.string()),
@@ -286,19 +288,19 @@ class RoutingState:
     highest_put_seq: int = NO_PUT_SEQ
     brought: AbstractSet[str] = frozenset()
     balance: dict[tuple[str, str], tuple[int, int]] = field(default_factory=dict)
-    bindings: Mapping[Key, tuple[Route, int]] = field(default_factory=StoredBindings)
+    bindings: Mapping[BindingKey, tuple[Route, int]] = field(default_factory=StoredBindings)
     span: Span = field(default=Span(), compare=False)
     available: bytes | None = None
 
 
-def to_state(states: Mapping[str, bytes]) -> tuple[int, bytes]:
+def pack_bucket_state(states: Mapping[str, bytes]) -> tuple[int, bytes]:
     """Combine the senders' serialized states into a row of Spark's state store."""
     columns = [list(states), list(states.values())]
     arrays = [pa.array(x, type=f.type) for x, f in zip(columns, _STATE, strict=True)]
     return VERSION, to_ipc(pa.Table.from_arrays(arrays, schema=_STATE))
 
 
-def from_state(bucket: str, version: int, payload: bytes) -> dict[str, bytes]:
+def unpack_bucket_state(bucket: str, version: int, payload: bytes) -> dict[str, bytes]:
     """Split a row of Spark's state store into each sender's serialized state.
 
     Raises:
@@ -315,7 +317,7 @@ def from_state(bucket: str, version: int, payload: bytes) -> dict[str, bytes]:
     return dict(zip(qmgrs, states, strict=True))
 
 
-def to_bytes(state: RoutingState, chosen: pa.Table | None = None) -> bytes:
+def serialize_state(state: RoutingState, chosen: pa.Table | None = None) -> bytes:
     """Return a sender's routing state as stored. Pass its `chosen_channels` if you have them."""
     meta: dict[str, Any] = {"counter": state.counter, "highest_put_seq": state.highest_put_seq}
     if state.span != Span():
@@ -362,19 +364,19 @@ def _strip_seal(payload: bytes) -> bytes:
 def is_damaged(payload: bytes | None) -> bool:
     """Return whether a sender's serialized state fails its checksum or cannot be parsed."""
     try:
-        from_bytes(payload)
+        parse_state(payload)
     except DamagedMemoryError:
         return True
     return False
 
 
-def from_bytes(payload: bytes | None, qmgr: str = "") -> RoutingState:
+def parse_state(payload: bytes | None, qmgr: str = "") -> RoutingState:
     """Parse a sender's stored routing state, or raise `DamagedMemoryError`, which names `qmgr`."""
     with _reporting_damage(qmgr):
         return _parse_unsealed(_strip_seal(payload or b""))
 
 
-def position_of(payload: bytes | None, qmgr: str = "") -> tuple[int, Span]:
+def read_state_position(payload: bytes | None, qmgr: str = "") -> tuple[int, Span]:
     """Read a stored state's highest put_seq and span, without unpacking its bindings."""
     with _reporting_damage(qmgr):
         schema = pa.ipc.open_stream(_strip_seal(payload or b"")[_LENGTH_BYTES:]).schema
@@ -431,7 +433,7 @@ def history_table(qmgr: str, chosen: pa.Table) -> pa.Table:
 def chosen_channels(state: RoutingState) -> pa.Table:
     """Return the sequence number and factor of each channel that a sender has ever chosen."""
     chosen = [(*key, *value) for key, value in sorted(state.balance.items()) if value[0] > 0]
-    return table_of(chosen, _HISTORY)
+    return table_from_tuples(chosen, _HISTORY)
 
 
 def balance_array(state: RoutingState, channels: list[tuple[str, str]]) -> NDArray[np.int64]:
@@ -440,7 +442,7 @@ def balance_array(state: RoutingState, channels: list[tuple[str, str]]) -> NDArr
     return np.array(values, dtype=np.int64).reshape(len(channels), 2)
 
 
-def table_of(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.Table:
+def table_from_tuples(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.Table:
     """Build an Arrow table from zero or more tuples."""
     columns = zip(*rows, strict=True) if rows else ((),) * len(schema)
     arrays = [pa.array(x, type=f.type) for x, f in zip(columns, schema, strict=True)]
@@ -450,7 +452,7 @@ def table_of(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.Table:
 _HASH = "<i8"
 
 
-def encoded_changes(by_snapshot: Iterable[Sequence[int]]) -> Iterator[tuple[int, str]]:
+def encode_availability(by_snapshot: Iterable[Sequence[int]]) -> Iterator[tuple[int, str]]:
     """Yield (snapshot index, encoded `available_channels`) wherever a sender's channels change."""
     last = None
     for position, hashes in enumerate(by_snapshot):
@@ -468,7 +470,7 @@ class Availability:
     records the available channels, and the next topology is compared with those (SEMANTICS C1).
     """
 
-    pins: Sequence[SnapshotRef]
+    refs: Sequence[SnapshotRef]
     changes: Sequence[tuple[int, str]]
 
     def resume(self, state: RoutingState) -> None:
@@ -476,7 +478,7 @@ class Availability:
         if not self.changes or state.available is None:
             return
         position = self._snapshot_index(state)
-        state.brought = frozenset(x.snapshot_id for x in self.pins[: position + 1])
+        state.brought = frozenset(x.snapshot_id for x in self.refs[: position + 1])
         now, before = (
             np.frombuffer(x, _HASH) for x in (self._hashes_at(position), state.available)
         )
@@ -489,7 +491,7 @@ class Availability:
 
     def _snapshot_index(self, state: RoutingState) -> int:
         """Return the index of the snapshot in force at the state's latest put."""
-        return max(0, bisect_right(self.pins, state.span.newest, key=lambda x: x.valid_from) - 1)
+        return max(0, bisect_right(self.refs, state.span.newest, key=lambda x: x.valid_from) - 1)
 
     def _hashes_at(self, position: int) -> bytes:
         """Return the packed hashes of the channels that are available in a snapshot."""

@@ -10,18 +10,18 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import UsageError
-from clwl_spark.mq.read.records import SHOWN_TEXT
+from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.text import limits
 from clwl_spark.traffic.model import FileOptions, LoadFile, LoadWarning
-from clwl_spark.traffic.records.parts import recorded
-from clwl_spark.traffic.spool import SLICE, Longs, TableSpool, ranges, repeated_keys
+from clwl_spark.traffic.records.parts import rows_from_records
+from clwl_spark.traffic.spool import SLICE, Longs, TableSpool, index_slices, repeated_keys
 from clwl_spark.traffic.tabular.cells import (
-    Cells,
-    Reading,
-    column_of,
-    messages_of,
+    ConvertedRows,
+    ReadOptions,
+    convert_column,
+    convert_to_messages,
     timestamp_reader,
 )
 from clwl_spark.traffic.tabular.file_table import (
@@ -30,7 +30,7 @@ from clwl_spark.traffic.tabular.file_table import (
     TableLimitError,
     UnreadableFileError,
 )
-from clwl_spark.traffic.tabular.json_tables import is_of_spans, text_of_spans
+from clwl_spark.traffic.tabular.json_tables import is_span_table, spans_to_otlp
 from clwl_spark.traffic.tabular.mapping import (
     COUNT,
     NEEDED,
@@ -40,14 +40,14 @@ from clwl_spark.traffic.tabular.mapping import (
     PUT_DATE,
     SERIES,
     TOPIC_STRING,
-    Mapped,
-    mapped,
-    meaning_of,
-    needed_among,
-    normalized,
-    rivals_of,
+    FieldMapping,
+    count_needed_columns,
+    map_fields,
+    normalize_table_field,
+    rival_fields,
+    suggested_column,
 )
-from clwl_spark.traffic.tabular.series import Series, expanded, series_of
+from clwl_spark.traffic.tabular.series import Series, expand_series, parse_series
 from clwl_spark.traffic.tabular.timestamps import (
     DATE_AND_TIME,
     DAY_FRACTION,
@@ -56,11 +56,11 @@ from clwl_spark.traffic.tabular.timestamps import (
 )
 from clwl_spark.traffic.tabular.values import (
     are_calls,
-    as_text,
-    cleaned,
+    cells_as_text,
+    cells_matching,
+    clean_cells,
+    decode_cells,
     is_mqi_name,
-    matches,
-    unwrapped,
 )
 
 _SAMPLE: Final = 1_000
@@ -85,18 +85,20 @@ class FieldContents:
         earlier = [self.table.earlier()] if self.table.earlier else []
         for rows in (*earlier, self.table.rows):
             for chunk in rows[field].chunks if field in rows.column_names else ():
-                yield from (unwrapped(chunk[at : at + SLICE]) for at in range(0, len(chunk), SLICE))
+                yield from (
+                    decode_cells(chunk[at : at + SLICE]) for at in range(0, len(chunk), SLICE)
+                )
 
-    def mapping(self, given: Mapping[str, str]) -> Mapped:
+    def mapping(self, given: Mapping[str, str]) -> FieldMapping:
         """Map columns to fields by name and content, starting from the user's choices.
 
         Raises:
             UnreadableFileError: two fields with different values could be the same column.
         """
-        chosen = mapped(self.table.fields, given, self.fits)
+        chosen = map_fields(self.table.fields, given, self.fits)
         unused = [x for x in self.table.fields if x not in chosen.values()]
         for column, field in chosen.items():
-            for rival in () if column in given else rivals_of(field, unused):
+            for rival in () if column in given else rival_fields(field, unused):
                 if len(values := self._sample_values(rival)) and values != self._sample_values(
                     field
                 ):
@@ -112,8 +114,8 @@ class FieldContents:
 
     def _starts_with_call(self, field: str) -> bool:
         """Return whether a field's first value is the name of an MQI call, such as MQPUT."""
-        first = unwrapped(self.table.rows[field][:1].combine_chunks())
-        return any(is_mqi_name(x or "") for x in as_text(first).to_pylist())
+        first = decode_cells(self.table.rows[field][:1].combine_chunks())
+        return any(is_mqi_name(x or "") for x in cells_as_text(first).to_pylist())
 
     def fits(self, column: str, field: str) -> bool:
         """Return whether a field's values suit a column.
@@ -124,50 +126,58 @@ class FieldContents:
         if column == c.PUT_SEQ:
             return self._is_sequence(field)
         if column == PUT_DATE:
-            return bool(matches(texts, f"{TIME_OF_DAY}|{DAY_FRACTION}").true_count)
+            return bool(cells_matching(texts, f"{TIME_OF_DAY}|{DAY_FRACTION}").true_count)
         if column == OPERATION:
             return are_calls(texts.unique().to_pylist())
         if column in (c.SCOPE, c.VIA):
-            values, is_invalid = column_of(column, texts)
+            values, is_invalid = convert_column(column, texts)
             return bool(values.null_count < len(values) or not is_invalid.true_count)
         if column == c.QMGR and self.has_observer:
             return False
         if column == c.PUT_TIME:
             has_date = self._has_field_for(PUT_DATE, besides=field)
-            valid = matches(texts, f"{DATE_AND_TIME}|{TIME_OF_DAY}" if has_date else DATE_AND_TIME)
+            valid = cells_matching(
+                texts, f"{DATE_AND_TIME}|{TIME_OF_DAY}" if has_date else DATE_AND_TIME
+            )
         elif column in _NAMES or column not in MESSAGES.names:
             valid = texts.is_valid()
         elif column == c.OBJECT_TYPE:
             # MQMD's message types are numbers too: 1 and 8 are request and datagram there.
-            valid = pc.and_not(matches(texts, r"\D"), column_of(column, texts)[1])
+            valid = pc.and_not(cells_matching(texts, r"\D"), convert_column(column, texts)[1])
         else:
-            valid = pc.invert(column_of(column, self._sample_values(field, as_written=True))[1])
+            valid = pc.invert(
+                convert_column(column, self._sample_values(field, as_written=True))[1]
+            )
         return bool(len(valid) and 2 * valid.true_count >= len(valid))
 
     def _sample_values(self, field: str, *, as_written: bool = False) -> pa.Array:
         """Return a field's first non-null values, as cleaned text unless `as_written`."""
         first = next((x for x in self.cells(field) if x.null_count < len(x)), pa.nulls(0))
         sample = first.drop_null()[:_SAMPLE] if len(first) else first
-        return sample if as_written else cleaned(as_text(sample)).drop_null()
+        return sample if as_written else clean_cells(cells_as_text(sample)).drop_null()
 
     def _has_field_for(self, column: str, besides: str = "") -> bool:
         """Return whether the name of any field other than `besides` suggests this column."""
-        meanings = (meaning_of(x) for x in self.table.fields if x != besides)
+        meanings = (suggested_column(x) for x in self.table.fields if x != besides)
         return any(x is not None and x[0] == column for x in meanings)
 
     def _is_sequence(self, field: str) -> bool:
         """Return whether a field is a put_seq, not MQMD's sequence number within a group."""
-        qmgr = mapped(self.table.fields, {}).get(c.QMGR)
+        qmgr = map_fields(self.table.fields, {}).get(c.QMGR)
         rows = self.table.earlier() if self.table.earlier else self.table.rows
         if not rows.num_rows or not {field, qmgr or field} <= {*rows.column_names}:
             rows = self.table.rows
-        numbers, is_invalid = column_of(c.PUT_SEQ, unwrapped(rows[field][:SLICE].combine_chunks()))
+        numbers, is_invalid = convert_column(
+            c.PUT_SEQ, decode_cells(rows[field][:SLICE].combine_chunks())
+        )
         bounds = pc.min_max(numbers).as_py()
         if bounds["max"] in (None, 1) or 2 * is_invalid.true_count > len(numbers):
             return False
         if bounds["min"] == 1 and self._has_field_for(c.GROUP_ID) and "number" in field.lower():
             return False
-        qmgrs = as_text(rows[qmgr][:SLICE].combine_chunks()) if qmgr else pa.nulls(len(numbers))
+        qmgrs = (
+            cells_as_text(rows[qmgr][:SLICE].combine_chunks()) if qmgr else pa.nulls(len(numbers))
+        )
         keys = pa.table({c.QMGR: qmgrs.cast(pa.string()).fill_null(""), c.PUT_SEQ: numbers})
         return not len(repeated_keys(keys))
 
@@ -177,7 +187,7 @@ _RULE: Final = re.compile(r"[-=:+\s]*")
 """The cells of an empty row, or of the line under the header of a Markdown or SQL table."""
 
 
-def take_table(file: LoadFile, table: FileTable, options: FileOptions) -> None:
+def add_table_puts(file: LoadFile, table: FileTable, options: FileOptions) -> None:
     """Convert a table to puts, and add them to `file` with their rejects and warnings.
 
     Raises:
@@ -186,7 +196,7 @@ def take_table(file: LoadFile, table: FileTable, options: FileOptions) -> None:
         UsageError: the user names a field that the table does not have.
     """
     try:
-        if is_of_spans(table.fields):
+        if is_span_table(table.fields):
             _add_span_puts(file, table, options)
         elif table.fields:
             _PutTable(file, table, options).convert()
@@ -200,7 +210,7 @@ def take_table(file: LoadFile, table: FileTable, options: FileOptions) -> None:
     file.warnings.sort(key=lambda x: x.line)
 
 
-def mapping_of(table: FileTable, options: FileOptions) -> Mapped:
+def map_table_fields(table: FileTable, options: FileOptions) -> FieldMapping:
     """Map the columns of `messages` to a table's fields, and check that the required ones exist."""
     fields = FieldContents(table, options.reading.observer is not None).mapping(options.fields)
     _check_required_columns(fields, table.fields, options.reading)
@@ -216,7 +226,9 @@ def duplicate_warning(file: str, line: int, qmgr: str, put_seq: int, rows: int) 
     return LoadWarning(file, line, why, rows)
 
 
-def key_warnings(files: Sequence[LoadFile], restarted: Sequence[str] = ()) -> Iterator[LoadWarning]:
+def warn_of_duplicate_put_seq(
+    files: Sequence[LoadFile], restarted: Sequence[str] = ()
+) -> Iterator[LoadWarning]:
     """Yield a warning for each file with a put_seq that it or an earlier file already used."""
     keyed = [(x.name, x.keys) for x in files if x.keys is not None]
     if not keyed:
@@ -235,13 +247,13 @@ def key_warnings(files: Sequence[LoadFile], restarted: Sequence[str] = ()) -> It
 def _add_span_puts(file: LoadFile, table: FileTable, options: FileOptions) -> None:
     """Add the puts in a table of OpenTelemetry spans to `file`. Each row counts as a line."""
     try:
-        text = text_of_spans(table.rows)
+        text = spans_to_otlp(table.rows)
     except (UnicodeError, OverflowError) as error:
         raise UnreadableFileError(
             "the file looks like OpenTelemetry spans, but has a value that cannot be read "
             f"({error}). Export the spans again"
         ) from error
-    parsed = recorded(text, file.name, options.reading, table.first_line)
+    parsed = rows_from_records(text, file.name, options.reading, table.first_line)
     file.rows.update(parsed.rows)
     file.needless += parsed.needless
     table.refused += parsed.refused
@@ -253,7 +265,7 @@ class _PutTable:
     def __init__(self, file: LoadFile, table: FileTable, options: FileOptions) -> None:
         self._file, self._table, self._how = file, table, options.reading
         contents = FieldContents(table, options.reading.observer is not None)
-        self._fields = file.fields = mapping_of(table, options)
+        self._fields = file.fields = map_table_fields(table, options)
         self._clock = timestamp_reader(self._fields, options.reading, contents.cells)
         self._warnings: dict[str, LoadWarning] = {}
         self._series_number = 0
@@ -288,13 +300,13 @@ class _PutTable:
         unused = (x for x in table.fields if x not in self._fields.values())
         file.unused = [x for x in unused if table.rows[x].null_count < table.rows.num_rows]
 
-    def _convert_slices(self) -> Iterator[tuple[Cells, Longs, list[Series]]]:
+    def _convert_slices(self) -> Iterator[tuple[ConvertedRows, Longs, list[Series]]]:
         """Convert the table a slice at a time, and record its rejects and warnings."""
-        for at in ranges(self._table.rows.num_rows):
+        for at in index_slices(self._table.rows.num_rows):
             rows = self._table.rows[at].select(self._table.fields)
             lines = self._table.lines(at)
             try:
-                cells = messages_of(rows, self._fields, self._how, self._clock)
+                cells = convert_to_messages(rows, self._fields, self._how, self._clock)
             except DateOrderError as error:
                 raise UnreadableFileError(
                     str(error), self._find_line_with_date(error.example)
@@ -324,15 +336,15 @@ class _PutTable:
             why += ". Puts with the same handle count as one open, even across an MQCLOSE"
         self._warn(OPERATION, lines, why)
 
-    def _reject_invalid_rows(self, rows: pa.Table, cells: Cells, lines: Longs) -> None:
+    def _reject_invalid_rows(self, rows: pa.Table, cells: ConvertedRows, lines: Longs) -> None:
         """Record the invalid rows, except for empty ones and repetitions of the header."""
         if not cells.reasons:
             return
         where = np.array(sorted(cells.reasons))
-        columns = [as_text(x.combine_chunks()) for x in rows.take(where).columns]
-        texts = [pc.utf8_slice_codeunits(x.fill_null(""), 0, SHOWN_TEXT) for x in columns]
+        columns = [cells_as_text(x.combine_chunks()) for x in rows.take(where).columns]
+        texts = [pc.utf8_slice_codeunits(x.fill_null(""), 0, MAX_REJECT_TEXT) for x in columns]
         joined = pc.binary_join_element_wise(*texts, ",")
-        has_time = matches(joined, r"\d[:.]\d\d|\d{6}").to_pylist()
+        has_time = cells_matching(joined, r"\d[:.]\d\d|\d{6}").to_pylist()
         for index, (at, text) in enumerate(zip(where.tolist(), joined.to_pylist(), strict=True)):
             line = int(lines[at])
             if has_time[index] or (
@@ -344,10 +356,10 @@ class _PutTable:
         """Return False for a line of dashes or a repeated header; raise for a different header."""
         if all(map(_RULE.fullmatch, row)):
             return False
-        if needed_among(row, self._fields) < len(NEEDED):
+        if count_needed_columns(row, self._fields) < len(NEEDED):
             return True
         pairs = zip(row, self._table.fields, strict=True)
-        if any(normalized(x) != normalized(name) for x, name in pairs if x):
+        if any(normalize_table_field(x) != normalize_table_field(name) for x, name in pairs if x):
             why = (
                 "a second header with different fields starts here: put each table in its own file"
             )
@@ -357,16 +369,16 @@ class _PutTable:
     def _find_line_with_date(self, date: str) -> int:
         """Return the line of the first new row with this date; 0 if only loaded rows have it."""
         column = self._table.rows[self._fields.get(PUT_DATE, self._fields[c.PUT_TIME])]
-        for at in ranges(len(column)):
-            has_date = pc.match_substring(as_text(column[at].combine_chunks()), date)
+        for at in index_slices(len(column)):
+            has_date = pc.match_substring(cells_as_text(column[at].combine_chunks()), date)
             if (index := pc.index(has_date, True).as_py()) >= 0:
                 return int(self._table.lines(at)[index])
         return 0
 
-    def _parse_series(self, rows: pa.Table, cells: Cells) -> list[Series]:
+    def _parse_series(self, rows: pa.Table, cells: ConvertedRows) -> list[Series]:
         """Parse the series of the usable rows, and reject the rows where that fails."""
         columns = {
-            x: cleaned(as_text(rows[self._fields[x]].combine_chunks()))
+            x: clean_cells(cells_as_text(rows[self._fields[x]].combine_chunks()))
             for x in SERIES
             if x in self._fields
         }
@@ -382,7 +394,7 @@ class _PutTable:
             try:
                 if cells.usable[at]:
                     self._series_number += 1
-                    series.append(series_of(self._series_number, row, starts[at]))
+                    series.append(parse_series(self._series_number, row, starts[at]))
             except UsageError as error:
                 cells.usable[at], cells.reasons[at] = False, str(error)
         return series
@@ -406,11 +418,11 @@ class _PutTable:
                 )
         for firsts, lines, series in parts:
             yield from (
-                (x, lines[indices]) for x, indices in expanded(firsts, series, self._fields)
+                (x, lines[indices]) for x, indices in expand_series(firsts, series, self._fields)
             )
 
 
-def _usable_rows(part: tuple[Cells, Longs, object]) -> tuple[pa.Table, Longs]:
+def _usable_rows(part: tuple[ConvertedRows, Longs, object]) -> tuple[pa.Table, Longs]:
     """Return the valid messages of a converted slice, and their lines."""
     cells, lines, _ = part
     if cells.usable.all():
@@ -418,7 +430,9 @@ def _usable_rows(part: tuple[Cells, Longs, object]) -> tuple[pa.Table, Longs]:
     return cells.rows.filter(pa.array(cells.usable)), lines[cells.usable]
 
 
-def _check_required_columns(mapping: Mapped, fields: Sequence[str], options: Reading) -> None:
+def _check_required_columns(
+    mapping: FieldMapping, fields: Sequence[str], options: ReadOptions
+) -> None:
     """Raise `UnreadableFileError`, with advice, if no field gives a column that a put needs."""
     columns = [x for x in NEEDED if x not in mapping]
     if c.QMGR not in mapping and options.observer is None:

@@ -16,19 +16,32 @@ import pyarrow.compute as pc
 
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.traffic.activity import OperationKind
-from clwl_spark.mq.traffic.read import Refusal
+from clwl_spark.mq.traffic.read import RejectedRecord
 from clwl_spark.store.lake import Lake
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES
 from clwl_spark.tables import columns as c
 from clwl_spark.traffic.ledger import TimeBounds
 from clwl_spark.traffic.model import LoadFile
-from clwl_spark.traffic.overlap import IDENTITY, stored_rows
+from clwl_spark.traffic.overlap import IDENTITY, read_rows_in_period
 from clwl_spark.traffic.records import operations as o
-from clwl_spark.traffic.records.parts import FilePart, RecordedRows, known_parts, read_parts
-from clwl_spark.traffic.records.trace_puts import FILE, SCHEMA, ActivityRows, handles_of, traced
-from clwl_spark.traffic.spool import Longs, Mask, TableSpool, ranges, rows_where, scratch
-from clwl_spark.traffic.tabular.cells import Reading
-from clwl_spark.traffic.tabular.file_table import writable
+from clwl_spark.traffic.records.parts import FilePart, RecordedRows, loaded_trace_parts, read_parts
+from clwl_spark.traffic.records.trace_puts import (
+    FILE,
+    SCHEMA,
+    ActivityRows,
+    derive_traced_puts,
+    match_puts_to_opens,
+)
+from clwl_spark.traffic.spool import (
+    Longs,
+    Mask,
+    TableSpool,
+    index_slices,
+    rows_where,
+    scratch_array,
+)
+from clwl_spark.traffic.tabular.cells import ReadOptions
+from clwl_spark.traffic.tabular.file_table import replace_surrogates
 
 _LOOKUP_ROWS: Final = 1 << 19
 """The number of messages that are looked up in the lake at a time."""
@@ -36,7 +49,7 @@ _MILLISECOND: Final = 1_000
 _ROW: Final = "row"
 
 
-def leave_spans_again(lake: Lake, files: Sequence[LoadFile], bounds: TimeBounds) -> int:
+def skip_repeated_spans(lake: Lake, files: Sequence[LoadFile], bounds: TimeBounds) -> int:
     """Drop the spans that the lake or an earlier file has, and return the number of such puts.
 
     Exports overlap, and exporters resend. Only files with times finer than a millisecond are
@@ -92,7 +105,7 @@ def is_in_lake(lake: Lake, name: str, keys: pa.Table, to_check: Longs) -> Mask:
         rows = to_check[start : start + _LOOKUP_ROWS]
         part = keys.take(pa.array(rows))
         times = pc.min_max(part[c.PUT_TIME]).as_py()
-        stored = [*stored_rows(lake, name, keys.column_names, times["min"], times["max"])]
+        stored = [*read_rows_in_period(lake, name, keys.column_names, times["min"], times["max"])]
         if not stored:
             continue
         existing = pa.concat_tables(stored).cast(keys.schema)
@@ -123,7 +136,7 @@ class TraceNotes:
     set_back: Counter[str] = field(default_factory=Counter)
 
 
-def read_records(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.Table:
+def read_record_files(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.Table:
     """Read the files' parts into their rows, and return the trace operations of all files."""
     spool = TableSpool(SCHEMA)
     parts = [part for file in files for part in file.parts]
@@ -135,19 +148,19 @@ def read_records(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.Table
     return spool.table()
 
 
-def with_known_opens(
-    operations: pa.Table, loaded_files: Sequence[Path], options: Reading
+def add_earlier_opens(
+    operations: pa.Table, loaded_files: Sequence[Path], options: ReadOptions
 ) -> pa.Table:
     """Add the MQOPENs and MQCLOSEs of already loaded files, if a put lacks its MQOPEN."""
     if not loaded_files or not operations.num_rows:
         return operations
-    handles = handles_of(operations)
+    handles = match_puts_to_opens(operations)
     is_put = pc.equal(operations[o.KIND], OperationKind.PUT.value).to_numpy()
     if not np.any(is_put & ~handles.is_duplicate & (handles.opened < 0)):
         return operations
     spool = TableSpool(SCHEMA)
     for path in loaded_files:
-        for part, rows in read_parts([*known_parts(path, options)]):
+        for part, rows in read_parts([*loaded_trace_parts(path, options)]):
             _spool_operations(spool, part, _opens_and_closes(rows.operations))
     # Behind the others: of an event that is in both, the copy that has the puts is to count.
     return pa.concat_tables([operations, spool.table()])
@@ -172,18 +185,18 @@ def _add_part_rows(file: LoadFile, part: FilePart, result: RecordedRows) -> pa.T
     operations = result.operations
     if part.is_known:
         return _opens_and_closes(operations)
-    file.needless += Counter({writable(x): count for x, count in result.needless.items()})
+    file.needless += Counter({replace_surrogates(x): count for x, count in result.needless.items()})
     file.add_rejects(result.refused)
     for name, rows in result.rows.items():
         file.rows[name] = pa.concat_tables([file.rows[name], rows]) if name in file.rows else rows
     return operations
 
 
-def take_traces(lake: Lake, files: Sequence[LoadFile], operations: pa.Table) -> TraceNotes:
+def add_traced_puts(lake: Lake, files: Sequence[LoadFile], operations: pa.Table) -> TraceNotes:
     """Add the messages and routes of activity trace to their files, except those in the lake."""
     if not operations.num_rows:
         return TraceNotes()
-    trace = traced(operations, [x.name for x in files])
+    trace = derive_traced_puts(operations, [x.name for x in files])
     puts = _puts_in_lake(lake, trace)
     stored_routes = _routes_in_lake(lake, trace, puts)
     in_lake = _LakeRows(puts, _failures_in_lake(lake, trace), stored_routes)
@@ -195,7 +208,7 @@ def take_traces(lake: Lake, files: Sequence[LoadFile], operations: pa.Table) -> 
         file.is_joint = has_puts and bool(trace.repeated.any())
         _add_new_traced_rows(file, trace, in_lake, messages, routes)
     for number, line, text, reason in trace.refused:
-        files[number].add_rejects([Refusal(line, text, reason)])
+        files[number].add_rejects([RejectedRecord(line, text, reason)])
     repeated = int(trace.repeated.sum()) + sum(
         int(np.count_nonzero(x)) for x in (in_lake.messages, in_lake.failures)
     )
@@ -225,12 +238,12 @@ def _add_new_traced_rows(
     file.repeated += int(np.count_nonzero(is_stored)) + int(np.count_nonzero(failed))
     before = file.rows[MESSAGES.name].num_rows if MESSAGES.name in file.rows else 0
     offset = file.rows[OBSERVED_ROUTES.name].num_rows if OBSERVED_ROUTES.name in file.rows else 0
-    position = scratch(len(is_stored))
+    position = scratch_array(len(is_stored))
     np.cumsum(~is_stored, out=position)
     is_old = np.zeros(routes.stop - routes.start, dtype=np.bool_)
-    links = scratch(offset + len(is_old))
+    links = scratch_array(offset + len(is_old))
     links[:offset] = _NONE
-    for at in ranges(len(is_old)):
+    for at in index_slices(len(is_old)):
         message_of = trace.message_of[routes][at]
         has_message, index = message_of >= 0, np.maximum(message_of - messages.start, 0)
         has_stored_put = (
@@ -298,8 +311,8 @@ def link_routes(file: LoadFile, put_seq: Longs, first: int) -> None:
     if OBSERVED_ROUTES.name not in file.rows or not len(file.message_of):
         return
     routes = file.rows[OBSERVED_ROUTES.name]
-    numbers, has_message = scratch(routes.num_rows), np.zeros(routes.num_rows, dtype=np.bool_)
-    for at in ranges(routes.num_rows):
+    numbers, has_message = scratch_array(routes.num_rows), np.zeros(routes.num_rows, dtype=np.bool_)
+    for at in index_slices(routes.num_rows):
         message_of = file.message_of[at]
         has_message[at] = message_of >= 0
         numbers[at][message_of >= 0] = put_seq[message_of[message_of >= 0] + first]
