@@ -378,7 +378,9 @@ def test_a_run_that_was_killed_is_gone_on_with_where_spark_alone_reads(
         asked.append(table.name)
         return lake.has_transaction(table.name, transaction)
 
-    monkeypatch.setattr("clwl_spark.store.backends.has_transaction_by_spark", is_appended)
+    monkeypatch.setattr(
+        "clwl_spark.store.backends.has_transaction_by_spark", has_transaction_by_spark
+    )
     file = tmp_path / "puts.csv"
     file.write_text(PUTS)
     given = ([file], FileOptions(), ignore_progress)

@@ -32,8 +32,13 @@ from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Put
 from clwl_spark.paths.network import Links, entry_points, open_network, with_later_hops
-from clwl_spark.paths.put_plans import UNKNOWN_NAME_REASONS
-from clwl_spark.paths.put_plans import PlannedPut, PutPlan, candidate_order, plan_requests
+from clwl_spark.paths.put_plans import (
+    UNKNOWN_NAME_REASONS,
+    PlannedPut,
+    PutPlan,
+    candidate_order,
+    plan_requests,
+)
 from clwl_spark.paths.queues import (
     InstanceReaders,
     reader_notes,

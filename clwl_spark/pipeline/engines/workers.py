@@ -5,6 +5,7 @@ session has threads. They do not load the main module, so a script without
 `if __name__ == "__main__"` does not run again in each of them.
 """
 
+import os
 import signal
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor
@@ -22,12 +23,21 @@ from clwl_spark.spark.machine import (
     TemporaryFolder,
     end_with_parent,
     machine_cores,
+    with_environment,
     without_main_module,
 )
 
 Task = TypeVar("Task")
 Done = TypeVar("Done")
 _PRELOADED: Final = ("clwl_spark.pipeline.engines.preload",)
+_REUSE_FREED_MEMORY: Final = {
+    "MALLOC_MMAP_THRESHOLD_": str(32 * 2**20),
+    "MALLOC_TRIM_THRESHOLD_": str(256 * 2**20),
+    "MIMALLOC_PURGE_DELAY": "1000",
+}
+"""Settings of glibc's and Arrow's allocators. Each task frees and allocates the same large arrays,
+and by default the allocators return them to the kernel, which then has to clear every page again.
+"""
 
 
 class Workers:
@@ -101,7 +111,8 @@ def start_fork_server() -> None:
     # It inherits this: Ctrl-C would print the stack of its imports.
     before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT])
     try:
-        ensure_running()
+        with with_environment({x: os.environ.get(x, y) for x, y in _REUSE_FREED_MEMORY.items()}):
+            ensure_running()
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 

@@ -294,8 +294,8 @@ def paired(spark, pair, column, strings, patterns):
 @pytest.mark.parametrize(
     ("module", "pair", "test", "column"),
     [
-        (topic_strings, "matching", "topic_matches", "object_name"),
-        (reached, "reaching", "reaches_below", "topicstr"),
+        (topic_strings, "join_subscriptions", "topic_matches", "object_name"),
+        (reached, "join_subscriptions_below", "reaches_below", "topicstr"),
     ],
     ids=["publications", "topics"],
 )
