@@ -39,7 +39,7 @@ from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.planning.facts import sender_attributes, transmission_queues
 from clwl_spark.planning.names import NAME, visible_queues
-from clwl_spark.planning.plans import Plans, RuleSet, make_plans, plan_id
+from clwl_spark.planning.plans import Planner, Plans, RuleSet, plan_id
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import select_snapshot
 from clwl_spark.snapshots.snapshot import read_checked_topology
@@ -273,13 +273,9 @@ class PossibleRoutes:
 
 def find_possible_routes(scope: PlanningScope, rules: RuleSet) -> PossibleRoutes:
     """Plan the scope's requests without the workload exit, and return their possible routes."""
-    planned = make_plans(
-        scope.requests,
-        scope.topology,
-        replace(rules, exit_function=None),
-        materializer_for(scope.requests.count()),
-        (ObjectType.QUEUE.value,),
-    )
+    materialize = materializer_for(scope.requests.count())
+    planner = Planner(scope.topology, replace(rules, exit_function=None), materialize)
+    planned = planner.plan(scope.requests, (ObjectType.QUEUE.value,))
     return PossibleRoutes(scope, checkpoint(_routes_of_plans(planned, scope)))
 
 

@@ -739,6 +739,20 @@ _COMMANDS: Final[dict[str, Declaration]] = {
 """By verb, object type and TYPE. DEFINE, ALTER and DELETE are assessed by their attributes."""
 # fmt: on
 
+POINTERS: Final = frozenset(
+    {"TARGET", "RNAME", "RQMNAME", "XMITQ", "STREAMQ", "DEST", "DESTQMGR", "DEFXMITQ"}
+)
+"""The attributes with which a definition sends messages on to another name."""
+READ_BY_PATHS: Final = frozenset(
+    {"CHLAUTH", "DISCINT", "MCAUSER", "MRRTY", "MRTMR", "NPMSPEED", "PUTAUT", "SEQWRAP", "SSLCIPH"}
+    | {"INITQ", "TRIGDATA", "TRIGDPTH", "TRIGMPRI", "TRIGTYPE"}
+)
+"""The attributes without a column that the path engine reads, with `Network.attribute`."""
+KEEP_ROUTES: Final = frozenset({"CHLTYPE", "CLWLWGHT"})
+"""The attributes that add or remove no route. A weight divides messages among the same routes."""
+WORKLOAD_KEYWORDS: Final = KEEP_ROUTES | {x.keyword for x in _WORKLOAD}
+QUEUE_LIMITS: Final = frozenset({"MAXDEPTH", "MAXMSGL"})
+
 
 def attribute_declaration(kind: str, keyword: str) -> Declaration:
     """Return what changing an attribute of a queue, channel, qmgr or other object can do."""

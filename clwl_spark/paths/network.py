@@ -9,6 +9,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.attributes import READ_BY_PATHS
 from clwl_spark.mq.syntax import unquote_value
 from clwl_spark.mq.vocabulary import CHLAUTH, ClusterRoute, ObjectType, QueueType, Usage, Via
 from clwl_spark.paths.model import ANY_QUEUE, Put, StatusOverrides
@@ -38,12 +39,6 @@ from clwl_spark.tables import columns as c
 
 Links = Mapping[tuple[str, str], str]
 """(queue manager, transmission queue) -> the queue manager at the other end of its channel."""
-
-READ_ATTRIBUTES: Final = frozenset(
-    {"CHLAUTH", "DISCINT", "MCAUSER", "MRRTY", "MRTMR", "NPMSPEED", "PUTAUT", "SEQWRAP", "SSLCIPH"}
-    | {"INITQ", "TRIGDATA", "TRIGDPTH", "TRIGMPRI", "TRIGTYPE"}
-)
-"""The attributes without a column that `Network.attribute` is asked for."""
 
 _Arguments = ParamSpec("_Arguments")
 _Result = TypeVar("_Result")
@@ -270,9 +265,7 @@ def definition_affects_paths(old: Row | None, new: Row | None) -> bool:
     if not (old and new) or new[c.KIND] == CHLAUTH:
         return (old or new or {}).get(c.KIND) in (CHLAUTH, "qmgr")
     before, after = (json.loads(x[c.ATTRIBUTES] or "{}") for x in (old, new))
-    return old[c.WHOLE] != new[c.WHOLE] or any(
-        before.get(x) != after.get(x) for x in READ_ATTRIBUTES
-    )
+    return old[c.WHOLE] != new[c.WHOLE] or any(before.get(x) != after.get(x) for x in READ_BY_PATHS)
 
 
 def open_network(lake: TableSource, snapshot_id: str, links: Links | None = None) -> Network:

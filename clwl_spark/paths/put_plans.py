@@ -24,9 +24,8 @@ from clwl_spark.planning.plans import (
     STATUS_EDITS,
     VARIANTS,
     DraftPlans,
+    Planner,
     RuleSet,
-    draft_plans,
-    finish_plans,
     patch_candidates,
 )
 from clwl_spark.rows import Row
@@ -34,7 +33,7 @@ from clwl_spark.rules.marking import ROUTE_ORDER
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import VIEWER, TopologyFrames, describe_viewers
 from clwl_spark.spark.frames import frame_from_rows, rows_at_hand, typed_rows
-from clwl_spark.spark.materialize import Materialize, materializer_for
+from clwl_spark.spark.materialize import materializer_for
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
@@ -166,12 +165,13 @@ def plan_requests(
     """Plan distinct requests in one pass, and return the plan of each."""
     if not requests:
         return {}
-    spark, keep = topology.queues.sparkSession, topology.keep(len(requests))
+    spark = topology.queues.sparkSession
+    planner = Planner(topology, rules, topology.keep(len(requests)))
     rows = frame_from_rows(spark, ((spark_hash(x), *x) for x in requests), REQUESTS)
     types = {request.object_type for request in requests}
     with topology.planning(len(requests)):
-        draft = draft_plans(rows, topology, rules, keep, types)
-        return {_request_for_plan(x): x for x in _apply_rules(draft, rules, keep)}
+        draft = planner.draft(rows, types)
+        return {_request_for_plan(x): x for x in _apply_rules(planner, draft)}
 
 
 def replan_with_statuses(
@@ -204,7 +204,9 @@ def replan_with_statuses(
     draft = DraftPlans(
         drafts, keep(candidates), keep(describe_viewers(senders, topology)), topology
     )
-    replanned = sorted(_apply_rules(draft, rules, keep), key=lambda x: x.plan[c.PLAN_ID])
+    replanned = sorted(
+        _apply_rules(Planner(topology, rules, keep), draft), key=lambda x: x.plan[c.PLAN_ID]
+    )
     for new, (old, _) in zip(replanned, variants, strict=True):
         for row in (new.plan, *new.candidates):
             row[c.PLAN_ID] = old.plan[c.PLAN_ID]
@@ -215,9 +217,9 @@ def _request_for_plan(put: PutPlan) -> Request:
     return Request(*(put.plan[name] for name in REQUEST))
 
 
-def _apply_rules(draft: DraftPlans, rules: RuleSet, keep: Materialize) -> Iterator[PutPlan]:
+def _apply_rules(planner: Planner, draft: DraftPlans) -> Iterator[PutPlan]:
     """Apply the rules to draft plans, and yield each plan with its candidates and routes."""
-    evaluated = finish_plans(rules, draft, keep)
+    evaluated = planner.finish(draft)
     plans = _collect_rows(evaluated.plans)
     candidates: dict[int, list[Row]] = defaultdict(list)
     for row in _collect_rows(evaluated.candidates):
@@ -245,7 +247,7 @@ def candidate_order(row: Row) -> tuple[Any, ...]:
 
 def _collect_sender_settings(draft: DraftPlans) -> dict[tuple[str, str], Row]:
     """Return each sender's CLWLMRUC and transmission queue settings, by (snapshot_id, qmgr)."""
-    rows = _collect_rows(add_sender_attributes(draft.known, draft.topology))
+    rows = _collect_rows(add_sender_attributes(draft.senders, draft.topology))
     return {(row[c.SNAPSHOT_ID], row[VIEWER]): row for row in rows}
 
 

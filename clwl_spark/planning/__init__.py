@@ -1,6 +1,6 @@
 """Turn requests (who puts to what) into plans (the routes that each put can take).
 
-Start with `plans.make_plans`. It resolves names (`names`, or `topics` for publications), lists the
+Start with `plans.Planner`. It resolves names (`names`, or `topics` for publications), lists the
 `candidates` and applies the `rules`. `facts` then packs the plans for routing.
 
 Many functions take the same arguments:

@@ -379,12 +379,12 @@ class DraftPlans:
     Attributes:
         plans: one row per request. Its reason is only that of name resolution.
         candidates: without `eliminated_by`.
-        known: the senders, from `describe_viewers`.
+        senders: from `describe_viewers`.
     """
 
     plans: DataFrame
     candidates: DataFrame
-    known: DataFrame
+    senders: DataFrame
     topology: TopologyFrames
 
 
@@ -415,87 +415,86 @@ def plan_id() -> Column:
     return F.xxhash64(*REQUEST)
 
 
-def make_plans(
-    requests: DataFrame,
-    topology: TopologyFrames,
-    rule_set: RuleSet,
-    materialize: Materialize = keep_lazy,
-    object_types: Collection[str] = tuple(ObjectType),
-) -> Plans:
-    """Resolve requests, list their candidates and apply the rules.
+@dataclass(frozen=True, slots=True)
+class Planner:
+    """Plans requests in some snapshots, under one set of rules.
 
-    Args:
-        requests: (plan_id, *REQUEST), distinct.
-        object_types: the types that occur in the requests. The steps for others are skipped.
+    Requests are distinct rows of (plan_id, *REQUEST). `object_types` names the types that occur
+    in them, so that the steps for the others are skipped.
     """
-    return finish_plans(
-        rule_set, draft_plans(requests, topology, rule_set, materialize, object_types), materialize
-    )
 
+    topology: TopologyFrames
+    rule_set: RuleSet
+    materialize: Materialize = keep_lazy
 
-def draft_plans(
-    requests: DataFrame,
-    topology: TopologyFrames,
-    rule_set: RuleSet,
-    materialize: Materialize,
-    object_types: Collection[str] = tuple(ObjectType),
-) -> DraftPlans:
-    """Resolve requests and list their candidates, as `make_plans` does, but apply no rules.
+    def plan(self, requests: DataFrame, object_types: Collection[str] = tuple(ObjectType)) -> Plans:
+        """Resolve requests, list their candidates and apply the rules."""
+        return self.finish(self.draft(requests, object_types))
 
-    The rules are used only to plan the copies of streaming queues.
-    """
-    draft = _look_up(requests, topology, rule_set, materialize, object_types)
-    if not has_row(topology.queues, must_duplicate):
-        return draft
-    streams = materialize(plans_with_required_copy(draft.plans, draft.known, topology))
-    if streams.isEmpty():
-        return draft
-    puts = streams.select(
-        c.SNAPSHOT_ID,
-        c.QMGR,
-        F.lit(ObjectType.QUEUE.value).alias(c.OBJECT_TYPE),
-        F.col(c.STREAMQ).alias(c.OBJECT_NAME),
-        F.lit("").alias(c.OBJECT_QMGR),
-        F.lit(Via.LOCAL.value).alias(c.VIA),
-        F.lit(None).cast("string").alias(c.SCOPE),
-    )
-    puts = materialize(puts.distinct().select(plan_id().alias(c.PLAN_ID), *REQUEST))
-    copies = finish_plans(
-        rule_set, _look_up(puts, topology, rule_set, materialize, [ObjectType.QUEUE]), materialize
-    )
-    plans, rows = with_failed_copies(
-        draft.plans, draft.candidates, streams, materialize(copies.plans)
-    )
-    return replace(draft, plans=materialize(plans), candidates=materialize(rows))
+    def draft(self, requests: DataFrame, object_types: Collection[str]) -> DraftPlans:
+        """Resolve requests and list their candidates, without applying the rules to them."""
+        materialize = self.materialize
+        draft = self._look_up(requests, object_types)
+        if not has_row(self.topology.queues, must_duplicate):
+            return draft
+        streams = materialize(plans_with_required_copy(draft.plans, draft.senders, self.topology))
+        if streams.isEmpty():
+            return draft
+        puts = streams.select(
+            c.SNAPSHOT_ID,
+            c.QMGR,
+            F.lit(ObjectType.QUEUE.value).alias(c.OBJECT_TYPE),
+            F.col(c.STREAMQ).alias(c.OBJECT_NAME),
+            F.lit("").alias(c.OBJECT_QMGR),
+            F.lit(Via.LOCAL.value).alias(c.VIA),
+            F.lit(None).cast("string").alias(c.SCOPE),
+        )
+        puts = materialize(puts.distinct().select(plan_id().alias(c.PLAN_ID), *REQUEST))
+        copies = self.finish(self._look_up(puts, [ObjectType.QUEUE]))
+        plans, rows = with_failed_copies(
+            draft.plans, draft.candidates, streams, materialize(copies.plans)
+        )
+        return replace(draft, plans=materialize(plans), candidates=materialize(rows))
 
+    def finish(self, draft: DraftPlans) -> Plans:
+        """Apply the rules and the workload exit to draft plans, and set each plan's reason code."""
+        algorithm, exit_function = self.rule_set.algorithm, self.rule_set.exit_function
+        if exit_function is not None:
+            exit_function = with_exit_columns(
+                exit_function, draft.plans, draft.senders, draft.topology
+            )
+        marked = self.materialize(apply_rules(draft.candidates, algorithm, exit_function))
+        return Plans(
+            _with_reasons(draft.plans, marked, algorithm),
+            select_at_hand(marked, ROUTE_CANDIDATES.names),
+        )
 
-def _look_up(
-    requests: DataFrame,
-    topology: TopologyFrames,
-    rule_set: RuleSet,
-    materialize: Materialize,
-    object_types: Collection[str],
-) -> DraftPlans:
-    """Draft the plans of requests, ignoring the copies that streaming queues require."""
-    edition = rule_set.semantics.edition
-    puts = requests.withColumnRenamed(c.QMGR, VIEWER)
-    keys = _sender_keys(requests)
-    senders = drop_unused_first_opens(
-        materialize(with_first_opens(describe_viewers(keys, topology), topology, edition, keys))
-    )
-    context = LookupContext(senders, topology, edition, rule_set.is_onward, materialize)
-    types = [x for x in _LOOKUPS if x in object_types]
-    parts = [
-        _LOOKUPS[x](puts if [x] == types else puts.where(F.col(c.OBJECT_TYPE) == x.value), context)
-        for x in types
-    ]
-    plans = requests.join(reduce(DataFrame.unionByName, (x.resolved for x in parts)), c.PLAN_ID)
-    opened = reduce(DataFrame.union, (x.opened for x in parts)).distinct()
-    plans = _with_first_open(plans, opened, edition)
-    candidates = materialize(reduce(DataFrame.unionByName, (x.candidates for x in parts)))
-    if has_row(topology.queues, is_put_disabled_xmitq):
-        candidates = materialize(fail_on_disabled_xmitqs(candidates, requests, senders, topology))
-    return DraftPlans(plans, candidates, senders, topology)
+    def _look_up(self, requests: DataFrame, object_types: Collection[str]) -> DraftPlans:
+        """Draft the plans of requests, ignoring the copies that streaming queues require."""
+        topology, materialize = self.topology, self.materialize
+        edition = self.rule_set.semantics.edition
+        puts = requests.withColumnRenamed(c.QMGR, VIEWER)
+        keys = _sender_keys(requests)
+        senders = drop_unused_first_opens(
+            materialize(with_first_opens(describe_viewers(keys, topology), topology, edition, keys))
+        )
+        context = LookupContext(senders, topology, edition, self.rule_set.is_onward, materialize)
+        types = [x for x in _LOOKUPS if x in object_types]
+        parts = [
+            _LOOKUPS[x](
+                puts if [x] == types else puts.where(F.col(c.OBJECT_TYPE) == x.value), context
+            )
+            for x in types
+        ]
+        plans = requests.join(reduce(DataFrame.unionByName, (x.resolved for x in parts)), c.PLAN_ID)
+        opened = reduce(DataFrame.union, (x.opened for x in parts)).distinct()
+        plans = _with_first_open(plans, opened, edition)
+        candidates = materialize(reduce(DataFrame.unionByName, (x.candidates for x in parts)))
+        if has_row(topology.queues, is_put_disabled_xmitq):
+            candidates = materialize(
+                fail_on_disabled_xmitqs(candidates, requests, senders, topology)
+            )
+        return DraftPlans(plans, candidates, senders, topology)
 
 
 def _sender_keys(requests: DataFrame) -> DataFrame:
@@ -505,18 +504,6 @@ def _sender_keys(requests: DataFrame) -> DataFrame:
         return requests.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     distinct = rows.group_by([c.SNAPSHOT_ID, c.QMGR]).aggregate([])
     return frame_from_arrow(requests.sparkSession, distinct.rename_columns(VIEW_KEY))
-
-
-def finish_plans(rule_set: RuleSet, draft: DraftPlans, materialize: Materialize) -> Plans:
-    """Apply the rules and the workload exit to draft plans, and set each plan's reason code."""
-    exit_function = rule_set.exit_function
-    if exit_function is not None:
-        exit_function = with_exit_columns(exit_function, draft.plans, draft.known, draft.topology)
-    marked = materialize(apply_rules(draft.candidates, rule_set.algorithm, exit_function))
-    return Plans(
-        _with_reasons(draft.plans, marked, rule_set.algorithm),
-        select_at_hand(marked, ROUTE_CANDIDATES.names),
-    )
 
 
 def prepare_exit(rule_set: RuleSet, plans: DataFrame, topology: TopologyFrames) -> Rule | None:

@@ -28,12 +28,10 @@ from clwl_spark.planning.plans import (
     STATUS_EDITS,
     VARIANTS,
     DraftPlans,
+    Planner,
     Plans,
     RuleSet,
     copy_for_variants,
-    draft_plans,
-    finish_plans,
-    make_plans,
     patch_candidates,
 )
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
@@ -478,12 +476,9 @@ class PlanMaker:
         materialize = materializer_for(len(new))
         topology = self.topology(sorted({x.snapshot_id for x in bases.values()}))
         types = {x.object_type for x in bases.values()}
-        base_plans = draft_plans(
-            self._request_frame(bases), topology, self._rule_set, materialize, types
-        )
-        plans = finish_plans(
-            self._rule_set, drafts_for_steps(base_plans, new_steps, materialize), materialize
-        )
+        planner = Planner(topology, self._rule_set, materialize)
+        base_plans = planner.draft(self._request_frame(bases), types)
+        plans = planner.finish(drafts_for_steps(base_plans, new_steps, materialize))
         self._write(plans, new.values(), materialize)
 
     def _make_base_plans(self, new: Mapping[int, Request]) -> None:
@@ -496,11 +491,8 @@ class PlanMaker:
         if len(new) >= _PLANNED_AT_ONCE:
             rows = checkpoint(rows)  # otherwise every query of the planning holds all the rows
         with topology.planning(len(new)):
-            self._write(
-                make_plans(rows, topology, self._rule_set, materialize, types),
-                new.values(),
-                materialize,
-            )
+            plans = Planner(topology, self._rule_set, materialize).plan(rows, types)
+            self._write(plans, new.values(), materialize)
 
     def _write(self, planned: Plans, requests: Iterable[Request], materialize: Materialize) -> None:
         """Store the candidates and then their plans, unless a snapshot has changed meanwhile."""

@@ -29,7 +29,7 @@ from clwl_spark.paths.changes.outages import (
 )
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import Network
-from clwl_spark.planning.plans import RuleSet, make_plans, plan_id
+from clwl_spark.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
@@ -110,7 +110,7 @@ def planned_ends(spark, tables, asked, ladder, number):
     requests = spark.createDataFrame(asked, REQUEST_TYPES)
     requests = checkpoint(requests.select(plan_id().alias("plan_id"), *REQUEST))
     topology = topology_of(spark, tables)
-    made = make_plans(requests, topology, ladder, checkpoint)
+    made = Planner(topology, ladder, checkpoint).plan(requests)
     ends = route_shares(made.plans, made.candidates, topology)
     return ends_by_request(ends.collect(), number)
 

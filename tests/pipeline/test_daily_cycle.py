@@ -6,6 +6,7 @@ import pandas as pd
 import pytest
 
 import clwl_spark as cw
+from clwl_spark.planning.plans import Planner
 from clwl_spark.routing import plan_maker
 from clwl_spark.spark.conf import with_settings
 
@@ -35,8 +36,8 @@ def split(lake, day):
 
 @pytest.mark.parametrize("rows_held", [pytest.param(1000, marks=pytest.mark.core), 0])
 def test_only_a_changed_cluster_or_release_is_planned(spark, tmp_path, monkeypatch, rows_held):
-    calls, plan = [], plan_maker.make_plans
-    monkeypatch.setattr(plan_maker, "make_plans", lambda *x: calls.append(1) or plan(*x))
+    calls, plan = [], Planner.plan
+    monkeypatch.setattr(Planner, "plan", lambda *x: calls.append(1) or plan(*x))
     monkeypatch.setattr("clwl_spark.spark.conf.EMBEDDED_DRIVER_ROWS", rows_held)
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
         run_day(lake, tmp_path / "in", 1)

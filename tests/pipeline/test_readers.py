@@ -17,8 +17,7 @@ from worlds import put_rows
 
 from clwl_spark.errors import MissingColumnsError, MissingLakeError
 from clwl_spark.pipeline.run import WRITTEN, RouteOptions, follow, route
-from clwl_spark.planning.plans import Plans, make_plans
-from clwl_spark.routing import plan_maker
+from clwl_spark.planning.plans import Planner, Plans
 from clwl_spark.store import maintenance
 from clwl_spark.store.history import table_versions
 from clwl_spark.store.lake import Lake
@@ -170,10 +169,11 @@ def test_what_was_planned_is_not_planned_again_while_following(
 ) -> None:
     """The outcomes are those of a single run."""
     planned: list[int] = []
+    plan = Planner.plan
 
-    def plans(requests: DataFrame, *others: Any) -> Plans:
+    def plans(planner: Planner, requests: DataFrame, *others: Any) -> Plans:
         planned.append(requests.count())
-        return make_plans(requests, *others)
+        return plan(planner, requests, *others)
 
     followed, single = Lake(spark, str(tmp_path / "a")), Lake(spark, str(tmp_path / "b"))
     unknown = {"object_name": "B"}
@@ -187,7 +187,7 @@ def test_what_was_planned_is_not_planned_again_while_following(
     for rows in waiting:
         put_rows(single, "messages", rows)
     route(single, RouteOptions(state_partitions=1))
-    monkeypatch.setattr(plan_maker, "make_plans", plans)
+    monkeypatch.setattr(Planner, "plan", plans)
     routed: list[int] = []
     for summary in follow(followed, RouteOptions(state_partitions=1), 0.1, lambda: not waiting):
         routed.append(summary.messages)
@@ -267,15 +267,16 @@ def test_plans_of_a_snapshot_that_is_changed_meanwhile_are_made_anew(
 ) -> None:
     lake = Lake(spark, str(tmp_path))
     _fill(lake)
+    plan = Planner.plan
 
     def plans(*given: Any) -> Plans:
-        monkeypatch.setattr(plan_maker, "make_plans", make_plans)
-        made = make_plans(*given)
+        monkeypatch.setattr(Planner, "plan", plan)
+        made = plan(*given)
         lake.delete("queues", "qmgr", *NAMES[2:])
         row = SNAPSHOT | {"loaded_at": AT}
         lake.merge("snapshots", lake.arrow_rows("snapshots", [[*map(row.get, SNAPSHOTS.names)]]))
         return made
 
-    monkeypatch.setattr(plan_maker, "make_plans", plans)
+    monkeypatch.setattr(Planner, "plan", plans)
     assert next(_followed(lake)) == 8
     assert {x["dest_qmgr"] for x in lake.rows("outcomes")} == {NAMES[1]}

@@ -14,7 +14,7 @@ from scenario_files import START, TABLES, Line, Scenario, counted, read_scenario
 from worlds import frame
 
 from clwl_spark.planning.facts import build_facts_from_frames
-from clwl_spark.planning.plans import RuleSet, make_plans
+from clwl_spark.planning.plans import Planner, RuleSet
 from clwl_spark.routing.bindings import BindingRules
 from clwl_spark.routing.blocks import KIND_FACTS, KIND_MESSAGES, pack_blocks
 from clwl_spark.routing.bucket import Bucket
@@ -45,7 +45,7 @@ class Scenarios:
         tables = MemoryTables(spark, {name: self.table(spark, name).toArrow() for name in TABLES})
         topology = read_topology(tables, [x.name for x in self.all])
         requests = distinct_requests(messages, self.refs).localCheckpoint()
-        made = make_plans(requests, topology, RuleSet(), lambda x: x.localCheckpoint())
+        made = Planner(topology, RuleSet(), lambda x: x.localCheckpoint()).plan(requests)
         found = build_facts_from_frames(made.plans, made.candidates, topology)
         self.facts = {row["qmgr"]: row["facts"] for row in found.collect()}
         self.blocks = select_block_columns(messages, self.refs).toArrow()

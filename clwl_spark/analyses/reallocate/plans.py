@@ -27,8 +27,8 @@ from clwl_spark.planning.facts import FACTS, build_facts_from_frames
 from clwl_spark.planning.plans import (
     BASE_ID,
     NEW_STATUS,
+    Planner,
     RuleSet,
-    make_plans,
     patch_candidates,
     plan_id,
     prepare_exit,
@@ -189,7 +189,7 @@ def _read_or_make_plans(
     types = {x for (x,) in distinct_rows(new, c.OBJECT_TYPE)}
     if not types:
         return existing.select(*columns), candidates
-    planned = make_plans(new, topology, rules, materialize, types)
+    planned = Planner(topology, rules, materialize).plan(new, types)
     return existing.select(*columns).unionByName(planned.plans), candidates.unionByName(
         planned.candidates
     )

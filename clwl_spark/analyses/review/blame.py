@@ -7,11 +7,10 @@ which edits are blamed.
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
-from typing import Final
 
 from clwl_spark.analyses.review.edits import AUTHREC, Edit
 from clwl_spark.checks.findings import Cause
-from clwl_spark.mq.attributes import steering_keywords
+from clwl_spark.mq.attributes import POINTERS, steering_keywords
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow, Step
@@ -20,11 +19,6 @@ from clwl_spark.paths.network import Network
 from clwl_spark.paths.put_plans import topic_string
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import columns as c
-
-POINTERS: Final = frozenset(
-    {"TARGET", "RNAME", "RQMNAME", "XMITQ", "STREAMQ", "DEST", "DESTQMGR", "DEFXMITQ"}
-)
-"""The attributes with which a definition sends messages on to another name."""
 
 
 class Blame:

@@ -19,7 +19,6 @@ from itertools import accumulate, groupby
 from operator import or_
 from typing import Final, NamedTuple
 
-from clwl_spark.analyses.review.blame import POINTERS
 from clwl_spark.analyses.review.edits import AUTHREC, Edit, edits_between
 from clwl_spark.analyses.review.flows import describe_path, sender_rank
 from clwl_spark.analyses.review.result import Acceptance, Kind, change_finding, opened_name
@@ -27,7 +26,14 @@ from clwl_spark.analyses.review.scripts import apply_statements
 from clwl_spark.analyses.review.statements import QmgrObjectKey, ScriptStatement
 from clwl_spark.checks.findings import Finding, affected_flows
 from clwl_spark.errors import first_names
-from clwl_spark.mq.attributes import effective_value
+from clwl_spark.mq.attributes import (
+    KEEP_ROUTES,
+    POINTERS,
+    QUEUE_LIMITS,
+    READ_BY_PATHS,
+    WORKLOAD_KEYWORDS,
+    effective_value,
+)
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, ObjectType, QmType, TargetType
 from clwl_spark.paths.changes.effect import Effect
 from clwl_spark.paths.changes.scope import (
@@ -42,7 +48,7 @@ from clwl_spark.paths.changes.scope import (
 from clwl_spark.paths.compare import FlowChange
 from clwl_spark.paths.flows import Flow
 from clwl_spark.paths.model import Ending, Put
-from clwl_spark.paths.network import READ_ATTRIBUTES, Network, entry_points
+from clwl_spark.paths.network import Network, entry_points
 from clwl_spark.paths.verdicts import Verdict
 from clwl_spark.snapshots.snapshot import Condition, every_row
 from clwl_spark.spark.embedded import queries_released
@@ -59,10 +65,6 @@ Bits = int
 _CHANNEL: Final = MESSAGE_CHANNELS.name
 _TOPIC: Final = "topic"
 """The kind of node that a publication meets for each level of its topic string."""
-_INERT: Final = frozenset({"CHLTYPE", "CLWLWGHT"})
-"""A weight divides messages among the same routes."""
-_WORKLOAD: Final = _INERT | {"CLWLPRTY", "CLWLRANK", "NETPRTY"}
-_LIMITS: Final = frozenset({"MAXDEPTH", "MAXMSGL"})
 
 
 def bit_indexes(bits: Bits) -> Iterator[int]:
@@ -144,7 +146,7 @@ class ScriptCommands:
         if key[1] == "queue" and (row := self._sides[0].queue(key[0], key[2])):
             limits = {
                 x: int(str(effective_value(QUEUES.name, x.lower(), row[x.lower()])))
-                for x in _LIMITS
+                for x in QUEUE_LIMITS
             }
         for at in self._by_key[key]:
             x = self._statements[at]
@@ -271,7 +273,7 @@ class _Graph:
         self.run_on[here] |= bits
         # All members depend on reaching a full repository.
         is_routing = kind in ("queue", "suspension") or all(
-            x.command and x.command.verb == "ALTER" and _path_keywords(x) <= _WORKLOAD
+            x.command and x.command.verb == "ALTER" and _path_keywords(x) <= WORKLOAD_KEYWORDS
             for x in statements
         )
         if here in nodes and qmgr in self._repositories and not is_routing:
@@ -331,7 +333,9 @@ def _to_bits(indexes: Iterable[int]) -> Bits:
 def _path_keywords(statement: ScriptStatement) -> set[str]:
     """Return the stated attributes that can decide whether a message arrives."""
     command = statement.command
-    return {*command.attributes, *command.others & READ_ATTRIBUTES} - _INERT if command else set()
+    return (
+        {*command.attributes, *command.others & READ_BY_PATHS} - KEEP_ROUTES if command else set()
+    )
 
 
 def _can_affect_paths(statement: ScriptStatement) -> bool:
@@ -343,8 +347,8 @@ def _can_affect_paths(statement: ScriptStatement) -> bool:
 
 def _edit_affects_paths(edit: Edit) -> bool:
     """Return whether an edit adds or removes an object, or alters what decides arrival."""
-    keywords = {*edit.interpreted, *READ_ATTRIBUTES.intersection(edit.keywords)}
-    return not edit.is_altered or bool(keywords - _INERT)
+    keywords = {*edit.interpreted, *READ_BY_PATHS.intersection(edit.keywords)}
+    return not edit.is_altered or bool(keywords - KEEP_ROUTES)
 
 
 class _State(NamedTuple):

@@ -17,7 +17,7 @@ from clwl_spark.mq import jms
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Reason, RejectError, Via
-from clwl_spark.planning.plans import RuleSet, draft_plans, finish_plans, plan_id
+from clwl_spark.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.routing.duplicates import KEY
 from clwl_spark.routing.intake import with_requests
 from clwl_spark.rows import Row
@@ -300,10 +300,10 @@ def plan_traffic_for_rule_sets(
     by_type = {x[0]: x[1] for x in traffic.groupBy(c.OBJECT_TYPE).count().collect()}
     meanwhile = materializer_for(sum(by_type.values()))
     types = by_type or tuple(ObjectType)
-    resolved = draft_plans(meanwhile(requests), topology, rule_sets[0], meanwhile, types)
+    resolved = Planner(topology, rule_sets[0], meanwhile).draft(meanwhile(requests), types)
 
     def planned(rules: RuleSet) -> Baseline:
-        eliminated = finish_plans(rules, resolved, materialize)
+        eliminated = Planner(topology, rules, materialize).finish(resolved)
         plans = materialize(eliminated.plans.join(traffic.drop(*REQUEST), c.PLAN_ID))
         ends = materialize(route_shares(plans, eliminated.candidates, topology))
         return Baseline(plans, eliminated.candidates, ends, topology, rules)

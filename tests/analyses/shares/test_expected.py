@@ -18,7 +18,7 @@ from clwl_spark.analyses.shares.expected import route_shares, shares_of_shape
 from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, Edition
-from clwl_spark.planning.plans import RuleSet, make_plans, plan_id
+from clwl_spark.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.spark.materialize import checkpoint
 
 SNAPSHOTS = ("S1", "S4")
@@ -38,7 +38,7 @@ def test_shares_are_those_of_the_reference_in_random_clusters(
     requests = checkpoint(requests.select(plan_id().alias("plan_id"), *REQUEST))
     topology = topology_of(spark, merged_tables(worlds))
     ladder = RuleSet(Semantics(Algorithm(algorithm), edition))
-    made = make_plans(requests, topology, ladder, checkpoint)
+    made = Planner(topology, ladder, checkpoint).plan(requests)
 
     found = defaultdict(list)
     for row in route_shares(made.plans, made.candidates, topology).collect():

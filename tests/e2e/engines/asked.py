@@ -25,7 +25,7 @@ from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.paths.changes.outages import OutageKind, list_components
 from clwl_spark.paths.engine import Paths
 from clwl_spark.paths.network import open_network
-from clwl_spark.planning.plans import RuleSet, make_plans, plan_id
+from clwl_spark.planning.plans import Planner, RuleSet, plan_id
 from clwl_spark.render.questions.running import question_sources
 from clwl_spark.render.questions.sql import Question as Asked
 from clwl_spark.render.questions.sql import all_questions, all_views
@@ -143,7 +143,7 @@ def _planned(
     rows = [Request(*x) for x in asked]
     requests = frame_from_rows(spark, rows, REQUEST_TYPES).withColumn("plan_id", plan_id())
     topology = read_topology(lake, sorted({x[0] for x in asked}), checkpoint)
-    made = make_plans(requests, topology, RuleSet(Semantics(algorithm)), inline)
+    made = Planner(topology, RuleSet(Semantics(algorithm)), inline).plan(requests)
     return {"plans": _rows(made.plans), "candidates": _rows(made.candidates)}
 
 
