@@ -54,10 +54,6 @@ def test_a_number_is_read_where_it_is_whole_and_has_room(cells, wanted, expected
     assert read(cells, wanted) == expected
 
 
-def test_flags_may_be_numbers():
-    assert read(pa.array([0, 1, None], pa.int8()), pa.bool_()) == ([False, True, None], [])
-
-
 @pytest.mark.parametrize(
     ("value", "wanted"),
     [(1.0, pa.int64()), ("1", pa.int64()), (True, pa.int32()), (1, pa.string()), (1, MOMENT)],

@@ -1,19 +1,29 @@
-"""Explanations at once: the book says what `explain` says, until the lake changes."""
+"""Explanations from cached plans equal fresh ones, until the lake changes."""
 
 import shutil
 
 import pytest
-from api.api_worlds import WORLD
+from api.api_worlds import PUTS, WORLD
 from small_worlds import message, sender
 from waiting_worlds import routed_lake
 from worlds import put_rows
 
 import clwl_spark as cw
-from clwl_spark.analyses.explain import explain as book_module
+from clwl_spark.analyses.explain import explain as explain_module
 from clwl_spark.analyses.explain.explain import ExplainRequest, PlanCache, explain, explain_cached
 from clwl_spark.paths import engine
 from clwl_spark.paths.put_plans import plan_requests
 from clwl_spark.tables import ROUTE_CANDIDATES
+
+
+@pytest.fixture(scope="module")
+def routed(spark, tmp_path_factory):
+    return routed_lake(spark, tmp_path_factory.mktemp("cached") / "lake", WORLD, PUTS)
+
+
+@pytest.fixture(scope="module")
+def lake(routed):
+    return cw.lake(routed.root, settings={"state_partitions": 2})
 
 
 @pytest.fixture
@@ -29,7 +39,7 @@ def plannings(monkeypatch):
     return counts
 
 
-def test_the_book_says_what_explain_says(routed):
+def test_cached_explanations_equal_fresh_ones(routed):
     requests = [
         ExplainRequest("GATE", "IN"),
         ExplainRequest("GATE", "Q", "QM2", via="CLUSTER", bind="ON_OPEN"),
@@ -71,7 +81,7 @@ def test_the_second_question_plans_nothing_and_a_changed_lake_is_planned_anew(
 def test_of_many_queue_managers_each_is_planned_when_it_is_asked_about(
     routed, plannings, monkeypatch, limit
 ):
-    monkeypatch.setattr(book_module, limit, 1)
+    monkeypatch.setattr(explain_module, limit, 1)
     plan_cache = PlanCache()
     requests = [ExplainRequest("QM2", "Q"), ExplainRequest("GATE", "Q")] * 2
     found = [explain_cached(plan_cache, routed, x) for x in requests]

@@ -9,7 +9,7 @@ from clwl_spark.cli import main
 from clwl_spark.errors import SettingsError, UsageError
 from clwl_spark.settings import Settings, parse_duration, parse_timestamp, read_settings
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[1]
 
 
 def refusal(tmp_path, text, assignments=()):
