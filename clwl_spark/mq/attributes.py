@@ -78,25 +78,25 @@ class Attribute:
         return None if "ASPARENT" in self.words and self.role is not Role.CAVEAT else self.default
 
     def effective(self, value: object) -> object:
-        """Return a stored value in the form in which it is compared."""
+        """Return a stored value of the attribute, with null replaced by its default."""
         return self.null_equals if value is None else value
 
 
 def _declare(
     role: Role, name: str, values: range | Words | Text, default: Value, comment: str
 ) -> Attribute:
-    """Declare `KEYWORD`, or `KEYWORD:column` if the column is not the keyword in lower case."""
+    """Declare an MQ attribute and its table column; `name` is `KEYWORD` or `KEYWORD:column`."""
     keyword, _, column = name.partition(":")
     return Attribute(column or keyword.lower(), keyword, values, default, role, comment)
 
 
 def _rule(name: str, values: range | Words | Text, default: Value, comment: str) -> Attribute:
-    """Declare an attribute that the workload rules read; null means its default."""
+    """Declare an MQ attribute that the workload algorithm reads; null means its default."""
     return _declare(Role.RULE, name, values, default, comment)
 
 
 def _setting(name: str, values: range | Words | Text, default: Value, comment: str) -> Attribute:
-    """Declare an attribute that planning can read, and whose null it interprets itself."""
+    """Declare an MQ attribute that routing can read, with no default substituted for null."""
     return _declare(Role.SETTING, name, values, default, comment)
 
 
@@ -113,29 +113,29 @@ def _count(name: str, values: range | Text, comment: str) -> Attribute:
 def _caveat(
     name: str, values: Words | Text, comment: str, effect: str, use: str = "Not modelled"
 ) -> Attribute:
-    """Declare an attribute that planning ignores, and that gives a warning if it is set."""
+    """Declare an MQ attribute that routing ignores, and that gives a warning if it is set."""
     comment = f"{comment}; otherwise blank. {use}"
     return replace(_declare(Role.CAVEAT, name, values, "", comment), effect=effect, checked=False)
 
 
 def _required(*attributes: Attribute) -> tuple[Attribute, ...]:
-    """Mark the columns that a table has had since it was introduced."""
+    """Return the attributes with their columns marked as mandatory in a stored table."""
     return tuple(replace(x, optional=False) for x in attributes)
 
 
 def _unchecked(attribute: Attribute) -> Attribute:
-    """Return an attribute whose column has no CHECK constraint."""
+    """Return a copy of an MQ attribute's declaration whose column gets no CHECK constraint."""
     return replace(attribute, checked=False)
 
 
 def _enum(words: Iterable[str], harmless: str = "") -> Words:
-    """Map each allowed value to itself, and each `harmless` one to blank."""
+    """Map an MQ attribute's allowed values to the stored ones: unchanged, or '' if `harmless`."""
     names = words.split() if isinstance(words, str) else map(str, words)
     return {**dict.fromkeys(harmless.split(), ""), **{x: x for x in names}}
 
 
 def _inherited(words: Words) -> Words:
-    """Also allow ASPARENT, which is stored as null."""
+    """Add ASPARENT, which is stored as null, to a topic attribute's allowed values."""
     return {**words, "ASPARENT": None}
 
 
@@ -395,7 +395,7 @@ TABLE_OF: Final = {(x.kind, y): table for table, x in OBJECT_TABLES.items() for 
 
 
 def columns_with_role(table: str, *roles: Role) -> list[str]:
-    """Return the columns of a table's attributes that have one of the roles."""
+    """Return a table's columns whose MQ attributes are used in one of these ways, such as COUNT."""
     return [x.column for x in _DECLARED.get(table, ()) if x.role in roles]
 
 
@@ -406,7 +406,7 @@ def column_default(table: str, column: str) -> Value:
 
 
 def effective_value(table: str, column: str, value: object) -> object:
-    """Return a stored value for comparison: null becomes the value that it stands for."""
+    """Return an MQ attribute's stored value, with null replaced by the default it stands for."""
     attribute = ATTRIBUTES.get(table, {}).get(column)
     return attribute.effective(value) if attribute else value
 
@@ -477,7 +477,7 @@ class Declaration:
 
 
 def _to(*values: str) -> Test:
-    """Build a test that an attribute is changed to one of these values."""
+    """Build a predicate: an MQ attribute is changed to one of these values."""
     return lambda x: x.new in values
 
 
@@ -487,7 +487,7 @@ def _was_blank(x: Alteration) -> bool:
 
 
 def _raised(*unlimited: str) -> Test:
-    """Build a test that a limit is not lowered. The `unlimited` values count as the highest."""
+    """Build a predicate: a change does not lower an MQ limit. `unlimited` values rank highest."""
 
     def is_raised(x: Alteration) -> bool:
         if x.new in (*unlimited, "999999999"):
@@ -499,12 +499,12 @@ def _raised(*unlimited: str) -> Test:
 
 
 def _at_most(usual: int) -> Test:
-    """Build a test that an interval is lowered, or stays at or below `usual`."""
+    """Build a predicate: a change lowers an MQ interval, or leaves it at or below `usual`."""
     return lambda x: x.new.isdecimal() and int(x.new) <= max(usual, _int_or_zero(x.old))
 
 
 def _at_least(usual: int, unlimited: str) -> Test:
-    """Build a test that a limit is raised, or stays at or above `usual`."""
+    """Build a predicate: a change raises an MQ limit, or leaves it at or above `usual`."""
     return lambda x: _raised(unlimited)(x) or _int_or_zero(x.new) >= usual
 
 
@@ -513,7 +513,7 @@ def _int_or_zero(value: str) -> int:
 
 
 def _requeues(x: Alteration) -> bool:
-    """Return whether a message that readers keep backing out still has somewhere to go."""
+    """Return whether a change of BOTHRESH or BOQNAME leaves backed-out messages a place to go."""
     was, now = (_int_or_zero(y("BOTHRESH")) for y in (x.before, x.after))
     if not now:
         return not was
@@ -539,7 +539,7 @@ def _is_sharecnv_safe(x: Alteration) -> bool:
 
 
 def _retries_briefly(other: str) -> Test:
-    """Build the test that MRRTY times MRTMR does not grow, or stays within ten minutes."""
+    """Build a predicate: a change lowers MRRTY times MRTMR, or keeps it within ten minutes."""
 
     def is_brief(x: Alteration) -> bool:
         factor = x.after(other)
@@ -555,18 +555,18 @@ def _for_each_keyword(keywords: str, declaration: Declaration) -> dict[str, Decl
 
 
 def _harmless(keywords: str) -> dict[str, Declaration]:
-    """Declare attributes or commands that cannot stop messages."""
+    """Declare MQ attributes whose change, or MQSC commands whose use, cannot stop messages."""
     return _for_each_keyword(keywords, Declaration(Risk.HARMLESS))
 
 
 def _modelled(keywords: str, **details: Any) -> dict[str, Declaration]:  # noqa: ANN401
-    """Declare attributes or commands whose effect the comparison of flows shows."""
+    """Declare MQ attributes or commands whose effect on message flows clwl can simulate."""
     danger = "no flow in these files shows what uses the object"
     return _for_each_keyword(keywords, Declaration(Risk.MODELLED, danger, **details))
 
 
 def _can_stop(keywords: str, danger: str, **details: Any) -> dict[str, Declaration]:  # noqa: ANN401
-    """Declare attributes or commands that can stop messages in the way that `danger` says."""
+    """Declare MQ attributes or commands that can stop messages; `danger` describes how."""
     return _for_each_keyword(keywords, Declaration(Risk.CAN_STOP, danger, **details))
 
 
@@ -755,7 +755,7 @@ QUEUE_LIMITS: Final = frozenset({"MAXDEPTH", "MAXMSGL"})
 
 
 def attribute_declaration(kind: str, keyword: str) -> Declaration:
-    """Return what changing an attribute of a queue, channel, qmgr or other object can do."""
+    """Return the declared risk to messages of changing an attribute of a kind of MQ object."""
     return _CHANGES.get(kind, {}).get(keyword) or _COMMON_CHANGES.get(keyword) or Declaration()
 
 
@@ -765,6 +765,6 @@ def steering_keywords(kind: str) -> frozenset[str]:
 
 
 def command_declaration(verb: str, object_type: str, variant: str = "") -> Declaration:
-    """Return what a command can do, given its first two words in full, and its TYPE."""
+    """Return the declared risk to messages of an MQSC command, by full verb, object and TYPE."""
     names = (f"{verb}_{object_type}_{variant}", f"{verb}_{object_type}", verb)
     return next((_COMMANDS[x] for x in names if x in _COMMANDS), Declaration())

@@ -65,7 +65,7 @@ def parameter(keyword: str, value: object) -> str:
 
 
 def stored_parameter(keyword: str, value: str | bool) -> str:  # noqa: FBT001
-    """Return a parameter whose value is already in MQSC syntax. A Boolean is a flag, like SHARE."""
+    """Return `KEYWORD(value)` for a value in MQSC syntax, or a flag like NOSHARE for a Boolean."""
     if isinstance(value, bool):
         return keyword if value else f"NO{keyword}"
     if keyword in _KEEPS_BLANKS and value == "' '":
@@ -111,7 +111,7 @@ def start_channel(channel: str) -> str:
 
 
 def stop_channel(channel: str, *, to: str = "", status: str = "STOPPED") -> str:
-    """Build a STOP CHANNEL command. MQ can make one partner's instance only INACTIVE."""
+    """Build a STOP CHANNEL command. For one partner, `to`, MQ allows only STATUS(INACTIVE)."""
     stated = None if to or status == "STOPPED" else status
     return command("STOP", "CHANNEL", channel, QMNAME=to or None, STATUS=stated)
 
@@ -127,7 +127,7 @@ def resume(cluster: str) -> str:
 
 
 def warning(text: str) -> str:
-    """Return how a one-line command can lose messages or reset attributes, or "" if it cannot."""
+    """Return how an MQSC command can lose messages or reset attributes, or "" if it cannot."""
     bare = " ".join(re.sub(QUOTED, "", text).upper().split())
     bare = re.sub(r" ?([()]) ?", r"\1", bare)
     bare = re.sub(r"(?<!MODE)(?<!STRMQOS)\([^()]*\)", "()", bare)  # A name can be PURGE or FORCE.
@@ -135,7 +135,7 @@ def warning(text: str) -> str:
 
 
 def with_warning(text: str) -> str:
-    """Return a command for use in a sentence, followed by its warning if it has one."""
+    """Return an MQSC command, followed by a warning in parentheses if it can do damage."""
     return f"{text} (warning: {risk})" if (risk := warning(text)) else text
 
 
@@ -164,7 +164,7 @@ def script(commands: Iterable[str]) -> str:
 
 
 def wrap_command(text: str) -> str:
-    """Continue a one-line command over lines of at most `LINE_LENGTH` characters."""
+    """Wrap an MQSC command to z/OS's 72 columns, with continuation characters."""
     if len(text) <= LINE_LENGTH:
         return text
     lines: list[str] = []
@@ -179,7 +179,7 @@ def wrap_command(text: str) -> str:
 
 
 def _split_parameter(word: str) -> Iterator[str]:
-    """Spread one parameter over as many lines as it needs. The last leaves room for " +"."""
+    """Yield a long MQSC parameter as continued lines. The last leaves room for " +"."""
     width, indent = LINE_LENGTH - len(_INDENT) - 2, _INDENT
     while len(word) > width:
         cut = next((x for x in range(width, 0, -1) if not _MISREAD_LINE.match(word, x)), width)

@@ -21,7 +21,7 @@ class Destination(NamedTuple):
 def parse_destination(
     name: str, object_qmgr: str = "", object_type: str = ObjectType.QUEUE.value
 ) -> Destination:
-    """Split a name that is a JMS URI. Any other name is returned as it is.
+    """Split a JMS URI into object name, queue manager and type. A plain name is kept as it is.
 
     Raise `UsageError` if the URI is incomplete, or contradicts the other arguments.
     """
@@ -43,7 +43,7 @@ def parse_destination(
 
 
 def queue_name(name: str) -> str:
-    """Return the queue in a name or URI. Raise `UsageError` if it has a queue manager or topic."""
+    """Return the queue in a name or JMS URI; raise `UsageError` for a topic or queue manager."""
     found = parse_destination(name)
     if found != Destination(found.object_name):
         raise UsageError(
@@ -54,7 +54,7 @@ def queue_name(name: str) -> str:
 
 
 def expand_uri(options: object) -> None:
-    """Split the `object_name` of a frozen dataclass, from its `__post_init__`, if it is a URI.
+    """Replace a JMS URI in a frozen dataclass's `object_name` by the plain name, in place.
 
     It also sets `object_qmgr` and `object_type`, if the class has them.
     """
@@ -67,5 +67,5 @@ def expand_uri(options: object) -> None:
 
 
 def without_options(text: str) -> str:
-    """Remove a URI's options from `NAME[=COUNT]`, so that their values are not taken for counts."""
+    """Remove a JMS URI's `?key=value` options from a `NAME[=COUNT]` argument, keeping the count."""
     return re.sub(r"\?\w+=[^=&]*(?:&\w+=[^=&]*)*", "", text) if text.startswith(_SCHEMES) else text

@@ -35,7 +35,7 @@ _IN_TEXT: Final = re.compile(
 
 @lru_cache(maxsize=4096)
 def is_secret(keyword: str) -> bool:
-    """Return whether an upper-case keyword holds a secret, or is a misspelling of one."""
+    """Return whether an upper-case MQSC keyword, even if misspelt, holds a password or the like."""
     if keyword in syntax.KEYWORDS:
         return keyword in syntax.SECRETS
     return bool(
@@ -44,14 +44,14 @@ def is_secret(keyword: str) -> bool:
 
 
 def without_passwords(text: str) -> str:
-    """Mask the secrets in a command or a part of one. After a malformed secret, nothing is kept."""
+    """Mask the secrets in MQSC or MQ's JSON with ***. Text after a malformed secret is dropped."""
     if '"' in text:
         text = _IN_JSON.sub(_mask_json_field, text)
     return _IN_TEXT.sub(rf"\1\2{MASK}", _mask_parameters(text)[0])
 
 
 def ends_in_secret(text: str) -> bool:
-    """Return whether a line stops before the end of a secret, so that the next may continue it."""
+    """Return whether an MQSC line ends inside a password, so that the next may continue it."""
     return _mask_parameters(text)[1]
 
 
@@ -85,13 +85,13 @@ def _mask_parameters(text: str) -> tuple[str, bool]:
 
 
 def _is_in_value(start: str) -> bool:
-    """Return whether the start of a command ends inside quotes or parentheses."""
+    """Return whether a prefix of an MQSC command ends inside quotes or parentheses."""
     bare = re.sub(QUOTED, "", start)
     return "'" in bare or bare.count("(") > bare.count(")")
 
 
 def _mask_value(keyword: str, value: str) -> str:
-    """Mask a value. For a command line, keep the program and mask its arguments."""
+    """Return *** for a secret MQSC value. For a command line, mask only the arguments."""
     program, _, arguments = value.strip("' ").partition(" ")
     if keyword in _COMMAND_LINES:
         return f"'{program} {MASK}'" if arguments else value

@@ -120,16 +120,17 @@ _LEVEL: Final = "OFF LOW MEDIUM HIGH"
 
 
 def _text(length: int) -> Parameter:
-    """Declare a text value of at most this length."""
+    """Build the syntax rule for an MQSC parameter that takes text of at most this length."""
     return Parameter(length=length)
 
 
 def _number_or_word(numbers: range, words: str) -> Parameter:
+    """Build the syntax rule for an MQSC parameter that takes a number or a word like NOLIMIT."""
     return Parameter(tuple(words.split()), numbers)
 
 
 def _row(keywords: str, values: _Values = _ANY, **details: Any) -> _Rows:  # noqa: ANN401
-    """Declare one parameter for each of the blank-separated keywords, with the same values."""
+    """Pair each blank-separated MQSC keyword with a syntax rule that allows `values`."""
     if isinstance(values, range):
         values = Parameter(numbers=values)
     elif not isinstance(values, Parameter):
@@ -138,17 +139,17 @@ def _row(keywords: str, values: _Values = _ANY, **details: Any) -> _Rows:  # noq
 
 
 def _with(rows: _Rows, **details: Any) -> _Rows:  # noqa: ANN401
-    """Set the same fields, such as `on`, in a group of parameter declarations."""
+    """Return copies of MQSC parameters' syntax rules with the same fields, such as `on`, set."""
     return [(x, replace(y, **details)) for x, y in rows]
 
 
 def _read_only(keywords: str) -> _Rows:
-    """Declare attributes that only DISPLAY shows, including ALTDATE and ALTTIME."""
+    """Return syntax rules for attributes that only DISPLAY shows, plus ALTDATE and ALTTIME."""
     return _row(f"ALTDATE ALTTIME {keywords}", verbs="DISPLAY")
 
 
 def _object_options(name: Parameter = _NAME) -> _Rows:
-    """Return the options of the commands for any named object."""
+    """Return the syntax rules for LIKE, REPLACE and IGNSTATE, which all named MQ objects take."""
     return [
         *_row("LIKE", name),  # The pages of some ALTER commands describe it too.
         *_row("REPLACE", _FLAG, verbs="DEFINE"),
@@ -529,7 +530,7 @@ CANNOT_NAME: Final = {
 
 
 def _index_by_command() -> dict[tuple[str, str, str], dict[str, Parameter]]:
-    """Index the parameters by (verb, kind, subtype) and keyword."""
+    """Index the syntax rules of MQSC parameters by (verb, object kind, subtype) and keyword."""
     index: dict[tuple[str, str, str], dict[str, Parameter]] = defaultdict(dict)
     for kind, rows in _TABLE.items():
         for keyword, x in rows:
@@ -545,7 +546,7 @@ _BY_COMMAND: Final = _index_by_command()
 
 
 def parameters(verb: str, kind: str, subtype: str = "") -> Mapping[str, Parameter]:
-    """Return a command's parameters by keyword, or nothing if the table lacks the command.
+    """Return the syntax rules of an MQSC command's parameters by keyword; empty if unknown.
 
     A blank or unknown subtype gives those of all types.
     """
@@ -554,7 +555,7 @@ def parameters(verb: str, kind: str, subtype: str = "") -> Mapping[str, Paramete
 
 @cache
 def keywords(kind: str, verbs: str, subtype: str = "") -> frozenset[str]:
-    """Return the keywords of some commands for a kind of object."""
+    """Return the MQSC keywords that any of the blank-separated verbs takes for a kind of object."""
     return frozenset(x for verb in verbs.split() for x in parameters(verb, kind, subtype))
 
 

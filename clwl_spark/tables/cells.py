@@ -35,7 +35,7 @@ _NANOS: Final = 1_000
 def convert_cells(
     cells: pa.Array, target: pa.DataType, *, as_words: bool = False
 ) -> tuple[pa.Array, Unread]:
-    """Convert an array to a declared type, and flag the cells that cannot be converted.
+    """Convert an Arrow array to a type; also return flags for the cells that cannot be converted.
 
     With `as_words`, a dictionary array stays one. Raise `ArrowException` if the array's type
     cannot be converted at all.
@@ -67,7 +67,7 @@ def _is_text(kind: pa.DataType) -> bool:
 
 
 def _convert_flat(cells: pa.Array, target: pa.DataType) -> tuple[pa.Array, Unread]:
-    """Convert an array that is not a dictionary, and flag the cells that cannot be converted."""
+    """Convert a non-dictionary Arrow array to a type, and flag the cells that fail."""
     if pa.types.is_string(target):
         return _to_strings(cells)
     if pa.types.is_timestamp(target):
@@ -80,7 +80,7 @@ def _convert_flat(cells: pa.Array, target: pa.DataType) -> tuple[pa.Array, Unrea
 
 
 def _to_strings(cells: pa.Array) -> tuple[pa.Array, Unread]:
-    """Convert bytes or text to strings, and flag the cells with invalid UTF-8."""
+    """Convert an Arrow array of bytes or text to strings; replace and flag invalid UTF-8."""
     try:
         if cells.type == pa.string():
             cells.validate(full=True)
@@ -144,7 +144,7 @@ def _floor_to_micros(nanos: pa.Array) -> pa.Array:
 
 
 def _scale_to_timestamps(numbers: pa.Array, micros: int) -> pa.Array:
-    """Convert counts of `micros` microseconds to timestamps; null outside the years 1 to 9999."""
+    """Convert epoch times in units of `micros` microseconds to timestamps; null if out of range."""
     low, high = -(-FIRST // micros), LAST // micros
     bounds = pc.min_max(numbers).as_py()
     if bounds["min"] is not None and (bounds["min"] < low or bounds["max"] > high):

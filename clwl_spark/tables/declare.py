@@ -82,7 +82,7 @@ class Column:
 
     @property
     def required(self) -> bool:
-        """Whether it is NOT NULL: a key column, unless a null there only rejects the row."""
+        """Whether the column is NOT NULL: a key, unless a null there only rejects the row."""
         return self.key and not self.nullable_key
 
 

@@ -63,7 +63,7 @@ def conform_to_table(frame: DataFrame, table: Table, also: Sequence[str] = ()) -
 
 
 def check_column_types(dtypes: Mapping[str, str], table: Table) -> None:
-    """Raise `MissingColumnsError` if `dtypes` lacks a column or has an incompatible type for it."""
+    """Raise `MissingColumnsError` if Spark `dtypes` lack a table's column or have a wrong type."""
     if wrong := wrong_columns(dtypes, table):
         types = {x.name: x.type for x in table.columns if x.name in wrong}
         raise MissingColumnsError(table.name, types, dtypes)
@@ -86,7 +86,7 @@ def unread_name(column: str) -> str:
 
 
 def unread(frame: DataFrame, column: str) -> Column:
-    """True where `conform_to_table` found a value in the column that it could not convert."""
+    """Return a Boolean column: true where casting `column` to its declared type lost a value."""
     name = unread_name(column)
     return F.col(name) if name in frame.columns else F.lit(False)
 

@@ -30,7 +30,7 @@ _INT_LIMIT: Final = 2**31
 
 
 def attribute_columns(table: str, *origin: Column) -> tuple[Column, ...]:
-    """Return a table's required attributes, the `origin` columns, and its optional attributes."""
+    """Return a table's columns: required MQ attributes, then `origin`, then optional attributes."""
     columns = [_attribute_column(x) for x in ATTRIBUTES[table].values()]
     return (*(x for x in columns if not x.optional), *origin, *(x for x in columns if x.optional))
 

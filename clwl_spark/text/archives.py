@@ -70,7 +70,7 @@ def detect_container(head: bytes) -> str:
 
 
 def read_members(file: IO[bytes], name: str) -> Iterator[Member]:
-    """Yield the files in a seekable file, in stored order, opening nested containers too.
+    """Yield the files in a seekable archive or compressed file, opening nested archives too.
 
     A plain file yields itself, and so does an Office document, although it is a zip archive.
     Hidden members and the `__MACOSX` folder are left out.
@@ -92,7 +92,7 @@ class _Unpacker:
     expanded: int = 0
 
     def unpack(self, stream: IO[bytes], name: str, depth: int) -> Iterator[Member]:
-        """Yield the files in a stream, opening each container in it recursively."""
+        """Yield the files in a stream, unpacking archives and compression recursively."""
         head = stream.read(HEAD_BYTES)
         kind = detect_container(head)
         if depth:
@@ -148,7 +148,7 @@ class _Unpacker:
                         yield from self.unpack(self._guard_stream(contents, path), path, depth)
 
     def _register_member(self, archive: str, member: str) -> str:
-        """Count a member against the limit, and return its full name; '' = it is hidden."""
+        """Count an archive member against the limit, and return its path; '' if it is hidden."""
         self.count += 1
         if self.count > limits.ARCHIVE_MEMBERS:
             raise self._limit_error(f"{limits.ARCHIVE_MEMBERS:,} members")
@@ -158,7 +158,7 @@ class _Unpacker:
         return "" if is_hidden else "/".join([archive, *parts])
 
     def _guard_stream(self, contents: IO[bytes], name: str, *, counts: bool = True) -> IO[bytes]:
-        """Wrap a stream so that it reports damage and counts towards the size limits."""
+        """Wrap a decompressed stream to raise `ArchiveError` on damage and enforce size limits."""
 
         def read(size: int) -> bytes:
             with _reporting_damage(name):
@@ -171,7 +171,7 @@ class _Unpacker:
         return io.BufferedReader(_PrefixedStream(b"", read))
 
     def _check_size(self, expanded: int, compressed: int) -> None:
-        """Raise `LimitError` if the expanded size or the expansion ratio is too high."""
+        """Raise `LimitError` if an archive's expanded size or compression ratio is too high."""
         if expanded > limits.EXPANDED_BYTES:
             raise self._limit_error(f"{format_limit(limits.EXPANDED_BYTES)} when expanded")
         if expanded > max(limits.EXPANSION_FREE_BYTES, limits.EXPANSION_RATIO * compressed):

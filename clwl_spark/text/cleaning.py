@@ -88,7 +88,7 @@ KEYS_AND_VALUES: Final = Syntax()
 
 
 def clean(text: str, syntax: Syntax = KEYS_AND_VALUES) -> str:
-    """Return decoded text as it was before it was pasted, with the same number of lines."""
+    """Strip what terminals, mail and editors add to pasted text, keeping its line numbers."""
     text = _without_terminal_codes(text)
     if not text.isascii():
         values = re.compile(f"{_STRAIGHT}|{syntax.verbatim}")
@@ -135,7 +135,7 @@ def split_container_logs(text: str, syntax: Syntax) -> dict[str, tuple[str, list
 
 
 def straighten_names(text: str) -> str:
-    """Straighten the quotes around every name in one statement, keeping its length."""
+    """Replace typographic quotes around names by ASCII ones, keeping the text's length."""
     if text.isascii():
         return text
     return "".join(
@@ -163,7 +163,7 @@ def _without_page_decoration(text: str) -> str:
 
 
 def _without_prefixes(text: str, syntax: Syntax) -> str:
-    """Remove the prefixes that all content lines share, outermost first."""
+    """Remove prefixes that all content lines share: mail quoting, timestamps, line numbers."""
     for _ in range(_MAX_PREFIX_LAYERS):
         before = text
         for prefix in _PREFIXES:
@@ -200,7 +200,7 @@ def _with_straight_quotes(match: re.Match[str]) -> str:
 
 
 def _split_at_values(line: str, values: re.Pattern[str]) -> Iterator[tuple[str, bool]]:
-    """Yield the parts of a line, each with whether it is a value."""
+    """Split a line at the matches of `values`; yield each part with whether it is a match."""
     at = 0
     for value in values.finditer(line):
         yield line[at : value.start()], False

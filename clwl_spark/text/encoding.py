@@ -78,7 +78,7 @@ def decode(data: bytes, encoding: str | None = None) -> str:
 
 
 def decode_blocks(head: bytes, rest: IO[bytes], encoding: str | None = None) -> Iterator[str]:
-    """Decode a stream of any size as `decode` does, in blocks that end at line ends.
+    """Decode a byte stream of any size and encoding, yielding text chunks that end at line ends.
 
     `head` holds the bytes that were already read. Later blocks have about the same size.
     """
@@ -197,7 +197,7 @@ def _detect_and_decode(data: bytes) -> str:
 
 
 def _decode_segments(data: bytes, codec: str | None) -> Iterator[str]:
-    """Decode each stretch of one encoding. `codec` is the first one's; None = an 8-bit one."""
+    """Yield the decoded parts of mixed UTF-16 and 8-bit text. `codec` is the first's, or None."""
     start = 0
     while start < len(data):
         if codec:
@@ -296,7 +296,7 @@ def _split_fixed_records(text: str) -> str:
 
 
 def _column_alignment(text: str, length: int) -> float:
-    """Score a record length by how much its columns differ in their share of blanks.
+    """Score a candidate z/OS record length by how much its columns differ in their share of blanks.
 
     At a wrong length all columns look alike, so the score is low.
     """

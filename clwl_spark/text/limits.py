@@ -58,7 +58,7 @@ class LimitError(InputError):
 
 
 def format_limit(size: int) -> str:
-    """Format a limit in the largest binary unit that divides it."""
+    """Format a size in GiB or MiB if it is a whole number of them, else in bytes."""
     for shift, unit in ((30, "GiB"), (20, "MiB")):
         if size and size % (1 << shift) == 0:
             return f"{size >> shift} {unit}"
@@ -66,7 +66,7 @@ def format_limit(size: int) -> str:
 
 
 def check_line_length(data: bytes | bytearray | mmap, name: str) -> None:
-    """Raise `LimitError` if a line exceeds `LINE_BYTES`. An ordinary file costs a few searches."""
+    """Raise `LimitError` if a file has a line over `LINE_BYTES` long, using only a few searches."""
     start = 0
     while len(data) - start > LINE_BYTES:
         stop = start + LINE_BYTES + 1

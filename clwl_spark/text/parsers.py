@@ -22,7 +22,7 @@ class JsonDecoder(json.JSONDecoder):
     """A decoder that reports every fault, including excessive nesting, as a JSONDecodeError."""
 
     def raw_decode(self, s: str, idx: int = 0) -> tuple[Any, int]:
-        """Parse the value that starts at `idx`, and return it with the index of its end."""
+        """Parse the JSON value at `idx` within the nesting limit; also return its end index."""
         try:
             value, end = super().raw_decode(s, idx)
         except json.JSONDecodeError:
@@ -41,12 +41,12 @@ DECODER: Final = JsonDecoder()
 
 
 def load_json(text: str | bytes) -> Any:  # noqa: ANN401  (any JSON value)
-    """Parse one document, like `json.loads` but with the nesting limit. Bytes must be UTF-8."""
+    """Parse JSON like `json.loads`, but with a limit on nesting. Bytes must be UTF-8."""
     return DECODER.decode(text if isinstance(text, str) else text.decode("utf-8-sig"))
 
 
 def is_too_deep(data: bytes) -> bool:
-    """Check JSON, or a block of JSON lines, against the nesting limit without parsing it.
+    """Return whether JSON or JSON Lines is nested deeper than the limit, without parsing it.
 
     Call this before Arrow's JSON reader, which overflows the C stack on deep nesting. Brackets
     that are never closed count as nesting, so many truncated lines also give True.
@@ -78,7 +78,7 @@ class YamlError(InputError):
 def load_yaml(
     text: str, *, as_text: bool = False, trusted: bool = False
 ) -> tuple[yaml.Node | None, Any]:
-    """Return a document's root node, which has the positions, and its values; None if it is empty.
+    """Parse YAML into its root node, which has the positions, and its values; None if empty.
 
     Args:
         as_text: keep all scalars as strings, so that `2085` and `off` are names.
@@ -123,7 +123,7 @@ class _GuardedLoader(yaml.SafeLoader):
         """The number of values and levels under each complete node."""
 
     def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
-        """Build a node, and check its size and depth with aliases expanded."""
+        """Build a YAML node, and enforce the limits on size and depth with aliases expanded."""
         event = self.peek_event()  # type: ignore[no-untyped-call]
         mark = event.start_mark
         if isinstance(event, yaml.AliasEvent):
@@ -162,7 +162,7 @@ class _GuardedLoader(yaml.SafeLoader):
             raise ComposerError(None, None, problem, mark)
 
     def fetch_more_tokens(self) -> None:
-        """Scan on, and report an invalid escape as a YAML error with its position."""
+        """Scan more YAML tokens, and report an invalid escape as a YAML error with its position."""
         try:
             super().fetch_more_tokens()
         except (ValueError, OverflowError) as error:  # An escape beyond Unicode.

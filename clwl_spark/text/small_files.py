@@ -20,7 +20,7 @@ _LONG_DOTTED_KEY: Final = re.compile(
 
 
 def read_small_text(path: Path, longest: int = limits.HANDWRITTEN_BYTES) -> str:
-    """Read a file in any usual encoding, and clean what pasting has added to it.
+    """Read a hand-written file in any usual encoding, without artifacts of copy and paste.
 
     Raises:
         OSError: it cannot be read, is not a regular text file, or has more than `longest` bytes.
@@ -64,7 +64,7 @@ def _parse_toml(text: str) -> dict[str, Any]:
 
 
 def _check_depth(value: object, depth: int = 0) -> None:
-    """Raise RecursionError if lists and tables are nested deeper than the limit."""
+    """Raise RecursionError if parsed TOML is nested deeper than the limit."""
     if depth > limits.NESTING:
         raise RecursionError
     below = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()

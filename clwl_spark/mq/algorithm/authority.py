@@ -27,7 +27,7 @@ def profile_matches(profile: str, name: str) -> bool:
 
 
 def _qualifiers_match(profile: Sequence[str], name: Sequence[str]) -> bool:
-    """Return whether the qualifiers of a profile match those of a name."""
+    """Return whether an authority profile's dot-separated parts match an object name's."""
     if not profile:
         return not name
     first, rest = profile[0], profile[1:]
@@ -42,7 +42,7 @@ def _qualifiers_match(profile: Sequence[str], name: Sequence[str]) -> bool:
 
 @lru_cache(maxsize=1 << 12)
 def _qualifier_pattern(qualifier: str) -> re.Pattern[str]:
-    """Compile one qualifier of a profile. A lone `*` needs at least one character."""
+    """Compile a dot-separated part of an authority profile. A lone `*` cannot match nothing."""
     if qualifier == "*":
         return re.compile(".+")
     wildcards = {"*": ".*", "?": "."}
@@ -50,7 +50,7 @@ def _qualifier_pattern(qualifier: str) -> re.Pattern[str]:
 
 
 def most_specific_profile(profiles: Iterable[str], name: str) -> str | None:
-    """Return the most specific of the profiles that match a name, or None.
+    """Return the most specific authority profile that matches an object name, or None.
 
     Profiles are compared from left to right: where they differ, a character wins over `?`, which
     wins over `*`, which wins over `**`.
@@ -60,6 +60,6 @@ def most_specific_profile(profiles: Iterable[str], name: str) -> str | None:
 
 
 def profile_generality(profile: str) -> tuple[tuple[int, ...], str]:
-    """Return a sort key that puts the most specific profile first."""
+    """Return a sort key that puts the most specific authority profile first."""
     classes = [_WILDCARD_RANKS.get(token, 0) for token in _TOKEN.findall(profile)]
     return (*classes, _END_RANK), profile

@@ -130,7 +130,7 @@ def load() -> None:
 def _estimate_steps(
     puts: Puts, choices: Choices, history: History, *_: object, **__: object
 ) -> int:
-    """Estimate the work of routing these messages, in comparisons of routes."""
+    """Estimate the work of routing messages, in route comparisons, to decide on compiling."""
     routes = np.diff(choices.route_start[choices.choice_start]).astype(np.int64)
     # Rule 15 scans the routes once for each one that it keeps.
     scans = np.where(routes > choices.mruc, choices.mruc + 2, 1)
@@ -143,7 +143,7 @@ def _estimate_steps(
 def choose_in_order(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, chosen: Longs, bound: Flags
 ) -> None:
-    """Choose a route for each message in order, updating `history` in place.
+    """Choose each message's route in order, updating the balancing `history` in place.
 
     The results go to `chosen` and `bound`, as in `Routed`. A binding expires after `binding_ttl`
     microseconds without a message.
@@ -159,7 +159,7 @@ def choose_in_order(
 def choose_with_overrides(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, routed: Routed
 ) -> None:
-    """Route as `choose_in_order` does, but take the routes in `routed.wanted` where it has any.
+    """Choose each message's route in order, or take its override from `routed.wanted`.
 
     An override counts in the history like a route that the algorithm chose.
     """
@@ -191,7 +191,7 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
     routed: Routed,
     masks: Longs,
 ) -> None:
-    """Route a run of messages between two history resets; `masks` are from `_comparison_masks`."""
+    """Choose the routes of consecutive messages during which no balancing factor is reset."""
     chosen, bound, overrides, default = routed
     plans, _, keys, times, firsts = puts
     choice_start, route_start, channel, weight, _, mruc, _ = choices
@@ -233,14 +233,14 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
 
 @internal
 def _apply_override(route: int, at: int, overrides: Longs, default: Longs) -> int:
-    """Record the algorithm's route in `default`, and return its override if it has one."""
+    """Save the algorithm's route in `default`; return the message's override, else that route."""
     default[at] = route
     return overrides[at] if route != NOT_CHOSEN and overrides[at] != NOT_CHOSEN else route
 
 
 @inlined
 def _renew_binding(key: int, put_time: int, ttl: int, key_route: Longs, key_time: Longs) -> bool:
-    """Return whether a key is still bound. Renew the binding if so, and drop it if it expired."""
+    """Return whether an open or group is still bound to a route; renew or expire the binding."""
     if key_route[key] == NOT_CHOSEN:
         return False
     if put_time - key_time[key] > ttl:
@@ -252,10 +252,11 @@ def _renew_binding(key: int, put_time: int, ttl: int, key_route: Longs, key_time
 
 @internal
 def _standing_layout(channels: int) -> tuple[int, int]:
-    """Return the bits of a standing's sequence number, and the choices that fit before repacking.
+    """Return how to pack a channel's balancing factor and sequence number into one integer.
 
-    A standing is below 2**63 for up to 2**18 channels: numbers have `shift` bits, and the factors
-    of all channels lie within (channels + 1) * (1000 * room + 1).
+    The result is `shift`, the bits of the number, and `room`, the choices before repacking. The
+    integer is below 2**63 for up to 2**18 channels, because the factors of all channels lie within
+    (channels + 1) * (1000 * room + 1).
     """
     bits = 0
     while channels >> bits:
@@ -266,7 +267,7 @@ def _standing_layout(channels: int) -> tuple[int, int]:
 
 @internal
 def _pack_standings(balance: Longs, shift: int, room: int, standing: Longs, start: Longs) -> int:
-    """Pack each channel's (factor, number) into one integer, in both `standing` and `start`.
+    """Pack each channel's balancing factor and sequence number into `standing` and `start`.
 
     The factor is above `shift` bits, and numbers become ranks. A gap between factors that `room`
     choices cannot close is shortened to one that they cannot close either, so the order of all
@@ -291,7 +292,7 @@ def _pack_standings(balance: Longs, shift: int, room: int, standing: Longs, star
 def _unpack_standings(
     standing: Longs, start: Longs, number: int, shift: int, history: History
 ) -> None:
-    """Add the choices made since `start` to the history. Numbers above the ranks are new."""
+    """Write the channels' packed factors and sequence numbers back to the balancing history."""
     counter, balance = history.counter, history.balance
     ranks = balance.shape[0]
     for at in range(ranks):
@@ -304,7 +305,7 @@ def _unpack_standings(
 
 @internal
 def _comparison_masks(route_start: Ints, weight: Longs, low: int, by_factor: bool) -> Longs:  # noqa: FBT001
-    """Return the bits of a standing that each choice compares.
+    """Return, per choice of route, a bit mask for the packed factor and number that it compares.
 
     The factor counts only if a route has a weight other than the default, or with `by_factor`.
     """
@@ -318,7 +319,7 @@ def _comparison_masks(route_start: Ints, weight: Longs, low: int, by_factor: boo
 
 @compiled_unless_small(lambda newest, snapshot, *_: 1 + max(0, snapshot - newest))
 def apply_resets(newest: int, snapshot: int, pending: Flags, balance: Longs) -> None:
-    """Set every factor to 0 if a snapshot after `newest`, up to `snapshot`, has a pending reset."""
+    """Zero all balancing factors if a snapshot in (`newest`, `snapshot`] has a reset pending."""
     for position in range(newest + 1, snapshot + 1):
         if pending[position]:
             pending[position] = False
@@ -327,7 +328,7 @@ def apply_resets(newest: int, snapshot: int, pending: Flags, balance: Longs) -> 
 
 @inlined
 def _lowest_route(begin: int, end: int, channel: Ints, standing: Longs, mask: int) -> int:
-    """Return the first route with the lowest standing, or NOT_CHOSEN if there is none."""
+    """Return the first route with the lowest packed factor and sequence number, or NOT_CHOSEN."""
     best = NOT_CHOSEN
     least = np.iinfo(np.int64).max
     for route in range(begin, end):
@@ -342,7 +343,7 @@ def _lowest_route(begin: int, end: int, channel: Ints, standing: Longs, mask: in
 def recent_routes(
     begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
 ) -> Flags:
-    """Flag the local routes and the `mruc` most recently used remote ones (rule 15)."""
+    """Flag the local routes and the CLWLMRUC most recently used remote ones (rule 15)."""
     is_recent = choices.is_local[begin:end].copy()
     remote = end - begin - is_recent.sum()
     for _ in range(min(mruc, remote)):
@@ -359,7 +360,7 @@ def recent_routes(
 def _lowest_recent_route(
     begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
 ) -> int:
-    """Return the route with the lowest standing of those that rule 15 keeps.
+    """Return the route that balancing picks among the local and CLWLMRUC most recent ones.
 
     Only their weights decide whether the factor counts.
     """

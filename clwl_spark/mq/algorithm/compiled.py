@@ -27,9 +27,10 @@ def compiled(loop: Loop) -> Loop:
 
 
 def compiled_unless_small(steps: Callable[..., int]) -> Callable[[Loop], Loop]:
-    """Like `compiled`, but run the loop as plain Python until it has done `INTERPRETED_STEPS`.
+    """Build a decorator that runs a loop as plain Python until it is worth compiling with numba.
 
-    `steps` estimates the iterations of a call's innermost loops from the call's arguments.
+    That is after `INTERPRETED_STEPS` iterations of its innermost loops, which `steps` estimates
+    from each call's arguments.
     """
 
     def decorate(loop: Loop) -> Loop:
@@ -39,12 +40,12 @@ def compiled_unless_small(steps: Callable[..., int]) -> Callable[[Loop], Loop]:
 
 
 def compile_now(loop: Callable[..., Any]) -> Callable[..., Any]:
-    """Return the compiled form of a loop, whatever the size of its work."""
+    """Return a lazily compiled loop's numba dispatcher, bypassing the plain Python mode."""
     return cast("_LazyDispatcher", loop).dispatcher()
 
 
 def run_interpreted(loop: Callable[..., Any], *arguments: object, **keywords: object) -> object:
-    """Run a loop, and the loops that it calls, as plain Python."""
+    """Run a numba loop, and the loops that it calls, as plain Python."""
     before = _INTERPRETING.set(True)
     try:
         return loop(*arguments, **keywords)
@@ -62,13 +63,13 @@ def compiled_without_refcounts(loop: Loop) -> Loop:
 
 
 def internal(loop: Loop) -> Loop:
-    """Mark a helper that is compiled with the loops that call it. Python calls it uncompiled."""
+    """Mark a helper that numba compiles with the loops that call it. Python calls it uncompiled."""
     _UNREGISTERED.append(loop)
     return loop
 
 
 def inlined(loop: Loop) -> Loop:
-    """Compile a helper, and inline it at each call."""
+    """Decorate a helper so that numba inlines it into the loops that call it."""
     return _compile_lazily(loop, inline="always")
 
 

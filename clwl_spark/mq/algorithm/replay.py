@@ -42,7 +42,7 @@ def replay_choices(
     counter: Longs,
     balance: Longs,
 ) -> None:
-    """Add recorded choices to `counter` and `balance`, in order and in place.
+    """Rebuild the balancing history (`counter`, `balance`) in place from past route choices.
 
     Args:
         recorded: for each outcome, the chosen channel (NONE_MADE, or LOCAL or FAILED if only that
@@ -67,13 +67,13 @@ def replay_choices(
 
 @compiled
 def _repeat_choice(choice: int, choices: Choices, balance: Longs, local: bool) -> int:  # noqa: FBT001
-    """Return the route that a choice took, for an outcome that does not name its channel."""
+    """Recompute the route that balancing chose for a past put whose channel was not recorded."""
     return best_route(choice, choices.mruc[choice], choices, balance, local)
 
 
 @compiled_without_refcounts
 def best_route(choice: int, mruc: int, choices: Choices, balance: Longs, local: bool) -> int:  # noqa: FBT001
-    """Return the route that a choice takes with the current `balance`, or -1 if it has none.
+    """Return the route that workload balancing would choose next, or -1 if there is none.
 
     With `local`, only a local route is returned, but rule 15 and the weights still count them all.
     """
@@ -91,7 +91,7 @@ def _lowest_recent_route(
     balance: Longs,
     local: bool,  # noqa: FBT001
 ) -> int:
-    """Return the route with the lowest factor and number of those that rule 15 keeps."""
+    """Return the route that balancing picks among the local and CLWLMRUC most recent ones."""
     is_recent = recent_routes(routes[0], routes[1], choices, mruc, balance[:, 0].copy(), -1)
     return _lowest_route(routes, (True, is_recent), choices, balance, local)
 
@@ -104,7 +104,7 @@ def _lowest_route(
     balance: Longs,
     local: bool,  # noqa: FBT001
 ) -> int:
-    """Return the route with the lowest factor and number, or -1.
+    """Return the route whose channel has the lowest balancing factor and sequence number, or -1.
 
     `cut` says whether rule 15 applies, and flags the routes that it keeps.
     """
@@ -123,7 +123,7 @@ def _lowest_route(
 
 @inlined
 def _has_weights(begin: int, end: int, choices: Choices, is_cut: bool, recent: Flags) -> bool:  # noqa: FBT001
-    """Return whether a route that rule 15 keeps has a weight other than the default."""
+    """Return whether any route within the CLWLMRUC limit has a CLWLWGHT other than 50."""
     is_weighted = False
     for route in range(begin, end):
         if not is_cut or recent[route - begin]:
@@ -171,7 +171,7 @@ def compare_choices(
     limits: tuple[int, int],
     verdicts: Verdicts,
 ) -> None:
-    """Predict each message's route, and write to `verdicts` whether its record agrees.
+    """Predict each message's route, and write to `verdicts` whether the observed one agrees.
 
     Args:
         puts: the messages, in order; `first` is ignored.
@@ -207,7 +207,7 @@ def compare_choices(
 def _slice_messages(
     begin: int, end: int, puts: Puts, seen: ObservedChoices, verdicts: Verdicts
 ) -> tuple[Puts, ObservedChoices, Verdicts]:
-    """Return a range of the messages, with their observations and views of their verdicts."""
+    """Slice the arrays of messages, observed routes and comparison results, without copying."""
     some = Puts(
         puts.plan[begin:end],
         puts.snapshot[begin:end],
@@ -228,7 +228,7 @@ def count_mismatches_by_weight_change(
     limits: tuple[int, int],
     altered: Longs,
 ) -> Longs:
-    """Count the messages that differ from the prediction, for each assumed change of a weight.
+    """Count the mispredicted messages under each hypothetical change of a channel's CLWLWGHT.
 
     Each row of `altered` has the first affected message (ascending), the channel, its new weight,
     and whether the change resets all factors. `history` is not changed. `limits` is as in
@@ -265,7 +265,7 @@ def _count_mismatches(verdict: Ints) -> int:
 
 @compiled
 def with_channel_weight(choices: Choices, channel: int, weight: int) -> Choices:
-    """Return a copy of the choices in which one channel has another weight."""
+    """Return a copy of the candidate routes in which one channel has another CLWLWGHT."""
     weights = choices.weight.copy()
     for route in range(weights.shape[0]):
         if choices.channel[route] == channel:
@@ -295,7 +295,7 @@ def _copy_history(history: History) -> History:
 
 @compiled_without_refcounts
 def _advance_to_snapshot(snapshot: int, history: History) -> None:
-    """Apply the pending resets up to a snapshot, if it is the newest so far."""
+    """Apply the pending resets of balancing factors up to a snapshot, if it is the newest yet."""
     if snapshot > history.brought[0]:
         apply_resets(history.brought[0], snapshot, history.pending, history.balance)
         history.brought[0] = snapshot
@@ -303,7 +303,7 @@ def _advance_to_snapshot(snapshot: int, history: History) -> None:
 
 @compiled_without_refcounts
 def _record_predicted(plan: int, choices: Choices, history: History) -> int:
-    """Add a plan's predicted choices to the history; return the last route or NOT_CHOSEN."""
+    """Add a put's predicted routes to the balancing history; return the last, or NOT_CHOSEN."""
     route = NOT_CHOSEN
     for choice in range(choices.choice_start[plan], choices.choice_start[plan + 1]):
         route = best_route(choice, choices.mruc[plan], choices, history.balance, False)
@@ -320,7 +320,10 @@ def _compare_message(
     seen: ObservedChoices,
     max_extra: int,
 ) -> tuple[int, int, int]:
-    """Return a message's observed route, its verdict, and the unrecorded choices assumed."""
+    """Return a message's observed route, and whether it AGREES with the prediction or DIFFERS.
+
+    The third value counts the unobserved puts that were added to `history` to make it agree.
+    """
     choice, mruc = choices.choice_start[plan], choices.mruc[plan]
     route = best_route(choice, mruc, choices, history.balance, False)
     if _record_allows(pattern, plan, route, seen):
@@ -338,7 +341,7 @@ def _compare_message(
 def _assume_unrecorded_choices(
     plan: int, route: int, fits: Flags, choices: Choices, history: History, max_extra: int
 ) -> tuple[int, int]:
-    """Add choices to the history until the next one fits; return that route and their number.
+    """Simulate unseen puts until the observed route is next; return it and their number.
 
     If none fits within `max_extra` choices, restore the history and return (NOT_CHOSEN, 0).
     """
@@ -358,7 +361,7 @@ def _assume_unrecorded_choices(
 
 @compiled_without_refcounts
 def _record_allows(pattern: int, plan: int, route: int, seen: ObservedChoices) -> bool:
-    """Return whether a record can mean a route or, for NOT_CHOSEN, the plan's fixed result."""
+    """Return whether what MQ recorded for a message fits a predicted route, or the lack of one."""
     if route == NOT_CHOSEN:
         return bool(seen.fits_end[pattern, plan])
     return bool(seen.fits[pattern, route])
@@ -366,7 +369,7 @@ def _record_allows(pattern: int, plan: int, route: int, seen: ObservedChoices) -
 
 @compiled_without_refcounts
 def _renew_binding(key: int, put_time: int, ttl: int, history: History) -> bool:
-    """Return whether a key is still bound. Renew the binding if so, and drop it if it expired."""
+    """Return whether an open or group is still bound to a route; renew or expire the binding."""
     if history.key_route[key] == NOT_CHOSEN:
         return False
     if put_time - history.key_time[key] > ttl:
@@ -378,7 +381,7 @@ def _renew_binding(key: int, put_time: int, ttl: int, history: History) -> bool:
 
 @compiled_without_refcounts
 def _recorded_route(choice: int, choices: Choices, fits: Flags, balance: Longs) -> int:
-    """Return the least recently used route of a choice that fits a record.
+    """Return the least recently used candidate route that fits what MQ recorded for a message.
 
     Fall back to a fitting route of any other choice, and then to NOT_CHOSEN.
     """
@@ -397,7 +400,7 @@ def _recorded_route(choice: int, choices: Choices, fits: Flags, balance: Longs) 
 
 @compiled_without_refcounts
 def _record_choice(route: int, choices: Choices, history: History) -> None:
-    """Add a chosen route to the history."""
+    """Advance the balancing factor and sequence number of a chosen route's channel."""
     if route == NOT_CHOSEN:
         return
     channel = choices.channel[route]

@@ -101,7 +101,7 @@ class QueueDefinition:
 
     @property
     def must_duplicate(self) -> bool:
-        """Whether a put to it fails if the copy to its STREAMQ does."""
+        """Whether a put to the queue fails if the copy to its STREAMQ does: STRMQOS(MUSTDUP)."""
         return bool(self.streamq) and self.strmqos == StreamQuality.MUSTDUP
 
 
@@ -171,7 +171,7 @@ class _Resolver:
         self.inhibited: Resolution | None = None
 
     def end(self, kind: str, reason: int = 0, xmitq: str | None = None) -> Resolution:
-        """Build the final `Resolution` for the current names."""
+        """Build the result of name resolution from the queue and queue manager reached."""
         bind_default = self.bind_default
         if bind_default is None:
             chooses_queue = kind == PlanKind.QUEUE and reason == 0
@@ -182,13 +182,13 @@ class _Resolver:
     def fail(
         self, reason: Reason, step: FailedStep, at: str, kind: str | None = None
     ) -> Resolution:
-        """Build a failed `Resolution` at an object. The default kind is the one being sought."""
+        """Build the result of a name resolution that fails with `reason` at the object `at`."""
         kind = kind or (PlanKind.QMGR if self.qmgr else PlanKind.QUEUE)
         ended = self.end(kind, reason.value, at if kind == PlanKind.XMITQ else None)
         return replace(ended, failed_step=step.value, failed_object=at)
 
     def note_defbind(self, definition: QueueDefinition) -> None:
-        """Keep a definition's DEFBIND if it is the first on the path (P9)."""
+        """Keep a queue's DEFBIND if it is the first that name resolution meets (P9)."""
         if self.bind_default is None:
             self.bind_default = definition.defbind
 
@@ -198,12 +198,12 @@ class _Resolver:
             self.inhibited = self.fail(Reason.PUT_INHIBITED, step, at)
 
     def visit(self) -> None:
-        """Add the current names to the path."""
+        """Add the current queue and queue manager names to the path of the name resolution."""
         self.visited.add((self.name, self.qmgr))
         self.path.append(f"{self.name}@{self.qmgr}" if self.qmgr else self.name)
 
     def go_to(self, name: str, qmgr: str) -> Resolution | None:
-        """Replace (O, R). The 17th replacement fails with 2189 (P10)."""
+        """Continue name resolution with other names. The 17th time, return a 2189 failure (P10)."""
         if self.steps == MAX_RESOLUTION_STEPS:
             return self._fail_as_loop()
         self.steps += 1
@@ -211,7 +211,7 @@ class _Resolver:
         return None
 
     def apply_next_row(self) -> Resolution | None:
-        """Apply the row of the resolution table that matches (O, R); None = apply it again."""
+        """Take one step of MQ's name resolution; return the result, or None if more are needed."""
         if (self.name, self.qmgr) in self.visited:
             return self._fail_as_loop()
         self.visit()
@@ -223,9 +223,9 @@ class _Resolver:
         return self.fail(Reason.CLUSTER_RESOLUTION_ERROR, FailedStep.LOOP, self.qmgr or self.name)
 
     def _resolve_queue_name(self) -> Resolution | None:
-        """Resolve O when R is blank, or names this queue manager and so excludes the cluster.
+        """Resolve a queue name for which no other queue manager is named (rows 1 to 6).
 
-        These are rows 1 to 6.
+        Naming this queue manager excludes the instances elsewhere in the cluster.
         """
         queue = self.view.definitions.get(self.name)
         if queue is not None:
@@ -268,7 +268,7 @@ class _Resolver:
         return self.fail(reason, FailedStep.ALIAS_TARGET, self.name)
 
     def _resolve_local_queue(self, queue: QueueDefinition) -> Resolution:
-        """End at a QLOCAL, shared or not, or at a QMODEL (row 2)."""
+        """Finish name resolution at a QLOCAL, clustered or not, or at a QMODEL (row 2)."""
         self.note_defbind(queue)
         if queue.shared and not self.qmgr:
             return self.end(PlanKind.QUEUE)
@@ -339,7 +339,7 @@ class _Resolver:
         return queue.is_transmission_queue or is_unknown
 
     def _resolve_xmitq(self, name: str, step: FailedStep = FailedStep.XMITQ) -> Resolution:
-        """End at a transmission queue, or fail with the reason why it is unusable."""
+        """Finish name resolution at a transmission queue, or fail if that is unusable."""
         missing, wrong_type, wrong_usage = _UNUSABLE[step]
         queue, reason = self.view.definitions.get(name), Reason.NONE
         if step == FailedStep.DEFXMITQ and name == SCTQ:
@@ -387,7 +387,7 @@ def header_qmgr(
     *,
     in_group: bool = True,
 ) -> str:
-    """Return the object queue manager with which a message is put at its destination.
+    """Return the queue manager name in a message's transmission header, given its binding.
 
     A blank result lets the destination choose again. `kind`, `resolved_qmgr` and `bind_default`
     are those of the sender's plan, and `in_group` means that the message belongs to a group.

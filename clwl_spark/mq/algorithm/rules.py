@@ -164,7 +164,7 @@ BY_NUMBER: Final = {rule.number: rule for rule in RULE_DESCRIPTIONS}
 
 
 def _group_into_steps(rules: tuple[RuleDescription, ...]) -> tuple[tuple[int, ...], ...]:
-    """Return the rules' numbers, grouped by the step that evaluates them."""
+    """Return the workload rules' numbers in order, grouping those that are evaluated together."""
     steps = groupby(rules, key=lambda rule: rule.step or rule.number)
     return tuple(tuple(rule.number for rule in step) for _, step in steps)
 
@@ -181,21 +181,24 @@ def rule_numbers_in_order(algorithm: Algorithm) -> list[int]:
 
 
 def deciding_rule(eliminated_by: Collection[int | None], algorithm: Algorithm) -> str | None:
-    """Return the name of the last of these rules, ignoring those about cluster membership."""
+    """Name the last workload rule that eliminated a candidate destination, or return None.
+
+    The rules about cluster membership and duplicate routes do not count.
+    """
     used = [x for x in rule_numbers_in_order(algorithm) if x in eliminated_by]
     deciding = [x for x in used if x not in (SAME_ROUTE, 1, 2)]
     return BY_NUMBER[deciding[-1]].name if deciding else None
 
 
 def rules_after_put_enabled(algorithm: Algorithm) -> tuple[int, ...]:
-    """Return the rules that are not reached if rule 5 leaves no candidate (reason 2268)."""
+    """Return the workload rules that are skipped if all instances are put-disabled (2268)."""
     numbers = rule_numbers_in_order(algorithm)
     after = numbers[numbers.index(PUT_ENABLED) + 1 :]
     return tuple(sorted(x for x in after if x != SAME_ROUTE))
 
 
 def rules_as_sql_values() -> str:
-    """Return the rules as SQL rows: (number, `v9` position, `v7` position, name, eliminates)."""
+    """Return the workload rules as SQL rows: number, v9 and v7 position, name, what it removes."""
     rows = (
         f"({x.number}, {position}, {x.v7}, '{x.name}', '{x.eliminates}')"
         for position, x in enumerate(RULE_DESCRIPTIONS, 1)
@@ -229,11 +232,11 @@ class Semantics:
 
     @property
     def wanted(self) -> "SemanticsOptions":
-        """The options that request exactly these semantics."""
+        """The options that request exactly this variant of the workload algorithm."""
         return SemanticsOptions(self.algorithm, self.edition, self.null_open_id)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the form used in JSON and file headers, omitting the default `null_open_id`."""
+        """Return the algorithm's variant as a dict for JSON, without a default `null_open_id`."""
         shared = {"null_open_id": self.null_open_id.value} if self.shares_null_opens else {}
         return {"algorithm": self.algorithm.value, "edition": self.edition.value, **shared}
 
@@ -254,7 +257,7 @@ class SemanticsOptions:
     null_open_id: NullOpenId | None = None
 
     def or_those(self, others: Semantics) -> Semantics:
-        """Return the requested semantics, taking unspecified fields from `others`."""
+        """Return the requested variant of the algorithm, with unset options from `others`."""
         return Semantics(
             self.algorithm or others.algorithm,
             self.edition or others.edition,

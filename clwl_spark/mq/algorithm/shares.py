@@ -29,17 +29,17 @@ class Route:
 
     @property
     def key(self) -> ChannelKey:
-        """The key of its entry in the balancing history."""
+        """The destination queue manager and channel, by which balancing history is kept."""
         return self.dest_qmgr, self.channel
 
     @property
     def step(self) -> int:
-        """The amount that one choice adds to the channel's factor."""
+        """The amount by which each use raises the channel's balancing factor: 1000 div CLWLWGHT."""
         return LARGEST_STEP // self.clwlwght
 
 
 def long_run_shares(routes: Sequence[Route], mruc: int) -> list[Fraction]:
-    """Return each route's long-run share of a choice's messages, starting from an empty history.
+    """Return the share of messages that workload balancing gives each route in the long run.
 
     `routes` are in route order, with those over one channel next to each other. `mruc` is CLWLMRUC.
 
@@ -60,7 +60,7 @@ def long_run_shares(routes: Sequence[Route], mruc: int) -> list[Fraction]:
 
 
 def _shares_among(routes: Sequence[Route], kept: Sequence[int]) -> list[Fraction]:
-    """Return each route's share, if only the routes at the indexes `kept` are ever eligible."""
+    """Return each route's share of the messages, if only those at the indexes `kept` are used."""
     first: dict[ChannelKey, int] = {}
     for at in kept:
         first.setdefault(routes[at].key, at)
@@ -71,7 +71,7 @@ def _shares_among(routes: Sequence[Route], kept: Sequence[int]) -> list[Fraction
 
 
 def _recent_routes(routes: Sequence[Route], mruc: int, numbers: Counter[ChannelKey]) -> list[int]:
-    """Apply rule 15: return the indexes of local routes and the `mruc` latest remote ones."""
+    """Return the indexes of local routes and the CLWLMRUC most recently used remote ones."""
     remote = [at for at, route in enumerate(routes) if not route.is_local]
     remote.sort(key=lambda at: -numbers[routes[at].key])
     local = [at for at, route in enumerate(routes) if route.is_local]
@@ -79,7 +79,7 @@ def _recent_routes(routes: Sequence[Route], mruc: int, numbers: Counter[ChannelK
 
 
 def _stable_recent_routes(routes: Sequence[Route], mruc: int) -> list[int]:
-    """Simulate choices until rule 15 stops dropping channels, and return the routes that remain.
+    """Simulate balancing until CLWLMRUC drops no more channels; return the indexes of routes left.
 
     The chosen channel is among the kept ones and moves to the front, so the set of kept channels
     can only shrink. One cycle of the weights brings them into an order that repeats. If none drops
@@ -110,7 +110,7 @@ def _choice_key(
     factors: Counter[ChannelKey],
     weighted: bool,  # noqa: FBT001
 ) -> tuple[int, int]:
-    """Return a route's (factor, sequence number). The route with the lowest is chosen next."""
+    """Return a route's balancing factor and sequence number. The lowest pair is chosen next."""
     return (factors[route.key] if weighted else 0), numbers[route.key]
 
 
@@ -119,7 +119,7 @@ def _channel_keys(routes: Sequence[Route], kept: Sequence[int]) -> frozenset[Cha
 
 
 def _cycle_length(routes: Sequence[Route], kept: Sequence[int]) -> int:
-    """Return the number of choices after which the pattern of weighted choices repeats."""
+    """Return the number of messages after which weighted balancing over the routes repeats."""
     steps = {routes[at].key: routes[at].step for at in kept}.values()
     period = lcm(*steps)
     return sum(period // step for step in steps)
@@ -137,7 +137,7 @@ class Weights:
 
 
 def nearest_weights(targets: Sequence[int], channels: Sequence[int]) -> Weights:
-    """Return the weights whose shares come nearest to the target proportions, preferring 50.
+    """Return the CLWLWGHT per host that comes nearest to target message shares, preferring 50.
 
     `targets` has each host's proportion, from 1, and `channels` its number of channels.
 
@@ -171,7 +171,7 @@ def nearest_weights(targets: Sequence[int], channels: Sequence[int]) -> Weights:
 
 
 def _distinct_weights() -> list[int]:
-    """Return one weight for each possible step: the one nearest to 50."""
+    """Return one CLWLWGHT for each distinct value of 1000 div CLWLWGHT: the one nearest to 50."""
     by_step: dict[int, int] = {}
     for weight in range(1, MAX_WEIGHT + 1):
         step = LARGEST_STEP // weight

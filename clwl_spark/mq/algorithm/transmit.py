@@ -28,7 +28,7 @@ class TransmissionQueues:
 
 
 def matching_xmitqs(channel: str, definitions: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Return the (queue, clchname) pairs whose pattern matches a channel, best first."""
+    """Return the (transmission queue, CLCHNAME) pairs that match a channel, best first."""
     fitting = [x for x in definitions if _clchname_pattern(x[1]).fullmatch(channel)]
     return sorted(fitting, key=clchname_precedence)
 
@@ -49,7 +49,7 @@ def current_xmitq(channel: str, remote_qmgr: str, queues: TransmissionQueues) ->
 
 
 def clchname_precedence(definition: tuple[str, str]) -> tuple[int, int, str]:
-    """Return the sort key of a (queue, clchname) pair.
+    """Return a key that sorts (transmission queue, CLCHNAME) pairs with MQ's preferred one first.
 
     Exact names come first, then patterns with one trailing `*`, then others. Ties go to the longer
     literal text, and then to the lower queue name.

@@ -42,7 +42,7 @@ def is_browsed(text: str) -> bool:
 
 
 def without_bodies(text: str) -> str:
-    """Blank out all message data, so that no other reader quotes it. Lines keep their numbers."""
+    """Blank out the message data in amqsbcg or dmpmqmsg output, keeping the line numbers."""
     return _DATA.sub(lambda x: "\n" * x[0].count("\n"), text)
 
 
@@ -87,7 +87,7 @@ class _Message:
     has_gap: bool = False
 
     def append(self, token: re.Match[str]) -> None:
-        """Add a line of data, but keep no more than the longest header."""
+        """Add a line of a browsed message's dumped data, keeping only enough for its header."""
         self.has_data = True
         if self.has_gap or len(self.data) >= _XQH_BYTES:
             return
@@ -123,31 +123,31 @@ class BrowsedMessages:
     _cursors: dict[Source, _Cursor] = field(default_factory=dict)
 
     def is_reading(self, source: Source) -> bool:
-        """Return whether an earlier passage of a source had browsed messages."""
+        """Return whether earlier text from this file had amqsbcg or dmpmqmsg output."""
         return source in self._cursors
 
     def read(self, passage: Passage) -> None:
-        """Parse and count the messages in a passage. Call `finish` after a file's last one."""
+        """Count the messages in a chunk of amqsbcg or dmpmqmsg output. Call `finish` at the end."""
         source = passage.source
         cursor = self._cursors.setdefault(source, _Cursor(source.qmgr))
         for message in _parse_messages(passage, cursor):
             self._count_message(message, source.file)
 
     def finish(self) -> None:
-        """Add the last message of each source."""
+        """Count the last browsed message of each file, which was held back in case it continued."""
         for source, cursor in self._cursors.items():
             if cursor.message:
                 self._count_message(cursor.message, source.file)
         self._cursors.clear()
 
     def _count_message(self, message: _Message, file: str) -> None:
-        """Count a message, and report it if its header is damaged."""
+        """Count a browsed message, and report it if its MQDLH or MQXQH is damaged."""
         self.count += 1
         if problem := self._add_to_group(message, file):
             self.damage.add(file, message.line, problem)
 
     def _add_to_group(self, message: _Message, file: str) -> str:
-        """Count a message in its group, and return what is wrong with it."""
+        """Count a message by the destination in its MQDLH or MQXQH; return any problem, or ''."""
         stated = message.fields.get("Format")
         if stated is not None and stated not in _FORMATS:
             return ""
@@ -164,7 +164,7 @@ class BrowsedMessages:
 
 
 def _parse_messages(passage: Passage, cursor: _Cursor) -> Iterator[_Message]:
-    """Yield the messages that end in a passage."""
+    """Yield the messages in a chunk of amqsbcg or dmpmqmsg output; `cursor` keeps the last one."""
     index = done = 0
     for token in _TOKEN.finditer(passage.text):
         kind, message = token.lastgroup, cursor.message

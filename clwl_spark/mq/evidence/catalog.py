@@ -75,7 +75,7 @@ def _meanings_by_id() -> dict[str, Meaning]:
 
 @cache
 def message_meaning(message_id: str) -> Meaning | None:
-    """Look up an ID such as AMQ9202E. Return None if the message has no bearing on delivery."""
+    """Return the meaning of an MQ message ID such as AMQ9202E; None if delivery is unaffected."""
     if meaning := _meanings_by_id().get(message_id[:7]):
         return None if meaning.role == "routine" else meaning
     if message_id.startswith(("AMQ81", "AMQ84", "CSQM", "CSQ9")):  # Replies to commands.
@@ -91,7 +91,7 @@ def reason_code(code: int) -> ReasonCode:
 
 
 def searchable_codes() -> dict[str, str]:
-    """Return each known reason code and message ID, with the text under which it is found."""
+    """Map each known reason code and message ID to its search text, with any MQRC name."""
     reasons = {str(x): f"{x} {name}" for x, (name, *_) in _load_catalog()["reasons"].items()}
     return reasons | {x: x for x in _meanings_by_id()}
 
@@ -103,12 +103,12 @@ def reason_by_name(text: str) -> int:
 
 
 def client_cause(key: str) -> ClientCause:
-    """Look up a nested error. It is blank for an unknown key."""
+    """Look up the meaning and fix of a cause nested in an MQ client exception; blank if unknown."""
     return ClientCause(**_load_catalog()["client_causes"].get(key, {}))
 
 
 def client_cause_in(text: str, reason: int) -> str:
-    """Return the key of the nested error that explains a failed connection best, or ''."""
+    """Return the catalog key of the cause in a stack trace of a failed MQ connection, or ''."""
     causes = (
         _load_catalog()["client_causes"] if reason in _load_catalog()["connection_reasons"] else {}
     )

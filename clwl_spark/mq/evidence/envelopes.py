@@ -75,7 +75,7 @@ class Unwrapper:
         self.is_export = False
 
     def passages(self, block: str, first_line: int) -> list[Passage]:
-        """Return one passage for each container or host in a block."""
+        """Strip log-tool wrapping from a chunk of log, and split it by container or host."""
         if "\x1b" in block:
             block = _COLORS.sub("", block)
         records = self._unwrap_records(block, first_line)
@@ -90,7 +90,7 @@ class Unwrapper:
         ]
 
     def _unwrap_records(self, block: str, first_line: int) -> list[_Record] | None:
-        """Return the unwrapped records, or None if the block has no envelope."""
+        """Return a chunk's log records without a log tool's wrapping; None if it has none."""
         if first_line == 1:
             self._delimiter, self._columns = export_header(block)
         if self._columns:
@@ -113,7 +113,7 @@ class Unwrapper:
         ]
 
     def _csv_records(self, block: str, first_line: int) -> Iterator[_Record]:
-        """Yield the log records in a block of a CSV export, and report damaged rows."""
+        """Yield the log records in a chunk of a log tool's CSV export, and report damaged rows."""
         rows, line = csv.reader(io.StringIO(block), delimiter=self._delimiter), first_line
         while True:
             try:
@@ -136,7 +136,7 @@ def is_wrapped(text: str) -> bool:
 
 
 def _has_wrapped_lines(lines: list[str]) -> bool:
-    """Return whether lines have prefixes, JSON envelopes or timestamps, or are newest first."""
+    """Return whether log lines have a log tool's prefixes, JSON or timestamps, or are reversed."""
     has_envelope = any(_PREFIX.match(x) or _is_json_envelope(x) for x in lines)
     return has_envelope or _is_stamped(lines) or _is_reversed(lines)
 
@@ -165,7 +165,7 @@ def is_json_document(text: str) -> bool:
 
 
 def _json_records(text: str, first_line: int) -> Iterator[_Record]:
-    """Yield the records in JSON documents. What cannot be parsed is passed on as text."""
+    """Yield the log records in a log tool's JSON export, then any unparsable rest as lines."""
     done, line, has_records = 0, first_line, False
     # The items of a top-level list are parsed one by one, which gives each its line.
     while start := re.compile(r"[\s,\[\]]*+\{").match(text, done):
@@ -184,7 +184,7 @@ def _json_records(text: str, first_line: int) -> Iterator[_Record]:
 
 
 def _remove_envelopes(record: _Record, *, is_stamped: bool = False) -> list[_Record]:
-    """Remove the envelopes around one record's text."""
+    """Strip container prefixes and log-tool JSON from a log record; return the records inside."""
     if "\x1b" in record.text:
         record = record._replace(text=_COLORS.sub("", record.text))
     for _ in range(limits.ARCHIVE_NESTING):
@@ -241,7 +241,7 @@ def _nested_records(value: object, outer: _Record) -> Iterator[_Record]:
 
 
 def _flatten_fields(fields: Mapping[str, object]) -> dict[str, str]:
-    """Return the scalar fields at any depth by their last name. Outer ones win."""
+    """Return a JSON log record's scalar fields at any depth, by leaf name. Outer ones win."""
     flat: dict[str, str] = {}
     for name, value in fields.items():
         if isinstance(value, dict):
@@ -254,7 +254,7 @@ def _flatten_fields(fields: Mapping[str, object]) -> dict[str, str]:
 
 
 def _mq_entry(fields: Mapping[str, object]) -> dict[str, object] | None:
-    """Return MQ's own JSON entry, if a log tool has parsed it into fields."""
+    """Return the fields of MQ's JSON error log entry from within a log tool's record, or None."""
     scalars = {x.rpartition(".")[2]: y for x, y in fields.items() if not isinstance(y, dict | list)}
     if scalars.get(_MQ_ID):
         return scalars
@@ -267,7 +267,7 @@ def _join_origins(outer: str, inner: str | None) -> str:
 
 @lru_cache(maxsize=1024)
 def _normalize_timestamp(written: str | None) -> str:
-    """Convert an envelope's timestamp to ISO form, in UTC if it has a zone; '' = unreadable."""
+    """Convert a log tool's timestamp to ISO form, in UTC if it has a zone; '' = unreadable."""
     if not written or len(written) > len("Wednesday, September 30, 2026 @ 12:00:00.000 PM"):
         return ""
     try:
@@ -288,7 +288,7 @@ def _normalize_timestamp(written: str | None) -> str:
 
 
 def _is_stamped(lines: list[str]) -> bool:
-    """Detect a timestamp before every line, unless it is the one that MQ's container writes."""
+    """Return whether a log tool, and not MQ's container, put a timestamp before every line."""
     rests = [_PREFIX.sub("", x, 1) if _PREFIX.match(x) else x for x in lines[:-1] if x.strip()]
     stamps = [*map(_STAMP.match, rests)]
     if not rests or not all(stamps):
@@ -302,7 +302,7 @@ def _is_mostly_descending(times: Iterable[str]) -> bool:
 
 
 def _mq_timestamp(text: str) -> str:
-    """Return the ISO timestamp that MQ itself wrote in an entry, or ''."""
+    """Return the ISO timestamp that MQ itself wrote in an error log entry, or ''."""
     return found[1] if (found := _OWN_TIME.search(text)) else ""
 
 
@@ -313,13 +313,13 @@ def _is_reversed(lines: list[str]) -> bool:
 
 
 def _oldest_first(records: list[_Record]) -> list[_Record]:
-    """Return the records in time order, reversing a log that has the newest first."""
+    """Return log records oldest first: reversed if most timestamps descend, else unchanged."""
     times = [x.time or _mq_timestamp(x.text) for x in records]
     return records[::-1] if all(times) and _is_mostly_descending(times) else records
 
 
 def _join_records(source: Source, records: list[_Record]) -> Passage:
-    """Join records into a passage, rejoining lines that the container runtime split."""
+    """Join log records into one text with line numbers and times, rejoining split lines."""
     texts: list[str] = []
     lines: list[int] = []
     times: list[str] = []

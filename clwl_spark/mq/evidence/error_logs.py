@@ -28,7 +28,7 @@ _FDC_FIELD: Final = re.compile(r"\| ([\w/ ]+?) *:- (.*?) *\|")
 
 
 def format_log_time(time: str) -> str:
-    """Format an entry's time without the parts that the log does not state."""
+    """Format an error log entry's time to the second, without the date if the log has none."""
     return time[:19] if time > FIRST_DATED else time[11:19]
 
 
@@ -54,17 +54,17 @@ class LogEvent:
 
     @property
     def qmgr(self) -> str:
-        """The queue manager that wrote the entries; '' = unknown."""
+        """The queue manager that wrote these error log entries; '' = unknown."""
         return self.log.qmgr
 
     @property
     def meaning(self) -> Meaning:
-        """The catalog's description of the message ID."""
+        """The meaning and fix of these error log entries' message ID."""
         return message_meaning(self.message_id) or UNKNOWN
 
     @property
     def evidence(self) -> Evidence:
-        """The latest entry. Only known fields are quoted, because other text can follow it."""
+        """The file, line and summary of the latest entry, quoting only MQ's own fields."""
         fields = ", ".join(f"{name} {value}" for name, value in self.values.items() if value)
         notes = [f"{self.count:,} times" if self.count > 1 else "", format_log_time(self.order[0])]
         note = ", last at ".join(filter(None, notes))
@@ -114,18 +114,18 @@ class ErrorLogs:
 
     @property
     def latest(self) -> dict[str, str]:
-        """The time of each queue manager's latest dated entry."""
+        """The time of each queue manager's latest dated error log entry."""
         by_time = sorted(self.ends.items(), key=lambda x: x[1])
         return {log.qmgr: time for log, time in by_time if time > FIRST_DATED}
 
     def is_reading(self, source: Source) -> bool:
-        """Return whether an earlier passage of a source was a log."""
+        """Return whether earlier text from this file was read as an MQ error log."""
         return source in self._readers
 
     def read(self, passage: Passage) -> None:
-        """Add a passage's entries, linking each error to the channel failure that it caused.
+        """Summarize a chunk of an error log, linking each error to the channel that it ended.
 
-        Call `finish` after the last passage of a file.
+        Call `finish` after the last chunk of a file.
         """
         source = passage.source
         if source not in self._readers:
@@ -160,7 +160,7 @@ class ErrorLogs:
             self._add_sightings(source.file, replace(error, values=values), sightings)
 
     def finish(self) -> None:
-        """Add the errors that no abnormal end followed."""
+        """Record the logged errors that were still waiting for an entry to name their channel."""
         for source, reader in self._readers.items():
             for errors in reader.pending.values():
                 for error, sighting in errors:
@@ -168,7 +168,7 @@ class ErrorLogs:
         self._readers.clear()
 
     def read_first_failures(self, passage: Passage) -> str:
-        """Add the FDC headers in a passage, and return its text without them."""
+        """Record the FDC headers in a chunk of a file, and return its text without them."""
         index, done = 0, 0
         for box in _FDC_BOX.finditer(passage.text):
             index, done = index + passage.text.count("\n", done, box.start()), box.start()
@@ -187,7 +187,7 @@ class ErrorLogs:
         return _FDC_BOX.sub(lambda x: "\n" * x[0].count("\n"), passage.text)
 
     def _add_sightings(self, file: str, content: Content, sightings: list[_Sighting]) -> None:
-        """Merge the occurrences of one entry into its event, within the limit on events."""
+        """Add repeats of an error log entry to the summary of distinct events, up to its limit."""
         self.ids[content.message_id] += len(sightings)
         *earlier, (time, position, line) = sorted(sightings)[-2:]
         log, values = content.log, content.values

@@ -156,7 +156,7 @@ class FailedCalls:
     count: int = 0
 
     def read(self, passage: Passage) -> bool:
-        """Add the failed calls of a passage, and return whether it has any."""
+        """Count the failed MQ calls in a chunk of application log; return whether it has any."""
         text, source, before = passage.text, passage.source, self.count
         if not source.file.lower().endswith(_SOURCE_CODE):
             traced = _calls_in_traces(text) if any(x in text for x in _SIGNS) else ()
@@ -203,7 +203,7 @@ def _time_in(line: str) -> str:
 
 
 def _reason_in(line: str) -> int:
-    """Return the first reason on a line, which is that of the outermost exception."""
+    """Return the first MQ reason code on a log line, that of the outermost exception, or 0."""
     matches = (found for form in _FORMS if (found := form.search(line)))
     if not (first := min(matches, key=re.Match.start, default=None)):
         return 0
@@ -211,7 +211,7 @@ def _reason_in(line: str) -> int:
 
 
 def _calls_in_traces(text: str) -> Iterator[tuple[int, str, Call]]:
-    """Yield the line's index, the time and the call of each error in an application's output."""
+    """Yield the line index, time and details of each failed MQ call in an application's log."""
     lines, tracer = text.split("\n"), _Tracer()
     entry_end = -1
     for index, full_line in enumerate(lines):
@@ -241,7 +241,7 @@ class _Tracer:
     next_method: str = ""
 
     def take_frame(self, index: int, line: str) -> bool:
-        """Return whether a line is a stack frame, and note the kind of call that it shows."""
+        """Return whether a log line is a stack frame; note if it shows a connect, put or get."""
         if "Exception:" in line or not _FRAME.search(line):
             return False
         method = (found.lastgroup or "") if (found := _METHOD.search(line.rstrip())) else ""
@@ -252,7 +252,7 @@ class _Tracer:
         return True
 
     def take(self, index: int, line: str, above: str) -> _Trace | None:
-        """Add a line. If it starts another error, return the one that has ended."""
+        """Add a log line to the current stack trace; if it starts a new one, return the old."""
         reason, is_wrapper, time = _reason_in(line), _WRAPPER.search(line), _time_in(line)
         if not time and index - 1 > self.last:  # A logger prints it above the exception.
             time = _time_in(above)
@@ -277,7 +277,7 @@ class _Tracer:
 
 
 def _note_settings(settings: dict[str, str], line: str) -> None:
-    """Keep what a terminal session shows about the sample program that runs next."""
+    """Update `settings` from a terminal line that runs an MQ sample or sets, say, MQSERVER."""
     if program := _PROGRAM.search(line):
         verb = "put" if program["verb"] == "put" else "get"
         settings |= program.groupdict("") | {"verb": verb}
@@ -289,7 +289,7 @@ def _note_settings(settings: dict[str, str], line: str) -> None:
 
 
 def _parse_call(trace: _Trace) -> Call:
-    """Extract the verb, destination and connection details of a failed call from its trace."""
+    """Extract the verb, destination and connection of a failed MQ call from its stack trace."""
     text = trace.text
     values = {name: found[1] for name, x in _LABELLED.items() if (found := x.search(text))}
     values |= {name: x for name, x in trace.settings.items() if x}
@@ -327,7 +327,7 @@ def _parse_call(trace: _Trace) -> Call:
 
 
 def _denied_calls(text: str) -> Iterator[tuple[int, str, Call]]:
-    """Yield the connections that runmqsc could not make, and the calls that RACF denied."""
+    """Yield line index, blank time and call for runmqsc's failed connections and RACF denials."""
     for pattern in (_MQSC, _RACF):
         index = done = 0
         for found in pattern.finditer(text):

@@ -61,7 +61,7 @@ _ACTIVE_VALUES: Final = {
 
 
 def extract_entry_values(message_id: str, qmgr: str, inserts: str, text: str) -> dict[str, str]:
-    """Return an entry's values by meaning, such as `channel` and `host`.
+    """Extract named values, such as `channel` and `host`, from an MQ error log entry.
 
     They come from inserts at known positions, else from the quoted parts of the text, else from
     the other inserts. Only the last resort, a label such as "channel", depends on the language.
@@ -101,7 +101,7 @@ def extract_entry_values(message_id: str, qmgr: str, inserts: str, text: str) ->
 def _denied_access(
     message_id: str, qmgr: str, inserts: dict[str, str], text: str
 ) -> dict[str, str]:
-    """Return the object, its type and the permissions. MQ 9 writes `NAME [type]`, unquoted."""
+    """Extract the object, its type and the missing permissions from a not-authorized log entry."""
     found = _PERMISSIONS.search(inserts.get("3", "")) or _PERMISSIONS.search(text)
     permissions = found[1].replace(" ", "") if found else "dsp" * message_id.startswith("AMQ8245")
     if typed := _TYPED.search(f"{inserts.get('2', '')} {text}"):
@@ -126,7 +126,7 @@ def _denied_access(
 def _fill_from_text(
     values: dict[str, str], meaning: Meaning, text: str, inserts: list[str], *, is_zos: bool
 ) -> None:
-    """Fill in missing values from the quoted names, numbers and labels in a message."""
+    """Fill gaps in `values` from the quoted names, numbers and labels in an error log message."""
     text = " ".join(text[: limits.LOG_ENTRY_BYTES].replace("\n>", "\n").split())
     if not is_zos:
         _fill_missing(values, meaning.quoted, dict.fromkeys(_QUOTED.findall(text)))
@@ -144,7 +144,7 @@ def _fill_from_text(
 
 
 def _fill_missing(values: dict[str, str], names: Iterable[str], found: Iterable[str]) -> None:
-    """Assign values to the names that have none yet, in order. MQ writes ???? for unknown ones."""
+    """Pair `names` with `found` to fill gaps in `values`, skipping ???? and invalid MQ names."""
     for name, raw in zip(names, found, strict=False):
         if name == "_" or name in values or not (value := raw.strip("? \xa0")):
             continue
@@ -259,13 +259,13 @@ Entry = tuple[int, str, str, Content]
 
 
 def is_log(text: str) -> bool:
-    """Return whether a text contains log entries. The replies of runmqsc do not count."""
+    """Return whether a text contains MQ error log entries. The replies of runmqsc do not count."""
     has_sign = "AMQ" in text or "CSQX" in text or _HEADER in text
     return has_sign and any(x.search(y) for y in (text[:_SAMPLE], text) for x in _SIGNS)
 
 
 def last_entry_start(text: str) -> int:
-    """Return the start of the line at which a block can end without dividing an entry."""
+    """Return the offset at which to cut a chunk of error log without dividing its last entry."""
     least = max(len(text) - limits.LOG_ENTRY_BYTES, 0)
     starts = (text.rfind(x, least) for x in (_HEADER, "\n{", " AMQ", "\nAMQ", "CSQX"))
     last = next((x for x in starts if x >= 0), len(text))
@@ -287,7 +287,7 @@ class LogSplitter:
         self._by_line: dict[str, Content] = {}
 
     def entries(self, passage: Passage) -> Iterator[Entry]:
-        """Yield the entries of the source's next passage."""
+        """Yield line, time, thread and content of each entry in an error log's next chunk."""
         self._passage, self._index, text = passage, 0, passage.text
         for cache in (self._by_text, self._by_values, self._by_line):
             if len(cache) > _MAX_CACHED:
@@ -306,7 +306,7 @@ class LogSplitter:
     # The next two methods only save time: they parse a line once, and then recognize its repeats.
 
     def _parse_container_lines(self, text: str) -> Iterator[Entry]:
-        """Yield the entries of a container's one-line format, caching repeated lines."""
+        """Yield the entries of an MQ container's one-line error log, caching repeated lines."""
         lines, start = text.split("\n"), 0
         numbers, cached = self._passage.lines, self._by_line.get
         for index, line in enumerate(lines):
@@ -327,7 +327,7 @@ class LogSplitter:
         yield from self._parse_line_range(lines, start, len(lines))
 
     def _parse_json_lines(self, text: str) -> Iterator[Entry]:
-        """Yield the entries of MQ's JSON format, caching repeated lines."""
+        """Yield the entries of an MQ error log in JSON format, caching repeated lines."""
         lines, start = text.split("\n"), 0
         numbers, cached = self._passage.lines, self._by_line.get
         for index, line in enumerate(lines):
@@ -365,7 +365,7 @@ class LogSplitter:
         return entries
 
     def _parse_mixed(self, text: str) -> Iterator[Entry]:
-        """Yield the JSON entries in a text, and the text entries between them."""
+        """Yield the entries of an MQ error log that may mix JSON and plain text."""
         done = 0
         while '"' in text and (key := _JSON_KEY.search(text, done)):
             start = text.rfind("{", done, key.start())
@@ -405,7 +405,7 @@ class LogSplitter:
         )
 
     def _parse_text_entries(self, text: str) -> Iterator[Entry]:
-        """Yield the entries of plain text, and report those that are truncated."""
+        """Yield the entries of a plain-text MQ error log, and report truncated ones."""
         lines, done = 0, 0
         for cut in _CUT_JSON.finditer(text) if "{" in text else ():
             lines, done = lines + text.count("\n", done, cut.start()), cut.start()
@@ -476,7 +476,7 @@ class LogSplitter:
         host: str = "",
         thread: str = "",
     ) -> Entry:
-        """Build an entry, reusing the `Content` of an equal earlier one."""
+        """Return an error log entry's line, time, thread and content, which repeats share."""
         time, meaning = time or self._passage.time_at(self._index), message_meaning(message_id)
         if not time and _WITHOUT_SEVERITY.fullmatch(message_id):
             meaning = meaning or UNKNOWN  # Someone pasted it, so it can be an error.
@@ -501,14 +501,14 @@ class LogSplitter:
         self._damage.add(self._source.file, self._passage.lines[self._index + later_lines], problem)
 
     def _report_headers(self, text: str) -> None:
-        """Report the headers in a text that has no message."""
+        """Report each error log header in a text as damaged, because no message ID follows it."""
         lines = 0
         for part in text.split(_HEADER)[:-1]:
             lines += part.count("\n")
             self._report_damage("the entry has a header but no message ID", lines)
 
     def _undated_time(self, prefix: str) -> str:
-        """Return the time of a job log's line, and count the days at each midnight."""
+        """Return a z/OS job log line's time with a dummy date that advances at midnight, or ''."""
         if not (found := _TIME_OF_DAY.search(prefix)):
             return ""
         time = f"{found[1]}:{found[3]}:{found[4]}"
@@ -519,7 +519,7 @@ class LogSplitter:
         return f"{self._day.isoformat()}T{time}"
 
     def _local_time(self, text: str, header: int, block: str) -> str:
-        """Return the time of an old header in a form that sorts."""
+        """Return the local time in an old-style error log header in ISO form, or ''."""
         start = max(text.rfind("\n", 0, header) + 1, header - 30)
         if not (found := _LOCAL_TIME.search(text, start, header)):
             return ""
@@ -535,7 +535,7 @@ class LogSplitter:
 
 
 def _text_written_by_mq(text: str) -> str:
-    """Return the part of a text that MQ wrote, where no line of dashes ends the entry."""
+    """Trim what follows MQ's message and explanation in a log entry that lacks its end line."""
     text = text[: limits.LOG_ENTRY_BYTES]
     if not (message := _MESSAGE.match(text)):
         return text.partition("\n")[0]
@@ -544,14 +544,14 @@ def _text_written_by_mq(text: str) -> str:
 
 
 def _is_complete(text: str) -> bool:
-    """Return whether an entry ends after its message or its action, and not inside a section."""
+    """Return whether an error log entry ends after its message or ACTION, and is not cut off."""
     sections = _LABEL.split(text[: limits.LOG_ENTRY_BYTES])
     ends_line = re.search(r"[.\u3002](?: *\n\s*(?:\n|\d|\Z)|\s*\Z)", sections[-1])
     return len(sections) != len(("message", "explanation")) and bool(ends_line)
 
 
 def _without_variation(meaning: Meaning, inserts: str, text: str) -> tuple[str, str]:
-    """Return what an entry's values depend on, so that each retry need not be parsed again."""
+    """Return a log entry's inserts and text without process IDs and the like, as a cache key."""
     most = limits.LOG_ENTRY_BYTES
     if meaning.inserts and "CommentInsert" in inserts:
         return _PROCESS_ID.sub("", inserts[:most]), "" if meaning.role == "abend" else text[:most]
@@ -576,7 +576,7 @@ def _parse_local_date(written: str, day_first: bool) -> str:  # noqa: FBT001
 
 
 def _is_day_first(dates: set[str]) -> bool:
-    """Choose the date order in which most dates are valid, and then closest together."""
+    """Guess whether dates have the day first, by which order makes more valid, then closer."""
 
     def oddness(day_first: bool) -> tuple[int, int, bool]:  # noqa: FBT001
         days = [date.fromisoformat(day) for x in dates if (day := _parse_local_date(x, day_first))]

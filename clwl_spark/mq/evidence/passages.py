@@ -27,7 +27,7 @@ class Damage:
     listed: list[Evidence] = field(default_factory=list)
 
     def add(self, file: str, line: int, problem: str) -> None:
-        """Record one damaged entry."""
+        """Count an unreadable log entry or message, and keep the location of the first few."""
         self.count += 1
         if len(self.listed) < limits.LISTED_DAMAGE:
             self.listed.append(Evidence(file, line, problem))
@@ -61,5 +61,5 @@ class Passage(NamedTuple):
     times: Sequence[str] = ()
 
     def time_at(self, index: int) -> str:
-        """Return the envelope's timestamp for a line of the text, counted from 0."""
+        """Return the timestamp that a log tool gave a line of the text, counted from 0, or ''."""
         return self.times[index] if self.times else ""

@@ -55,7 +55,7 @@ _CLUSTER_KEYWORDS: Final = {
 
 
 def _objects_in_several_files(states: Sequence[FileState]) -> Iterator[tuple[Key, list[FileState]]]:
-    """Yield each object that several files define, with those files. The base does not count."""
+    """Yield each MQ object that several files define, with those files, ignoring stored rows."""
     files: dict[Key, list[FileState]] = {}
     for state in states:
         for key, definition in state.objects.items():
@@ -70,7 +70,7 @@ def _altered_at(definition: Definition) -> str:
 
 
 def complete_clusters(states: Sequence[FileState]) -> None:
-    """Take an object's clusters from another file if its DISPLAY does not determine them.
+    """Fill in a displayed object's missing CLUSTER or CLUSNL from another file, in place.
 
     A blank CLUSTER does not, for example, because the object may have a CLUSNL.
     """
@@ -139,7 +139,7 @@ def apply_to_earlier_files(states: Sequence[FileState]) -> None:
 
 
 def _remove_if_replaced(state: FileState, new: Definition) -> bool:
-    """Remove a file's object if `new` replaces it, and return whether it did."""
+    """Remove an earlier file's object if a DEFINE REPLACE changes it; return whether it did."""
     old = state.objects[new.kind, new.name]
     if old.subtype not in ("", new.subtype) or old.attributes == new.attributes:
         return False
@@ -148,7 +148,7 @@ def _remove_if_replaced(state: FileState, new: Definition) -> bool:
 
 
 def reconcile_clusters(states: Sequence[FileState], namelists: Namelists) -> None:
-    """Give each object the type and clusters of its newest file or, without dates, of its first."""
+    """Make files agree on each object's type and clusters; the newest, else the first, wins."""
     for key, files in _objects_in_several_files(states):
         stating = [x for x in files if _cluster_attributes(x.objects[key])]
         if not stating:
@@ -162,7 +162,7 @@ def reconcile_clusters(states: Sequence[FileState], namelists: Namelists) -> Non
 
 
 def _adopt_clusters(state: FileState, winner: FileState, key: Key, lists: Namelists) -> None:
-    """Give a file's object the clusters that it has in the winning file, or drop it.
+    """Overwrite an object's clusters in one file with those in the file `winner`, or drop it.
 
     A disagreement that no ALTDATE explains becomes a reject.
     """
@@ -188,7 +188,7 @@ def _adopt_clusters(state: FileState, winner: FileState, key: Key, lists: Nameli
 
 
 def _cluster_attributes(definition: Definition) -> Attributes:
-    """Return the cluster attributes that a definition states. Setting one blanks the other."""
+    """Return a definition's CLUSTER and CLUSNL, or REPOS and REPOSNL; one blanks the other."""
     keywords = _CLUSTER_KEYWORDS.get(definition.kind, ())
     stated = {x: definition.attributes[x] for x in keywords if x in definition.attributes}
     in_part = (definition.shown or definition.is_change) and not any(stated.values())
@@ -196,7 +196,7 @@ def _cluster_attributes(definition: Definition) -> Attributes:
 
 
 def _describe_membership(definition: Definition, other: Definition, lists: Namelists) -> str:
-    """Describe an object's type and clusters, taking anything unstated from `other`."""
+    """Return a phrase like "a QLOCAL in CL1" for a definition, filling any gaps from `other`."""
     stated = _cluster_attributes(other) | _cluster_attributes(definition)
     cluster, namelist = (stated.get(x, "") for x in _CLUSTER_KEYWORDS[definition.kind])
     names = ", ".join(sorted({cluster, *lists.get(namelist, [namelist])} - {""})) or "no cluster"
@@ -210,7 +210,7 @@ _OBJECT_NAME: Final = re.compile(r"\w+ \w+ ?\( ?'?([^')]*[^') ])", re.ASCII)
 
 
 def assemble_rows(states: Sequence[FileState]) -> tuple[list[SourcedRow], list[Reject]]:
-    """Return the rows and rejects of one queue manager's files, without changing `states`.
+    """Convert one queue manager's parsed files to snapshot rows and rejects; `states` is kept.
 
     Namelists and topics apply across files. A key has several rows if files repeat each other.
     """
@@ -228,7 +228,7 @@ def assemble_rows(states: Sequence[FileState]) -> tuple[list[SourcedRow], list[R
 
 
 def reconcile_files(states: Sequence[FileState]) -> list[FileState]:
-    """Return copies of a queue manager's files, with their effects on each other applied."""
+    """Return copies of a queue manager's parsed files, with commands applied across the files."""
     copies = [
         replace(state, objects={**state.objects}, rejects=[*state.rejects], open=[*state.open])
         for state in states
@@ -289,7 +289,7 @@ def _visible_topics(states: Sequence[FileState], namelists: dict[str, list[str]]
 
 
 def _collect_namelists(states: Sequence[FileState]) -> dict[str, list[str]]:
-    """Return the names in each namelist, from its newest definition."""
+    """Return the names in each namelist of a queue manager's files, from its newest definition."""
     namelists = [
         x
         for state in states
@@ -336,7 +336,7 @@ def _alteration_order(definition: Definition) -> str:
 def _resolve_clusters(
     name: str, keyword: str, context: QmgrContext, location: tuple[str, int], rejects: list[Reject]
 ) -> list[str]:
-    """Return the clusters that an attribute names, and reject an unknown namelist."""
+    """Return the clusters in a CLUSTER, CLUSNL or REPOSNL; add an unknown namelist to `rejects`."""
     if keyword == "CLUSTER":
         return [name]
     if not name:
@@ -351,7 +351,7 @@ def _resolve_clusters(
 def _file_rows(
     state: FileState, context: QmgrContext, rejects: list[Reject]
 ) -> Iterator[SourcedRow]:
-    """Yield the rows of one file, and add its unusable objects to `rejects`."""
+    """Yield the snapshot rows of one parsed MQSC file, and add unusable objects to `rejects`."""
     unread = {*state.unread}
     failed = set()
     for definition in state.objects.values():
@@ -388,7 +388,7 @@ def _action_row(state: FileState, script: Script) -> SourcedRow:
 
 
 def _complete_view_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
-    """Yield a row of `views` for each table that a file lists completely and without rejects."""
+    """Yield a `views` row for each table that a file's unfiltered cluster DISPLAY fully covers."""
     display_lines = {x.kind: x.asked for x in reversed(state.views) if x.asked}
     for kind, table in TABLES_OF_VIEWS.items():
         if kind in display_lines and kind not in unread and table not in state.refused:
@@ -397,7 +397,7 @@ def _complete_view_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[
 
 
 def _refused_views(states: Sequence[FileState], rows: Sequence[SourcedRow]) -> list[SourcedRow]:
-    """Mark the views that MQ refused to display as unknown, unless another file shows them."""
+    """Return `views` rows that mark a table incomplete if its DISPLAY failed and no file has it."""
     complete = {row.values["table"] for row in rows if row.table == "views"}
     refused = {table: (x, line) for x in states for table, line in x.refused.items()}
     return [
@@ -410,7 +410,7 @@ def _refused_views(states: Sequence[FileState], rows: Sequence[SourcedRow]) -> l
 
 
 def fill_remote_qmgrs(rows: Sequence[SourcedRow]) -> Iterator[SourcedRow]:
-    """Name the queue manager of a CLUSSDR whose status leaves RQMNAME blank.
+    """Yield the rows, filling in the remote queue manager where a CLUSSDR's status lacks it.
 
     MQ knows it only after the first contact; the channel's name tells it where just one queue
     manager has a CLUSRCVR of that name.

@@ -45,14 +45,14 @@ _INITIAL: Final = {name: dict(parse_attribute_pairs(text)) for name, text in _IN
 
 
 def is_initial(kind: str, subtype: str, keyword: str, value: object) -> bool:
-    """Return whether an attribute, in MQSC syntax or as a Boolean flag, has its initial value."""
+    """Return whether an attribute's MQSC value or flag is the one in MQ's default objects."""
     text = unquote_value(str(value))
     is_blank = text in ("", "ASPARENT") and kind != "qmgr"
     return is_blank or (bool(text) and text == initial_value(kind, subtype, keyword))
 
 
 def initial_value(kind: str, subtype: str, keyword: str) -> str:
-    """Return an attribute's initial value without quotes; blank if it is blank or not listed."""
+    """Return an attribute's unquoted value in MQ's default objects; '' if blank or unknown."""
     return _INITIAL.get(subtype, {}).get(keyword) or _INITIAL.get(kind, {}).get(keyword, "")
 
 
@@ -113,7 +113,7 @@ def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source:
 def _restore_object(
     state: FileState, table: str, name: str, rows: list[Values], kept: Attributes
 ) -> None:
-    """Add one object's definition to the state, from its rows and its uninterpreted attributes."""
+    """Rebuild an MQ object's definition in `state` from its snapshot rows and other attributes."""
     kind, mapping = OBJECT_TABLES[table].kind, KEYWORDS[table]
     first = rows[0]
     attributes = kept | {

@@ -68,7 +68,7 @@ _REFUSED: Final = (
 
 
 def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
-    """Add a reject and a `RefusedDisplay` after each failure that leaves a view unknown.
+    """Yield parsed runmqsc output, adding a reject and a marker after each DISPLAY MQ refused.
 
     A DEFINE or ALTER that failed is not reported: the queue manager does not have that change.
     """
@@ -94,7 +94,7 @@ def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
 def _classify_failure(
     failure: CommandFailure, table: str | None, *, is_display: bool
 ) -> Iterator[Event]:
-    """Yield the events for a failed DISPLAY: an empty result, a refusal, or none for a typo."""
+    """Classify a failed DISPLAY: yield an empty result, a refusal, or nothing for a typo."""
     if table is None or failure.reason == _SUMMARY:
         return
     if failure.reason in _EMPTY_REASONS or (not failure.reason and _NOT_FOUND.search(failure.text)):
@@ -133,7 +133,7 @@ _REQUESTS: Final = frozenset({"runCommand", "runCommandJSON"})
 
 
 def mark_complete_displays(events: Iterable[Event]) -> Iterator[Event]:
-    """Set `asked` on the objects from an unfiltered cluster DISPLAY, and add `with_refusals`."""
+    """Yield parsed runmqsc output, marking unfiltered cluster DISPLAY results and refusals."""
     display = _LastDisplay(PARTIAL_VIEW)
     for event in with_refusals(events):
         if isinstance(event, DisplayObject):
@@ -153,7 +153,7 @@ class _LastDisplay(NamedTuple):
 
 
 def _display_after(display: _LastDisplay, event: Event) -> _LastDisplay:
-    """Return the DISPLAY command that is in effect after an event."""
+    """Return the DISPLAY command that output belongs to after one more parsed line or command."""
     if isinstance(event, Script):
         return _LastDisplay(requested_kind(event.text) or PARTIAL_VIEW, event.line, by_script=True)
     if isinstance(event, OtherLine | QmgrHint):
@@ -176,7 +176,10 @@ def requested_kind(command: str) -> str | None:
 
 
 def requested_kind_on(line: str) -> str | None:
-    """Like `requested_kind`, for a command within a prompt's, shell's or console's line."""
+    """Return the kind of cluster object that an unfiltered DISPLAY anywhere in a line lists.
+
+    It is '' for any other DISPLAY, and None for no DISPLAY.
+    """
     if "{" in line and (request := _find_rest_command(line)):
         return requested_kind(request)
     match = _DISPLAY.search(line)
@@ -219,7 +222,7 @@ def _leading_parameters(text: str) -> Iterator[re.Match[str]]:
 
 
 def _complete_view_kind(command: re.Match[str]) -> str:
-    """Return the kind of cluster object that a DISPLAY lists in full, or `PARTIAL_VIEW`."""
+    """Return "clusqmgr" or "queue" for an unfiltered DISPLAY CLUSQMGR or QCLUSTER, else ''."""
     word = command[1].upper()
     name = command[2].strip().strip("'").strip()
     if name != "*" or (word not in _OBJECTS and word not in _ANY_QUEUES):
@@ -303,7 +306,7 @@ _PIPED: Final = re.compile(r"\brunmqsc\b[^|]*+\|(?!\||\s*+(?:tee|cat|more|less)\
 
 
 def dump_capture(line: int, command: str) -> Captured:
-    """Interpret the dmpmqcfg command in a dump's header."""
+    """Return a marker of whether the dmpmqcfg command in a dump's header lists all objects."""
     return Captured(line, DUMP, whole=not _DUMP_FILTER.search(command))
 
 
@@ -316,7 +319,7 @@ class _Request(NamedTuple):
 
 
 def with_captures(events: Iterable[Event]) -> Iterator[Event]:
-    """Add a `Captured` event where MQ answers an unfiltered DISPLAY, or refuses any.
+    """Yield parsed runmqsc output, adding markers of what was listed in full or refused.
 
     The objects of a filtered DISPLAY are marked as such.
     """
@@ -351,7 +354,7 @@ def _mark_if_filtered(displayed: DisplayObject, request: _Request) -> DisplayObj
 
 
 def _parse_request(event: Script | QmgrHint | OtherLine) -> _Request | None:
-    """Return what the DISPLAY on a line lists; None if the line is not a command."""
+    """Return the object types that a DISPLAY lists, and if it is filtered; None for other text."""
     is_other_command = isinstance(event, Script) and not event.verb.startswith("DIS")
     display = None if is_other_command else find_display(event.text)
     if display is None:
@@ -369,7 +372,7 @@ def _parse_request(event: Script | QmgrHint | OtherLine) -> _Request | None:
 
 
 def _is_reply(event: Event, subject: str) -> bool:
-    """Return whether an event is MQ's reply to a DISPLAY of a subject, even an empty one."""
+    """Return whether parsed output is MQ's reply, even an empty one, to a DISPLAY of `subject`."""
     if isinstance(event, DisplayObject):
         # The REST API's queue status can look like a queue.
         return event.kind == KINDS[subject] or (subject, event.kind) == ("QSTATUS", "queue")
@@ -379,9 +382,9 @@ def _is_reply(event: Event, subject: str) -> bool:
 def capture_rows(
     state: FileState, unread: AbstractSet[str], *, has_rejects: bool
 ) -> Iterator[SourcedRow]:
-    """Yield a file's rows of `captures`. A capture is not complete if part of it was rejected.
+    """Yield a file's `captures` rows: the object types that it lists in full, or that MQ refused.
 
-    `unread` has the kinds of objects of which at least one was rejected.
+    `unread` has the kinds of objects of which one was rejected, so that the list is not complete.
     """
     captured = dict(state.captured)
     dump = captured.pop(DUMP, None)

@@ -79,13 +79,13 @@ def is_qmgr_name(name: str) -> bool:
 
 
 def is_documentation(name: str) -> bool:
-    """Return whether a file is prose, whose contents are only examples."""
+    """Return whether a file's name shows it to be a README or other documentation."""
     path = PurePath(name.lower())
     return path.suffix in (".md", ".markdown", ".rst", ".adoc", ".html") or path.stem == "readme"
 
 
 def read_deployment(text: str, source: str) -> Deployment | None:
-    """Return what a file deploys, or None if it deploys nothing."""
+    """Return the queue managers and MQSC mounts in a Kubernetes, Compose or shell file, or None."""
     if is_documentation(source) or not any(x in text for x in (*_SIGNS, *_COMMANDS)):
         return None
     text = text.replace("\r", "")
@@ -175,9 +175,9 @@ class Ini:
 
 
 def split_ini(text: str, source: str) -> tuple[Ini | None, list[Reject], str | None]:
-    """Return a file's settings, their rejects, and the remaining text (None for a plain ini file).
+    """Extract qm.ini's uniform cluster settings from a file; return them, rejects and the rest.
 
-    The stanzas become blank lines in the remaining text, so that line numbers stay right.
+    The rest is None for a plain ini file. The settings become blank lines, to keep line numbers.
     """
     head = text[:_HEAD].rpartition("\n")[0] if len(text) > _HEAD else text
     if not (_is_ini(head.splitlines()) or _has_used_stanza(text)):
@@ -213,7 +213,7 @@ def _has_used_stanza(text: str) -> bool:
 
 
 def _is_ini(lines: list[str]) -> bool:
-    """Check that the lines are a stanza followed only by entries and further stanzas."""
+    """Return whether lines are in ini format: only stanzas, key=value lines and comments."""
     stripped = (x.strip("\ufeff").strip() for x in lines)
     filled = (x for x in stripped if x and not x.startswith(_COMMENTS))
     if not _STANZA.fullmatch(next(filled, "")):
@@ -223,7 +223,7 @@ def _is_ini(lines: list[str]) -> bool:
 
 
 def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]]:
-    """Return the cluster's name and its full repositories, or reject an invalid stanza."""
+    """Return the cluster and full repositories in qm.ini's AutoCluster stanza; raise if invalid."""
     keys = [*_KEYS, *(key for pair in _PAIRS for key in pair)]
     if unknown := sorted(entries.keys() - {key.upper() for key in keys}):
         reason = f"AutoCluster has no attribute {unknown[0]}; use {', '.join(keys)}"
@@ -271,7 +271,7 @@ class UniformMember:
 
 
 def channel_command(script: Script) -> Command | None:
-    """Return the parsed command if it defines or alters a channel."""
+    """Parse an MQSC command that defines, alters or deletes a channel; None for any other."""
     try:
         command = (
             parse_command(script.text, lenient=True) if changes_definitions(script.text) else None
@@ -287,7 +287,7 @@ def channel_type(command: Command | None) -> str:
 
 
 def expand_inserts(events: Iterable[Event], member: UniformMember) -> Iterator[Event]:
-    """Fill in the inserts, and define the CLUSSDRs that MQ derives from the CLUSRCVR."""
+    """Fill in +QMNAME+ and the like in a uniform cluster member's MQSC; add implied CLUSSDRs."""
     for event in events:
         if not isinstance(event, Script) or not INSERT.search(event.text):
             yield event
@@ -304,14 +304,14 @@ def expand_inserts(events: Iterable[Event], member: UniformMember) -> Iterator[E
 
 
 def _joins_uniform_cluster(command: Command | None, member: UniformMember) -> bool:
-    """Check that a command defines the member's CLUSRCVR in the uniform cluster."""
+    """Return whether a command defines the member's CLUSRCVR in the uniform cluster."""
     if command is None or (command.verb, channel_type(command)) != ("DEFINE", "CLUSRCVR"):
         return False
     return command.attributes.get("CLUSTER") == member.variables.get(AUTOCL)
 
 
 def _repository_inserts(member: UniformMember) -> Iterator[dict[str, str]]:
-    """Yield the inserts of a CLUSSDR to each other full repository."""
+    """Yield the MQSC variables, like +QMNAME+, for a CLUSSDR to each other full repository."""
     for name, conname in member.repositories.items():
         if name != member.name:
             yield {**member.variables, QMNAME: name, CONNAME: conname}
@@ -331,7 +331,7 @@ def _automatic_senders(receiver: Script, template: str, member: UniformMember) -
 
 
 def _fill_inserts(script: Script, variables: Mapping[str, str]) -> Script:
-    """Replace the inserts that have a value. Values keep their case, also outside quotes."""
+    """Replace known variables, such as +QMNAME+, in an MQSC command. Values keep their case."""
 
     def value_of(insert: re.Match[str]) -> str:
         return variables.get(insert[1].upper(), insert[0]).replace("'", "''")

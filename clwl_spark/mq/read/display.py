@@ -53,7 +53,7 @@ def has_open_parenthesis(text: str) -> bool:
 
 @lru_cache(maxsize=4096)
 def ends_inside_value(text: str) -> bool:
-    """Return whether a line ends within the value of its last keyword."""
+    """Return whether a line of DISPLAY output ends inside an unclosed KEYWORD(value)."""
     if not has_open_parenthesis(text):
         return False
     position = 0
@@ -71,7 +71,7 @@ def strip_displayed_value(value: str) -> str:
 
 
 def _closing_parenthesis(text: str, start: int) -> int:
-    """Return the index at which the value that opens at `start` ends."""
+    """Return the index of the `)` that closes a displayed value, or the text's length."""
     depth = 0
     for match in _PARENTHESIS.finditer(text, start):
         depth += 1 if match[0] == "(" else -1
@@ -161,7 +161,7 @@ LocatedAttribute = tuple[int, str, str]
 def read_amq_objects(
     lines: Sequence[str], index: int, code: str
 ) -> tuple[list[DisplayObject], int]:
-    """Return the objects after the AMQ message at `index`, and the index of the line after them.
+    """Parse the objects that runmqsc displays after an AMQ message; also return the next index.
 
     `code` is the message's number; kinds that give no row are skipped. A malformed attribute line
     ends the block, and becomes an object with `unread` set. So does the message itself if no
@@ -190,7 +190,7 @@ def read_amq_objects(
 def group_into_objects(
     attributes: Iterable[LocatedAttribute], kind: str, system: str = ""
 ) -> Iterator[DisplayObject]:
-    """Group attributes into objects. A repeat of the first keyword starts the next object.
+    """Group DISPLAY output's attributes into objects; a repeat of the first keyword starts one.
 
     If `kind` is '', the first keyword determines it. `system` is a z/OS command prefix.
     """
@@ -211,7 +211,7 @@ def group_into_objects(
 
 
 def _end_of_block(lines: Sequence[str], index: int) -> int:
-    """Return the index of the first line, from `index` on, that is not an attribute line."""
+    """Return the index of the first line from `index` on that is not KEYWORD(value) or blank."""
     while index < len(lines) and _is_attribute_or_blank(lines[index]):
         index = _end_of_value(lines, index)
     return index
@@ -223,7 +223,7 @@ def _is_attribute_or_blank(line: str) -> bool:
 
 
 def _objects_at(lines: Sequence[str], begin: int, kind: str) -> tuple[list[DisplayObject], int]:
-    """Return the objects that begin at a line, and the index of the line after them."""
+    """Parse the displayed objects that begin at a line; also return the next line's index."""
     end = _end_of_block(lines, begin)
     body, end = _extend_across_interruptions(lines, [*lines[begin:end]], end, kind)
     return list(group_into_objects(_parse_attributes(body, begin + 1), kind)), end
@@ -232,7 +232,7 @@ def _objects_at(lines: Sequence[str], begin: int, kind: str) -> tuple[list[Displ
 def _extend_across_interruptions(
     lines: Sequence[str], body: list[str], end: int, kind: str
 ) -> tuple[list[str], int]:
-    """Extend a block with the attributes that follow a few foreign lines, such as a broadcast.
+    """Extend a displayed object's lines past a few unrelated ones, such as a terminal broadcast.
 
     The foreign lines become blank in the result, so that line numbers stay right.
     """
@@ -251,7 +251,7 @@ def _extend_across_interruptions(
 
 
 def _find_resumption(lines: Sequence[str], index: int) -> int | None:
-    """Find the next attribute line, if only a little text unrelated to MQ precedes it."""
+    """Return the index where DISPLAY output resumes after a few lines unrelated to MQ, or None."""
     for at in range(index, min(len(lines), index + _MAX_FOREIGN_LINES)):
         if _is_attribute_or_blank(lines[at]) and KEY.match(lines[at].lstrip()):
             return at
@@ -269,7 +269,7 @@ def _has_keyword(lines: Iterable[str], key: str) -> bool:
 
 
 def _find_object_start(lines: Sequence[str], index: int, kind: str) -> int | None:
-    """Find the first line of an object after a few unrelated lines; None if there is none."""
+    """Return the index where a displayed object starts after a few unrelated lines, or None."""
     for at in range(index, min(len(lines), index + _MAX_FOREIGN_LINES)):
         word = _FIRST_WORD.match(lines[at])
         if word is not None and FIRST_KEYS.get(word[1]) == kind and _PLAIN.match(lines[at]):
@@ -286,7 +286,7 @@ def _is_malformed_attribute(line: str) -> bool:
 
 
 def _end_of_malformed(lines: Sequence[str], index: int) -> int:
-    """Return the index of the first line that is neither a valid nor a malformed attribute."""
+    """Return the index of the next line that is not a displayed attribute, even a malformed one."""
     while index < len(lines) and (
         _is_malformed_attribute(lines[index]) or _PLAIN.match(lines[index])
     ):
@@ -295,7 +295,7 @@ def _end_of_malformed(lines: Sequence[str], index: int) -> int:
 
 
 def _end_of_value(lines: Sequence[str], index: int) -> int:
-    """Return the index after the last line of a value that continues, such as a list of names.
+    """Return the index after the last line of a displayed value, which may span several lines.
 
     A value that does not close before the next attribute ends with its own line.
     """
@@ -339,7 +339,7 @@ def _parse_attributes(body: Sequence[str], first: int) -> Iterator[LocatedAttrib
 
 
 def _join_wrapped_lines(body: Sequence[str]) -> Iterator[Line]:
-    """Yield the index and text of each line, joined with the lines that continue its value."""
+    """Yield the index and text of each line of DISPLAY output, joining values that wrap."""
     index = 0
     while index < len(body):
         end = _end_of_value(body, index)
@@ -354,7 +354,7 @@ def _indent(line: str) -> int:
 
 
 def _has_attribute_at(line: str, column: int) -> bool:
-    """Return whether a second attribute starts at this column."""
+    """Return whether a second KEYWORD(value) starts at this column of a line of DISPLAY output."""
     is_boundary = (
         len(line) > column and line[column - 1] == " " and not ends_inside_value(line[:column])
     )
@@ -363,7 +363,7 @@ def _has_attribute_at(line: str, column: int) -> bool:
 
 @lru_cache(maxsize=4096)
 def _is_two_column_line(line: str, column: int) -> bool:
-    """Return whether a line has exactly two attributes, the second at this column."""
+    """Return whether a DISPLAY line has exactly two attributes, the second at this column."""
     if not _has_attribute_at(line, column):
         return False
     return (
@@ -373,7 +373,7 @@ def _is_two_column_line(line: str, column: int) -> bool:
 
 @lru_cache(maxsize=4096)
 def _parse_columns(line: str, column: int) -> Pairs:
-    """Parse a line of two-column output, in which each column holds one attribute."""
+    """Parse a line of runmqsc's two-column DISPLAY output into (keyword, value) pairs."""
     pairs: Pairs = []
     halves = (line[:column], line[column:]) if _has_attribute_at(line, column) else (line,)
     for half in halves:
@@ -425,7 +425,7 @@ def zos_target_qmgr(line: str) -> str:
 def read_zos_objects(
     lines: Sequence[str], index: int, message: re.Match[str]
 ) -> tuple[list[DisplayObject], int]:
-    """Return the objects of the z/OS message at `index`, and the index of the line after them."""
+    """Parse the objects that a z/OS CSQ message displays; also return the next line's index."""
     system, rest = _split_command_prefix(message[1], message[3])
     if message[2] == _GROUP_REPORT:
         return _read_group_members(
@@ -484,7 +484,7 @@ def _split_command_prefix(before: str, rest: str) -> tuple[str, str]:
 
 
 def _join_zos_line(lines: Sequence[str], index: int) -> tuple[str, int]:
-    """Return a line's attributes with their continuation lines, and the next index; '' = none."""
+    """Join a z/OS DISPLAY line's attributes with their continuation; also return the next index."""
     line = lines[index]
     start = _ATTRIBUTE.search(line)
     if not start:
@@ -506,7 +506,7 @@ def _join_zos_line(lines: Sequence[str], index: int) -> tuple[str, int]:
 
 
 def _ends_unbalanced_value(line: str, before: str) -> bool:
-    """Return whether a value with an unmatched parenthesis has ended before this line."""
+    """Return whether a z/OS DISPLAY value with an unmatched `(` has ended before this line."""
     if _ends_zos_message(line):
         return True
     return before.endswith(")") and bool(_NEXT.match(line) or _BARE.match(line))

@@ -36,7 +36,7 @@ def _keyword_set(text: str) -> frozenset[str]:
 
 
 def _object_keywords(kind: str, subtype: str = "") -> frozenset[str]:
-    """Return an object's keywords, with DISPLAY's, because scripts can be pasted output."""
+    """Return an object type's MQSC keywords, with DISPLAY's, as scripts can be pasted output."""
     return syntax.keywords(kind, "DEFINE ALTER DELETE DISPLAY", subtype) | _COMMON_KEYWORDS
 
 

@@ -37,7 +37,7 @@ Key = tuple[object, ...]
 
 
 def merge_rows_by_key(rows: Iterable[SourcedRow]) -> tuple[list[SourcedRow], list[Reject]]:
-    """Return one row per (table, key), and the rejects for rows that conflict.
+    """Merge the snapshot rows from many files into one per table and key; also return rejects.
 
     Compatible rows are combined. Of conflicting rows, the one altered last wins if both have a
     time. Otherwise the later row becomes a reject that names both locations.
@@ -48,7 +48,7 @@ def merge_rows_by_key(rows: Iterable[SourcedRow]) -> tuple[list[SourcedRow], lis
 
 
 def _group_by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
-    """Group rows by key, in file order.
+    """Group snapshot rows by table and key, in file order.
 
     A row whose DISPLAY omitted the cluster joins each of its object's groups, or else is unshared.
     """
@@ -74,7 +74,7 @@ def _row_key(row: SourcedRow) -> Key:
 
 
 def _merge_group(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
-    """Merge the rows of one key, and add those that conflict to `rejects`.
+    """Merge the rows that several files give for one MQ object; add conflicts to `rejects`.
 
     Rows with an alteration time are merged first, oldest first, so that neither the order of the
     files nor an undated row between them decides which one wins.
@@ -96,7 +96,7 @@ def _merge_in_order(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow
 
 
 def _merge_pair(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
-    """Merge two rows of one key, by the rules of their table."""
+    """Merge two files' rows for the same MQ object, by the rules of their table."""
     if row.table == "captures":
         return old if old.values["whole"] else row
     if row.table == values.DEFINITIONS_TABLE:
@@ -111,7 +111,7 @@ def _merge_pair(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> Sour
 
 
 def _merge_attributes(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
-    """Merge two rows attribute by attribute. If they contradict each other, the newer one wins."""
+    """Merge an MQ object's two rows. In a conflict the newer wins, or the second is rejected."""
     column = _conflicting_column(old, row)
     if not column:
         return _with_later_counts(_fill_gaps(old, row), row)
@@ -125,7 +125,7 @@ def _merge_attributes(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -
 
 
 def _merge_definitions(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
-    """Merge two rows of `definitions`. A dated dump replaces an older one."""
+    """Merge two `definitions` rows of an MQ object. A complete, newer one replaces the older."""
     if (older.values, older.stamp, older.partial) == (newer.values, newer.stamp, newer.partial):
         return older
     if not newer.partial and "" < older.stamp < newer.stamp:
@@ -136,7 +136,7 @@ def _merge_definitions(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
 
 
 def _conflicting_column(old: SourcedRow, new: SourcedRow) -> str:
-    """Return the first column in which two rows cannot both be right, or ''."""
+    """Return the first column in which two rows of one MQ object contradict each other, or ''."""
     declared = ATTRIBUTES.get(old.table, {})
     for column, left in old.values.items():
         right = new.values.get(column)
@@ -172,25 +172,25 @@ def _fill_gaps(row: SourcedRow, other: SourcedRow) -> SourcedRow:
 
 
 def _with_later_counts(row: SourcedRow, later: SourcedRow) -> SourcedRow:
-    """Return a row with the later row's counts, such as the backlog, which change over time."""
+    """Return a row with its changing status values, such as queue depth, from a later row."""
     columns = columns_with_role(row.table, Role.COUNT)
     counts = {x: y for x, y in later.values.items() if x in columns and y is not None}
     return replace(row, values={**row.values, **counts}) if counts else row
 
 
 def _overlay_stated(newer: SourcedRow, older: SourcedRow) -> SourcedRow:
-    """Return the older row with the values that the newer one states."""
+    """Return an MQ object's older row, overwritten with the values that the newer one states."""
     stated = {column: value for column, value in newer.values.items() if newer.knows(column)}
     return replace(_fill_gaps(newer, older), values={**older.values, **stated})
 
 
 def _status_tier(row: SourcedRow) -> int:
-    """Return a row's status tier. A receiving channel's best instance counts (SEMANTICS 3)."""
+    """Rank a row's channel status as the workload algorithm does; 1 is best (SEMANTICS 3)."""
     return STATUS_TIERS[str(row.values["status"] or DEFAULT_STATUS)]
 
 
 def _conflict_reject(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
-    """Build the reject for a row that contradicts an earlier one."""
+    """Build the reject for two files that disagree about an MQ object, naming both locations."""
     key = ", ".join(str(new.values[part]) for part in KEYS[new.table])
     reason = (
         f"the files disagree about {key} ({new.table}): {column} is {new.values[column]!r} at "

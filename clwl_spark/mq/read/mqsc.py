@@ -66,7 +66,7 @@ class JoinedCommand(NamedTuple):
 
 
 def join_continuation_lines(lines: Sequence[str], index: int, first: str) -> JoinedCommand:
-    """Join the command that starts at `lines[index]`; `first` is that line without any prefix.
+    """Join the lines of the MQSC command at `lines[index]`; `first` is that line without prefix.
 
     A trailing `+` continues at the next line's first non-blank, and a `-` at its column 1. Blanks
     after the sign, comments and blank lines are skipped. A line that starts a command always ends
@@ -196,7 +196,7 @@ _PARSER = Lark(
 
 
 def check_complete(script: Script) -> None:
-    """Raise `StatementError` if a command is cut off."""
+    """Raise `StatementError` if an MQSC command ends in a `+` or `-` that nothing continues."""
     if script.cut:
         raise StatementError(
             "the MQSC command is incomplete: the file ends, or another command starts, before it "
@@ -205,7 +205,7 @@ def check_complete(script: Script) -> None:
 
 
 def changes_definitions(text: str) -> bool:
-    """Return whether a command changes an object that gives rows, or that rows refer to.
+    """Return whether an MQSC command changes a type of object that snapshots store.
 
     Raise `StatementError` if it would change an object of a type that MQ does not have.
     """
@@ -225,7 +225,7 @@ def changes_definitions(text: str) -> bool:
 def is_mqsc_command(text: str, *, changing: bool = False) -> bool:
     """Return whether a text starts with an MQSC verb and an object type.
 
-    With `changing`, the command must also change an object that gives rows.
+    With `changing`, the command must also change a type of object that snapshots store.
     """
     verb, word = verb_and_object_type(text)
     if verb in VERBS and word in OBJECTS:
@@ -242,7 +242,7 @@ def verb_and_object_type(text: str) -> tuple[str, str]:
 
 
 def parse_raw_attributes(text: str) -> Attributes:
-    """Return the attributes after a command's object type, as written; reject a malformed one."""
+    """Return an MQSC command's unconverted values by keyword; raise if it is malformed."""
     head = _HEAD.match(text)
     rest = text[head.end(2) :].strip().removesuffix(";") if head else text
     pairs = split_parameters(rest)
@@ -253,7 +253,7 @@ def parse_raw_attributes(text: str) -> Attributes:
 
 
 def split_parameters(text: str) -> list[tuple[str, str | None]] | None:
-    """Split a command into keywords and values as they are written; None if it is malformed."""
+    """Split MQSC into (keyword, value as written) pairs; None if it is malformed."""
     text = text.strip().removesuffix(";")
     matches = [*_ATTRIBUTE.finditer(text)]
     if sum(len(x[0]) for x in matches) != len(text):
@@ -303,7 +303,7 @@ def parse_command(text: str, *, lenient: bool = False) -> Command:
 
 
 def _hides_a_secret(command: Command) -> bool:
-    """Return whether a secret is outside its own parentheses, where it would be read as a name."""
+    """Return whether a mistyped MQSC command has a password where it would be read as a name."""
     nested = (x for x in command.attributes.values() if "(" in x)
     return any(map(is_secret, command.bare)) or any(without_passwords(x) != x for x in nested)
 
@@ -319,7 +319,7 @@ def _parse_dumped_define(text: str) -> Command | None:
 
 @lru_cache(maxsize=512)
 def _parse_cached(text: str) -> Command | None:
-    """Parse a command through a cache; None if it is malformed."""
+    """Parse an MQSC command, caching the result; None if it is malformed."""
     try:
         return cast(Command, _PARSER.parse(text))
     except UnexpectedInput:
@@ -327,7 +327,7 @@ def _parse_cached(text: str) -> Command | None:
 
 
 def _check_keywords(command: Command, *, lenient: bool) -> None:
-    """Reject attributes without a value, and those that MQ does not have for this object type."""
+    """Raise `StatementError` for an MQSC attribute that lacks a value or is not of this object."""
     group = (command.kind, command.subtype)
     if command.verb in ("SUSPEND", "RESUME"):
         group, lenient = ("membership", ""), False

@@ -31,7 +31,7 @@ _TO: Final = re.compile(
 def confirmed_names(
     scripts: Mapping[str, FileReading], others: Sequence[FileReading]
 ) -> dict[str, str]:
-    """Return file -> queue manager, for the files whose name is also used as a queue manager's."""
+    """Map script files to the queue managers they are named after, if the MQSC confirms it."""
     objects = [x for reading in (*scripts.values(), *others) for x in file_objects(reading)]
     aliases = {x.name for x in objects if x.subtype == "QREMOTE"}
     referenced = {x.attributes.get("RQMNAME") for x in objects} - aliases
@@ -67,7 +67,7 @@ def confirmed_names(
 
 
 def unconfirmed_names(readings: Sequence[FileReading]) -> set[str]:
-    """Return the names that rest only on a file's name, as those of cluster members can."""
+    """Return the queue manager names that come from file names and that no MQSC confirms."""
     objects = [x for reading in readings for x in file_objects(reading)]
     channels = " ".join(x.name for x in objects if x.kind == "channel")
     referenced = {x.attributes.get(key) for x in objects for key in ("RQMNAME", "CLUSQMGR")}
@@ -82,7 +82,7 @@ def _is_word_of(name: str, text: str) -> bool:
 
 
 def name_in_channels(objects: Sequence[Definition]) -> str:
-    """Return the queue manager that all channels name by the usual conventions, or ''.
+    """Infer a script's queue manager from the naming convention of all its channels, or return ''.
 
     These are FROM.TO, FROM.TO.DESTINATION, TO.DESTINATION and CLUSTER.DESTINATION.
     """
@@ -108,7 +108,7 @@ def file_name_words(path: PurePath) -> list[str]:
 
 
 def file_objects(reading: FileReading) -> list[Definition]:
-    """Return a file's objects, on all of its queue managers."""
+    """Return the MQ object definitions in a parsed file, for all of its queue managers."""
     return [x for state in reading.states for x in state.objects.values()]
 
 
@@ -185,7 +185,7 @@ class Owners:
         return self
 
     def guess(self, other: "Owners | None" = None) -> "Owners":
-        """Also assign scripts from weaker evidence, such as the names of their channels.
+        """Also guess scripts' queue managers from weak evidence, such as their channels' names.
 
         That is enough for a comparison with the `other` version, but not for storing a snapshot.
         """
@@ -224,7 +224,7 @@ class Owners:
 
     @property
     def nameless(self) -> list[str]:
-        """The files that still lack a queue manager."""
+        """The MQSC files whose queue manager is still unknown."""
         return [x.source for x in self.readings if x.error or _is_nameless(x)]
 
     def declared_names(self) -> set[str]:
@@ -234,11 +234,11 @@ class Owners:
         return (names | {y for x in self.readings for y in x.qmgrs}) - {"", *self.guessed_names()}
 
     def guessed_names(self) -> set[str]:
-        """Return the names that nothing confirms."""
+        """Return the queue manager names that were guessed for scripts, and are unconfirmed."""
         return {y for x in self.inferred.values() if x.is_guess for y in x.qmgrs}
 
     def name_from_senders(self, script: FileReading) -> str:
-        """Return the one name that other files put on the messages for a script's receivers."""
+        """Infer a script's queue manager from the RQMNAME sent to its receivers, or return ''."""
         defined = file_objects(script)
         receivers = {x.name for x in defined if x.subtype in ("RCVR", "RQSTR")}
         names: set[str] = set()
@@ -258,7 +258,7 @@ class Owners:
         return names.pop() if len(names) == 1 else ""
 
     def trial(self, reading: FileReading) -> FileReading:
-        """Return what a script defines, even though its queue manager is not known."""
+        """Return a parsed script, reparsed under a dummy name if its queue manager is unknown."""
         if not _is_nameless(reading):
             return reading
         if reading.source not in self._trials:
@@ -267,11 +267,11 @@ class Owners:
 
     @cached_property
     def _trials(self) -> dict[str, FileReading]:
-        """The cache of `trial` readings, by file."""
+        """The cache of scripts parsed under a dummy queue manager name, by file."""
         return {}
 
     def _nameless_scripts(self) -> dict[str, FileReading]:
-        """Return a trial reading of each script that has no queue manager yet, by file."""
+        """Return each script whose queue manager is unknown, parsed under a dummy name, by file."""
         return {x.source: self.trial(x) for x in self.readings if _is_nameless(x)}
 
     def _assign_owners(self, owners: Mapping[str, Owner]) -> None:
@@ -331,7 +331,7 @@ class Owners:
         return owners
 
     def _owners_by_resources(self) -> dict[str, Owner]:
-        """Assign the scripts in a folder to its only QueueManager resource."""
+        """Assign a folder's scripts to its only Kubernetes QueueManager resource, if they fit."""
         resources: dict[PurePath, set[str]] = {}
         for x in self.readings:
             if x.deployment and x.deployment.resources:
@@ -400,7 +400,7 @@ class Owners:
     def _could_belong_to(
         self, scripts: Mapping[str, FileReading], name: str, *, by_path: bool = True
     ) -> bool:
-        """Return whether nothing suggests that one of the scripts is for another queue manager."""
+        """Return whether all the scripts could plausibly be for the queue manager `name`."""
         existing = [x for x in self.readings if name in x.qmgrs]
         defined = [y for x in scripts.values() for y in file_objects(x)]
         if name in _addressed_qmgrs(x for x in defined if x.attributes.get("XMITQ")) or any(
@@ -415,7 +415,7 @@ class Owners:
         return not any(are_peers(x, y) for x, y in pairs if x.source in scripts)
 
     def _has_unexplained_names(self) -> bool:
-        """Return whether messages are addressed to a name that may be a guessed queue manager's."""
+        """Return whether an RQMNAME or DESTQMGR is unknown, so a guessed name may be wrong."""
         objects = [(x.qmgr, y) for z in self.readings for x in z.states for y in x.objects.values()]
         explained = {qmgr for qmgr, _ in objects}
         explained |= {
@@ -451,7 +451,7 @@ def are_named_by_subject(files: Iterable[str]) -> bool:
 
 
 def other_qmgr_in(file: str, name: str, others: Collection[str] = ()) -> str:
-    """Return the word of a file's or its folder's name that looks like another queue manager."""
+    """Return a word in a file's or folder's name that suggests another queue manager, or ''."""
     path, normalized = PurePath(file), re.sub(r"[\W_]", "", name).upper()
     words = [*file_name_words(path), *file_name_words(PurePath(path.parent.name))]
     if normalized in (*words, "".join(file_name_words(path))):
@@ -475,13 +475,13 @@ def are_peers(one: FileReading, other: FileReading) -> bool:
 
 
 def defined_in(reading: FileReading) -> dict[tuple[str, str], Mapping[str, str]]:
-    """Return the attributes of each object that a file defines, by kind and name."""
+    """Return the attributes of the non-SYSTEM objects that a file DEFINEs, by kind and name."""
     defined = (x for x in file_objects(reading) if not (x.kind == "qmgr" or x.implied or x.shown))
     return {(x.kind, x.name): x.attributes for x in defined if not x.name.startswith("SYSTEM.")}
 
 
 def observer_notes(readings: Sequence[FileReading], observer: str | None) -> list[str]:
-    """Warn if --observer has merged scripts that seem to be for several queue managers."""
+    """Return a warning if --observer gave one queue manager scripts that seem to be for several."""
     if not observer or "{" in observer:
         return []
     plain = {x.source: x for x in readings if x.script and not x.is_named}

@@ -349,12 +349,12 @@ class SourcedRow:
     filtered: str = ""
 
     def knows(self, column: str) -> bool:
-        """Return whether the file states this column's value."""
+        """Return whether the row's source file states this column's value."""
         columns = self.known()
         return columns is None or column in columns
 
     def known(self) -> frozenset[str] | None:
-        """Return the columns that the file states; None = all."""
+        """Return the columns whose values the row's source file states; None = all."""
         if self.shown is not None or not self.partial:
             return self.shown
         return frozenset(column for column, value in self.values.items() if value is not None)

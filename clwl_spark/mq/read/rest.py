@@ -161,7 +161,7 @@ def _channel_instances(
 
 
 def _flatten(item: Mapping[str, object], before: str = "") -> Iterator[tuple[str, object]]:
-    """Yield the dotted path and value of each attribute, down to one level of nesting."""
+    """Yield the dotted path and value of each field of a REST resource, to one level of nesting."""
     for key, value in item.items():
         if isinstance(value, dict) and before.count(".") < 1:
             yield from _flatten(value, f"{before}{key}.")
@@ -223,7 +223,7 @@ class LineNumbers:
 
 
 def split_json_items(text: str) -> list[JsonItem]:
-    """Return the items of all JSON documents in a text. A broken one gives an `UnreadableText`.
+    """Split a text of MQ REST JSON into objects and replies, with a marker for broken JSON.
 
     After a broken document, each line that starts with a bracket begins a new one. Each is decoded
     by itself, so that its time does not grow with the text that follows.
@@ -246,7 +246,7 @@ def split_json_items(text: str) -> list[JsonItem]:
 
 
 def _decode_until_broken(text: str) -> tuple[list[JsonItem], int]:
-    """Return the items of the leading valid documents, and the offset at which they end."""
+    """Return the MQ objects and replies before the first invalid JSON, and the offset of that."""
     items: list[JsonItem] = []
     at = _skip_separators(text, 0)
     while at < len(text):
@@ -266,7 +266,7 @@ def _skip_separators(text: str, at: int) -> int:
 
 
 def document_items(text: str, at: int, end: int, document: object) -> Iterator[JsonItem]:
-    """Yield the items of one valid document, looking inside responses and wrappers."""
+    """Yield the MQ objects and replies in a valid JSON document, unwrapping REST responses."""
     if isinstance(document, list):
         yield from _list_items(text, text.index("[", at) + 1, "")
         return
@@ -284,7 +284,7 @@ def document_items(text: str, at: int, end: int, document: object) -> Iterator[J
 
 
 def _payload_keys(document: object) -> list[str]:
-    """Return the keys under which a response or a wrapper holds its items; none for an item.
+    """Return the keys under which a REST response or JSON wrapper holds MQ objects or replies.
 
     A wrapper has exactly one. With several, the keys may stand for different queue managers.
     """
@@ -306,7 +306,7 @@ def _holds_items(value: object) -> bool:
 
 
 def _object_fields(text: str, at: int, end: int) -> Iterator[tuple[str, int, int, object]]:
-    """Yield the key, start, end and value of each field of a valid object."""
+    """Yield the key, start offset, end offset and value of each field of a valid JSON object."""
     while (at := _skip_separators(text, at)) < end and text[at] == '"':
         key, at = DECODER.raw_decode(text, at)
         start = _skip_separators(text, text.index(":", at) + 1)
@@ -315,7 +315,7 @@ def _object_fields(text: str, at: int, end: int) -> Iterator[tuple[str, int, int
 
 
 def _list_items(text: str, at: int, list_name: str) -> Iterator[JsonItem]:
-    """Yield a list's items up to the first broken one. An unnamed list may hold whole responses."""
+    """Yield a JSON list's elements with offsets until one is invalid, unwrapping REST responses."""
     at = _skip_separators(text, at)
     while at < len(text) and text[at] != "]":
         try:
@@ -330,7 +330,7 @@ def _list_items(text: str, at: int, list_name: str) -> Iterator[JsonItem]:
 
 
 def _salvage_items(text: str, at: int) -> list[JsonItem]:
-    """Return the complete items of a truncated document, and a last one that reports the break."""
+    """Return the intact list elements of a truncated REST response, then a marker for the break."""
     match = _LISTS.search(text, at)
     list_name = match[1] if match else ""
     items: list[JsonItem] = []
@@ -384,7 +384,7 @@ _REPLY: Final = re.compile(rf'{_ANSWER}|"error"\s*:\s*\[')
 
 
 def read_rest_json(text: str) -> list[Event] | None:
-    """Convert JSON documents (one, an array, or several in a row) to events.
+    """Parse MQ REST API JSON into displayed objects, commands and failures, with line numbers.
 
     Return None if the text is not JSON that MQ or its tools write.
     """
@@ -423,7 +423,7 @@ def read_embedded_response(lines: Sequence[str], index: int) -> tuple[list[Event
 
 
 def _end_of_response(lines: Sequence[str], index: int) -> int:
-    """Return the index after the line where a response's braces close, or the next one begins."""
+    """Return the index after the line where a REST response closes, or the next one begins."""
     depth = answers = 0
     for at in range(index, len(lines)):
         depth += lines[at].count("{") - lines[at].count("}")
@@ -458,7 +458,7 @@ def _item_events(located: JsonItem, line: int) -> Iterator[Event]:
 
 
 def _collector_events(record: Mapping[str, object], line: int) -> Iterator[Event]:
-    """Yield the events for a header or a failure record that `clwl collect` saved."""
+    """Yield the queue manager, command or failure in a JSON record that `clwl collect` saved."""
     qmgr, command = str(record["qmgr"]).strip(), str(record.get("command", ""))
     if qmgr:
         yield SessionStart(line, qmgr, "json")
@@ -485,7 +485,7 @@ def _read_code(item: Mapping[str, object], key: str) -> int:
 
 
 def _command_failure(item: Mapping[str, object], line: int) -> CommandFailure:
-    """Describe a reply with a completion code, or the body of an HTTP error."""
+    """Convert a failed REST command reply or an HTTP error body to its text and reason code."""
     errors = item.get("error")
     if isinstance(errors, list) and errors and isinstance(errors[0], dict):
         item = errors[0]
@@ -496,7 +496,7 @@ def _command_failure(item: Mapping[str, object], line: int) -> CommandFailure:
 
 
 def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
-    """Yield the objects in a reply's parameters, or the item itself if it is a flat object."""
+    """Yield the MQ objects in a REST reply or flat JSON, after any queue manager it names."""
     name = item.get("qmgr")
     if isinstance(name, str) and name.strip():
         yield SessionStart(line, name.strip(), "json")
@@ -517,7 +517,7 @@ def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]
 
 
 def _to_attributes(parameters: Mapping[str, object]) -> Attributes:
-    """Convert JSON parameters to attributes: upper-case keys, joined lists, and '' for null."""
+    """Convert a REST reply's parameters to MQSC: upper-case keys, joined lists, '' for null."""
     return {
         str(key).upper(): ",".join(str(part).strip() for part in value)
         if isinstance(value, list)
@@ -528,7 +528,7 @@ def _to_attributes(parameters: Mapping[str, object]) -> Attributes:
 
 
 def _kind_from_keys(attributes: Attributes) -> str | None:
-    """Return an object's kind; '' if it gives no row, and None if MQ has no such object."""
+    """Infer an MQ object's kind from its attributes; '' = not stored, None = unrecognized."""
     if attributes.keys() >= _AUTHORITY_KEYS:
         return "authrec"
     if "APPLNAME" in attributes:

@@ -58,7 +58,7 @@ class QmgrContext:
 def definition_rows(
     definition: Definition, context: QmgrContext, file: str
 ) -> Iterator[SourcedRow]:
-    """Yield the rows of one definition. Raise `StatementError` if a value or name is unusable.
+    """Yield an MQ object definition's snapshot rows. Raise `StatementError` for an invalid value.
 
     Grain: one row per (object, cluster) for queues and channels, else one per object; none for
     other channels and channels in no cluster.
@@ -75,7 +75,7 @@ def definition_rows(
 
 
 def _is_altered_for_routing(definition: Definition) -> bool:
-    """Check whether a script changes how the base topic or one of MQ's own queues routes."""
+    """Return whether an ALTER is of the base topic, or sets a SYSTEM queue's routing attributes."""
     stated = definition.attributes.keys()
     if definition.kind == "topic":
         return definition.name == BASE_TOPIC
@@ -90,7 +90,7 @@ def _is_altered_for_routing(definition: Definition) -> bool:
 def _defined_columns(
     definition: Definition, table: str, row: Mapping[str, object], context: QmgrContext
 ) -> frozenset[str] | None:
-    """Return the columns that a definition states; None = all, as for a DEFINE.
+    """Return the table columns whose values an MQ definition states; None = all, as for a DEFINE.
 
     A CLUSRCVR's definition does not say whether its queue manager is suspended or a repository.
     """
@@ -150,7 +150,7 @@ def _qmgr_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
 
 
 def _queue_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
-    """Yield a queue's row for each of its clusters."""
+    """Yield a queue definition's row of `queues` for each of its clusters; '' if it has none."""
     table = "queues"
     clusters = definition_clusters(definition, context)
     queue = values.check_name(table, "queue", definition.name)
@@ -188,7 +188,7 @@ def _channel_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
 def _message_channel_row(
     definition: Definition, context: QmgrContext
 ) -> tuple[str, dict[str, object]]:
-    """Build the one row of a channel that is outside clusters."""
+    """Return the table name and row for a sender, server, receiver or requester channel."""
     table = "message_channels"
     channel = values.check_name(table, "channel", definition.name)
     keys = {"qmgr": context.qmgr, "channel": channel, "chltype": definition.subtype}
@@ -256,7 +256,7 @@ _OTHER_QMIDS: Final = "(other QMIDs)"
 
 
 def with_current_qmids(views: Sequence[DisplayObject]) -> Iterator[DisplayObject]:
-    """Resolve the records of a recreated queue manager, which is shown with several QMIDs.
+    """Yield displayed cluster objects, keeping only the newest QMID of a recreated queue manager.
 
     A QMID ends with its creation time, so the greatest is the current one. A record with an older
     QMID is dropped if the current queue manager has the same object.
@@ -288,7 +288,7 @@ def _object_identity(displayed: DisplayObject) -> tuple[str | None, ...]:
 
 
 def view_rows(displayed: DisplayObject, observer: str, file: str) -> Iterator[SourcedRow]:
-    """Yield the rows of a displayed cluster object or status. An unusable one is rejected whole.
+    """Yield the snapshot rows of a displayed cluster object or status; raise if it is unusable.
 
     Grain: one row per (object, cluster) and table; a CLUSQMGR gives up to three rows.
     """
@@ -363,7 +363,7 @@ def _temporary_qmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
 
 
 def _status_columns(attributes: Attributes, table: str = "channel_status") -> dict[str, object]:
-    """Convert a channel's status, transmission queue and backlog. A blank becomes null."""
+    """Return a channel's displayed status, XMITQ and backlog as columns. A blank becomes null."""
     row = values.convert_attributes(table, attributes)
     return {column: None if value == "" else value for column, value in row.items()}
 

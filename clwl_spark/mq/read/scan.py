@@ -77,7 +77,7 @@ class RunmqscCall(NamedTuple):
 
 
 def find_runmqsc_call(line: str) -> RunmqscCall | None:
-    """Return the call of runmqsc on a line, if it has a queue manager argument."""
+    """Return the queue manager and here-document end word of a line's runmqsc call, or None."""
     match = _CALL.search(line[:_MAX_COMMAND_LENGTH]) if "runmqsc" in line else None
     if match is None:
         return None
@@ -88,7 +88,7 @@ def find_runmqsc_call(line: str) -> RunmqscCall | None:
 
 
 def opens_session(line: str) -> bool:
-    """Return whether a line calls runmqsc for commands that are typed next."""
+    """Return whether a shell line starts an interactive runmqsc session."""
     match = _TYPED.search(line[:_MAX_COMMAND_LENGTH])
     return match is not None and "|" not in line[: match.start()]
 
@@ -190,7 +190,7 @@ def unfold_yaml_scalars(text: str) -> tuple[list[str], list[int]] | None:
 
 
 def _mqsc_scalars(text: str) -> Iterator[tuple[int, int, str]]:
-    """Yield start, end and value of the scalars with MQSC, up to the first syntax error."""
+    """Yield start, end and value of the non-literal YAML scalars with MQSC, up to any error."""
     key, depth, is_value = "", 0, False
     text = re.sub(r"(?m)^\t+", lambda tabs: " " * len(tabs[0]), text)  # YAML forbids tabs.
     with suppress(yaml.YAMLError, ValueError):
@@ -252,7 +252,7 @@ Match = re.Match[str]
 
 
 def scan_events(text: str) -> Iterator[Event]:
-    """Split a decoded file into events, such as commands and displayed objects, in linear time."""
+    """Parse MQSC, DISPLAY output or REST JSON into commands, objects and session markers."""
     text = text.lstrip("\ufeff").replace("\r", "")
     if not text.strip():
         yield UnreadableText(1, "", "the file is empty")
@@ -276,7 +276,7 @@ def scan_events(text: str) -> Iterator[Event]:
 
 
 def _without_split_secrets(events: Iterable[Event]) -> Iterator[Event]:
-    """Mask stray text that continues a secret, as when a line lacks its continuation character."""
+    """Mask stray MQSC lines that continue a password, as when a continuation sign is missing."""
     previous, is_open = "", False
     for event in events:
         is_stray = isinstance(event, OtherLine | UnreadableText) or (
@@ -304,7 +304,7 @@ def _binary_file_reason(text: str) -> str:
 
 
 def _significant_lines(text: str) -> list[str]:
-    """Split into lines, without the z/OS sequence numbers in columns 73-80."""
+    """Split a text into lines, cutting z/OS sequence numbers (columns 73-80) if all have them."""
     lines = text.split("\n")
     if all(_NUMBERED.match(line) for line in lines if line.strip()):
         return [line[:72] for line in lines]
@@ -312,7 +312,7 @@ def _significant_lines(text: str) -> list[str]:
 
 
 def _scan_lines(lines: Lines) -> Iterator[Event]:
-    """Yield the events of lines. Attributes in the comments before a command become its notes."""
+    """Parse lines into MQSC commands and output, attaching a dump's commented-out attributes."""
     index = 0
     notes: Attributes = {}
     while index < len(lines):
@@ -330,7 +330,7 @@ def _scan_lines(lines: Lines) -> Iterator[Event]:
 
 
 def _read_line(lines: Lines, index: int, match: Match | None, kind: str) -> ScanResult:
-    """Read the statement that starts on a line, with the reader for its kind."""
+    """Parse the MQSC command or output that starts on a line; also return the next line's index."""
     if match is None:
         return (
             read_embedded_response(lines, index)
@@ -346,7 +346,7 @@ def _read_unknown(lines: Lines, index: int) -> ScanResult:
 
 
 def _read_piped(lines: Lines, index: int) -> ScanResult | None:
-    """Read commands that are piped into runmqsc, unless its echo of them follows."""
+    """Parse MQSC that a shell line pipes into runmqsc; None if it is echoed or changes nothing."""
     scripts, end = piped_scripts(lines, index)
     following = next((x for x in lines[end : end + 3] if x.strip()), "")
     if not scripts or _OUTPUT.search(following):
@@ -377,7 +377,7 @@ def _read_log_entry(lines: Lines, index: int) -> ScanResult | None:
 
 
 def _read_other_line(lines: Lines, index: int) -> list[Event]:
-    """Return the event for a line that is not a command, but may name a queue manager."""
+    """Look for a queue manager's name in a non-MQSC line, such as a runmqsc call or REST URL."""
     line = lines[index]
     if call := find_runmqsc_call(line):
         here = SessionStart(index + 1, call.qmgr, "here", call.terminator)
@@ -409,7 +409,7 @@ def _read_dump_command(_lines: Lines, index: int, match: Match) -> ScanResult:
 
 
 def _read_captures(_lines: Lines, index: int, match: Match) -> ScanResult:
-    """Read the comment in which `clwl export` lists the captures; `!` marks a failed one."""
+    """Parse `clwl export`'s comment on which object types were listed in full; `!` = failed."""
     subjects = [x for x in match["captured"].split() if x.lstrip("!") in (DUMP, SCRIPT, *KINDS)]
     return [
         Captured(index + 1, x.lstrip("!"), x[0] != "!") for x in (f"!{DUMP}", *subjects)
@@ -421,7 +421,7 @@ def _read_session_end(_lines: Lines, index: int, _match: Match) -> ScanResult:
 
 
 def _read_prompt(lines: Lines, index: int, match: Match) -> ScanResult:
-    """Take a prompt as a hint of the queue manager. runmqsc echoes the command itself later."""
+    """Take a `QM1>` prompt as a hint of the queue manager. runmqsc echoes the command later."""
     return [QmgrHint(index + 1, match["prompt"], lines[index])], index + 1
 
 
@@ -442,7 +442,7 @@ def _read_echo(lines: Lines, index: int, match: Match) -> ScanResult:
 
 
 def _read_command(lines: Lines, index: int, match: Match) -> ScanResult:
-    """Read a line that starts with a word: a script's command, a z/OS message or other text."""
+    """Parse a line that starts with a word as an MQSC command, a z/OS message or other text."""
     line = lines[index]
     verb = match["verb"].upper().removesuffix(";")
     if not _is_command(verb, line):

@@ -50,10 +50,10 @@ class Section:
 
 
 def assign_qmgrs(sections: Sequence[Section], source: str, observer: str | None) -> list[Section]:
-    """Return the sections that have content, each with its queue manager.
+    """Return the non-empty sections of an MQSC or DISPLAY file, each with its queue manager.
 
     That is the one that it names, else a neighbour's, else `observer`. Raise `IngestError` if the
-    file may give rows and none of these exists.
+    file has objects to store and none of these exists.
     """
     names = [section.qmgr or _qmgr_from_clusrcvr(section.events) for section in sections]
     variables = {x for x in names if "$" in x}
@@ -77,14 +77,14 @@ def assign_qmgrs(sections: Sequence[Section], source: str, observer: str | None)
 
 
 def _has_content(section: Section) -> bool:
-    """Return whether a section has a command, a displayed object or the result of a DISPLAY."""
+    """Return whether part of a file has an MQSC command, or the output or result of a DISPLAY."""
     return any(
         isinstance(x, Script | DisplayObject | RefusedDisplay | Captured) for x in section.events
     )
 
 
 def _fail_if_qmgr_needed(sections: Iterable[Section], source: str) -> None:
-    """Raise `IngestError` if a file that names no queue manager may give rows."""
+    """Raise `IngestError` if a file that names no queue manager has MQ objects to store."""
     if any(map(_may_give_rows, sections)):
         message = (
             f"{source}: the file does not name its queue manager. Specify it with --observer, "
@@ -95,7 +95,7 @@ def _fail_if_qmgr_needed(sections: Iterable[Section], source: str) -> None:
 
 
 def _may_give_rows(section: Section) -> bool:
-    """Return whether a section may give rows, so that its queue manager must be known."""
+    """Return whether part of a file changes or displays objects that need a known queue manager."""
     return any(
         (isinstance(event, DisplayObject) and event.kind not in ("", "qmstatus", "pubsub"))
         or (isinstance(event, Script) and is_mqsc_command(event.text, changing=True))
@@ -105,7 +105,10 @@ def _may_give_rows(section: Section) -> bool:
 
 
 def describe_supplement(event: Event) -> str:
-    """Name a record that is skipped with a note if its queue manager is unknown; otherwise ''."""
+    """Name the type of a record that is optional, such as a listener or CHLAUTH rule; else ''.
+
+    Such a record is skipped with a note if its queue manager is unknown.
+    """
     if isinstance(event, Script):
         word = verb_and_object_type(event.text)[1]
         return {"LISTENER": "LISTENER", "LSTR": "LISTENER", "CHLAUTH": "CHLAUTH"}.get(word, "")
@@ -186,7 +189,7 @@ def reject_unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
 
 
 def reject_unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
-    """Reject the lines of any file that contain a command or an attribute that was not read.
+    """Return rejects for lines with an MQSC command or attribute that the parser did not pick up.
 
     A command that runmqsc echoes elsewhere in the file was read there. The syntax help that
     follows a failed command, and comments, are not reported.
@@ -216,7 +219,7 @@ def reject_unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
 
 
 def _normalized_change(line: str) -> str:
-    """Return the verb and object of a changing command in a line, for comparison; '' = none."""
+    """Return the verb and object of a DEFINE, ALTER or the like in a line, as a key; '' = none."""
     change = _CHANGE.search(line)
     return re.sub(r"[\W_]", "", change[0]).upper() if change else ""
 
@@ -231,7 +234,7 @@ def _stray_attribute_reason(line: str) -> str:
 
 
 def _is_mq_content(event: Event) -> bool:
-    """Return whether an event is an MQSC command or MQ's output."""
+    """Return whether a parsed piece of a file is an MQSC command or MQ's output, not other text."""
     if isinstance(event, Script):
         return is_mqsc_command(event.text)
     return not isinstance(event, OtherLine | UnreadableText | QmgrHint)
@@ -275,10 +278,10 @@ RUNS: Final = frozenset({"session", "here"})
 def read_sections(
     events: Sequence[Event], source: str, observer: str | None
 ) -> tuple[list[Section], list[Reject]]:
-    """Group a file's events by queue manager, and return the sections and the rejects.
+    """Split a file's parsed commands and output by queue manager; also return the rejects.
 
     `observer` is the queue manager of a file that names none. Without it, such a file raises
-    `IngestError` if it may give rows.
+    `IngestError` if it has objects to store.
     """
     broken = [
         Reject(source, event.line, event.text[:MAX_REJECT_TEXT], event.reason)
@@ -304,7 +307,7 @@ def read_sections(
 
 
 def _split_into_sections(events: Iterable[Event]) -> list[Section]:
-    """Start a section at each session's start or end, and where runmqsc's numbering restarts."""
+    """Split parsed MQSC and output at runmqsc session boundaries and changes of queue manager."""
     sections: list[Section] = []
     current = Section("", "", ())
     pending: list[Event] = []
@@ -327,7 +330,7 @@ def _split_into_sections(events: Iterable[Event]) -> list[Section]:
 
 
 def _section_after_end(current: Section, event: Event) -> Section | None:
-    """Return the section that a call of runmqsc starts after a typed END, or None."""
+    """Return a new file section if a line starts runmqsc again after a typed END, or None."""
     if not isinstance(event, QmgrHint | OtherLine) or not opens_session(event.text):
         return None
     if isinstance(event, QmgrHint):
@@ -337,7 +340,7 @@ def _section_after_end(current: Section, event: Event) -> Section | None:
 
 
 def _section_started_by(current: Section, event: Event, number: int) -> Section | None:
-    """Return the section that an event starts, or None if it continues the current one."""
+    """Return a new file section if a parsed line changes session or queue manager, or None."""
     if isinstance(event, SessionStart):
         return Section(event.qmgr, event.origin, (), event.terminator)
     if isinstance(event, Script):
@@ -352,7 +355,7 @@ def _section_started_by(current: Section, event: Event, number: int) -> Section 
 
 
 def _section_of_other_qmgr(current: Section, displayed: DisplayObject) -> Section | None:
-    """Return a new section if DISPLAY QMGR shows another queue manager, or None."""
+    """Return a new file section if DISPLAY QMGR output shows another queue manager, or None."""
     name = (
         displayed.attributes.get("QMNAME", current.qmgr)
         if displayed.kind == "qmgr"
@@ -362,14 +365,14 @@ def _section_of_other_qmgr(current: Section, displayed: DisplayObject) -> Sectio
 
 
 def _ends_run(run: Section, event: Event) -> bool:
-    """Return whether an event ends a run of runmqsc: its summary, or its here-document's end."""
+    """Return whether a line ends a runmqsc session: its summary, or its here-document's end."""
     if isinstance(event, OtherLine):
         return bool(run.terminator) and event.text.strip() == run.terminator
     return isinstance(event, SessionEnd)
 
 
 def _without_prose(sections: list[Section], source: str) -> tuple[list[Section], list[Reject]]:
-    """Drop the text around sessions in logs and documents, and reject stray lines in scripts."""
+    """Drop a transcript's commands that are not runmqsc's echo, and reject stray MQSC lines."""
     events = [event for section in sections for event in section.events]
     echoed = any(isinstance(event, Script) and event.number for event in events)
     if not (echoed or _is_transcript(sections, events)):
@@ -393,7 +396,7 @@ def _is_transcript(sections: Iterable[Section], events: Iterable[Event]) -> bool
 
 
 def _typed_commands(section: Section) -> list[Script]:
-    """Return the commands of a session, or among other text, that are not runmqsc's echo."""
+    """Return the MQSC commands in a runmqsc transcript or prose that are not runmqsc's echo."""
     prose = not section.origin and any(
         isinstance(event, OtherLine | QmgrHint) for event in section.events
     )
@@ -403,7 +406,7 @@ def _typed_commands(section: Section) -> list[Script]:
 
 
 def _without_lines_of(events: Sequence[Event], dropped: Sequence[Event]) -> tuple[Event, ...]:
-    """Return the events that are not on the line of any dropped event."""
+    """Return the parsed commands and output that share no line number with those in `dropped`."""
     lines = {event.line for event in dropped}
     return tuple(event for event in events if event.line not in lines)
 
@@ -411,7 +414,7 @@ def _without_lines_of(events: Sequence[Event], dropped: Sequence[Event]) -> tupl
 def _reject_commands_in_prose(
     section: Section, typed: Sequence[Script], source: str
 ) -> list[Reject]:
-    """Return one reject for the commands that stand among other text, outside any session."""
+    """Return one reject for MQSC commands that are among other text, outside a runmqsc session."""
     commands = [script for script in typed if is_mqsc_command(script.text)]
     if section.origin or not commands:
         return []
@@ -426,7 +429,7 @@ def _reject_commands_in_prose(
 def _cut_after_end(
     sections: Sequence[Section],
 ) -> tuple[list[Section], list[Script | DisplayObject]]:
-    """Cut off what follows an END, up to the next run of runmqsc, and return what that loses."""
+    """Drop what follows an MQSC END until runmqsc restarts; also return what was lost."""
     trimmed: list[Section] = []
     cut: list[Event] = []
     ended = False

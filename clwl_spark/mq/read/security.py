@@ -69,7 +69,7 @@ def parse_authority_command(script: Script) -> list[AuthorityChange]:
 
 
 def authorities_deleted_with(script: Script, kind: str, name: str) -> list[AuthorityChange]:
-    """Return the loss of an object's records, which DELETE removes unless it has AUTHREC(NO)."""
+    """Return the removal of authority records that DELETE of a queue or topic implies, if any."""
     if kind not in ("queue", "topic") or _KEEPS_RECORDS.search(script.text):
         return []
     return [AuthorityChange(script.line, AuthorityKey(name, kind.upper(), "", ""), gone=True)]
@@ -83,7 +83,7 @@ def _check_allowed(value: str, allowed: frozenset[str], what: str) -> None:
 
 
 def parse_displayed_authority(attributes: Attributes, line: int) -> AuthorityChange:
-    """Convert one record of DISPLAY AUTHREC. Raise `StatementError` if its key is incomplete."""
+    """Parse one record of DISPLAY AUTHREC. Raise `StatementError` if its key is incomplete."""
     key = AuthorityKey(
         attributes.get("PROFILE", ""),
         attributes.get("OBJTYPE", ""),
@@ -101,7 +101,7 @@ def parse_displayed_authority(attributes: Attributes, line: int) -> AuthorityCha
 
 
 def earlier_authorities(rows: Iterable[Mapping[str, object]], qmgr: str) -> list[AuthorityChange]:
-    """Convert a queue manager's rows of `authorities` to changes at line 0."""
+    """Convert a queue manager's stored authority records to the changes that recreate them."""
     return [
         AuthorityChange(
             0,
@@ -115,7 +115,7 @@ def earlier_authorities(rows: Iterable[Mapping[str, object]], qmgr: str) -> list
 
 
 def authority_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
-    """Apply the authority changes of all files, and yield one row per remaining record."""
+    """Apply a queue manager's AUTHREC changes in order, and yield a row per remaining record."""
     records: dict[AuthorityKey, tuple[frozenset[str], str, int]] = {}
     for state in states:
         for change in state.authorities:
@@ -187,7 +187,7 @@ def parse_rule_command(script: Script) -> RuleChange:
 
 
 def displayed_rule(attributes: Attributes, line: int) -> RuleChange:
-    """Convert one record of DISPLAY CHLAUTH. It must have a valid profile and TYPE."""
+    """Parse one record of DISPLAY CHLAUTH as a REPLACE; raise without a valid profile and TYPE."""
     return _build_rule_change(
         line, "REPLACE", {x: y for x, y in attributes.items() if x in DISPLAYED_KEYWORDS[CHLAUTH]}
     )
@@ -242,7 +242,7 @@ def _rule_from_row(row: Mapping[str, object]) -> RuleChange:
 
 
 def earlier_rules(rows: Iterable[Mapping[str, object]]) -> list[RuleChange]:
-    """Return the rules among a queue manager's rows of `definitions`, as changes at line 0."""
+    """Convert the CHLAUTH rules among stored definitions to the changes that recreate them."""
     return [_rule_from_row(x) for x in rows if x["kind"] == CHLAUTH]
 
 
@@ -292,7 +292,7 @@ def rule_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
 
 
 def _apply_rule_change(change: RuleChange, old: RuleChange | None) -> RuleChange | None:
-    """Return a rule after a command. MQ rejects ADD for a mapping rule that already exists."""
+    """Return a CHLAUTH rule after a SET CHLAUTH; None if removed. ADD keeps an existing mapping."""
     keyword = _LISTS.get(change.type)
     if keyword is None:
         return {"ADD": old or change, "REPLACE": change}.get(change.action)

@@ -77,7 +77,7 @@ class _NotDefinedError(StatementError):
 
 
 def apply_command(state: FileState, script: Script, *, dump: bool) -> None:
-    """Apply one command to the state, or skip it if it changes no object that clwl stores.
+    """Apply an MQSC command to a file's objects, or defer it if another file may define its object.
 
     In a `dump`, an omitted attribute has MQ's default, and not that of a default object. Raise
     `StatementError` if the command is malformed or MQ would reject it.
@@ -109,7 +109,7 @@ def apply_command(state: FileState, script: Script, *, dump: bool) -> None:
 
 
 def _depends_on_deferred(state: FileState, command: Command) -> bool:
-    """Return whether a command changes, or is LIKE, an object whose DEFINE was deferred."""
+    """Return whether a command changes, or is LIKE, an object whose DEFINE awaits other files."""
     names = (command.name, command.attributes.get("LIKE", ""))
     return any((command.kind, name) in state.pending for name in names)
 
@@ -121,7 +121,7 @@ def _defer_command(state: FileState, command: Command, script: Script) -> None:
 
 
 def apply_deferred_commands(states: Sequence[FileState]) -> None:
-    """Apply each file's deferred commands to the objects of earlier files, in place."""
+    """Apply MQSC commands that depend on objects of earlier files to those objects, in place."""
     defined = {key for state in states for key in (*state.objects, *state.pending)}
     for index, state in enumerate(states):
         _inherit_earlier_defaults(state, states[:index])
@@ -136,7 +136,7 @@ def apply_deferred_commands(states: Sequence[FileState]) -> None:
 
 
 def _inherit_earlier_defaults(state: FileState, before: Sequence[FileState]) -> None:
-    """Give new objects the attributes of the default objects that earlier files define."""
+    """Give a file's new objects the attributes of SYSTEM.DEFAULT objects from earlier files."""
     owner_of = {key: other for other in before for key in other.objects}
     for key, created in state.objects.items():
         owner = owner_of.get((created.kind, created.starts_as))
@@ -167,7 +167,7 @@ def _alter_earlier_system_objects(
 def _apply_deferred(
     state: FileState, before: Sequence[FileState], script: Script, defined: set[Key]
 ) -> None:
-    """Apply one deferred command in the files that define its object or its LIKE object."""
+    """Apply an MQSC command whose object, or LIKE object, was not defined in its own file."""
     command = _parse_for_qmgr(state, script)
     _check_namelist(command, defined, state.qmgr)
     like = command.attributes.get("LIKE", "")
@@ -185,7 +185,7 @@ def _apply_deferred(
 
 
 def _check_namelist(command: Command, defined: set[Key], qmgr: str) -> None:
-    """Reject a command whose CLUSNL is not defined, so that its object is kept."""
+    """Raise `StatementError` if a command's CLUSNL names a namelist that no file defines."""
     namelist = command.attributes.get("CLUSNL")
     if namelist and ("namelist", namelist) not in defined:
         raise missing_namelist_error(namelist, "CLUSNL", qmgr)
@@ -194,7 +194,7 @@ def _check_namelist(command: Command, defined: set[Key], qmgr: str) -> None:
 def _apply_deferred_define(
     state: FileState, owners: Sequence[FileState], command: Command, script: Script
 ) -> None:
-    """Apply a deferred DEFINE. LIKE copies the object from the last file that has it."""
+    """Apply a DEFINE that had to wait for other files. LIKE copies from the last that has it."""
     like = command.attributes.get("LIKE", "")
     if like and not owners:
         raise _undefined_object_error(f"LIKE({like})", command.kind)
@@ -215,7 +215,7 @@ def _undefined_object_error(what: str, kind: str) -> StatementError:
 
 
 def _define_like(state: FileState, owner: FileState, command: Command, script: Script) -> None:
-    """Apply a DEFINE whose LIKE object came from another file when the command was issued."""
+    """Apply a DEFINE whose LIKE object is defined in another file, `owner`."""
     key = (command.kind, command.attributes["LIKE"])
     redefined = state.objects.get(key)
     state.objects[key] = replace(owner.objects[key], implied=True)
@@ -227,7 +227,7 @@ def _define_like(state: FileState, owner: FileState, command: Command, script: S
 
 
 def _parse_for_qmgr(state: FileState, script: Script) -> Command:
-    """Parse a command with +QMNAME+ filled in. Reject other inserts and a foreign CMDSCOPE."""
+    """Parse MQSC with +QMNAME+ filled in; raise for other +VARIABLES+ or another's CMDSCOPE."""
     check_complete(script)
     text = script.text.replace("+QMNAME+", state.qmgr)
     insert = _INSERT.search(_DESCRIPTION.sub("", text)) if "+" in text else None
@@ -255,7 +255,7 @@ def _parse_for_qmgr(state: FileState, script: Script) -> Command:
 
 
 def _apply_parsed(state: FileState, command: Command, script: Script, *, dump: bool) -> None:
-    """Apply one parsed command to the state, ignoring client-connection channels."""
+    """Apply a parsed MQSC command to a file's objects, ignoring client-connection channels."""
     attributes = command.attributes
     if attributes.get("CHLTYPE") == "CLNTCONN" or attributes.get("CHLTABLE") == "CLNTTBL":
         return
@@ -291,7 +291,7 @@ def _change_qmgr(state: FileState, command: Command, script: Script) -> None:
 
 
 def _delete(state: FileState, command: Command) -> None:
-    """Apply a DELETE, unless it names another type of queue than the existing one."""
+    """Apply an MQSC DELETE to a file's objects, unless it names the wrong type of queue."""
     old = state.objects.get((command.kind, command.name))
     if old is None:
         raise _NotDefinedError(command.name)
@@ -301,7 +301,7 @@ def _delete(state: FileState, command: Command) -> None:
 
 
 def _define_or_alter(state: FileState, command: Command, script: Script, *, dump: bool) -> None:
-    """Apply a DEFINE or an ALTER of an object."""
+    """Apply an MQSC DEFINE or ALTER to a file's objects; raise if MQ would reject it."""
     old = state.objects.get((command.kind, command.name))
     attributes = {**command.attributes, **command.kept, **script.notes}
     like = attributes.pop("LIKE", "")
@@ -339,7 +339,7 @@ def _is_master(one: Definition, other: Definition) -> bool:
 
 
 def _check_values(kind: str, subtype: str, attributes: Attributes) -> None:
-    """Reject values that MQ would reject, before the command changes the object."""
+    """Raise `StatementError` if an object's attributes have a value that MQ would reject."""
     if table := TABLE_OF.get((kind, subtype)):
         values.convert_attributes(table, attributes)
         if attributes.get("CLUSTER"):
@@ -347,7 +347,7 @@ def _check_values(kind: str, subtype: str, attributes: Attributes) -> None:
 
 
 def _object_subtype(command: Command, old: Definition | None) -> str:
-    """Return the type of a command's object. Reject a change of type without a DELETE."""
+    """Return the queue or channel type of a command's object; raise if the command changes it."""
     stated = command.subtype or command.attributes.get("CHLTYPE", "").upper()
     if command.kind == "channel" and (stated or command.verb == "DEFINE"):
         _check_channel_type(stated)
@@ -430,7 +430,7 @@ _ASKING: Final = frozenset({"DIS", "DISPLAY", *ENDS})
 
 
 def count_skipped_content(events: Iterable[Event]) -> dict[str, int]:
-    """Count a file's contents by kind, if none of them gives a row; otherwise return nothing."""
+    """Count a file's MQSC commands and output by kind if clwl stores none of it; else return {}."""
     counts: Counter[str] = Counter()
     for event in events:
         kind = _describe_skipped(event)
@@ -459,7 +459,7 @@ def action_name(text: str) -> str:
 
 
 def _describe_skipped(event: Event) -> str | None:
-    """Describe an event that gives no row; '' = not worth a mention, None = it may give a row."""
+    """Name the kind of MQSC command or output that is not stored; '' = trivial, None = stored."""
     if isinstance(event, SkippedOutput):
         return event.what
     if isinstance(event, DisplayObject):
@@ -468,7 +468,7 @@ def _describe_skipped(event: Event) -> str | None:
 
 
 def _describe_skipped_object(record: DisplayObject) -> str | None:
-    """Describe a displayed object that gives no row; None if it may give one."""
+    """Name the kind of a displayed object that snapshots do not store; None if they may."""
     chltype = record.attributes.get("CHLTYPE", "")
     qtype = record.attributes.get("TYPE", "")
     if record.kind == "status" and "SAVED" in record.attributes:
@@ -485,14 +485,14 @@ def _describe_skipped_object(record: DisplayObject) -> str | None:
 
 
 def _is_default_channel(record: DisplayObject) -> bool:
-    """Check for SYSTEM.DEF.CLUSRCVR or SYSTEM.DEF.CLUSSDR, shown without a cluster."""
+    """Return whether a displayed channel is SYSTEM.DEF.CLUSRCVR or CLUSSDR, without a cluster."""
     attributes = record.attributes
     is_default = attributes.get("CHANNEL", "").startswith("SYSTEM.DEF.CLUS")
     return is_default and not (attributes.get("CLUSTER") or attributes.get("CLUSNL"))
 
 
 def _describe_skipped_command(script: Script) -> str | None:
-    """Describe a command that gives no row; '' = not worth a mention, None = it may give one."""
+    """Name the kind of an MQSC command that changes nothing stored; '' = trivial, None = it may."""
     verb, word = verb_and_object_type(script.text)
     if not word or verb in _ASKING:
         return ""
@@ -507,7 +507,7 @@ def _describe_skipped_command(script: Script) -> str | None:
 
 
 def _describe_skipped_channel(script: Script) -> str | None:
-    """Describe a command for a channel type that has no table; None for any other."""
+    """Return a label like "SVRCONN channel" if a command's CHLTYPE has no table; else None."""
     match = _CHLTYPE.match(script.text)
     chltype = match[1].upper() if match else ""
     return f"{chltype} channel" if chltype and chltype not in STORED_CHANNEL_TYPES else None
@@ -529,7 +529,7 @@ _SUBTYPE_KEYS: Final = {"queue": "TYPE", "channel": "CHLTYPE"}
 def apply_sections(
     sections: Iterable[Section], source: str, known: Iterable[FileState] = ()
 ) -> tuple[list[FileState], list[Reject]]:
-    """Apply a file's sections in order, and return one state per queue manager and the rejects.
+    """Apply a file's MQSC and DISPLAY output; return each queue manager's objects, and rejects.
 
     `known` has states to continue, which are changed in place. A section is rejected if its queue
     manager's name is invalid, as a shell variable is.
@@ -567,7 +567,7 @@ def apply_sections(
 
 
 def _apply_or_record(state: FileState, script: Script, *, dump: bool) -> None:
-    """Apply a command to the state, or record it if it changes no definition."""
+    """Apply an MQSC command to a file's objects, or only note a REFRESH, STOP or the like."""
     if action_name(script.text):
         state.actions.append(script)
     elif " ".join(verb_and_object_type(script.text)) in OPERATING:
@@ -579,7 +579,7 @@ def _apply_or_record(state: FileState, script: Script, *, dump: bool) -> None:
 
 
 def statement_reject(source: str, event: Script | DisplayObject, reason: str) -> Reject:
-    """Build the `Reject` for a command or a displayed object."""
+    """Build the reject, with file, line and reason, for an MQSC command or a displayed object."""
     if isinstance(event, Script):
         text = event.text
     elif event.unread:
@@ -610,7 +610,7 @@ _NO_ATTRIBUTES: Final = "this DISPLAY message is not followed by the object's at
 
 
 def _add_displayed(state: FileState, record: DisplayObject) -> None:
-    """Add a displayed object to the state: a local one as a definition, any other as a view."""
+    """Store a displayed object in a file's state: as a definition if local, else as observed."""
     if record.unread:
         is_head = record.unread.startswith("AMQ")
         raise StatementError(_NO_ATTRIBUTES if is_head else _MALFORMED_OUTPUT)
@@ -666,7 +666,7 @@ def _check_object_type(record: DisplayObject) -> None:
 
 
 def _note_unknown_attributes(state: FileState, record: DisplayObject) -> None:
-    """Warn of unknown attributes and reject misspelt ones; the rest of the object is used."""
+    """Note a displayed object's unknown attributes, and add rejects for misspelt ones."""
     for keyword in sorted({*record.attributes} - EVERY_KEYWORD):
         if not record.attributes[keyword]:
             continue
@@ -678,7 +678,7 @@ def _note_unknown_attributes(state: FileState, record: DisplayObject) -> None:
 
 
 def _drop_invalid_backlog(state: FileState, record: DisplayObject) -> None:
-    """Reject a backlog that is not a number, and keep the rest of the channel status."""
+    """Remove a non-numeric XQMSGSA from a displayed channel status, and record a reject."""
     value = record.attributes.get(values.BACKLOG, "")
     if not values.is_count(value):
         reason = f"{values.BACKLOG}({value}) is not a number{IN_PART}"
@@ -720,7 +720,7 @@ def _is_queue_status(record: DisplayObject) -> bool:
 
 
 def _add_local_definition(state: FileState, record: DisplayObject) -> None:
-    """Merge a displayed local object into its definition in the state."""
+    """Merge a displayed local object's attributes into the file's definition of that object."""
     attributes, kind = record.attributes, record.kind
     name = state.qmgr if kind == "qmgr" else _displayed_name(kind, attributes)
     subtype = attributes.get(_SUBTYPE_KEYS.get(kind, ""), "")

@@ -46,25 +46,25 @@ class ParsedCommand(NamedTuple):
 
     @property
     def values(self) -> dict[str, str]:
-        """Its values without quotes, by keyword. That of a flag is blank."""
+        """The MQSC command's unquoted values by keyword; '' for a flag."""
         return {SYNONYMS.get(x, x): unquote_value(y or "") for x, y in self.given}
 
     @property
     def subtype(self) -> str:
-        """The type of its object, such as QLOCAL or SDR, if it states one."""
+        """The type of the command's object, such as QLOCAL or SDR; '' if it states none."""
         stated = self.values.get(syntax.TYPE_KEYWORDS.get(self.kind, ""), "").upper()
         return self.word if self.kind == "queue" else stated
 
     @property
     def unknown(self) -> set[str]:
-        """The keywords that no command has, if the table has this command."""
+        """The command's keywords that MQSC does not have; empty if its syntax is not declared."""
         is_declared = syntax.parameters(self.verb, self.kind)
         return {x for x, _ in self.given if x not in _KNOWN} if is_declared else set()
 
 
 @lru_cache(maxsize=4096)
 def split_command(text: str) -> ParsedCommand | None:
-    """Split a one-line command. Return None if it is not MQSC, or is malformed."""
+    """Split an MQSC command into verb, object type, name and parameters; None if it is invalid."""
     verb, word = verb_and_object_type(text)
     pairs = split_parameters(text) if verb else None
     at = next((i for i, x in enumerate(pairs or ()) if x[0] == word), None)
@@ -87,7 +87,7 @@ def rejection_reason(text: str) -> str:
 
 
 def _misplaced_keywords(command: ParsedCommand) -> Iterator[str]:
-    """Yield a reason for each keyword that is repeated, or not valid for this command."""
+    """Yield an error text for each MQSC keyword that is repeated, or not valid for this command."""
     verb, kind, subtype = command.verb, command.kind, command.subtype
     allowed = syntax.parameters(verb, kind, subtype)
     seen = set()
@@ -104,7 +104,7 @@ def _misplaced_keywords(command: ParsedCommand) -> Iterator[str]:
 
 
 def _invalid_values(command: ParsedCommand) -> Iterator[str]:
-    """Yield a reason for each name or value that breaks its keyword's rule."""
+    """Yield an error text for each name or value in an MQSC command that MQ would reject."""
     if (rule := syntax.NAMES.get(command.kind)) and not _VARIABLE.search(command.name):
         is_generic = command.verb in ("START", "STOP") and command.name.endswith("*")
         yield from () if is_generic else _invalid_value("the name", rule, command.name)
@@ -130,7 +130,7 @@ def _is_system_object(command: ParsedCommand) -> bool:
 
 
 def _invalid_value(what: str, rule: syntax.Parameter, value: str) -> Iterator[str]:
-    """Yield the reason if one value is out of range, too long or has invalid characters."""
+    """Yield an error text if an MQSC value is out of range, too long or has invalid characters."""
     if rule.words or rule.numbers:
         is_in_range = _NUMBER.fullmatch(value) and int(value) in rule.numbers
         if not (is_in_range or value.upper() in rule.words or (rule.is_list and not value)):
@@ -144,7 +144,7 @@ def _invalid_value(what: str, rule: syntax.Parameter, value: str) -> Iterator[st
 
 
 def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
-    """Yield a reason if the command lacks keywords that it requires."""
+    """Yield an error text if an MQSC command lacks required keywords."""
     verb, kind, values = command.verb, command.kind, command.values
     typed = syntax.TYPE_KEYWORDS.get(kind)
     if typed and verb in _DEFINING and typed not in values and kind != "authinfo":
@@ -175,7 +175,7 @@ def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
 
 
 def _contradictions(command: ParsedCommand) -> Iterator[str]:
-    """Yield a reason for each combination of values that MQ rejects."""
+    """Yield an error text for each combination of values in an MQSC command that MQ rejects."""
     values = command.values
     if values.get("STATUS") == "STOPPED" and (values.get("QMNAME") or values.get("CONNAME")):
         yield "with QMNAME or CONNAME, STATUS must be INACTIVE: MQ cannot stop only one partner"

@@ -121,7 +121,7 @@ def parse_file(
 def _read_container_logs(
     logs: Mapping[str, tuple[str, list[int]]], source: str, observer: str | None
 ) -> FileReading:
-    """Read each container's log by itself, so that none takes another's queue manager."""
+    """Parse the MQSC output of several containers separately, each for its own queue manager."""
     events = {
         name: [
             *with_captures(
@@ -155,7 +155,7 @@ def _read_container_logs(
 
 
 def _read_events(events: Sequence[Event], source: str, observer: str | None) -> FileReading:
-    """Group a file's events by queue manager, and apply them to build its reading."""
+    """Turn a file's parsed MQSC and output into each queue manager's objects, and rejects."""
     unneeded = count_skipped_content(events)
     try:
         sections, rejects = read_sections(events, source, expand_observer(observer, source))
@@ -171,7 +171,7 @@ def _read_events(events: Sequence[Event], source: str, observer: str | None) -> 
 
 
 def _count_unowned_records(events: Sequence[Event]) -> dict[str, int]:
-    """Count the records of a file without a queue manager; empty if it cannot be skipped."""
+    """Count the skipped records of a file without a queue manager; {} if any is needed."""
     return count_skipped_content(
         SkippedOutput(x.line, f"{name} {_UNOWNED}") if (name := describe_supplement(x)) else x
         for x in events

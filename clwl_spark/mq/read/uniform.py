@@ -37,7 +37,7 @@ _CHANNEL_PREFIX: Final = re.compile(rf"([\w/%][\w./%]*)[._]\+{QMNAME}\+")
 
 
 def parse_members(arguments: Sequence[str]) -> dict[str, str]:
-    """Return member -> connection name (or '') from `QM1`, `QM1,QM2` and `QM3=host(1414)`."""
+    """Parse --member values (`QM1,QM2`, `QM3=host(1414)`) into queue manager -> CONNAME or ''."""
     members = {}
     for argument in arguments:
         names, _, conname = argument.partition("=")
@@ -77,17 +77,17 @@ class _File:
 
     @cached_property
     def channels(self) -> list[Command]:
-        """The commands that define or alter a channel."""
+        """The file's MQSC commands that define, alter or delete a channel."""
         return [x for x in map(channel_command, self.commands) if x is not None]
 
     @cached_property
     def inserts(self) -> set[str]:
-        """The names of the inserts, such as QMNAME, that its commands use."""
+        """The names of the +VARIABLES+, such as QMNAME, that the file's MQSC commands use."""
         return {y.upper() for x in self.commands for y in INSERT.findall(x.text)}
 
     @cached_property
     def role(self) -> str:
-        """The kind of per-member setting that the file has: CONNAME, a CLUSRCVR's verb, or ''."""
+        """What the file sets for one cluster member: CONNAME, a CLUSRCVR (its verb), or ''."""
         if CONNAME in self.ini.variables:
             return CONNAME
         return next((x.verb for x in self.channels if channel_type(x) == "CLUSRCVR"), "")
@@ -147,13 +147,13 @@ def apply_to_members(
 
 
 def _without_repeated_reports(reading: FileReading, earlier: Sequence[FileReading]) -> FileReading:
-    """Drop a reading's rejects and counts if its file was already read for another member."""
+    """Drop a parsed script's rejects and counts if another cluster member already reported them."""
     is_repeat = any(x.source == reading.source for x in earlier)
     return replace(reading, rejects=(), needless={}, actions={}) if is_repeat else reading
 
 
 def _assign_members(cluster: _Cluster, observer: str | None) -> None:
-    """Set the members, and the owner of each file."""
+    """Work out a uniform cluster's members, and which of them each file belongs to, in place."""
     files = [x for x in cluster.files if x.reading.ini or x.reading.script]
     inis = [x for x in files if x.reading.ini]
     names = [*cluster.given, *(name for x in inis for name in x.ini.repositories)]
@@ -192,7 +192,7 @@ def _qmgr_in_path(path: str, names: Collection[str]) -> str:
 
 
 def _folders_of_qm_ini(inis: Sequence[_File]) -> list[str]:
-    """Return the folders that each have a qm.ini for the same cluster: MQ names them by member."""
+    """Infer uniform cluster members from the names of folders whose qm.ini share a cluster."""
     qm_inis = [x for x in inis if PurePath(x.path).name.lower() == _OWN_INI and "/" in x.path]
     repositories = [name for x in inis for name in x.ini.repositories]
     return [
@@ -204,7 +204,7 @@ def _folders_of_qm_ini(inis: Sequence[_File]) -> list[str]:
 
 
 def _names_like(files: Sequence[_File], names: Sequence[str]) -> Iterator[str]:
-    """Yield further members: QM3, if qm3.ini does for it what qm1.ini does for the member QM1."""
+    """Infer more uniform cluster members from file names: QM3 from qm3.ini, if QM1 has qm1.ini."""
     owners = [(x, _qmgr_in_path(x.path, names)) for x in files if x.role and not x.reading.is_named]
     for file in (x for x, owner in owners if not owner):
         for model, owner in owners:
@@ -231,7 +231,7 @@ def _check_one_cluster(files: Sequence[_File], shared: Sequence[_File]) -> None:
 def _build_member(
     cluster: _Cluster, name: str, scripts: Sequence[_File]
 ) -> tuple[UniformMember, _File | None]:
-    """Return a member's settings, and the file that names its cluster."""
+    """Return a uniform cluster member's settings, and the file that names its cluster."""
     common = [x for x in cluster.files if x.reading.ini and not x.owner]
     member_inis = [x for x in cluster.files if x.reading.ini and x.owner == name]
     others = [x for x in cluster.files if x.ini.cluster]
@@ -271,7 +271,7 @@ def _assume_auto_cluster(cluster: _Cluster) -> Ini:
 
 
 def _read_as_member(member: UniformMember, scripts: Sequence[_File]) -> list[FileReading]:
-    """Read the scripts as one member runs them."""
+    """Parse MQSC scripts as one uniform cluster member runs them, with its variables filled in."""
     defined = (y for x in scripts for y in x.channels if y.verb == "DEFINE")
     senders = frozenset(x.name for x in defined if channel_type(x) == "CLUSSDR")
     member = replace(member, senders=senders)
@@ -281,7 +281,7 @@ def _read_as_member(member: UniformMember, scripts: Sequence[_File]) -> list[Fil
 def _auto_cluster_reading(
     member: UniformMember, source: _File | None, readings: Sequence[FileReading]
 ) -> list[FileReading]:
-    """Return a reading that sets a member's uniform cluster and REPOS, as AutoCluster does."""
+    """Build a parsed file with the ALTER QMGR that qm.ini's AutoCluster implies for a member."""
     states = [y for x in readings for y in x.states if y.qmgr == member.name]
     objects = [y for x in states for y in x.objects.values()]
     cluster = member.variables.get(AUTOCL)

@@ -57,13 +57,13 @@ USED: Final = frozenset(_OTHERS_USED.split()).union(CONVERTED, [BACKLOG])
 
 
 def convert_attributes(table: str, attributes: Attributes) -> dict[str, object]:
-    """Return column -> value for a table's attributes; null if absent. Reject an invalid value."""
+    """Convert MQSC attributes to a table's column values, null if absent; raise if invalid."""
     return _convert_cached(table, *map(attributes.get, KEYWORDS[table].values())).copy()
 
 
 @lru_cache(maxsize=4096)
 def _convert_cached(table: str, *texts: str | None) -> dict[str, object]:
-    """Convert a combination of values once, because most objects differ only in their names."""
+    """Convert MQSC values to a table's columns, cached because most objects differ only in name."""
     return {
         column: None if text is None else to_column_value(table, column, text)
         for column, text in zip(KEYWORDS[table], texts, strict=True)
@@ -77,7 +77,7 @@ def intern_columns(columns: frozenset[str]) -> frozenset[str]:
 
 
 def stated_columns(table: str, attributes: Attributes) -> set[str]:
-    """Return the columns whose attributes are present, even if they are blank."""
+    """Return a table's columns whose MQSC keywords are in `attributes`, even with blank values."""
     return {column for column, keyword in KEYWORDS[table].items() if keyword in attributes}
 
 
@@ -117,7 +117,7 @@ def to_mqsc_value(column: str, value: object) -> str:
 
 
 def alteration_time(attributes: Attributes, *prefixes: str) -> str:
-    """Return "date time" for the first prefix, such as ALT, that has a date; '' if none has."""
+    """Return "date time" from the first prefix with a date, such as ALT for ALTDATE; else ''."""
     for prefix in prefixes:
         date = attributes.get(f"{prefix}DATE", "")
         if date:
@@ -149,7 +149,7 @@ def to_column_value(table: str, column: str, text: str) -> object:
 
 
 def _check_reference(table: str, column: str, value: str, syntax: Text) -> str:
-    """Check the name of another object; blank means none, and CLCHNAME may have wildcards."""
+    """Validate and return an attribute value that names another MQ object; blank is allowed."""
     if syntax is Text.NAME:
         return value and check_name(table, column, value)
     if len(value) > CHANNEL_NAME_LENGTH or not _NAME.fullmatch(value.replace("*", "") or "A"):
@@ -162,7 +162,7 @@ def _check_reference(table: str, column: str, value: str, syntax: Text) -> str:
 
 
 def _parse_number(table: str, column: str, value: str, allowed: range) -> int | None:
-    """Parse a number within MQ's range; None if it is blank."""
+    """Parse an MQ attribute's number; None if blank. Raise `StatementError` if out of range."""
     if not value:
         return None
     low, high = allowed[0], allowed[-1]
@@ -210,7 +210,7 @@ def _keywords_not_kept(kind: str, subtype: str) -> frozenset[str]:
 def uninterpreted_from_command(
     kind: str, subtype: str, parameters: Mapping[str, str]
 ) -> Attributes:
-    """Select the attributes without a column from parameters that still have their parentheses."""
+    """Select an MQSC command's attributes that have no column, for storage without secrets."""
     skipped = _keywords_not_kept(kind, subtype)
     return dict(
         [_stored_attribute(x, text[1:-1]) for x, text in parameters.items() if x not in skipped]
@@ -237,7 +237,7 @@ def _quote_displayed(keyword: str, value: str) -> str:
 
 @lru_cache(maxsize=4096)
 def _stored_attribute(keyword: str, text: str) -> tuple[str, str]:
-    """Return the prefixed keyword and the stored value of an attribute, without any secret."""
+    """Return the key and value for storing an MQ attribute without a column; mask any secret."""
     if keyword.removeprefix("NO") in _FLAGS:  # The REST API has SHARE(NO) for NOSHARE.
         is_on = keyword in _FLAGS and "NO" not in text.upper()
         return PREFIX + keyword.removeprefix("NO"), _FROM_JSON[is_on]
@@ -249,12 +249,12 @@ def _stored_attribute(keyword: str, text: str) -> tuple[str, str]:
 
 
 def interpreted_attributes(attributes: Attributes) -> Attributes:
-    """Return a definition's attributes without the ones that are only kept."""
+    """Return the attributes of a definition that clwl interprets, and does not merely store."""
     return {x: value for x, value in attributes.items() if x[0] != PREFIX}
 
 
 def definition_row(definition: Definition, qmgr: str, file: str, stamp: str) -> SourcedRow:
-    """Build an object's row of `definitions`."""
+    """Build an MQ object's `definitions` row, with the attributes that have no column as JSON."""
     attributes = definition.attributes
     text, shows_all = _serialise_kept(
         definition.kind, definition.subtype, (*attributes,), (*attributes.values(),)
@@ -275,7 +275,7 @@ def definition_row(definition: Definition, qmgr: str, file: str, stamp: str) -> 
 def _serialise_kept(
     kind: str, subtype: str, keys: tuple[str, ...], texts: tuple[str, ...]
 ) -> tuple[str, bool]:
-    """Return the JSON of the kept attributes, and whether they look like those of DISPLAY ALL."""
+    """Return JSON of the attributes without a column, and whether they suggest a DISPLAY ALL."""
     skipped = _keywords_not_kept(kind, subtype)
     kept = {
         x[1:]: _JSON.get(text, text)
@@ -290,7 +290,7 @@ def _serialise_kept(
 
 
 def restore_uninterpreted(row: Mapping[str, object] | None) -> Attributes:
-    """Turn a row of `definitions`, if the object has one, back into attributes."""
+    """Decode an object's attributes that have no column from its `definitions` row, if any."""
     kept = json.loads(str(row["attributes"] or "{}")) if row else {}
     attributes = {PREFIX + x: _FROM_JSON.get(value, value) for x, value in kept.items()}
     return attributes if row and row["whole"] else {**attributes, INCOMPLETE: ""}
@@ -299,7 +299,7 @@ def restore_uninterpreted(row: Mapping[str, object] | None) -> Attributes:
 def overlay_definition_rows(
     old: Mapping[str, object], new: Mapping[str, object]
 ) -> dict[str, object]:
-    """Merge two rows of one object, keyword by keyword. The new row wins."""
+    """Merge the JSON attributes in two `definitions` rows of one MQ object. The new row wins."""
     kept = json.loads(str(old["attributes"] or "{}")) | json.loads(str(new["attributes"]))
     subtype, whole = new["subtype"] or old["subtype"], old["whole"] or new["whole"]
     return {**new, "subtype": subtype, "attributes": _dumps(kept), "whole": whole}
@@ -335,7 +335,7 @@ def misspelling_of(keyword: str, valid: frozenset[str] = EVERY_KEYWORD) -> str:
 
 
 def _is_typo(keyword: str, word: str) -> bool:
-    """Catch what similarity misses: typos in short words (PTU), and parts (BIND, REPOSITORY)."""
+    """Return whether a keyword is a typo of `word` (PTU), or either contains the other (BIND)."""
     if len(keyword) != len(word):
         shorter, longer = sorted((keyword, word), key=len)
         return len(shorter) >= _SHORTEST_PART and shorter in longer

@@ -115,7 +115,7 @@ def is_trace(document: Document) -> bool:
 
 
 def add_operations(document: Document, line: int, operations: Operations) -> None:
-    """Add a trace event's operations. Raise `RecordError` if the event itself is unusable."""
+    """Add an activity trace event's opens, closes and puts to `operations`; raise if invalid."""
     data = document["eventData"]
     trace = data.get("activityTrace", []) if isinstance(data, dict) else None
     if not isinstance(trace, list):
@@ -155,7 +155,7 @@ def add_operations(document: Document, line: int, operations: Operations) -> Non
 
 
 def normalize_field_name(name: str) -> str:
-    """Return a field's name without case, separators or the differences between MQ's tools."""
+    """Normalize an activity trace field's name, so that amqsevt's and amqsact's spellings match."""
     bare = re.sub(r"^MQ[A-Z0-9]+_", "", name)
     short = re.sub(r"[^a-z0-9]", "", bare.lower()).replace("queue", "q")
     short = short.replace("qmgrname", "qmgr")
@@ -164,7 +164,7 @@ def normalize_field_name(name: str) -> str:
 
 @lru_cache(_MAX_SHAPES)
 def _field_getter(names: tuple[str, ...]) -> Callable[[Document], tuple[Any, ...]]:
-    """Build a getter for FIELDS from an operation with these keys. A missing field reads key ''."""
+    """Build a getter of the needed fields from a traced MQI call; a missing one reads key ''."""
     by_normalized = {normalize_field_name(name): name for name in reversed(names)}
     return itemgetter(*(by_normalized.get(x, "") for x in FIELDS))
 
@@ -175,7 +175,7 @@ def _constant_name(value: object) -> object:
 
 
 def _count_other_operation(name: str | int, line: int, operations: Operations) -> None:
-    """Count an MQI call that gives no row, or reject an unknown one."""
+    """Count a traced MQI call other than an open, close or put, or reject an unknown one."""
     call = str(name)
     if _OTHERS.fullmatch(call):
         operations.others[f"MQ{call.upper().removeprefix('MQXF_').removeprefix('MQ')}"] += 1

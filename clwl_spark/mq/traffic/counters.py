@@ -62,7 +62,7 @@ def counter_reading(
     *,
     since_last: bool = False,
 ) -> Record:
-    """Build a row of `counter_readings`.
+    """Build a `counter_readings` row: a queue's or channel's message counter at one time.
 
     `began` is when the counter was 0, if known. `since_last` means that the value counts only the
     messages since the previous reading.
@@ -102,7 +102,7 @@ OTHERS: Final = SkippedRecord("metric other than cluster-sender messages or queu
 
 
 def metric_items(text: str) -> Items:
-    """Yield a reading for each Prometheus sample, timed by itself or by the heading above it."""
+    """Yield the line and counter reading, or problem, of each Prometheus sample of MQ messages."""
     headings = Headings(text)
     counters: dict[str, bool] = {}
     others = False
@@ -124,7 +124,7 @@ def metric_items(text: str) -> Items:
 
 
 def metric_preamble(text: str) -> str:
-    """Return the lines that later samples depend on: the last heading, and each metric's type."""
+    """Return the last timestamp comment and the TYPE lines that later Prometheus samples need."""
     types = {x[1]: x[0] for x in _TYPE.finditer(text) if _NAME.fullmatch(x[1])}
     time = Headings(text).before(text.count("\n") + 1)
     when = time.when if isinstance(time, LocalTime) else time
@@ -133,7 +133,7 @@ def metric_preamble(text: str) -> str:
 
 
 def _parse_sample(line: str, heading: Moment | None, *, is_counter: bool) -> Item:
-    """Convert one Prometheus sample to a reading, or say why it is skipped or invalid."""
+    """Convert a Prometheus sample to a message counter row, or say why it is skipped or invalid."""
     sample = _SAMPLE.fullmatch(line.strip())
     if sample is None:
         return InvalidRecord(
@@ -157,7 +157,7 @@ def _parse_sample(line: str, heading: Moment | None, *, is_counter: bool) -> Ite
 
 
 def identify_counter(name: str, labels: Mapping[str, str]) -> Counter | None:
-    """Return the counter for a metric of cluster-sender messages or queue puts; else None.
+    """Return the CLUSSDR or queue whose messages a metric counts; None for other metrics.
 
     `name` has underscores. Raise `RecordError` if a required label is missing.
     """
@@ -177,7 +177,7 @@ def identify_counter(name: str, labels: Mapping[str, str]) -> Counter | None:
 
 
 def metric_reading(counter: Counter, at: Moment, value: int, *, is_counter: bool) -> Record:
-    """Build a metric's row of `counter_readings`. A gauge counts since the previous reading."""
+    """Build a metric sample's `counter_readings` row. A gauge counts since the previous sample."""
     match = _NAME.match(counter.counter)
     since_last = not is_counter and (match is None or match[1] not in _CUMULATIVE)
     return counter_reading(counter, at, value, since_last=since_last)
@@ -204,7 +204,7 @@ def _required_label(labels: Mapping[str, str], *names: str) -> str:
 
 
 def _parse_unix_time(text: str) -> datetime:
-    """Parse a sample's timestamp, in seconds or milliseconds since 1970."""
+    """Parse a Prometheus sample's timestamp, in seconds or milliseconds since 1970."""
     try:
         number = float(text)
         return EPOCH + timedelta(seconds=number if number < _SECONDS else number / 1_000)
@@ -219,7 +219,7 @@ _COUNTER: Final = "CHSTATUS MSGS"
 
 
 def status_items(text: str) -> Items:
-    """Yield a reading of MSGS for each CLUSSDR in DISPLAY CHSTATUS, timed by its heading."""
+    """Yield each CLUSSDR's MSGS counter in DISPLAY CHSTATUS, dated by the timestamp above it."""
     headings = Headings(text)
     qmgr: str | None = None
     for event in scan_events(text):
@@ -233,7 +233,7 @@ def status_items(text: str) -> Items:
 
 
 def _parse_channel_status(status: Attributes, qmgr: str | None, at: Moment | None) -> Item:
-    """Convert one channel's status to a reading, or say why it is skipped or invalid."""
+    """Convert a CLUSSDR's displayed MSGS to a counter row, or say why it is skipped or invalid."""
     channel = status.get("CHANNEL") or status.get("CHSTATUS", "")
     if status.get("CHLTYPE") != "CLUSSDR":
         return SkippedRecord("CHSTATUS for a channel that is not a CLUSSDR")
@@ -297,7 +297,7 @@ def _metric_point_records(
 
 
 def _point_record(counter: Counter, point: Document, form: str, temporality: object) -> Record:
-    """Convert a data point to a counter reading or, if it is a delta, to an observed count."""
+    """Convert an OpenTelemetry data point to a counter row or, if a delta, an interval's count."""
     value = parse_metric_count(point["asInt"] if "asInt" in point else point.get("asDouble"))
     at = _point_time(point, "timeUnixNano")
     if form == "gauge" or not isinstance(temporality, int | str) or temporality not in _DELTA:
@@ -317,5 +317,5 @@ def _point_record(counter: Counter, point: Document, form: str, temporality: obj
 
 
 def _point_time(point: Document, field: str) -> datetime:
-    """Read a data point's timestamp field. Reject the point if it is invalid."""
+    """Read a timestamp of an OpenTelemetry data point. Raise `RecordError` if it is invalid."""
     return otlp_time(point, field, f"the OpenTelemetry data point has no valid {field} timestamp")

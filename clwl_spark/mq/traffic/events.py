@@ -102,7 +102,7 @@ def _config_change(kind: str, name: str, change: str, data: Document) -> Documen
 
 
 def _config_columns(data: Document) -> Iterator[tuple[str, Any]]:
-    """Yield the topology columns and values in a configuration event."""
+    """Yield the snapshot column and value of each routing attribute in a configuration event."""
     if text_field(data, "clusterNamelist"):
         raise RecordError(
             "the MQ configuration event refers to a cluster namelist but does not list its "
@@ -179,7 +179,7 @@ def is_event(document: Document) -> bool:
 
 
 def event_records(document: Document) -> Rows:
-    """Yield the rows of an event, or of statistics or accounting; none for other events.
+    """Yield the table rows for an amqsevt event, statistics or accounting message, if it has any.
 
     Raise `RecordError` if a field that all its rows need is missing.
     """
@@ -267,7 +267,10 @@ def _count_records(
     read: Callable[[Document], Document],
     kind: str = "",
 ) -> Rows:
-    """Yield a count or an error for each group. A bad interval rejects the whole message."""
+    """Yield a message count row, or an error, for each queue or channel in a statistics message.
+
+    An invalid interval raises `RecordError` for the whole message.
+    """
     for one in groups:
         interval = _statistics_interval(document, data)
         try:
@@ -278,7 +281,7 @@ def _count_records(
 
 
 def _channel_count(one: Document) -> Document:
-    """Return the name and message count from one channel's statistics."""
+    """Return the name, remote queue manager and message count from one channel's statistics."""
     return {
         "object_type": "CHANNEL",
         "object_name": _required_field(one, "channelName"),
@@ -321,12 +324,12 @@ _READERS: Final[Mapping[int, Callable[[Document, Document], Rows]]] = {
 
 
 def _groups(data: Document, *names: str) -> list[Document]:
-    """Return the objects of the first list that is present. Releases name it differently."""
+    """Return a statistics message's queue or channel records, whose list name varies by release."""
     return json_objects(next((data[x] for x in names if x in data), None))
 
 
 def _required_field(document: Document, *names: str) -> str:
-    """Return the first of the named fields that has text. Reject a record without one."""
+    """Return the first of an MQ event's named fields that has text, or raise `RecordError`."""
     field = text_field(document, *names)
     if not field:
         raise RecordError(
@@ -369,7 +372,7 @@ def _event_time(document: Document) -> datetime:
 
 
 def _statistics_interval(document: Document, data: Document) -> Document:
-    """Return the queue manager and the counted interval, in its local time."""
+    """Return a statistics message's queue manager, and its interval in local time."""
     near = None
     with suppress(RecordError):
         near = _event_time(document)
@@ -423,7 +426,7 @@ _AMQSMON_FIELDS: Final = {
 
 
 def monitoring_items(text: str) -> Items:
-    """Yield the rows in amqsmon's output, and the records that are skipped or invalid."""
+    """Yield the line and message count row, or problem, of each record in amqsmon's output."""
     for line, kind, data in _parse_amqsmon(text):
         if kind not in _TYPES:
             yield line, InvalidRecord(f"MonitoringType: {kind}", "unknown MonitoringType")
@@ -450,7 +453,7 @@ def is_truncated_record(record: str) -> bool:
 
 
 def _parse_amqsmon(text: str) -> Iterator[tuple[int, str, Document]]:
-    """Yield the line, MonitoringType and fields of each record, in amqsevt's structure."""
+    """Yield the line, MonitoringType and fields of each amqsmon record, in amqsevt's structure."""
     kind, begins = "", 0
     data: Document = {}
     group = data
@@ -474,7 +477,7 @@ def _parse_amqsmon(text: str) -> Iterator[tuple[int, str, Document]]:
 
 
 def _parse_amqsmon_value(value: str) -> str | list[str]:
-    """Unquote a text, or split a bracketed list. Numbers stay text."""
+    """Unquote a value in amqsmon's output, or split a bracketed list. Numbers stay text."""
     if value.startswith("[") and value.endswith("]"):
         return [x.strip() for x in value[1:-1].split(",")]
     return value.strip("'")

@@ -62,7 +62,7 @@ def is_probe(document: Document) -> bool:
 
 
 def probe_records(document: Document) -> Iterator[Record]:
-    """Yield a row for each put in dspmqrtj's output. Raise `RecordError` if there is none."""
+    """Yield an observed route for each put in dspmqrtj's output; raise if there is none."""
     summary: Document = document["summary"]
     parameters = dict(_PARAMETER.findall(text_field(summary, "parameters")))
     operations = [
@@ -82,7 +82,7 @@ def probe_records(document: Document) -> Iterator[Record]:
 
 
 def probe_items(output: str) -> Items:
-    """Yield a row for each put in dspmqrte's output, and the puts that are invalid."""
+    """Yield the line and observed route, or problem, of each put in dspmqrte's output."""
     operations = list(_parse_text_operations(output))
     for operation in operations:
         if operation.kind in _PUT and not operation.qmgr:
@@ -113,12 +113,12 @@ def _route_records(operations: list[Operation]) -> Iterator[Record]:
 
 
 def _operations_after(operations: list[Operation], at: int) -> Iterator[Operation]:
-    """Iterate lazily over the operations after an index."""
+    """Iterate lazily over a trace-route message's operations after an index."""
     return (operations[x] for x in range(at + 1, len(operations)))
 
 
 def _route_record(operation: Operation, later: Iterator[Operation]) -> Record | None:
-    """Return the observed route of a put, or of a discard at a queue; None for other operations."""
+    """Convert a trace-route put or discard to an `observed_routes` row; otherwise return None."""
     is_put = operation.kind in _PUT
     if not operation.qmgr or not (is_put or operation.kind == "DISCARD"):
         return None
@@ -141,12 +141,12 @@ def _is_remote(operation: Operation) -> bool:
 
 
 def _local_route(operation: Operation) -> Document:
-    """Return the route columns of a put to a local queue."""
+    """Return the resolved queue, with no channel or XMITQ, of a local trace-route put."""
     return {"resolved_object": operation.resolved or None, "channel": None, "xmitq": None}
 
 
 def _remote_route(operation: Operation, later: Iterator[Operation]) -> Document:
-    """Return the route columns of a put that went to another queue manager."""
+    """Return the resolved queue, channel and XMITQ of a trace-route put to a remote queue."""
     send = _next_send(operation, later)
     return {
         "resolved_object": operation.remote_queue or None,
@@ -156,7 +156,7 @@ def _remote_route(operation: Operation, later: Iterator[Operation]) -> Document:
 
 
 def _next_send(operation: Operation, later: Iterator[Operation]) -> Operation | None:
-    """Return the SEND that carried the probe away before its next put, or None."""
+    """Return the channel SEND that follows a trace-route put before the next put, or None."""
     for one in later:
         if one.kind in _PUT:
             return None
@@ -166,7 +166,7 @@ def _next_send(operation: Operation, later: Iterator[Operation]) -> Operation | 
 
 
 def _feedback_reason(feedback: str) -> int | None:
-    """Convert a probe's feedback to a reason code: 0 if it arrived, None if it is not an MQRC."""
+    """Convert trace-route feedback to a reason code: 0 if it arrived, None if it is not an MQRC."""
     plain = re.sub("[^A-Z0-9]", "", feedback.upper())
     if not plain or plain in _ARRIVED or plain in {"0", "NONE"}:
         return 0

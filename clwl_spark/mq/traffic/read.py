@@ -40,7 +40,7 @@ _DECODER: Final = JsonDecoder(strict=False)
 
 
 def split_json_documents(text: str) -> Iterator[JsonItem]:
-    """Yield the JSON documents in a text. A broken one gives an `UnreadableText`."""
+    """Yield each JSON document in a text with its offset, or a marker if it is broken."""
     starts = STARTS if '"activityTrace"' in text else DOCUMENT_START
     at = _skip_separators(text, 0)
     while at < len(text):
@@ -90,7 +90,7 @@ Bytes = bytes | mmap
 
 
 def record_start_pattern(data: Bytes) -> re.Pattern[bytes] | None:
-    """Return the pattern that starts each record of a file; None if it cannot be split."""
+    """Return the regex for the start of each record in an amqsact or JSON file; else None."""
     head = data[:_HEAD_BYTES]
     for pattern in (activity.STARTS_BYTES, STARTS_BYTES):
         if pattern.search(head):
@@ -99,7 +99,7 @@ def record_start_pattern(data: Bytes) -> re.Pattern[bytes] | None:
 
 
 def complete_records_size(data: Bytes) -> int:
-    """Return the size of a file without its last record, if that is still being written.
+    """Return an MQ tool's output size in bytes, less a last record that is still being written.
 
     A last record that is broken, and not only incomplete, is included.
     """
@@ -205,7 +205,7 @@ def has_mq_records(data: bytes) -> bool:
 
 
 def decode_records(data: bytes, start: int = 0) -> str:
-    """Decode a file from a byte offset, preceded by the earlier header lines that it needs."""
+    """Decode MQ tool output from a byte offset, prepending any CSV or Prometheus header."""
     rest = decode(data[start:])
     head = decode(data[:_HEAD_BYTES])
     if start and (names := smf.SIGN.search(head)):
@@ -216,7 +216,7 @@ def decode_records(data: bytes, start: int = 0) -> str:
 
 
 def parse_mq_records(text: str, first_line: int = 1, of_file: str = "") -> TextRecords:
-    """Parse the output of an MQ tool, or JSON documents, whose first line is `first_line`.
+    """Parse MQ trace, event, statistics, metric or SMF output into table rows and rejects.
 
     If `text` is only part of a file, the file's start in `of_file` identifies the tool.
     """
@@ -231,12 +231,12 @@ def parse_mq_records(text: str, first_line: int = 1, of_file: str = "") -> TextR
 
 
 def _find_text_reader(head: str) -> Callable[[str], Items] | None:
-    """Return the reader for a text that starts like this, or None."""
+    """Return the parser for the MQ tool, like amqsmon, whose output starts this way, or None."""
     return next((read for sign, read in _TEXT_READERS if sign.search(head)), None)
 
 
 def _collect_items(items: Items, first_line: int) -> TextRecords:
-    """Sort a reader's items into records, rejects and counts of skipped records."""
+    """Sort an MQ tool's parsed output into table rows, rejects and counts of skipped records."""
     recorded = TextRecords([], [], Counter(), Operations())
     for offset, item in items:
         line = first_line - 1 + offset
@@ -250,7 +250,7 @@ def _collect_items(items: Items, first_line: int) -> TextRecords:
 
 
 def _collect_documents(documents: Iterator[JsonItem], text: str, first_line: int) -> TextRecords:
-    """Parse JSON documents into records, rejects and counts of skipped records."""
+    """Convert MQ tools' JSON documents to table rows, rejects and counts of skipped records."""
     recorded = TextRecords([], [], Counter(), Operations())
     lines = LineNumbers(text)
     for document in documents:
@@ -273,7 +273,7 @@ def _collect_documents(documents: Iterator[JsonItem], text: str, first_line: int
 
 
 def _add_document(document: Document, line: int, recorded: TextRecords) -> None:
-    """Add one document's records or operations, or count it as rejected or skipped."""
+    """Add a JSON MQ record's rows or traced calls to `recorded`, or reject or skip it."""
     count = len(recorded.records) + len(recorded.refused)
     try:
         if is_event(document) and is_trace(document):
@@ -293,7 +293,7 @@ def _add_document(document: Document, line: int, recorded: TextRecords) -> None:
 
 
 def _document_records(document: Document) -> Iterator[Record | RecordError]:
-    """Yield a JSON document's rows, using the parser for its format."""
+    """Yield the table rows for an amqsevt, OpenTelemetry, dspmqrtj or SMF JSON document."""
     if is_event(document):
         yield from event_records(document)
     elif is_otlp_spans(document):

@@ -60,7 +60,7 @@ class LocalTime:
 
 
 def text_field(document: Document, *names: str) -> str:
-    """Return the first of the named fields that has text, without trailing blanks; or ''."""
+    """Return the first non-blank string in a JSON object's named fields, right-trimmed, or ''."""
     for name in names:
         value = document.get(name)
         if isinstance(value, str) and value.strip():
@@ -74,7 +74,7 @@ def json_objects(elements: object) -> list[Document]:
 
 
 def is_writable(value: str) -> bool:
-    r"""Return whether a text can be encoded. JSON may have half a character, as in "\ud800"."""
+    """Return whether a string can be encoded as UTF-8; JSON can contain lone surrogates."""
     try:
         value.encode()
     except UnicodeEncodeError:
@@ -83,7 +83,7 @@ def is_writable(value: str) -> bool:
 
 
 def parse_count(value: object) -> int:
-    """Parse a count: a number, a text, or a list by persistence. Reject an invalid one."""
+    """Parse a message count, summing a list by persistence; 0 for None. Raise if it is invalid."""
     if isinstance(value, list):
         return sum(map(parse_count, value))
     try:
@@ -141,7 +141,7 @@ class Headings:
             self._moments.append(time)
 
     def before(self, line: int) -> Moment | None:
-        """Return the time of the last heading above a line, or None."""
+        """Return the time in the last timestamp comment above a line of tool output, or None."""
         at = bisect_left(self._lines, line)
         return self._moments[at - 1] if at else None
 

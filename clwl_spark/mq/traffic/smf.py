@@ -42,7 +42,7 @@ def is_smf(document: Document) -> bool:
 
 
 def smf_records(document: Document) -> Iterator[Record]:
-    """Yield the count in a JSON structure, if it has one. Reject it if a field is missing."""
+    """Yield the message count row of an SMF 116 record in JSON, if any; raise if it is invalid."""
     cells = {_field_key(key): _cell_text(x) for key, x in document.items()}
     item = _parse_structure(cells, str(document["structure"]))
     if isinstance(item, Record):
@@ -50,7 +50,7 @@ def smf_records(document: Document) -> Iterator[Record]:
 
 
 def smf_items(text: str) -> Items:
-    """Yield the counts in a CSV of one kind of structure. Lines may end in a comma.
+    """Yield the line and message count row, or problem, of each SMF 116 record in a CSV.
 
     Blank lines are skipped, and so are repeated headers, as in concatenated files.
     """
@@ -84,7 +84,7 @@ _SIGNS: Final = {"WQ": "putcount", "QCST": "msgallcount"}
 
 
 def _parse_or_reject(cells: Cells, structure: str) -> Item:
-    """Convert an SMF structure to a count, or say why it is skipped or invalid."""
+    """Convert an SMF 116 record to a message count row, or say why it is skipped or invalid."""
     try:
         return _parse_structure(cells, structure)
     except RecordError as error:
@@ -93,7 +93,7 @@ def _parse_or_reject(cells: Cells, structure: str) -> Item:
 
 
 def _parse_structure(cells: Cells, structure: str) -> Record | SkippedRecord:
-    """Convert a WQ or QCST structure to a count, and skip any other."""
+    """Convert an SMF 116 queue (WQ) or channel (QCST) record to a message count; skip others."""
     if structure == "WQ":
         return _queue_puts(cells)
     if structure == "QCST":
@@ -102,7 +102,7 @@ def _parse_structure(cells: Cells, structure: str) -> Record | SkippedRecord:
 
 
 def _queue_puts(cells: Cells) -> Record | SkippedRecord:
-    """Count a task's puts to a queue, from open to close."""
+    """Convert an SMF 116 WQ record to a count of a task's puts to a queue; skip it if none."""
     messages = parse_count(cells.get("putcount")) + parse_count(cells.get("put1count"))
     if not messages:
         return SkippedRecord("SMF 116 WQ without a put")
@@ -111,7 +111,7 @@ def _queue_puts(cells: Cells) -> Record | SkippedRecord:
 
 
 def _channel_messages(cells: Cells) -> Record | SkippedRecord:
-    """Count the messages of a cluster-sender session, from start to stop."""
+    """Convert an SMF 116 QCST record to a cluster sender's message count; skip other channels."""
     if _field_key(cells.get("type", "")).upper() not in _CLUSTER_SENDERS:
         return SkippedRecord("SMF 116 QCST for a channel that is not a cluster sender")
     begin, end = _read_interval(
@@ -124,7 +124,7 @@ def _channel_messages(cells: Cells) -> Record | SkippedRecord:
 def _count_record(
     cells: Cells, kind: str, name: str, interval: tuple[LocalTime, LocalTime], messages: int
 ) -> Record:
-    """Build the row of `observed_counts` for a queue or a channel."""
+    """Build an `observed_counts` row from an SMF record's message count for a queue or channel."""
     remote = cells.get("remoteqmgrorapp", "") if kind == "CHANNEL" else ""
     return Record(
         "observed_counts",
@@ -144,7 +144,7 @@ def _count_record(
 def _read_interval(
     cells: Cells, begin: tuple[str, str, str], end: tuple[str, str]
 ) -> tuple[LocalTime, LocalTime]:
-    """Return a record's start and end times. Reject it if the end is missing or earlier."""
+    """Return an SMF record's start and end times; raise if the end is missing or earlier."""
     if not cells.get(end[0]):
         raise RecordError(
             "the SMF record has no end time, so the period it covers is unknown: both the "

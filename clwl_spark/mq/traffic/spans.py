@@ -25,7 +25,7 @@ def is_otlp_spans(document: Document) -> bool:
 
 
 def span_records(document: Document) -> Iterator[Record | RecordError]:
-    """Yield the message and the observed route of each put span, or its error."""
+    """Yield the message and observed route rows, or an error, for each OpenTelemetry MQPUT span."""
     for resource in json_objects(document["resourceSpans"]):
         qmgr = otlp_attributes(resource.get("resource", {})).get("service.name")
         for scope in json_objects(resource.get("scopeSpans", [])):
@@ -37,7 +37,7 @@ def span_records(document: Document) -> Iterator[Record | RecordError]:
 
 
 def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
-    """Yield a put span's observed route, preceded by its message if the put succeeded."""
+    """Yield an MQPUT span's `observed_routes` row, after a `messages` row if the put succeeded."""
     fields = otlp_attributes(span)
     if _text_or_none(fields.get("messaging.operation.name")) not in _PUTS:
         return
@@ -103,7 +103,7 @@ def _text_or_none(value: object) -> str | None:
 
 
 def otlp_time(owner: Document, field: str, problem: str) -> datetime:
-    """Read a timestamp in nanoseconds since 1970, or reject the record with `problem`."""
+    """Read an OpenTelemetry timestamp in nanoseconds; raise `RecordError(problem)` if invalid."""
     try:
         return EPOCH + timedelta(microseconds=int(str(owner.get(field))) // 1_000)
     except (ValueError, OverflowError) as error:
@@ -121,7 +121,7 @@ def _parse_message_id(value: object) -> bytes | None:
 
 
 def _parse_reason(value: object) -> int:
-    """Convert a span's reason to its number, with 0 for none. Reject an unknown name."""
+    """Convert an OpenTelemetry span's MQRC to its number, 0 for none; raise if it is unknown."""
     if value in (None, "MQRC_NONE"):
         return 0
     if isinstance(value, str) and value in _CODES:
