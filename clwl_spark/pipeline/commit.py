@@ -52,19 +52,19 @@ class RoutedBatch(Protocol):
         """The batch's counts, and its duration so far."""
 
     def outcomes(self, *, missing_only: bool) -> Results:
-        """Return the outcomes, or only those whose keys the table lacks."""
+        """Return the rows for `outcomes`; with `missing_only`, those not stored yet."""
 
     def rejected(self, *, missing_only: bool) -> Results:
-        """Return the rejected messages, or only those whose keys the table lacks."""
+        """Return the rows for `rejected_messages`; with `missing_only`, unstored ones."""
 
     def saved_states(self) -> DataFrame | Dataset | pa.Table | None:
-        """Return the rows for `saved_states`; None if no sender started a new day."""
+        """Return the senders' end-of-day routing states; None if none began a new day."""
 
     def history(self) -> DataFrame | pa.Table:
-        """Return the senders' rows for `balance_history`."""
+        """Return the senders' round-robin counters, as rows for `balance_history`."""
 
     def states(self) -> DataFrame | pa.Table:
-        """Return the senders' rows for `router_memory`."""
+        """Return the senders' new routing states, as rows for `router_memory`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +76,7 @@ class _Write:
 
 
 def commit_batch(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False) -> RunSummary:
-    """Write a claimed batch to all tables, and finish its run.
+    """Write a routed batch's results and routing state to the lake, and mark its run DONE.
 
     `may_grow` means that a killed attempt may have committed fewer messages under the same
     transactions.
@@ -89,7 +89,7 @@ def commit_batch(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = F
 def write_batch(
     lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False
 ) -> tuple[Run, RunSummary]:
-    """As `commit_batch`, but return the arguments for `finish` instead of calling it."""
+    """Write a routed batch's results and state; return the run, not yet DONE, and its counts."""
     lake.check_writable([*_STATE, *([REJECTED_MESSAGES.name] if batch.summary.rejected else [])])
     for table in _RESULTS:
         once = _unused_transaction(lake, run, table) if may_grow else run.once(table)
@@ -100,7 +100,7 @@ def write_batch(
 
 
 def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) -> None:
-    """Write a finished batch again, to the tables that have lost it."""
+    """Write the results of a batch that was routed again to the tables that have lost them."""
     for table in (x for x in _RESULTS if x in lost):
         # Checking keys would also drop a message that was put twice, so it is avoided if possible.
         write = _Write(_unused_transaction(lake, run, table), not ends_before(lake, run, table))
@@ -110,7 +110,7 @@ def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) 
 
 
 def _unused_transaction(lake: Lake, run: Run, table: str) -> Transaction:
-    """Return the batch's transaction, or a second one if the table has that already."""
+    """Return the Delta transaction ID for a batch's write; a new one if the table has it."""
     once = run.once(table)
     if not lake.has_transaction(table, once):
         return once
@@ -142,7 +142,7 @@ def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: 
 
 
 def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool) -> Run:
-    """Write the senders' states. A state that is saved twice does no harm."""
+    """Write the senders' routing states and counters to the lake; doing it twice is harmless."""
     if run.restates is not None:
         run = _rewind(lake, run, run.restates, starting_states(lake, run))
 
@@ -169,7 +169,10 @@ def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool)
 
 
 def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -> Run:
-    """Reset the state tables to the period's start, since senders may have no puts left in it."""
+    """Reset the stored routing state to the start of a period that is being routed again.
+
+    Some senders may have no puts left in that period.
+    """
     lake.delete_period(SAVED_STATES.name, None if period.since is None else period)
     if states:
         lake.replace(BALANCE_HISTORY.name, history_rows(lake, states), c.QMGR, states)
@@ -182,7 +185,7 @@ def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -
 
 
 def summarize_blocks(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
-    """Sum the counts that a run's routed blocks report (`RoutedBlock.figures`)."""
+    """Build a run's summary by adding up the JSON counts of each block of routed messages."""
     reasons: Counter[str] = Counter()
     totals: Counter[str] = Counter()
     peak = 0.0
@@ -206,7 +209,7 @@ def summarize_blocks(run: Run, figures_of_blocks: Iterable[str]) -> RunSummary:
 
 
 def with_put_times(run: Run, figures_of_blocks: Iterable[str]) -> Run:
-    """Return the run with the put times that its buckets report."""
+    """Return the run with the oldest, newest and first overtaken put time of its messages."""
     times = [x[TIMES] for x in map(parse_figures, figures_of_blocks) if TIMES in x]
     if not times:
         return run

@@ -69,7 +69,7 @@ class Context:
 
     @property
     def lake(self) -> Lake:
-        """The same tables as a lake, which is read-only if they are in memory."""
+        """The context's tables as a `Lake`, which is read-only if they are in memory."""
         return Lake.of(self.source)
 
     @property
@@ -89,7 +89,7 @@ class Context:
         return shlex.join(["clwl", command, *self.arguments, *arguments])
 
     def cache(self, kind: type[_Cache]) -> _Cache:
-        """Return the one instance of `kind` that this context and its copies share."""
+        """Return the cache object of class `kind`, created once for a context and its copies."""
         if kind not in self._caches:
             self._caches.setdefault(kind, kind())
         found: _Cache = self._caches[kind]
@@ -142,7 +142,7 @@ class Context:
         return select_snapshot(self.source, None, parse_time_option("--at", at))
 
     def semantics(self) -> Semantics:
-        """Return the semantics for analysing a snapshot: those of the settings, else the lake's."""
+        """Return the routing algorithm and its variants: from the settings, else the lake's."""
         cache, versions = self.cache(_CachedSemantics), table_states(self.source, [RUNS.name])
         if versions is None:
             return self.settings.wanted.or_those(lake_semantics(self.source))
@@ -152,11 +152,11 @@ class Context:
         return self.settings.wanted.or_those(latest[1])
 
     def rule_set(self) -> RuleSet:
-        """Return the rules for analysing a snapshot, with the workload exit of the settings."""
+        """Return the routing rules for analysing a snapshot, with the configured exit."""
         return RuleSet(self.semantics(), load_exit(self.settings.exit))
 
     def routed_rule_set(self) -> RuleSet:
-        """Return the rules that the lake was routed with, and warn if its exit was another one."""
+        """Return the last run's routing rules with today's workload exit; warn if it differs."""
         last = newest_run(self.lake) if self.source.exists(RUNS.name) else None
         was, now = (last or {}).get("exit_function"), self.settings.exit
         if was not in (None, now):

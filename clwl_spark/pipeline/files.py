@@ -32,13 +32,13 @@ class Files:
     member: Sequence[str] = ()
 
     def sources(self) -> Sources:
-        """List the files. Raises `IngestError` if there are none."""
+        """List the MQ definition files under the paths. Raise `IngestError` if there are none."""
         found = find_definition_sources(self.paths, self.observer, self.encoding)
         return replace(found, members=parse_members(self.member))
 
     @property
     def arguments(self) -> list[str]:
-        """The command-line arguments that name the same files."""
+        """The `clwl` options, such as `--files`, that read these MQ files in the same way."""
         options: dict[str, Sequence[str | None]] = {
             "--files": [str(x) for x in self.paths],
             "--observer": [self.observer],
@@ -57,7 +57,7 @@ def check_snapshot_name(name: str) -> None:
 def read_snapshot_tables(
     files: Files, snapshot_id: str, notes: list[str] | None = None
 ) -> tuple[dict[str, pa.Table], list[Reject]]:
-    """Read files into a snapshot's tables, and also return their rejected records.
+    """Parse MQSC files and dumps into a snapshot's tables; also return the rejected records.
 
     What was inferred or skipped is added to `notes`.
 
@@ -84,7 +84,7 @@ def read_snapshot_tables(
 def open_files(
     context: Context, files: Files, notes: list[str] | None = None
 ) -> tuple[Context, list[Reject]]:
-    """Return a context whose only snapshot is that of the files, and their rejected records.
+    """Load MQSC files as the one snapshot of an in-memory lake; also return rejected records.
 
     Raises:
         IngestError: the files cannot be read, or contain nothing usable.

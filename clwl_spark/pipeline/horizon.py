@@ -33,7 +33,7 @@ def horizon(lake: Lake, states: Mapping[str, Chain] | None = None) -> datetime |
 
 
 def _deleted_before(lake: Lake, expired: int, states: Mapping[str, Chain]) -> int:
-    """Detect that a user deleted the oldest messages; FIRST if nobody did.
+    """Return the put time before which a user deleted messages by hand; FIRST if nobody did.
 
     The saved states know the time of each sender's first put of each day.
     """
@@ -70,7 +70,7 @@ def first_put_time(rows: DataFrame) -> int:
 
 
 def _are_intact(lake: Lake, table: str = MESSAGES.name) -> bool:
-    """Whether `messages` or `outcomes` has all the rows that runs have counted."""
+    """Return whether `messages` or `outcomes` has as many rows as the routing runs imply."""
     runs = lake.in_memory(RUNS.name, names=[table, RESTATES])
     counted = pc.sum(runs.filter(runs[RESTATES].is_null())[table]).as_py() or 0
     waiting = count_backlog(lake) if table == MESSAGES.name else 0

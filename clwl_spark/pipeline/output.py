@@ -67,7 +67,7 @@ class SplitAnswers:
 def write_blocks(
     folder: str, run_id: str, batches: Iterator[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
-    """Write a task's blocks of the spark engine to one file in `folder`; runs in `mapInArrow`.
+    """Write a Spark task's encoded outcomes to one Parquet file, as a `mapInArrow` function.
 
     Grain: one row per block in, one row (name) out; none for a task without blocks.
     """
@@ -102,7 +102,7 @@ def _row_groups(tables: Iterable[pa.Table]) -> Iterator[pa.Table]:
 
 
 def ordered_answers(split: Split, blocks: Sequence[Mapping[str, Any]]) -> SplitAnswers:
-    """Put the answers of a split's blocks into the order of the split."""
+    """Decode the routing results of a file split's messages, and sort them into file order."""
     rows, codes, late, answers, snapshots = [], [], [], [], []
     first = 0
     for block in blocks:
@@ -144,7 +144,7 @@ def _sort_order(rows: NDArray[np.int32], total: int) -> NDArray[np.int64]:
 def write_file(
     parts: Iterable[tuple[Split, SplitAnswers]], folder: str, name: str, run_id: str
 ) -> DataFile:
-    """Write the outcomes of one or more splits to a file in the table's folder, overwriting it."""
+    """Write the outcomes of some message file splits to one Parquet file, and describe it."""
     statistics = _Statistics()
     writer: pq.ParquetWriter | None = None
     with parquet_sink(folder, name) as sink:
@@ -178,7 +178,7 @@ def describe_file(file: Path) -> DataFile:
 def _split_outcomes(
     split: Split, part: SplitAnswers, statistics: "_Statistics"
 ) -> Iterator[pa.Table]:
-    """Yield a split's rows for `outcomes` in order, and add them to the statistics."""
+    """Yield the `outcomes` rows of a message file split in order, and update `statistics`."""
     columns = {x: part.answers[x].combine_chunks() for x in ANSWER_SCHEMA.names}
     first = 0
     for batch in read_split(split, _OF_MESSAGES, ROW_GROUP):
@@ -224,7 +224,7 @@ def _build_outcomes(
     code: NDArray[np.int32],
     late: NDArray[np.bool_],
 ) -> pa.Table:
-    """Combine messages with their answers into rows of `outcomes`, with dictionary strings."""
+    """Combine message columns with their routing results into rows of `outcomes`."""
     codes = pa.array(code)
     columns = {name: of_messages[name] for name in _OF_MESSAGES.names}
     columns |= {name: column.take(codes) for name, column in answers.items()}
@@ -241,7 +241,7 @@ class _Statistics:
         self._greatest: dict[str, Any] = {}
 
     def add(self, rows: pa.RecordBatch | pa.Table) -> None:
-        """Widen the bounds by these rows. Only those that have put_seq are counted as rows."""
+        """Update a file's Delta min/max statistics; count the rows only if they have put_seq."""
         names = rows.schema.names
         if c.PUT_SEQ in names:
             self._rows += rows.num_rows
@@ -251,7 +251,7 @@ class _Statistics:
             self._greatest[name] = max(span["max"], self._greatest.get(name, span["max"]))
 
     def to_json(self) -> dict[str, Any]:
-        """Return the statistics for the log, with the latest put_time rounded up."""
+        """Return a file's statistics for the Delta log, with the latest put_time rounded up."""
         greatest = dict(self._greatest)
         if c.PUT_TIME in greatest:
             last = min(greatest[c.PUT_TIME], _LAST - _MILLISECOND)

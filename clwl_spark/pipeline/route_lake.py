@@ -88,7 +88,7 @@ class RouteTotals:
     out_of_order: int = 0
 
     def add(self, summary: RunSummary) -> None:
-        """Count one more run."""
+        """Add one routing run's message counts to the totals."""
         self.runs += 1
         self.messages += summary.messages
         self.outcomes += summary.outcomes
@@ -171,14 +171,14 @@ def follow_lake(
 
 
 def _follow_hops(follower: HopFollower, hops: int, patience: float = 0.0) -> None:
-    """Route the later hops under the lake's lock, waiting up to `patience` seconds for it."""
+    """Route the messages' later hops under the lake's lock, waiting `patience` seconds for it."""
     with exclusively(follower.lake, patience):
         finish_restatement(follower.lake, follower.options, follower.progress)
         follower.follow(hops)
 
 
 def _warn_if_stale(context: Context, reported: Sequence[StaleCause] = ()) -> list[StaleCause]:
-    """Return why outcomes are stale, and warn unless the first cause was `reported`."""
+    """Return why outcomes need `clwl restate`, and warn unless the first reason was `reported`."""
     causes = all_stale_causes(context.lake)
     if causes and causes[0] not in reported:
         structlog.get_logger().warning("stale outcomes", why=stale_note(causes[0]))
@@ -196,7 +196,7 @@ def stale_note(cause: StaleCause) -> str:
 def warn_of_quarantined(
     context: Context, reported: Sequence[QuarantinedSnapshot] = ()
 ) -> list[QuarantinedSnapshot]:
-    """Return the newer snapshots that routing skips, and warn about those not yet `reported`."""
+    """Return the newer snapshots that failed validation, and warn of those not `reported`."""
     if not context.source.exists(SNAPSHOTS.name):
         return []
     skipped = [QuarantinedSnapshot(*x) for x in snapshot_catalog(context.source).passed_over()]
@@ -210,13 +210,13 @@ def warn_of_quarantined(
 
 
 def lake_route_options(context: Context) -> RouteOptions:
-    """Return the options for routing the lake itself, where `unchecked_snapshots` applies."""
+    """Return the settings' routing options, including whether to reject unvalidated snapshots."""
     rejects = context.settings.unchecked_snapshots == "reject"
     return replace(route_options(context.settings), only_checked=rejects)
 
 
 def require_checked(context: Context, reported: Sequence[str] = ()) -> list[str]:
-    """Return the unchecked snapshots, and warn if one of them was not yet `reported`.
+    """Return the snapshots that no quality gate has checked; warn of those not yet `reported`.
 
     Raises:
         UncheckedSnapshotError: there is one, and the setting `unchecked_snapshots` is "reject".

@@ -149,7 +149,7 @@ def explaining_failures(lake: Lake) -> Iterator[None]:
 
 
 def _explain_spark_error(lake: Lake, error: Exception) -> ClwlError | None:
-    """As `_explain_error`, for Spark's errors. The disks of a cluster's machines are unknown."""
+    """Translate a Spark failure during routing into a clwl error with a fix; None if unknown."""
     if _TWO_RUNS.search(str(error)):
         return lake_busy_error(lake)
     if _GROUP_TOO_LARGE in str(error):
@@ -203,7 +203,7 @@ def _write_failure_reason(error: Exception) -> str:
 
 
 def _disk_full_error(lake: Lake) -> CannotWriteError:
-    """Build the error for the fuller of the lake's disk and the temporary folder's."""
+    """Build the disk-full error, naming the lake's or the temporary disk, whichever is fuller."""
     folders = (x for x in (lake.root, tempfile.gettempdir()) if not is_store(x))
     folder, free = min(((x, shutil.disk_usage(x).free) for x in folders), key=lambda x: x[1])
     rows = count_waiting(lake.path(MESSAGES.name), lake.path(RUNS.name))
@@ -262,7 +262,7 @@ def route(lake: Lake, options: RouteOptions, progress: OnProgress | None = None)
 
 
 def check_restatable(lake: Lake) -> None:
-    """Fail unless `route_again` can write all of its tables."""
+    """Raise unless the first hop's result and state tables allow writes and deletes."""
     lake.check_writable(WRITTEN_BY_ROW)
     lake.check_deletable(_REPLACED)
 
@@ -281,7 +281,7 @@ def route_again(
 
 
 def resume(lake: Lake, options: RouteOptions) -> None:
-    """Finish a killed batch, if there is one, and route nothing else."""
+    """Finish the routing batch of a killed run, if there is one, and route nothing else."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is not None and last["status"] == RUNNING:
         with workers() as pool:
@@ -291,7 +291,7 @@ def resume(lake: Lake, options: RouteOptions) -> None:
 
 
 def _restate_batch(call: _Call, period: Period, upto: IntakeMark | None) -> RunSummary:
-    """Route one batch that restates a period."""
+    """Route the messages of a put-time range again as one batch that replaces their results."""
 
     def restating(run: Run) -> Run:
         end = upto or IntakeMark()
@@ -310,7 +310,7 @@ def _prepare_and_run(
     pool: Workers,
     work: Callable[[_Call], RunSummary],
 ) -> RunSummary:
-    """Check and create the tables, load the exits, and then run and time `work`."""
+    """Create the routing tables, load the exits, run `work`, and return its timed summary."""
     started = time.monotonic()
     on_progress = progress or ignore_progress
     with queries_released(lake.spark), releasing(), explaining_failures(lake):
@@ -327,7 +327,7 @@ def _prepare_and_run(
 
 
 def _route_all(call: _Call) -> RunSummary:
-    """Resume a batch that was killed, if there is one, and then route what is new."""
+    """Finish a killed routing batch, if any, then route the new messages; return the totals."""
     total: RunSummary | None = None
     while True:
         run, summary = _route_batch(call)
@@ -337,7 +337,7 @@ def _route_all(call: _Call) -> RunSummary:
 
 
 def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tuple[Run, RunSummary]:
-    """Lock the lake, begin or resume a run, and route its batch. `adjust` changes a new run."""
+    """Lock the lake, and route one new or resumed batch of messages. `adjust` edits a new run."""
     with one_runner(call.lake):
         require_no_losses(call.lake, may_write=True)
         how = call.options
@@ -413,7 +413,7 @@ def _route_stream(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
 
 
 def _with_expected_end(lake: Lake, run: Run) -> Run:
-    """Claim the batch's likely end in advance, where a second write to `runs` would take jobs."""
+    """Return the run with the `messages` version it should reach, to save a later Spark write."""
     if run.resumed or not lake.backend.needs_jobs or run.taken is None:
         return run
     now = newest_mark(lake)
@@ -421,7 +421,7 @@ def _with_expected_end(lake: Lake, run: Run) -> Run:
 
 
 def _with_checkpoint(call: _Call, run: Run) -> Run:
-    """Return the run with the earlier batches' checkpoint, or a new one if that is unusable."""
+    """Return the run with the Spark checkpoint to use: the last one, or a new one if unusable."""
     operator = call.options.operator
     if has_lost_its_end(call.lake, run):
         raise cannot_resume_error(call.lake, run)
@@ -440,7 +440,7 @@ def _with_checkpoint(call: _Call, run: Run) -> Run:
 
 
 def _switch_to_keys(call: _Call, run: Run) -> Run:
-    """Warn, and give the run a checkpoint that finds new messages by key."""
+    """Warn, and give the run a new Spark checkpoint that rescans `messages` for unrouted rows."""
     why = (
         "rows of the messages table were updated or deleted, so clwl reads the whole table to "
         "find those that are not routed yet. This is slower, but no action is needed"
@@ -467,7 +467,7 @@ def _has_other_operator(call: _Call, run: Run) -> bool:
 
 
 def _with_new_checkpoint(run: Run, operator: str, *, is_lost: bool = True) -> Run:
-    """Give the run a new checkpoint, which takes its state from the lake; warn if one was lost."""
+    """Give a run a new Spark checkpoint, seeded from the lake's state; warn if one was lost."""
     if run.checkpoint and is_lost:
         logger = structlog.get_logger()
         why = (
@@ -479,7 +479,7 @@ def _with_new_checkpoint(run: Run, operator: str, *, is_lost: bool = True) -> Ru
 
 
 def _plan_and_route(call: _Call, run: Run, rule_set: RuleSet) -> RunSummary:
-    """Plan and route the run's batch, after the previous one if the checkpoint lacks that."""
+    """Compute possible routes and route a batch with Spark, redoing an uncommitted previous one."""
     lake, options = call.lake, call.options
     call.on_progress("planning", 0, 1)
     provider = PlanProvider(lake, run, rule_set, call.facts_cache)

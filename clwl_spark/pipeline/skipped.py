@@ -26,18 +26,18 @@ class SkippedSnapshot(NamedTuple):
 
 @contextmanager
 def watching_skipped(context: Context) -> Iterator[Callable[[], list[SkippedSnapshot]]]:
-    """Yield a function that lists the snapshots skipped so far in the block, oldest first."""
+    """Yield a function that lists the quarantined snapshots that the block has skipped so far."""
     with recording_skipped() as recorded:
         yield lambda: _with_reasons(context, recorded) if recorded else []
 
 
 def skipped_json(skipped: Sequence[SkippedSnapshot]) -> dict[str, Any]:
-    """Return the key to add to a JSON document, or nothing if no snapshot was skipped."""
+    """Return the `skipped_snapshots` key for JSON output; empty if no snapshot was skipped."""
     return {"skipped_snapshots": [x._asdict() for x in skipped]} if skipped else {}
 
 
 def skipped_text(context: Context, skipped: Sequence[SkippedSnapshot]) -> str:
-    """Describe the newest of the skipped snapshots, and count the others."""
+    """Return the warning that an answer uses an older snapshot, as newer ones are quarantined."""
     *others, last = skipped
     location = context.settings.lake or context.settings.catalog or context.lake.root
     arguments = ["clwl", "validate", context.lake.option, location, "--snapshot", last.snapshot_id]
@@ -51,7 +51,7 @@ def skipped_text(context: Context, skipped: Sequence[SkippedSnapshot]) -> str:
 def _with_reasons(
     context: Context, recorded: Mapping[SnapshotHead, str | None]
 ) -> list[SkippedSnapshot]:
-    """Return the recorded snapshots, oldest first, each with why it was skipped."""
+    """Return the skipped snapshots, oldest first, each with why it is quarantined."""
     heads = sorted(recorded, key=lambda x: x.order)
     names = tuple(x.snapshot_id for x in heads)
     gates = context.cached(

@@ -49,7 +49,7 @@ _BATCH: Final = "batch_id"
 
 
 def state_frame_before(lake: Lake, run: Run) -> DataFrame:
-    """Return `router_memory` from before the run's batch, as a frame."""
+    """Return the senders' routing states from before a run's batch, as a DataFrame."""
     rows = lake.rows_as_of(ROUTER_MEMORY.name, run.memory_version)
     return rows if isinstance(rows, DataFrame) else frame_from_arrow(lake.spark, rows)
 
@@ -61,12 +61,12 @@ def has_state_before(lake: Lake, run: Run) -> bool:
 
 
 def states_before(lake: Lake, run: Run) -> dict[str, bytes]:
-    """Return each queue manager's serialized state before the run's batch."""
+    """Return each queue manager's serialized routing state from before a run's batch."""
     return states_in(state_rows_before(lake, run))
 
 
 def state_rows_before(lake: Lake, run: Run) -> pa.Table:
-    """Return the rows of `router_memory` from before the run's batch."""
+    """Return the senders' routing states from before a run's batch, as an Arrow table."""
     return _state_rows_as_of(lake, run.memory_version)
 
 
@@ -76,14 +76,14 @@ def _state_rows_as_of(lake: Lake, version: int) -> pa.Table:
 
 
 def current_state_rows(lake: Lake) -> pa.Table:
-    """Return the rows of `router_memory`, if it exists. Raise for an unknown format version."""
+    """Read the senders' current routing states as an Arrow table; raise for an unknown format."""
     table = lake.in_memory(ROUTER_MEMORY.name)
     _require_current_format(table)
     return table
 
 
 def damaged_states(lake: Lake) -> dict[int, set[str]]:
-    """Return the queue managers with a damaged state, by the batch that wrote it, in order."""
+    """Return the queue managers whose routing state is damaged, by the batch that wrote it."""
     damaged: dict[int, set[str]] = defaultdict(set)
     for row in current_state_rows(lake).to_pylist():
         if is_damaged(row[PAYLOAD]):
@@ -92,7 +92,7 @@ def damaged_states(lake: Lake) -> dict[int, set[str]]:
 
 
 def states_in(table: pa.Table) -> dict[str, bytes]:
-    """Return the serialized states in rows of `router_memory`. Raise for an unknown format."""
+    """Map queue managers to the serialized routing states in rows; raise for an unknown format."""
     _require_current_format(table)
     return dict(zip(table[c.QMGR].to_pylist(), table[PAYLOAD].to_pylist(), strict=True))
 
@@ -108,32 +108,32 @@ def _require_current_format(table: pa.Table) -> None:
 
 
 def state_rows(lake: Lake, batch_id: int, states: Mapping[str, bytes]) -> pa.Table:
-    """Build rows for `router_memory` from serialized states, sorted by queue manager."""
+    """Build rows for table `router_memory` from serialized routing states, sorted by sender."""
     return _build_state_rows(batch_id, states).cast(lake.arrow_schema(ROUTER_MEMORY.name))
 
 
 def _build_state_rows(batch_id: int, states: Mapping[str, bytes]) -> pa.Table:
-    """As `state_rows`, without a lake, for use in Spark's workers."""
+    """Build `router_memory` rows from serialized routing states, also in Spark's workers."""
     rows = [(qmgr, batch_id, SENDER_STATE_VERSION, states[qmgr]) for qmgr in sorted(states)]
     return table_from_tuples(rows, ROUTER_MEMORY.arrow(ROUTER_MEMORY.names))
 
 
 def history_rows(lake: Lake, states: Mapping[str, bytes]) -> pa.Table:
-    """Derive the rows of `balance_history` from serialized states."""
+    """Extract each channel's round-robin counters from routing states, for `balance_history`."""
     columns = lake.arrow_schema(BALANCE_HISTORY.name)
     chosen = [history_table(x, chosen_channels(parse_state(y, x))) for x, y in states.items()]
     return pa.concat_tables([columns.empty_table(), *(x.cast(columns) for x in chosen)])
 
 
 def unpack_states(data: bytes) -> dict[str, bytes]:
-    """Return the serialized states in a routed state block, by queue manager."""
+    """Split the router's packed state output into a serialized state per queue manager."""
     return unpack_bucket_state("", STATE_VERSION, data)
 
 
 def unpack_state_batches(
     batch_id: int, batches: Iterator[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
-    """Turn batches of state blocks into rows of `router_memory`, one per queue manager."""
+    """Turn Arrow batches of packed routing states into a `router_memory` row per sender."""
     for batch in batches:
         for data in batch.column(0):
             yield from _build_state_rows(batch_id, unpack_states(data.as_py())).to_batches()
@@ -156,13 +156,13 @@ Chain = Sequence[Position]
 
 
 def state_chains(lake: Lake, current: Mapping[str, bytes] | None = None) -> dict[str, Chain]:
-    """Return the chain of each sender. `current` defaults to the table `router_memory`."""
+    """Return each sender's history of routing states: the put_seq and put times of each."""
     rows = lake.in_memory(SAVED_STATES.name, names=(c.QMGR, *POSITION_COLUMNS))
     return build_chains(rows, states_in(current_state_rows(lake)) if current is None else current)
 
 
 def build_chains(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:
-    """Return the chain of each sender, given its saved rows and its current state."""
+    """Return each sender's ordered routing state history from its saved and current states."""
     numbers = (rows[x].cast(pa.int64()).fill_null(FIRST).to_pylist() for x in POSITION_COLUMNS)
     saved: dict[str, set[Position]] = defaultdict(set)
     for qmgr, put_seq, *span in zip(rows[c.QMGR].to_pylist(), *numbers, strict=True):
@@ -175,7 +175,7 @@ def build_chains(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chai
 
 
 def _link_states(saved: Iterable[Position], now: Position) -> Chain:
-    """Follow the links back from the current state. A reopened day supersedes its saved state."""
+    """Order a sender's saved routing states up to the current one, dropping superseded ones."""
     chain = [now]
     for state in sorted(saved, reverse=True):
         if state.put_seq <= chain[-1].span.after:
@@ -184,7 +184,7 @@ def _link_states(saved: Iterable[Position], now: Position) -> Chain:
 
 
 def last_before(chain: Chain, time: int, put_seq: int | None = None) -> int:
-    """Return the index of the last state with only puts before a time, and below a put_seq."""
+    """Return the index of a sender's last routing state before a put time and a put_seq."""
     fitting = (
         at
         for at, x in enumerate(chain)
@@ -194,13 +194,13 @@ def last_before(chain: Chain, time: int, put_seq: int | None = None) -> int:
 
 
 def earliest_after(chain: Chain, at: int) -> int:
-    """Return the earliest put_time routed after a state: LAST if none was, FIRST if unknown."""
+    """Return the earliest put_time routed after saved state `at`; LAST = none, FIRST = unknown."""
     times = (y.span.oldest if y.span.after == x.put_seq else FIRST for x, y in pairwise(chain[at:]))
     return min(times, default=LAST)
 
 
 def states_at(lake: Lake, positions: Iterable[tuple[str, int]]) -> dict[str, bytes]:
-    """Read the saved states with these (qmgr, put_seq)."""
+    """Read the routing state that each queue manager saved at the given put_seq."""
     keys = set(positions)
     states = dict.fromkeys((x for x, y in keys if y == NO_PUT_SEQ), serialize_state(RoutingState()))
     if put_seqs := sorted({x for _, x in keys} - {NO_PUT_SEQ}):
@@ -211,13 +211,13 @@ def states_at(lake: Lake, positions: Iterable[tuple[str, int]]) -> dict[str, byt
 
 
 def initial_states(lake: Lake) -> dict[str, bytes]:
-    """Return the states that were imported before the lake's first batch."""
+    """Return the routing states that were imported before the lake's first batch, if any."""
     first = lake.in_memory(RUNS.name, "batch_id", [0], names=["memory_version"])[0].to_pylist()
     return states_in(_state_rows_as_of(lake, first[0])) if any(first) else {}
 
 
 def starting_states(lake: Lake, run: Run) -> dict[str, bytes]:
-    """Return each sender's state before a batch: the current one, unless the batch restates."""
+    """Return each sender's routing state to start a batch from, rewound if it reroutes puts."""
     current = states_before(lake, run)
     return (
         current
@@ -229,7 +229,7 @@ def starting_states(lake: Lake, run: Run) -> dict[str, bytes]:
 def _states_before_period(
     lake: Lake, period: Period, current: Mapping[str, bytes]
 ) -> dict[str, bytes]:
-    """Return the saved state from before a period, for each sender that has puts in it."""
+    """Return the routing state saved before a put-time range, for each sender with puts in it."""
     if period.since is None:
         return states_at(lake, ((x, NO_PUT_SEQ) for x in current)) | initial_states(lake)
     stragglers, positions = dict(period.stragglers), []

@@ -57,12 +57,12 @@ _SAIL: Final = Capabilities(has_catalogs=False, spills_joins=False, runs_jobs=Fa
 
 
 def capabilities(spark: SparkSession) -> Capabilities:
-    """Return what the session's engine can do."""
+    """Return whether the session's engine has catalogs, spills joins and runs JVM jobs."""
     return _SAIL if is_embedded(spark) else _SPARK
 
 
 def limit_to_serverless(spark: SparkSession, folder: str) -> None:
-    """Use only serverless features from now on, keeping rows in `folder`; '' lifts the limits."""
+    """Limit a session to Databricks serverless features, caching in `folder`; '' undoes it."""
     if folder:
         setattr(spark, _FOLDER, folder.rstrip("/"))
     elif serverless_folder(spark):
@@ -70,7 +70,7 @@ def limit_to_serverless(spark: SparkSession, folder: str) -> None:
 
 
 def serverless_folder(spark: SparkSession) -> str:
-    """Return the folder in which a serverless session keeps rows; '' for any other session."""
+    """Return the folder in which a serverless session caches frames; '' for other sessions."""
     folder: str = getattr(spark, _FOLDER, "")
     return folder
 
@@ -252,24 +252,24 @@ def small_log_settings(spark: SparkSession) -> dict[str, str]:
 
 
 def reading_logs(spark: SparkSession) -> AbstractContextManager[None]:
-    """Let Delta replay a table's log in one job of few tasks."""
+    """Return a context in which Spark replays a Delta log in one job of few tasks."""
     return _with_jvm_settings(spark, {"spark.sql.adaptive.enabled": "false"})
 
 
 def interpreting(spark: SparkSession) -> AbstractContextManager[None]:
-    """Tune the session for queries with small results: no code generation, and few tasks."""
+    """Return a context that tunes Spark for small queries: no code generation, few tasks."""
     return _with_jvm_settings(spark, {**INTERPRETED, **_few_partitions(spark)})
 
 
 def in_few_tasks(spark: SparkSession) -> AbstractContextManager[None]:
-    """Tune the session for an aggregation of many rows into few."""
+    """Return a context that caps Spark's shuffle partitions, to aggregate many rows into few."""
     partitions = setting(spark, _PARTITIONS[0], "")
     is_few = partitions.isdecimal() and int(partitions) <= _FEW_PARTITIONS
     return _with_jvm_settings(spark, {} if is_few else {_PARTITIONS[0]: str(_FEW_PARTITIONS)})
 
 
 def in_one_task(spark: SparkSession, *, when: bool = True) -> AbstractContextManager[None]:
-    """Run each query as one job with one task per shuffle. All of its inputs must be small."""
+    """Return a context in which Spark runs small queries with one task per shuffle."""
     return _with_jvm_settings(spark, _ONE_TASK) if when else nullcontext()
 
 

@@ -69,7 +69,7 @@ class Check:
 
 
 def run_static_checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -> list[Check]:
-    """Run every check that starts no engine. The file of tested versions may be missing."""
+    """Check Python, Java, libraries, JARs and disk space for `clwl doctor`; start no engine."""
     return [
         check_python(sys.version_info[:3]),
         check_java(env),
@@ -82,7 +82,7 @@ def run_static_checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -
 
 
 def doctor_report(findings: Sequence[Check], *, as_json: bool = False) -> str:
-    """Format checks as lines of text, or as one JSON document."""
+    """Format the results of `clwl doctor` as lines of text, or as one JSON document."""
     if as_json:
         document = {"ok": healthy(findings), "checks": [asdict(check) for check in findings]}
         return json.dumps(document, indent=2)
@@ -94,12 +94,12 @@ def doctor_report(findings: Sequence[Check], *, as_json: bool = False) -> str:
 
 
 def healthy(findings: Sequence[Check]) -> bool:
-    """Return whether every required check passed."""
+    """Return whether every required check of `clwl doctor` passed."""
     return all(check.ok for check in findings if check.required)
 
 
 def for_engine(findings: Sequence[Check], engine: str) -> list[Check]:
-    """Mark the checks of unneeded engines as optional. For `auto`, one working engine is enough."""
+    """Mark the `clwl doctor` checks of unneeded engines as optional; `auto` needs just one."""
     passed = {x.name for x in findings if x.ok}
     if engine == "auto":
         needed = [x for x, names in ENGINE_CHECKS.items() if names[0] in passed][:1]
@@ -220,11 +220,12 @@ def _first_line(error: Exception) -> str:
 
 
 def _check_result(name: str, finding: str, ok: bool, remedy: str) -> Check:  # noqa: FBT001
-    """Build a check that has its remedy only if it failed."""
+    """Build the result of a `clwl doctor` check, with the remedy only if it failed."""
     return Check(name, ok=ok, found=finding, remedy="" if ok else remedy)
 
 
 def _format_check(check: Check, width: int) -> str:
+    """Format a `clwl doctor` check as one line: ok, FAIL or note, finding and remedy."""
     advice = f" -> {check.remedy}" if check.remedy else ""
     verdict = "ok  " if check.ok else "FAIL" if check.required else "note"
     return f"{verdict} {check.name:<{width}} {check.found}{advice}"

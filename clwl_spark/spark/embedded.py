@@ -72,7 +72,7 @@ def why_no_embedded_engine() -> str:
 
 @contextmanager
 def embedded_session(memory_mib: int = 0) -> Iterator[SparkSession]:
-    """Start Sail and yield a session of it. Both end with the block.
+    """Start Sail, an in-process Spark Connect server, and yield a session for the block.
 
     Queries may use `memory_mib` together (0 = half of the machine's memory). Beyond that they spill
     to files where Sail can, and otherwise fail.
@@ -129,7 +129,7 @@ def _connect(port: int, scratch: Path) -> Iterator[SparkSession]:
 
 
 def _is_retryable(error: BaseException) -> bool:
-    """Return whether a call got no answer from Sail, and is no query, which may have sent rows."""
+    """Return whether a gRPC call to Sail can be retried: it got no answer and is not a query."""
     grpc = importlib.import_module("grpc")
     rpc_status = importlib.import_module("grpc_status.rpc_status")
     is_query = isinstance(error, Iterator)
@@ -142,7 +142,7 @@ def is_embedded(spark: SparkSession) -> bool:
 
 
 def missing_jvm_hint(spark: SparkSession) -> str:
-    """Return sentences to append to an error of a user's code, which may have needed a JVM."""
+    """Return a hint for an error in user code that the embedded engine has no JVM; else ''."""
     if not is_embedded(spark):
         return ""
     return (
@@ -172,7 +172,7 @@ def new_scratch_folder(spark: SparkSession) -> Path:
 
 @contextmanager
 def scratch_released() -> Iterator[None]:
-    """When the block ends, delete the folders that `new_scratch_folder` named in it."""
+    """Delete at the end of the block the embedded engine's temporary folders created in it."""
     folders: list[Path] = []
     outer = _OF_BLOCK.set(folders)
     try:
@@ -214,7 +214,7 @@ def plain_path(spark: SparkSession, folder: str) -> str:
 
 @contextmanager
 def without_panic_texts() -> Iterator[None]:
-    """Let only Python write to standard error during the block.
+    """Discard native code's standard error during the block, and keep Python's.
 
     A panic in Rust prints its own text there before it becomes an error with the same message.
     """

@@ -40,7 +40,7 @@ class HadoopPath:
             return None
 
     def files(self) -> list["HadoopPath"]:
-        """Return the file itself, or the files in the folder; none if it does not exist."""
+        """List this file, or this folder's files, leaving out empty and missing ones."""
         found = self.system.listStatus(self.path) if self.system.exists(self.path) else ()
         return [HadoopPath(self.system, x.getPath()) for x in found if x.isFile() and x.getLen()]
 
@@ -146,7 +146,7 @@ def require_deletable(spark: SparkSession, folder: str) -> None:
 
 
 def _run_in_worker(spark: SparkSession, ask: Callable[[], bool]) -> bool:
-    """Call a function in one of the session's Python workers, and return its result."""
+    """Call a function in one of Spark's Python workers, and return its Boolean result."""
 
     def answer(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         for _ in batches:

@@ -44,7 +44,7 @@ Cells = Sequence[Any] | Mapping[str, Any]
 def frame_from_rows(
     spark: SparkSession, rows: Iterable[Cells], schema: StructType | str
 ) -> DataFrame:
-    """Build a frame whose plan holds the rows: sequences or mappings, with naive times in UTC.
+    """Build a DataFrame from sequences or mappings, held in its plan; naive times are UTC.
 
     `createDataFrame` with a list would ask a Python worker for the rows each time they are read.
     """
@@ -66,7 +66,7 @@ def _parse_ddl(columns: str) -> StructType:
 def frame_from_arrow(
     spark: SparkSession, table: pa.Table, types: StructType | None = None
 ) -> DataFrame:
-    """Build a frame whose plan holds a table's rows. The embedded engine puts many in a file.
+    """Build a DataFrame from an Arrow table. The embedded engine puts a large one in a file.
 
     Column metadata is dropped from `types`, because Sail takes structs with different comments for
     different types. Empty chunks are dropped too: Spark rejects a column without chunks, and
@@ -94,13 +94,13 @@ def _without_empty_chunks(table: pa.Table) -> pa.Table:
 
 
 def with_rows(frame: DataFrame, rows: pa.Table) -> DataFrame:
-    """Attach a frame's known rows to it, for `rows_at_hand`, and return the frame."""
+    """Attach an Arrow copy of a DataFrame's rows to it, to save queries; return the frame."""
     setattr(frame, _ROWS, rows)
     return frame
 
 
 def rows_at_hand(frame: DataFrame) -> pa.Table | None:
-    """Return the rows that are attached to a frame; None if reading them takes a query.
+    """Return the Arrow copy of its rows that a DataFrame carries; None if it has none.
 
     Callers use them to leave out steps that no row needs, which makes plans smaller and faster.
     """
@@ -122,7 +122,7 @@ def distinct_rows(frame: DataFrame, *columns: str) -> list[tuple[str, ...]]:
 
 
 def _inline_for_sail(spark: SparkSession, table: pa.Table, types: StructType) -> DataFrame | None:
-    """Build an embedded frame that holds the rows in Sail's own types; None if PySpark must."""
+    """Build a DataFrame for Sail straight from Arrow rows; None if `createDataFrame` must."""
     if not is_embedded(spark) or "[ns" in str(table.schema.types):
         return None
     if not table.num_rows:  # Sail divides by zero on a batch without rows.
@@ -135,7 +135,7 @@ def _inline_for_sail(spark: SparkSession, table: pa.Table, types: StructType) ->
 
 
 def _with_sail_names(field: pa.Field) -> pa.Field:
-    """Name a field's list elements as Sail does. It takes other names for other types."""
+    """Rename an Arrow field's nested list elements to `item`, as Sail's types require."""
     arrow_type = field.type
     if pa.types.is_list(arrow_type):
         return field.with_type(pa.list_(_with_sail_names(arrow_type.value_field).with_name("item")))
@@ -187,7 +187,7 @@ def to_arrow(frame: DataFrame) -> pa.Table:
 
 
 def typed_rows(frame: DataFrame) -> tuple[pa.Table, StructType]:
-    """Collect a frame's rows and schema. The embedded engine's rows are not cast to it."""
+    """Collect a DataFrame as an Arrow table, not cast on Sail, along with its Spark schema."""
     if is_embedded(frame.sparkSession):
         return collect_with_schema(frame)
     return frame.toArrow(), frame.schema
@@ -202,6 +202,7 @@ def _frame_from_scratch_file(spark: SparkSession, table: pa.Table) -> DataFrame:
 
 
 def _cells_in_order(row: Cells, names: Sequence[str]) -> Sequence[Any]:
+    """Return a mapping's values in the order of `names`, or a sequence unchanged."""
     return [row.get(x) for x in names] if isinstance(row, Mapping) else row
 
 
@@ -234,13 +235,13 @@ class NamedFrames:
         self._names: list[str] = []
 
     def add(self, name: str, frame: DataFrame) -> None:
-        """Give a frame a name, which may replace an earlier frame."""
+        """Register a DataFrame under a name for SQL queries, replacing any of that name."""
         frame.createOrReplaceTempView(f"{self._mark}_{name}")
         if name not in self._names:
             self._names.append(name)
 
     def query(self, sql: str) -> DataFrame:
-        """Run SQL that refers to the frames by their names."""
+        """Run SQL over the registered DataFrames, which it refers to by their names."""
         used = set(re.findall(r"\w+", sql)).intersection(self._names)
         views = ", ".join(f"`{x}` AS (TABLE `{self._mark}_{x}`)" for x in sorted(used))
         # A query within parentheses may begin with a WITH of its own.
@@ -254,7 +255,7 @@ class NamedFrames:
 
 @contextmanager
 def named_frames(spark: SparkSession) -> Iterator[NamedFrames]:
-    """Yield a `NamedFrames`, and drop its views when the block ends."""
+    """Yield a registry of DataFrames to query by name in SQL, and drop its views afterwards."""
     frames = NamedFrames(spark)
     try:
         yield frames

@@ -27,7 +27,7 @@ OLDEST_SPARK: Final = 4
 
 
 def install_command(module: str) -> str:
-    """Return the shell command that installs one of `REQUIREMENTS`."""
+    """Return the `pip install` command for the supported version of a dependency."""
     return f"pip install {shlex.quote(REQUIREMENTS[module])}"
 
 

@@ -175,7 +175,7 @@ def _utf8_locale(environment: Mapping[str, str]) -> dict[str, str]:
 def _local_settings(
     settings: Mapping[str, str], jars: tuple[Path, ...], scratch: Path, archive_flags: str = ""
 ) -> dict[str, str]:
-    """Merge the defaults, this machine's resources and the caller's settings, in that order.
+    """Merge a new Spark session's settings: defaults, machine resources, then the caller's.
 
     With a local master, Delta's JARs go before Spark's own on the class path, and the class archive
     is used. Otherwise Spark sends the JARs to the workers.
@@ -204,7 +204,7 @@ def _local_settings(
 
 
 def _is_local_master(master: str) -> bool:
-    """Return whether the workers are threads of the driver."""
+    """Return whether a Spark master URL is `local` or `local[...]`."""
     return master.partition("[")[0] == "local"
 
 
@@ -217,5 +217,5 @@ def _master_threads(master: str) -> int:
 
 
 def _memory_gigabytes() -> int:
-    """Return half of this machine's memory, but at least one and at most six gigabytes."""
+    """Return the Spark driver's memory in GB: half of this machine's, from one to six."""
     return max(1, min(MAX_MEMORY_GIGABYTES, machine_memory_mib() // 2048))

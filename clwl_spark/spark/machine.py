@@ -73,7 +73,7 @@ def peak_mib() -> float:
 
 
 def _cgroup_limits(root: Path, controller: str, *files: str) -> Iterator[list[int]]:
-    """Yield the numbers in these files for each control group with a limit (not `max` or -1)."""
+    """Yield the numbers in these cgroup files, for this process's groups that set a limit."""
     for group in _cgroup_folders(root, controller):
         texts = [_read_or_blank(group / x) for x in files]
         values = " ".join(texts).split()
@@ -234,6 +234,7 @@ def _may_be_abandoned(folder: Path) -> bool:
 
 
 def _delete_if_unlocked(folder: Path) -> None:
+    """Delete a folder unless another process holds its lock."""
     lock = _try_lock(folder)
     if lock is not None:
         shutil.rmtree(folder, ignore_errors=True)

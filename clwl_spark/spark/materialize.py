@@ -84,7 +84,7 @@ def persisted(frame: DataFrame) -> Iterator[DataFrame]:
 
 
 def keep_lazy(frame: DataFrame) -> DataFrame:
-    """Return the frame unchanged: the `Materialize` that computes nothing."""
+    """Return the frame unchanged, for callers that want no checkpoint or caching."""
     return frame
 
 
@@ -128,7 +128,7 @@ def _store_in_scratch(frame: DataFrame) -> DataFrame:
 
 
 def _store_until_released(frame: DataFrame) -> DataFrame:
-    """Write a serverless frame to files that last until the `releasing` block ends."""
+    """Cache a frame as Parquet on serverless Spark, until the enclosing `releasing()` ends."""
     spark, block = frame.sparkSession, _KEPT.get()
     folder = new_serverless_folder(spark)
     if block is not None:
@@ -197,7 +197,7 @@ def releasing() -> Iterator[None]:
 
 
 def inline(frame: DataFrame) -> DataFrame:
-    """Compute a frame now, and hold its few rows in the plan.
+    """Collect a small DataFrame now, and return one that holds its rows as a local relation.
 
     That takes half the time of `checkpoint`: the optimizer works on the rows itself, and joins with
     them need no exchange.
@@ -213,7 +213,7 @@ def map_batches(
     schema: pa.Schema,
     keep: Materialize,
 ) -> DataFrame:
-    """Apply a function as `mapInArrow` does, but in this process if `keep` is `inline`."""
+    """Apply a function as `mapInArrow` does; on the driver if `keep` collects frames there."""
     if keep is not inline:
         return frame.mapInArrow(function, from_arrow_schema(schema))
     table = pa.Table.from_batches(function(typed_rows(frame)[0].to_batches()), schema)
@@ -223,18 +223,18 @@ def map_batches(
 def frame_at_hand(
     spark: SparkSession, rows: pa.Table, types: StructType | None = None
 ) -> DataFrame:
-    """Build a frame that holds a few rows, which `rows_at_hand` returns whatever their size."""
+    """Build a DataFrame from Arrow rows, and keep them attached so reading needs no query."""
     return with_rows(frame_from_arrow(spark, rows, types), rows)
 
 
 def select_at_hand(frame: DataFrame, names: Sequence[str]) -> DataFrame:
-    """Select columns of a frame, and keep its rows attached if it has them."""
+    """Select columns of a DataFrame, and of the Arrow copy of its rows if it carries one."""
     rows, selected = rows_at_hand(frame), frame.select(*names)
     return selected if rows is None else with_rows(selected, rows.select([*names]))
 
 
 def is_known_unique(frame: DataFrame, names: Sequence[str]) -> bool:
-    """Return whether a frame's attached rows show that these columns are a unique key."""
+    """Return whether columns are known, without a query, to be a unique key of a frame."""
     rows = rows_at_hand(frame)
     if rows is None:
         return False
@@ -244,7 +244,7 @@ def is_known_unique(frame: DataFrame, names: Sequence[str]) -> bool:
 def constant_columns(
     frame: DataFrame, names: Sequence[str], within: Sequence[str] = ()
 ) -> frozenset[str]:
-    """Return those of `names` that have one value per group of `within`.
+    """Return those of a frame's columns `names` that have one value per group of `within`.
 
     The result is empty unless the frame is materialized. It may omit a column with only nulls.
     """
@@ -275,5 +275,5 @@ def broadcast_if_small(frame: DataFrame, keep: Materialize) -> DataFrame:
 
 
 def materializer_for(rows: int) -> Materialize:
-    """Return `inline` for few rows, and otherwise `checkpoint`."""
+    """Return the function that materializes a frame: collect if few rows, else checkpoint."""
     return inline if rows <= MAX_INLINE_ROWS else checkpoint

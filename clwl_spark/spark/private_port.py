@@ -41,7 +41,7 @@ class _Socket(NamedTuple):
 
 @contextmanager
 def private_port(port: int) -> Iterator[None]:
-    """Admit only this process's connections during the block, if the system can enforce that.
+    """Let only this process connect to a loopback port during the block, where Linux allows.
 
     Raises:
         SetupError: another user connected before the filter was in place.
@@ -67,7 +67,7 @@ def private_port(port: int) -> Iterator[None]:
 
 
 def is_private(port: int) -> bool:
-    """Return whether a port of this process ignores a connection request that was not admitted."""
+    """Return whether a loopback port ignores a trial connection, so its socket filter works."""
     try:
         socket.create_connection((LOOPBACK, port), _PROBE_SECONDS).close()
     except TimeoutError:
@@ -76,7 +76,10 @@ def is_private(port: int) -> bool:
 
 
 def _admit(listener: socket.socket, ports: Sequence[int]) -> None:
-    """Drop packets except from these loopback ports. Accepted connections keep their own filter."""
+    """Attach a filter to a listening socket that drops all but these loopback source ports.
+
+    Connections that were already accepted keep their own filter.
+    """
     drop, accept = (_RETURN, 0, 0, 0), (_RETURN, 0, 0, -1)
     program = [
         (_LOAD_WORD, 0, 0, _SOURCE_ADDRESS),
@@ -93,12 +96,12 @@ def _admit(listener: socket.socket, ports: Sequence[int]) -> None:
 
 @lru_cache(maxsize=4)  # Listing the machine's sockets is slow, so wait until ours have changed.
 def _connecting_ports(port: int, inodes: frozenset[str]) -> list[int]:
-    """Return the source ports from which this process is trying to connect."""
+    """Return the source ports from which this process is trying to connect to a local port."""
     return [x.port for x in _sockets(port) if x.state == _SYN_SENT and x.inode in inodes]
 
 
 def _sockets(port: int) -> Iterator[_Socket]:
-    """Yield the port's listener and its clients. gRPC reaches IPv4 through an IPv6 socket."""
+    """Yield a loopback port's listener and client sockets, also the IPv6 ones that gRPC uses."""
     address = f"{_LOOPBACK_IN_PROC}:{port:04X}"
     for table in filter(Path.exists, map(Path, ("/proc/self/net/tcp", "/proc/self/net/tcp6"))):
         for line in (x for x in table.read_text().splitlines() if address in x):

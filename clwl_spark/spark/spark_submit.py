@@ -21,7 +21,7 @@ class _JavaStandardError(io.TextIOBase):
 
 @contextmanager
 def apart_from_output() -> Iterator[None]:
-    """Send what the block writes to standard error to Java's, so that `--json` stays pure."""
+    """Redirect stderr to the JVM's in the block, as spark-submit would mix it into stdout."""
     start_gateway()
     sys.stderr.flush()
     with redirect_stderr(_JavaStandardError()):

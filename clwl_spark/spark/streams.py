@@ -27,12 +27,12 @@ _STATE_METRICS: Final = (
 
 
 def batches_run_in_process(spark: SparkSession) -> bool:
-    """Return whether a stream's batch function runs in this process, and so can set variables."""
+    """Return whether `foreachBatch` functions run in this process, and so can set variables."""
     return has_jvm(spark) and not serverless_folder(spark)
 
 
 def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict[str, int]:
-    """Hand all available batches to a function, and return the last one's `progress_metrics`.
+    """Run a stream's available data through `foreachBatch`; return the last batch's metrics.
 
     With Spark Connect the function is pickled and runs in a process of the server, so what it
     leaves in variables is lost. A clwl error that it or a worker raises is raised here as well.
@@ -50,7 +50,7 @@ def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> di
 
 
 def _run_once(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict[str, int]:
-    """As `run_batches`, but with one attempt, and with Spark's own errors."""
+    """Run a stream once with `availableNow` and `foreachBatch`; return its last batch's metrics."""
     with (
         reading_logs(rows.sparkSession),
         keeping_active_session(),
@@ -84,7 +84,7 @@ def progress_metrics(progress: StreamingQueryProgress) -> dict[str, int]:
 
 @contextmanager
 def released_callback(function: BatchFunction, rows_in: str = "") -> Iterator[BatchFunction]:
-    """Yield a wrapper of a stream's function that lets go of the function when the block ends.
+    """Yield a `foreachBatch` wrapper that drops its reference to `function` after the block.
 
     The JVM never releases a callback while Python holds the stream's frames, and Python keeps those
     while the JVM holds the callback. `route --follow` would fill its memory with plans. `rows_in`

@@ -59,7 +59,7 @@ class Workload:
 
 
 def estimate_workload(settings: Settings) -> Workload:
-    """Estimate the waiting messages, and whether they need Spark. Spark's lakes report nothing."""
+    """Estimate a lake's unrouted messages and whether they need Spark, without an engine."""
     if is_left_to_spark(settings):
         return Workload()
     messages, outcomes, runs = (join_path(settings.lake, x.name) for x in _INSPECTED)
@@ -138,7 +138,7 @@ def why_not_embedded(lake: Lake) -> str:
 
 
 def _is_beyond_streams(lake: Lake, run: Run) -> bool:
-    """Return whether a stream cannot find the batch's messages, but the embedded engine can."""
+    """Return whether only the embedded engine, not a Spark stream, can find the new messages."""
     if not lake.backend.shows_files or run.is_first_here:
         return False
     is_beyond = has_lost_its_end(lake, run) or needs_keys(lake, run)

@@ -84,7 +84,7 @@ from clwl_spark.tables import columns as c
 
 
 def balance_buckets(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, ...]]:
-    """Divide buckets into parts with about equally many messages, the largest part first."""
+    """Divide buckets of senders into parts with about equally many messages, largest first."""
     shares: list[list[BucketTask]] = [[] for _ in range(parts)]
     weights = [0] * parts
     for bucket in sorted(buckets, key=lambda x: (-x.messages, x.bucket)):
@@ -102,7 +102,7 @@ def bucket_tasks(
     facts: Mapping[str, str],
     states: Mapping[str, bytes],
 ) -> list[BucketTask]:
-    """Return a task for each bucket that has messages, with its senders' facts and states.
+    """Return a routing task for each hash bucket of queue managers that has messages.
 
     `facts` and `states` are by queue manager. A new sender has no state.
     """
@@ -144,7 +144,7 @@ def write_rejected_file(
 
 
 def _read_duplicates(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
-    """Yield the messages that were rejected as duplicates, split by split."""
+    """Read from the message files, and yield, the messages rejected as duplicates."""
     rows: dict[str, list[pa.Table]] = defaultdict(list)
     for one in routed:
         for split, tables in one.duplicates.items():
@@ -154,7 +154,7 @@ def _read_duplicates(routed: Iterable[RouteResult]) -> Iterator[pa.Table]:
 
 
 def packed_requests(packed: Iterable[PackResult]) -> dict[int, Request]:
-    """Return the packed messages' distinct requests by plan_id. Raise if two share an ID."""
+    """Return the messages' distinct put requests by plan_id. Raise if two share an ID."""
     requests = index_by_plan_id(x for one in packed for x in one.requests)
     return dict(sorted(requests.items()))
 
@@ -182,7 +182,7 @@ def combine_small_files(pending: PendingMessages, workers: Workers) -> PendingMe
 
 
 def _combine_splits(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
-    """Copy splits into one file per run of equal schemas, since values are validated later."""
+    """Merge small message files, uncast, into one Parquet file per run of equal schemas."""
     splits, stem = task
     if len(splits) < _MIN_SPLITS_TO_COMBINE:
         return splits
@@ -199,7 +199,7 @@ def _combine_splits(task: tuple[Sequence[Split], Path]) -> Sequence[Split]:
 
 
 def missing_outcomes(lake: Lake, files: Sequence[DataFile], scratch: Path) -> list[DataFile]:
-    """Replace uncommitted files of outcomes with files of the rows whose keys the table lacks."""
+    """Rewrite uncommitted outcome files without the messages that `outcomes` already has."""
     folder = lake.path(OUTCOMES.name)
     written = [(join_path(folder, x.name), x.statistics["numRecords"]) for x in files]
     missing = []
@@ -213,7 +213,7 @@ def missing_outcomes(lake: Lake, files: Sequence[DataFile], scratch: Path) -> li
 
 
 def missing_rejects(lake: Lake, rows: Dataset, scratch: Path) -> Dataset | list[DataFile]:
-    """Return the rejected messages whose keys the table lacks."""
+    """Return the rejected messages that `rejected_messages` does not have yet."""
     table, file = REJECTED_MESSAGES.name, scratch / "rejected.parquet"
     with pq.ParquetWriter(file, rows.schema) as writer:
         for batch in rows.to_batches():
@@ -224,7 +224,7 @@ def missing_rejects(lake: Lake, rows: Dataset, scratch: Path) -> Dataset | list[
 
 
 def _files_with_new_keys(lake: Lake, table: str, files: Files, scratch: Path) -> Files:
-    """Return files with those rows of `files` whose keys a table lacks."""
+    """Copy the rows of Parquet files whose messages a table lacks, and return the copies."""
     present = lake.dataset(table)
     if present is None:
         raise EngineError(
@@ -260,7 +260,7 @@ class EmbeddedEngine:
         rule_set: RuleSet,
         on_progress: OnProgress,
     ) -> RunSummary:
-        """Claim, route and commit the waiting messages as the run's batch.
+        """Route the lake's waiting messages as one batch without Spark; store the results.
 
         Raises:
             LakeStateError: files or routing state are invalid, or another run claimed the batch.
@@ -292,7 +292,7 @@ class EmbeddedEngine:
         rule_set: RuleSet,
         on_progress: OnProgress,
     ) -> "EmbeddedResult":
-        """Route a finished batch again from its starting state, and write nothing but plans.
+        """Route a finished batch of messages again, and return the results without storing them.
 
         Raises:
             LakeStateError: its messages or its starting state are no longer known.
@@ -324,12 +324,12 @@ class EmbeddedResult:
 
     @property
     def summary(self) -> RunSummary:
-        """The batch's counts."""
+        """The routed batch's counts of messages, outcomes and rejections."""
         return self.batch.summary(self.packed, self.routed)
 
     @property
     def sender_states(self) -> dict[str, bytes]:
-        """The senders' states after the batch."""
+        """Each sending queue manager's serialized routing state after the batch."""
         return merged_states(self.routed)
 
     @property
@@ -337,18 +337,18 @@ class EmbeddedResult:
         return self.batch.engine.workers.folder
 
     def outcomes(self, *, missing_only: bool) -> Results:
-        """Write the files of outcomes."""
+        """Write the batch's outcomes to uncommitted Parquet files, and return those."""
         files = self.batch.write_files(self.pending, self.routed)
         return missing_outcomes(self.batch.lake, files, self._scratch) if missing_only else files
 
     def rejected(self, *, missing_only: bool) -> Results:
-        """Return the rejected messages."""
+        """Return the rows for `rejected_messages`; with `missing_only`, unstored ones."""
         file = str(self._scratch / "rejected")
         rows = write_rejected_file(self.packed, self.routed, self.batch.run.started_at, file)
         return missing_rejects(self.batch.lake, rows, self._scratch) if missing_only else rows
 
     def saved_states(self) -> Dataset | None:
-        """Return the saved states in a file, since a backfill has one per sender and day."""
+        """Return the senders' end-of-day routing states in a temporary file; None if none."""
         blocks, file = [x for one in self.routed for x in one.saved], str(self._scratch / "saved")
         if not blocks:
             return None
@@ -358,12 +358,12 @@ class EmbeddedResult:
         return dataset(file, format="ipc")
 
     def history(self) -> pa.Table:
-        """Return the rows for `balance_history`."""
+        """Return the senders' round-robin counters, as rows for `balance_history`."""
         schema = self.batch.lake.arrow_schema(BALANCE_HISTORY.name)
         return pa.concat_tables(x.cast(schema) for one in self.routed for x in one.history)
 
     def states(self) -> pa.Table:
-        """Return the rows for `router_memory`."""
+        """Return the senders' new routing states, as rows for `router_memory`."""
         return state_rows(self.batch.lake, self.batch.run.batch_id, self.sender_states)
 
 
@@ -378,7 +378,7 @@ class _EmbeddedBatch:
     def route(
         self, pending: PendingMessages, rule_set: RuleSet, on_progress: OnProgress
     ) -> EmbeddedResult:
-        """Pack, plan and route the messages. Only the tables of plans are written."""
+        """Route the waiting messages. Their possible routes are stored, the results not yet."""
         on_progress("planning", 0, 1)
         states = starting_states(self.lake, self.run)
         maker = PlanMaker(self.lake, self.run.refs, rule_set)
@@ -399,11 +399,11 @@ class _EmbeddedBatch:
         return rows <= HERE_ROWS
 
     def _bucket_count(self, rows: int) -> int:
-        """Return the number of buckets: one if the rows are routed in this process."""
+        """Return how many hash buckets to divide the senders into; one without workers."""
         return 1 if self._fits_in_process(rows) else self.run.buckets
 
     def _pack_tasks(self, pending: PendingMessages) -> list[PackTask]:
-        """Return the tasks that pack the messages into blocks."""
+        """Return the worker tasks that read the message files and group messages by sender."""
         run = self.run
         how = (uuid.uuid4().hex, run.refs, self._bucket_count(pending.rows), self.lake.left_out)
         carried = extra_payload_columns(
@@ -423,7 +423,7 @@ class _EmbeddedBatch:
     def _plan_and_gather_facts(
         self, requests: Mapping[int, Request], maker: PlanMaker
     ) -> dict[str, str]:
-        """Plan the requests that have no plan yet, and return each queue manager's facts."""
+        """Store the possible routes of new puts; return each sender's routing data as JSON."""
         lake, run, facts_cache = self.lake, self.run, self.engine.facts_cache
         facts: Any = facts_cache.facts_for(lake, run, requests, pa.Table)
         if facts is None:
@@ -443,7 +443,7 @@ class _EmbeddedBatch:
         states: Mapping[str, bytes],
         rows: int,
     ) -> list[RouteResult]:
-        """Route all buckets. Those that suspect duplicates are routed again after a lookup."""
+        """Route all messages; look up suspected duplicates, and reroute their senders."""
         buckets = bucket_tasks(self.run, self._bucket_count(rows), packed, facts, states)
         routed = self._route_buckets(buckets, rows, "route")
         asking = {bucket for one in routed for bucket in one.suspects}
@@ -462,7 +462,7 @@ class _EmbeddedBatch:
     def _route_buckets(
         self, buckets: Sequence[BucketTask], rows: int, name: str
     ) -> list[RouteResult]:
-        """Route buckets in balanced tasks, in workers unless the batch is small."""
+        """Route the messages of these buckets of senders, in workers unless they are few."""
         if self._fits_in_process(rows) and rows > _INTERPRETED_ROWS:
             choose.load()  # otherwise the loop is interpreted for half a second before it is loaded
         binding = binding_rules(self.options, self.run.semantics)
@@ -480,7 +480,7 @@ class _EmbeddedBatch:
     def write_files(
         self, pending: PendingMessages, routed: Iterable[RouteResult]
     ) -> list[DataFile]:
-        """Write files of outcomes that are not part of the table yet."""
+        """Write the outcomes to Parquet files in the table's folder, without a commit."""
         blocks: dict[str, list[BytesFile]] = defaultdict(list)
         for one in routed:
             for split, stored in one.blocks.items():

@@ -82,12 +82,12 @@ class FactsCache:
         self._kept: _Facts | None = None
 
     def plan_ids(self, run: Run) -> frozenset[int]:
-        """Return the IDs of the last run's plans, if it used the same snapshots as this run."""
+        """Return the IDs of the cached route plans; none if the run has other snapshots."""
         cached = self._kept
         return cached.plan_ids if cached is not None and cached.refs == run.refs else frozenset()
 
     def keep(self, lake: Lake, run: Run, gathered: PlanFacts) -> None:
-        """Cache a run's facts, if the versions of their source tables are known."""
+        """Cache the senders' possible routes for the next run, if table versions are known."""
         self._kept = None
         versions = table_versions(lake, _FACT_SOURCES)
         if versions is not None:
@@ -96,7 +96,7 @@ class FactsCache:
     def facts_for(
         self, lake: Lake, run: Run, plan_ids: Iterable[int], form: type[Form]
     ) -> Form | None:
-        """Return the cached facts if they are current and have all these plans; otherwise None.
+        """Return the senders' cached routes if current and covering `plan_ids`; otherwise None.
 
         Messages that arrive later may need more plans, which routing then reports. The facts must
         be of type `form`, because the previous run may have used the other engine.
@@ -135,7 +135,7 @@ class PlanProvider:
             drop_candidates_without_plan(lake)
 
     def plan_new_messages(self) -> None:
-        """Plan the requests of the new messages, unless the cached facts have their plans."""
+        """Compute and store the possible routes of the new messages, unless they are cached."""
         requests = self._new_requests()
         if not self._run.resumed:
             self._kept = self._facts_cache.facts_for(self._lake, self._run, requests, DataFrame)
@@ -143,7 +143,7 @@ class PlanProvider:
             self._plan(requests)
 
     def _new_requests(self) -> dict[int, Request]:
-        """Return the distinct requests of the new messages, by plan_id."""
+        """Return the distinct put requests of the unrouted messages, by plan_id."""
         if self._run.restates is not None:
             messages = new_messages(self._lake, self._run)
             return collect_requests(distinct_requests(messages, self._run.refs))
@@ -153,7 +153,7 @@ class PlanProvider:
         return self._requests_from_stream()
 
     def _requests_from_stream(self) -> dict[int, Request]:
-        """Find the new requests with a stream. After a kill, it skips those it saw before."""
+        """Stream the new messages for their distinct puts, skipping those of a killed run."""
         run = self._run
         messages = routable_requests(new_messages(self._lake, run), run.refs)
         checkpoint = f"{self._lake.checkpoint_root}/plan-{run.planning_checkpoint}"
@@ -165,7 +165,7 @@ class PlanProvider:
         return collect_requests(self._requests.read())
 
     def plan_missing(self) -> None:
-        """Plan the requests that routing reported by plan_id, scanning all messages to find them.
+        """Compute the possible routes that routing found missing, by scanning all messages.
 
         This is needed for messages that arrive between planning and routing, and after a kill.
         """
@@ -177,7 +177,7 @@ class PlanProvider:
             self._kept, self._used = None, frozenset()
 
     def _plan(self, requests: Mapping[int, Request]) -> None:
-        """Plan the requests that have no plan yet, and count all of them as used by this run."""
+        """Store the possible routes of puts that have none yet; mark all as used by this run."""
         if not requests:
             return
         self._is_quick = len(requests) <= INTERPRETED_REQUESTS
@@ -186,11 +186,11 @@ class PlanProvider:
             self._maker.make(requests)
 
     def _interpreting_if_few(self) -> AbstractContextManager[None]:
-        """Turn off code generation for a block if the run has few requests."""
+        """Return a context that turns off Spark's code generation if there are few puts."""
         return interpreting(self._lake.spark) if self._is_quick else nullcontext()
 
     def facts(self) -> DataFrame:
-        """Return the routing facts of the run's queue managers.
+        """Return each sending queue manager's possible routes and other routing data, as JSON.
 
         Grain: one row per queue manager, (qmgr, facts).
         """
@@ -200,6 +200,7 @@ class PlanProvider:
             return self._gather_and_cache_facts()
 
     def _gather_and_cache_facts(self) -> DataFrame:
+        """Read each sender's possible routes and other routing data, and cache the frame."""
         in_use = self._plan_scope()
         gathered = gather_facts(_with_derived_history(self._lake), in_use)
         facts = frame_from_arrow(self._lake.spark, gathered.facts)
@@ -208,7 +209,7 @@ class PlanProvider:
         return facts
 
     def _plan_scope(self) -> PlanScope:
-        """Return the plans to gather: this run's, and the last run's so that the cache lasts."""
+        """Return which route plans to load: this run's, and the last run's for the cache."""
         snapshots = [snapshot.snapshot_id for snapshot in self._run.refs]
         used: frozenset[int] = frozenset()
         if self._used and not self._run.resumed:
@@ -217,7 +218,7 @@ class PlanProvider:
 
 
 def drop_candidates_without_plan(lake: Lake) -> None:
-    """Delete the candidates of a run that was killed before it wrote their plans."""
+    """Delete the `route_candidates` rows that a killed run left without a `route_plans` row."""
     candidates = lake.read(ROUTE_CANDIDATES.name).select(c.PLAN_ID).distinct()
     plans = lake.read(ROUTE_PLANS.name).select(c.PLAN_ID)
     if rows := candidates.join(plans, c.PLAN_ID, "left_anti").collect():
@@ -225,19 +226,19 @@ def drop_candidates_without_plan(lake: Lake) -> None:
 
 
 def _write_requests(note: Note, asking: DataFrame, _: int) -> None:
-    """Write a batch's distinct requests to a note, for a driver in another process."""
+    """Write a micro-batch's distinct put requests to files, for a driver in another process."""
     with in_few_tasks(asking.sparkSession):
         note.write(deduplicate_requests(asking))
 
 
 def _add_requests(found: dict[int, Request], asking: DataFrame, _: int) -> None:
-    """Add a batch's distinct requests to `found`."""
+    """Add a micro-batch's distinct put requests to the dictionary `found`, by plan_id."""
     with in_few_tasks(asking.sparkSession):
         found.update(collect_requests(deduplicate_requests(asking)))
 
 
 def _with_derived_history(lake: Lake) -> TableSource:
-    """Derive `balance_history` from the states, if these are cached and it would take jobs."""
+    """Return the lake with `balance_history` rebuilt in memory, if that saves Spark jobs."""
     states = lake.few_in_memory(ROUTER_MEMORY.name) if lake.backend.needs_jobs else None
     if states is None or not states.num_rows:
         return lake

@@ -90,7 +90,7 @@ _STAGED: Final = "_staged-"
 
 
 def _write_outcome_files(lake: Lake, blocks: DataFrame, run_id: str) -> list[DataFile]:
-    """Let the Python tasks write files into the table's local or shared folder.
+    """Write outcomes from Spark's Python tasks to uncommitted files in the table's folder.
 
     Arrow writes outcomes several times faster than Spark. The files go to a staging folder first,
     so that those of a failed or repeated task can be deleted.
@@ -122,24 +122,24 @@ class SparkEngine:
     def write_outcomes(
         self, lake: Lake, blocks: DataFrame, run_id: str
     ) -> DataFrame | list[DataFile]:
-        """Return the outcomes of routed blocks: as uncommitted files, if the table takes those."""
+        """Write outcomes to uncommitted files if the table allows it, else return a frame."""
         if lake.backend.takes_files(OUTCOMES.name):
             return _write_outcome_files(lake, self._spread_blocks(blocks), run_id)
         return self.outcomes(blocks, run_id)
 
     def outcomes(self, blocks: DataFrame, run_id: str) -> DataFrame:
-        """Unpack routed blocks into rows of `outcomes`."""
+        """Unpack Arrow-encoded blocks of routed messages into rows of `outcomes`."""
         grouped = self._spread_blocks(blocks).mapInArrow(group_outcomes, GROUPED_SCHEMA)
         return grouped.select("*", F.inline(GROUP), F.lit(run_id).alias(c.RUN_ID)).select(
             *OUTCOMES.names
         )
 
     def _spread_blocks(self, blocks: DataFrame) -> DataFrame:
-        """Spread the blocks evenly, so that all tasks write the outcomes of a busy sender."""
+        """Repartition blocks of routed messages, so all tasks share a busy sender's output."""
         return blocks.select(DATA, ANSWERS, BLOCK_PAYLOAD).repartition(self.partitions)
 
     def rejected(self, blocks: DataFrame) -> DataFrame:
-        """Unpack reject blocks into rows of `rejected_messages`, without `rejected_at`."""
+        """Unpack encoded rejected messages into table rows, still without `rejected_at`."""
         documents = blocks.select(BLOCK_PAYLOAD).mapInArrow(unpack_rejects, f"{REJECT} string")
         parsed = F.from_json(REJECT, REJECTED_MESSAGES.schema, JSON_OPTIONS).alias("row")
         return documents.select(parsed).select("row.*")
@@ -177,7 +177,7 @@ class DuplicatesAskedError(ClwlError):
 
 
 def cannot_resume_error(lake: Lake, run: Run) -> LakeStateError:
-    """Build the error for a killed batch whose end is lost: a new stream would read further."""
+    """Build the error for a killed batch that Spark cannot resume, as its checkpoint is gone."""
     return LakeStateError(
         f"an earlier `clwl route` on lake {lake.root} was interrupted in batch {run.batch_id}, "
         "and Spark cannot resume it: its streaming checkpoint is missing and more messages have "
@@ -187,7 +187,7 @@ def cannot_resume_error(lake: Lake, run: Run) -> LakeStateError:
 
 
 def route_batch(lake: Lake, run: Run, options: RouteOptions, provider: PlanProvider) -> RunSummary:
-    """Route a claimed run's micro-batch, and retry after making plans or looking up duplicates.
+    """Route a run's messages with Spark, retrying after adding routes or checking duplicates.
 
     Raises:
         EarlierBatchError: the checkpoint has to route the previous batch first.
@@ -226,7 +226,7 @@ class _Query:
     started: float
 
     def start(self) -> None:
-        """Route the batch, write it, and finish its run."""
+        """Run the Spark query that routes and stores a batch, and mark its run DONE."""
         lake, run, engine = self.lake, self.run, SparkEngine(self.options.state_partitions)
         options, duplicates = self.options, self.duplicates
         how = BucketOptions(
@@ -259,10 +259,10 @@ class _Query:
             self._stream(blocks, batch)
 
     def _stream(self, blocks: DataFrame, batch: "_MicroBatch") -> None:
-        """Run the stream. Spark reports its figures only after it has committed the batch.
+        """Run the routing stream for one batch, and record Spark's metrics in the run's row.
 
-        Where a write takes jobs, the run is finished only then, in one write. After a kill in
-        between, `reopen_batch` makes the stream repeat the batch.
+        Spark reports them only after its commit. Where a write takes jobs, the run is finished only
+        then, in one write. After a kill in between, `reopen_batch` makes the stream repeat it.
         """
         lake, checkpoint = self.lake, f"{self.lake.checkpoint_root}/{self.run.checkpoint}"
         if not (lake.backend.needs_jobs and batches_run_in_process(lake.spark)):
@@ -281,7 +281,7 @@ class _Query:
                 finish(lake, *written[0], stream_stats)
 
     def _facts_with_state(self) -> DataFrame:
-        """Return the facts, with the starting state and whether duplicates were looked up.
+        """Return each sender's possible routes, starting state and duplicate-lookup flag.
 
         Grain: one row per queue manager, (qmgr, facts, memory), and (told) if duplicates are
         rejected.
@@ -291,7 +291,7 @@ class _Query:
 
 
 def _with_starting_state(lake: Lake, run: Run, provider: PlanProvider) -> DataFrame:
-    """Add the stored routing state to the facts, if the checkpoint does not have it.
+    """Return each sender's possible routes, with its routing state if the checkpoint lacks it.
 
     That applies to a checkpoint that starts at a later batch, to restatements and to imported
     state.
@@ -329,11 +329,11 @@ class _MicroBatch:
     started: float
 
     def write_and_finish(self, blocks: DataFrame, batch_id: int) -> None:
-        """Write the batch and finish its run."""
+        """Write a micro-batch's routing results to the lake, and mark its run DONE."""
         finish(self.lake, *self.write(blocks, batch_id))
 
     def write(self, blocks: DataFrame, batch_id: int) -> tuple[Run, RunSummary]:
-        """Evaluate the batch once, then write its tables; each write is idempotent.
+        """Check a routed micro-batch against its run, and write its results idempotently.
 
         A batch whose transactions are known already must be evaluated all the same, else its
         state is never written and the query stays stuck.
@@ -344,7 +344,7 @@ class _MicroBatch:
         return self.commit(blocks, run)
 
     def commit(self, blocks: DataFrame, run: Run) -> tuple[Run, RunSummary]:
-        """Evaluate the blocks and commit them. `run` knows where the batch ends."""
+        """Evaluate a batch's routing and store the results; raise if it needs a retry first."""
         with persisted(blocks) as cached:
             is_brief = F.col(KIND).isin(*_STATE_KINDS) & (F.length(DATA) <= _BRIEF_BYTES)
             data = F.when((F.col(KIND) == KIND_MISSING) | is_brief, F.col(DATA)).alias(DATA)
@@ -363,7 +363,7 @@ class _MicroBatch:
             return write_batch(self.lake, timed, _SparkResult(self, cached, rows, summary))
 
     def _check_batch_id(self, batch_id: int) -> None:
-        """Raise unless the checkpoint's batch is the run's batch."""
+        """Raise unless Spark's micro-batch number is the one that the routing run expects."""
         run, batch = self.run, batch_id + self.run.first_batch
         if batch == run.batch_id:
             return
@@ -383,7 +383,7 @@ class _MicroBatch:
         raise self._checkpoint_behind_error(batch)
 
     def _check_end(self, run: Run) -> None:
-        """Raise if the batch now ends elsewhere than it claimed, or hides rows of a MERGE."""
+        """Raise if the stream ends at another `messages` version than recorded, or skips rows."""
         if run.written is not None or run.upto in (None, self.run.upto):
             return
         if self.run.upto is not None:
@@ -395,7 +395,7 @@ class _MicroBatch:
             )
 
     def _checkpoint_behind_error(self, batch: int) -> ClwlError:
-        """Build the error for a checkpoint that lacks what the lake's runs have read."""
+        """Build the error for a Spark checkpoint that is older than the lake's tables."""
         if self.run.taken is None:
             return self._foreign_checkpoint_error(batch)
         return CheckpointLostError(
@@ -413,7 +413,7 @@ class _MicroBatch:
         )
 
     def _report_missing_plans(self, plan_ids: Sequence[int]) -> None:
-        """If plans are missing, write their IDs to the note and raise."""
+        """If some puts have no routes yet, save their plan IDs for the driver and raise."""
         if plan_ids:
             rows = [(x,) for x in plan_ids]
             self.missing.write(frame_from_rows(self.lake.spark, rows, self.missing.schema))
@@ -423,7 +423,7 @@ class _MicroBatch:
             )
 
     def _report_suspects(self, blocks: DataFrame) -> DuplicatesAskedError:
-        """Write the keys of possible duplicates to the note, and return the error to raise."""
+        """Save the keys of possible duplicate messages for the driver; return the retry error."""
         self.suspects.write(blocks.select(DATA).mapInArrow(unpack_rows, self.suspects.schema))
         return DuplicatesAskedError(
             "internal error: some messages were not checked for duplicates. Please report this "
@@ -432,7 +432,7 @@ class _MicroBatch:
 
 
 def _check_none_stranded(headers: Sequence[Row]) -> None:
-    """Check that every side group's messages reached their bucket."""
+    """Raise if some messages did not reach the Spark task that routes their queue manager."""
     if stranded := sum(x[MESSAGES] for x in headers if x[KIND] == KIND_HELD):
         raise EngineError(
             f"{stranded:,} messages did not reach the task that routes their queue manager, "
@@ -459,7 +459,7 @@ class _SparkResult:
         return replace(self.counts, seconds=seconds, engine=self.batch.engine.name)
 
     def outcomes(self, *, missing_only: bool) -> Results:
-        """Return the outcomes, or only those whose keys the table lacks."""
+        """Return the rows for `outcomes`; with `missing_only`, those not stored yet."""
         lake, engine, run_id = self.batch.lake, self.batch.engine, self.batch.run.run_id
         routed = self._blocks_of_kind(KIND_OUTCOMES)
         if missing_only:
@@ -467,7 +467,7 @@ class _SparkResult:
         return engine.write_outcomes(lake, routed, run_id)
 
     def rejected(self, *, missing_only: bool) -> Results:
-        """Return the rejected messages, or only those whose keys the table lacks."""
+        """Return the rows for `rejected_messages`; with `missing_only`, unstored ones."""
         rows = self.batch.engine.rejected(self._blocks_of_kind(KIND_REJECTS))
         rows = rows.withColumn(c.REJECTED_AT, F.lit(self.batch.run.started_at))
         if missing_only:
@@ -475,7 +475,7 @@ class _SparkResult:
         return rows
 
     def saved_states(self) -> DataFrame | pa.Table | None:
-        """Return the rows for `saved_states`; None if no sender started a new day."""
+        """Return the senders' end-of-day routing states; None if none began a new day."""
         kinds = Counter(x[KIND] for x in self.headers)
         if not kinds[KIND_SAVED]:
             return None
@@ -485,11 +485,11 @@ class _SparkResult:
         )
 
     def history(self) -> DataFrame | pa.Table:
-        """Return the rows for `balance_history`."""
+        """Return the senders' round-robin counters, as rows for `balance_history`."""
         return self._unpack_state_rows(KIND_HISTORY, BALANCE_HISTORY, is_small=self._fits_on_driver)
 
     def states(self) -> DataFrame | pa.Table:
-        """Return the rows for `router_memory`."""
+        """Return the senders' new routing states, as rows for `router_memory`."""
         unpack = partial(unpack_state_batches, self.batch.run.batch_id)
         return self._unpack_state_rows(
             KIND_STATE, ROUTER_MEMORY, unpack, is_small=self._fits_on_driver
@@ -497,13 +497,14 @@ class _SparkResult:
 
     @property
     def _fits_on_driver(self) -> bool:
+        """Whether the batch's routing state has few enough channels to collect it."""
         buckets = (parse_figures(x[FIGURES]) for x in self.headers if x[KIND] == KIND_HISTORY)
         return sum(int(x[CHANNELS]) for x in buckets) <= DRIVER_ROWS
 
     def _unpack_state_rows(
         self, kind: str, table: Table, unpack: Callable[..., Any] = unpack_rows, *, is_small: bool
     ) -> DataFrame | pa.Table:
-        """Unpack the blocks of a kind into a table's rows, on the driver if they are few."""
+        """Decode one kind of routing state into a table's rows, on the driver if they are few."""
         data = self._blocks_of_kind(kind).select(DATA)
         if not is_small:
             return data.mapInArrow(unpack, table.schema)
@@ -518,11 +519,12 @@ class _SparkResult:
         return pa.Table.from_batches([x.cast(schema) for x in batches], schema)
 
     def _blocks_of_kind(self, kind: str) -> DataFrame:
+        """Select the router's output rows of one kind, such as outcomes or rejections."""
         return self.blocks.where(F.col(KIND) == kind)
 
 
 def _summarize(run: Run, rows: Sequence[Any]) -> RunSummary:
-    """Sum the counts in the blocks' header rows."""
+    """Build a run's summary from the message counts in the routing query's output rows."""
     summary = summarize_blocks(run, [row[FIGURES] for row in rows])
     rejected = sum(row[MESSAGES] for row in rows if row[KIND] == KIND_REJECTS)
     messages = sum(row[MESSAGES] for row in rows)
@@ -530,7 +532,7 @@ def _summarize(run: Run, rows: Sequence[Any]) -> RunSummary:
 
 
 def migrate_checkpoint_state(lake: Lake, run: Run) -> None:
-    """Copy the routing state of a format 1 lake from Spark's checkpoint into `router_memory`."""
+    """Copy an old lake's routing state from Spark's checkpoint into table `router_memory`."""
     folder = f"{lake.checkpoint_root}/{run.checkpoint}"
     # Accessing the streams starts the state store's coordinator.
     _ = lake.spark.streams.active

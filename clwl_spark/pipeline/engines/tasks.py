@@ -69,7 +69,7 @@ from clwl_spark.tables import columns as c
 
 
 def _passed_columns(split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
-    """Return columns of some messages of a split, from their blocks or else from the file."""
+    """Return some messages' columns from `payload` if it has them, or else from their file."""
     if {*names} <= {*payload.column_names}:
         return payload.select([*names])
     rows = payload[SPLIT_ROW].to_numpy()
@@ -77,7 +77,7 @@ def _passed_columns(split: str, payload: pa.Table, names: Sequence[str]) -> pa.T
 
 
 def _rejected_positions(payload: bytes, rows: NDArray[np.int32]) -> pa.Table:
-    """Return the `split_row` of some messages of a block."""
+    """Return the positions in their Parquet file split of some messages of an encoded block."""
     return from_ipc(payload).select([SPLIT_ROW]).take(pa.array(rows))
 
 
@@ -94,7 +94,7 @@ class BytesFile:
     sizes: tuple[tuple[str, int], ...]
 
     def read(self) -> dict[str, bytes]:
-        """Read the byte strings, by name."""
+        """Read the named byte strings back from their temporary file."""
         with Path(self.file).open("rb") as file:
             file.seek(self.at)
             return {name: file.read(size) for name, size in self.sizes}
@@ -159,7 +159,7 @@ class _PackCache:
     unsaid: NDArray[np.int64] = field(default_factory=lambda: np.empty(0, dtype=np.int64))
 
     def new(self, plan_ids: NDArray[np.int64]) -> list[tuple[int, Request]]:
-        """Return (plan_id, request) for those of the plans that were not reported before."""
+        """Return (plan_id, put request) for each valid one of these IDs not returned before."""
         requests = self.requests
         numbers = np.concatenate([self.unsaid, np.arange(self.looked_at, len(requests.plan_ids))])
         is_new = np.isin(requests.plan_ids[numbers], plan_ids) & (
@@ -171,12 +171,12 @@ class _PackCache:
 
 @lru_cache(maxsize=1)
 def _requests_seen(_packing: str, refs: tuple[SnapshotRef, ...]) -> _PackCache:
-    """Return this process's cache of requests for a batch."""
+    """Return this process's cache of the put requests already validated in a batch."""
     return _PackCache(Requests.under(refs))
 
 
 def pack(task: PackTask) -> PackResult:
-    """Pack the messages of a task's splits into blocks, and store those in its file."""
+    """Read and validate message files, and spill the messages to disk, grouped by sender."""
     packed = PackResult()
     cache = _requests_seen(task.packing, task.refs)
     seen_qmgrs: set[str] = set()
@@ -199,13 +199,13 @@ def pack(task: PackTask) -> PackResult:
 
 
 def _store_block(block: Mapping[str, Any], file: BufferedWriter, name: str) -> WaitingBlock:
-    """Write a block to the task's file, and return where it is."""
+    """Append an encoded block of messages to a temporary file, and return its location."""
     stored = _store_bytes(file, name, {x: block[x] for x in (KEYS, PAYLOAD)})
     return WaitingBlock(block[BUCKET], block[SPLIT], block[MESSAGES], stored)
 
 
 def _read_keys(split: Split, requests: Requests, task: PackTask) -> Iterator[pa.Table]:
-    """Yield a split's routing keys, without the messages of the skipped queue managers."""
+    """Yield the routing columns of a file split's messages, except of skipped senders."""
     names = pa.array(sorted(task.skipped), pa.string())
     for table in routing_keys(split, requests, task.carried):
         if task.skipped:
@@ -287,7 +287,7 @@ class RouteResult:
     peak_mib: float = 0.0
 
     def add(self, other: "RouteResult") -> None:
-        """Merge another bucket's result into this one."""
+        """Merge the routing results of another group of queue managers into these."""
         for mine, its in ((self.blocks, other.blocks), (self.duplicates, other.duplicates)):
             for split, parts in its.items():
                 mine.setdefault(split, []).extend(parts)
@@ -298,7 +298,7 @@ class RouteResult:
 
 
 def route(task: RouteTask) -> RouteResult:
-    """Route a task's buckets, each in the order of its queue managers' put_seq."""
+    """Choose the destination of each message of a worker's queue managers, in put_seq order."""
     routed = RouteResult()
     with Path(task.file).open("wb") as file:
         for bucket in task.buckets:
@@ -310,7 +310,7 @@ def route(task: RouteTask) -> RouteResult:
 def _route_bucket(
     one: BucketTask, task: RouteTask, routed: RouteResult, file: BufferedWriter
 ) -> None:
-    """Route one bucket, and add its results, or its suspected duplicates, to `routed`."""
+    """Route one bucket of senders, and add the results or suspected duplicates to `routed`."""
     states = dict(one.sender_states)
     how = (task.binding, task.memory_mib, BY_SPLIT, task.message_exit)
     bucket = Bucket(states, task.refs, *how)
@@ -340,7 +340,7 @@ def _route_bucket(
 def _collect_block(
     block: RoutedBlock, routed: RouteResult, file: BufferedWriter, name: str
 ) -> None:
-    """Add a routed block to the result, storing large parts in the task's file."""
+    """Add one piece of the router's output to `routed`, spilling large parts to a file."""
     if block.kind == KIND_OUTCOMES:
         parts = {DATA: block.data, ANSWERS: block.answers, PAYLOAD: block.payload}
         routed.blocks.setdefault(block.split, []).append(_store_bytes(file, name, parts))
@@ -365,7 +365,7 @@ class WriteTask:
 
 
 def write(task: WriteTask) -> DataFile:
-    """Write outcomes in the order of their splits, to a file that is not committed yet."""
+    """Write a worker's outcomes in the order of their messages to an uncommitted Parquet file."""
     parts: Iterable[tuple[Split, Sequence[BytesFile]]] = (
         (Split.named(name), blocks) for name, blocks in task.splits
     )

@@ -50,7 +50,7 @@ class Workers:
 
     @property
     def folder(self) -> Path:
-        """The shared temporary folder."""
+        """The temporary folder through which the worker processes exchange data."""
         return self._temporary.path
 
     def do(
@@ -105,7 +105,7 @@ class Workers:
 
 
 def start_fork_server() -> None:
-    """Start the process from which workers are forked, which loads their libraries meanwhile."""
+    """Start multiprocessing's fork server, which preloads the routing workers' libraries."""
     set_forkserver_preload([*_PRELOADED])
     resource_tracker.ensure_running()  # first, since it unblocks signals
     # It inherits this: Ctrl-C would print the stack of its imports.
@@ -119,7 +119,7 @@ def start_fork_server() -> None:
 
 @contextmanager
 def workers(processes: int = 0) -> Iterator[Workers]:
-    """Yield a pool of workers for the block; 0 processes = one for each core."""
+    """Yield a pool of worker processes, and close it afterwards; 0 = one for each core."""
     pool = Workers(processes or machine_cores())
     try:
         yield pool

@@ -62,7 +62,9 @@ def follow_stored(
     keep: Materialize = keep_lazy,
     reads_persistence: bool = True,
 ) -> FollowedHop:
-    """Follow first-hop outcomes, joining only those few messages that have relevant options.
+    """Determine from stored first-hop outcomes whether each message ends there or travels on.
+
+    Only the few messages that have relevant options are joined.
 
     Args:
         keep: materializes the options, for a caller that reads the result several times.
@@ -104,7 +106,7 @@ PUT: Final = (c.SNAPSHOT_ID, AT_QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMG
 
 
 def recorded_request(row: Row, heads: Mapping[str, str]) -> Request:
-    """Return the request of a later hop, in the snapshot that was in effect."""
+    """Rebuild from a row of `hops` the put that forwarded a message at a later hop."""
     request = Request(*(row[x] for x in PUT))
     # `hops` does not record how a message arrived, but its plan ID is a hash of the whole request.
     names = (request.snapshot_id, heads.get(request.snapshot_id, request.snapshot_id))
@@ -114,7 +116,7 @@ def recorded_request(row: Row, heads: Mapping[str, str]) -> Request:
 
 
 def replan_hops(lake: Lake, rows: Sequence[Row], rule_set: RuleSet) -> list[PutPlan | None]:
-    """Return the plan of each later hop, or None if the lake no longer has its snapshot."""
+    """Recompute the possible routes of each row of `hops`; None where its snapshot is gone."""
     catalog = snapshot_catalog(lake)
     heads, stored = timeline_heads(catalog.refs), {x.snapshot_id for x in catalog.ordered}
     requests = [recorded_request(x, heads) for x in rows]
@@ -155,7 +157,7 @@ class DispositionCounts:
 
     @cached_property
     def endings(self) -> list[tuple[Ending, float]]:
-        """The endings and doubts, problems first, each with its messages."""
+        """Each way that messages end or may end, with its message count; problems first."""
         sums: dict[Ending, float] = defaultdict(float)
         for x in self.counts:
             if x.ending.cause != NO_STATUS:
@@ -164,18 +166,18 @@ class DispositionCounts:
 
     @property
     def problems(self) -> list[tuple[Ending, float]]:
-        """The harmful and unknown part of `endings`."""
+        """The harmful or unknown ways in which messages end, each with its message count."""
         return [(x, y) for x, y in self.endings if x.is_harm or x.is_unknown]
 
     @property
     def totals(self) -> dict[Disposition, float]:
-        """The messages with each disposition that occurs."""
+        """The number of messages for each final disposition that occurs, such as DELIVERED."""
         sums = {x: sum(n for y, n in self.endings if y.disposition == x) for x in Disposition}
         return {x: round(y, 6) for x, y in sums.items() if y}
 
     @property
     def assessment(self) -> Assessment:
-        """The verdict on these messages."""
+        """The verdict on whether the messages arrive, with a sentence that explains it."""
         verdict, totals = verdict_on_endings([x for x, _ in self.problems]), self.totals
         if not totals:
             return Assessment(Verdict.UNKNOWN, "there are no messages to follow.")
@@ -212,7 +214,7 @@ class DispositionCounts:
 
     @property
     def by_cause(self) -> list[list[tuple[Ending, float]]]:
-        """The problems, grouped by cause: harm first, then by size, as `clwl diagnose` ranks."""
+        """The delivery problems grouped by root cause: harmful ones first, then by size."""
         groups: dict[object, list[tuple[Ending, float]]] = defaultdict(list)
         for x, messages in self.problems:
             groups[x.is_harm, x.root_cause].append((x, messages))
@@ -226,7 +228,7 @@ class DispositionCounts:
         return sorted(groups.values(), key=size, reverse=True)
 
     def assessment_with(self, rejected: Mapping[str, int]) -> Assessment:
-        """Return the verdict, given the counts of messages that routing rejected, by error."""
+        """Return the delivery verdict; OK becomes UNKNOWN if non-duplicates were rejected."""
         routed = self.assessment
         left = sum(y for x, y in rejected.items() if x != RejectError.DUPLICATE)
         if left and routed.verdict == Verdict.OK:
@@ -235,7 +237,7 @@ class DispositionCounts:
         return routed
 
     def to_json(self) -> Row:
-        """The verdict, and the keys `dispositions`, `dispositions_expected` and `problems`."""
+        """Return the delivery verdict, counts by disposition and problems for `--json`."""
         return {
             **self.assessment.to_json(),
             "dispositions": [
@@ -252,7 +254,7 @@ def format_amount(messages: float) -> str:
 
 
 def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> DispositionCounts:
-    """Count how messages that were not routed are expected to end in one snapshot."""
+    """Estimate from a snapshot's route shares where given volumes of puts end up."""
     sums: dict[Ending, float] = defaultdict(float)
     puts = sorted(traffic, key=lambda x: (-traffic[x], x))
     for flow in paths.each_flow(puts[:_MAX_FLOWS]):
@@ -273,7 +275,7 @@ def completed_tables(
     condition: Column | None = None,
     paths_of: OpenPaths | None = None,
 ) -> tuple[DataFrame, DataFrame]:
-    """Return `hops` and `hop_endings`, with expected endings for messages that were not followed.
+    """Return `hops` and `hop_endings`, with estimates where later hops were not routed.
 
     Args:
         condition: selects by qmgr, put_seq, message_id, put_time, snapshot_id or first_plan_id.
@@ -300,7 +302,7 @@ def completed_tables(
 
 
 def _unfollowed_snapshots(outcomes: DataFrame, hops: DataFrame) -> list[str]:
-    """Return the snapshots that have messages without a stored disposition, oldest first."""
+    """Return the snapshots, oldest first, with messages whose later hops are not all stored."""
     count = F.count(F.lit(1))
     routed = outcomes.groupBy(c.SNAPSHOT_ID).agg(count, F.unix_micros(F.max(c.PUT_TIME))).collect()
     recent = hops.where(F.col(j.FIRST_PLAN_ID).isNotNull()).groupBy(c.SNAPSHOT_ID, j.HOP)
@@ -318,7 +320,7 @@ def count_dispositions(
     condition: Column | None = None,
     paths_of: OpenPaths | None = None,
 ) -> DispositionCounts:
-    """Count how the lake's routed messages end. The arguments are those of `completed_tables`."""
+    """Count the lake's routed messages by where they end up, estimating unrouted later hops."""
     hops, endings = completed_tables(lake, rule_set, condition, paths_of)
     is_plain = F.col(j.DISPOSITION).isNull() | (F.col(j.DISPOSITION) == Disposition.DELIVERED.value)
     plan = F.when(~is_plain, F.col(j.FIRST_PLAN_ID)).alias(c.PLAN_ID)

@@ -88,7 +88,7 @@ class HopFollower:
     _known: tuple[pa.Table, Snapshots] | None = field(default=None, repr=False)
 
     def follow(self, max_hops: int, again_from: int = LAST) -> None:
-        """Follow the new outcomes, and paths that an earlier run cut off at a lower limit.
+        """Route and store the later hops of new outcomes, and of paths cut off at fewer hops.
 
         Args:
             max_hops: 1 to 64.
@@ -115,7 +115,7 @@ class HopFollower:
         self.progress("hops", max_hops, max_hops)
 
     def _catch_up(self, max_hops: int) -> None:
-        """Migrate an older lake, finish a batch that was killed, and restore what tables lost."""
+        """Fix up the tables of later hops: migrate, finish a killed batch, restore lost rows."""
         lake, log = self.lake, HopLog.of(self.lake)
         if (last := log.last) is None:
             if log.depth:
@@ -137,7 +137,7 @@ class HopFollower:
             self._route_again(log, since, max_hops)
 
     def _migrate(self, log: HopLog, max_hops: int) -> None:
-        """Continue from the per-hop tables of an earlier release, rerouting what they lack."""
+        """Convert an earlier release's per-hop tables, and route again the hops they lack."""
         lake, earlier = self.lake, migrate_hops(self.lake)
         batch_id, query_id = log.next_ids(lake)
         batch = HopBatch(batch_id, query_id, log.limit, None, earlier.runs_upto)
@@ -153,7 +153,7 @@ class HopFollower:
         claim_hop_batch(lake, replace(batch, oldest=oldest), earlier.notes)
 
     def _new_batch(self, log: HopLog, max_hops: int) -> HopBatch | None:
-        """Return the batch of the outcomes that are not followed yet, if there are any."""
+        """Return a batch of the outcomes whose later hops are not routed yet; None if none."""
         after = None if log.last is None else log.last.runs_upto
         runs = self._read_runs()
         if not (new := _new_runs(runs, after, _last_finished_batch(runs))).num_rows:
@@ -164,7 +164,7 @@ class HopFollower:
     def _route_again(
         self, log: HopLog, since: int, max_hops: int, runs_after: int | None = None
     ) -> None:
-        """Replace the hops from a time on, and from earlier if any are known to be incomplete."""
+        """Reroute and replace the hops of puts from a time on, or earlier if some are stale."""
         lake, runs, limit = self.lake, self._read_runs(), max(max_hops, log.limit)
         after = runs_after if log.last is None else log.last.runs_upto
         pending = _oldest_put_time(_new_runs(runs, after, _last_finished_batch(runs)))
@@ -178,7 +178,7 @@ class HopFollower:
         return self.lake.in_memory(RUNS.name, names=_RUN_COLUMNS)
 
     def _period(self, batch: HopBatch) -> Period:
-        """Return a batch's period, without earlier puts of a clock that was far ahead."""
+        """Return a hop batch's put-time range, without earlier puts dated far in the future."""
         lake, since = self.lake, batch.period.since
         if not batch.replaces or since is None:
             return batch.period
@@ -192,7 +192,7 @@ class HopFollower:
         return Period(since, kept=tuple(x for x in kept if x[1] != NO_PUT_SEQ))
 
     def _outcomes(self, batch: HopBatch, period: Period) -> tuple[DataFrame, int]:
-        """Return a batch's outcomes, and a number that they do not exceed."""
+        """Return the first-hop outcomes that a batch follows, and a bound on their number."""
         runs, run_id = self._read_runs(), F.col(c.RUN_ID)
         rows = self.lake.read_period(OUTCOMES.name, period)
         if batch.runs_after is not None:
@@ -205,7 +205,7 @@ class HopFollower:
         return rows, _total_outcomes(runs)
 
     def _router(self) -> Router:
-        """Return a router over the valid snapshots, reusing their plans if they are unchanged."""
+        """Return a router for later hops, reusing its routes if the snapshots are unchanged."""
         lake, rows = self.lake, self.lake.in_memory(SNAPSHOTS.name)
         if self._known is None or not self._known[0].equals(rows):
             snapshots = usable_snapshots(lake, only_checked=self.options.only_checked)
@@ -213,7 +213,7 @@ class HopFollower:
         return Router(self._known[1], self.options, lake_semantics(lake))
 
     def _route(self, batch: HopBatch) -> None:
-        """Route all hops of a batch, and then write it."""
+        """Route a batch of messages over all their hops, and store the hops and states."""
         lake, router, limit = self.lake, self._router(), batch.hop_limit
         start = StateHistory(lake).before(batch.oldest) if batch.replaces else current_states(lake)
         # Whether a snapshot resets a queue manager's history is the same for every hop.
@@ -253,7 +253,7 @@ class HopFollower:
         batch: HopBatch,
         start: dict[Key, bytes],
     ) -> tuple[FollowedHop, list[RoutedHop], BatchState]:
-        """Route a batch without writing it.
+        """Route a batch of messages over all hops; return the hops and states without writing.
 
         Joining millions of outcomes with their messages is slow, and persistence rarely matters.
         A large batch is therefore routed without it first, and again only if it does matter.
@@ -283,7 +283,7 @@ def _last_finished_batch(runs: pa.Table) -> int:
 
 
 def _new_runs(runs: pa.Table, after: int | None, upto: int) -> pa.Table:
-    """Return the runs in a range that added outcomes. Hops are restated with their first hops."""
+    """Return the runs in a batch range that wrote outcomes; given `after`, no restatements."""
     routing = runs.filter((pc.field(j.BATCH_ID) <= upto) & (pc.field(_OUTCOMES) > 0))
     if after is None:
         return routing
@@ -300,7 +300,7 @@ def _total_outcomes(runs: pa.Table) -> int:
 
 
 def _clean_start(lake: Lake, later: Sequence[Chain], time: int) -> int:
-    """Return the last midnight up to a time at which every hop has a saved state; FIRST = none.
+    """Return the last midnight up to `time` from which hops can be rerouted; FIRST = none.
 
     No queue manager may have routed an earlier put after a later one across that midnight.
     """
@@ -328,7 +328,7 @@ def _clean_start(lake: Lake, later: Sequence[Chain], time: int) -> int:
 
 
 def _write_endings(lake: Lake, found: Sequence[FollowedHop]) -> None:
-    """Store the endings that `hop_endings` does not have yet."""
+    """Add the new ways in which messages end (disposition, cause, fix) to `hop_endings`."""
     table = HOP_ENDINGS.name
     stored = {*lake.in_memory(table, names=[j.ENDING_ID])[j.ENDING_ID].to_pylist()}
     rows: dict[Any, Any] = {(x[j.ENDING_ID], x[j.ORDINAL]): x for y in found for x in y.endings}
@@ -339,7 +339,7 @@ def _write_endings(lake: Lake, found: Sequence[FollowedHop]) -> None:
 def _write_rejected(
     lake: Lake, batch: HopBatch, later: Sequence[RoutedHop], state: BatchState
 ) -> None:
-    """Write the messages that no valid snapshot covers at a later hop."""
+    """Store the messages that were rejected at a later hop because no snapshot covers them."""
     table, key = REJECTED_MESSAGES.name, [c.QMGR, c.PUT_SEQ]
     for hop in range(2, HopLog.of(lake).depth + 1):
         hop_lake = hop_lake_at(lake, hop)
@@ -371,7 +371,7 @@ def _write_hops(
 
 
 def _unlogged_hops_error(lake: Lake) -> LakeStateError:
-    """Build the error for a lake whose `hops` has results that `hop_batches` lacks."""
+    """Build the error for a `hops` table with rows that its log, `hop_batches`, lacks."""
     return LakeStateError(
         f"the tables that `clwl route --hops` writes in lake {lake.root} do not match: "
         f"{HOPS.name} has results that are missing from its progress log, {HOP_BATCHES.name}. "

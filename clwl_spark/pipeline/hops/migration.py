@@ -46,17 +46,17 @@ class HopLake(Lake):
     hop: int = 2
 
     def name_of(self, table: str) -> str:
-        """Return the stored name of a table."""
+        """Return a table's stored name: `outcomes_hop2` if each hop has its own copy of it."""
         return f"{table}_hop{self.hop}" if table in _PER_HOP else table
 
 
 def hop_lake_at(lake: Lake, hop: int) -> HopLake:
-    """Return the tables of a later hop."""
+    """Return a view of the lake whose routing tables have one hop's suffix, such as `_hop2`."""
     return HopLake(lake.spark, lake.root, lake.in_catalog, lake.checkpoints, hop)
 
 
 def later_hop_lakes(lake: Lake) -> Iterator[HopLake]:
-    """Yield the later hops that may have tables."""
+    """Yield a view of the lake for each hop from 2 on that may have its own `_hopN` tables."""
     hop, (depth, _) = 2, followed_hops(lake)
     while hop <= depth or hop_lake_at(lake, hop).backend.has_table(MESSAGES.name):
         yield hop_lake_at(lake, hop)
@@ -84,7 +84,7 @@ class EarlierHops:
 
 
 def migrate_hops(lake: Lake) -> EarlierHops:
-    """Copy the saved states, and return the rest of what the next batch continues from."""
+    """Copy an old lake's per-hop saved states to one table; return how far hops were routed."""
     states: dict[Key, bytes] = {}
     hops, saved = lake.read(HOPS.name), []
     notes, rejected = [HopNote()], 0
@@ -113,13 +113,13 @@ def migrate_hops(lake: Lake) -> EarlierHops:
 
 
 def _open_paths(hops: DataFrame) -> DataFrame:
-    """Return the rows that continue, but have no row at the next hop."""
+    """Return the rows of `hops` whose message travels on, but has no row at the next hop."""
     following = hops.select(*_MESSAGE, (F.col(j.HOP) - 1).alias(j.HOP))
     return hops.where(F.col(j.ENDS).isNull()).join(following, [*_MESSAGE, j.HOP], "left_anti")
 
 
 def _progress(lake: Lake, hops: DataFrame) -> tuple[int, int]:
-    """Return the last run that was followed, and the earliest put that no later run covers."""
+    """Return the last batch whose hops are stored, and the first older put that lacks hops."""
     runs = lake.in_memory(RUNS.name, names=[c.RUN_ID, j.BATCH_ID, RESTATES])
     runs = runs.filter(pc.field(RESTATES).is_null()).drop_columns(RESTATES)
     outcomes = lake.read_or_empty(OUTCOMES.name).join(

@@ -85,11 +85,11 @@ class HopBatch:
 
     @property
     def period(self) -> Period:
-        """The period that has all of its puts."""
+        """The put-time range from the batch's oldest message on."""
         return Period(None if self.oldest == FIRST else self.oldest)
 
     def once(self, table: str) -> Transaction:
-        """Return the transaction of its write to a table."""
+        """Return the Delta transaction ID that makes the batch's write to a table idempotent."""
         return Transaction(f"clwl-{self.query_id}-{table}", self.batch_id)
 
 
@@ -114,7 +114,7 @@ class HopLog:
 
     @classmethod
     def of(cls, lake: Lake) -> Self:
-        """Read `hop_batches`, which is empty if the table is missing."""
+        """Read the progress log of `clwl route --hops`; it is empty if its table is missing."""
         return cls(lake.in_memory(HOP_BATCHES.name))
 
     @property
@@ -124,12 +124,12 @@ class HopLog:
 
     @property
     def limit(self) -> int:
-        """The highest --hops so far."""
+        """The highest `--hops` limit with which the lake was ever routed."""
         return max(self.depth, pc.max(self.rows[j.HOP_LIMIT]).as_py() or 0)
 
     @property
     def last(self) -> HopBatch | None:
-        """The newest batch; None if there is none, or the lake is not migrated yet."""
+        """The newest batch of `route --hops`; None if there is none in the current format."""
         return next(iter(self.after(self._newest_batch_id - 1)), None)
 
     @property
@@ -138,13 +138,13 @@ class HopLog:
         return -1 if newest is None else int(newest)
 
     def after(self, batch_id: int) -> list[HopBatch]:
-        """Return the batches after one, in order."""
+        """Return the batches of `route --hops` with an ID above `batch_id`, in order."""
         is_later = (pc.field(j.BATCH_ID) > batch_id) & pc.field(j.RUNS_UPTO).is_valid()
         rows = self.rows.filter(is_later & (pc.field(j.HOP) == 1)).sort_by(j.BATCH_ID)
         return [*map(_batch_from_row, rows.to_pylist())]
 
     def next_ids(self, lake: Lake) -> tuple[int, str]:
-        """Return the `batch_id` and `query_id` of the next batch."""
+        """Return the `batch_id` and `query_id` for the next batch of `route --hops`."""
         batch_id, last = self._newest_batch_id + 1, self.last
         # Transactions outlive a RESTORE, and Delta would then skip the write.
         if last is None or written_upto(lake, last) >= batch_id:
@@ -152,7 +152,7 @@ class HopLog:
         return batch_id, last.query_id
 
     def cut_off_from(self, hop_limit: int) -> int:
-        """Return the earliest put_time of a path that this limit follows further; LAST = none."""
+        """Return the earliest put_time of paths cut off below this hop limit; LAST = none."""
         rows, oldest = self.rows, LAST
         is_relevant = pc.field(j.IS_CUT_OFF) & (pc.field(j.HOP) < hop_limit)
         for row in rows.filter(is_relevant).to_pylist():
@@ -163,7 +163,7 @@ class HopLog:
         return oldest
 
     def late_arrivals(self) -> list[StaleCause]:
-        """Return why hops are stale. A later hop orders the messages of all senders by time."""
+        """Return a reason to restate for each day on which messages reached a later hop late."""
         replaced = pc.max(self.rows.filter(pc.field(j.REPLACES))[j.BATCH_ID]).as_py()
         rows = self.rows if replaced is None else self.rows.filter(pc.field(j.BATCH_ID) > replaced)
         times = sorted(rows[STALE_FROM].drop_null().to_pylist(), reverse=True)
@@ -173,18 +173,18 @@ class HopLog:
 
 
 def followed_hops(lake: Lake) -> tuple[int, int]:
-    """Return the last hop that was followed, and the highest --hops; 0 if there are no hops."""
+    """Return the lake's deepest routed hop and its highest `--hops` limit; 0 without hops."""
     log = HopLog.of(lake)
     return log.depth, log.limit
 
 
 def written_upto(lake: Lake, batch: HopBatch) -> int:
-    """Return the last batch of this one's sequence that `hops` is known to have."""
+    """Return the newest batch ID that `hops` has committed under this batch's `query_id`."""
     return lake.newest_transaction(HOPS.name, batch.once(HOPS.name).application)
 
 
 def claim_hop_batch(lake: Lake, batch: HopBatch, notes: Sequence[HopNote]) -> None:
-    """Write a batch's rows to `hop_batches`, or raise if another run has claimed the batch."""
+    """Record a batch of later hops in `hop_batches`; raise if another run got there first."""
     common = {
         j.BATCH_ID: batch.batch_id,
         j.QUERY_ID: batch.query_id,
@@ -232,13 +232,13 @@ def finished_batch(lake: Lake) -> int:
 
 
 def current_states(lake: Lake) -> dict[Key, bytes]:
-    """Read the state of each later hop and queue manager."""
+    """Read the serialized routing state of each (later hop, queue manager)."""
     rows = lake.in_memory(HOP_STATES.name).filter(pc.field(HOP) > 1).to_pylist()
     return {(x[HOP], x[c.QMGR]): x[PAYLOAD] or b"" for x in rows}
 
 
 def write_states(lake: Lake, batch_id: int, states: Mapping[Key, bytes]) -> None:
-    """Write the states that a batch has changed, which finishes it."""
+    """Merge routing states into `hop_states`, which also marks the hop batch as finished."""
     rows = [(*x, batch_id, y) for x, y in sorted(states.items())]
     lake.merge(
         HOP_STATES.name, lake.arrow_rows(HOP_STATES.name, [(*_PROGRESS, batch_id, None), *rows])
@@ -246,7 +246,7 @@ def write_states(lake: Lake, batch_id: int, states: Mapping[Key, bytes]) -> None
 
 
 def with_hop(saved: pa.Table, hop: int) -> pa.Table:
-    """Return rows of `saved_states` as rows of `hop_saved_states`."""
+    """Add the hop number to saved routing states, as table `hop_saved_states` needs it."""
     rows = saved.add_column(0, HOP, pa.repeat(hop, saved.num_rows))
     return rows.cast(HOP_SAVED_STATES.arrow(HOP_SAVED_STATES.names))
 
@@ -277,11 +277,11 @@ class StateHistory:
             self.chains |= {(hop, x): y for x, y in found.items()}
 
     def before(self, time: int) -> dict[Key, bytes]:
-        """Return the last state of each hop and queue manager that has only earlier puts."""
+        """Return the last routing state before a put time for each (hop, queue manager)."""
         return self.at({x: last_before(y, time) for x, y in self.chains.items()})
 
     def at(self, positions: Mapping[Key, int]) -> dict[Key, bytes]:
-        """Return the states at these places of their chains. All others are empty."""
+        """Return the routing state at each (hop, queue manager)'s history index; else empty."""
         states, put_seqs = (
             dict.fromkeys({*self._keys, *self.chains}, serialize_state(RoutingState())),
             {},
@@ -325,14 +325,14 @@ class BatchState:
     is_used: ClassVar[bool] = True
 
     def last_arrival(self, hop: int) -> int:
-        """Return the number after which a hop's arrivals are counted: above all that remain."""
+        """Return the sequence number after which a batch numbers the arrivals at a hop."""
         if not self.batch.replaces:
             return self.batch.batch_id * PER_BATCH
         kept = (read_state_position(x)[0] for x in _group_by_hop(self.start)[hop].values())
         return max((x for x in kept if x != NO_PUT_SEQ), default=0)
 
     def sender_states(self, hop: int) -> DataFrame:
-        """Return (qmgr, memory) with a hop's starting states, or raise if one is damaged."""
+        """Return each queue manager's starting routing state at a hop; raise if damaged."""
         states = _group_by_hop(self.start)[hop]
         if damaged := sorted(x for x, y in states.items() if is_damaged(y)):
             raise DamagedMemoryError(
@@ -345,7 +345,7 @@ class BatchState:
         )
 
     def update(self, hop: int, blocks: DataFrame) -> None:
-        """Take the new states from the routed blocks of a hop."""
+        """Collect a hop's new routing states, rejections and late puts from router output."""
         state_blocks = blocks.where(
             F.col(KIND).isin(KIND_STATE, KIND_SAVED, KIND_HISTORY, KIND_REJECTS)
         )
@@ -361,7 +361,7 @@ class BatchState:
                 self.stale_from[hop] = min(backdated, self.stale_from.get(hop, LAST))
 
     def write_saved(self) -> None:
-        """Write the saved states. A state that is saved twice does no harm."""
+        """Write the batch's end-of-day routing states to `hop_saved_states`."""
         table, batch = HOP_SAVED_STATES.name, self.batch
         if batch.replaces:
             self.lake.delete_period(table, None if batch.period.since is None else batch.period)
@@ -370,13 +370,13 @@ class BatchState:
             self.lake.append(table, pa.concat_tables(self.saved), once)
 
     def finish(self) -> None:
-        """Write the new states, which marks the batch as finished."""
+        """Write the later hops' new routing states, which marks the batch as finished."""
         rewound = self.start if self.batch.replaces else {}
         write_states(self.lake, self.batch.batch_id, {**rewound, **self.changed})
 
 
 def state_faults(lake: Lake) -> Iterator[tuple[Key, str, int | None]]:
-    """Yield the states that are damaged, or that lack the last arrival in `hops`.
+    """Yield the later hops' routing states that are missing, damaged or behind `hops`.
 
     Each comes as (hop and queue manager, what the state has, the highest `at_seq` in `hops`).
     """

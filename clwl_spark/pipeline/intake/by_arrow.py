@@ -52,12 +52,12 @@ class Split:
 
     @property
     def name(self) -> str:
-        """The split encoded as one string, which `named` parses."""
+        """The Parquet file split as one string: `start+rows@path`."""
         return f"{self.start}+{self.rows}@{self.path}"
 
     @classmethod
     def named(cls, name: str) -> "Split":
-        """Parse the `name` of a split."""
+        """Parse a Parquet file split from its `start+rows@path` string."""
         where, _, path = name.partition("@")
         start, _, rows = where.partition("+")
         return cls(path, int(start), int(rows))
@@ -96,7 +96,7 @@ def read_split(
 def read_with_unreadable(
     split: Split, schema: pa.Schema, batch_rows: int, dictionaries: Sequence[str] = ()
 ) -> Iterator[tuple[pa.RecordBatch, Unreadable]]:
-    """As `read_split`, with masks of the unreadable values, which are null or have U+FFFD."""
+    """Yield a Parquet split's batches cast to `schema`, each with masks of unreadable values."""
     for batch in read_uncast(split, schema, batch_rows, dictionaries):
         yield _cast_batch(batch, schema, dictionaries)
 
@@ -175,7 +175,7 @@ def read_uncast(
 def _cast_batch(
     batch: pa.RecordBatch, schema: pa.Schema, dictionaries: Sequence[str] = ()
 ) -> tuple[pa.RecordBatch, Unreadable]:
-    """Cast a batch to a schema, with nulls for missing columns, and mask the unreadable values."""
+    """Cast an Arrow batch to a schema, and also return masks of the unreadable values."""
     columns: list[pa.Array] = []
     masks: dict[str, NDArray[np.bool_]] = {}
     for field in schema:
@@ -229,22 +229,22 @@ class Requests:
 
     @classmethod
     def under(cls, snapshots: Sequence[SnapshotRef]) -> "Requests":
-        """Create an empty numbering. A timeline's requests belong to its first snapshot."""
+        """Create an empty index of distinct put requests for routing with these snapshots."""
         heads = timeline_starts(snapshots)
         since = np.array([x.valid_from for x in heads], np.int64)
         return cls([x.snapshot_id for x in heads], since)
 
     def of(self, numbers: Iterable[int]) -> set[Request]:
-        """Return the requests with these numbers. Some may be equal once defaults are applied."""
+        """Return the distinct put requests that have these numbers in the index."""
         return {self._requests[x] for x in numbers}
 
     def with_ids(self, numbers: NDArray[np.int64]) -> list[tuple[int, Request]]:
-        """Return (plan_id, request) for each of these numbers."""
+        """Return (plan_id, put request) for each of these numbers in the index."""
         requests = (self._requests[x] for x in numbers.tolist())
         return [*zip(self.plan_ids[numbers].tolist(), requests, strict=True)]
 
     def numbers_of(self, batch: pa.RecordBatch) -> tuple[NDArray[np.int64], NDArray[np.int64]]:
-        """Return the numbers of a batch's distinct requests, and each row's index into them."""
+        """Number the distinct puts of some messages; also return each row's index into them."""
         columns = [dictionary_codes(batch[name]) for name in MESSAGE_REQUEST]
         at = _snapshots_at(batch[c.PUT_TIME], self._valid_from)
         of_row = _number_distinct_rows([at + 1, *(codes for codes, _ in columns)])
@@ -257,7 +257,7 @@ class Requests:
     def _assign_numbers(
         self, at: NDArray[np.int64], values: Sequence[tuple[NDArray[np.int64], list[str | None]]]
     ) -> NDArray[np.int64]:
-        """Return the numbers of distinct rows, and add the requests that are new."""
+        """Return the number of each distinct put request, adding new ones to the index."""
         numbers = at + 1
         for numbering, (codes, dictionary) in zip(self._numberings, values, strict=True):
             ids = [self._words.setdefault(value, len(self._words)) for value in dictionary]
@@ -279,7 +279,7 @@ class Requests:
         return numbers
 
     def _add_requests(self, columns: Sequence[tuple[NDArray[np.int64], list[str | None]]]) -> None:
-        """Validate and add requests, given the codes and the dictionary of each REQUEST column."""
+        """Validate new put requests, given as dictionary-encoded columns, and index them."""
         cells: list[list[str | None]] = []
         rules = np.full(len(columns[0][0]), len(_RULES))
         for name, (codes, dictionary) in zip(REQUEST, columns, strict=True):
@@ -300,7 +300,7 @@ class Requests:
 
 
 def _effective_scope(object_type: str | None, scope: str | None) -> str | None:
-    """Return a put's scope if it matters, which is only QMGR for a publication; otherwise None."""
+    """Return the scope QMGR for a publication that has it, and None for any other put."""
     return scope if object_type == ObjectType.TOPIC and scope == Reach.QMGR else None
 
 
@@ -314,7 +314,7 @@ def dictionary_codes(column: pa.Array) -> tuple[NDArray[np.int64], list[str | No
 
 
 def error_number(error: RejectError) -> int:
-    """Return an error's position in ERRORS, from 1."""
+    """Return the number, from 1, that encodes the reason why a message is rejected."""
     return ERRORS.index(error) + 1
 
 
@@ -339,7 +339,7 @@ def _snapshots_at(put_time: pa.Array, valid_from: NDArray[np.int64]) -> NDArray[
 
 
 def _first_rejecting_rule(column: str, value: str | None) -> int:
-    """Return the index of the first rule that rejects a column's value, or len(_RULES)."""
+    """Return the index of the first message check that a value fails; past the last if none."""
     rules = ((at, x) for at, x in enumerate(_RULES) if column in x.columns)
     return next((at for at, x in rules if x.rejects(value)), len(_RULES))
 
@@ -374,7 +374,7 @@ _REASONS: Final = pa.array([None, *(x.value for x in ERRORS)], pa.string())
 def routing_keys(
     split: Split, requests: Requests, carried: Sequence[str] = ()
 ) -> Iterator[pa.Table]:
-    """Yield the columns of a split's messages that routing needs, about GATHERED_ROWS at a time.
+    """Read and validate a file split's messages, and yield the columns that routing needs.
 
     Grain: one row per message, in file order: (qmgr, put_seq, put_time in microseconds, plan_id,
     bind, open_id, group_id, split_row, reject), and the columns `carried`.
@@ -401,7 +401,7 @@ def routing_keys(
 
 
 def routable_request_numbers(splits: Iterable[Split], requests: Requests) -> set[int]:
-    """Return the numbers of the distinct requests of the splits' routable messages."""
+    """Index the distinct puts of the valid messages in file splits, and return their numbers."""
     numbers: set[int] = set()
     for split in splits:
         for batch, unread in read_with_unreadable(
@@ -422,7 +422,7 @@ def rejected_rows(split: Split, rows: NDArray[np.int32], reasons: pa.ChunkedArra
 
 
 def duplicate_rows(split: Split, rows: pa.ChunkedArray) -> Iterator[pa.Table]:
-    """Read duplicates with the columns of `rejected_rows`, in the order of the file.
+    """Yield the messages at some positions of a file split, with the error DUPLICATE.
 
     They come a batch at a time, because a split may consist only of duplicates.
     """
@@ -435,7 +435,7 @@ def duplicate_rows(split: Split, rows: pa.ChunkedArray) -> Iterator[pa.Table]:
 def _validate_batch(
     batch: pa.RecordBatch, unread: Unreadable, requests: Requests
 ) -> tuple[NDArray[np.int64], NDArray[np.int64], NDArray[np.int8]]:
-    """Return a batch's distinct request numbers, and each row's index into them and error."""
+    """Validate messages; return the distinct puts, each row's index into them, and its error."""
     distinct, of_row = requests.numbers_of(batch)
     errors = requests.errors[distinct][of_row]
     for rule in _ROW_RULES:
@@ -447,7 +447,7 @@ def _validate_batch(
 def _rows_breaking(
     rule: RejectRule, batch: pa.RecordBatch, unread: Unreadable
 ) -> Iterator[NDArray[np.bool_]]:
-    """Yield a mask of the rows that break a rule, for each of its columns in which any may."""
+    """Yield masks of the messages that fail a validation rule, one per affected column."""
     for name in rule.columns:
         if rule.condition is RejectCondition.UNREAD:
             if name in unread:
@@ -476,6 +476,6 @@ def _bind_codes(column: pa.Array) -> NDArray[np.int8]:
 
 
 def _set_error(errors: NDArray[np.int8], where: NDArray[np.bool_], error: RejectError) -> None:
-    """Set an error in the masked rows, unless they have one that takes precedence."""
+    """Set a rejection code in the masked rows of `errors`, unless an earlier one applies."""
     number = error_number(error)
     errors[where & ((errors == NO_ERROR) | (errors > number))] = number

@@ -48,7 +48,7 @@ _FEW_KEYS: Final = 2**16
 def routed_in_parts(
     lake: Lake, run: Run, suspects: Iterable[SpilledKeys], memory_mib: int, file: str
 ) -> dict[str, list[SpilledKeys]]:
-    """As `routed_before`, in limited memory. The result is spilled to a file, by queue manager."""
+    """Find the suspected duplicates already routed, in limited memory; spill them by sender."""
     earlier: dict[str, list[SpilledKeys]] = {}
     max_keys = memory_mib * 2**20 // _BYTES_PER_KEY
     with Path(file).open("wb") as spilled:
@@ -62,7 +62,7 @@ def routed_in_parts(
 
 
 def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
-    """Return the distinct suspect keys that earlier batches have routed.
+    """Return the keys of those suspected duplicate messages that earlier batches have routed.
 
     Suspects that are repeated within the batch are not looked up.
     """
@@ -79,7 +79,7 @@ def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
 
 
 def duplicate_keys(lake: Lake, run: Run, suspects: DataFrame) -> DataFrame:
-    """Return the suspects' keys that have a duplicate, without bringing any to the driver.
+    """Return the keys of suspected duplicate messages that really are, as a Spark frame.
 
     Grain: one row per KEY, with WAS_ROUTED. That is false if the key repeats only within the batch.
     """
@@ -117,7 +117,7 @@ def _reading_outcomes(lake: Lake, run: Run) -> Iterator[None]:
 
 
 def _find_in_files(outcomes: Dataset, keys: pa.Table) -> pa.Table:
-    """Return the keys that are among the outcomes. Files are skipped by their put_seq."""
+    """Return those message keys that the files of `outcomes` have, reading them with Arrow."""
     span = pc.min_max(keys[c.PUT_SEQ])
     low, high = span["min"].as_py(), span["max"].as_py()
     seq = pc.field(c.PUT_SEQ)
@@ -138,13 +138,13 @@ def _find_in_files(outcomes: Dataset, keys: pa.Table) -> pa.Table:
 
 
 def _find_by_spark(lake: Lake, run: Run, keys: pa.Table) -> pa.Table:
-    """Return the keys that are among outcomes that only Spark can read."""
+    """Return those message keys that `outcomes` had before the run, reading it with Spark."""
     suspects = frame_from_arrow(lake.spark, keys).withColumn(IS_TWICE, F.lit(False))
     return _comparable(duplicate_keys(lake, run, suspects).toArrow())
 
 
 def _comparable(keys: pa.Table) -> pa.Table:
-    """Cast keys to common types, and replace null message IDs so that they match in a join."""
+    """Cast message keys to common types, and fill null message IDs so that they join."""
     columns = {x: keys[x].cast(_KEYS.field(x).type) for x in KEY}
     return pa.table(columns | {c.MESSAGE_ID: pc.fill_null(columns[c.MESSAGE_ID], b"")})
 
@@ -169,9 +169,9 @@ class DuplicateNotes:
         self._run = run
 
     def look_up(self) -> None:
-        """Look up the suspects that the batch has left in the note."""
+        """Check a batch's suspected duplicates against `outcomes`, and keep the real ones."""
         self.set_aside = duplicate_keys(self._lake, self._run, self.note.read())
 
     def with_told(self, facts: DataFrame) -> DataFrame:
-        """Add a column that says whether the messages carry the result of the lookup."""
+        """Add a column that tells the router whether duplicates have been looked up yet."""
         return facts.withColumn(IS_LOOKED_UP, F.lit(self.set_aside is not None))

@@ -71,7 +71,7 @@ _SCATTERS: Final = np.uint64(0x9E3779B97F4A7C15)
 def copy_unrouted(
     among: Files, taken: Files, routed: Sequence[Dataset], folder: Path, *, rewritten: bool
 ) -> Files:
-    """Copy the rows of `among` whose keys are in neither `taken` nor `routed`, in order.
+    """Copy the messages in the files `among` that neither `taken` nor `routed` has, in order.
 
     The copies replace the contents of `folder`. With `rewritten`, a later file may repeat the rows
     of an earlier one, and only the first counts.
@@ -94,7 +94,7 @@ def copy_unrouted(
 def _keys_in_parts(
     among: Files, taken: Files, routed: Sequence[Dataset], folder: Path
 ) -> Iterator[pa.Table]:
-    """Yield the keys of both sides in parts that fit in memory, with equal keys together."""
+    """Yield candidate and known message keys in memory-sized parts, equal keys together."""
     near = _put_seq_filter(among)
     rows = sum(x for _, x in (*among, *taken)) + sum(x.count_rows(near) for x in routed)
     existing = chain(_read_files(taken, _KEYS), *(_scan_keys(x, near) for x in routed))
@@ -116,7 +116,7 @@ def _keys_in_parts(
 def _partition_keys(
     keys: Iterable[pa.RecordBatch], parts: int
 ) -> Iterator[tuple[int, pa.RecordBatch]]:
-    """Split batches of keys by a hash of put_seq, and yield (part, batch)."""
+    """Split batches of message keys by a hash of put_seq, and yield (partition, batch)."""
     for batch in keys:
         part = (batch[c.PUT_SEQ].to_numpy().view(np.uint64) * _SCATTERS >> 32) % parts
         ordered = batch.take(pc.sort_indices(pa.array(part)))
@@ -142,14 +142,14 @@ def _read_files(files: Files, columns: pa.Schema) -> Iterator[pa.RecordBatch]:
 
 
 def _scan_keys(table: Dataset, condition: pc.Expression) -> Iterator[pa.RecordBatch]:
-    """Yield a dataset's keys file by file, because a scan of all files reads far ahead."""
+    """Yield a dataset's message keys file by file, as a scan of all files reads far ahead."""
     for file in table.get_fragments(condition):
         for batch in file.to_batches(table.schema, _KEYS.names, condition, _READ_ROWS, 1):
             yield batch.cast(_KEYS)
 
 
 def _numbered_keys(files: Files) -> Iterator[pa.RecordBatch]:
-    """Yield the keys of the files' rows, each with its row number across all files."""
+    """Yield the keys of the messages in some files, each with its row number across them."""
     start = 0
     for batch in _read_files(files, _KEYS):
         yield _comparable(batch, pa.array(np.arange(start, start + len(batch))))
@@ -157,13 +157,13 @@ def _numbered_keys(files: Files) -> Iterator[pa.RecordBatch]:
 
 
 def _comparable(keys: pa.RecordBatch, rows: pa.Array) -> pa.RecordBatch:
-    """Replace nulls in keys, which would match nothing in a join, and add the row numbers."""
+    """Fill the nulls in message keys, which would not join, and add the row numbers."""
     filled = [pc.fill_null(keys[x], _FOR_NULL[x]) for x in _KEYS.names]
     return pa.record_batch([*filled, rows], schema=_SPILLED)
 
 
 def _in_first_file(keys: pa.Table, ends: NDArray[np.int64]) -> pa.Table:
-    """Keep each key only in the first file that has it. `ends` has the row after each file."""
+    """Keep each message key only in the first file that has it; `ends` bounds each file."""
     at = np.searchsorted(ends, keys[_ROW].to_numpy(), side="right")
     placed = keys.append_column("file", pa.array(at))
     first = placed.group_by(_KEYS.names).aggregate([("file", "min")])
@@ -202,7 +202,7 @@ class PendingMessages:
 
 
 def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | None:
-    """Return the messages of a new or resumed run; None if only Spark can determine them.
+    """Return the file splits with a run's unrouted messages; None if only Spark can find them.
 
     Rows that must be separated from others are copied to `scratch`, until the next call.
 
@@ -233,7 +233,7 @@ def pending_messages(lake: Lake, run: Run, scratch: Path) -> PendingMessages | N
 
 
 def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Files:
-    """Return files with exactly a period's messages. Only files with other rows too are copied."""
+    """Return Parquet files with only the messages of a put-time range, copying mixed files."""
     files = active_files(lake.path(MESSAGES.name), version, period.at_least)
     if files is None or first_missing_file(files):
         raise LostMessagesError(
@@ -253,7 +253,7 @@ def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Fil
 
 
 def _batch_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the version of `messages` that a batch ends with: as claimed, or else the newest."""
+    """Return the `messages` version that a batch reads up to: as recorded, else the newest."""
     now = newest_mark(lake)
     begun = run.upto or (mark_in_checkpoint(lake, run) if run.resumed else None)
     if begun is None or now is None:
@@ -280,7 +280,7 @@ class _IntakeScope:
 
 
 def _new_message_files(source: _IntakeScope, before: IntakeMark, upto: IntakeMark) -> Files | None:
-    """Return files with exactly the messages between two marks; None if the log cannot tell."""
+    """Return files with only the messages added between two Delta versions; None if unknown."""
     lake = source.lake
     folder = lake.path(MESSAGES.name)
     if before.version == NOTHING:
@@ -305,7 +305,7 @@ def _new_message_files(source: _IntakeScope, before: IntakeMark, upto: IntakeMar
 
 
 def _unrouted_by_key(source: _IntakeScope, upto: IntakeMark) -> Files | None:
-    """Search a whole version of `messages` by key for the rows that were not routed.
+    """Scan a whole version of `messages`, and return files with copies of the unrouted ones.
 
     If that version's files were compacted and deleted since, the newer files are searched.
 
@@ -329,7 +329,7 @@ def _unrouted_by_key(source: _IntakeScope, upto: IntakeMark) -> Files | None:
 def _copy_unrouted_rows(
     source: _IntakeScope, among: Files, taken: Files, *, rewritten: bool = False
 ) -> Files:
-    """As `copy_unrouted`, against the outcomes and rejected messages of all other batches.
+    """Copy the messages in `among` that `taken` lacks and no other batch routed or rejected.
 
     A killed batch may have written some of its rows, and is routed again as a whole.
     """
@@ -357,7 +357,7 @@ def _rows_before_batch(lake: Lake, run: Run, table: str) -> Dataset | None:
 
 
 def _to_splits(files: Files) -> list[Split]:
-    """Divide files into the splits that workers read."""
+    """Divide Parquet files into splits of limited size, for workers to read."""
     splits: list[Split] = []
     for path, rows in files:
         splits += [Split(path, 0, rows)] if rows <= _SPLIT_ROWS else _split_large_file(path, rows)
@@ -387,7 +387,7 @@ FEW_REQUESTS: Final = 100_000
 
 
 def few_requests(lake: Lake, run: Run) -> list[Request] | None:
-    """Read the new messages' distinct requests in this process, so that no stream has to start.
+    """Return the new messages' distinct puts, read in this process to avoid a Spark stream.
 
     The result is None if there are many requests, if a cluster should read the messages, or if only
     a stream can find them.
@@ -415,7 +415,7 @@ def few_requests(lake: Lake, run: Run) -> list[Request] | None:
 def _read_distinct_requests(
     splits: Sequence[Split], snapshots: Sequence[SnapshotRef], threads: int
 ) -> list[Request] | None:
-    """Return the distinct requests of some splits in order; None if there are too many."""
+    """Return the sorted distinct puts of the valid messages in file splits; None if too many."""
     requests = Requests.under(snapshots)
     numbers: set[int] = set()
     with ThreadPoolExecutor(threads) as pool:
@@ -428,7 +428,7 @@ def _read_distinct_requests(
 
 
 def count_backlog(lake: Lake) -> int | None:
-    """Count the messages that the next run would take; None if that is unknown."""
+    """Count the lake's messages that are not routed yet; None if that is unknown."""
     if not lake.exists(MESSAGES.name):
         return None
     try:
@@ -446,7 +446,7 @@ def count_backlog(lake: Lake) -> int | None:
 
 
 def _pending_in_format_1(lake: Lake) -> int:
-    """Only Spark's checkpoint has the position in such a lake; subtract the runs' messages."""
+    """Count an old lake's unrouted messages as all messages minus those of finished runs."""
     done = lake.read(RUNS.name).where(F.col(c.STATUS) == DONE)
     ((taken,),) = done.agg(F.sum("messages")).collect()
     return max(0, lake.read(MESSAGES.name).count() - int(taken or 0))
@@ -460,7 +460,7 @@ def _pending_by_files(lake: Lake) -> int | None:
 
 
 def _pending_by_history(lake: Lake) -> int | None:
-    """Sum the rows that the commits since the last run report as added; None if one does not."""
+    """Count unrouted messages from the Delta history of `messages`; None if it lacks counts."""
     taken = mark_before(lake, begin_run(lake))
     if taken is None:
         return None

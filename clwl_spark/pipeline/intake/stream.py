@@ -41,7 +41,7 @@ def unreadable_messages(lake: Lake, *, reads: bool) -> LostMessagesError | None:
 
 
 def first_missing_file(data_files: Sequence[tuple[str, int]]) -> str | None:
-    """Return the path of the first (path, rows) that does not exist; None if all do."""
+    """Return the path of the first of these data files that is missing; None if all exist."""
     return files.first_missing([path for path, _ in data_files])
 
 
@@ -94,7 +94,7 @@ _ROUTED: Final = (OUTCOMES.name, REJECTED_MESSAGES.name)
 
 
 def needs_keys(lake: Lake, run: Run) -> bool:
-    """Return whether a stream that continues from the last batch would miss new rows.
+    """Return whether a Spark stream would miss new messages, so they must be found by key.
 
     That happens after a commit that may mix old and new rows (`Commit.hides_rows`), and when the
     table was recreated, its log has lost commits, or new files were compacted and vacuumed.
@@ -120,14 +120,15 @@ def _is_more_than_appends(lake: Lake, taken: IntakeMark, upto: IntakeMark) -> bo
 
 
 def _may_be_vacuumed(commits: Sequence[Commit]) -> bool:
-    """Return whether a commit added no rows, as a compaction before a VACUUM does."""
+    """Return whether any Delta commit added no rows, as a compaction before a VACUUM does."""
     return any(x.new_rows == 0 for x in commits)
 
 
 def is_fixed_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
-    """Return whether a stream failed on missing commits or files, or on a change of the schema.
+    """Return whether rescanning `messages` by key would get past a Spark stream's error.
 
-    It is False once the batch has begun to write, because it then has to keep its messages.
+    That covers missing commits or files, and a change of the schema. It is False once the batch has
+    begun to write, because it then has to keep its messages.
     """
     if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
         return False
@@ -143,7 +144,7 @@ def is_fixed_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
 
 
 def has_lost_its_end(lake: Lake, run: Run) -> bool:
-    """Return whether a killed batch may have written rows, and a stream would now take more."""
+    """Return whether a resumed Spark stream would read more messages than its killed batch."""
     return run.upto is not None and run.upto not in (
         mark_in_checkpoint(lake, run),
         newest_mark(lake),
@@ -157,7 +158,7 @@ def with_checkpoint_by_key(lake: Lake, run: Run, operator: str) -> Run:
 
 
 def new_messages(lake: Lake, run: Run) -> DataFrame:
-    """Return the stream of messages for the run's checkpoint. Grain: one row per message.
+    """Return the Spark stream of the messages that a run has to route, one row each.
 
     By key, its first batch is the whole table without what earlier batches have routed or rejected.
     Those are the same rows on every attempt, whatever a killed run has written. A restatement reads

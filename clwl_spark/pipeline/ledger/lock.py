@@ -96,7 +96,7 @@ def is_another_alive(file: DirectPath | HadoopPath) -> bool:
 def _wait_for_beat(
     file: DirectPath | HadoopPath, before: tuple[object, ...]
 ) -> tuple[object, ...] | None:
-    """Wait until the file's fingerprint changes, or the silence is over, and return it."""
+    """Wait for a heartbeat file to change, up to a timeout, and return its fingerprint."""
     for _ in range(SILENT_BEATS * _LOOKS_A_BEAT):
         time.sleep(BEAT_SECONDS / _LOOKS_A_BEAT)
         if (now := file.fingerprint()) != before:
@@ -131,7 +131,7 @@ _OWNED: Final[ContextVar[frozenset[str]]] = ContextVar("owned lakes", default=fr
 
 @contextmanager
 def exclusively(lake: Lake, patience: float = 0.0) -> Iterator[None]:
-    """As `one_runner`, for work that includes runs of its own. It waits for `patience` seconds."""
+    """Hold the lake's routing lock, also for nested runs; wait up to `patience` seconds."""
     if not lake.exists(RUNS.name):
         yield
         return

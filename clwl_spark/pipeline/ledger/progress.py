@@ -44,13 +44,13 @@ def is_all_routed(lake: Lake, run: Run) -> bool:
 
 
 def newest_mark(lake: Lake) -> IntakeMark | None:
-    """Return the ID and newest version of `messages`; None if its log is unreadable."""
+    """Return the Delta table ID and newest version of `messages`; None if it is unreadable."""
     identity = lake.backend.identity(MESSAGES.name)
     return None if identity is None else IntakeMark(*identity)
 
 
 def mark_before(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return how far the earlier batches have read `messages`; None if only the stream knows."""
+    """Return the `messages` version that earlier batches have read up to; None if unknown."""
     if run.taken is not None:
         return run.taken
     if not run.checkpoint:
@@ -60,14 +60,14 @@ def mark_before(lake: Lake, run: Run) -> IntakeMark | None:
 
 
 def mark_in_checkpoint(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return where the run's batch ends according to Spark's checkpoint; None if it lacks it."""
+    """Return the `messages` version at which Spark's checkpoint ends a run's batch, or None."""
     if not run.checkpoint:
         return None
     return _mark_after(_checkpoint_offsets(lake, run), run.batch_id - run.first_batch)
 
 
 def is_checkpoint_lost(lake: Lake, run: Run) -> bool:
-    """Return whether the checkpoint lacks the previous batch, and the tables can stand in."""
+    """Return whether Spark's checkpoint lacks the previous batch, which `runs` has recorded."""
     if run.taken is None or run.batch_id == run.first_batch:
         return False
     return not _checkpoint_offsets(lake, run).has_begun(run.batch_id - 1 - run.first_batch)
@@ -86,7 +86,7 @@ def committed_batch(lake: Lake, run: Run) -> int | None:
 
 
 def reopen_batch(lake: Lake, run: Run) -> None:
-    """Let the stream repeat a batch that it has committed, but whose run was not finished."""
+    """Delete a killed run's commit from Spark's checkpoint, so the stream repeats the batch."""
     offsets, batch = _checkpoint_offsets(lake, run), run.batch_id - run.first_batch
     if (
         run.upto is None
@@ -108,7 +108,7 @@ def reopen_batch(lake: Lake, run: Run) -> None:
 
 
 def _mark_after(offsets: Offsets, batch: int) -> IntakeMark | None:
-    """Return how far a checkpoint's batch has read `messages`; None if it ends inside a version."""
+    """Return the `messages` version at which a Spark batch ends; None if it ends mid-version."""
     end = offsets.whole_end(batch)
     return None if end is None else IntakeMark(*end)
 
@@ -145,11 +145,11 @@ class Losses:
 
     @property
     def batches(self) -> list[int]:
-        """All lost batches, in ascending order."""
+        """The sorted IDs of the routed batches whose rows any table has lost."""
         return sorted({*self.outcomes, *self.rejected, *self.memory})
 
     def by_table(self) -> dict[str, tuple[int, ...]]:
-        """Return the lost batches of each table that has lost some."""
+        """Return, by table name, the IDs of the routed batches whose rows it has lost."""
         tables = (OUTCOMES.name, REJECTED_MESSAGES.name, ROUTER_MEMORY.name)
         lost = zip(tables, (self.outcomes, self.rejected, self.memory), strict=True)
         return {table: batches for table, batches in lost if batches}
@@ -170,7 +170,7 @@ def require_no_losses(lake: Lake, *, may_write: bool = False) -> None:
 
 
 def find_losses(lake: Lake, *, may_write: bool = False) -> Losses:
-    """Compare the tables with `runs`, and return the batches that they have lost.
+    """Return the batches that `runs` lists as finished, but whose rows other tables have lost.
 
     Without `may_write`, Spark can only check `router_memory` (`probe_transaction`).
 
@@ -214,7 +214,7 @@ def find_losses(lake: Lake, *, may_write: bool = False) -> Losses:
 
 
 def may_have_expired(lake: Lake, run: Run, table: str) -> bool:
-    """Whether a table may hold a resumed batch's rows although it lacks the batch's transaction."""
+    """Return whether a table may have a resumed batch's rows under an expired Delta `txn`."""
     if not run.resumed:
         return False
     if lake.backend.shows_transactions:
@@ -224,7 +224,7 @@ def may_have_expired(lake: Lake, run: Run, table: str) -> bool:
 
 
 def ends_before(lake: Lake, run: Run, table: str) -> bool:
-    """Whether a table holds exactly the rows of the batches before the run's, by their count."""
+    """Return whether a table's row count equals what the batches before this run's wrote."""
     runs = lake.dataset(RUNS.name)
     if runs is None or may_have_expired(lake, run, table):
         return False
@@ -232,7 +232,7 @@ def ends_before(lake: Lake, run: Run, table: str) -> bool:
 
 
 def surplus_rows(lake: Lake) -> dict[str, tuple[int, int]]:
-    """Return (rows written by all runs, rows held) of each table that holds more."""
+    """Return (rows written, rows held) for each result table with more than routing wrote."""
     runs = _runs_in_memory(lake)
     counts = {x: (_rows_written(runs, x), lake.count(x)) for x in _COUNTED}
     return {x: (written, stored) for x, (written, stored) in counts.items() if stored > written}
@@ -268,7 +268,7 @@ def state_batch_id(lake: Lake) -> int:
 
 
 def _require_routed_version(lake: Lake, row: Mapping[str, Any]) -> None:
-    """Raise if `messages` is the same table, but older than the version that was routed."""
+    """Raise if table `messages` was rolled back to before the version that was routed."""
     now, version = newest_mark(lake), row.get("messages_version")
     version = row.get("messages_from") if version is None else version
     if now is None or version is None or now.table_id != row["messages_id"]:
@@ -289,7 +289,7 @@ def _table_behind_error(lake: Lake, table: str, evidence: str, last: int) -> Lak
 
 
 def _losses_by_spark(lake: Lake, run: Run, state_batch: int, *, may_write: bool) -> Losses:
-    """Find the losses of tables that only Spark reads. Only the newest append is checked."""
+    """Find lost batches in tables that only Spark can read, checking only the newest append."""
     runs = _runs_in_memory(lake)
     lost = {"memory": _finished_batches(runs, state_batch, "outcomes")}
     for table, count in _COUNTED.items() if may_write else ():
@@ -309,7 +309,7 @@ def _runs_in_memory(lake: Lake) -> Dataset:
 
 
 def _lacks_rows(lake: Lake, table: str, runs: Dataset) -> bool:
-    """Whether rows were lost or deleted. Deleting old outcomes is allowed."""
+    """Return whether a table has fewer rows than routing wrote, even if deleted on purpose."""
     written = _rows_written(runs, table)
     return written > 0 and lake.count(table) < written
 
@@ -321,7 +321,7 @@ def _rows_written(runs: Dataset, table: str, which: pc.Expression | None = None)
 
 
 def _not_expired(lake: Lake, table: str, runs: Dataset) -> tuple[int, ...]:
-    """Return the batches whose transaction the table would still have, had it got their rows."""
+    """Return the batches that wrote to a table too recently for their Delta `txn` to expire."""
     started = runs.to_table([BATCH, _STARTED])
     expired = started.filter(pc.field(_STARTED) <= _expired_before(lake, table))
     newest = max(expired[BATCH].to_pylist(), default=NO_BATCH)
@@ -329,7 +329,7 @@ def _not_expired(lake: Lake, table: str, runs: Dataset) -> tuple[int, ...]:
 
 
 def _expired_before(lake: Lake, table: str) -> datetime:
-    """Return the time before which a table's transactions may have expired."""
+    """Return the time before which a Delta table's idempotent-write IDs may have expired."""
     properties = lake.properties(table) if lake.exists(table) else {}
     return datetime.now(UTC) - transaction_lifetime(properties)
 

@@ -53,7 +53,7 @@ class RunSummary:
     own_opens: int = 0
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl route --json` (CONTRACT)."""
+        """Return a routing run's counts for the output of `clwl route --json`."""
         return {name: getattr(self, name) for name in self.__slots__}
 
 
@@ -125,39 +125,39 @@ class Run:
 
     @property
     def buckets(self) -> int:
-        """The number of buckets; 0 in old lakes, where each queue manager has its own."""
+        """The number of hash buckets for the senders; 0 in old lakes, which have one each."""
         number, dash, _ = self.router_id.partition("-")
         return int(number) if dash else 0
 
     @property
     def first_batch(self) -> int:
-        """The batch with which the checkpoint begins, and which Spark numbers 0."""
+        """The lake's batch ID at which the Spark checkpoint begins, and which Spark numbers 0."""
         _, _, first = self.checkpoint.partition(_FROM)
         return int(first.partition(_BY_KEY)[0]) if first else 0
 
     @property
     def planning_checkpoint(self) -> str:
-        """The name of the planning stream's checkpoint, which begins at the same batch."""
+        """The checkpoint name of the Spark stream that finds the new messages' distinct puts."""
         return self.router_id + "".join(self.checkpoint.partition(_FROM)[1:])
 
     @property
     def operator(self) -> str:
-        """The Spark operator that keeps the checkpoint's state."""
+        """The stateful operator of Spark's checkpoint, such as `transformWithState`."""
         return TRANSFORM if self.checkpoint.startswith(_TRANSFORMS) else APPLY
 
     @property
     def begins_checkpoint(self) -> bool:
-        """Whether a new checkpoint begins with this batch, which is not the lake's first."""
+        """Whether a new Spark checkpoint begins with this batch, other than the lake's first."""
         return bool(self.batch_id) and self.first_batch == self.batch_id
 
     @property
     def is_by_key(self) -> bool:
-        """Whether this batch begins a checkpoint that finds new messages by their keys."""
+        """Whether this batch starts a new stream that finds unrouted messages by an anti-join."""
         return self.begins_checkpoint and _BY_KEY in self.checkpoint
 
     @property
     def keys_as_of(self) -> tuple[int, ...]:
-        """For a batch by key, the versions of `outcomes` and `rejected_messages` before it."""
+        """The versions of `outcomes` and `rejected_messages` to anti-join messages against."""
         versions = self.checkpoint.partition(_BY_KEY)[2]
         return tuple(map(int, versions.split("-"))) if self.is_by_key else ()
 
@@ -171,7 +171,7 @@ class Run:
         return Transaction(f"clwl-{self.router_id}-{table}", self.batch_id)
 
     def with_new_checkpoint(self, operator: str = APPLY, keys_as_of: tuple[int, ...] = ()) -> "Run":
-        """Return the run with a new checkpoint for an operator, which begins with its batch."""
+        """Return the run with the name of a new Spark checkpoint that begins at its batch."""
         first = first_checkpoint(self.router_id)
         if operator == TRANSFORM:
             first = f"{_TRANSFORMS}{self.router_id}"
@@ -181,12 +181,12 @@ class Run:
 
 
 def first_checkpoint(router_id: str) -> str:
-    """Return the first checkpoint's folder, named so that releases without buckets miss it."""
+    """Return the folder name of a lake's first Spark checkpoint, hidden from older releases."""
     return f"{'buckets' if '-' in router_id else 'route'}-{router_id}"
 
 
 def count_own_opens(lake: Lake) -> int:
-    """Count the ON_OPEN messages without an open_id that runs treated as separate opens."""
+    """Count the routed BIND_ON_OPEN messages that had no open_id, so each counted as an open."""
     ((count,),) = lake.read_or_empty(RUNS.name).agg(F.sum("own_opens")).collect()
     return count or 0
 
@@ -216,12 +216,12 @@ class Note:
     schema: str
 
     def write(self, rows: DataFrame) -> None:
-        """Replace the note's rows."""
+        """Overwrite the Parquet files in which a micro-batch passes rows to the driver."""
         of_run = rows.withColumn(c.RUN_ID, F.lit(self.run.run_id))
         of_run.write.mode("overwrite").parquet(self._folder)
 
     def read(self) -> DataFrame:
-        """Return the rows that this run's batch has left; none if it left no note."""
+        """Read the rows that this run's micro-batch wrote for the driver; empty if none."""
         spark = self.lake.spark
         try:
             reader = spark.read.schema(f"{self.schema}, {c.RUN_ID} string")
@@ -236,5 +236,5 @@ class Note:
 
     @property
     def _folder(self) -> str:
-        """The note's folder, next to the checkpoint."""
+        """The folder, next to the checkpoint, in which a batch leaves rows for the driver."""
         return f"{self.lake.checkpoint_root}/{self.name}-{self.run.router_id}"

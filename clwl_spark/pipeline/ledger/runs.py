@@ -63,13 +63,13 @@ def mark_imported(lake: Lake, semantics: Semantics, batch_id: int) -> None:
 
 
 def imported_before(lake: Lake) -> int:
-    """Return the last batch before which routing state was imported; 0 if none, or the first."""
+    """Return the ID of the first batch after the last import of routing state; 0 if none."""
     table = ROUTER_MEMORY.name
     return max(0, *(lake.newest_transaction(table, _import_application(x)) for x in _ALL))
 
 
 def imported_semantics(lake: Lake) -> Semantics | None:
-    """Return the semantics of the imported routing state; None if nothing was imported."""
+    """Return the algorithm settings of the imported routing state; None without an import."""
     table = ROUTER_MEMORY.name
     return next(
         (x for x in _ALL if lake.newest_transaction(table, _import_application(x)) >= 0), None
@@ -77,7 +77,7 @@ def imported_semantics(lake: Lake) -> Semantics | None:
 
 
 def _import_application(semantics: Semantics) -> str:
-    """Return the transaction's application ID that marks an import with these semantics."""
+    """Return the Delta `txnAppId` that marks a routing state import with these semantics."""
     edition = "" if semantics.edition == Edition.FIRST else f"-{semantics.edition.value}"
     opens = f"-{semantics.null_open_id.value}" if semantics.shares_null_opens else ""
     return f"clwl-imported-{semantics.algorithm.value}{edition}{opens}"
@@ -104,7 +104,7 @@ def begin_run(
     *,
     only_checked: bool = False,
 ) -> Run:
-    """Begin a run, or resume the one that was killed, with its settings. Nothing is written.
+    """Return a new routing run, or the killed one with its settings. Nothing is written.
 
     Raises:
         LakeStateError: the lake was routed with other semantics, or a snapshot is unchecked.
@@ -136,7 +136,7 @@ def begin_run(
 
 
 def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
-    """As `run_after`, but notice if `messages` was replaced by an older copy since."""
+    """Return the routing run after a finished one, noticing if `messages` was rolled back."""
     run = run_after(last)
     return replace(run, taken=verified_mark(lake, run.taken, last["finished_at"]))
 
@@ -144,7 +144,7 @@ def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
 def verified_mark(
     lake: Lake, taken: IntakeMark | None, finished_at: datetime | None
 ) -> IntakeMark | None:
-    """Return a run's mark, with version UNKNOWN if `messages` is an older copy that grew again.
+    """Return the `messages` version that a run read, or UNKNOWN if it was rewritten since.
 
     A version that a run has read must have been committed before the run finished.
     """
@@ -155,7 +155,7 @@ def verified_mark(
 
 
 def run_after(row: Mapping[str, Any]) -> Run:
-    """Return the run that follows a finished row of `runs`, without its snapshots yet."""
+    """Build the routing run that follows a finished row of `runs`, still without snapshots."""
     return Run(
         uuid.uuid4().hex,
         row[_BATCH] + 1,
@@ -188,13 +188,13 @@ def detach_checkpoint(lake: Lake, row: Mapping[str, Any]) -> None:
 
 
 def _end_mark(row: Mapping[str, Any]) -> IntakeMark | None:
-    """Return how far a row of `runs` says that its batch has read; None if it does not say."""
+    """Return the `messages` version that a row of `runs` has read up to; None if not recorded."""
     version = row.get("messages_version")
     return None if version is None else IntakeMark(row["messages_id"], version)
 
 
 def _checkpoint_name(row: Mapping[str, Any]) -> str:
-    """Return the checkpoint that has the batch of a row of `runs`; '' if none does."""
+    """Return the name of the Spark checkpoint that a row of `runs` used; '' if it used none."""
     is_older = row.get("memory_version") is None
     return first_checkpoint(row["router_id"]) if is_older else row[_CHECKPOINT] or ""
 
@@ -213,17 +213,17 @@ def claim(lake: Lake, run: Run) -> None:
 
 
 def written_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return where a run's batch ends, according to the lake; None if it has written nothing."""
+    """Return the `messages` version that a batch is committed to; None if it wrote nothing."""
     return _recorded_end(lake, run) or _reached_end(lake, run)
 
 
 def _recorded_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the end of a batch that its row of `runs` records, if it does."""
+    """Return the `messages` version at which `runs` says that a batch ends; None if unset."""
     return next(map(_end_mark, _find_rows(lake, run)), None)
 
 
 def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the expected end if the batch has results, which it writes before anything else."""
+    """Return the `messages` version that a run expected to reach, if it has stored results."""
     if run.expected is None:
         return None
     outcomes = lake.read(OUTCOMES.name).where(F.col(c.RUN_ID) == run.run_id)
@@ -232,12 +232,12 @@ def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
 
 
 def _find_rows(lake: Lake, run: Run) -> list[dict[str, Any]]:
-    """Return a run's row, if it has one. It is found by batch, since random IDs skip no files."""
+    """Return a list with a run's row of `runs`, or an empty one. Its batch ID skips files."""
     return [x for x in lake.rows(RUNS.name, _BATCH, [run.batch_id]) if x[c.RUN_ID] == run.run_id]
 
 
 def write_end(lake: Lake, run: Run) -> None:
-    """Record where a batch ends before it writes anything, in case its checkpoint is lost.
+    """Record in `runs` the `messages` version that a batch reads, in case its checkpoint is lost.
 
     Raises:
         LakeBusyError: another run took this one for killed, and gave the batch other messages.
@@ -263,7 +263,7 @@ def lake_busy_error(lake: Lake) -> LakeBusyError:
 
 
 def _require_same_semantics(lake: Lake, first: Semantics, requested: SemanticsOptions) -> None:
-    """Raise if the requested semantics differ from those that the lake was first routed with."""
+    """Raise if the requested routing algorithm or variant differs from the lake's first."""
     if requested.or_those(first) != first:
         raise LakeStateError(
             f"lake {lake.root} was first routed with {first}, and cannot switch to {requested}, "
@@ -278,7 +278,7 @@ def previous_run(lake: Lake, run: Run) -> Run:
 
 
 def run_of_batch(lake: Lake, batch_id: int) -> Run:
-    """Return the run that began a batch, with its snapshots. Raise if `runs` has none."""
+    """Read from `runs` the routing run of a batch, with its snapshots; raise if it has none."""
     rows = lake.rows(RUNS.name, _BATCH, [batch_id])
     if not rows:
         raise LakeStateError(
@@ -289,13 +289,13 @@ def run_of_batch(lake: Lake, batch_id: int) -> Run:
 
 
 def newest_run(lake: Lake) -> dict[str, Any] | None:
-    """Return the row of the newest batch; None if there was no run yet."""
+    """Return the newest row of table `runs`; None if the lake was never routed."""
     rows = lake.greatest(RUNS.name, _BATCH)
     return rows[0] if rows else None
 
 
 def last_restatement(lake: Lake) -> int:
-    """Return the last finished batch that restated, or 0. It supersedes all batches before it."""
+    """Return the ID of the last finished batch that routed past messages again, or 0."""
     rows = lake.in_memory(RUNS.name, names=[_BATCH, c.STATUS, RESTATES])
     restating = rows.filter(rows[RESTATES].is_valid()).to_pylist()
     return max((int(x[_BATCH]) for x in restating if x[c.STATUS] == DONE), default=0)
@@ -353,12 +353,12 @@ def write_stream_metrics(lake: Lake, run: Run, metrics: Mapping[str, int]) -> No
 
 
 def _write_row(lake: Lake, row: Mapping[str, Any]) -> None:
-    """Replace a run's row with one that is given as a mapping."""
+    """Upsert a row of table `runs`, given as a mapping."""
     _merge_row(lake, lake.arrow_rows(RUNS.name, [[row.get(x) for x in RUNS.names]]))
 
 
 def _merge_row(lake: Lake, row: pa.Table) -> None:
-    """Replace a run's row, without reading the files of earlier batches."""
+    """Upsert a row of table `runs`, without reading the files of earlier batches."""
     lake.merge(RUNS.name, row, None, _BATCH)
 
 
@@ -373,7 +373,7 @@ def stored_summary(lake: Lake, run: Run) -> RunSummary:
 
 
 def abandon(lake: Lake, run: Run) -> None:
-    """Delete the row of a run that found nothing to route."""
+    """Delete a routing run's row from `runs`, if it had no messages or lost a race."""
     lake.delete(RUNS.name, "run_id", run.run_id)
 
 
@@ -479,7 +479,7 @@ def outcomes_of_run(lake: Lake, run_id: str) -> DataFrame:
 
 
 def _outcomes_from_log(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
-    """Read the files of the commit that has the run's transaction."""
+    """Return a run's outcomes from the files that its Delta commit added; None if gone."""
     folder, once = lake.path(OUTCOMES.name), run_of_batch(lake, run["batch_id"]).once(OUTCOMES.name)
     for version, batch_id in logged_transactions(folder, once.application):
         added = new_files(folder, version - 1, version) if batch_id == once.version else None
@@ -490,7 +490,10 @@ def _outcomes_from_log(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
 
 
 def _outcomes_from_history(lake: Lake, run: Mapping[str, Any]) -> DataFrame | None:
-    """Find the commit by its size and time, because Spark's history shows no transactions."""
+    """Return a run's outcomes from the Delta commit that matches its size and time, or None.
+
+    Spark's history shows no transactions to find it by.
+    """
     at = F.unix_micros("timestamp")
     early, late = to_epoch_micros(run["started_at"]) - at, at - to_epoch_micros(run["finished_at"])
     written = F.try_element_at("operationMetrics", F.lit("numOutputRows"))
@@ -516,7 +519,7 @@ _DEFAULTS: Final = RouteOptions()
 
 
 def with_last_run_settings(lake: Lake, options: RouteOptions) -> RouteOptions:
-    """Return the options, with the latest run's settings in place of those that were not given.
+    """Return the routing options, with the latest run's settings for those not given.
 
     Raises:
         LakeStateError: that run used an exit, and none was given.
@@ -529,7 +532,7 @@ def with_last_run_settings(lake: Lake, options: RouteOptions) -> RouteOptions:
 
 
 def with_period_settings(lake: Lake, options: RouteOptions, period: Period) -> RouteOptions:
-    """Return the options, with the settings of a period's runs in place of those not given.
+    """Fill in unspecified routing options from the runs that first routed a put-time range.
 
     Raises:
         LakeStateError: a setting was not given, and is an exit or differs between those runs.
@@ -562,7 +565,7 @@ def _period_start(period: Period) -> int:
 
 
 def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOptions:
-    """Adopt the runs' binding_ttl, warn about changed settings, and raise if one must be given."""
+    """Return the options with earlier runs' binding_ttl; warn or raise if a setting differs."""
     for column, setting in _SETTINGS.items():
         value = getattr(options, column)
         now = format_duration(value) if isinstance(value, timedelta) else value

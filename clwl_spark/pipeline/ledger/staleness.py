@@ -46,14 +46,14 @@ from clwl_spark.tables.timestamps import (
 
 
 def credible_from(lake: Lake, horizon: datetime | None) -> int:
-    """Return the first day that a snapshot covers, unless that is long before the horizon."""
+    """Return the earliest plausible put time; earlier ones come from a wrong clock."""
     snapshots = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
     covered = snapshots[0].valid_from // DAY * DAY if snapshots else FIRST
     return covered if horizon is None else max(covered, to_epoch_micros(horizon) - WRONG_CLOCK)
 
 
 def credible_until(lake: Lake) -> int:
-    """Return the time after which a put is far ahead of both today and all routed puts."""
+    """Return the latest plausible put time: a margin after both now and all routed puts."""
     newest = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[0]).as_py()
     return (
         max(int(time.time()) * SECOND, FIRST if newest is None else to_epoch_micros(newest))
@@ -72,7 +72,10 @@ class Change(NamedTuple):
 
 
 def recorded_changes(lake: Lake, *kinds: ChangeKind) -> list[Change]:
-    """Return the changes of some kinds. An EARLY one is STALE once a snapshot covers its time."""
+    """Return the logged changes to past data, such as expiries, that are of the given kinds.
+
+    An EARLY change counts as STALE once a snapshot covers its time.
+    """
     rows = [Change(**x) for x in lake.in_memory(DATA_CHANGES.name).to_pylist()]
     if any(x.kind == ChangeKind.EARLY for x in rows):
         since = _credible_from(lake, rows)
@@ -84,13 +87,13 @@ def recorded_changes(lake: Lake, *kinds: ChangeKind) -> list[Change]:
 
 
 def _credible_from(lake: Lake, rows: Sequence[Change]) -> int:
-    """Return the first credible put time, given the expiries among some changes."""
+    """Return the earliest plausible put time, given the expiries in the lake's change log."""
     horizons = (x.put_time for x in rows if x.kind == ChangeKind.EXPIRED)
     return credible_from(lake, max(horizons, default=None))
 
 
 def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
-    """Record changes to the puts at some times, of which a wrong clock's must not hide the rest."""
+    """Mark outcomes as stale from the earliest plausible time; log earlier times separately."""
     since = _credible_from(lake, recorded_changes(lake, ChangeKind.EXPIRED))
     marks = [(ChangeKind.EARLY, from_epoch_micros(x)) for x in times if x < since]
     if later := [x for x in times if x >= since]:
@@ -99,7 +102,7 @@ def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
 
 
 def record_change(lake: Lake, kind: ChangeKind, put_time: datetime, reason: str) -> None:
-    """Record a change. Call this before making it, so that a kill cannot hide it."""
+    """Log a change to past data in `data_changes`. Call it first, so a kill cannot hide it."""
     _append_changes(lake, [(kind, put_time)], reason)
 
 
@@ -110,7 +113,7 @@ def _append_changes(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], re
 
 
 def delete_changes(lake: Lake, changes: Sequence[Change]) -> None:
-    """Delete changes that have been dealt with."""
+    """Delete entries from `data_changes`, the log of changes to past data."""
     if changes:
         lake.delete(DATA_CHANGES.name, CHANGE_ID, *(x.change_id for x in changes))
 
@@ -139,12 +142,12 @@ class StaleCause(NamedTuple):
     reason: str
 
     def to_json(self) -> dict[str, str]:
-        """Return its part of the documents of `clwl route` and `clwl restate`."""
+        """Return since when and why outcomes are stale, for `--json` output."""
         return {"since": format_timestamp(self.since), "reason": self.reason}
 
 
 def stale_causes(lake: Lake) -> list[StaleCause]:
-    """Return the causes that no restatement has dealt with, earliest first."""
+    """Return why, and from which put time, first-hop outcomes need restating; earliest first."""
     marks = recorded_changes(lake, ChangeKind.STALE, ChangeKind.RESTATING)
     causes = {StaleCause(x.put_time, x.reason) for x in marks}
     if runs := _answerable_runs(lake):
@@ -162,7 +165,7 @@ def dropped_reason(snapshot_id: str) -> str:
 
 
 def _ingested_again(lake: Lake, marks: Mapping[str, datetime]) -> Iterator[StaleCause]:
-    """Yield the dropped snapshots that are back with an earlier start. Runs know only names."""
+    """Yield a reason to restate for each dropped snapshot that is back with an earlier start."""
     for snapshot in snapshot_catalog(lake).refs if marks else ():
         since = marks.get(dropped_reason(snapshot.snapshot_id))
         if since is not None and snapshot.valid_from < to_epoch_micros(since):
@@ -171,12 +174,12 @@ def _ingested_again(lake: Lake, marks: Mapping[str, datetime]) -> Iterator[Stale
 
 
 def late_arrivals(lake: Lake) -> list[StaleCause]:
-    """Return the cause that a later hop adds: it orders the messages of all senders by time."""
+    """Return reasons to restate for messages that reached an old lake's later hop late."""
     return _late_causes(_answerable_runs(lake), "messages reached a later hop after newer ones")
 
 
 def with_earlier_releases(lake: Lake, run: Run) -> Run:
-    """Let the first run after an upgrade record the put times that earlier runs did not."""
+    """Return the run with the newest and first stale put time of an older release's outcomes."""
     if run.knows_times or not run.batch_id or not _need_audit(_answerable_runs(lake)):
         return run
     newest, stale = _audit(lake, run.refs)
@@ -185,7 +188,7 @@ def with_earlier_releases(lake: Lake, run: Run) -> Run:
 
 
 def _answerable_runs(lake: Lake) -> list[Row]:
-    """Return the finished runs from the last restatement on, in order."""
+    """Return the rows of the finished runs since past messages were last rerouted, in order."""
     rows = lake.in_memory(RUNS.name, names=_COLUMNS).sort_by(BATCH).to_pylist()
     done = [x for x in rows if x[c.STATUS] == DONE]
     return done[max((at for at, x in enumerate(done) if x[RESTATES]), default=0) :]
@@ -198,7 +201,7 @@ def _need_audit(runs: Sequence[Row]) -> bool:
 
 
 def _audit(lake: Lake, snapshots: Sequence[SnapshotRef]) -> tuple[int, int]:
-    """Derive `newest_put_time` and `stale_from` from the outcomes that name no run."""
+    """Scan an older release's outcomes for their newest put time and their first stale one."""
     time = F.unix_micros(c.PUT_TIME)
     outcomes = lake.read_or_empty(OUTCOMES.name).where(F.col(c.RUN_ID).isNull() & time.isNotNull())
     spans = outcomes.groupBy(c.SNAPSHOT_ID).agg(
@@ -218,13 +221,13 @@ def _audit(lake: Lake, snapshots: Sequence[SnapshotRef]) -> tuple[int, int]:
 
 
 def _late_causes(runs: Sequence[Row], reason: str) -> list[StaleCause]:
-    """Return one cause per day, because a cause before the horizon must not hide later ones."""
+    """Return a reason to restate for each day with late messages, so no day hides another."""
     times = sorted((x[STALE_FROM] for x in runs if x[STALE_FROM]), reverse=True)
     return [StaleCause(x, reason) for x in {x.date(): x for x in times}.values()]
 
 
 def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
-    """Yield the snapshots that became valid or invalid after a run routed puts of their time."""
+    """Yield a reason to restate for each snapshot added or withdrawn after its puts were routed."""
     catalog = snapshot_catalog(lake)
     newest = {x[BATCH]: to_epoch_micros(x[NEWEST_PUT_TIME]) for x in runs if x[NEWEST_PUT_TIME]}
     for group in known_snapshots(lake, runs[0][BATCH]):
@@ -244,7 +247,7 @@ def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
 
 
 def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:
-    """Yield a cause if a snapshot now covers messages that were rejected for lack of one."""
+    """Yield a reason to restate if a snapshot now covers messages rejected for lack of one."""
     snapshots = snapshot_catalog(lake).refs
     if not snapshots or not any(lake.in_memory(RUNS.name, names=["rejected"])[0].to_pylist()):
         return

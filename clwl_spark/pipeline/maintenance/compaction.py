@@ -47,7 +47,7 @@ class Follower:
 
 
 def followers(lake: Lake) -> list[Follower]:
-    """Return the streams in the lake's checkpoint folder, if this process can list it."""
+    """Return how far each Spark stream in the lake's checkpoint folder has read its table."""
     root = lake.checkpoint_root if lake.backend.shows_files else ""
     if not root or not lake.backend.can_list(root):
         return []
@@ -56,7 +56,7 @@ def followers(lake: Lake) -> list[Follower]:
 
 
 def _read_follower(checkpoint: str) -> Follower | None:
-    """Read a checkpoint's position; None if it has not begun, or is not over a Delta table."""
+    """Read from a Spark checkpoint how far it has read its Delta table; None if it has not."""
     offsets = Offsets(checkpoint)
     batches = offsets.batches()
     table_id = offsets.end(batches[-1]).get("reservoirId") if batches else None
@@ -98,7 +98,7 @@ def old_checkpoints(lakes: Sequence[Lake], keep: timedelta) -> list[Path]:
 
 
 def idle_plan_streams(lake: Lake, streams: Iterable[Follower], keep: timedelta) -> Iterator[Path]:
-    """Yield the planning stream's checkpoints that are behind and unchanged for `keep`.
+    """Yield the put-finding stream's checkpoint folders that are behind and idle for `keep`.
 
     All messages must be routed. The stream starts again if it is needed later.
     """
@@ -117,7 +117,7 @@ def _is_behind(lake: Lake, stream: Follower) -> bool:
 
 
 def _router_ids(lake: Lake) -> set[str]:
-    """Return the router IDs in `runs`."""
+    """Return the IDs in `runs` after which the lake's Spark checkpoints are named."""
     rows = lake.read_or_empty(RUNS.name).select("router_id").distinct().collect()
     return {row[0] for row in rows if row[0] is not None}
 
@@ -139,7 +139,7 @@ def _local_checkpoint_folders(lake: Lake) -> list[Path]:
 
 
 def _is_orphan(name: str, routers: set[str]) -> bool:
-    """Return whether a checkpoint folder is of an unknown router, a batch by key or a what-if."""
+    """Return whether a checkpoint folder is of an unknown lake, a one-off rescan or a what-if."""
     router = _OF_ROUTER.fullmatch(name)
     if router is None:
         return _OF_WHAT_IF.fullmatch(name) is not None
@@ -190,7 +190,7 @@ def table_permission(
 
 
 def _permission_during_run(table: str) -> Permission:
-    """Delete no files during a run, and leave its tables alone so that no commit conflicts."""
+    """Return the maintenance allowed on a table while routing runs, which excludes VACUUM."""
     if table in _WRITTEN:
         why = f"skipped: {_RUNS}; {_AFTERWARDS}"
         return Permission(compact=False, vacuum=False, checkpoint=False, why=why)
@@ -201,7 +201,7 @@ def _permission_during_run(table: str) -> Permission:
 def _permission_with_streams(
     lake: Lake, table: str, taken: Sequence[int | None], reads_from: Sequence[int]
 ) -> Permission:
-    """Decide for a table whose streams have read up to `taken`, and restart at `reads_from`."""
+    """Return the maintenance allowed on a table whose streams have read up to `taken`."""
     versions = [x for x in taken if x is not None]
     if len(versions) < len(taken):
         return _only_checkpoint(
@@ -236,7 +236,7 @@ def routed_until(lake: Lake) -> int | None:
 
 
 def _newest_runs(lake: Lake) -> list[dict[str, Any]]:
-    """Return the rows of the newest batch; none if nothing was routed."""
+    """Return the rows of `runs` with the highest batch ID; none if nothing was routed."""
     try:
         return lake.greatest(RUNS.name, "batch_id")
     except MissingLakeError:
@@ -244,7 +244,7 @@ def _newest_runs(lake: Lake) -> list[dict[str, Any]]:
 
 
 def _only_checkpoint(reason: str) -> Permission:
-    """Allow only a checkpoint of the log, for the given reason."""
+    """Return a maintenance permission for a Delta log checkpoint, but no compaction or VACUUM."""
     why = f"its files were left unchanged: {reason}; {_AFTERWARDS}"
     return Permission(compact=False, vacuum=False, why=why)
 
@@ -257,7 +257,7 @@ def _streams_following(lake: Lake, table: str, streams: Sequence[Follower]) -> l
 
 
 def _versions_read(lake: Lake, table: str, streams: Sequence[Follower]) -> list[int | None]:
-    """Return how far each reader of a table has come. For `messages`, routing is one of them."""
+    """Return the Delta version that each stream, and routing for `messages`, has read up to."""
     taken = [x.version for x in streams if not x.name.startswith(ROUTER_PREFIXES)]
     if table == MESSAGES.name:
         taken.append(routed_until(lake))
@@ -277,11 +277,11 @@ class Upkeep:
 
     @property
     def bytes_freed(self) -> int:
-        """The bytes that were freed, as far as they are known."""
+        """The bytes of table files and checkpoints that maintenance freed, where known."""
         return self.checkpoint_bytes + sum(x.bytes_freed or 0 for x in self.tables)
 
     def total(self, name: str) -> int:
-        """Sum a field of `TableUpkeep` over the tables, as far as it is known."""
+        """Sum one maintenance count, such as `files_deleted`, over all tables."""
         return sum(getattr(x, name) or 0 for x in self.tables)
 
     def to_json(self) -> dict[str, Any]:
@@ -340,7 +340,7 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgr
 
 
 def _existing_tables(owner: Lake, lake: Lake) -> list[str]:
-    """Return the existing tables of a lake, or those of which a hop has its own copy."""
+    """Return the names of the lake's existing tables, or of one hop's own `_hopN` tables."""
     names = (x for x in TABLES if owner is lake or owner.path(x) != lake.path(x))
     return [x for x in names if owner.backend.has_table(x)]
 

@@ -46,7 +46,7 @@ def sql_names(root: str, *, in_catalog: bool) -> dict[str, str]:
 
 
 def to_json(creations: Sequence[Creation]) -> dict[str, Any]:
-    """Return the results in the document of `clwl init --json`."""
+    """Return the created, existing and extended tables for `clwl init --json`."""
     return {
         "made": [x.table for x in creations if x.is_new],
         "there": [x.table for x in creations if not x.is_new],

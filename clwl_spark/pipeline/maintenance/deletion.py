@@ -77,7 +77,7 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
 
 
 def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
-    """Return the snapshot's start, unless no outcome can depend on it."""
+    """Return the put time from which dropping a snapshot makes outcomes stale; None if none."""
     head = next(x for x in snapshot_catalog(lake).ordered if x.snapshot_id == snapshot_id)
     if head.valid_from is None or not lake.count(RUNS.name):
         return None
@@ -163,7 +163,7 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
 
 
 def _expiring_tables(lake: Lake) -> Iterator[tuple[Lake, str]]:
-    """Yield (lake or hop, table) for each existing table that expires, in deletion order."""
+    """Yield (lake, table) for each existing table whose old rows expire, in deletion order."""
     lakes = [lake, *later_hop_lakes(lake)]
     for table in _EXPIRED_BY:
         owners = (x for x in lakes if x is lake or x.name_of(table) != table)
@@ -179,7 +179,7 @@ def _rows_before(lake: Lake, table: str, before: datetime) -> DataFrame:
 
 
 def _require_routed(lake: Lake, before: datetime) -> None:
-    """Raise unless the expiring puts are routed correctly, since each moves the round robin."""
+    """Raise if expiring messages are unrouted or stale, since each moves the round robin."""
     log = HopLog.of(lake)
     command = f"route --hops {log.limit}" if log.depth else "route"
     stale = [x for x in all_stale_causes(lake) if x.since < before]

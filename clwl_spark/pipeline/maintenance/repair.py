@@ -77,12 +77,12 @@ class RepairedBatch:
     tables: tuple[str, ...]
 
     def to_json(self) -> dict[str, Any]:
-        """Return its part of the document of `clwl state repair --json`."""
+        """Return the batch, its message count and the repaired tables, for `--json` output."""
         return {**asdict(self), "tables": list(self.tables)}
 
 
 def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[RepairedBatch]:
-    """Route the lost batches again in order, and bring `balance_history` in line with the state.
+    """Recreate lost routing results and damaged routing state by routing their batches again.
 
     If the state of a later hop is lost or damaged, all hops are routed again. `options` must have
     the `binding_ttl` and the exits with which the batches were routed.
@@ -102,7 +102,7 @@ def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[R
 def _repair_first_hop(
     lake: Lake, options: RouteOptions, on_progress: OnProgress
 ) -> list[RepairedBatch]:
-    """Repair the lost batches and the damaged states of the first hop."""
+    """Route batches again to recreate the first hop's lost results and damaged states."""
     lake.create(WRITTEN)
     if why := why_not_embedded(lake):
         raise EngineError(f"lake {lake.root} cannot be repaired: {why}; {_RESTORE}")
@@ -121,7 +121,7 @@ def _repair_first_hop(
 
 
 def _update_killed_run(lake: Lake) -> None:
-    """Let a batch that was killed before it wrote its state start from the repaired one."""
+    """Make a killed run that wrote no routing state resume from the repaired state."""
     last = newest_run(lake)
     if last is None or last[c.STATUS] != RUNNING or last.get("memory_version") is None:
         return
@@ -178,7 +178,7 @@ def _reroute(
     options: RouteOptions,
     on_progress: OnProgress,
 ) -> tuple[EmbeddedResult, Run]:
-    """Route one batch again, and raise if its inputs are gone or its result differs."""
+    """Route a past batch again without storing it; raise if inputs are gone or results differ."""
     run = _with_earlier_outcomes(lake, _with_starting_state(lake, run_of_batch(lake, batch_id)))
     _require_known_messages(lake, run)
     rule_set = RuleSet(run.semantics, load_exit(options.exit_function))
@@ -213,7 +213,7 @@ def _require_known_messages(lake: Lake, run: Run) -> None:
 
 
 def _with_starting_state(lake: Lake, run: Run) -> Run:
-    """Return the run with the version of `router_memory` from just before its batch, or raise."""
+    """Return the run with the version of the routing state that its batch began with, or raise."""
     if state_batch_id(lake) < run.batch_id:
         # The batches before are there, or were repaired just now, in versions of their own.
         run = replace(run, memory_version=lake.version(ROUTER_MEMORY.name))
@@ -237,7 +237,7 @@ def _with_starting_state(lake: Lake, run: Run) -> Run:
 
 
 def _with_earlier_outcomes(lake: Lake, run: Run) -> Run:
-    """Return the run with a version of `outcomes` that has the earlier batches, but not its own.
+    """Return the run with the `outcomes` version to check for duplicates when it is rerouted.
 
     If the table has lost the batch, that is its current version.
     """
@@ -269,7 +269,7 @@ def _require_same_result(lake: Lake, run: Run, again: EmbeddedResult) -> None:
 
 
 def _states_after(lake: Lake, run: Run) -> pa.Table:
-    """Return `router_memory` from just after a run's batch if possible, or else as it is now."""
+    """Return the routing state rows from just after a run's batch, or else the current ones."""
     if imported_before(lake) <= run.batch_id < state_batch_id(lake):
         following = run_of_batch(lake, run.batch_id + 1)
         with suppress(*_GONE):

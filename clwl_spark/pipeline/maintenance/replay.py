@@ -79,7 +79,7 @@ class Resets:
 
     @property
     def snapshots(self) -> tuple[str, ...]:
-        """The snapshots that its run used."""
+        """The names of the snapshots that one routing run used, in order of validity."""
         return self.names[: self.count]
 
 
@@ -108,7 +108,7 @@ class Outcomes:
 
 
 def encode_outcomes(parts: Sequence[tuple[int, pa.Table]]) -> Outcomes:
-    """Combine the (batch, rows) of some files into arrays, and number their distinct answers."""
+    """Combine (batch ID, outcome rows) pairs into arrays, numbering the distinct results."""
     batch = np.concatenate([np.full(x.num_rows, at, np.int64) for at, x in parts])
     rows = pa.concat_tables([x for _, x in parts])
     codes = np.zeros(rows.num_rows, np.int64)
@@ -130,7 +130,7 @@ def replay_outcomes(
     *,
     is_whole: bool = True,
 ) -> ReplayResult:
-    """Replay the choices of every queue manager that has outcomes, starting from `before`.
+    """Rebuild each queue manager's round-robin state by replaying its outcomes from `before`.
 
     `is_whole` means that no outcome is from before an imported state.
     """
@@ -167,7 +167,7 @@ def snapshots_only_grew(batches: Mapping[int, Resets]) -> bool:
 def _routing_order(
     outcomes: Outcomes, choices: "AnswerChoices", rows: NDArray[np.int64], batch: NDArray[np.int64]
 ) -> NDArray[np.int64]:
-    """Sort by batch and put_seq, then by message ID and whatever else differs (P25)."""
+    """Return the indexes that sort outcomes as routed: by batch, put_seq, message ID (P25)."""
     put_seq = outcomes.order[c.PUT_SEQ].to_numpy()[rows]
     choice = choices.choice[outcomes.answer[rows]]
     order = np.lexsort((choice, put_seq, batch))
@@ -212,7 +212,7 @@ class AnswerChoices:
                 self._look_up(at, answer, plan)
 
     def _look_up(self, at: int, answer: Mapping[str, object], plan: int) -> None:
-        """Fill in the arrays at one index, from an answer and its plan."""
+        """Record at index `at` which sender, route and channel one distinct outcome stands for."""
         plans = self.plans
         first = plans.first_choice[plan]
         # Several snapshots of a timeline share a plan, and the outcome says which was in force.
@@ -247,7 +247,7 @@ class AnswerChoices:
 
 
 def _routes_by_name(plans: BucketPlans) -> dict[tuple[object, ...], int]:
-    """Index all remote routes by plan, dest_qmgr, dest_object, channel and cluster."""
+    """Map (plan, dest_qmgr, dest_object, channel, cluster) to each remote route's index."""
     routes = plans.routes.slice(0, len(plans.weight))
     choice = np.repeat(np.arange(len(plans.first_route) - 1), np.diff(plans.first_route))
     plan = np.searchsorted(plans.first_choice, choice, side="right") - 1
@@ -278,7 +278,7 @@ class _QmgrReplay:
         batch: NDArray[np.int64],
         batches: Mapping[int, Resets],
     ) -> RoutingState:
-        """Return the state after the outcomes at `rows`, which are in order and are of `batch`."""
+        """Return a queue manager's routing state after replaying the ordered outcomes `rows`."""
         choices, plans, at = self._by_answer, self._plans, self._at
         answer = outcomes.answer[rows]
         first_choice = plans.first_choice[plans.first_plan[at]]
@@ -297,7 +297,7 @@ class _QmgrReplay:
         )
 
     def _choices_for_kernel(self) -> Choices:
-        """Return the sender's choices, with CLWLMRUC repeated for each of a plan's choices."""
+        """Return the sender's route arrays for the replay loop, with one CLWLMRUC per choice."""
         choices = self._plans.choices_of(self._at)
         return choices._replace(mruc=np.repeat(choices.mruc, np.diff(choices.choice_start)))
 
@@ -307,7 +307,7 @@ class _QmgrReplay:
         batch: NDArray[np.int64],
         batches: Mapping[int, Resets],
     ) -> NDArray[np.bool_]:
-        """Mark the outcomes that a history reset precedes, and note the snapshots passed (P21)."""
+        """Flag outcomes that follow a round-robin reset, and note the snapshots passed (P21)."""
         resets = np.zeros(len(batch), np.bool_)
         indexes = {name: at for at, name in enumerate(self._by_answer.snapshots)}
         for number in np.unique(batch).tolist():
@@ -391,7 +391,7 @@ class OutcomeParts:
         return encode_outcomes([(NOT_KNOWN, self._none), *tables])
 
     def _after_starts(self, rows: pa.Table) -> pa.Table:
-        """Keep the outcomes that were routed after their sender's starting state."""
+        """Keep the outcomes routed after the saved state from which their sender is replayed."""
         if not self._starts:
             return rows
         at = pc.index_in(rows[c.QMGR], pa.array([*self._starts]))

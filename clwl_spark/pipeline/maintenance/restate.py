@@ -85,7 +85,7 @@ def all_stale_causes(lake: Lake) -> list[StaleCause]:
 
 
 def preview(lake: Lake, since: datetime | None = None) -> Restatement:
-    """Return what `restate` would route again, and write nothing."""
+    """Return which past messages `clwl restate` would route again and why; write nothing."""
     lake.expect(MESSAGES.name)
     causes = all_stale_causes(lake)
     period = _period_to_restate(lake, causes, since)
@@ -130,7 +130,7 @@ def restate(
 
 
 def finish_restatement(lake: Lake, options: RouteOptions, progress: OnProgress) -> None:
-    """Complete a restatement of several hops that was killed. Nothing else may be routed first."""
+    """Complete a killed `clwl restate` of a lake with later hops, before any other routing."""
     if not recorded_changes(lake, ChangeKind.RESTATING):
         return
     with exclusively(lake):
@@ -142,7 +142,7 @@ def finish_restatement(lake: Lake, options: RouteOptions, progress: OnProgress) 
 
 
 def check_restatement(lake: Lake) -> None:
-    """Fail unless a restatement can write all of its tables."""
+    """Raise unless every table that `clwl restate` replaces rows in can be written."""
     check_restatable(lake)
     lake.check_deletable([DATA_CHANGES.name])
     if followed_hops(lake)[0]:
@@ -157,7 +157,7 @@ def _restate_period(
     upto: IntakeMark | None,
     progress: OnProgress,
 ) -> RunSummary:
-    """Route a period again, and then its later hops if the lake has any."""
+    """Route the messages of a put-time range again, with their later hops, replacing results."""
     has_hops = followed_hops(lake)[0] > 0
     check_restatement(lake)
     if has_hops:
@@ -170,7 +170,7 @@ def _restate_period(
 
 
 def _restate_hops(lake: Lake, options: RouteOptions, period: Period, progress: OnProgress) -> None:
-    """Route a period's later hops again, and clear the mark of the unfinished restatement."""
+    """Route the later hops of a put-time range again, and record the restatement as finished."""
     since = FIRST if period.start is None else period.start
     HopFollower(lake, options, progress).follow(followed_hops(lake)[1], since)
     delete_changes(lake, recorded_changes(lake, ChangeKind.RESTATING))
@@ -179,7 +179,7 @@ def _restate_hops(lake: Lake, options: RouteOptions, period: Period, progress: O
 def _period_to_restate(
     lake: Lake, causes: Sequence[StaleCause], since: datetime | None
 ) -> Period | None:
-    """Return the period to restate, if there is one."""
+    """Return the put-time range to route again, given why it is stale; None if there is none."""
     if (since is None and not causes) or not lake.count(RUNS.name):
         return None
     states = state_chains(lake)
@@ -201,7 +201,7 @@ def _period_from(
     *,
     is_forced: bool,
 ) -> Period:
-    """Return the shortest period from a time on that starts at a saved state of every sender.
+    """Return the range of puts to reroute from `time` on, widened to start at saved states.
 
     Args:
         time: in microseconds; None = the beginning.
@@ -252,7 +252,7 @@ def _first_put_seqs(lake: Lake, since: int) -> tuple[dict[str, int], dict[str, i
 
 
 def _whole_period(lake: Lake) -> Period:
-    """Return the period of all puts, if the state before the first one is known."""
+    """Return the time range of all puts; raise if imported state prevents rerouting them all."""
     try:
         initial_states(lake)
         is_known = not imported_before(lake)

@@ -73,7 +73,7 @@ class QmgrStateSummary:
     bytes: int
 
     def to_json(self) -> dict[str, Any]:
-        """Return its part of the document of `clwl state --json`."""
+        """Return a queue manager's routing state summary for `clwl state --json`."""
         ends = {"oldest": self.oldest, "newest": self.newest}
         times = {x: at and format_timestamp(at) for x, at in ends.items()}
         return {**asdict(self), **times, "brought": list(self.brought)}
@@ -89,7 +89,7 @@ def list_states(lake: Lake, qmgr: str | None = None) -> list[QmgrStateSummary]:
 
 
 def _summaries_of_format_1(lake: Lake) -> list[QmgrStateSummary]:
-    """Summarize a format 1 lake's state, as far as its tables show it without the checkpoint."""
+    """Summarize each sender's routing state in an old lake that has it only in a checkpoint."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None or last.get("memory_version") is not None:
         return []
@@ -108,7 +108,7 @@ def _summaries_of_format_1(lake: Lake) -> list[QmgrStateSummary]:
 
 
 def _summarize_row(row: dict[str, Any]) -> QmgrStateSummary:
-    """Summarize a row of `router_memory`."""
+    """Summarize one queue manager's stored routing state: choices, channels and bindings."""
     state = parse_state(row[PAYLOAD], row[c.QMGR])
     times = StoredBindings.of(state.bindings).time_range()
     highest = state.highest_put_seq
@@ -202,7 +202,7 @@ def import_routing_state(
 
 
 def _without_span(payload: bytes, qmgr: str) -> bytes:
-    """Drop the part of a state that describes the other lake's messages."""
+    """Clear the put-time range in an imported routing state, which was the other lake's."""
     state = parse_state(payload, qmgr)
     state.span = Span()
     return serialize_state(state)
@@ -216,7 +216,7 @@ def _write_imported(
     *,
     replace: bool,
 ) -> int:
-    """Write the imported states, and return how many queue managers had one before."""
+    """Replace the lake's routing states with imported ones; return how many it had before."""
     last, before = newest_run(lake), states_in(current_state_rows(lake))
     _require_same_semantics(lake, last, semantics, requested)
     if not replace:
@@ -235,7 +235,7 @@ def _write_imported(
 
 
 def _replace_states(lake: Lake, table: str, rows: pa.Table, before: dict[str, bytes]) -> None:
-    """Replace the rows of all earlier and all imported queue managers in a table."""
+    """Replace all queue managers' rows in a routing state table with the imported `rows`."""
     qmgrs = {*before, *rows[c.QMGR].to_pylist()}
     if before:
         lake.replace(table, rows, c.QMGR, qmgrs)
@@ -244,7 +244,7 @@ def _replace_states(lake: Lake, table: str, rows: pa.Table, before: dict[str, by
 
 
 def _read_export(file: Path) -> tuple[pa.Table, dict[str, Any]]:
-    """Return the rows and the metadata of an exported file, or raise `InputError`."""
+    """Read the rows and metadata of a `clwl state export` file, or raise `InputError`."""
     try:
         table = pq.read_table(file.absolute())
         metadata = json.loads((table.schema.metadata or {})[_META])

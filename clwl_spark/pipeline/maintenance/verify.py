@@ -106,7 +106,7 @@ WrongBinding = tuple[str, str, str, str]
 def find_wrong_bindings(
     lake: Lake, states: Mapping[str, RoutingState], outcomes: Outcomes, choices: AnswerChoices
 ) -> tuple[int, list[WrongBinding]]:
-    """Compare each binding with the last outcome of its key.
+    """Compare each stored open or group binding with the route that its last message took.
 
     Return how many had a message in the lake to compare with, and those that differ.
     """
@@ -128,7 +128,7 @@ def find_wrong_bindings(
 
 
 def _messages_with_keys(lake: Lake, keys: list[tuple[str, BindingKey]]) -> pa.Table:
-    """Return the messages that may have one of the binding keys.
+    """Return the messages that may belong to one of these bound opens or message groups.
 
     Grain: one row per message: (qmgr, put_seq, message_id, bind), `key` as an index into `keys`,
     and `kind` BY_OPEN or BY_GROUP.
@@ -191,7 +191,7 @@ def _with_comparable_ids(rows: pa.Table) -> pa.Table:
 def _last_answer_by_key(
     messages: pa.Table, outcomes: Outcomes, choices: AnswerChoices
 ) -> dict[int, int]:
-    """Return for each key the answer of the last outcome that used or set its binding."""
+    """Map each bound open or group to the result index of the last message that used it."""
     qmgr = outcomes.answers[c.QMGR].take(pa.array(outcomes.answer))
     rows = pa.table(
         {
@@ -228,6 +228,7 @@ def _answer_route(answer: Mapping[str, Any]) -> tuple[Any, ...]:
 
 
 def _describe_key(key: BindingKey) -> str:
+    """Describe a binding in words, such as `binding of open 7 to Q1 at QM2`."""
     by_group, key_id, name, qmgr = key
     group = key_id.hex() if isinstance(key_id, bytes) else key_id
     which = (
@@ -262,7 +263,7 @@ def count_doubled_messages(lake: Lake, outcomes: Outcomes) -> Counter[str]:
 
 
 def _repeated_keys(outcomes: Outcomes) -> pa.Table:
-    """Return the keys that were routed more than once, with a lower bound of how often.
+    """Return the keys of messages routed more than once, with a lower bound of how often.
 
     A publication has several outcomes, all different. A second set either repeats one of them or,
     because a later batch routed it, differs in `out_of_order`.
@@ -287,7 +288,7 @@ _EARLIER: Final = "an earlier version of clwl did not record which of its messag
 
 
 def has_whole_hops(lake: Lake) -> bool:
-    """Return whether the lake has hops, and no batch of them is unfinished."""
+    """Return whether `clwl route --hops` has run on the lake, and finished its last batch."""
     last = HopLog.of(lake).last
     return last is not None and finished_batch(lake) == last.batch_id
 
@@ -309,7 +310,7 @@ class HopReplay:
         }
 
     def parts(self, at_once: int) -> Iterator[tuple[int, list[str]]]:
-        """Yield each hop with queue managers whose rows fit in memory together."""
+        """Yield (hop, queue managers) groups whose rows of `hops` fit in memory together."""
         counts = {
             (x[0], x[1]): x[2] for x in self._hops.groupBy(j.HOP, j.AT_QMGR).count().collect()
         }
@@ -323,7 +324,7 @@ class HopReplay:
     def replay(
         self, hop: int, qmgrs: Sequence[str]
     ) -> tuple[dict[str, RoutingState], ReplayResult]:
-        """Return the stored states of some queue managers at a hop, and the replayed ones."""
+        """Return some senders' stored routing states at a hop, and those rebuilt from `hops`."""
         history, stored, before, starts, untold = self._history, {}, {}, [], {}
         states = history.at({(hop, x): self._starts[hop, x] for x in qmgrs})
         for qmgr in qmgrs:
@@ -349,7 +350,7 @@ class HopReplay:
         return stored, result
 
     def _read_outcomes(self, hop: int, starts: Sequence[tuple[str, int, int]]) -> pa.Table:
-        """Return the rows that were routed after the starting states, as outcomes."""
+        """Read one hop's rows after each sender's starting state, in the form of `outcomes`."""
         types = f"{j.AT_QMGR} string, after_seq bigint, since bigint"
         bounds = F.broadcast(frame_from_rows(self._lake.spark, starts, types))
         is_later = F.col(j.AT_SEQ) > F.col("after_seq")
@@ -363,7 +364,7 @@ class HopReplay:
         return to_arrow(rows.withColumns(renamed).select(*dict.fromkeys((*ANSWER, *ORDER, *PUT))))
 
     def _plan_choices(self, rows: pa.Table, outcomes: Outcomes) -> AnswerChoices:
-        """Plan the hops' requests again, and look up their answers in those plans."""
+        """Recompute the possible routes of hop rows, and find the route that each one took."""
         heads = timeline_heads(self._pins)
         puts = rows.group_by([c.PLAN_ID, *PUT]).aggregate([]).to_pylist()
         recorded = (recorded_request(x, heads) for x in puts if x[c.SNAPSHOT_ID] in heads)
@@ -407,7 +408,7 @@ def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
 
 
 def _with_rejected(lake: Lake, later: DataFrame) -> DataFrame:
-    """Add the arrivals that were rejected, which have no row in `hops`."""
+    """Return the arrivals at later hops, including rejected ones, which `hops` lacks."""
     names = [*_MESSAGE, j.HOP, j.AT_QMGR]
     parts = [later.select(*names)]
     for hop in range(2, HopLog.of(lake).depth + 1):
@@ -421,7 +422,7 @@ def _with_rejected(lake: Lake, later: DataFrame) -> DataFrame:
 def _surplus(
     rows: DataFrame, others: DataFrame, names: Sequence[str], *, once: bool = True
 ) -> DataFrame:
-    """Return the `qmgr` of values that `others` lack or, with `once`, have in fewer rows."""
+    """Count by `qmgr` the values of `names` that `others` lack or, with `once`, have fewer of."""
 
     def cell(name: str) -> Column:
         return F.coalesce(F.col(name), empty_bytes()) if name == c.MESSAGE_ID else F.col(name)
@@ -505,7 +506,7 @@ def verify(
 def _verify_later_hops(
     lake: Lake, verdict: Verification, faulty: Collection[tuple[int, str]], at_once: int
 ) -> None:
-    """Replay the later hops, except the `faulty` states, and add the differences to `verdict`."""
+    """Rebuild later hops' routing states from `hops`, and add mismatches to `verdict`."""
     if any(lake.in_memory(RUNS.name, names=[_EXIT])[_EXIT].to_pylist()):
         verdict.untold[HOPS.name] = _EXIT_USED
         return
@@ -525,7 +526,7 @@ def _verify_later_hops(
 
 
 def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Verification:
-    """Replay `outcomes`, and compare the result with `router_memory` and `balance_history`."""
+    """Rebuild the routing state from `outcomes`, and return how the stored state differs."""
     last = newest_run(lake) if lake.exists(RUNS.name) else None
     if last is None:
         return Verification()
@@ -566,7 +567,7 @@ def _verify_first_hop(lake: Lake, on_progress: OnProgress, at_once: int) -> Veri
 
 
 def _kept_from(lake: Lake, oldest: datetime | None) -> dict[str, Position]:
-    """Return where to start for senders whose first outcomes are gone: after the deleted days."""
+    """Return the saved state to replay from for each sender whose oldest outcomes were deleted."""
     if oldest is None:
         return {}
     kept = min(
@@ -583,7 +584,7 @@ def _kept_from(lake: Lake, oldest: datetime | None) -> dict[str, Position]:
 def _with_progress(
     parts: Sequence[list[str]], stage: str, on_progress: OnProgress
 ) -> Iterator[list[str]]:
-    """Yield the parts, and report how many of their items are done."""
+    """Yield each list of `parts`, reporting to `on_progress` how many of all items are done."""
     done, total = 0, sum(map(len, parts))
     for part in parts:
         on_progress(stage, done, total)
@@ -606,7 +607,7 @@ class _Replay:
     astray: list[StateMismatch] = field(default_factory=list)
 
     def add(self, qmgrs: Sequence[str], outcomes: Outcomes, verdict: Verification) -> None:
-        """Replay all outcomes of some queue managers, and count them in the verdict."""
+        """Rebuild some senders' routing states from outcomes; check bindings and duplicates."""
         choices = _choices_made(self.lake, outcomes, self.used)
         rebuilt = replay_outcomes(
             outcomes, choices, self.before, self.batches, is_whole=self.is_whole
@@ -648,7 +649,7 @@ def _runs_since(lake: Lake, batch_id: int) -> list[dict[str, Any]]:
 
 
 def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoices:
-    """Look up the outcomes' answers in the stored plans of the snapshots that were used."""
+    """Match each distinct outcome to the stored route that it took, in the `used` snapshots."""
     order = [x for x in _snapshots_by_validity(lake) if x in used]
     snapshots = [*order, *sorted(used.difference(order))]
     ids = frozenset(outcomes.answers[c.PLAN_ID].to_pylist())
@@ -660,19 +661,19 @@ def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoic
 
 
 def _snapshots_by_validity(lake: Lake) -> list[str]:
-    """Return the names of all snapshots in the order of C1."""
+    """Return the names of the snapshots that have a `valid_from`, in the order they take effect."""
     return [x.snapshot_id for x in snapshot_catalog(lake).ordered if x.valid_from is not None]
 
 
 def imported_states(lake: Lake) -> dict[str, RoutingState]:
-    """Return the states imported before the first batch; none once clean-up has deleted them."""
+    """Return the routing states imported before the first batch; none if they were vacuumed."""
     if imported_semantics(lake) is None:
         return {}
     return _states_before(lake, _runs_since(lake, 0)) or {}
 
 
 def _states_before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, RoutingState] | None:
-    """Return the states before the first of these runs, which are empty unless imported.
+    """Return the routing states before the first of these runs; empty unless imported.
 
     The result is None if no batch followed the import, or the imported state was deleted.
     """
@@ -690,7 +691,7 @@ def _states_before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, R
 def _resets_by_batch(
     lake: Lake, runs: Sequence[Mapping[str, Any]]
 ) -> tuple[dict[int, Resets], set[str]]:
-    """Return the snapshots and resets that each batch knew, and all snapshots that any used."""
+    """Return each batch's snapshots and round-robin resets, and all the snapshots used."""
     batch_ids = {x[BATCH] for x in runs}
     by_batch: dict[int, Resets] = {}
     used: set[str] = set()
@@ -708,7 +709,7 @@ def _compare_states(
     rebuilt: ReplayResult,
     before: Mapping[str, RoutingState],
 ) -> None:
-    """Add the differences between stored and replayed states, except bindings, to `verdict`."""
+    """Add to `verdict` how stored and replayed routing states differ, except in bindings."""
     verdict.untold = dict(sorted(rebuilt.untold.items()))
     for qmgr in sorted((stored.keys() | rebuilt.sender_states.keys()) - rebuilt.untold.keys()):
         verdict.queue_managers += 1
@@ -718,7 +719,7 @@ def _compare_states(
 
 
 def _differences(stored: RoutingState, rebuilt: RoutingState) -> Iterator[tuple[str, str, str]]:
-    """Yield (what, stored, replayed) for each difference between two states, except bindings."""
+    """Yield (what, stored, replayed) where two routing states differ, except in bindings."""
     for name in ("counter", "highest_put_seq"):
         yield from _difference_if_any(name, getattr(stored, name), getattr(rebuilt, name))
     for name in sorted(stored.brought ^ rebuilt.brought):
@@ -733,7 +734,7 @@ Balance = Mapping[tuple[str, str], tuple[int, int]]
 def _balance_differences(
     lead: str, stored: Balance, rebuilt: Balance
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield (what, stored, replayed) for each channel in which two histories differ."""
+    """Yield (what, stored, replayed) for each channel whose round-robin counters differ."""
     for channel in sorted(stored.keys() | rebuilt.keys()):
         values = [x.get(channel, (0, 0)) for x in (stored, rebuilt)]
         if values[0] != values[1]:
@@ -742,6 +743,7 @@ def _balance_differences(
 
 
 def _difference_if_any(what: str, stored: int, rebuilt: int) -> Iterator[tuple[str, str, str]]:
+    """Yield (what, stored, replayed) as text if the two numbers differ."""
     if stored != rebuilt:
         yield what, str(stored), str(rebuilt)
 

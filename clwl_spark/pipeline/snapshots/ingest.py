@@ -80,7 +80,7 @@ _AFTER_1_1: Final = tuple(
 
 
 def inspect_as_repeat(lake: Lake, snapshot_id: str, inspection: Inspection) -> Inspection | None:
-    """Return an inspection without changes, if the ingest only adds what is newly stored.
+    """Return a no-change comparison if an ingest adds only what older releases did not store.
 
     Each release stores more of the same files. A snapshot that routing has used cannot take the
     additions, but repeating its ingest must still succeed. For other snapshots the result is None.
@@ -137,7 +137,7 @@ class FileDigests:
     def read_changed(
         self, read: Callable[[Sources], SnapshotContent], stored: Tables
     ) -> SnapshotContent:
-        """Return the result of merging all files into `stored`, reading as few as possible."""
+        """Merge MQ files into a stored snapshot, skipping queue managers with unchanged files."""
         if unchanged := self._unchanged_qmgrs():
             skipped = {file for x in unchanged.values() for file in x.files}
             rest = tuple(x for x in self._sources.files if str(x) not in skipped)
@@ -161,7 +161,7 @@ class FileDigests:
         return read(self._sources)
 
     def record(self, content: SnapshotContent) -> None:
-        """Store the digests, after the snapshot is written. Any later change invalidates them."""
+        """Store a hash of each queue manager's ingested files, after the snapshot is written."""
         if not self._files or self._unchanged_qmgrs() == content.repeatable:
             return
         state = self._context_text()
@@ -175,7 +175,7 @@ class FileDigests:
         self._lake.replace(INGESTED_FILES.name, table, c.SNAPSHOT_ID, [self._snapshot_id])
 
     def _unchanged_qmgrs(self) -> Mapping[str, QmgrFiles]:
-        """Return the queue managers whose files still have the stored digest."""
+        """Return the queue managers whose input files are unchanged since the last ingest."""
         rows = self._snapshot_rows(INGESTED_FILES.name) if self._files else []
         state = self._context_text() if rows else ""
         return {
@@ -185,7 +185,7 @@ class FileDigests:
         }
 
     def _context_text(self) -> str:
-        """Describe everything other than the files that the result depends on."""
+        """Return the version, options and snapshot state to hash along with ingested files."""
         heads = [
             (str(x[c.LOADED_AT]), x[c.BEING_WRITTEN]) for x in self._snapshot_rows(SNAPSHOTS.name)
         ]
@@ -195,7 +195,7 @@ class FileDigests:
         return repr((__version__, sources.observer, sources.encoding, heads, *projects))
 
     def _digest(self, files: Sequence[str], state: str) -> str:
-        """Hash a queue manager's files with the context; '' if one of them was not hashed."""
+        """Hash a queue manager's files and the ingest's `state`; '' if a file has no hash."""
         if not all(x in self._files for x in files):  # Also for the members of an archive.
             return ""
         in_order = [digest for _, digest in sorted(self._files[x] for x in files)]
@@ -295,7 +295,7 @@ def ingest(
     options: IngestOptions = IngestOptions(),
     on_progress: OnProgress | None = None,
 ) -> IngestSummary:
-    """Read files, folders and `-` (standard input) into a snapshot, merged with its content.
+    """Parse MQSC files, dumps, folders or `-` (stdin), and merge them into a lake's snapshot.
 
     Folders are read recursively, without hidden files. A row that the files give again is replaced,
     or updated in the attributes that they give. If MQ reports when two states were altered, the
@@ -358,7 +358,7 @@ def ingest(
 
 
 def _replacement_notes(lake: Lake, snapshot_id: str) -> list[str]:
-    """Return a note if the snapshot replaces others that have the same start."""
+    """Return a note for the user if a snapshot replaces others with the same `valid_from`."""
     if not lake.exists(SNAPSHOT_REPLACEMENTS.name):
         return []
     if not (replaced := snapshot_catalog(lake).replaced_by(snapshot_id)):
@@ -372,7 +372,7 @@ def _read_and_inspect(
     old: "_StoredSnapshot | None",
     base: "_StoredSnapshot | None",
 ) -> tuple[SnapshotContent, Inspection, bool]:
-    """Return the new content, its inspection, and whether it is rebuilt from its base."""
+    """Parse the files; return the snapshot, how the lake differs, and whether it is rebuilt."""
     outcome, inspection = work.inspected(earlier)
     if old is None or earlier == work.snapshot_id:
         return outcome, inspection, False
@@ -398,7 +398,7 @@ class _StoredSnapshot:
     base_loaded_at: datetime | None
 
     def is_behind(self, base: "_StoredSnapshot") -> bool:
-        """Return whether `base` is its base, and has changed since it was created."""
+        """Return whether this snapshot was derived from `base`, and `base` has changed since."""
         is_of_it = self.base == base.snapshot_id
         return is_of_it and has_base_changed(self.loaded_at, self.base_loaded_at, base.loaded_at)
 
@@ -415,7 +415,7 @@ class _IngestContext:
     digests: FileDigests
 
     def inspected(self, earlier_id: str | None) -> tuple[SnapshotContent, Inspection]:
-        """Apply the files to a snapshot's rows, check them, and compare them with the lake's."""
+        """Apply MQ files to an earlier snapshot; return the result and how the lake differs."""
         merging = earlier_id == self.snapshot_id
         base = None if earlier_id is None else snapshot_tables(self.lake, earlier_id)
         read = partial(
@@ -451,7 +451,7 @@ def snapshot_tables(lake: Lake, snapshot_id: str) -> dict[str, pa.Table]:
 
 
 def _with_empty_captures(outcome: SnapshotContent, sources: Sources) -> SnapshotContent:
-    """Add a note if the files are valid output of a queue manager, but none gives a row."""
+    """Mark the ingested files as skipped if they are valid MQ output but yield no rows."""
     if outcome.used or outcome.rejects or outcome.passed or not outcome.qmgrs:
         return outcome
     return replace(
@@ -462,7 +462,7 @@ def _with_empty_captures(outcome: SnapshotContent, sources: Sources) -> Snapshot
 def _require_usable(
     outcome: SnapshotContent, sources: Sources, earlier_id: str | None, *, strict: bool
 ) -> None:
-    """Raise if the files have nothing usable, or `strict` is set and a record was rejected."""
+    """Raise if ingested files have nothing usable, or if `strict` and a record was rejected."""
     rejects = [f"{x.file}:{x.line}: {x.reason}" for x in outcome.rejects]
     examples = "; ".join(rejects[:_REJECTS_IN_ERROR]) or "no MQ objects found"
     # A DELETE alone gives no row, but it is a valid change to an existing snapshot.
@@ -480,7 +480,7 @@ def _require_usable(
 
 
 def _describes_cluster(outcome: SnapshotContent) -> bool:
-    """Return whether the files describe a cluster. An action or a failed DISPLAY does not."""
+    """Return whether parsed files gave any rows besides MQSC actions and failed DISPLAYs."""
     return any(n for name, n in outcome.given.items() if name not in (ACTIONS.name, VIEWS.name))
 
 
@@ -492,7 +492,7 @@ def _new_snapshot_row(
     changed: bool,
     rebuilt: bool,
 ) -> SnapshotRow:
-    """Build the snapshot's row, given the stored rows of the snapshot and of its base."""
+    """Build an ingested snapshot's row for `snapshots`; changed content makes it VALID again."""
     old, base_head = stored
     snapshot_id, sources = work.snapshot_id, work.sources
     loaded = base_head.loaded_at if base_head else None
@@ -527,7 +527,7 @@ def _find_snapshot(lake: Lake, snapshot_id: str) -> _StoredSnapshot | None:
 
 
 def _find_base(lake: Lake, base: str, old: _StoredSnapshot | None) -> _StoredSnapshot | None:
-    """Return the row of the base, which must be complete unless it is the snapshot itself."""
+    """Return the row of the `--base` snapshot; raise if it is missing or half written."""
     if old is not None and old.snapshot_id == base:
         return old
     return _find_snapshot(lake, snapshot_catalog(lake).whole(base).snapshot_id)
@@ -563,6 +563,6 @@ def _is_to_be_rebuilt(
 
 
 def _merge_sources(before: str, added: str) -> str:
-    """Join two lists of a snapshot's sources, keeping each source once."""
+    """Join two `; `-separated lists of a snapshot's source files, keeping each once."""
     parts = [*before.split(_BETWEEN_SOURCES), *added.split(_BETWEEN_SOURCES)]
     return _BETWEEN_SOURCES.join(dict.fromkeys(part for part in parts if part))

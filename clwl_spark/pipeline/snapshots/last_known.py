@@ -29,7 +29,7 @@ _Key = tuple[object, ...]
 
 
 def keep_last_known(lake: Lake, snapshot_id: str, replies: Replies) -> list[str]:
-    """Write each gap's definitions in a snapshot to the folder, and return whose were found."""
+    """Write a snapshot's MQSC for queue managers that did not answer; return those it had."""
     files = {x.qmgr: Path(x.file).stem for x in replies.gaps}
     clusters, advertised = _repository_views(replies)
     earlier: dict[str, list[tuple[str, dict[str, Any]]]] = {}
@@ -48,7 +48,7 @@ def keep_last_known(lake: Lake, snapshot_id: str, replies: Replies) -> list[str]
 
 
 def _repository_views(replies: Replies) -> tuple[set[object], dict[_Key, _Values]]:
-    """Return the clusters whose full repository answered, and what it shows of the gaps."""
+    """Return the clusters whose full repository answered, and its objects of silent members."""
     gaps = {x.qmgr for x in replies.gaps}
     clusters: set[object] = set()
     advertised: dict[_Key, _Values] = {}
@@ -72,7 +72,7 @@ def _still_true(
     clusters: set[object],
     advertised: Mapping[_Key, _Values],
 ) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield the earlier rows that no full repository contradicts, updated with what it shows."""
+    """Yield the old definitions that no full repository contradicts, updated with its values."""
     for table, row in rows:
         if row.get(c.OBSERVER, DEFAULT_OBSERVER) != DEFAULT_OBSERVER:
             continue
@@ -85,4 +85,5 @@ def _still_true(
 
 
 def _object_key(table: str, row: _Values) -> _Key:
+    """Return (table, queue manager, name, cluster), which identifies a cluster object."""
     return table, row[c.QMGR], row[_ADVERTISED[table]], row[c.CLUSTER]

@@ -58,7 +58,7 @@ class SnapshotEntry:
     replaced_by: str | None = None
 
     def to_json(self) -> dict[str, Any]:
-        """Return its part of the document of `clwl snapshots --json`."""
+        """Return one snapshot's status, source and row counts for `clwl snapshots --json`."""
         return {
             "snapshot_id": self.snapshot_id,
             "valid_from": self.valid_from and format_timestamp(self.valid_from),
@@ -124,7 +124,7 @@ def has_base_changed(
 
 
 def _count_rows(lake: Lake) -> dict[tuple[str, str], int]:
-    """Count rows by (snapshot, table). A timeline's counts are derived from its changes."""
+    """Count the rows of each (snapshot, table), including snapshots stored only as changes."""
     frames = [
         lake.stored(name).groupBy(c.SNAPSHOT_ID).count().select(F.lit(name).alias("of"), "*")
         for name in WRITABLE
@@ -153,7 +153,7 @@ class UncheckedSnapshotError(LakeStateError):
 
     @classmethod
     def of(cls, lake: TableSource, names: Sequence[str]) -> "UncheckedSnapshotError":
-        """Return the error for some snapshots of a lake."""
+        """Build the error that routing needs snapshots which were never validated."""
         return cls(
             f"the quality gates have not checked snapshot(s) {first_names(names)} in lake "
             f'{lake.root}, and unchecked_snapshots is "reject", so no message was routed with '
@@ -162,7 +162,7 @@ class UncheckedSnapshotError(LakeStateError):
 
 
 def checked_snapshots(lake: TableSource) -> set[str]:
-    """Return the snapshots on whose current content a validation has evaluated all its gates."""
+    """Return the snapshots whose current content went through all quality gates, pass or fail."""
     heads = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT)).to_pylist()
     loaded = {x[c.SNAPSHOT_ID]: x[c.LOADED_AT] for x in heads}
     keys = ["validation_id", c.SNAPSHOT_ID, JUDGED_AT, SNAPSHOT_LOADED_AT]
@@ -181,7 +181,7 @@ def checked_snapshots(lake: TableSource) -> set[str]:
 
 
 def unchecked_among(catalog: SnapshotCatalog, checked: Collection[str]) -> list[str]:
-    """Return the snapshots that routing can use although they are not `checked`, oldest first.
+    """Return the snapshots that routing can use but no quality gate has checked, oldest first.
 
     A timeline can have thousands of snapshots that only change a channel's status. Those count as
     checked if the valid snapshot that they continue is.
@@ -196,7 +196,7 @@ def unchecked_among(catalog: SnapshotCatalog, checked: Collection[str]) -> list[
 
 
 def usable_snapshots(lake: TableSource, *, only_checked: bool) -> tuple[SnapshotRef, ...]:
-    """Return the snapshots for a batch. They are read once, so none can arrive after the check.
+    """Return the valid snapshots to route with, read once so that none escapes the check.
 
     Raises:
         UncheckedSnapshotError: `only_checked` is set, and one of them is unchecked.
@@ -234,17 +234,17 @@ class KnownSnapshots:
 
 
 def omitted_hash(names: Sequence[str]) -> str | None:
-    """Return the `omitted_hash` of a row that omits these snapshots."""
+    """Hash the snapshot names that a row of `runs` leaves out to save space; None if none."""
     return xxhash.xxh3_128_hexdigest("\0".join(names).encode()) if names else None
 
 
 def omits_start_of(row: Mapping[str, Any], names: Sequence[str]) -> bool:
-    """Whether a list starts with the snapshots that a row of `runs` omits."""
+    """Return whether `names` starts with the snapshots that a `runs` row stores only as a hash."""
     return omitted_hash(names[: row.get(OMITTED_SNAPSHOTS) or 0]) == row.get(OMITTED_HASH)
 
 
 def omissible(previous: Mapping[str, Any], names: Sequence[str]) -> int:
-    """Return how many of a run's first snapshots its row can omit, given the previous row."""
+    """Return how many leading snapshot names a `runs` row can omit, as the last run had them."""
     if not omits_start_of(previous, names):
         return 0
     omitted: int = previous.get(OMITTED_SNAPSHOTS) or 0
@@ -254,7 +254,7 @@ def omissible(previous: Mapping[str, Any], names: Sequence[str]) -> int:
 
 
 def run_snapshots(lake: Lake, row: Mapping[str, Any]) -> Sequence[str]:
-    """Return all snapshots that the run of a row of `runs` knew.
+    """Return the names of all snapshots that a routing run used, given its row of `runs`.
 
     Raises:
         LakeStateError: earlier rows were deleted, and the snapshots have changed since.
@@ -267,7 +267,7 @@ def run_snapshots(lake: Lake, row: Mapping[str, Any]) -> Sequence[str]:
 
 
 def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
-    """Return the snapshots of at least the runs from batch `first` on, newest runs first.
+    """Rebuild the snapshot lists that routing runs used, from batch `first` on, newest first.
 
     Raises:
         LakeStateError: earlier rows were deleted, and the snapshots have changed since.
@@ -302,7 +302,7 @@ def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
 
 
 def _omitted_by_catalog(lake: Lake, row: Mapping[str, Any]) -> Sequence[str] | None:
-    """Return the snapshots that a row omits, if they are still the lake's oldest valid ones."""
+    """Recover the snapshot names that a `runs` row omits from the lake's; None if they differ."""
     if not row.get(OMITTED_SNAPSHOTS):
         return ()
     names = [x.snapshot_id for x in snapshot_catalog(lake).refs]

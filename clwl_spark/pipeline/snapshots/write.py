@@ -65,7 +65,7 @@ class RowChange:
 
     @property
     def key(self) -> str:
-        """The row's key, as `snapshot_changes` stores it."""
+        """The changed row's key columns as a JSON array, as `snapshot_changes` stores them."""
         keys = (x for x in TABLES[self.table].keys if x != c.SNAPSHOT_ID)
         return json.dumps([self.row[x] for x in keys], ensure_ascii=False)
 
@@ -96,7 +96,7 @@ class SnapshotLine:
 
 
 def read_timeline(lake: Lake, base: str) -> SnapshotLine:
-    """Return the timeline that starts at a snapshot, which must be complete and stored whole."""
+    """Return where the series of change-only snapshots on `base` ends, and what follows it."""
     catalog = snapshot_catalog(lake)
     root = catalog.whole(base)
     steps = lake.steps()
@@ -115,7 +115,7 @@ def read_timeline(lake: Lake, base: str) -> SnapshotLine:
 
 
 def require_unused_names(lake: Lake, steps: Iterable[TimelineStep]) -> None:
-    """Raise if a snapshot already has one of the steps' names, which would double its rows."""
+    """Raise if the lake already has a snapshot with the name of one that is to be appended."""
     existing = {x.snapshot_id for x in snapshot_catalog(lake).ordered}
     for x in steps:
         if x.snapshot_id in existing:
@@ -127,7 +127,7 @@ def require_unused_names(lake: Lake, steps: Iterable[TimelineStep]) -> None:
 
 
 def write_timeline(lake: Lake, line: SnapshotLine, steps: Sequence[TimelineStep]) -> None:
-    """Append snapshots to a timeline, replacing any changes that a killed run left for them."""
+    """Append snapshots that are stored as changes to the previous one, replacing leftovers."""
     if not steps:
         return
     lake.create([SNAPSHOTS, SNAPSHOT_CHANGES])
@@ -143,7 +143,7 @@ def write_timeline(lake: Lake, line: SnapshotLine, steps: Sequence[TimelineStep]
 
 
 def _change_rows(step: TimelineStep) -> Iterable[tuple[Any, ...]]:
-    """Yield a step's rows for `snapshot_changes`."""
+    """Yield a `snapshot_changes` row for each row that a snapshot adds, changes or removes."""
     for x in step.changes:
         non_null = {name: value for name, value in x.row.items() if value is not None}
         values = None if x.change == REMOVED else json.dumps(non_null, ensure_ascii=False)
@@ -153,7 +153,7 @@ def _change_rows(step: TimelineStep) -> Iterable[tuple[Any, ...]]:
 def _snapshot_rows(
     before: str, base_loaded: datetime | None, steps: Sequence[TimelineStep]
 ) -> Iterable[tuple[Any, ...]]:
-    """Yield the steps' rows for `snapshots`, each based on the previous one."""
+    """Yield `snapshots` rows for a series of snapshots, each based on the previous one."""
     now = datetime.now(UTC)
     for x in steps:
         row = {
@@ -171,13 +171,13 @@ def _snapshot_rows(
 
 
 def _source_files(step: TimelineStep) -> str:
-    """Return the files that reported a step's changes, as its `source`."""
+    """Return the names of the files that reported a snapshot's changes, joined by `; `."""
     files = dict.fromkeys(x.source.rpartition(":")[0] or x.source for x in step.changes)
     return "; ".join(files)
 
 
 def require_no_timeline(lake: Lake, snapshot_ids: Iterable[str]) -> None:
-    """Raise if one of the snapshots is part of a timeline, or the root of one."""
+    """Raise if a snapshot is in, or is the base of, a series built by `clwl load --timeline`."""
     names = sorted(snapshot_ids)
     steps = lake.steps() if names else {}
     roots = {x.root for x in steps.values()}
@@ -238,7 +238,7 @@ class SnapshotRow:
 
 
 def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int]:
-    """Make snapshots consist of exactly these rows, and return their counts by table.
+    """Replace the stored content of snapshots with these frames; return row counts by table.
 
     Writing the same rows again changes nothing. `tables["snapshots"]` must name every snapshot that
     the other frames have rows of.
@@ -277,7 +277,7 @@ def snapshot_frame(lake: Lake, snapshot: SnapshotRow) -> DataFrame:
 
 
 def commit_snapshots(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str, int]:
-    """Write the tables that an inspection found changed, and then the rows of `snapshots`.
+    """Write the snapshots' changed tables, then their `snapshots` rows; return the row counts.
 
     Raises:
         LakeStateError: routing has used a snapshot that changes.
@@ -287,7 +287,7 @@ def commit_snapshots(lake: Lake, inspection: Inspection, snapshots: DataFrame) -
 
 
 def _write_changes(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> dict[str, int]:
-    """As `commit_snapshots`, with the session's settings as they are."""
+    """Write snapshots' changed tables, quarantining them meanwhile; return the row counts."""
     given = rows_at_hand(snapshots)
     given = to_arrow(snapshots) if given is None else given
     heads = {x[c.SNAPSHOT_ID]: x for x in given.select(SNAPSHOTS.names).to_pylist()}
@@ -311,7 +311,7 @@ def _write_changes(lake: Lake, inspection: Inspection, snapshots: DataFrame) -> 
 
 
 def _forget_plans(lake: Lake, snapshot_ids: Collection[str]) -> None:
-    """Delete what routing derived from dropped snapshots whose names are now used again.
+    """Delete the stored routes and resets of dropped snapshots whose names are being reused.
 
     A plan's ID depends only on the snapshot's name, so routing would reuse the old plans.
     """
@@ -339,7 +339,7 @@ def _delete_rows_naming(
 def _record_replacements(
     lake: Lake, starts: Mapping[str, datetime | None], stored: Mapping[str, Mapping[str, Any]]
 ) -> None:
-    """Let new or moved snapshots replace the stored ones with the same start (SEMANTICS S1)."""
+    """Record that new or re-dated snapshots supersede those with the same `valid_from` (S1)."""
     if not starts:
         return
     table = SNAPSHOT_REPLACEMENTS.name
@@ -358,7 +358,7 @@ def _record_replacements(
 
 
 def renew_base(lake: Lake, snapshot: SnapshotRow) -> None:
-    """Record which state of its base a snapshot comes from, if nothing else of it changed."""
+    """Update a snapshot's `base_loaded_at`, which says what version of its base it came from."""
     rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot.snapshot_id])
     now = {c.BASE_LOADED_AT: snapshot.base_loaded_at}
     if given := [[*(row | now).values()] for row in rows if row | now != row]:
@@ -366,7 +366,7 @@ def renew_base(lake: Lake, snapshot: SnapshotRow) -> None:
 
 
 def _require_unused(lake: Lake, snapshot_ids: frozenset[str]) -> None:
-    """Raise if routing or a timeline has used one of the snapshots."""
+    """Raise if a snapshot cannot change, as routing used it or a `--timeline` includes it."""
     if not snapshot_ids:
         return
     require_no_timeline(lake, snapshot_ids)
@@ -397,7 +397,7 @@ def first_used(lake: Lake, snapshot_ids: frozenset[str]) -> str | None:
 
 
 def withdraw(lake: Lake, snapshot_ids: frozenset[str], source: str | None = None) -> frozenset[str]:
-    """Quarantine those of the snapshots that exist while their content changes, and return them.
+    """Quarantine snapshots while their rows are rewritten or deleted; return those that exist.
 
     If `source` is given, it replaces the one in their rows.
     """
@@ -418,7 +418,7 @@ def withdraw(lake: Lake, snapshot_ids: frozenset[str], source: str | None = None
 
 
 def _write_table(lake: Lake, table: str, inspection: Inspection) -> None:
-    """Make one table's changed snapshots consist of the inspected rows.
+    """Replace the rows of the changed snapshots in one table with their new content.
 
     If most rows stay, only the others are written. Measured on 20,000 queues of which one changes:
     replacing all writes 65 KB, and 399 KB to the change data feed; this writes 78 and 7 KB.
@@ -448,7 +448,7 @@ def _write_table(lake: Lake, table: str, inspection: Inspection) -> None:
 def _replace_snapshots(
     lake: Lake, table: str, frame: DataFrame, snapshot_ids: frozenset[str], rows: int
 ) -> None:
-    """Replace the rows of these snapshots with theirs in a frame that has at most `rows`."""
+    """Replace some snapshots' rows in a table with those in `frame`, at most `rows` of them."""
     if snapshot_ids:
         of_these = F.col(c.SNAPSHOT_ID).isin(sorted(snapshot_ids))
         lake.replace(table, frame.where(of_these), c.SNAPSHOT_ID, snapshot_ids, rows)

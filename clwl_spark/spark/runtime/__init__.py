@@ -8,6 +8,6 @@ CACHE_VARIABLE: Final = "CLWL_CACHE"
 
 
 def cache_folder(env: Mapping[str, str]) -> Path:
-    """Return the absolute folder for the JARs and the Java launcher: `CLWL_CACHE`, or a default."""
+    """Return the folder that caches Delta's JARs and the Java launcher: `CLWL_CACHE` if set."""
     chosen = env.get(CACHE_VARIABLE)
     return Path(chosen).absolute() if chosen else Path.home() / ".cache" / "clwl_spark"

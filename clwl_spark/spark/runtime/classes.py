@@ -37,7 +37,7 @@ _SECONDS: Final = 600
 
 
 def archive(cache: Path, java: JavaHome) -> Path | None:
-    """Return the complete archive for a Java and its JARs; None if there is none.
+    """Return the cached JVM class-data-sharing archive for this Java and Spark, or None.
 
     The size is part of its name, because the JVM crashes on a truncated archive.
     """
@@ -49,7 +49,7 @@ def archive(cache: Path, java: JavaHome) -> Path | None:
 
 
 def _archive_stem(cache: Path, java: JavaHome) -> Path:
-    """Return the archive's path without its size, as a hash of the Java and the JARs."""
+    """Return the class-data-sharing archive's base path, from a hash of the Java and JARs."""
     home = Path(pyspark.__file__).parent
     stats = [(x.name, x.stat()) for x in sorted((home / "jars").glob("*.jar"))]
     jars = [(name, is_.st_size, is_.st_mtime_ns) for name, is_ in stats]
@@ -59,11 +59,12 @@ def _archive_stem(cache: Path, java: JavaHome) -> Path:
 
 
 def _archive_path(stem: Path, size: int) -> Path:
+    """Return the path of a JVM class-data-sharing archive, which includes its size."""
     return stem.with_name(f"{stem.name}.{size}.jsa")
 
 
 def archive_options(cache: Path, java: JavaHome) -> str:
-    """Return the JVM options that use or create the archive; '' if there is none."""
+    """Return the JVM options that use or create Spark's class-data-sharing archive, or ''."""
     if target := os.environ.get(ARCHIVE_VARIABLE):
         return f'-XX:ArchiveClassesAtExit="{target}" {_QUIET}'
     existing = archive(cache, java)
@@ -71,7 +72,10 @@ def archive_options(cache: Path, java: JavaHome) -> str:
 
 
 def make_archive(cache: Path, java: JavaHome) -> bool:
-    """Create the archive if it is missing, replacing older ones. Return whether there is one."""
+    """Build the JVM class-data-sharing archive that speeds up Spark's start, if it is missing.
+
+    Older archives are deleted. Return whether there is one.
+    """
     if archive(cache, java):
         return True
     stem = _archive_stem(cache, java)

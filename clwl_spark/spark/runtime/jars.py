@@ -198,12 +198,12 @@ def jars_folder(cache: Path) -> Path:
 
 
 def jar_files(cache: Path) -> tuple[Path, ...]:
-    """Return where the JARs are, or would be."""
+    """Return the paths of the Delta JARs in the cache, whether or not they exist."""
     return tuple(jars_folder(cache) / jar.file_name for jar in DELTA_JARS)
 
 
 def jar_faults(cache: Path) -> tuple[str, ...]:
-    """Return what is wrong with the JARs in the cache, a sentence each; nothing if all is well."""
+    """Return a sentence for each missing or corrupt Delta JAR in the cache."""
     if fault := pyspark_fault():
         return (fault,)
     folder = jars_folder(cache)
@@ -224,7 +224,7 @@ def delta_jars(cache: Path, java: JavaHome, env: Mapping[str, str]) -> tuple[Pat
 
 
 def _fetch(folder: Path, java: JavaHome, env: Mapping[str, str]) -> None:
-    """Download the JARs into `folder`, with retries. Each appears complete and checked, or not."""
+    """Download the Delta JARs into `folder` with retries, keeping only verified files."""
     reason = ""
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -299,7 +299,7 @@ def resolve(
 
 
 def _complaint(output: str) -> str:
-    """Return the most informative line of the resolver's error output."""
+    """Return the most informative line of the error output of a failed Maven download."""
     lines = [line.strip() for line in output.splitlines() if line.strip()]
     for word in _ERROR_MARKERS:
         for line in lines:

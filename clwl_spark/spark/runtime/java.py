@@ -109,7 +109,7 @@ def _candidates(env: Mapping[str, str]) -> Iterator[tuple[str, Path]]:
 
 
 def _write_launcher(cache: Path, executable: Path) -> Path:
-    """Write the wrapper script of a Java if it is missing, and return the folder for JAVA_HOME."""
+    """Write a `bin/java` wrapper that drops Spark's vector option; return its JAVA_HOME."""
     text = _LAUNCHER.format(java=shlex.quote(str(executable)))
     name = hashlib.sha256(text.encode()).hexdigest()[:16]
     home = cache / "java" / name
