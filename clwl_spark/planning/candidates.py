@@ -1,6 +1,6 @@
 """The candidates of a cluster choice: each instance, with each CLUSRCVR of its queue manager.
 
-The `*_as_instances` functions return the same columns, with one row per (plan, choice, instance,
+The `*_instances` functions return the same columns, with one row per (plan, choice, instance,
 instance cluster). The instance cluster is null for a queue manager itself, which takes the
 channel's. Unless the kind is QUEUE, all rows have the same queue rank, priority and `uses_local`,
 so that rules 4, 6 and 14 do not act.
@@ -34,7 +34,7 @@ ALIAS_PRTY: Final = "alias_prty"
 
 
 def queue_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """List each plan's cluster queue instances: those on other queue managers, and a local QLOCAL.
+    """List the instances of each put's cluster queue: remote ones, and a local QLOCAL.
 
     Args:
         plans: (plan_id, snapshot_id, viewer, resolved_object, via, reason) of kind QUEUE.
@@ -60,7 +60,7 @@ def queue_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFram
 
 
 def qmgr_instances(plans: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """List each plan's target queue manager, and the aliases of its name on other queue managers.
+    """List the queue manager that each put names, and its aliases on other queue managers.
 
     Args:
         plans: (plan_id, snapshot_id, viewer, resolved_object, resolved_qmgr, reason) of kind QMGR.
@@ -126,7 +126,7 @@ def _as_instances(
     dest_object: str,
     choice: Column | None = None,
 ) -> DataFrame:
-    """Select the instance columns from rows of hosts. By default, all belong to choice 0."""
+    """Convert hosts of a queue or topic into destination rows; `choice` defaults to 0."""
     choice = F.lit(0) if choice is None else choice
     return rows.select(
         c.PLAN_ID,
@@ -166,7 +166,7 @@ _CANDIDATE_COLUMNS = [x for x in ROUTE_CANDIDATES.names if x != c.ELIMINATED_BY]
 
 
 def build_candidates(instances: DataFrame, channels: DataFrame) -> DataFrame:
-    """Join instances with their channels, and add the attributes that the rules compare.
+    """List each put's candidate routes: its destinations, joined with their CLUSRCVRs.
 
     Args:
         channels: the result of `channels_after_first_open`, with status.

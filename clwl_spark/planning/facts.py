@@ -86,7 +86,10 @@ def sender_attributes(view_keys: DataFrame, topology: TopologyFrames) -> DataFra
 
 
 def add_sender_attributes(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return the rows of `sender_attributes`, given the result of `describe_viewers`."""
+    """Return each sending queue manager's CLWLMRUC and transmission queue settings.
+
+    `senders` is the result of `describe_viewers`.
+    """
     queues = local_queue_definitions(senders, topology).where(
         (F.col(c.USAGE) == Usage.XMITQ.value)
         & (F.col(c.CLCHNAME) != "")
@@ -109,7 +112,7 @@ def add_sender_attributes(senders: DataFrame, topology: TopologyFrames) -> DataF
 
 
 def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
-    """Convert a row of `sender_attributes` into the sender's transmission queue settings."""
+    """Build a sender's `TransmissionQueues` from its row of DEFCLXQ, CLCHNAMEs and XMITQs."""
     return TransmissionQueues(
         defclxq=sender.get(c.DEFCLXQ) or DefaultTransmissionQueue.SCTQ.value,
         definitions=[(x[NAME], x[c.CLCHNAME]) for x in sender.get(DEFINITIONS) or ()],
@@ -118,7 +121,10 @@ def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
 
 
 def parse_facts(document: str | None) -> dict[str, Any]:
-    """Parse a sender's facts; None means no plans. PLANS and ROUTES always have all columns."""
+    """Parse the JSON document of a queue manager's possible routes and routing attributes.
+
+    None gives empty lists. PLANS and ROUTES always have all columns.
+    """
     lists: dict[str, Any] = from_json(document) if document else {}
     columns = {PLANS: PLAN_COLUMNS, ROUTES: ROUTE_COLUMNS}
     return lists | {x: lists.get(x) or {name: [] for name in names} for x, names in columns.items()}
@@ -150,7 +156,10 @@ def build_facts_from_frames(
     resets: Mapping[str, Sequence[str]] | None = None,
     by_factor: bool = False,
 ) -> DataFrame:
-    """Apply `build_facts` to plans that are not in a lake. Candidates are read once per group."""
+    """Pack DataFrames of route plans and candidates into one JSON document per sender.
+
+    Candidates are read once per group of senders.
+    """
     tables = {x: getattr(topology, x) for x in SENDER_TABLES}
     survivors = candidates.where(F.col(c.ELIMINATED_BY).isNull()).select(*CANDIDATE_COLUMNS)
     documents = []
@@ -162,7 +171,7 @@ def build_facts_from_frames(
 
 
 def sender_groups(plans: pa.Table) -> Iterator[pa.Table]:
-    """Split plans into groups of about PLANS_AT_ONCE. A sender's plans stay together."""
+    """Split route plans into groups of about PLANS_AT_ONCE, keeping each sender's together."""
     senders: list[str] = []
     size = 0
     for count in pc.value_counts(plans[c.QMGR]).to_pylist():
@@ -186,7 +195,7 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
     available: Mapping[str, Any] | None = None,
     by_factor: bool = False,
 ) -> pa.Table:
-    """Build the routing facts of the senders in one of the `sender_groups`.
+    """Pack each sender's possible routes and attributes into a JSON document for Spark workers.
 
     Args:
         plans: rows of route_plans: PLAN_COLUMNS and `qmgr`.
@@ -279,7 +288,7 @@ def _collect_dataset(table: DataFrame, columns: Sequence[str]) -> ds.Dataset:
 def _qmgr_rows(
     senders: pa.Table, table: ds.Dataset | DataFrame
 ) -> dict[tuple[str, str], dict[str, Any]]:
-    """Return each sender's queue manager row: from its own view, or else the default view (S2)."""
+    """Return each sender's QMGR attributes, preferring its own DISPLAY to its definition (S2)."""
     columns = [*_SENDER, c.OBSERVER, *_ATTRIBUTES]
     if isinstance(table, DataFrame):
         table = _collect_dataset(
@@ -326,7 +335,7 @@ def _clchname_queues(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySend
 def _current_xmitqs(
     used: pa.Table | None, table: ds.Dataset | DataFrame, with_own_xmitqs: Collection[str]
 ) -> dict[tuple[str, ...], Columns]:
-    """Find the transmission queue that each channel uses now, unless it is the default one.
+    """Find the transmission queue that each CLUSSDR uses now, unless it is the default one.
 
     Args:
         used: the result of `_distinct_channels`; None = all channels.
@@ -385,7 +394,7 @@ def _columns_by_key(
 
 
 def _take_objects(column: pa.ChunkedArray, indexes: pa.Array) -> NDArray[np.object_]:
-    """Take cells as Python objects. Equal cells share one object, since routes repeat few names."""
+    """Take Arrow cells by index as a NumPy object array; equal cells share one object."""
     coded = column.combine_chunks().dictionary_encode(null_encoding="encode")
     distinct = np.array(coded.dictionary.to_pylist(), dtype=np.object_)
     cells: NDArray[np.object_] = distinct[coded.indices.take(indexes).to_numpy()]

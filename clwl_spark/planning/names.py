@@ -92,7 +92,7 @@ _GATHERED: Final = from_arrow_schema(
 def resolve_names(
     requests: DataFrame, senders: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Resolve each distinct (snapshot_id, viewer, object_name, object_qmgr).
+    """Run MQ's name resolution for each distinct (snapshot, sender, queue name, qmgr name).
 
     Grain: one row per request, with the fields of `mq.algorithm.resolution.Resolution`.
     Source: SEMANTICS 2, S2a, P6.
@@ -219,7 +219,7 @@ def _is_qmgr_alias() -> Column:
 
 
 def _reachable_names(requests: DataFrame, definitions: DataFrame, senders: DataFrame) -> DataFrame:
-    """List every name that resolution can reach: requested, or named by a definition or default."""
+    """List the names that each sender's puts can resolve through: opened, targets and XMITQs."""
     by_group = F.when(F.col(c.IGQ), QSG_TRANSMIT_QUEUE)
     columns = [
         requests.select(*VIEW_KEY, F.explode(F.array(c.OBJECT_NAME, c.OBJECT_QMGR)).alias(NAME)),
@@ -232,12 +232,13 @@ def _reachable_names(requests: DataFrame, definitions: DataFrame, senders: DataF
 
 
 def _definitions_with_names(definitions: DataFrame, names: DataFrame) -> DataFrame:
+    """Keep the queue definitions whose name is among their sender's `names`."""
     matching = definitions.join(names, [*VIEW_KEY, NAME], "left_semi")
     return matching.select(*VIEW_KEY, NAME, *DEFINITION)
 
 
 def _resolve_batches(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Resolve the gathered requests in a worker: one row per sender in, one per request out."""
+    """Resolve queue names in a Spark worker: one row per sender in, one per opened name out."""
     for batch in batches:
         rows = [row for sender in batch.to_pylist() for row in _resolve_sender(sender)]
         yield pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_ARROW_SCHEMA)))
@@ -246,7 +247,7 @@ def _resolve_batches(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBat
 def build_qmgr_view(
     sender: Row, definitions: Iterable[Row], queues: Iterable[Row], qmgrs: Iterable[Row]
 ) -> QmgrView:
-    """Assemble what one queue manager can resolve names against.
+    """Collect the local definitions and cluster names that one queue manager resolves against.
 
     The arguments are its rows of `sender_settings`, `local_queue_definitions`, `visible_queues` and
     `visible_qmgrs`.
@@ -271,7 +272,7 @@ def build_qmgr_view(
 
 
 def _resolve_sender(row: Row) -> Iterator[tuple[Any, ...]]:
-    """Resolve one sender's requests, and yield each result in the order of `_ARROW_SCHEMA`."""
+    """Resolve the names that one queue manager opens, and yield a result tuple for each."""
     lists = (row[name] or () for name in ("definitions", "seen_queues", "seen_qmgrs"))
     view = build_qmgr_view(row, *lists)
     for request in row["asked"]:

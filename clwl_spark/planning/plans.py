@@ -96,7 +96,7 @@ class LookupContext:
     materialize: Materialize
 
     def channels(self, senders: DataFrame, targets: DataFrame) -> DataFrame:
-        """Return the channels to some destinations that the senders see, with their status."""
+        """Return the CLUSRCVRs of `targets` that each sender sees, with channel status."""
         in_view = channels_after_first_open(senders, self.topology, targets)
         return self.materialize(with_channel_status(in_view, self.topology, targets))
 
@@ -114,7 +114,7 @@ class LookupResult:
 
 
 def _look_up_queues(requests: DataFrame, context: LookupContext) -> LookupResult:
-    """Resolve puts to queues, and list their candidates."""
+    """Resolve the names of puts to queues, and list their candidate routes."""
     senders, topology, materialize = context.senders, context.topology, context.materialize
     queues = materialize(_resolve_queue_requests(requests, senders, topology, materialize))
     parts = [
@@ -140,7 +140,7 @@ def _look_up_queues(requests: DataFrame, context: LookupContext) -> LookupResult
 def _with_topic_aliases(
     puts: LookupResult, queues: DataFrame, context: LookupContext
 ) -> LookupResult:
-    """Plan the puts that resolve to a topic object as publications; 2082 if there is none."""
+    """Treat puts to topic aliases as publications; they fail with 2082 if there is no topic."""
     is_alias = F.col(c.KIND) == PlanKind.TOPIC.value
     requests = context.materialize(
         aliased_publications(queues.where(is_alias), context.senders, context.topology)
@@ -167,7 +167,7 @@ def _with_topic_aliases(
 
 
 def _instance_builders(queues: DataFrame) -> Mapping[str, Callable[..., DataFrame]]:
-    """Return the function that lists instances, for QUEUE and each other kind that may occur."""
+    """Map the kinds of put that may occur (QUEUE, QMGR) to functions that list destinations."""
     builders = {PlanKind.QUEUE.value: queue_instances, PlanKind.QMGR.value: qmgr_instances}
     rows = rows_at_hand(queues)
     if rows is None:
@@ -177,7 +177,7 @@ def _instance_builders(queues: DataFrame) -> Mapping[str, Callable[..., DataFram
 
 
 def _look_up_topics(requests: DataFrame, context: LookupContext) -> LookupResult:
-    """Match publications with their topic objects, and list their candidates."""
+    """Match publications with their topic objects, and list their candidate routes."""
     topology, edition = context.topology, context.edition
     senders = context.senders.join(
         requests.select(*VIEW_KEY).distinct(), list(VIEW_KEY), "left_semi"
@@ -203,7 +203,7 @@ def _look_up_topics(requests: DataFrame, context: LookupContext) -> LookupResult
 
 
 def _first_open_plans(instances: DataFrame, channels: DataFrame) -> DataFrame:
-    """Select the plans that get an instance, or a channel to one, from a first open (P36)."""
+    """Select the plan_id of puts that must ask a full repository for a destination (P36)."""
     hosts = channels.where(F.col(c.FIRST_OPEN)).select(*VIEW_KEY, F.col(c.QMGR).alias(c.DEST_QMGR))
     by_host = instances.join(hosts.distinct(), [*VIEW_KEY, c.DEST_QMGR], "left_semi")
     return instances.where(F.col(c.FIRST_OPEN)).select(c.PLAN_ID).union(by_host.select(c.PLAN_ID))
@@ -212,7 +212,7 @@ def _first_open_plans(instances: DataFrame, channels: DataFrame) -> DataFrame:
 def _resolve_queue_requests(
     requests: DataFrame, senders: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Add the result of name resolution to each request for a queue."""
+    """Add the result of MQ's name resolution to each distinct put to a queue."""
     names = requests.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()
     resolved = resolve_names(names, senders, topology, materialize)
     return requests.join(resolved, [*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR])
@@ -238,7 +238,7 @@ def must_duplicate(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
 def fail_on_disabled_xmitqs(
     candidates: DataFrame, plans: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
-    """Set `put_reason` of the remote candidates whose transmission queue is put-disabled.
+    """Mark the remote routes whose transmission queue is put-disabled as failing with 2051.
 
     Few queue managers have such a queue, so their channels are matched on the driver.
     """
@@ -271,7 +271,7 @@ def fail_on_disabled_xmitqs(
 def plans_with_required_copy(
     plans: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
-    """List the plans that can end on a local MUSTDUP queue, each with that queue's `streamq`."""
+    """List the puts that can end on a local STRMQOS(MUSTDUP) queue, each with its STREAMQ."""
     queues = local_queue_definitions(senders, topology).where(must_duplicate(F.col))
     streamed = queues.select(
         c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), F.col(NAME).alias(c.RESOLVED_OBJECT), c.STREAMQ
@@ -289,7 +289,7 @@ def plans_with_required_copy(
 def with_failed_copies(
     plans: DataFrame, candidates: DataFrame, streams: DataFrame, copies: DataFrame
 ) -> tuple[DataFrame, DataFrame]:
-    """Fail the LOCAL plans and local candidates whose required copy to a streaming queue fails.
+    """Mark puts to a local queue as failing where its STRMQOS(MUSTDUP) copy would fail.
 
     Args:
         plans: before the rules.
@@ -316,7 +316,7 @@ def with_failed_copies(
 
 
 def _with_failures(candidates: DataFrame, failing: DataFrame) -> DataFrame:
-    """Set `put_reason` and `failed_object` from the `fails` and `cause` of matching rows."""
+    """Mark the candidate routes that match `failing` with its reason code and failed object."""
     key = [x for x in failing.columns if x in candidates.columns]
     marks = {
         c.PUT_REASON: F.coalesce("fails", c.PUT_REASON),
@@ -336,7 +336,7 @@ STATUS_EDITS: Final = (
 
 
 def copy_for_variants(rows: DataFrame, variants: DataFrame) -> DataFrame:
-    """Copy plans or candidates once for each variant of their plan, with the variant's columns.
+    """Copy rows of route plans or candidates under each new plan_id that `variants` lists.
 
     Args:
         variants: `base_id`, the plan to copy; `plan_id`, the copy's; and any other columns.
@@ -345,10 +345,11 @@ def copy_for_variants(rows: DataFrame, variants: DataFrame) -> DataFrame:
 
 
 def patch_candidates(candidates: DataFrame, variants: DataFrame, *edits: DataFrame) -> DataFrame:
-    """Copy candidates for each variant, apply edits in order, and drop `eliminated_by`.
+    """Copy candidate routes under new plan IDs, and edit attributes such as channel status.
 
-    A column `new_X` of an edit replaces X unless it is null, and a new status brings its tier. The
-    edit's other columns select the copies, and must be unique.
+    Edits apply in order, and `eliminated_by` is dropped. A column `new_X` of an edit replaces X
+    unless it is null, and a new status brings its tier. The edit's other columns select the copies,
+    and must be unique.
     """
     rows = copy_for_variants(candidates.drop(c.ELIMINATED_BY), variants)
     for edit in edits:
@@ -407,7 +408,7 @@ class RuleSet:
 
 
 def plan_id() -> Column:
-    """Return the plan ID column: a hash of the request, so it needs no lookup and never changes.
+    """Return the column that identifies a distinct put: a hash of snapshot, sender and target.
 
     It has 64 bits. Among a million plans, two collide with a chance of 3e-8, and routing then fails
     with `plan_maker.id_collision_error`.
@@ -428,11 +429,11 @@ class Planner:
     materialize: Materialize = keep_lazy
 
     def plan(self, requests: DataFrame, object_types: Collection[str] = tuple(ObjectType)) -> Plans:
-        """Resolve requests, list their candidates and apply the rules."""
+        """Work out each put's possible routes: resolve its name, and apply the workload rules."""
         return self.finish(self.draft(requests, object_types))
 
     def draft(self, requests: DataFrame, object_types: Collection[str]) -> DraftPlans:
-        """Resolve requests and list their candidates, without applying the rules to them."""
+        """Resolve each put's name and list its candidate routes, before the workload rules."""
         materialize = self.materialize
         draft = self._look_up(requests, object_types)
         if not has_row(self.topology.queues, must_duplicate):
@@ -457,7 +458,7 @@ class Planner:
         return replace(draft, plans=materialize(plans), candidates=materialize(rows))
 
     def finish(self, draft: DraftPlans) -> Plans:
-        """Apply the rules and the workload exit to draft plans, and set each plan's reason code."""
+        """Apply the workload rules and exit to candidate routes, and set each put's reason."""
         algorithm, exit_function = self.rule_set.algorithm, self.rule_set.exit_function
         if exit_function is not None:
             exit_function = with_exit_columns(
@@ -470,7 +471,7 @@ class Planner:
         )
 
     def _look_up(self, requests: DataFrame, object_types: Collection[str]) -> DraftPlans:
-        """Draft the plans of requests, ignoring the copies that streaming queues require."""
+        """Resolve puts and list their candidate routes, ignoring copies to streaming queues."""
         topology, materialize = self.topology, self.materialize
         edition = self.rule_set.semantics.edition
         puts = requests.withColumnRenamed(c.QMGR, VIEWER)
@@ -498,7 +499,7 @@ class Planner:
 
 
 def _sender_keys(requests: DataFrame) -> DataFrame:
-    """Return the distinct (snapshot_id, viewer) of requests."""
+    """Return the distinct snapshots and sending queue managers (`viewer`) of some puts."""
     rows = rows_at_hand(requests)
     if rows is None:
         return requests.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
@@ -507,7 +508,7 @@ def _sender_keys(requests: DataFrame) -> DataFrame:
 
 
 def prepare_exit(rule_set: RuleSet, plans: DataFrame, topology: TopologyFrames) -> Rule | None:
-    """Return the workload exit with its extra input columns, to apply the rules to plans again."""
+    """Wrap the cluster workload exit so that it gets object attributes; None if there is none."""
     if rule_set.exit_function is None:
         return None
     senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
@@ -517,7 +518,10 @@ def prepare_exit(rule_set: RuleSet, plans: DataFrame, topology: TopologyFrames) 
 
 
 def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> DataFrame:
-    """Add `first_open`. In the first edition of the semantics, it and `clroute` are null."""
+    """Add `first_open` to route plans: whether the sender must ask a full repository.
+
+    In the first edition of the semantics, it and `clroute` are null.
+    """
     if edition == Edition.FIRST:
         nothing = {c.FIRST_OPEN: "boolean", c.CLROUTE: "string"}
         return plans.withColumns({x: F.lit(None).cast(type_) for x, type_ in nothing.items()})
@@ -526,7 +530,7 @@ def _with_first_open(plans: DataFrame, opened: DataFrame, edition: Edition) -> D
 
 
 def _with_reasons(resolved: DataFrame, candidates: DataFrame, algorithm: Algorithm) -> DataFrame:
-    """Add each plan's reason code after the rules, and the number of choices that a message makes.
+    """Add each put's MQ reason code after the workload rules, and its number of copies.
 
     A publication with several copies fails as a whole only if all its copies fail.
     """

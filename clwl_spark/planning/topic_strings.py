@@ -98,7 +98,7 @@ def _levels_match(pattern: list[str], levels: list[str]) -> bool:
 
 
 def _filter_matching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
-    """Keep the (subscription, publication) rows that `topic_matches`; runs in `mapInPandas`."""
+    """Keep the rows whose subscription matches the topic string; runs in `mapInPandas`."""
     for frame in frames:
         names = (PATTERN, c.WSCHEMA, c.OBJECT_NAME, BLOCKED_LEVELS)
         pairs = zip(*(frame[x] for x in names if x in frame), strict=True)
@@ -110,7 +110,7 @@ _WILDCARDS: Final = ("+", "#")
 
 
 def check_topic_string(text: str) -> None:
-    """Raise `UsageError` unless an application can publish to the string.
+    """Raise `UsageError` unless an application can publish to the topic string.
 
     It must not be blank or too long, or have a null character or a level that is `+` or `#`. A `*`
     is plain text (SEMANTICS P19).
@@ -183,7 +183,7 @@ def _can_match_prefix(pattern: str, start: str) -> bool:
 
 
 def _skip_stars(pattern: str, positions: set[int]) -> set[int]:
-    """Add the pattern positions that are reached when each `*` matches nothing."""
+    """Extend positions in a wildcard pattern with those reached if each `*` matches nothing."""
     reached = set(positions)
     for at in positions:
         end = at
@@ -194,7 +194,7 @@ def _skip_stars(pattern: str, positions: set[int]) -> set[int]:
 
 
 def _filter_reaching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
-    """Keep the (subscription, topic) rows for which `reaches_below` holds, in a worker."""
+    """Keep the rows whose subscription can match the topic or one below; for `mapInPandas`."""
     for frame in frames:
         pairs = zip(*(frame[x] for x in (PATTERN, c.WSCHEMA, c.TOPICSTR)), strict=True)
         yield frame[[reaches_below(*pair) for pair in pairs]]

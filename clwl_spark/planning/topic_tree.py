@@ -34,7 +34,7 @@ _BLOCK: Final = WildcardOperation.BLOCK.value
 def join_visible_topics(
     rows: DataFrame, senders: DataFrame, topology: TopologyFrames, by: str
 ) -> DataFrame:
-    """Join rows with their viewer's local topic objects and the cluster topics that it sees.
+    """Join rows with the local and cluster topic objects that their queue manager sees.
 
     Args:
         rows: have snapshot_id, viewer and the column `by`.
@@ -53,7 +53,7 @@ def join_visible_topics(
 
 
 def topics_above(strings: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Find the visible topic objects at and above each (snapshot_id, viewer, string)."""
+    """Find the topic objects that a queue manager sees at and above each topic string."""
     above = F.array_distinct(F.concat(ancestors(F.col(STRING)), F.array(F.lit(""))))
     return join_visible_topics(
         strings.withColumn(c.TOPICSTR, F.explode(above)), senders, topology, c.TOPICSTR
@@ -63,7 +63,7 @@ def topics_above(strings: DataFrame, senders: DataFrame, topology: TopologyFrame
 def _effective_topics_above(
     strings: DataFrame, senders: DataFrame, topology: TopologyFrames
 ) -> DataFrame:
-    """Return `topics_above`, without the cluster's definitions that a local one overrides."""
+    """Find the topic objects at and above each string; a local one hides a cluster one."""
     first = F.min(IS_OTHERS).over(Window.partitionBy(*VIEW_KEY, STRING, c.TOPICSTR))
     rows = topics_above(strings, senders, topology).withColumn("first", first)
     return rows.where(F.col(IS_OTHERS) == F.col("first"))
@@ -98,7 +98,7 @@ def publish_disabled(
 def with_blocked_levels(
     rows: DataFrame, qmgr: str, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Add `blocked_levels` for `join_subscriptions`, if any topic has WILDCARD(BLOCK).
+    """Add the depth of the deepest WILDCARD(BLOCK) topic above each publication, if any exists.
 
     Args:
         rows: (snapshot_id, object_name = topic string, ...). A greater `blocked_levels` stays.
@@ -135,7 +135,7 @@ _ORDER: Final = (IS_OTHERS, c.TOPIC, c.CLUSTER, c.QMGR)
 def inherited_scopes(
     strings: DataFrame, senders: DataFrame, topology: TopologyFrames, scope: str
 ) -> DataFrame:
-    """Find the scope (`reach`) that each (snapshot_id, viewer, string) inherits from a topic.
+    """Find the PUBSCOPE or SUBSCOPE (`reach`) that each topic string inherits from a topic.
 
     `scope` is the column `pub_scope` or `sub_scope`. A string that inherits none has no row.
     """
@@ -145,7 +145,7 @@ def inherited_scopes(
 def scopes_with_origin(
     strings: DataFrame, senders: DataFrame, topology: TopologyFrames, scope: str
 ) -> DataFrame:
-    """Return `inherited_scopes` with the `topic`, `cluster` and `qmgr` of the deciding object."""
+    """Find each topic string's inherited PUBSCOPE or SUBSCOPE, and the topic that sets it."""
     topics = topics_above(strings, senders, topology).withColumn(REACH, F.col(scope))
     topics = topics.where(F.col(REACH).isin(*_SCOPES) & (F.col(c.TOPICSTR) != ""))
     nearest = F.min(F.struct((-F.length(c.TOPICSTR)).alias("length"), *_ORDER, REACH))
@@ -181,7 +181,7 @@ def local_publications(
 def subscribed_qmgrs(
     reached: DataFrame, topology: TopologyFrames, edition: Edition, materialize: Materialize
 ) -> DataFrame:
-    """Find the queue managers that have a matching subscription: (plan_id, qmgr).
+    """Find the queue managers with a subscription matching each publication: (plan_id, qmgr).
 
     From the second edition on, user subscriptions stand in where a viewer shows no proxy ones.
 
@@ -237,7 +237,7 @@ def receiving_subscriptions(
 def _qmgrs_with_subscribers(
     reached: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Return (plan_id, qmgr) where a matching user subscription has the effective scope ALL."""
+    """Find the queue managers with a user subscription of scope ALL for each publication."""
     users = _user_subscriptions(topology).distinct()
     matches = _match_with_scopes(reached.drop(VIEWER), users, topology, materialize)
     return matches.where(F.col(REACH) == Reach.ALL.value).select(c.PLAN_ID, c.QMGR).distinct()

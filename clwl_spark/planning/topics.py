@@ -59,7 +59,7 @@ HOSTS_COLUMNS: Final = (c.PLAN_ID, *VIEW_KEY, c.QMGR, c.TOPIC, c.CLUSTER, c.PUB_
 
 
 def select_publications(requests: DataFrame, *, is_onward: bool = False) -> DataFrame:
-    """Select the requests that are publications, and add `came_from` (null = an application).
+    """Select the puts to topics, and add the queue manager each `came_from` (null = an app).
 
     Args:
         requests: (plan_id, *REQUEST), with `qmgr` renamed to `viewer`.
@@ -137,7 +137,7 @@ def drop_local_publications(
     topology: TopologyFrames,
     edition: Edition,
 ) -> DataFrame:
-    """Drop the rows of `matching_topics` whose publication's scope keeps it local (P38).
+    """Drop the cluster topic matches of publications whose scope keeps them local (P38).
 
     A publication that came over a cluster channel passed this test where it was put. SEMANTICS does
     not mention a topic host's own scopes, so they do not stop it.
@@ -149,7 +149,7 @@ def drop_local_publications(
 
 
 def possible_topic_targets(matched: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """List where the rows of `matching_topics` may go: topic hosts, or all members of the cluster.
+    """List the queue managers that publications may go to: topic hosts, or all cluster members.
 
     Grain: one row per (snapshot_id, viewer, qmgr). The viewer may not see all of them.
     """
@@ -221,7 +221,7 @@ def inhibited_publications(
 def resolve_publications(
     requests: DataFrame, matched: DataFrame, chosen: DataFrame, disabled: DataFrame | None = None
 ) -> DataFrame:
-    """Resolve each publication to a cluster choice (kind TOPIC) or to its queue manager (LOCAL).
+    """Resolve each publication as going into the cluster (kind TOPIC) or staying LOCAL.
 
     Args:
         matched: the result of `matching_topics`.

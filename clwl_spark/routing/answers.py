@@ -84,7 +84,7 @@ class AnswerCodes:
         chosen: NDArray[np.int64],
         bound: NDArray[np.bool_],
     ) -> NDArray[np.int64]:
-        """Return the answer code of each outcome. All arguments have one entry per outcome.
+        """Encode each message's routing result as one integer. Arguments are parallel arrays.
 
         Args:
             plan: the plan's index.
@@ -99,7 +99,7 @@ class AnswerCodes:
         return codes
 
     def answers(self, codes: NDArray[np.int64]) -> pa.Table:
-        """Decode each code into a row of ANSWER_SCHEMA."""
+        """Decode integer routing results into rows with the put, destination and reason."""
         plan = np.searchsorted(self._code, codes, side="right") - 1
         rest, bound = np.divmod(codes - self._code[plan], 2)
         copy, route = np.divmod(rest, self._ends[plan])
@@ -129,7 +129,7 @@ class AnswerCodes:
     def _put_reasons(
         self, plan: NDArray[np.int64], route: NDArray[np.int64], is_route: NDArray[np.bool_]
     ) -> NDArray[np.int32]:
-        """Return the reason code with which each answer's put fails on its route, or 0.
+        """Return the MQ reason code with which each put fails on its chosen route, or 0.
 
         A bound route may be another plan's, so it is looked up by its channel.
         """
@@ -145,7 +145,7 @@ class AnswerCodes:
     def _transmission_queues(
         self, others: pa.Array, plan: NDArray[np.int64], route: NDArray[np.int64]
     ) -> pa.Array:
-        """Return each answer's transmission queue. A remote route's depends on the plan's snapshot.
+        """Return each routing result's transmission queue, as of its plan's snapshot.
 
         Args:
             others: (answers,) the queue of answers without a remote route.
@@ -175,7 +175,7 @@ class AnswerCodes:
 
     @cached_property
     def _requests(self) -> pa.Table:
-        """The request columns of answers, with one row per plan."""
+        """The sender, opened object, snapshot and plan_id of each distinct put."""
         plans = self._plans.plans
         qmgrs = pa.array(self._plans.qmgrs, pa.string()).take(pa.array(self._plans.sender))
         rows = plans.append_column(c.QMGR, qmgrs).select(_REQUEST_COLUMNS)
@@ -183,7 +183,7 @@ class AnswerCodes:
 
     @cached_property
     def _destinations(self) -> pa.Table:
-        """The destination columns: a row per route (still without XMITQ), then a row per choice."""
+        """Every possible result of a put: a row per route (without XMITQ), then those without."""
         return _dictionary_encode(
             pa.concat_tables([self._route_destinations(), self._destinations_without_route()])
         )
@@ -205,7 +205,7 @@ class AnswerCodes:
         return pa.table(columns)
 
     def _destinations_without_route(self) -> pa.Table:
-        """Build each choice's result if no route is chosen: a local queue, XMITQ or failure."""
+        """Build the results of puts that take no cluster route: local queue, XMITQ or error."""
         of_choice = np.repeat(np.arange(len(self._plans.copies)), self._plans.copies)
         plans = self._plans.plans.take(pa.array(of_choice)).combine_chunks()
         plan = {name: plans[name].combine_chunks() for name in plans.column_names}
@@ -252,7 +252,7 @@ class Answers:
         self._all: CodedAnswers | None = None
 
     def table_for_codes(self, codes: NDArray[np.int64]) -> CodedAnswers:
-        """Return a block's answer table: the whole cache if the block uses most of it."""
+        """Serialize the decoded routing results for some codes; all cached ones if most are."""
         rows = self.decode_new(codes)
         if self._table.num_rows <= _MAX_SURPLUS * len(codes):
             self._all = self._all or _serialize_answers(self._table, rows)
@@ -261,7 +261,7 @@ class Answers:
         return _serialize_answers(table, np.arange(len(codes), dtype=np.int32))
 
     def decode_new(self, codes: NDArray[np.int64]) -> NDArray[np.int32]:
-        """Decode the distinct codes that are not cached yet, and return each code's cache row."""
+        """Decode and cache new integer routing results, and return each code's cache row."""
         rows = self._rows.of(codes).astype(np.int32)
         new = np.sort(codes[rows >= self._table.num_rows])
         if len(new):
@@ -272,7 +272,7 @@ class Answers:
 
 
 def possible_answers(facts: pa.Table, snapshots: Sequence[str]) -> pa.Table:
-    """Return the answer of every route in the facts, and of every choice that has none."""
+    """List every result that the planned puts can have: each route, or else one without."""
     documents = {x[c.QMGR]: parse_facts(x[FACTS]) for x in facts.to_pylist()}
     if not documents:
         return decode_dictionaries(ANSWER_SCHEMA.empty_table())
@@ -289,7 +289,7 @@ def possible_answers(facts: pa.Table, snapshots: Sequence[str]) -> pa.Table:
 
 
 def decode_dictionaries(answers: pa.Table) -> pa.Table:
-    """Cast the dictionary columns of answers to plain strings."""
+    """Cast an Arrow table's dictionary-encoded routing result columns to plain strings."""
     strings = {x.name: pa.string() for x in ANSWER_SCHEMA if x.type == _DICTIONARY}
     schema = pa.schema([(x.name, strings.get(x.name, x.type)) for x in answers.schema])
     return answers.cast(schema)
@@ -300,7 +300,7 @@ def _serialize_answers(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
 
 
 def _compact_dictionaries(answers: pa.Table) -> pa.Table:
-    """Remove the unused values from all dictionary columns."""
+    """Remove the unused values from all dictionary columns of an Arrow table."""
     columns = [
         _compact_dictionary(x.combine_chunks()) if x.type == _DICTIONARY else x
         for x in answers.columns

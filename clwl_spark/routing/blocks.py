@@ -40,7 +40,7 @@ _C1, _C2, _C3 = 0xCC9E2D51, 0x1B873593, 0xE6546B64
 
 @lru_cache(maxsize=4096)
 def side_key(bucket: str, part: int) -> str:
-    """Return a group key that Spark hashes like the bucket's name, and that sorts before it."""
+    """Return a grouping key that Spark hashes like the key `bucket`, but that sorts before it."""
     target = _murmur_state(bucket.encode()) ^ len(bucket.encode())
     attempt = 0
     while True:  # One ending in 16 is ASCII.
@@ -53,7 +53,7 @@ def side_key(bucket: str, part: int) -> str:
 
 
 def bucket_of_side_key(key: str) -> str | None:
-    """Return the bucket that a side group belongs to; None if the key is a bucket's own."""
+    """Extract the original grouping key from a same-hash key made for it; None for any other."""
     return key[:-4].partition(" ")[2].rpartition(_MARK)[0] if key.startswith(_MARK) else None
 
 
@@ -98,7 +98,7 @@ class Numbering:
         return len(self._values)
 
     def of(self, values: NDArray[np.int64]) -> NDArray[np.int64]:
-        """Return each value's number, and give new values the next ones."""
+        """Map integers to consecutive numbers from 0, giving unseen ones the next numbers."""
         numbers: NDArray[np.int64] = self._values.get_indexer(pd.Index(values))
         is_new = numbers < 0
         if is_new.any():
@@ -185,7 +185,7 @@ EXIT_ONLY_COLUMNS: Final = (c.LOGICAL_ORDER, c.VIA, c.PERSISTENT, c.MSG_LENGTH, 
 
 
 def extra_payload_columns(message_exit: str, *, rejects_duplicates: bool) -> tuple[str, ...]:
-    """Return the message columns that blocks must carry for a message exit or duplicate checks.
+    """Return the extra message columns that a message exit or the duplicate check needs.
 
     Looking them up later would read every file again for every bucket.
     """
@@ -195,12 +195,12 @@ def extra_payload_columns(message_exit: str, *, rejects_duplicates: bool) -> tup
 
 
 def columns_from_payload(_split: str, payload: pa.Table, names: Sequence[str]) -> pa.Table:
-    """Select message columns from a payload that carries them; the default `BlockForm.passed`."""
+    """Select message columns from an Arrow table that carries them itself."""
     return payload.select([*names])
 
 
 def reject_documents_from_payload(payload: bytes, rows: NDArray[np.int32]) -> pa.Table | None:
-    """Return the reject documents of some rows of a block; None if it lacks any of them."""
+    """Read some messages' JSON reject records from Arrow IPC bytes; None if any is missing."""
     table = from_ipc(payload)
     if DOCUMENT not in table.column_names:
         return None
@@ -230,7 +230,7 @@ WITH_IDS: Final = BlockForm(compresses=True)
 
 
 def bucket_for_qmgr(qmgr: str, buckets: int) -> str:
-    """Return the name of a queue manager's bucket. With 0 buckets, each has its own."""
+    """Hash a queue manager to one of `buckets` routing groups. With 0, each has its own."""
     return str(zlib.crc32(qmgr.encode()) % buckets) if buckets else qmgr
 
 
@@ -241,9 +241,10 @@ def pack_blocks(
     *,
     has_side_groups: bool = True,
 ) -> Iterator[pa.RecordBatch]:
-    """Pack messages into blocks, each followed by its `padding_rows`; runs in `mapInArrow`.
+    """Pack many messages into each Spark row as Arrow IPC, with padding; runs in `mapInArrow`.
 
-    A block has either valid or rejected messages. Valid ones are of one bucket, in put_seq order.
+    A row has either valid or rejected messages. Valid ones are of one group of senders (a bucket),
+    in put_seq order.
     """
     seen_qmgrs: set[str] = set()
     for table in gather_tables((pa.Table.from_batches([batch]) for batch in batches), buckets):
@@ -261,7 +262,7 @@ def pack_blocks(
 
 
 def _with_all_keys(messages: pa.Table) -> pa.Table:
-    """Add each of the `OPTIONAL_KEYS` that the messages lack, with its default."""
+    """Add the columns bind, open_id and group_id with their defaults, if messages lack them."""
     for name, default in OPTIONAL_KEYS.items():
         if name not in messages.column_names:
             messages = messages.append_column(name, pa.repeat(default, messages.num_rows))
@@ -269,7 +270,7 @@ def _with_all_keys(messages: pa.Table) -> pa.Table:
 
 
 def _instance_blocks(messages: pa.Table, buckets: int) -> Iterator[dict[str, object]]:
-    """Yield a KIND_INSTANCES block for each sender of messages that use templates."""
+    """Yield a row per sender that lists the queue names to copy an any-queue route plan for."""
     names = [c.QMGR, c.PLAN_ID, *OF_TEMPLATE]
     rows = messages.select(names).filter(messages[TEMPLATE].is_valid())
     distinct = rows.group_by(names).aggregate([])
@@ -279,7 +280,7 @@ def _instance_blocks(messages: pa.Table, buckets: int) -> Iterator[dict[str, obj
 
 
 def gather_tables(tables: Iterable[pa.Table], buckets: int) -> Iterator[pa.Table]:
-    """Concatenate consecutive tables of messages until they are enough for large blocks.
+    """Concatenate consecutive Arrow tables of messages until they are worth packing together.
 
     Many plans need more rows: with 29,500 requests of eight routes each, GATHERED_ROWS gave as many
     answers as messages.
@@ -317,7 +318,10 @@ def split_off_rejects(table: pa.Table) -> tuple[pa.Table, pa.Table]:
 def block_rows(
     blocks: Sequence[dict[str, object]], rows_per_byte: float, *, has_side_groups: bool = True
 ) -> Iterator[pa.RecordBatch]:
-    """Yield blocks as a batch of BLOCK_SCHEMA, with their padding and their side group keys."""
+    """Yield packed messages as one Arrow record batch, with padding rows after large ones.
+
+    With `has_side_groups`, a large block gets a `side_key` in place of its bucket.
+    """
     rows: list[dict[str, object]] = []
     for block in blocks:
         data = [x for x in block.values() if isinstance(x, bytes)]
@@ -331,7 +335,7 @@ def block_rows(
 
 
 def padding_rows(size: int, rows_per_byte: float) -> int:
-    """Return how many empty rows must follow a block of `size` bytes.
+    """Return how many empty rows must follow a row of `size` bytes to keep Arrow batches small.
 
     Spark limits Arrow batches by rows and not by bytes, so 50,000 blocks would take gigabytes.
     Without padding, 40 million messages took 1.8 GB in one worker.
@@ -361,7 +365,7 @@ def message_blocks(
     *,
     compress: bool = False,
 ) -> Iterator[dict[str, object]]:
-    """Cut valid messages into blocks, each of one bucket and in the order of put_seq.
+    """Serialize valid messages into Arrow chunks, each for one group of senders, by put_seq.
 
     Args:
         seen_qmgrs: the senders whose facts were already requested. New ones are added.
@@ -397,7 +401,7 @@ def message_blocks(
 def _fact_requests(
     qmgrs: pa.DictionaryArray, qmgr_buckets: Sequence[str], seen_qmgrs: set[str]
 ) -> Iterator[dict[str, object]]:
-    """Yield a row for each sender that is new to this task. Its facts are joined to that row."""
+    """Yield a placeholder row for each unseen sender, to which its route plans are joined."""
     names = qmgrs.dictionary.to_pylist()
     for at in np.flatnonzero(np.bincount(qmgrs.indices.to_numpy())).tolist():
         if names[at] not in seen_qmgrs:
@@ -406,7 +410,7 @@ def _fact_requests(
 
 
 def bounded_parts(table: pa.Table) -> Iterator[pa.Table]:
-    """Cut rows into parts within BLOCK_ROWS and BLOCK_BYTES. A single row may be larger."""
+    """Cut an Arrow table into slices within BLOCK_ROWS and BLOCK_BYTES; one row may be larger."""
     for start in range(0, table.num_rows, BLOCK_ROWS):
         part = table.slice(start, BLOCK_ROWS)
         # A slice shares its column's whole dictionary, so cutting would not make that smaller.
@@ -419,7 +423,7 @@ def bounded_parts(table: pa.Table) -> Iterator[pa.Table]:
 
 
 def _key_columns(part: pa.Table) -> pa.Table:
-    """Select the columns that the choice needs, and dictionary-encode the repetitive ones."""
+    """Select the message columns that decide a route, and dictionary-encode repetitive ones."""
     keys = part.select(_KEY_COLUMNS).combine_chunks()
     for name in _DICTIONARIES:
         at = keys.schema.get_field_index(name)
@@ -428,7 +432,7 @@ def _key_columns(part: pa.Table) -> pa.Table:
 
 
 def reject_block(bucket: str, rejected: pa.Table, *, compress: bool = False) -> dict[str, object]:
-    """Pack rejected messages into one block, which can go to any bucket."""
+    """Serialize rejected messages into one Spark row, which any routing task may receive."""
     return {
         BUCKET: bucket,
         KIND: KIND_REJECTS,
@@ -440,7 +444,7 @@ def reject_block(bucket: str, rejected: pa.Table, *, compress: bool = False) -> 
 
 
 def _block_order(codes: NDArray[np.int32], table: pa.Table) -> NDArray[np.int64] | None:
-    """Return the indexes that sort rows by bucket and put_seq; None if they are already sorted."""
+    """Return the indexes that sort messages by group code and put_seq; None if already sorted."""
     put_seq = table[c.PUT_SEQ].to_numpy()
     same = codes[1:] == codes[:-1]
     if bool(np.all((codes[1:] > codes[:-1]) | (same & (put_seq[1:] > put_seq[:-1])))):

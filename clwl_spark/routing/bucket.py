@@ -93,14 +93,14 @@ class Bucket:
         self.routed: frozenset[str] = frozenset()
 
     def add(self, keys: bytes, payload: bytes, split: str = "") -> None:
-        """Store a block until `route` is called."""
+        """Store a chunk of serialized messages, in memory or on disk, until they are routed."""
         table = self._spool.add(keys, payload, split)
         self._plan_ids.update(table[c.PLAN_ID].combine_chunks().dictionary.to_pylist())
 
     def route(
         self, facts: Mapping[str, str | Mapping[str, Any]], earlier: RoutedKeys | None = None
     ) -> Iterator[RoutedBlock]:
-        """Route all added messages, and yield the results.
+        """Route all added messages, yield the packed results, and update the senders' states.
 
         If a plan is missing, or possible duplicates must first be looked up, this yields only a
         block that reports it, and the state stays unchanged.
@@ -178,12 +178,12 @@ class _BucketBatch:
         self._duplicates = DuplicateFilter((), (), None)
 
     def reject_duplicates(self, earlier: RoutedKeys) -> None:
-        """Turn on the rejection of duplicates, given the keys that earlier batches routed."""
+        """Turn on the rejection of duplicate messages, given those of earlier batches."""
         highest = [self._states[x].highest_put_seq for x in self._plans.qmgrs]
         self._duplicates = DuplicateFilter(self._plans.qmgrs, highest, earlier)
 
     def route(self, spool: Spool) -> Iterator[RoutedBlock]:
-        """Route all windows. Yield each block once it is complete, and finally the history."""
+        """Route all spooled messages; yield packed outcomes, and then the balancing history."""
         for slices in spool.windows():
             yield from self._route_window(slices, Payloads(spool, self._form))
             yield from self._duplicates.drain()
@@ -206,14 +206,14 @@ class _BucketBatch:
             yield RoutedBlock(KIND_HISTORY, data=to_ipc(rows), figures=figures)
 
     def _result_if_complete(self, at: int, spool: Spool) -> Iterator[RoutedBlock]:
-        """Yield a block's outcomes if all of its messages are done and any was routed."""
+        """Yield the packed outcomes of an input chunk once all its messages are processed."""
         block = spool.blocks[at]
         messages = block.messages - self._duplicates.rows[at]
         if messages and block.taken == block.messages:
             yield self._outcomes.routed(at, messages, spool, self._separate_opens.pop(at, 0))
 
     def _route_window(self, slices: list[Slice], payloads: Payloads) -> Iterator[RoutedBlock]:
-        """Sort a window, drop its duplicates and route it. Yield each day's saved states."""
+        """Sort, deduplicate and route a put_seq range; yield the states saved at each new day."""
         exit_input = None if self._exit is None else ExitInput(slices, payloads)
         window = sort_window(self._build_window(slices), slices, payloads)
         window = self._duplicates.remove_from(window, payloads)
@@ -224,7 +224,7 @@ class _BucketBatch:
             self._route_part(part, exit_input)
 
     def _split_by_day(self, window: Window) -> Iterator[tuple[Window, Window]]:
-        """Split a window so that a sender starts a new day only with its first message of a part.
+        """Split sorted messages into parts, cutting where each sender's puts reach a new day.
 
         Yields:
             The messages that start a day, and the part.
@@ -243,7 +243,7 @@ class _BucketBatch:
             yield window.taken(np.array(starts[number], np.int64)), window.taken(rows)
 
     def _save_states(self, starts: Window) -> Iterator[RoutedBlock]:
-        """Yield the rows of `saved_states` for the senders of messages that start a day."""
+        """Yield each sender's routing state before its first put of a day, for `saved_states`."""
         rows = []
         for at, put_time in zip(starts.sender.tolist(), starts.put_time.tolist(), strict=True):
             qmgr = self._plans.qmgrs[at]
@@ -260,7 +260,7 @@ class _BucketBatch:
             yield RoutedBlock(KIND_SAVED, data=to_ipc(table_from_tuples(rows, SAVED_SCHEMA)))
 
     def _route_part(self, window: Window, exit_input: ExitInput | None) -> None:
-        """Choose routes for sorted messages, and record the outcomes under their blocks."""
+        """Choose routes for sorted messages, and collect the outcomes by input chunk."""
         copies = self._plans.copies[window.plan]
         with self._bindings.lend_to_kernel(window.key) as bound_to:
             late, code = self._choose(window, copies, bound_to, exit_input)
@@ -271,7 +271,7 @@ class _BucketBatch:
         self._outcomes.add(block, code, outcomes)
 
     def _build_window(self, slices: list[Slice]) -> Window:
-        """Concatenate slices into an unsorted window, with each message's plan and binding key."""
+        """Concatenate slices of messages, unsorted, adding each one's plan and open or group."""
         keys = [x.keys for x in slices]
         plans = [self._plan_indexes(x) for x in keys]
         key, separate_opens = self._bindings.number_keys(keys, plans)
@@ -288,7 +288,7 @@ class _BucketBatch:
         bound_to: BoundTo,
         exit_input: ExitInput | None,
     ) -> tuple[NDArray[np.bool_], NDArray[np.int64]]:
-        """Let each sender choose routes for its messages in a window, which must not be empty.
+        """Run each sender's workload balancing on its sorted messages; at least one is needed.
 
         Args:
             copies: (messages,) the number of choices that each makes.
@@ -323,14 +323,17 @@ class _BucketBatch:
         return late, self._answers.codes(np.repeat(plan, copies), copy, chosen, bound)
 
     def _update_states(self) -> None:
-        """Write the arrays back into the routing state of every sender that had messages."""
+        """Save the balancing history and bindings in the state of each sender with messages."""
         for at, (qmgr, state) in enumerate(self._states.items()):
             if self._senders[at].has_routed:
                 self._update_state(at, state, continues=False)
                 self.chosen[qmgr] = chosen_channels(state)
 
     def _update_state(self, at: int, state: RoutingState, *, continues: bool) -> None:
-        """Write one sender's history and bindings into its state. `continues` keeps them usable."""
+        """Save one sender's balancing history and unexpired bindings in its routing state.
+
+        Unless it `continues`, the working copy of its bindings is released.
+        """
         sender = self._senders[at]
         if sender.has_routed:
             sender.write_back_history()
@@ -339,7 +342,7 @@ class _BucketBatch:
             state.bindings = self._bindings.remaining(at, oldest, continues=continues)
 
     def _plan_indexes(self, keys: pa.Table) -> NDArray[np.int32]:
-        """Return the index of the plan that applies to each message at its put_time."""
+        """Return the index of the route plan in force for each message at its put_time."""
         ids = keys[c.PLAN_ID].combine_chunks()
         index = [self._plans.index[x] for x in ids.dictionary.to_pylist()]
         requested: NDArray[np.int32] = np.array(index, dtype=np.int32).take(ids.indices.to_numpy())
@@ -347,7 +350,7 @@ class _BucketBatch:
 
 
 def _by_sender(window: Window) -> Iterator[tuple[int, slice]]:
-    """Yield each sender of an ordered window, with its messages."""
+    """Yield each sender's index and the slice of its messages, which are sorted by sender."""
     sender = window.sender
     ends = np.flatnonzero(sender[1:] != sender[:-1]) + 1
     for start, end in pairwise([0, *ends.tolist(), len(sender)]):

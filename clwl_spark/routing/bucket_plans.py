@@ -57,7 +57,7 @@ class PlanSteps:
     to: NDArray[np.int32]
 
     def at(self, plan: NDArray[np.int32], put_time: NDArray[np.int64]) -> NDArray[np.int32]:
-        """Return the index of the plan that applies to each requested plan at its put_time."""
+        """Return the route plan in force at each put_time, after channel status changes."""
         if not len(self.code):
             return plan
         size = len(self.moments) + 1
@@ -72,7 +72,7 @@ class PlanSteps:
 def read_plan_steps(
     documents: Sequence[Mapping[str, Sequence[int]] | None], index: Mapping[int, int]
 ) -> PlanSteps:
-    """Convert each sender's STEPS (or None) into arrays. `index` maps plan IDs to their indexes."""
+    """Build arrays of the times at which channel status changes replace each route plan."""
     present = [x for x in documents if x is not None]
     plan_id, since, to = ([y for x in present for y in x[name]] for name in STEP_COLUMNS)
     times = np.unique(np.array(since, dtype=np.int64))
@@ -103,7 +103,7 @@ class SnapshotSchedule:
 
 
 def snapshot_schedule(refs: Sequence[SnapshotRef]) -> SnapshotSchedule | None:
-    """Build the schedule of snapshots; None if they share no plans, so each plan implies one."""
+    """Build a lookup of snapshots by put time; None if no snapshots share route plans."""
     if not any(x.continues for x in refs):
         return None
     names = pa.array([x.snapshot_id for x in refs], pa.string())
@@ -195,12 +195,12 @@ class BucketPlans:
 
     @cached_property
     def copies(self) -> NDArray[np.int32]:
-        """The number of choices that a message of each plan makes."""
+        """The copies of a message under each route plan: 1, or more for a publication."""
         return np.diff(self.first_choice).astype(np.int32)
 
     @cached_property
     def is_inhibited(self) -> NDArray[np.bool_]:
-        """Whether each plan's alias or remote queue is put-disabled, which fails bound puts too."""
+        """Whether each put's alias or remote queue is put-disabled, failing bound puts too."""
         kinds = pa.array([PlanKind.QUEUE.value, PlanKind.QMGR.value])
         is_refused = pc.equal(self.plans[c.REASON], Reason.PUT_INHIBITED.value)
         found = np.array(pc.and_(is_refused, pc.is_in(self.plans[c.KIND], kinds)), np.bool_)
@@ -209,11 +209,11 @@ class BucketPlans:
 
     @cached_property
     def first_planned_route(self) -> NDArray[np.int64]:
-        """The offset at which each sender's routes begin, not counting restored ones."""
+        """The offset of each sender's routes in `routes`, not counting those of old bindings."""
         return self.first_route[self.first_choice[self.first_plan]]
 
     def choices_of(self, sender: int) -> Choices:
-        """Slice out one sender's arrays for the kernel, with all indexes counted from 0."""
+        """Slice out one sender's routes and weights for workload balancing, indexed from 0."""
         plans = slice(*self.first_plan[sender : sender + 2])
         choices = slice(*self.first_choice[self.first_plan[sender : sender + 2]])
         routes = slice(*self.first_planned_route[sender : sender + 2])
@@ -230,14 +230,14 @@ class BucketPlans:
         )
 
     def channels_of(self, sender: int) -> list[tuple[str, str]]:
-        """Return a sender's (dest_qmgr, channel), in the order in which the kernel numbers them."""
+        """Return the (dest_qmgr, channel) of a sender's routes, in order of channel number."""
         first, end = self.first_channel[sender : sender + 2]
         return self.channels[first:end]
 
     def route_indexes(
         self, sender: NDArray[np.int32], route: NDArray[np.int64]
     ) -> NDArray[np.int64]:
-        """Convert the kernel's route numbers, which count per sender, into rows of `routes`."""
+        """Convert route numbers that count per sender into row numbers of the table `routes`."""
         first = self.first_planned_route
         planned = (first[1:] - first[:-1])[sender]
         restored = self.first_restored[sender] - planned
@@ -250,7 +250,7 @@ def read_facts(
     snapshots: Sequence[str],
     restored: Mapping[str, Sequence[Route]] | None = None,
 ) -> BucketPlans:
-    """Turn each sender's parsed facts into the arrays of a bucket.
+    """Convert senders' parsed JSON documents of possible routes into arrays for balancing.
 
     Args:
         snapshots: all valid snapshots, in order.
@@ -345,7 +345,7 @@ def _offsets(counts: Sequence[int] | NDArray[np.integer[Any]], first: int = 0) -
 def _sort_routes(
     rows: pa.Table, index: Mapping[int, int], first_choice: NDArray[np.int64]
 ) -> pa.Table:
-    """Add the index of each route's choice, and sort by it and then in route order."""
+    """Sort routes by put and copy, then by destination and channel; add the copy's index."""
     plan = np.array([index[x] for x in rows[c.PLAN_ID].to_pylist()], dtype=np.int64)
     choice = first_choice[plan] + rows[c.CHOICE].to_numpy()
     routes = rows.append_column(_CHOICE, pa.array(choice))
@@ -358,7 +358,7 @@ def _sort_routes(
 def _find_local_choices(
     plans: pa.Table, rows: pa.Table, first_choice: NDArray[np.int64]
 ) -> tuple[pa.Array, NDArray[np.bool_]]:
-    """Find the choices that have only local routes, so that nothing is chosen (R2).
+    """Find the puts whose routes are all local, so that no workload balancing happens (R2).
 
     Returns:
         (choices,) the local object that takes the message, or null. And (rows,) whether a route
@@ -386,7 +386,7 @@ def _find_local_choices(
 def _min_by_choice(
     values: NDArray[np.int32], choice: NDArray[np.int64], choices: int
 ) -> NDArray[np.int32]:
-    """Return the least value among each choice's rows, which are sorted; 0 if it has none."""
+    """Return the least value in each group, given sorted group numbers; 0 for an empty group."""
     least = np.zeros(choices, np.int32)
     if values.any():
         present, first = np.unique(choice, return_index=True)
@@ -416,7 +416,7 @@ def _channel_names(
 
 
 def _transmission_queues(row: dict[str, Any]) -> TransmissionQueues:
-    """Read a sender's transmission queue settings from a row of SENDERS in its facts."""
+    """Build a sender's `TransmissionQueues` from its JSON of DEFCLXQ, CLCHNAMEs and XMITQs."""
     current = row.get(CURRENT) or dict.fromkeys(CURRENT_COLUMNS, ())
     return TransmissionQueues(
         defclxq=row[c.DEFCLXQ],

@@ -69,13 +69,13 @@ class SpilledKeys:
 
     @classmethod
     def write(cls, keys: bytes, file: BinaryIO) -> "SpilledKeys":
-        """Append an Arrow stream of at least one key to a file."""
+        """Append a non-empty Arrow stream of message keys to a file, and return its location."""
         put_seq, at = from_ipc(keys)[c.PUT_SEQ].to_numpy(), file.tell()
         file.write(keys)
         return cls(file.name, at, len(keys), len(put_seq), int(put_seq.min()), int(put_seq.max()))
 
     def read(self) -> pa.Table:
-        """Read the keys back from the file."""
+        """Read the (put_seq, message_id) keys back from their temporary file."""
         with Path(self.file).open("rb") as file:
             file.seek(self.at)
             return from_ipc(file.read(self.size))
@@ -86,7 +86,7 @@ RoutedKeys = Mapping[str, Sequence[SpilledKeys] | None]
 
 
 def routed_keys_by_qmgr(suspects: pa.Table, routed: pa.Table) -> dict[str, bytes]:
-    """Split a lookup's result into an Arrow stream of routed keys for each sender that asked.
+    """Serialize the keys of already routed messages, by sender that has suspected duplicates.
 
     Args:
         suspects: rows of LOOKUP_SCHEMA.
@@ -130,7 +130,7 @@ class DuplicateFilter:
         self._pending: list[RoutedBlock] = []
 
     def remove_from(self, window: Window, payloads: Payloads) -> Window:
-        """Return a window without duplicates, and queue their rejects or lookups for `drain`."""
+        """Drop duplicate messages, and queue them as rejects or for a lookup in past batches."""
         if not self._is_rejecting:
             return window
         late = window.put_seq <= self._highest[window.sender]
@@ -156,7 +156,7 @@ class DuplicateFilter:
         return window.taken(is_left)
 
     def drain(self) -> list[RoutedBlock]:
-        """Return and clear the queued blocks; only the lookup requests, if any is needed."""
+        """Return and clear the queued duplicate rejects; only lookup requests if there are any."""
         blocks, self._pending = self._pending, []
         return [x for x in blocks if x.kind == KIND_LOOKUP or not self.is_asking]
 
@@ -173,7 +173,7 @@ class DuplicateFilter:
         return was_routed
 
     def _load_routed_keys(self, window: Window) -> pa.Table:
-        """Load the routed keys of a window's senders that are in its range of put_seq."""
+        """Load the keys of earlier batches' messages, for these senders and put_seq range."""
         low, high = int(window.put_seq.min()), int(window.put_seq.max())
         tables = [_ROUTED.empty_table()]
         for sender in np.unique(window.sender).tolist():
@@ -186,7 +186,7 @@ class DuplicateFilter:
         return pa.concat_tables(tables)
 
     def _reject(self, window: Window, ids: pa.Array, payloads: Payloads) -> None:
-        """Queue duplicates as rejects, or request their messages if their blocks lack them."""
+        """Queue duplicates as rejects, or request the whole messages if they are not at hand."""
         for block in np.unique(window.block).tolist():
             of_block = window.block == block
             rows = window.row[of_block]
@@ -203,7 +203,7 @@ class DuplicateFilter:
             )
 
     def _request_lookup(self, window: Window, ids: pa.Array, *, is_twice: bool) -> None:
-        """Queue a block that asks the engine to look up these messages' keys."""
+        """Queue a request for the engine to look up these suspected duplicate messages."""
         self.is_asking = True
         count = len(ids)
         cells = [
@@ -223,7 +223,7 @@ def _with_sender_index(sender: int, keys: pa.Table) -> pa.Table:
 
 
 def _is_repeated(window: Window, ids: pa.Array) -> NDArray[np.bool_]:
-    """Return whether each message of a sorted window has the same key as the one before it."""
+    """Return whether each sorted message has the sender, put_seq and ID of the one before it."""
     code = ids.dictionary_encode().indices.to_numpy()
     again = np.zeros(len(code), dtype=np.bool_)
     again[1:] = code[1:] == code[:-1]

@@ -65,18 +65,18 @@ _HEX: Final = 16
 
 
 def put_hash(qmgr: str, object_name: str, object_qmgr: str) -> Column:
-    """Hash the columns that identify a put into the eight bytes that a trail stores."""
+    """Hash a put's queue manager and target into eight bytes, for detecting routing loops."""
     return _number_to_bytes(F.xxhash64(qmgr, object_name, object_qmgr), _HASH_BYTES)
 
 
 def trail_contains(trail: Column, put: Column, count: int) -> Column:
-    """True where a trail of `count` hashes contains a put's hash."""
+    """True where a put's hash is among the `count` hashes of the message's earlier puts."""
     matches = (_slice_bytes(trail, at * _HASH_BYTES + 1, _HASH_BYTES) == put for at in range(count))
     return reduce(Column.__or__, matches, F.lit(False))
 
 
 def pack_ticket(arrival: Column, names: Mapping[str, str] | None = None) -> Column:
-    """Pack a message's origin into bytes. `names` can rename the columns that it is read from."""
+    """Pack a message's first put and path so far into a binary column; `names` maps its inputs."""
     fields = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, FIRST_PLAN_ID, TRAIL)
     qmgr, put_seq, message_id, plan, trail = (F.col(names[x] if names else x) for x in fields)
     text = F.concat_ws(_SEPARATOR, qmgr, F.coalesce(plan.cast("string"), F.lit("")), arrival)
@@ -91,12 +91,12 @@ def pack_ticket(arrival: Column, names: Mapping[str, str] | None = None) -> Colu
 
 
 def with_tickets(arrivals: DataFrame) -> DataFrame:
-    """Set the `message_id` of arrivals to their tickets."""
+    """Replace each forwarded message's `message_id` with bytes that pack its origin and path."""
     return arrivals.withColumn(c.MESSAGE_ID, pack_ticket(F.col(ORIGIN[ARRIVAL]), ORIGIN))
 
 
 def unpack_ticket(packed: Column, hop: int) -> dict[str, Column]:
-    """Return the qmgr, put_seq, message_id, first_plan_id, `ARRIVAL` and `TRAIL` of a ticket.
+    """Unpack a forwarded message's first put and path so far from bytes, as columns by name.
 
     The hop gives the trail's length. Sail cuts much faster at positions that are constants.
     """
@@ -118,7 +118,7 @@ def unpack_ticket(packed: Column, hop: int) -> dict[str, Column]:
 
 
 def empty_bytes() -> Column:
-    """Return an empty binary value, such as the trail of a first put."""
+    """Return a Spark literal of zero bytes."""
     return F.unhex(F.lit(""))
 
 
@@ -128,7 +128,7 @@ def _number_to_bytes(number: Column, count: int) -> Column:
 
 
 def _slice_bytes(packed: Column, start: Column | int, count: Column | int) -> Column:
-    """Cut bytes from position `start` (from 1), as hexadecimal, since Sail cuts only text."""
+    """Slice a binary column from `start` (from 1), going via hex since Sail cuts only text."""
     return F.unhex(_hex_slice(packed, start, count))
 
 
@@ -178,7 +178,7 @@ def check_hops(max_hops: int) -> None:
 
 
 def timeline_heads(refs: Iterable[SnapshotRef]) -> dict[str, str]:
-    """Return, for each snapshot, the one under which its messages are planned."""
+    """Map each snapshot to the first of its series that differs only in channel status."""
     heads, head = {}, ""
     for ref in refs:
         head = heads[ref.snapshot_id] = head if ref.continues else ref.snapshot_id
@@ -186,7 +186,7 @@ def timeline_heads(refs: Iterable[SnapshotRef]) -> dict[str, str]:
 
 
 def paths_by_snapshot(source: TableSource, rule_set: RuleSet) -> OpenPaths:
-    """Return a function that opens a snapshot's `Paths`, and caches the last few for later hops."""
+    """Return a function that opens a snapshot's message path tracer, caching the last few."""
     # Not `lru_cache`, because Spark Connect pickles this function with the stream's callback.
     opened: dict[str, Paths] = {}
     heads: dict[str, str] = {}
@@ -235,7 +235,7 @@ class FollowedHop:
 
     @property
     def depends_on_persistence(self) -> bool:
-        """Whether a nonpersistent message can end differently (see `as_nonpersistent`)."""
+        """Whether some message blocks a channel, so a nonpersistent one may end differently."""
         return any(x[j.DISPOSITION] == Disposition.BLOCKING for x in self.endings)
 
 
@@ -263,7 +263,7 @@ class HopReader:
         passed: Sequence[str] = (),
         possible: DataFrame | None = None,
     ) -> FollowedHop:
-        """Add each outcome's disposition, and where its route ends or continues.
+        """Add to each routed message how it ends, or the put on the next queue manager.
 
         Args:
             outcomes: with the `OPTIONS` of their messages.
@@ -297,7 +297,7 @@ class HopReader:
         return FollowedHop(rows, endings, any(x[1] is None for x in results), options)
 
     def _evaluate_legs(self, legs: Iterable[Leg]) -> Iterator[tuple[Leg, LegResult]]:
-        """Yield each leg with the path engine's result, snapshot by snapshot."""
+        """Yield each distinct put and chosen route with how it ends or continues."""
         by_snapshot = defaultdict(list)
         for leg in legs:
             by_snapshot[leg.snapshot_id].append(leg)
@@ -321,7 +321,7 @@ class HopReader:
                     yield from zip(part, results, strict=True)
 
     def _load_plans(self, ids: Collection[int]) -> dict[int, PutPlan]:
-        """Read stored plans with their candidates, by ID."""
+        """Read stored route plans with their candidate routes, by plan_id."""
         source = self.lake
 
         def rows(table: str) -> list[Row]:
@@ -342,7 +342,7 @@ class HopReader:
     def _result_rows(
         self, results: Iterable[tuple[int, Leg, LegResult]]
     ) -> tuple[list[tuple[Any, ...]], list[Row]]:
-        """Convert the legs' results into rows to join with outcomes, and rows of `hop_endings`."""
+        """Convert how routes end into rows to join with outcomes, and rows of `hop_endings`."""
         described: dict[tuple[Any, ...], list[Row]] = {}
         rows = []
         for leg_id, leg, (endings, end, to, arrival, rule) in results:
@@ -359,7 +359,7 @@ class HopReader:
         return rows, [*unique.values()]
 
     def _with_leg_key(self, outcomes: DataFrame, limits: Sequence[int]) -> DataFrame:
-        """Add the columns that identify a leg, and replace the message's key by its first put's."""
+        """Add the columns that decide how an outcome continues, and its first put's identity."""
         length = F.col(c.MSG_LENGTH)
         exceeded = F.when(length.isNull(), 0)
         for count, limit in enumerate(limits):
@@ -381,7 +381,7 @@ class HopReader:
         return rows.withColumns(first)
 
     def length_limits(self, outcomes: DataFrame) -> list[int]:
-        """Return the lengths above which some object rejects a message, in ascending order."""
+        """Return the MAXMSGL limits above which some object rejects a message, ascending."""
         ids = [x for (x,) in distinct_rows(outcomes, c.SNAPSHOT_ID) if x]
         tables = [x.name for x in (QUEUE_MANAGERS, QUEUES, CLUSTER_CHANNELS, MESSAGE_CHANNELS)]
         # A replay has one snapshot, and its lake holds only the tables that routing reads.
@@ -392,14 +392,14 @@ class HopReader:
 
 
 def _leg_id() -> Column:
-    """Return a hash of the columns that identify a leg."""
+    """Return a hash column that identifies a distinct put, chosen route and message options."""
     # xxhash64 skips nulls, so a value could otherwise be mistaken for one in the next column.
     texts = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.BIND)
     return F.xxhash64(*_LEG_KEY, *(F.col(x).isNull() for x in texts)).alias(_LEG_ID)
 
 
 def _ending_rows(endings: Sequence[LegEnding], *, is_expected: bool) -> list[Row]:
-    """Return rows of `hop_endings`, the worst first. Their ID is a hash of their content."""
+    """Convert the ways a message ends into `hop_endings` rows, worst first, with a hash ID."""
     rows: list[Row] = [
         {
             j.ORDINAL: ordinal,
@@ -416,7 +416,7 @@ def _ending_rows(endings: Sequence[LegEnding], *, is_expected: bool) -> list[Row
 
 
 def _worst_first(one: LegEnding) -> tuple[bool | str, ...]:
-    """Return a sort key that puts harmful endings first, then unknown ones, and doubts last."""
+    """Return a sort key for how messages end: harmful first, then unknown, and caveats last."""
     x = one.ending
     is_plain = x.disposition == Disposition.DELIVERED
     names = (x.qmgr, x.queue, x.cause, x.object, one.subscription or "")
@@ -424,7 +424,7 @@ def _worst_first(one: LegEnding) -> tuple[bool | str, ...]:
 
 
 def next_hop_messages(found: FollowedHop, after: int, passed: Sequence[str] = ()) -> DataFrame:
-    """Return the next hop's `messages` with their `ORIGIN`, numbered from `after` + 1.
+    """Build the puts that channels make on the next queue managers, numbered from `after` + 1.
 
     One sender's messages arrive in the order of their put_seq there. Between senders, the greatest
     put_time that each has reached decides. Transit takes no time, so a message keeps its put_time.

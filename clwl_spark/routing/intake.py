@@ -47,9 +47,10 @@ _SUSPECT_PREFIX: Final = "set_aside_"
 
 
 def with_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
-    """Apply defaults to each message, and add its `snapshot_id` and any `error`.
+    """Apply defaults to each message, and add its `snapshot_id` and any validation `error`.
 
-    `refs` are the valid snapshots, in order. Along a timeline, the snapshot is the timeline's head.
+    `refs` are the valid snapshots, in order. Of a series that differs only in channel status, the
+    first is used.
     """
     defaults = {name: F.coalesce(name, F.lit(value)) for name, value in MESSAGE_DEFAULTS.items()}
     snapshot = _snapshot_at(F.unix_micros(c.PUT_TIME), timeline_starts(refs))
@@ -67,7 +68,7 @@ def select_block_columns(
     carried: Sequence[str] = (),
     amend: Callable[[DataFrame], DataFrame] | None = None,
 ) -> DataFrame:
-    """Select the few columns that go into blocks. Each rejected message becomes a JSON document.
+    """Validate messages, and select the columns that routing needs. Rejects become JSON.
 
     Invalid UTF-8 becomes U+FFFD, and a time outside Delta's range becomes null, because neither
     Python nor JSON could take them.
@@ -128,17 +129,17 @@ def _reject_cell(column: str, put_time: Column) -> Column:
 
 
 def distinct_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
-    """Return the distinct requests of the messages that can be routed."""
+    """Return the distinct puts (snapshot, sender, target) of valid messages, with plan_id."""
     return deduplicate_requests(routable_requests(messages, refs))
 
 
 def routable_requests(messages: DataFrame, refs: Sequence[SnapshotRef]) -> DataFrame:
-    """Return the REQUEST of every message that can be routed."""
+    """Select the snapshot, sender and target columns of each message that passes validation."""
     return with_requests(messages, refs).where(F.col(c.ERROR).isNull()).select(*REQUEST)
 
 
 def deduplicate_requests(routable: DataFrame) -> DataFrame:
-    """Return the distinct requests, with their plan_id.
+    """Reduce puts to the distinct (snapshot, sender, target), and add their plan_id.
 
     This groups and counts instead of calling `distinct`, because Spark uses its fast hash map only
     for aggregates. That takes little more than half the time.
@@ -215,7 +216,7 @@ class UserFrame:
 
     @classmethod
     def of(cls, frame: DataFrame, result: Table | None = None) -> Self:
-        """Check a DataFrame. Its other columns pass through only if `result` is given.
+        """Validate a user's DataFrame of messages; keep extra columns only if `result` is set.
 
         Raises:
             UsageError: it is not a DataFrame, or has no put_seq.
@@ -243,7 +244,7 @@ class UserFrame:
 
     @property
     def passed(self) -> list[str]:
-        """The safe names of the user's columns."""
+        """The internal aliases of the user's extra columns, which routing carries along."""
         return [*self.names]
 
     def result(self, rows: DataFrame, table: Table) -> DataFrame:
@@ -257,7 +258,7 @@ class UserFrame:
 
 
 def _typed_column(frame: DataFrame, name: str) -> Column:
-    """Return a column. One of type void gets the contract's type, or else becomes a string."""
+    """Select a message column, casting type void to its declared type or else to string."""
     column = F.col("`" + name.replace("`", "``") + "`")
     if not isinstance(frame.schema[name].dataType, NullType):
         return column

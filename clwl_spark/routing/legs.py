@@ -84,7 +84,7 @@ class LegResult(NamedTuple):
 def evaluate_legs(
     paths: Paths, legs: Sequence[Leg], plans: Mapping[int, PutPlan], *, is_last: bool, expects: bool
 ) -> list[LegResult]:
-    """Return how each leg of one snapshot ends, or which put follows it.
+    """Return how each put ends on its chosen route, or which put follows it; for one snapshot.
 
     Args:
         plans: the legs' stored plans, by ID.
@@ -118,12 +118,12 @@ def evaluate_legs(
 
 
 def _is_onward(transfer: Transfer) -> bool:
-    """Return whether the next hop routes a transfer. It does not route subscribers' copies."""
+    """Return whether a message goes on to be routed at the next hop; subscriber copies do not."""
     return bool(transfer.to and transfer.branch) and not (transfer.subscription or transfer.wait)
 
 
 def unevaluated_result(leg: Leg, why: str, remedy: str) -> LegResult:
-    """Build a leg's result from its outcome only, where the path engine cannot be asked."""
+    """Build the ending of a put whose route cannot be followed: refused, or else unknown."""
     if leg.reason:
         ending = refused_ending(leg.at_qmgr, leg.reason, "", "", ("", ""))
     else:
@@ -133,7 +133,7 @@ def unevaluated_result(leg: Leg, why: str, remedy: str) -> LegResult:
 
 
 def _leg_hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
-    """Return a hop with only the leg's route, which a binding or an exit can take off the plan."""
+    """Describe a put for path tracing with only the route that it took, even an unplanned one."""
     plan, bind = {**stored.plan, "choices": 1}, leg.bind or Bind.AS_Q_DEF.value
     by_default = bind == Bind.AS_Q_DEF and plan[c.BIND_DEFAULT] == DefBind.GROUP
     if leg.bound:
@@ -160,13 +160,13 @@ def _leg_hop(network: Network, leg: Leg, stored: PutPlan) -> Hop:
 
 
 def _route_row(candidate: Row, share: float) -> Row:
-    """Convert a candidate into a route with an expected share, for the path engine."""
+    """Convert a row of `route_candidates` into a route that gets a share of the messages."""
     cluster, xmitq = candidate[c.CHANNEL_CLUSTER], candidate[c.FAILED_OBJECT]
     return {**candidate, c.CLUSTER: cluster, c.XMITQ: xmitq, EXPECTED_SHARE: share}
 
 
 def _actual_resolution(leg: Leg, plan: Row) -> Row:
-    """Return the plan columns that the outcome overrides, since a binding outlives its snapshot."""
+    """Return the name resolution that a message really had; a binding outlives its snapshot."""
     found: Row = {c.REASON: 0, c.RESOLVED_OBJECT: leg.dest_object}
     if not leg.channel and not leg.is_local:
         return found | {c.KIND: PlanKind.XMITQ, c.XMITQ: leg.xmitq, c.RESOLVED_QMGR: leg.dest_qmgr}
@@ -178,7 +178,7 @@ def _actual_resolution(leg: Leg, plan: Row) -> Row:
 def _leg_endings(
     paths: Paths, leg: Leg, step: Step, routed: Transfer | None
 ) -> Iterator[LegEnding]:
-    """Yield the endings and doubts of all transfers except the one that the next hop routes."""
+    """Yield how a put's message and copies end, except the `routed` one, and any caveats."""
     put, is_empty = step.hop.place, True
     for transfer in step.transfers:
         if transfer is routed:
@@ -199,13 +199,14 @@ def _leg_endings(
 
 
 def _doubts(step: Step) -> Iterator[Ending]:
-    """Yield a step's doubts, and one more if a channel on it is only assumed to run."""
+    """Yield the caveats of one hop, and one more if a channel on it is only assumed to run."""
     yield from step.doubts
     if any(x.crossing and x.crossing.is_assumed for x in step.transfers):
         yield Ending(Disposition.UNKNOWN, step.hop.place.qmgr, cause=NO_STATUS)
 
 
 def _survivors_by_choice(candidates: Sequence[Row]) -> dict[int, list[Row]]:
+    """Group the routes that no workload rule eliminated by the message copy they are for."""
     choices: dict[int, list[Row]] = {}
     for x in candidates:
         if x[c.ELIMINATED_BY] is None:
@@ -214,7 +215,7 @@ def _survivors_by_choice(candidates: Sequence[Row]) -> dict[int, list[Row]]:
 
 
 def _local_subscriber_share(leg: Leg, candidates: Sequence[Row]) -> float:
-    """Return this leg's share of the publisher's local subscribers, so that they count once.
+    """Return one copy's share of a publication's local subscribers, so that they count once.
 
     A publication can have several outcomes, one for each copy.
     """
@@ -229,7 +230,7 @@ def _local_subscriber_share(leg: Leg, candidates: Sequence[Row]) -> float:
 def _transfer_endings(
     paths: Paths, leg: Leg, step: Step, transfer: Transfer
 ) -> list[tuple[Ending, float]]:
-    """Return a transfer's endings and their shares, following it through later hops if needed."""
+    """Return how a message that leaves a hop finally ends, with the share of each ending."""
     put = step.hop.place
     if ending := transfer.wait or transfer.ending:
         if ending.disposition == Disposition.REFUSED and (leg.arrival or put.via == Via.CLUSTER):

@@ -83,7 +83,7 @@ class ExitInput:
         self._payloads = payloads
 
     def of(self, window: Window) -> pa.Table:
-        """Return a row for each message of a window, with its plan index and all its columns."""
+        """Return an Arrow table of the messages' columns and plan indexes, for a message exit."""
         order = np.argsort(window.block, kind="stable")
         starts = np.flatnonzero(np.diff(window.block[order], prepend=-1))
         parts = [self._bind_columns(window, rows) for rows in np.split(order, starts[1:])]
@@ -98,7 +98,7 @@ class ExitInput:
         return pa.table([put_seq, times, plan, *passed.columns, *keys.columns], names=names)
 
     def _bind_columns(self, window: Window, rows: NDArray[np.int64]) -> pa.Table:
-        """Read bind, open_id and group_id of some messages that are all from one block."""
+        """Read bind, open_id and group_id of some messages that are all from one input chunk."""
         block = self._slices[int(window.block[rows[0]])]
         keys = block.keys.select(_OF_KEYS).take(pa.array(window.row[rows] - block.start))
         types = [pa.int64(), pa.int64(), pa.binary()]
@@ -116,11 +116,11 @@ class MessageExit:
         self._function = function
 
     def of(self, plans: BucketPlans, sender: int, messages: pa.Table) -> "_ExitChooser":
-        """Return a `Chooser` that asks this exit about one sender's messages."""
+        """Return a callable that asks the user's exit to pick one sender's destinations."""
         return _ExitChooser(self, plans, sender, messages)
 
     def answer(self, destinations: pa.Table) -> NDArray[np.bool_]:
-        """Call the user's function, and return which destinations it takes.
+        """Call the user's message exit, and return whether it selects each destination.
 
         Raises:
             ExitFunctionError: it raises, or does not take one destination of each choice.
@@ -143,7 +143,7 @@ class MessageExit:
         return self._validate_result(returned, destinations)
 
     def _validate_result(self, returned: Any, destinations: pa.Table) -> NDArray[np.bool_]:  # noqa: ANN401
-        """Convert the exit's result to flags, and check that exactly one per choice is true."""
+        """Convert the exit's result to flags, and check that it selects one route per message."""
         column = returned.combine_chunks() if isinstance(returned, pa.ChunkedArray) else returned
         try:
             taken = np.array(pc.fill_null(pa.array(column), False), dtype=np.bool_)
@@ -189,7 +189,7 @@ class _ExitChooser:
         return self._exit.answer(self._build_input(offered))
 
     def _build_input(self, offered: ChoiceRows) -> pa.Table:
-        """Build the exit's input table, DESTINATIONS, from the routes that are on offer."""
+        """Build the message exit's input table: a row per message and possible destination."""
         plans = self._plans
         messages = self._messages.take(pa.array(offered.message))
         of_plan = plans.plans.take(messages[_PLAN].combine_chunks())
@@ -217,6 +217,6 @@ class _ExitChooser:
 
 
 def load_message_exit(reference: str) -> MessageExit | None:
-    """Import the exit named `module:function` or `module:function:data`; return None if blank."""
+    """Import the user's per-message exit, `module:function[:data]`; return None if blank."""
     function = import_function(reference, "message exit", "a function of an Arrow table")
     return None if function is None else MessageExit(reference, function)

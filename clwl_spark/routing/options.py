@@ -48,7 +48,7 @@ class RouteOptions:
 
 
 def with_lake_semantics(options: RouteOptions, lake: TableSource) -> RouteOptions:
-    """Fill in the semantics that the options leave open from those of the lake."""
+    """Fill unset algorithm options, such as its version, with those of the lake's last run."""
     return replace(options, wanted=options.wanted.or_those(lake_semantics(lake)).wanted)
 
 

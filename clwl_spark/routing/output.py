@@ -89,7 +89,7 @@ class OutcomeCollector:
     def add(
         self, block: NDArray[np.int32], code: NDArray[np.int64], outcomes: Sequence[NDArray[Any]]
     ) -> None:
-        """File a window's outcomes under their blocks, in routed order.
+        """Collect routed messages' results, in order, under the input chunk each came from.
 
         All arrays have one entry per outcome. `code` is its answer, and `outcomes` are put_seq,
         put_time, the row in its block, and out_of_order.
@@ -105,7 +105,7 @@ class OutcomeCollector:
             parts.append((*(x[part] for x in outcomes), code[part]))
 
     def routed(self, at: int, messages: int, spool: Spool, separate_opens: int = 0) -> RoutedBlock:
-        """Pack and release the outcomes of block number `at`, whose last message is routed.
+        """Serialize and release the outcomes of input chunk `at`, which is fully routed.
 
         Args:
             messages: how many of its messages were routed; at least one.
@@ -143,7 +143,7 @@ class OutcomeCollector:
 
 
 def _count_by_reason(reason: NDArray[np.int32], answer: NDArray[np.int32]) -> dict[str, int]:
-    """Count outcomes by reason code, given each answer's reason and each outcome's answer."""
+    """Count messages by MQ reason code, given the codes and each message's index into them."""
     counts = np.bincount(answer, minlength=len(reason))
     reasons = np.unique(reason[counts > 0])
     return {str(x): int(counts[reason == x].sum()) for x in reasons}
@@ -165,7 +165,7 @@ GROUPED_SCHEMA: Final = ", ".join(
 
 
 def unpack_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.Table]:
-    """Yield each block's rows of `outcomes`, with the string columns as dictionaries."""
+    """Unpack serialized routing results into Arrow tables of `outcomes` rows."""
     for answers, codes, messages in _read_outcome_blocks(batches):
         rows = answers.take(pa.array(codes))
         columns = {x: (messages if x in _PER_MESSAGE else rows)[x] for x in ROUTED_COLUMNS}
@@ -173,16 +173,16 @@ def unpack_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.Table]:
 
 
 def group_outcomes(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Yield one row per answer of each block, with the list of its messages (`GROUPED_SCHEMA`).
+    """Unpack routing results into a row per put and destination, with a list of its messages.
 
-    An answer's ten strings then reach the JVM once instead of once per message.
+    The ten strings of each then reach the JVM once instead of once per message.
     """
     for answers, codes, messages in _read_outcome_blocks(batches):
         yield from _group_by_answer(answers, codes, messages).to_batches()
 
 
 def results_schema(passed: Sequence[StructField]) -> StructType:
-    """Return the schema of `group_results`."""
+    """Return the Spark schema of routing results that each have a list of their messages."""
     types = OUTCOMES.schema
     answer, per_message = (
         [StructField(x, types[x].dataType) for x in names]
@@ -195,7 +195,7 @@ def results_schema(passed: Sequence[StructField]) -> StructType:
 def group_results(
     passed: Sequence[str], batches: Iterable[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
-    """Unpack like `group_outcomes`, with the `passed` columns, and rejected messages with `error`.
+    """Unpack routing results and rejects into rows that each have a list of their messages.
 
     Raises:
         InputError: a plan is missing.
@@ -220,7 +220,7 @@ def group_results(
 
 
 def _group_by_answer(answers: pa.Table, codes: NDArray[np.integer], messages: pa.Table) -> pa.Table:
-    """Append to each answer the list of the messages that have it."""
+    """Append to each distinct routing result the list of the messages that have it."""
     ends = np.cumsum(np.bincount(codes, minlength=answers.num_rows))
     # NumPy sorts 16-bit numbers by radix, which is several times faster.
     keys = codes.astype(np.uint16) if answers.num_rows <= 1 << 16 else codes
@@ -232,7 +232,7 @@ def _group_by_answer(answers: pa.Table, codes: NDArray[np.integer], messages: pa
 
 
 def _unpack_reject_block(payload: pa.Table, passed: Sequence[str]) -> pa.Table:
-    """Return a reject block as rows of `group_results`, with one message in each."""
+    """Convert rejected messages' JSON into routing result rows with an `error`, one for each."""
     documents = [json.loads(x) for x in payload[REJECT].to_pylist()]
 
     def column(name: str, kind: pa.DataType) -> pa.Array:
@@ -252,27 +252,27 @@ def _unpack_reject_block(payload: pa.Table, passed: Sequence[str]) -> pa.Table:
 
 
 def unpack_rows(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Yield the rows of blocks whose data is a table: history, or saved states."""
+    """Yield the rows of the Arrow IPC streams in the column `data`; runs in `mapInArrow`."""
     for batch in batches:
         for data in batch.column(DATA):
             yield from from_ipc(data.as_buffer()).to_batches()
 
 
 def unpack_rejects(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Yield the JSON document of each rejected message in the blocks."""
+    """Yield each rejected message's JSON from the Arrow IPC streams in the column `payload`."""
     for batch in batches:
         for payload in batch.column(PAYLOAD):
             yield from from_ipc(payload.as_buffer()).select([REJECT]).to_batches()
 
 
 def missing_plan_ids(data: bytes) -> list[int]:
-    """Read the plan IDs from the data of a KIND_MISSING block."""
+    """Read the IDs of the route plans that a worker reported missing, from Arrow IPC bytes."""
     ids: list[int] = from_ipc(data)[c.PLAN_ID].to_pylist()
     return ids
 
 
 def parse_figures(text: str) -> dict[str, Any]:
-    """Parse the JSON counts of a routed block."""
+    """Parse the JSON statistics, such as outcome counts, that a routing worker reports."""
     counts: dict[str, Any] = json.loads(text)
     return counts
 
@@ -280,7 +280,7 @@ def parse_figures(text: str) -> dict[str, Any]:
 def _read_outcome_blocks(
     batches: Iterator[pa.RecordBatch], passed: Sequence[str] = ()
 ) -> Iterator[tuple[pa.Table, NDArray[np.integer], pa.Table]]:
-    """Yield each block's answer table, each outcome's row in it, and the outcomes' own columns."""
+    """Unpack routed chunks into (distinct results, each message's index in them, messages)."""
     for batch in batches:
         for at in range(batch.num_rows):
             data, answers, payload = (
@@ -304,7 +304,7 @@ def _read_outcome_blocks(
 def _split_answers_by_snapshot(
     answers: pa.Table, codes: NDArray[np.integer], snapshots: pa.DictionaryArray
 ) -> tuple[pa.Table, NDArray[np.integer]]:
-    """Copy each answer for every snapshot that it occurs in, where snapshots share a plan."""
+    """Copy each distinct routing result for every snapshot it occurs in, and re-index messages."""
     count = len(snapshots.dictionary)
     codes, pairs = pd.factorize(codes.astype(np.int64) * count + snapshots.indices.to_numpy())
     answer, snapshot = np.divmod(pairs, count)

@@ -74,7 +74,7 @@ class PlanScope:
 
     @property
     def heads(self) -> Mapping[str, str]:
-        """The first snapshot of its timeline, for each snapshot that continues one."""
+        """Each snapshot that changes only channel status -> the one whose plans it shares."""
         return {} if self.lines is None else self.lines.heads
 
 
@@ -87,7 +87,7 @@ class PlanFacts:
 
 
 def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
-    """Build the routing facts of the stored plans in a scope, as an Arrow table."""
+    """Read stored route plans, and pack them into one JSON document per sending queue manager."""
     columns = [*dict.fromkeys((c.QMGR, *PLAN_COLUMNS, *REQUEST))]
     # The plans that replace others along a line are not among `plan_ids`.
     if scope.plan_ids and not scope.heads:
@@ -129,7 +129,7 @@ def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
 
 
 def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[PlanStep]:
-    """Find when other plans replace those in scope. `plans` are rows of route_plans."""
+    """Find when channel status changes replace the given rows of `route_plans` with others."""
     if scope.lines is None or not scope.lines.by_head:
         return []
     requests = {
@@ -144,9 +144,10 @@ def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[
 def _split_off_incomplete(
     steps: Sequence[PlanStep], existing: Iterable[int]
 ) -> tuple[list[PlanStep], frozenset[int]]:
-    """Return the steps of plans whose replacements all exist, and the IDs of the other plans.
+    """Split off the route plans that lack a variant for some later channel status.
 
-    A timeline may have grown since they were planned. They are then reported as missing.
+    Return the replacements of the complete plans, and the IDs of the others. Snapshots may have
+    been added since those were planned. They are then reported as missing.
     """
     ids = frozenset(existing)
     lacking = frozenset(x.plan_id for x in steps if x.to not in ids)
@@ -156,7 +157,7 @@ def _split_off_incomplete(
 def _select_plans(
     plans: pa.Table, scope: PlanScope, steps: Sequence[PlanStep], lacking: frozenset[int]
 ) -> pa.Table:
-    """Keep the plans in scope and their replacements, each under the head of its timeline."""
+    """Keep the wanted route plans and their channel status variants, under the base snapshot."""
     if lacking:
         is_lacking = pc.is_in(plans[c.PLAN_ID], pa.array(lacking, pa.int64()))
         plans = plans.filter(pc.invert(is_lacking))
@@ -193,7 +194,7 @@ class InMemoryPlans:
         self._lock = Lock()
 
     def make(self, requests: Mapping[int, Request], refs: Sequence[SnapshotRef]) -> PlanMaker:
-        """Plan the requests that have no plan yet."""
+        """Work out and cache the possible routes of the puts that are not cached yet."""
         spark, maker = self.tables.spark, PlanMaker(self.tables, refs, self.rule_set)
         with (
             self._lock,
@@ -213,7 +214,7 @@ class InMemoryPlans:
         is_complete: bool = False,
         ahead: Mapping[int, Request] | None = None,
     ) -> pa.Table:
-        """Plan requests, and return their senders' facts.
+        """Work out the puts' possible routes, and return them as a JSON document per sender.
 
         Args:
             has_state: routing continues from a state, or returns one.
@@ -238,7 +239,7 @@ class InMemoryPlans:
     def _channel_availability(
         self, senders: Collection[str], refs: Sequence[SnapshotRef]
     ) -> dict[str, list[tuple[int, str]]]:
-        """Return each sender's encoded available channels over the snapshots; cached per sender."""
+        """Return hashes of each sender's available channels over the snapshots; cached."""
         spark, names = self.tables.spark, [x.snapshot_id for x in refs]
         if new := [x for x in senders if x not in self._available]:
             pairs = [(name, x) for name in names for x in new]
@@ -256,7 +257,7 @@ class InMemoryPlans:
 
 
 def _interpret_if_few(spark: SparkSession, requests: int) -> AbstractContextManager[None]:
-    """Turn off Spark's code generation inside the block, if there are few requests."""
+    """Return a context that turns off Spark's code generation if there are few puts to plan."""
     return interpreting(spark) if requests <= INTERPRETED_REQUESTS else nullcontext()
 
 
@@ -295,7 +296,7 @@ def list_possible_requests(
 def _possible_requests(
     network: Network, columns: Collection[str], senders: frozenset[str]
 ) -> Iterator[Request]:
-    """Yield the requests that one snapshot allows the senders, given the messages' columns."""
+    """Yield every put that a snapshot allows the senders and the message columns can express."""
     is_addressed = c.OBJECT_QMGR in columns
     puts = entry_points(network, addressed=is_addressed, select=lambda *x: senders & {*x[-1]})
     names = defaultdict(set)

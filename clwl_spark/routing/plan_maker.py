@@ -76,7 +76,7 @@ from clwl_spark.version import __version__
 
 
 def has_current_plans(source: TableSource, snapshot_id: str) -> bool:
-    """Whether every run since the snapshot was written used this release's rules and no exit."""
+    """Whether a snapshot's stored routes are reusable: made by this release, without an exit."""
     heads = source.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
     if not heads or (written := heads[0][c.LOADED_AT]) is None:
         return False
@@ -90,7 +90,7 @@ def has_current_plans(source: TableSource, snapshot_id: str) -> bool:
 
 
 def is_same_content(topology: TopologyFrames, one: str, other: str) -> bool:
-    """Whether planning sees the same rows in two snapshots. No key may be repeated in either."""
+    """Whether two snapshots have the same topology rows. No key may be repeated in either."""
     queries = []
     for frame in (getattr(topology, x.name) for x in fields(topology)):
         content = [x for x in frame.columns if x != c.SNAPSHOT_ID]
@@ -162,7 +162,7 @@ class PlanStep(NamedTuple):
 
     @property
     def to(self) -> int:
-        """The ID of the replacing plan."""
+        """The ID of the route plan that applies after the channel status change."""
         return spark_hash(self.request)
 
 
@@ -180,7 +180,7 @@ class PlanTimeline:
     def steps(
         self, plan_id: int, request: Request, channels: Iterable[RemoteChannel]
     ) -> Iterator[PlanStep]:
-        """Yield each time that a plan of the head is replaced, given its candidates' channels."""
+        """Yield each time that a status change of `channels` gives a put another route plan."""
         visible = self.statuses.get(request.qmgr, {})
         changing = {x: visible[x] for x in sorted(set(channels)) if x in visible}
         changes: dict[int, list[tuple[RemoteChannel, str]]] = defaultdict(list)
@@ -221,7 +221,7 @@ class PlanTimelines:
 
     @cached_property
     def heads(self) -> dict[str, str]:
-        """The first snapshot of its timeline, for each snapshot that continues one."""
+        """Each snapshot that changes only channel status -> the one whose plans it shares."""
         heads: dict[str, str] = {}
         head = ""
         for ref in self.refs:
@@ -233,7 +233,7 @@ class PlanTimelines:
 
     @cached_property
     def by_head(self) -> dict[str, PlanTimeline]:
-        """The timelines of more than one snapshot, by their first snapshot."""
+        """Each series of snapshots that differ only in channel status, by its first snapshot."""
         heads = self.heads
         if not heads:
             return {}
@@ -255,7 +255,7 @@ class PlanTimelines:
     def steps(
         self, requests: Mapping[int, Request], channels: Mapping[int, Collection[RemoteChannel]]
     ) -> list[PlanStep]:
-        """List when the requests' plans are replaced, ordered by plan and time.
+        """List when channel status changes replace the puts' route plans, by plan and time.
 
         Both arguments are keyed by plan_id. Requests that are not in a timeline's head are skipped.
         """
@@ -278,7 +278,7 @@ class PlanTimelines:
     def _head_statuses(
         self, channels: Collection[tuple[str, str]]
     ) -> dict[str, list[dict[str, Any]]]:
-        """Read each head's `channel_status` rows for some (qmgr, channel)."""
+        """Read some channels' status rows in each snapshot that status-only snapshots follow."""
         heads = [*dict.fromkeys(self.heads.values())]
         keys = frame_from_rows(
             self.lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string"
@@ -294,7 +294,7 @@ class PlanTimelines:
 def candidate_channels(
     source: TableSource, plan_ids: Iterable[int]
 ) -> dict[int, set[RemoteChannel]]:
-    """Read the (dest_qmgr, channel) of each stored plan's candidates, by plan_id."""
+    """Read the (dest_qmgr, channel) of each stored put's candidate routes, by plan_id."""
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL)
     rows = source.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, [*plan_ids], names=names)
     channels: dict[int, set[RemoteChannel]] = defaultdict(set)
@@ -313,7 +313,7 @@ def _status_timelines(
     head_rows: Iterable[Mapping[str, Any]],
     changed: Mapping[str, Sequence[Mapping[str, Any]]],
 ) -> dict[str, dict[RemoteChannel, list[tuple[int, str]]]]:
-    """Replay status changes on the head's rows, to give `PlanTimeline.statuses`."""
+    """Replay status changes into sender -> channel -> [(snapshot index, status)], if it varies."""
     instances: dict[tuple[str, RemoteChannel], dict[tuple[str, str], str]] = defaultdict(dict)
     for row in head_rows:
         _apply_status_row(instances, row)
@@ -343,7 +343,7 @@ def _status_timelines(
 
 
 def _status_subject(row: Mapping[str, Any]) -> Iterator[tuple[str, RemoteChannel]]:
-    """Yield the (viewer, channel) that a status row is about; nothing for a CLUSSDR to itself."""
+    """Yield (sender, (owner, CLUSRCVR)) for a channel status row; none for a CLUSSDR to itself."""
     is_sender = row[c.CHLTYPE] == v.ChannelType.CLUSSDR.value
     if not is_sender:
         yield row[c.QMGR], (row[c.QMGR], row[c.CHANNEL])
@@ -393,7 +393,7 @@ class PlanMaker:
         self.lines = PlanTimelines(source, refs)
 
     def make(self, requests: Mapping[int, Request]) -> None:
-        """Plan the requests, keyed by plan_id, that have no plan yet."""
+        """Work out and store the possible routes of the puts that have none stored yet."""
         new = self._unplanned(requests)
         self._record_resets(requests.values())
         if not self._reuse_previous_plans(new):
@@ -402,14 +402,14 @@ class PlanMaker:
             self._make_variants(requests)
 
     def make_in_parts(self, requests: Mapping[int, Request]) -> None:
-        """Plan new requests in groups, to bound memory. Those of earlier calls are skipped."""
+        """Work out and store the routes of puts not seen before, in groups to bound memory."""
         new = [x for x in requests if x not in self._planned]
         for at in range(0, len(new), _PLANNED_AT_ONCE):
             self.make({x: requests[x] for x in new[at : at + _PLANNED_AT_ONCE]})
         self._planned.update(new)
 
     def _unplanned(self, requests: Mapping[int, Request]) -> dict[int, Request]:
-        """Return the requests that have no stored plan. Raise `LakeStateError` if IDs collide."""
+        """Return the puts that have no stored routes. Raise `LakeStateError` if IDs collide."""
         names = (c.PLAN_ID, *REQUEST)
         stored = self._source.in_memory(ROUTE_PLANS.name, c.PLAN_ID, [*requests], names=names)
         new = dict(requests)
@@ -420,7 +420,7 @@ class PlanMaker:
         return new
 
     def _reuse_previous_plans(self, new: Mapping[int, Request]) -> bool:
-        """Copy the previous snapshot's plans if nothing changed, and return whether that was done.
+        """Copy the previous snapshot's stored routes if nothing changed; return whether it did.
 
         Planning has mostly fixed costs, so copying only some of the plans would gain little.
         """
@@ -465,7 +465,7 @@ class PlanMaker:
         return frame_from_rows(self._source.spark, rows, REQUESTS)
 
     def _make_variants(self, requests: Mapping[int, Request]) -> None:
-        """Create the plans that replace the requests' plans when a channel's status changes."""
+        """Work out and store the puts' routes under each later combination of channel statuses."""
         channels = candidate_channels(self._source, requests)
         steps = {x.to: x for x in self.lines.steps(requests, channels)}
         new = self._unplanned({x: step.request for x, step in steps.items() if x not in requests})
@@ -482,7 +482,7 @@ class PlanMaker:
         self._write(plans, new.values(), materialize)
 
     def _make_base_plans(self, new: Mapping[int, Request]) -> None:
-        """Plan new requests from scratch, each in its own snapshot, and store the plans."""
+        """Work out new puts' routes from scratch, each in its own snapshot, and store them."""
         if not new:
             return
         topology = self.topology(sorted({x.snapshot_id for x in new.values()}))
@@ -495,21 +495,21 @@ class PlanMaker:
             self._write(plans, new.values(), materialize)
 
     def _write(self, planned: Plans, requests: Iterable[Request], materialize: Materialize) -> None:
-        """Store the candidates and then their plans, unless a snapshot has changed meanwhile."""
+        """Store `route_candidates`, then `route_plans`; raise if a snapshot changed meanwhile."""
         self._source.add_rows(ROUTE_CANDIDATES.name, planned.candidates)
         plans = materialize(self._with_epochs(planned.plans, requests))
         check_unchanged(self._source, self._versions)
         self._source.add_rows(ROUTE_PLANS.name, plans)
 
     def topology(self, snapshot_ids: Sequence[str]) -> TopologyFrames:
-        """Return a topology that includes these snapshots. It is small, and cached for the run."""
+        """Return the cluster configuration tables of at least these snapshots; cached."""
         if self._topology is None or not set(snapshot_ids) <= self._versions.keys():
             self._versions = read_versions(self._source, snapshot_ids) | self._versions
             self._topology = read_checked_topology(self._source, sorted(self._versions), checkpoint)
         return self._topology
 
     def _record_resets(self, requests: Iterable[Request]) -> None:
-        """Work out and store which snapshots reset the history of each request's sender.
+        """Work out and store which snapshots reset each sender's workload balancing history.
 
         This covers only the snapshots that its messages have reached (P21), because a later one may
         still change.
@@ -549,7 +549,7 @@ class PlanMaker:
     def _record_timeline_resets(
         self, head: str, recoveries: Sequence[tuple[str, str, str, frozenset[RemoteChannel]]]
     ) -> None:
-        """Store for each recovered channel whether the sender sees it, which resets its history."""
+        """Store whether channels that recover reset each sender's workload balancing history."""
         if not recoveries:
             return
         senders = frame_from_rows(
@@ -571,7 +571,7 @@ class PlanMaker:
         )
 
     def _with_epochs(self, plans: DataFrame, requests: Iterable[Request]) -> DataFrame:
-        """Add `reset_epoch`: the number of the sender's resets up to the plan's snapshot."""
+        """Add `reset_epoch` to route plans: how often the sender's balancing has been reset."""
         rows = [(*x, y) for x, y in self._count_resets(requests).items()]
         if not rows:
             return plans.withColumn(c.RESET_EPOCH, F.lit(0).cast("bigint"))
@@ -579,7 +579,7 @@ class PlanMaker:
         return plans.join(epochs, [c.QMGR, c.SNAPSHOT_ID], "left").fillna({c.RESET_EPOCH: 0})
 
     def _count_resets(self, requests: Iterable[Request]) -> dict[tuple[str, str], int]:
-        """Count the resets up to each (qmgr, snapshot_id), for queue managers that have any."""
+        """Count balancing history resets up to each (qmgr, snapshot_id), for senders with any."""
         by_qmgr, at = read_resets(self._source, self._snapshot_pairs), self._snapshot_indexes
         indexes = {qmgr: sorted(at[x] for x in names) for qmgr, names in by_qmgr.items()}
         return {
@@ -606,7 +606,7 @@ class PlanMaker:
 
     @cached_property
     def _head_pairs(self) -> list[tuple[str, str]]:
-        """The snapshot pairs in which the later one does not continue a timeline."""
+        """Each (snapshot, previous one) that is not stored as only a channel status change."""
         return [x for x in self._snapshot_pairs if x[0] not in self.lines.heads]
 
     @cached_property
@@ -615,7 +615,7 @@ class PlanMaker:
 
 
 def id_collision_error(plan_id: int) -> LakeStateError:
-    """Build the error for two different requests with the same plan ID."""
+    """Build the error for two different puts that hash to the same plan ID."""
     return LakeStateError(
         f"internal error: two different kinds of put share plan_id {plan_id}. Please report this "
         "as a bug"
@@ -623,7 +623,7 @@ def id_collision_error(plan_id: int) -> LakeStateError:
 
 
 def index_by_plan_id(pairs: Iterable[tuple[int, Request]]) -> dict[int, Request]:
-    """Build a dict from (plan_id, request) pairs. Raise `LakeStateError` if IDs collide."""
+    """Build a dict from (plan_id, put) pairs. Raise `LakeStateError` if two puts share an ID."""
     requests: dict[int, Request] = {}
     for plan_id, request in pairs:
         if requests.setdefault(plan_id, request) != request:
@@ -632,7 +632,7 @@ def index_by_plan_id(pairs: Iterable[tuple[int, Request]]) -> dict[int, Request]
 
 
 def collect_requests(rows: DataFrame) -> dict[int, Request]:
-    """Collect a DataFrame of (plan_id, *REQUEST) into a dict by plan_id."""
+    """Collect a DataFrame of distinct puts to the driver, as a dict by plan_id."""
     table = to_arrow(rows)
     columns = (table[x].to_pylist() for x in REQUEST)
     requests = (Request(*x) for x in zip(*columns, strict=True))
@@ -642,7 +642,7 @@ def collect_requests(rows: DataFrame) -> dict[int, Request]:
 def drafts_for_steps(
     bases: DraftPlans, steps: Sequence[PlanStep], materialize: Materialize
 ) -> DraftPlans:
-    """Copy draft plans once for each step, with the step's snapshot and channel statuses."""
+    """Copy puts' candidate routes for each channel status change, with the new statuses."""
     spark = bases.plans.sparkSession
     rows = [(x.plan_id, x.to, x.request.snapshot_id) for x in steps]
     variants = frame_from_rows(spark, rows, f"{VARIANTS}, {c.SNAPSHOT_ID} string")

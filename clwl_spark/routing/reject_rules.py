@@ -54,7 +54,7 @@ class RejectRule:
     words: frozenset[str] = frozenset()
 
     def rejects(self, value: str | None) -> bool:
-        """Return whether a string meets this rule's condition: EMPTY, ABSENT or UNKNOWN."""
+        """Return whether this rule rejects a message's string value as empty, null or unknown."""
         if self.condition is RejectCondition.UNKNOWN:
             return value not in self.words
         return value is None if self.condition is RejectCondition.ABSENT else not value

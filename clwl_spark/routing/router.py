@@ -126,12 +126,12 @@ class Router:
 
     @cached_property
     def refs(self) -> tuple[SnapshotRef, ...]:
-        """The snapshots. An exit may look at anything, so with one they share no plans."""
+        """The snapshots to route with. With a workload exit, none shares another's routes."""
         refs = self.snapshots.refs
         return without_timelines(refs) if self.options.exit_function else refs
 
     def plans(self, hop: int = 1) -> InMemoryPlans:
-        """Return the plan cache for a hop. All hops after the first share one."""
+        """Return the cache of puts' possible routes for a hop. All later hops share one."""
         name, source = self.options.exit_function, self.snapshots.source
         return self.snapshots.plans.get(
             (self.semantics, name, hop > 1),
@@ -141,7 +141,7 @@ class Router:
     def route_batch(
         self, frame: UserFrame, hops: int, state: StateFrame, earlier: DataFrame | None = None
     ) -> DataFrame:
-        """Return a batch's outcomes, or its hops if `hops` is not 0, and update `state`.
+        """Route a DataFrame of messages, updating `state`; return outcomes, or hops if `hops`.
 
         `earlier` has the outcomes of previous batches, for rejecting duplicates.
         """
@@ -201,7 +201,7 @@ class Router:
     def _follow_outcomes(
         self, reader: HopReader, rows: DataFrame, options: Sequence[str], passed: Sequence[str]
     ) -> FollowedHop:
-        """Add dispositions and next puts to the outcomes that have no error."""
+        """Add how each routed message ends or is put next, and drop those with an error."""
         routed = _restore_options(rows.where(F.col(c.ERROR).isNull()))
         limits = reader.length_limits(routed) if c.MSG_LENGTH in options else []
         found = reader.followed(routed, limits, [*passed, c.ERROR])
@@ -218,7 +218,7 @@ class Router:
         unpack: Unpack | None = None,
         paths_of: OpenPaths | None = None,
     ) -> DataFrame:
-        """Plan and route one hop. With `paths_of`, the following hops are planned too."""
+        """Route messages for one hop, as packed results. `paths_of` pre-plans later hops too."""
         spark = messages.sparkSession
         counted = to_arrow(routable_requests(messages, self.refs).groupBy(*REQUEST).count())
         requests = _index_requests(map(Request, *(counted[x].to_pylist() for x in REQUEST)))
@@ -251,7 +251,7 @@ class Router:
         senders: Collection[str] = (),
         examples: DataFrame | None = None,
     ) -> DataFrame:
-        """Return a stream's outcomes, or its first hops with the expected dispositions.
+        """Route a stream of messages; return outcomes, or first hops with the expected endings.
 
         Args:
             hops: 0 for outcomes.
@@ -290,7 +290,7 @@ class Router:
     def requests_ahead(
         self, columns: Collection[str], senders: Collection[str], examples: DataFrame | None = None
     ) -> dict[int, Request]:
-        """Return the requests to plan for a stream: all possible puts, and the examples' puts."""
+        """List the puts to plan before a stream starts: all possible ones, and the examples'."""
         refs = self.refs
         requests = list_possible_requests(self.snapshots.source, refs, columns, senders)
         if examples is not None:
@@ -301,7 +301,7 @@ class Router:
         return _index_requests(requests)
 
     def _planned_ids(self, plans: pa.Table) -> DataFrame:
-        """Return a DataFrame of the plans' IDs, and whether each can be a template."""
+        """Return a DataFrame of route plan IDs, and whether each holds for any queue name."""
         source = self.snapshots.source
         # An exit sees the queue's name, and so does resolution within a queue-sharing group.
         groups = source.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR, c.QSGNAME])
@@ -355,22 +355,22 @@ class Router:
         )
 
     def paths_of(self) -> OpenPaths:
-        """Return a function that opens a snapshot's `Paths` with this router's rules."""
+        """Return a function that opens a snapshot's message path tracer with these rules."""
         return paths_by_snapshot(self.snapshots.source, self.plans().rule_set)
 
     def _store_endings(self, rows: Sequence[Row]) -> None:
-        """Add rows of `hop_endings` to those that the snapshots keep."""
+        """Keep rows of `hop_endings` in memory with the snapshots, for hops to refer to."""
         self.snapshots.endings.update({(x[j.ENDING_ID], x[j.ORDINAL]): x for x in rows})
 
     def _payload_columns(self, passed: Sequence[str]) -> list[str]:
-        """Return the columns that blocks carry: those for a message exit, and `passed`."""
+        """Return the message columns to carry through routing: a message exit's and `passed`."""
         return [
             *extra_payload_columns(self.options.message_exit, rejects_duplicates=False),
             *passed,
         ]
 
     def _bucket_options(self, refs: Sequence[SnapshotRef], buckets: int) -> BucketOptions:
-        """Build the options of the workers from this router's."""
+        """Build the options of the Spark workers that route, capping their memory."""
         options = self.options
         memory_mib = min(options.worker_memory_mib, _MAX_WORKER_MIB)
         settings = BucketOptions(refs, binding_rules(options, self.semantics), buckets, memory_mib)
@@ -378,12 +378,12 @@ class Router:
 
 
 def _index_requests(requests: Iterable[Request]) -> dict[int, Request]:
-    """Key requests by their plan ID."""
+    """Key distinct puts by their hash, the plan ID."""
     return index_by_plan_id((spark_hash(x), x) for x in requests)
 
 
 def _result_unpacker(messages: DataFrame, passed: Sequence[str]) -> Unpack:
-    """Return the function and schema that unpack routed blocks, with the `passed` columns."""
+    """Return the `mapInArrow` function and schema that unpack serialized routing results."""
     fields = [StructField(x, messages.schema[x].dataType) for x in passed]
     return partial(group_results, [*passed]), results_schema(fields)
 
@@ -391,19 +391,19 @@ def _result_unpacker(messages: DataFrame, passed: Sequence[str]) -> Unpack:
 def _run_and_update_state(
     blocks: DataFrame, unpack: Unpack, hop: int, state: HopState
 ) -> DataFrame:
-    """Route now, update the state, and return outcomes that can be read several times."""
+    """Checkpoint lazy routing results, update the routing state, and return the outcomes."""
     blocks = checkpoint(blocks, on_disk=True)
     state.update(hop, blocks)
     return _explode_outcomes(blocks.mapInArrow(*unpack))
 
 
 def _explode_outcomes(results: DataFrame) -> DataFrame:
-    """Expand one row per answer into one row per outcome."""
+    """Explode routing results that each have a list of messages into one row per message."""
     return results.select("*", F.inline(GROUP)).drop(GROUP)
 
 
 def _with_states(facts: DataFrame, states: DataFrame | None) -> DataFrame:
-    """Add the senders' stored routing states to their facts, as further rows."""
+    """Union the senders' stored routing states with their route documents, as further rows."""
     if states is None:
         return facts.withColumn(SENDER_STATE, F.lit(None).cast("binary"))
     return facts.unionByName(states, allowMissingColumns=True)
@@ -412,13 +412,13 @@ def _with_states(facts: DataFrame, states: DataFrame | None) -> DataFrame:
 def _with_options(
     messages: DataFrame, options: Sequence[str], passed: Sequence[str]
 ) -> tuple[DataFrame, list[str]]:
-    """Copy the options that later hops need into columns that routing passes through."""
+    """Copy message options, such as bind, to pass-through columns; also list all such columns."""
     copies = {PASSED + x: F.col(x) for x in options}
     return messages.withColumns(copies) if copies else messages, [*passed, *copies]
 
 
 def _restore_options(outcomes: DataFrame) -> DataFrame:
-    """Copy the options back from their pass-through columns. One that the input lacked is null."""
+    """Copy message options, such as bind, back from pass-through columns; null if absent."""
 
     def option(name: str) -> Column:
         is_passed = PASSED + name in outcomes.columns
@@ -468,7 +468,7 @@ def _unrouted_disposition() -> Column:
 
 
 def _mark_unplanned(planned: DataFrame, requests: DataFrame) -> DataFrame:
-    """Give each request of a stream its own plan, a template to copy, or the error NOT_PLANNED."""
+    """Match a stream's messages with pre-planned routes; set `error` NOT_PLANNED if none fit."""
     templates = planned.where("is_template").select(F.col("planned_id").alias(TEMPLATE))
     any_queue = F.xxhash64(*(F.lit(ANY_QUEUE) if x == c.OBJECT_NAME else F.col(x) for x in REQUEST))
     lacks_plan = F.col("planned_id").isNull()

@@ -87,7 +87,7 @@ class Balancing:
 def choose_with_exit(
     puts: Puts, balancing: Balancing, chooser: Chooser, chosen: Longs, bound: NDArray[np.bool_]
 ) -> None:
-    """Route one sender's messages in order, letting a chooser override each choice.
+    """Route one sender's messages in order, letting a message exit override each choice.
 
     The results are written to `chosen` and `bound`, as in `choose_in_order`.
 
@@ -112,7 +112,7 @@ def choose_with_exit(
 
 
 def _chunk_slices(puts: Puts) -> Iterator[slice]:
-    """Cut messages into chunks for an exit, so that only a chunk's first one can cause a reset."""
+    """Cut messages into chunks for a message exit, starting a new one at each newer snapshot."""
     begins = np.flatnonzero(np.diff(np.maximum.accumulate(puts.snapshot))) + 1
     bounds = [0, *begins.tolist(), len(puts.plan)]
     for start, end in pairwise(bounds):
@@ -139,7 +139,7 @@ class _MessageChunk:
 def _route_until_stable(
     part: _MessageChunk, chooser: Chooser, chosen: Longs, bound: NDArray[np.bool_]
 ) -> None:
-    """Route a chunk again and again, until the chooser agrees with every route that was taken."""
+    """Route messages again and again, until the message exit agrees with every route taken."""
     history = part.balancing.history
     _apply_pending_resets(part)
     before = _SavedHistory(history, part.puts.key)
@@ -167,7 +167,7 @@ def _route_until_stable(
 
 
 def _apply_pending_resets(part: _MessageChunk) -> None:
-    """Apply the history resets of a chunk's first message, so that the exit sees their effect."""
+    """Apply the balancing history resets due at a chunk's first message, before the exit runs."""
     history, snapshot = part.balancing.history, part.puts.snapshot[0]
     if snapshot > history.brought[0]:
         apply_resets(history.brought[0], snapshot, history.pending, history.balance)
@@ -184,7 +184,7 @@ class _SavedHistory:
         self._bound = history.key_route[self._keys], history.key_time[self._keys]
 
     def restore(self, history: History) -> None:
-        """Roll the history back to this copy."""
+        """Roll a sender's balancing history and bindings back to this copy."""
         history.counter[0] = self.counter
         history.balance[:] = self.balance
         history.key_route[self._keys], history.key_time[self._keys] = self._bound
@@ -193,7 +193,7 @@ class _SavedHistory:
 def _offered_routes(
     part: _MessageChunk, before: _SavedHistory, offered: Longs, chosen: Longs, default: Longs
 ) -> tuple[ChoiceRows, Longs]:
-    """Return the destinations of the choices that were made, and each one's choice index."""
+    """List each balanced message's possible routes for a message exit, and each row's choice."""
     choices = part.balancing.choices
     message = np.repeat(np.arange(len(part.copies)), part.copies)[offered]
     copy = offered - part.puts.first[message]
@@ -217,7 +217,7 @@ def _offered_routes(
 def _balance_before(
     choices: Choices, before: _SavedHistory, chosen: Longs, choice: Longs, route: Longs
 ) -> tuple[Longs, Longs]:
-    """Return the sequence number and factor that each offered channel had before its choice.
+    """Return each offered channel's DestSeqNumber and DestSeqFactor before a message's choice.
 
     Args:
         before: the history before the first choice.
@@ -275,7 +275,7 @@ class Sender:
 
     @property
     def has_routed(self) -> bool:
-        """Whether it has routed any message of this batch."""
+        """Whether the queue manager has routed any message of this batch."""
         return self.newest > _BEFORE_ALL
 
     def day_starts(self, put_seq: Longs, put_time: Longs) -> list[int]:
@@ -292,7 +292,7 @@ class Sender:
         ]
 
     def _credible_times(self, put_time: Longs) -> Longs:
-        """Replace the times that are far ahead of both today and the other puts with FIRST.
+        """Replace put times far ahead of both today and the other puts with the earliest time.
 
         Otherwise one such put would stop the daily saved states, and drop all stored bindings.
         """
@@ -309,7 +309,7 @@ class Sender:
         return np.where(put_time > self._credible_until, FIRST, put_time)
 
     def note_times(self, put_seq: Longs, put_time: Longs) -> None:
-        """Update the oldest, newest and late put times with those of the next messages."""
+        """Update the sender's oldest, newest and late put times with those of more messages."""
         (after, oldest, newest), first = self._state.span, int(put_time.min())
         last = int(self._credible_times(put_time).max())
         self._state.span = Span(after, min(oldest, first), max(newest, last))
@@ -322,7 +322,7 @@ class Sender:
             self.backdated_from = min(self.backdated_from, first)
 
     def late(self, put_seq: Longs) -> NDArray[np.bool_]:
-        """Return whether each ascending put_seq is out of order, and record the highest one."""
+        """Flag the sorted put_seqs that are not above all earlier ones; record the highest."""
         highest = self._state.highest_put_seq
         late = put_seq <= highest
         late[1:] |= put_seq[1:] == put_seq[:-1]

@@ -76,18 +76,18 @@ class BindingsPart:
 
     @classmethod
     def of(cls, rows: pa.Table, packed: pa.Buffer | None = None) -> "BindingsPart":
-        """Hold rows, compressed unless they are few. Pass `packed` if they already are."""
+        """Wrap rows of bound routes, compressed unless few. Pass `packed` if they already are."""
         if rows.num_rows <= PLAIN_ROWS:
             return cls(rows, rows.num_rows, None)
         data = _compress_bindings(rows) if packed is None else packed
         return cls(data, rows.num_rows, id_ranges(rows))
 
     def rows(self) -> pa.Table:
-        """Unpack the bindings."""
+        """Return this chunk's bound opens and groups as an Arrow table, decompressing it."""
         return self.data if isinstance(self.data, pa.Table) else _read_bindings(self.data)
 
     def may_contain(self, ranges: IdRanges | None) -> bool:
-        """Return whether the part may have an ID in these ranges."""
+        """Return whether this chunk of bindings may have an open or group ID in these ranges."""
         if self.ranges is None or ranges is None:
             return True
         both = ((x, ranges[name]) for name, x in self.ranges.items() if name in ranges)
@@ -105,7 +105,7 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
 
     @classmethod
     def of(cls, bindings: Mapping[BindingKey, tuple[Route, int]]) -> "StoredBindings":
-        """Convert a mapping of bindings to this class, unless it is one already."""
+        """Convert a mapping of open or group -> (route, time) to this class, unless it is one."""
         if isinstance(bindings, StoredBindings):
             return bindings
         cells = (
@@ -117,7 +117,7 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
 
     @classmethod
     def from_bytes(cls, data: pa.Buffer) -> "StoredBindings":
-        """Parse serialized state. Damage raises ArrowException, OSError or ValueError."""
+        """Parse serialized bindings. Damage raises ArrowException, OSError or ValueError."""
         if not data.size:
             return cls()
         stream = pa.BufferReader(data)
@@ -130,7 +130,7 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
         return cls(parts)
 
     def to_bytes(self) -> bytes:
-        """Serialize the parts, which `cut_into_parts` has cut."""
+        """Serialize the bound opens and groups as Arrow streams, compressed unless few."""
         if len(self) <= PLAIN_ROWS:
             return b"".join(to_ipc(x.rows()) for x in self.parts)
         packed = (
@@ -141,7 +141,7 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
         return b"".join([_IN_PARTS, *framed])
 
     def routes(self) -> list[Route]:
-        """Return the distinct routes of the bindings."""
+        """Return the distinct routes that opens and message groups are bound to."""
         routes = (
             y for x in self.parts for y in as_tuples(factorize_rows(x.rows().select(ROUTE))[1])
         )
@@ -163,7 +163,7 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
 
     @cached_property
     def _by_key(self) -> dict[BindingKey, tuple[Route, int]]:
-        """All bindings, unpacked into a dict."""
+        """Each bound open or message group -> its route and last put time."""
         rows = (y for x in self.parts for y in as_tuples(x.rows()))
         return {
             (group is not None, open_id if group is None else group, name, qmgr): (tuple(route), at)
@@ -172,7 +172,7 @@ class StoredBindings(Mapping[BindingKey, tuple[Route, int]]):
 
 
 def cut_into_parts(tables: Iterable[pa.Table]) -> Iterator[BindingsPart]:
-    """Cut bindings into parts of PART_ROWS, so that equal bindings are stored as equal bytes."""
+    """Re-cut tables of bound routes into fixed-size chunks, so that equal rows serialize alike."""
     waiting = BINDINGS.empty_table()
     for table in tables:
         waiting = pa.concat_tables([waiting, table])
@@ -184,7 +184,7 @@ def cut_into_parts(tables: Iterable[pa.Table]) -> Iterator[BindingsPart]:
 
 
 def id_ranges(rows: pa.Table) -> IdRanges | None:
-    """Return the ranges of some keys' ids; None if one is the open without an open_id."""
+    """Return the lowest and highest open_id and group_id; None if a row has neither."""
     if sum(rows[x].null_count for x in IDS) > rows.num_rows:
         return None
     ends = {x: pc.min_max(rows[x]) for x in IDS if rows[x].null_count < rows.num_rows}
@@ -211,14 +211,14 @@ def _copy_slice(rows: pa.Table) -> pa.Table:
 
 
 def _compress_bindings(rows: pa.Table) -> pa.Buffer:
-    """Serialize bindings as a dictionary-encoded, compressed Arrow stream."""
+    """Serialize bound routes as a dictionary-encoded, compressed Arrow stream."""
     columns = [x.dictionary_encode() if x.type == pa.string() else x for x in rows.columns]
     table = pa.table(columns, names=rows.column_names).combine_chunks()
     return pa.py_buffer(to_ipc(table, compress=True))
 
 
 def _read_bindings(data: pa.Buffer) -> pa.Table:
-    """Read and validate an Arrow stream of bindings, compressed or not."""
+    """Read and validate an Arrow stream of bound routes, compressed or not."""
     rows = from_ipc(data)
     rows.validate(full=True)
     return rows.cast(BINDINGS)
@@ -318,7 +318,10 @@ def unpack_bucket_state(bucket: str, version: int, payload: bytes) -> dict[str, 
 
 
 def serialize_state(state: RoutingState, chosen: pa.Table | None = None) -> bytes:
-    """Return a sender's routing state as stored. Pass its `chosen_channels` if you have them."""
+    """Serialize a sender's balancing history and bindings, followed by a checksum.
+
+    Pass its `chosen_channels` if you have them.
+    """
     meta: dict[str, Any] = {"counter": state.counter, "highest_put_seq": state.highest_put_seq}
     if state.span != Span():
         meta["span"] = state.span
@@ -377,7 +380,7 @@ def parse_state(payload: bytes | None, qmgr: str = "") -> RoutingState:
 
 
 def read_state_position(payload: bytes | None, qmgr: str = "") -> tuple[int, Span]:
-    """Read a stored state's highest put_seq and span, without unpacking its bindings."""
+    """Read a serialized routing state's highest put_seq and time range, but not its bindings."""
     with _reporting_damage(qmgr):
         schema = pa.ipc.open_stream(_strip_seal(payload or b"")[_LENGTH_BYTES:]).schema
         meta = json.loads(schema.metadata[_META])
@@ -426,18 +429,18 @@ def _parse_unsealed(payload: bytes) -> RoutingState:
 
 
 def history_table(qmgr: str, chosen: pa.Table) -> pa.Table:
-    """Turn a sender's `chosen_channels` into rows of `balance_history`, by adding `qmgr`."""
+    """Turn a sender's channel sequence numbers and factors into rows of `balance_history`."""
     return chosen.add_column(0, c.QMGR, pa.repeat(pa.scalar(qmgr, pa.string()), chosen.num_rows))
 
 
 def chosen_channels(state: RoutingState) -> pa.Table:
-    """Return the sequence number and factor of each channel that a sender has ever chosen."""
+    """Return the DestSeqNumber and DestSeqFactor of each channel that a sender has ever chosen."""
     chosen = [(*key, *value) for key, value in sorted(state.balance.items()) if value[0] > 0]
     return table_from_tuples(chosen, _HISTORY)
 
 
 def balance_array(state: RoutingState, channels: list[tuple[str, str]]) -> NDArray[np.int64]:
-    """Return an array of each channel's sequence number and factor; 0 if it was never chosen."""
+    """Return an array of each channel's DestSeqNumber and DestSeqFactor; 0 if never chosen."""
     values = [state.balance.get(channel, (0, 0)) for channel in channels]
     return np.array(values, dtype=np.int64).reshape(len(channels), 2)
 
@@ -453,7 +456,7 @@ _HASH = "<i8"
 
 
 def encode_availability(by_snapshot: Iterable[Sequence[int]]) -> Iterator[tuple[int, str]]:
-    """Yield (snapshot index, encoded `available_channels`) wherever a sender's channels change."""
+    """Yield (snapshot index, base64 of the available channels' hashes) where those change."""
     last = None
     for position, hashes in enumerate(by_snapshot):
         text = b64encode(np.unique(np.array(hashes, _HASH)).tobytes()).decode()
@@ -474,7 +477,7 @@ class Availability:
     changes: Sequence[tuple[int, str]]
 
     def resume(self, state: RoutingState) -> None:
-        """Move a state to this topology, and reset its factors if a channel became available."""
+        """Adapt a routing state to these snapshots; zero DestSeqFactors if a channel came up."""
         if not self.changes or state.available is None:
             return
         position = self._snapshot_index(state)
@@ -486,7 +489,7 @@ class Availability:
             state.balance = {x: (number, 0) for x, (number, _) in state.balance.items()}
 
     def record(self, state: RoutingState) -> None:
-        """Store the channels that were available at the time of the state's latest put."""
+        """Record in a routing state which channels were available at its latest put."""
         state.available = self._hashes_at(self._snapshot_index(state)) if self.changes else None
 
     def _snapshot_index(self, state: RoutingState) -> int:

@@ -38,16 +38,16 @@ class HopState(Protocol):
 
     @property
     def is_used(self) -> bool:
-        """Whether routing starts from a state, or returns one."""
+        """Whether routing starts from an earlier batch's balancing state, or returns its own."""
 
     def last_arrival(self, hop: int) -> int:
-        """Return the number after which the batch's arrivals at a hop are numbered."""
+        """Return the put_seq after which this batch numbers the messages that arrive at a hop."""
 
     def sender_states(self, hop: int) -> DataFrame | None:
         """Return each sender's serialized routing state at a hop."""
 
     def update(self, hop: int, blocks: DataFrame) -> None:
-        """Take the new state from the routed blocks of a hop."""
+        """Record the senders' new routing states from a hop's packed routing results."""
 
 
 class StateFrame:
@@ -68,7 +68,7 @@ class StateFrame:
 
     @property
     def is_used(self) -> bool:
-        """Whether routing starts from a state, or returns one."""
+        """Whether routing starts from an earlier batch's balancing state, or returns its own."""
         return self.is_returned or self._before is not None
 
     @cached_property
@@ -78,7 +78,7 @@ class StateFrame:
         return 0 if last is None else int(last) + 1
 
     def last_arrival(self, hop: int) -> int:  # noqa: ARG002
-        """Return a number above those of all earlier batches."""
+        """Return a put_seq for forwarded messages that is above those of all earlier batches."""
         return self.batch_id * PER_BATCH
 
     def sender_states(self, hop: int) -> DataFrame | None:
@@ -89,13 +89,13 @@ class StateFrame:
         return self._before.where(F.col(HOP) == hop).select(c.QMGR, state)
 
     def update(self, hop: int, blocks: DataFrame) -> None:
-        """Take the new state from the routed blocks of a hop."""
+        """Record the senders' new routing states from a hop's packed routing results."""
         data = blocks.where(F.col(KIND) == KIND_STATE).select(DATA)
         changed = data.mapInArrow(_unpack_state_blocks, f"{c.QMGR} string, {_PAYLOAD} binary")
         self._changes.append(changed.withColumn(HOP, F.lit(hop)))
 
     def after(self) -> DataFrame:
-        """Return the whole new state. It no longer depends on the stored one."""
+        """Return all senders' routing states after the batch, as a checkpointed DataFrame."""
         rows = frame_from_rows(self._spark, [], _SCHEMA)
         changed = reduce(DataFrame.union, self._changes).withColumns(
             {BATCH_ID: F.lit(self.batch_id).cast("bigint"), _VERSION: F.lit(SENDER_STATE_VERSION)}
@@ -106,7 +106,7 @@ class StateFrame:
 
 
 def _unpack_state_blocks(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Yield (qmgr, payload) for each sender in the state blocks; runs in `mapInArrow`."""
+    """Split packed routing states into a (qmgr, payload) row per sender; runs in `mapInArrow`."""
     for data in (x for batch in batches for x in batch.column(0).to_pylist()):
         states = unpack_bucket_state("", VERSION, data)
         yield pa.record_batch({c.QMGR: [*states], _PAYLOAD: [*states.values()]})

@@ -71,7 +71,7 @@ Document = Mapping[str, Any]
 
 
 def ignores_name(plan: Mapping[str, Any]) -> bool:
-    """Return whether a plan for `ANY_QUEUE` was resolved without looking the name up."""
+    """Return whether a put's routes hold for any queue name, as it names a queue manager."""
     is_addressed = plan[c.KIND] in (PlanKind.QMGR, PlanKind.XMITQ)
     return is_addressed and plan[c.REASON] != Reason.UNKNOWN_OBJECT_NAME
 
@@ -79,7 +79,7 @@ def ignores_name(plan: Mapping[str, Any]) -> bool:
 def instantiate_templates(
     documents: Mapping[str, Document], instances: Iterable[Mapping[str, Any]]
 ) -> dict[str, Document]:
-    """Return the facts of the senders that use templates, with a copy for each queue name."""
+    """Copy senders' any-queue route plans for each real queue name; return the new documents."""
     copies: dict[str, dict[int, dict[int, str]]] = defaultdict(lambda: defaultdict(dict))
     for x in instances:
         copies[x[c.QMGR]][x[TEMPLATE]][x[c.PLAN_ID]] = x[INSTANCE_NAME]
@@ -87,7 +87,7 @@ def instantiate_templates(
 
 
 def _with_template_copies(document: Document, copies: Mapping[int, Mapping[int, str]]) -> Document:
-    """Extend a sender's facts with copies of plans, given template ID -> plan ID -> queue name."""
+    """Add copies of plans to a sender's route document, given old ID -> new ID -> queue name."""
     extended = {**document}
     for part in (x for x in _NAMES if document[x]):
         columns = extended[part] = {x: [*y] for x, y in document[part].items()}
@@ -153,7 +153,7 @@ class BucketOptions:
 
 
 def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
-    """Return how messages are bound to the routes of earlier ones."""
+    """Build the binding settings: the expiry time, and whether puts without open_id share one."""
     ttl = options.binding_ttl // timedelta(microseconds=1)
     return BindingRules(ttl, semantics.shares_null_opens)
 
@@ -161,7 +161,7 @@ def binding_rules(options: RouteOptions, semantics: Semantics) -> BindingRules:
 def route_blocks(
     messages: DataFrame, facts: DataFrame, options: BucketOptions, unpack: Unpack | None = None
 ) -> DataFrame:
-    """Route a batch or a stream of messages, and return one row for each `RoutedBlock`.
+    """Route a batch or a stream of messages on Spark, and return the results packed in chunks.
 
     Args:
         messages: the result of `select_block_columns`.
@@ -189,7 +189,7 @@ def route_blocks(
 
 
 def pack_messages(messages: DataFrame, options: BucketOptions, rows_per_byte: float) -> DataFrame:
-    """Pack the result of `select_block_columns` into blocks, each followed by its padding."""
+    """Pack a DataFrame of messages into a few rows of Arrow IPC bytes, with padding rows."""
     buckets, has_side_groups = options.buckets, options.operator is not None
 
     def pack_all(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -201,7 +201,7 @@ def pack_messages(messages: DataFrame, options: BucketOptions, rows_per_byte: fl
 def _route_batch(
     blocks: DataFrame, facts: DataFrame, options: BucketOptions, unpack: Unpack | None
 ) -> DataFrame:
-    """Route each partition as one bucket. The facts are shuffled with the blocks, not broadcast."""
+    """Shuffle packed messages and route plans together by sender, and route each partition."""
     bucket = F.crc32(F.col(c.QMGR).cast("binary")) % options.buckets
     facts = facts.withColumns({BUCKET: bucket.cast("int"), KIND: F.lit(KIND_FACTS)})
     blocks = blocks.withColumn(BUCKET, F.col(BUCKET).cast("int"))
@@ -229,7 +229,7 @@ def _route_partition(
     unpack: Callable[[Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]] | None,
     batches: Iterable[pa.RecordBatch],
 ) -> Iterator[pa.RecordBatch]:
-    """Route a batch's partition as one bucket, and unpack the results if asked, in a worker."""
+    """Route one Spark partition's packed messages in a worker; unpack the results if asked."""
     rows = (_Input(**x) for y in batches for x in y.filter(y[KIND].is_valid()).to_pylist())
     blocks = _route_rows(options, {}, rows, BlockForm(compresses=unpack is None))
     routed = (
@@ -242,7 +242,7 @@ def _route_partition(
 def _route_rows(
     options: BucketOptions, states: dict[str, bytes], rows: Iterable[_Input], form: BlockForm
 ) -> Iterator[RoutedBlock]:
-    """Route a bucket's rows, and update `states`. The last block has those that changed."""
+    """Route a group of senders' packed messages, and update `states`; yield changed ones last."""
     settings = (options.binding, options.memory_mib, form, options.message_exit)
     bucket = Bucket(states, options.refs, *settings)
     documents: dict[str, Mapping[str, Any]] = {}
@@ -271,12 +271,12 @@ def _route_rows(
 
 
 def _block_row(block: RoutedBlock) -> tuple[Any, ...]:
-    """Return a routed block's values in the order of ROUTED_SCHEMA."""
+    """Convert a chunk of routing results into a tuple in the order of ROUTED_SCHEMA."""
     return block.kind, block.messages, block.data, block.answers, block.payload, block.figures
 
 
 def _apply_with_state(grouped: GroupedData, function: StateFunction, operator: str) -> DataFrame:
-    """Run a state function on each group, with the stateful operator of that name."""
+    """Run a function per group with `applyInPandasWithState` or `transformWithStateInPandas`."""
     if operator == TRANSFORM:
         return grouped.transformWithStateInPandas(
             statefulProcessor=StateProcessor(function),
@@ -307,7 +307,7 @@ class StateProcessor(StatefulProcessor):
         self._function = function
 
     def init(self, handle: StatefulProcessorHandle) -> None:
-        """Open the value state that holds a bucket's routing state."""
+        """Open the Spark value state that holds the routing state of a group of senders."""
         self._value = handle.getValueState(_STATE, STATE_SCHEMA)
 
     def handleInputRows(  # noqa: N802  (Spark's name)
@@ -316,7 +316,7 @@ class StateProcessor(StatefulProcessor):
         rows: Any,  # noqa: ANN401  (frames, as they come in pandas)
         timerValues: TimerValues,  # noqa: ARG002, N803
     ) -> Iterator[pd.DataFrame]:
-        """Route one bucket's rows with the wrapped function."""
+        """Route one group's messages by calling the wrapped `applyInPandasWithState` function."""
         return self._function(key, rows, cast(GroupState, _GroupState(self._value)))
 
     def close(self) -> None:
@@ -342,7 +342,7 @@ class _GroupState:
 
 
 def bucket_state_function(options: BucketOptions, rows_per_byte: float = 0.0) -> StateFunction:
-    """Return the function that routes one bucket of a stream, and updates the bucket's state.
+    """Build the `applyInPandasWithState` function that routes a group of senders' messages.
 
     Blocks are padded in both directions, so that a worker's memory does not grow with the batch.
     """
@@ -385,14 +385,14 @@ class _SpilledBlocks:
     def spill_side_group(
         self, bucket: str, frames: Iterable[pd.DataFrame], outbox: "_OutputBuffer"
     ) -> Iterator[pd.DataFrame]:
-        """Write a side group's blocks to disk, and yield their counts and any rejects."""
+        """Write large chunks of messages to disk, and yield their counts and any rejects."""
         for row in _iter_rows(frames):
             if row.kind in (KIND_MESSAGES, KIND_REJECTS):
                 yield from outbox.add(self._spill(bucket, row))
         yield from outbox.flush()
 
     def _spill(self, bucket: str, row: Any) -> RoutedBlock:  # noqa: ANN401  (a named tuple)
-        """Store a block, and return what to report of it. Rejected messages need no bucket."""
+        """Write a chunk of messages to disk and return its count; pass rejects straight on."""
         if row.kind == KIND_REJECTS:
             return RoutedBlock(KIND_REJECTS, row.messages, payload=row.payload)
         file = self._file = self._file or tempfile.TemporaryFile()  # noqa: SIM115
@@ -401,7 +401,7 @@ class _SpilledBlocks:
         return RoutedBlock(KIND_HELD, row.messages)
 
     def release(self, bucket: str) -> Iterator[tuple[int, bytes, bytes]]:
-        """Yield the message count, keys and payload of a bucket's blocks, and forget them."""
+        """Read back and forget a sender group's spilled messages: (count, keys, payload)."""
         if (file := self._file) is None:
             return
         for start, keys, payload, messages in self._offsets.pop(bucket, ()):
@@ -430,7 +430,7 @@ class _OutputBuffer:
         self._bytes = 0
 
     def add(self, block: RoutedBlock) -> Iterator[pd.DataFrame]:
-        """Buffer a block with its padding, and yield a frame if the buffer is full."""
+        """Buffer a chunk of routing results, and yield a pandas frame if the buffer is full."""
         row = _block_row(block)
         size = len(block.data) + len(block.answers) + len(block.payload)
         self._rows += [row, *[(None,) * len(row)] * padding_rows(size, self._rows_per_byte)]
@@ -439,7 +439,7 @@ class _OutputBuffer:
             yield from self.flush()
 
     def flush(self) -> Iterator[pd.DataFrame]:
-        """Yield the buffered blocks as one frame, if there are any."""
+        """Yield the buffered routing results as one pandas frame, if there are any."""
         if self._rows:
             yield pd.DataFrame(self._rows, columns=_ROUTED.names, dtype=object)
         self._rows, self._bytes = [], 0

@@ -76,7 +76,7 @@ class Spool:
         self.blocks: list[Block] = []
 
     def add(self, keys: bytes, payload: bytes, split: str = "") -> pa.Table:
-        """Store a block, spilling to disk if necessary, and return its parsed keys."""
+        """Store a chunk of messages, on disk if necessary, and return its routing columns."""
         table = from_ipc(keys)
         put_seq = table[c.PUT_SEQ].to_numpy()
         self._next[len(self.blocks)] = int(put_seq[0])
@@ -88,7 +88,7 @@ class Spool:
         return table
 
     def windows(self) -> Iterator[list[Slice]]:
-        """Yield the slices of each window, in the order of put_seq. Ties stay in one window.
+        """Yield the stored messages in put_seq ranges that fit in memory; ties stay together.
 
         Slices are ordered by their first message, so those that do not overlap need no sorting. A
         block is read only for the windows that it has a part in.
@@ -99,11 +99,11 @@ class Spool:
             yield [self._take_slice(at, up_to) for _, at in due]
 
     def payload(self, block: int) -> bytes:
-        """Return a block's payload as bytes."""
+        """Return the serialized pass-through columns, such as IDs, of a chunk of messages."""
         return self._read_bytes(self.blocks[block].payload)
 
     def keys(self, block: int) -> pa.Table:
-        """Return a block's keys as a table, memory-mapped if they are on disk."""
+        """Return the routing columns of a chunk of messages, memory-mapped if on disk."""
         keys = self.blocks[block].keys
         if not isinstance(keys, tuple):
             return from_ipc(keys)
@@ -118,14 +118,14 @@ class Spool:
         self._file.close()
 
     def _window_bounds(self) -> list[int]:
-        """Estimate the last put_seq of each window, from a sample of every block."""
+        """Estimate from samples the put_seq bounds that cut messages into memory-sized ranges."""
         samples = np.sort(np.concatenate(self._samples))
         every = max(self._window // SAMPLE_EVERY, 1)
         bounds = np.unique(np.append(samples[every - 1 :: every], samples[-1]))
         return [int(x) for x in bounds]
 
     def _take_slice(self, at: int, up_to: int) -> Slice:
-        """Take the next rows of block number `at`, up to and including a put_seq."""
+        """Take the next messages of stored chunk `at`, up to and including a put_seq."""
         block, keys = self.blocks[at], self.keys(at)
         put_seq = keys[c.PUT_SEQ].to_numpy()
         start, block.taken = block.taken, int(np.searchsorted(put_seq, up_to, side="right"))
@@ -136,13 +136,13 @@ class Spool:
         return Slice(at, start, keys.slice(start, block.taken - start))
 
     def _spill(self) -> None:
-        """Move all blocks that are in memory to the file."""
+        """Move all chunks of messages that are in memory to the temporary file."""
         for block in self.blocks[self._on_disk :]:
             block.keys, block.payload = map(self._write_bytes, (block.keys, block.payload))
         self._bytes_in_memory, self._on_disk = 0, len(self.blocks)
 
     def _write_bytes(self, data: bytes | tuple[int, int]) -> bytes | tuple[int, int]:
-        """Append bytes to the file unless they are in it, and return their start and end."""
+        """Append bytes to the spill file unless they are in it; return their start and end."""
         if isinstance(data, tuple):
             return data
         start = self._file.seek(0, os.SEEK_END)
@@ -190,7 +190,7 @@ class Window:
         plan: NDArray[np.int32],
         key: NDArray[np.int32],
     ) -> "Window":
-        """Concatenate the messages of slices, given each message's sender, plan and binding key."""
+        """Concatenate slices of messages into parallel arrays, with sender, plan and binding."""
         keys = [x.keys for x in slices]
         rows = (np.arange(x.start, x.start + x.keys.num_rows, dtype=np.int32) for x in slices)
         return cls(
@@ -216,11 +216,11 @@ class Payloads:
     form: BlockForm
 
     def lookup_message_ids(self, window: Window) -> pa.Array:
-        """Return the IDs of a window's messages. A null ID becomes an empty one (P25)."""
+        """Read the IDs of some spooled messages. A null ID becomes an empty one (P25)."""
         return self.lookup_columns(window, [c.MESSAGE_ID])[c.MESSAGE_ID].combine_chunks()
 
     def lookup_columns(self, window: Window, names: Sequence[str]) -> pa.Table:
-        """Return some columns of a window's messages, including message_id, which is never null."""
+        """Read columns of some spooled messages, including message_id, which is never null."""
         order = np.argsort(window.block, kind="stable")
         starts = np.flatnonzero(np.diff(window.block[order], prepend=-1))
         by_split: dict[str, list[NDArray[np.int64]]] = defaultdict(list)
@@ -236,19 +236,19 @@ class Payloads:
         return table.set_column(at, c.MESSAGE_ID, pc.fill_null(table[c.MESSAGE_ID], b""))
 
     def _payload_rows(self, window: Window, by_block: Sequence[NDArray[np.int64]]) -> pa.Table:
-        """Read the payload rows of a window's messages, given their indexes by block."""
+        """Read the pass-through columns of spooled messages, given their indexes by chunk."""
         return pa.concat_tables(
             from_ipc(self.spool.payload(int(window.block[x[0]]))).take(pa.array(window.row[x]))
             for x in by_block
         )
 
     def reject_payload(self, block: int, rows: NDArray[np.int32]) -> pa.Table | None:
-        """Build the payload that rejects some rows of a block; None if the block lacks the data."""
+        """Return the reject records of some messages in a chunk; None if it lacks the data."""
         return self.form.set_aside(self.spool.payload(block), rows)
 
 
 def sort_window(window: Window, slices: Sequence[Slice], payloads: Payloads) -> Window:
-    """Sort a window that was made from `slices` by sender and put_seq.
+    """Sort messages into routing order: by sender and put_seq.
 
     Ties are broken by message ID, and then by the other columns that routing reads (P25).
     """

@@ -82,7 +82,7 @@ COMPARED_WITHIN: Final[dict[Rule, tuple[str, ...]]] = {
 def apply_rules(
     candidates: DataFrame, algorithm: Algorithm, exit_function: Rule | None = None
 ) -> DataFrame:
-    """Apply every rule in order, and add `eliminated_by`. Eliminated candidates keep their row.
+    """Apply MQ's workload rules to candidate routes in order, marking losers in `eliminated_by`.
 
     The frame is shuffled and sorted only once. On 2 million rows, one sort per window doubled the
     time. Most clusters use few of the attributes, so rules that cannot act are skipped.
@@ -104,7 +104,7 @@ def apply_rules(
 
 
 def _without_idle_rules(rules: Sequence[Rule], candidates: DataFrame) -> list[Rule]:
-    """Drop the rules that cannot eliminate anything, because the candidates are known to agree."""
+    """Drop the workload rules whose compared attributes are known to be equal on all routes."""
     same = constant_columns(
         candidates, sorted({x for names in COMPARED_COLUMNS.values() for x in names})
     )
@@ -121,7 +121,7 @@ def _without_idle_rules(rules: Sequence[Rule], candidates: DataFrame) -> list[Ru
 
 
 def _partition_by_choice(candidates: DataFrame) -> DataFrame:
-    """Partition and sort candidates in the one order that suits the windows of all rules."""
+    """Partition and sort candidate routes once, to suit the window functions of all rules."""
     return candidates.repartition(*CHOICE_KEY).sortWithinPartitions(
         *CHOICE_KEY, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS
     )

@@ -21,7 +21,7 @@ from clwl_spark.tables import columns as c
 
 
 def keep_shared_clusters(candidates: DataFrame) -> DataFrame:
-    """Eliminate rows whose instance or channel is in a cluster that the sender is not in.
+    """Eliminate routes whose queue or channel is in a cluster that the sender is not in.
 
     Source: SEMANTICS 4, rule 1 (IBM's algorithm page, rule 1).
     """
@@ -29,7 +29,7 @@ def keep_shared_clusters(candidates: DataFrame) -> DataFrame:
 
 
 def keep_channels_of_instance_cluster(candidates: DataFrame) -> DataFrame:
-    """Eliminate rows whose channel is not in the cluster of the instance.
+    """Eliminate routes whose channel is not in the cluster of the queue instance.
 
     Source: SEMANTICS 4, rule 2 (IBM's algorithm page, rule 2).
     """
@@ -63,7 +63,7 @@ def keep_put_enabled(candidates: DataFrame) -> DataFrame:
 
 
 def keep_resumed(candidates: DataFrame) -> DataFrame:
-    """Eliminate suspended rows, if several queue managers remain and a row is not suspended.
+    """Eliminate routes to suspended queue managers, unless only one or only suspended remain.
 
     Source: SEMANTICS 4, rule 7 and P8 (IBM's algorithm page, rule 7).
     """
@@ -71,7 +71,7 @@ def keep_resumed(candidates: DataFrame) -> DataFrame:
 
 
 def keep_resumed_when_remote(candidates: DataFrame) -> DataFrame:
-    """Eliminate suspended rows as the `v7` algorithm does: only if no local row remains.
+    """Eliminate routes to suspended queue managers as MQ v7 does: only if none is local.
 
     Source: SEMANTICS R3 (Hughson's deck, rule 5 of the older algorithm).
     """
@@ -79,7 +79,7 @@ def keep_resumed_when_remote(candidates: DataFrame) -> DataFrame:
 
 
 def keep_best_status(candidates: DataFrame) -> DataFrame:
-    """Eliminate rows outside the best remaining tier of channel status; tier 1 is rule 8.
+    """Eliminate routes whose channel status is in a worse tier than the best remaining one.
 
     Source: SEMANTICS 4, rules 8-11 (IBM's algorithm page, rules 8-11).
     """
@@ -88,7 +88,7 @@ def keep_best_status(candidates: DataFrame) -> DataFrame:
 
 
 def _eliminate_suspended(candidates: DataFrame, unless: Column) -> DataFrame:
-    """Apply rule 7, except in choices where a remaining row meets `unless`."""
+    """Eliminate routes to suspended queue managers (rule 7), except where one meets `unless`."""
     vote = F.when(unless, _RULE_IS_OFF).when(~F.col(c.SUSPENDED), _RESUMED)
     qmgr = F.col(c.DEST_QMGR)
     extremes = {EXTREME: (F.max, vote), "first_qmgr": (F.min, qmgr), "last_qmgr": (F.max, qmgr)}
@@ -98,7 +98,7 @@ def _eliminate_suspended(candidates: DataFrame, unless: Column) -> DataFrame:
 
 
 def keep_local_queue(candidates: DataFrame) -> DataFrame:
-    """Eliminate remote rows if a remaining local queue takes all messages (`uses_local`).
+    """Eliminate remote routes if a remaining local queue takes all messages (`uses_local`).
 
     That is so with CLWLUSEQ(LOCAL), with CLWLUSEQ(QMGR) on a queue manager with CLWLUSEQ(LOCAL),
     and for messages that arrived over a cluster channel. It applies only to kind QUEUE.
@@ -110,7 +110,7 @@ def keep_local_queue(candidates: DataFrame) -> DataFrame:
 
 
 def keep_highest_netprty(candidates: DataFrame) -> DataFrame:
-    """Eliminate, per remote queue manager, rows whose NETPRTY is below its maximum.
+    """Eliminate, per remote queue manager, the channels below its highest NETPRTY.
 
     Source: SEMANTICS 4, rule 12 (IBM's algorithm page, rule 12).
     """
@@ -129,7 +129,7 @@ def keep_highest_priorities(candidates: DataFrame) -> DataFrame:
 
 
 def keep_highest_priorities_of_v7(candidates: DataFrame) -> DataFrame:
-    """Apply CLWLPRTY as `v7` does: a channel's counts only where a queue manager is chosen.
+    """Keep the highest CLWLPRTY as MQ v7 does: a channel's counts only in puts to a qmgr name.
 
     Source: SEMANTICS R3 (13* and 14; Hughson's deck, rule 11).
     """

@@ -144,7 +144,7 @@ def load_exit(reference: str) -> Rule | None:
 
 
 def _with_named_errors(reference: str, exit_function: Rule) -> Rule:
-    """Wrap an exit so that whatever it raises becomes an `ExitFunctionError` with its name."""
+    """Wrap a workload exit so that whatever it raises becomes a named `ExitFunctionError`."""
 
     def rule(destinations: DataFrame) -> DataFrame:
         try:
@@ -160,7 +160,7 @@ def _with_named_errors(reference: str, exit_function: Rule) -> Rule:
 
 
 def _exit_error(reference: str, error: BaseException, destinations: DataFrame) -> ExitFunctionError:
-    """Describe an error of the user's exit, which may have used more than the engine offers."""
+    """Build the error for a workload exit that raised, with a hint if it may need a JVM."""
     problem = f"exit '{reference}' raised {type(error).__name__}: {str(error).rstrip('.')}"
     return ExitFunctionError(problem + missing_jvm_hint(destinations.sparkSession))
 
@@ -168,7 +168,7 @@ def _exit_error(reference: str, error: BaseException, destinations: DataFrame) -
 def _object_attributes(
     table: DataFrame, key: dict[str, str], columns: tuple[str, ...]
 ) -> DataFrame:
-    """Select each object's attributes from the default view, or else from any observer's.
+    """Select each MQ object's attributes from its definition, or else from any DISPLAY of it.
 
     Grain: one row per (snapshot_id, key), with the key's columns renamed.
     """

@@ -43,7 +43,7 @@ def prefer_qmgr(destinations: DataFrame, qmgr: str) -> DataFrame:
 
 
 def _keep_first_usable(destinations: DataFrame, preferred: Column) -> DataFrame:
-    """Keep each choice's first usable destination that is preferred, or all if it has none."""
+    """Keep each put's first preferred, put-enabled, reachable destination; all if it has none."""
     order = F.struct(
         c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS, c.INSTANCE_CLUSTER, c.CHANNEL_CLUSTER
     )

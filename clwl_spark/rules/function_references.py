@@ -12,7 +12,7 @@ USER_ERRORS: Final = (Exception, SystemExit)
 
 
 def import_function(reference: str, what: str, shape: str) -> Callable[[Any], Any] | None:
-    """Import a user's exit; return None if the reference is blank.
+    """Import a user's exit from `module:function[:data]`; return None if the name is blank.
 
     Any data, like a queue manager's CLWLDATA, is passed as the function's second argument.
 

@@ -23,19 +23,19 @@ _BITS: Final = 32
 
 
 def in_play() -> Column:
-    """True for rows that no earlier rule has eliminated."""
+    """True for candidate routes that no earlier workload rule has eliminated."""
     return F.col(c.ELIMINATED_BY).isNull()
 
 
 def is_remote() -> Column:
-    """True for rows that leave the putting queue manager."""
+    """True for candidate routes that leave the putting queue manager."""
     return ~F.col(c.IS_LOCAL)
 
 
 def with_extremes(
     candidates: DataFrame, extremes: Mapping[str, tuple[Extreme, Column]], *within: str
 ) -> DataFrame:
-    """Add columns with the greatest or least value among each choice's remaining candidates.
+    """Add columns with the greatest or least value among each put's remaining candidate routes.
 
     Each value is first made a column, because Sail would otherwise compute it group by group.
 
@@ -51,12 +51,12 @@ def with_extremes(
 
 
 def with_extreme(candidates: DataFrame, extreme: Extreme, value: Column, *within: str) -> DataFrame:
-    """Add the column `EXTREME`: a value's maximum or minimum among the remaining candidates."""
+    """Add the column `EXTREME`: a value's maximum or minimum among a put's remaining routes."""
     return with_extremes(candidates, {EXTREME: (extreme, value)}, *within)
 
 
 def eliminate(candidates: DataFrame, losing: Column, number: Column | int) -> DataFrame:
-    """Set `eliminated_by` to a rule's number on the losing rows that still remain."""
+    """Set `eliminated_by` to a rule's number on the remaining routes that meet `losing`."""
     mark = F.lit(number) if isinstance(number, int) else number
     verdict = F.when(in_play() & losing, mark.cast("int")).otherwise(F.col(c.ELIMINATED_BY))
     return candidates.withColumn(c.ELIMINATED_BY, verdict)
@@ -65,7 +65,7 @@ def eliminate(candidates: DataFrame, losing: Column, number: Column | int) -> Da
 def eliminate_below_best(
     candidates: DataFrame, first: tuple[int, Column], second: tuple[int, Column]
 ) -> DataFrame:
-    """Apply two consecutive rules that each keep the greatest value, with a single window.
+    """Eliminate routes below the greatest `first` value, then `second`, in one Spark window.
 
     Both values are packed into one number, so the second must not be negative. `first` and
     `second` are each a rule's number and the value that it compares.
@@ -83,7 +83,7 @@ ROUTE_ORDER = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS)
 
 
 def keep_one_row_per_route(candidates: DataFrame) -> DataFrame:
-    """Among survivors that differ only in their cluster, eliminate all but the lowest cluster.
+    """Of remaining routes that differ only in cluster, keep the first cluster by name.
 
     Source: SEMANTICS R1.
     """
@@ -92,7 +92,7 @@ def keep_one_row_per_route(candidates: DataFrame) -> DataFrame:
 
 
 def choice_reason(later_than_put_enabled: tuple[int, ...]) -> Column:
-    """Aggregate a choice's rows into its reason code: 0, 2268, 2270, or why all its routes fail.
+    """Aggregate a put's candidate routes into its MQRC: 0, 2268, 2270, or why they all fail.
 
     Args:
         later_than_put_enabled: the numbers of the rules that come after rule 5 in the algorithm.

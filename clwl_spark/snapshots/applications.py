@@ -76,7 +76,7 @@ def find_unbalanced_applications(
 
 
 def _balancing_problems(rows: Sequence[Row], members: set[str]) -> Iterator[tuple[str, str]]:
-    """Yield (kind, detail) for the status records of one application in one cluster."""
+    """Yield (kind, detail) for each way a uniform cluster fails to balance an application."""
     summaries = [x for x in rows if x[c.STATUS_TYPE] == "APPL"]
     by_member = {x[c.SUBJECT]: x for x in rows if x[c.STATUS_TYPE] == "QMGR"}
     states = {x[c.BALANCED] for x in summaries} | {x[c.BALSTATE] for x in by_member.values()}

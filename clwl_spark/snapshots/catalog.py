@@ -43,12 +43,12 @@ class SnapshotRef(NamedTuple):
 
 
 def timeline_starts(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
-    """Return the snapshots that messages are planned under: those that continue no earlier one."""
+    """Drop the snapshots that change only channel status, which share an earlier one's routes."""
     return tuple(x for x in refs if not x.continues)
 
 
 def without_timelines(refs: Iterable[SnapshotRef]) -> tuple[SnapshotRef, ...]:
-    """Give every snapshot its own plans, as an exit requires, since it may read anything."""
+    """Mark each snapshot as sharing no routes with the previous one, as workload exits require."""
     return tuple(x._replace(continues=False) for x in refs)
 
 
@@ -74,12 +74,12 @@ class SnapshotHead(NamedTuple):
         return self.status == _VALID and self.valid_from is not None and not self.replaced_by
 
     def continues(self, earlier: str | None) -> bool:
-        """Return whether it is stored as changes of only channel status against `earlier`."""
+        """Return whether this snapshot is stored as only channel status changes to `earlier`."""
         return self.base == earlier and self.changed_tables == CHANNEL_STATUS.name
 
     @property
     def order(self) -> tuple[bool, int, int, bytes]:
-        """The sort key: start time (none first), then order of ingest, then name (SEMANTICS S1)."""
+        """The snapshot's sort key: start time (none first), ingest order, then name (S1)."""
         start = self.valid_from
         return start is not None, start or 0, -self.rivals, self.snapshot_id.encode()
 
@@ -91,7 +91,7 @@ _SKIPPED: Final[ContextVar[tuple[dict[SnapshotHead, str | None], ...]]] = Contex
 
 @contextmanager
 def recording_skipped() -> Iterator[dict[SnapshotHead, str | None]]:
-    """Yield a dict that collects each snapshot skipped in the block, with the one used instead."""
+    """Collect, during a `with` block, each invalid snapshot skipped and the one used instead."""
     skipped: dict[SnapshotHead, str | None] = {}
     outer = _SKIPPED.set((*_SKIPPED.get(), skipped))
     try:
@@ -149,7 +149,7 @@ class SnapshotCatalog:
         ]
 
     def note_skipped(self, since: int | None = None, until: int | None = None) -> None:
-        """Record the quarantined snapshots that an answer about a period skips.
+        """Report the invalid snapshots in a period to any active `recording_skipped` context.
 
         Times are in microseconds. `since` defaults to `until`, and that to the latest snapshot.
         """
@@ -241,7 +241,7 @@ class SnapshotCatalog:
         return self.valid[-1].snapshot_id
 
     def replaced_by(self, snapshot_id: str) -> list[str]:
-        """Return the otherwise valid snapshots that routing skips because of this one."""
+        """List the valid snapshots that this one supersedes, having the same start time."""
         replaced = (x for x in self.ordered if x.replaced_by == snapshot_id)
         return [x.snapshot_id for x in replaced if x.status == _VALID]
 
@@ -264,7 +264,7 @@ def snapshot_catalog(source: TableSource) -> SnapshotCatalog:
 
 
 def _sorted_heads(source: TableSource, rows: pa.Table) -> tuple[SnapshotHead, ...]:
-    """Convert rows of `snapshots`, and sort them by validity."""
+    """Convert rows of the table `snapshots` to `SnapshotHead`s, sorted by start time."""
     columns = {x: rows[x] for x in _COLUMNS}
     columns[c.VALID_FROM] = rows[c.VALID_FROM].cast(pa.int64())
     columns[c.BEING_WRITTEN] = rows[c.BEING_WRITTEN].fill_null(False)
@@ -311,7 +311,7 @@ def require_snapshots(source: TableSource, *snapshot_ids: str) -> None:
 
 
 def lake_semantics(source: TableSource) -> Semantics:
-    """Return the semantics that a lake is routed with; the newest if it has not been routed."""
+    """Return the algorithm version and options of the lake's last run; the newest if none."""
     rows = source.greatest(RUNS.name, "batch_id") if source.exists(RUNS.name) else []
     if not rows:
         return NEWEST
@@ -319,7 +319,7 @@ def lake_semantics(source: TableSource) -> Semantics:
 
 
 def run_semantics(row: Mapping[str, Any]) -> Semantics:
-    """Read the semantics from a row of `runs`. Rows of earlier releases imply the original ones.
+    """Read the algorithm version and options from a row of `runs`; missing ones are the oldest.
 
     Raises:
         LakeStateError: this release does not support them.

@@ -100,7 +100,7 @@ class RowComparison:
         return self.paired_within(both, F.col(_SIDE), new.columns)
 
     def paired_within(self, both: DataFrame, is_new: Column, kept: Sequence[str]) -> DataFrame:
-        """Pair the differing rows of a frame that has both versions. The structs have `kept`."""
+        """Pair a two-version frame's changed rows as `old` and `new` structs of `kept` columns."""
         row = F.struct(*kept)
         sides = {OLD: ~is_new, NEW: is_new} if kept else {}
         grouped = both.groupBy(*self.keys).agg(
@@ -128,7 +128,7 @@ class RowComparison:
 
 @cache
 def stored_values(table: str) -> RowComparison:
-    """Return the comparison of a table's stored values, ignoring where rows were read from."""
+    """Return a comparer of a table's rows that ignores only their source file and load time."""
     names = [x for x in TABLES[table].names if x not in _BOOKKEEPING]
     keys = TABLES[table].keys or (c.SNAPSHOT_ID, *names)
     return RowComparison(keys, dict.fromkeys(x for x in names if x not in keys))
@@ -136,7 +136,10 @@ def stored_values(table: str) -> RowComparison:
 
 @cache
 def effective_values(table: str, *, counts: bool = False) -> RowComparison:
-    """Return the comparison of what a table's rows mean; with `counts`, also depths and handles."""
+    """Return a comparer of a table's rows in which null equals MQ's default.
+
+    It ignores alteration times, and also queue depths and handle counts unless `counts` is set.
+    """
     stored = stored_values(table)
     ignored = (c.ALTERED, *(() if counts else columns_with_role(table, Role.COUNT)))
     return RowComparison(
@@ -194,7 +197,7 @@ class Inspection:
 
     @property
     def changed_content(self) -> frozenset[str]:
-        """The snapshots whose content changes."""
+        """The IDs of the snapshots whose stored configuration the new rows would change."""
         return frozenset().union(*(self.changed.get(name, ()) for name in CONTENT))
 
 
@@ -225,7 +228,7 @@ def inspect_parsed(
     tables: Mapping[str, pa.Table],
     stored: Mapping[str, pa.Table],
 ) -> Inspection:
-    """Compare rows that the parser has already validated with the stored ones, without a query.
+    """Compare a snapshot's already validated Arrow tables with its stored rows, in memory.
 
     `tables` has all new rows of the snapshot, and `stored` its old tables that were already read.
     """
@@ -254,7 +257,7 @@ def inspect_parsed(
 def inspect_all(
     source: TableSource, snapshot_ids: Sequence[str], frames: Mapping[str, DataFrame]
 ) -> Inspection:
-    """Validate all frames and compare them with the stored rows, in one query."""
+    """Validate snapshots' DataFrames and compare them with the stored rows, in one query."""
     typed = {name: conform_to_table(frame, TABLES[name]) for name, frame in frames.items()}
     new = {name for name in frames if _has_no_stored_rows(source, name, snapshot_ids)}
     queries = [
@@ -305,7 +308,7 @@ def _summarize_changes(
     *,
     is_new: bool,
 ) -> DataFrame:
-    """Validate one frame and compare it with the stored rows, of which `is_new` means none.
+    """Validate a table's new rows and count their changes; `is_new` means none are stored.
 
     Grain: one row: the table's name, rows, replaced rows, changed snapshots, the first violation.
     """
@@ -338,7 +341,7 @@ def _summarize_changes(
 
 
 def _summarize_new_rows(table: Table, frame: DataFrame, snapshot_ids: Sequence[str]) -> DataFrame:
-    """Validate a frame that has no stored rows to compare with; as `_summarize_changes`."""
+    """Summarize a table's rows that have no stored version: count, snapshots, first violation."""
     keys = list(table.keys or frame.columns)
     by_key = frame.groupBy(*keys).agg(
         F.count(F.lit(1)).alias("new"), F.min(_row_violation(table, snapshot_ids)).alias("offence")
@@ -353,14 +356,14 @@ def _summarize_new_rows(table: Table, frame: DataFrame, snapshot_ids: Sequence[s
 
 
 def _key_violation(table: Table) -> Column:
-    """Return the violation of a key's rows, or else that the key is duplicated, or null."""
+    """Return a column with a key's first constraint violation or duplication as JSON, or null."""
     return (
         F.coalesce("offence", _duplicate_key_violation(table)) if table.keys else F.col("offence")
     )
 
 
 def _first_violation(keys: Sequence[str], offence: Column) -> Column:
-    """Aggregate to the first row, by key, that has a violation."""
+    """Aggregate to the key and JSON description of the first row that violates a constraint."""
     row = F.struct(_key_text(keys).alias("row"), offence.alias("found"))
     return F.min(F.when(offence.isNotNull(), row))
 
@@ -377,7 +380,7 @@ def _stored_rows(source: TableSource, table: Table, snapshot_ids: Sequence[str])
 
 
 def _select_uncast(columns: Sequence[TableColumn], frame: DataFrame) -> list[Column]:
-    """Select columns from a frame that is not typed yet. Missing ones are null."""
+    """Select a table's columns without casting, except timestamps. Missing ones are null."""
     present = set(frame.columns)
     selected = []
     for x in columns:
@@ -406,7 +409,7 @@ def _duplicate_key_violation(table: Table) -> Column:
 
 
 def _violation_json(column: str, reason: str) -> Column:
-    """Describe a violation as JSON with the column, its value (absent if null) and the reason."""
+    """Describe a constraint violation as JSON: the column, its value if any, and the reason."""
     value = F.col(column).cast("string")
     # As JSON, because Sail treats structs that differ in nullability as different types.
     return F.to_json(

@@ -66,7 +66,7 @@ def is_from_repository(source: str | None) -> bool:
 
 
 def filter_mark(row: Row) -> str:
-    """Return the mark of a filtered DISPLAY in a row's source, or ''."""
+    """Return the suffix in a row's `source` that marks it as from a filtered DISPLAY, or ''."""
     return next((x for x in (FILTERED, BY_NAME) if x in (row.get(c.SOURCE) or "")), "")
 
 
@@ -104,7 +104,7 @@ class ViewMerge:
     conflicts: list[RepositoryConflict] = field(default_factory=list)
 
     def run(self) -> None:
-        """Complete the default view, and then every other view."""
+        """Fill gaps in definitions from DISPLAY output, then the reverse; changes `rows`."""
         was_filled = self._undo_earlier_merge()
         stale = self._drop_stale_objects()
         if any(key[0] in CLUSTER_OBJECT_TABLES for key in self.stated):
@@ -123,7 +123,7 @@ class ViewMerge:
         self.conflicts.sort()
 
     def _undo_earlier_merge(self) -> set[Key]:
-        """Reduce the views to what was displayed, and return the keys of rows that had more."""
+        """Strip displayed rows of what was filled in from definitions; return the keys changed."""
         was_filled = set()
         for key, row in [*self.rows.items()]:
             if (row[c.SOURCE] or "").endswith(OUTSIDE_FILTER):
@@ -134,7 +134,7 @@ class ViewMerge:
         return was_filled
 
     def _drop_stale_objects(self) -> set[Key]:
-        """Remove from each host what only caches list, and return those keys without the cluster.
+        """Drop the objects that only cluster caches list, not their host; return their keys.
 
         Other queue managers keep their entries, because they still send to the host.
         """
@@ -158,7 +158,7 @@ class ViewMerge:
         }
 
     def _repository_rows(self) -> dict[Key, list[Key]]:
-        """Map keys of the default view to the current rows of full repositories, best first."""
+        """Map each cluster object's key to its newest rows in full repositories' DISPLAYs."""
         fulls = full_repositories(
             [y for x, y in self.rows.items() if x[0] == CLUSTER_CHANNELS.name]
         )
@@ -173,7 +173,7 @@ class ViewMerge:
         return shown
 
     def _take_from_repositories(self, displayed: Mapping[Key, Sequence[Key]]) -> None:
-        """Add or complete rows of the default view from what full repositories display."""
+        """Add or complete the definitions of cluster objects from full repositories' DISPLAYs."""
         defined = self._defined_objects()
         placed = self._assign_clusters(displayed)
         for key, views in displayed.items():
@@ -200,7 +200,7 @@ class ViewMerge:
                 self.completed[key[0]] += 1
 
     def _assign_clusters(self, shown: Mapping[Key, Sequence[Key]]) -> set[Key]:
-        """Move objects whose cluster is unknown into the clusters in which they are shown."""
+        """Put objects of unknown cluster where full repositories show them; return their keys."""
         placed = set()
         for key in shown:
             row = self.rows.get((*key[:4], ""), {})
@@ -213,7 +213,7 @@ class ViewMerge:
         return placed
 
     def _merge_attributes(self, key: Key, views: Sequence[Key]) -> Row:
-        """Return each attribute's first non-null value among some views, and note conflicts."""
+        """Merge full repositories' rows of an object (first non-null wins), noting conflicts."""
         rows = [self.rows[x] for x in views]
         displayed = {x: [row[x] for row in rows if row[x] is not None] for x in ATTRIBUTES[key[0]]}
         if differing := tuple(x for x, values in displayed.items() if len(set(values)) > 1):
@@ -225,7 +225,7 @@ class ViewMerge:
         return {x: max(y) if x == c.SUSPENDED else y[0] for x, y in displayed.items() if y}
 
     def _take_own_suspensions(self, shown: Mapping[Key, Sequence[Key]]) -> None:
-        """Apply a queue manager's own SUSPEND, unless a full repository shows otherwise."""
+        """Copy a queue manager's displayed SUSPEND to its CLUSRCVRs, unless a repository has it."""
         for key, row in self.rows.items():
             default = _with_observer(DEFAULT_OBSERVER, key)
             if key[1] != key[2] or row.get(c.SUSPENDED) is None or default not in self.rows:
@@ -240,7 +240,7 @@ class ViewMerge:
                 self.rows[default] = self.rows[default] | {c.SUSPENDED: row[c.SUSPENDED]}
 
     def _complete_filtered_views(self, views: Sequence[Key]) -> None:
-        """Add the instances that a WHERE or similar filter left out of a view."""
+        """Add the cluster objects that a WHERE or similar filter left out of DISPLAY output."""
         marks: dict[Key, dict[str, str]] = defaultdict(dict)
         for key in (x for x in views if x[0] in CLUSTER_OBJECT_TABLES and x[1] != x[2]):
             for group in (marks[self._lookup_key(key)], marks[key[:1]]):
@@ -262,10 +262,10 @@ class ViewMerge:
                 self.rows.setdefault(_with_observer(observer, key), self.rows[key] | origin)
 
     def _lookup_key(self, key: Key) -> Key:
-        """Return the table and the name by which a queue manager looks a row up (S2a)."""
+        """Return a row's table and the name that a queue manager asks repositories for (S2a)."""
         return key[0], self.rows[key].get(_LOOKED_UP_BY[key[0]])
 
 
 def _with_observer(observer: str, key: Key) -> Key:
-    """Return the key of the same object's row in another observer's view."""
+    """Return the key of the same object's row as another queue manager (or `*`) sees it."""
     return key[0], observer, *key[2:]

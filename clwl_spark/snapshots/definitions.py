@@ -39,7 +39,7 @@ class Omission:
 
 
 def omission_for(table: str, row: Mapping[str, Any], column: str, why: str) -> Omission:
-    """Build the `Omission` of a row, or of one of its attributes."""
+    """Build the record that a row, or one of its attributes, cannot be exported as MQSC."""
     return Omission(row_label(table, row), column, why)
 
 
@@ -50,7 +50,7 @@ def timestamp_attributes(row: Mapping[str, Any], prefix: str) -> list[tuple[str,
 
 
 def row_label(table: str, row: Mapping[str, Any]) -> str:
-    """Name a row for a message, such as `queues (*, QM1, APP.Q, K)`."""
+    """Name a row by its table and key for the user, such as `queues (*, QM1, APP.Q, K)`."""
     keys = (key for key in TABLES[table].keys if key != c.SNAPSHOT_ID)
     return f"{table} ({', '.join(str(row.get(key)) for key in keys)})"
 
@@ -98,7 +98,7 @@ class ObjectDefinition:
 
     @property
     def object_type(self) -> str:
-        """Its keyword in a command, such as QLOCAL or CHANNEL."""
+        """The object's type keyword in an MQSC command, such as QLOCAL or CHANNEL."""
         return self.subtype if self.kind == "queue" else self.kind.upper()
 
     @property
@@ -107,7 +107,7 @@ class ObjectDefinition:
         return self.is_whole and not self.secrets and self.kind != "qmgr"
 
     def command(self, verb: str, attributes: Mapping[str, str | bool], *flags: str) -> str:
-        """Build a command for the object, with attributes in the form of `values`."""
+        """Build an MQSC command for the object, given attribute values in MQSC syntax."""
         if self.kind == "listener" and verb != "DELETE":  # MQ requires it right after the name.
             attributes = {"TRPTYPE": self.values.get("TRPTYPE", "TCP"), **attributes}
         if self.values.get("QSGDISP", "QMGR") != "QMGR":  # It is part of an object's identity.
@@ -119,7 +119,7 @@ class ObjectDefinition:
 
 
 def value_text(attribute: Attribute, value: object) -> str | bool:
-    """Convert a column's value to the form of `ObjectDefinition.values`."""
+    """Convert a column's value to MQSC syntax, or to a Boolean for the flag TRIGGER."""
     if attribute.column == c.TRIGGERED:
         return bool(value)
     if attribute.values is Text.LIST:
@@ -181,7 +181,7 @@ class QmgrDefinitions:
         self.objects.sort(key=lambda x: _ORDER.index(x.kind))
 
     def _add_object(self, kind: str, subtype: str, name: str, row: Row) -> ObjectDefinition:
-        """Add an object with the attributes that have no column."""
+        """Add and return an MQ object's definition, with the attributes stored as JSON only."""
         stored = self._stored.get((kind, name), {})
         if stored.get(c.SUBTYPE) not in (None, "", subtype):
             stored = {}
@@ -193,7 +193,7 @@ class QmgrDefinitions:
         return self.objects[-1]
 
     def _add_rows(self, table: str, rows: Sequence[Row]) -> None:
-        """Add the object that has these rows, one for each of its clusters."""
+        """Rebuild an MQ object's definition from its rows, one per cluster, and add it."""
         row, objects = rows[0], OBJECT_TABLES[table]
         kind, name = objects.kind, row[objects.name]
         if table == "cluster_channels" and not row[c.CLUSTER]:
@@ -264,7 +264,7 @@ class QmgrDefinitions:
                 )
 
     def _read_memberships(self, qmgr: str, channels: Sequence[Row]) -> dict[str, bool]:
-        """Set REPOS, and return the suspensions. The CLUSRCVRs' rows hold both."""
+        """Set the QMGR's REPOS from its CLUSRCVR rows, and return SUSPEND by cluster."""
         repositories = {x[c.CLUSTER] for x in channels if x.get(c.QMTYPE) == "REPOS"}
         if repositories:
             definition = next((x for x in self.objects if x.kind == "qmgr"), None)
@@ -285,6 +285,7 @@ class QmgrDefinitions:
         return {x: value for x, value in suspended.items() if x and value is not None}
 
     def _record_omissions(self, table: str, rows: Iterable[Row], column: str, why: str) -> None:
+        """Record that MQSC cannot express these rows, or one column of them."""
         self.left_out += [omission_for(table, x, column, why) for x in rows]
 
 
@@ -297,7 +298,7 @@ def _add_implied_attributes(definition: ObjectDefinition) -> None:
 
 
 def _definition_rows(tables: Tables, table: str) -> list[Row]:
-    """Return a table's rows without those of cluster views, in key order."""
+    """Return a table's rows that are definitions, not a cluster cache's DISPLAY, in key order."""
     defined = (x for x in tables.get(table, ()) if x.get(c.OBSERVER, EVERYONE) == EVERYONE)
     return sorted(defined, key=lambda row: row_label(table, row))
 
@@ -343,7 +344,7 @@ class ChangeScript:
 
 
 def change_scripts(current: Tables, target: Tables) -> dict[str, ChangeScript]:
-    """Return a script for each queue manager that turns its `current` definitions into `target`.
+    """Return MQSC scripts, by queue manager, that turn the `current` definitions into `target`.
 
     The scripts use ALTER where they can, so secrets and attributes that were not captured stay as
     they are. They do not cover channel status, the values of secrets, or objects that snapshots do
@@ -373,7 +374,7 @@ def _definitions_by_qmgr(tables: Tables) -> dict[str, dict[str, list[Row]]]:
 
 
 def _build_script(current: QmgrDefinitions, target: QmgrDefinitions) -> ChangeScript:
-    """Build the commands that turn one queue manager's definitions into others."""
+    """Build the MQSC script that turns one queue manager's `current` definitions into `target`."""
     script = ChangeScript()
     old, new = (
         {(x.kind, x.name): x for x in side.objects if x.row or x.kind == "qmgr"}
@@ -421,7 +422,7 @@ def _topics_with_same_string(
 def _add_object_commands(
     script: ChangeScript, old: ObjectDefinition | None, new: ObjectDefinition
 ) -> bool:
-    """Add the commands for one object, and return whether they create it."""
+    """Append the MQSC that turns an object from `old` into `new`; return whether it is created."""
     if old is None and _is_built_in(new):
         old = ObjectDefinition(new.kind, new.subtype, new.name)
     changed = _changed_keywords(old, new) if old else set()
@@ -447,7 +448,7 @@ def _add_object_commands(
 def _add_alter_commands(
     script: ChangeScript, new: ObjectDefinition, changed: set[str], unset: set[str]
 ) -> None:
-    """Add the commands that set an object's changed attributes and clear its `unset` secrets."""
+    """Append the MQSC that sets an object's changed attributes and clears its `unset` secrets."""
     is_blank = new.is_whole and new.kind != "qmgr"
     settable = dict.fromkeys(unset if is_blank else (), "' '") | _assumed_values(new) | new.values
     changed = changed | unset
@@ -469,7 +470,7 @@ def _add_alter_commands(
 
 
 def _changed_keywords(old: ObjectDefinition, new: ObjectDefinition) -> set[str]:
-    """Return the keywords whose values differ, however they are quoted."""
+    """Return the MQSC attributes in which two definitions differ, ignoring quotes and secrets."""
     before, after = (_assumed_values(x) | x.values for x in (old, new))
     return {
         x
@@ -480,7 +481,10 @@ def _changed_keywords(old: ObjectDefinition, new: ObjectDefinition) -> set[str]:
 
 
 def _assumed_values(definition: ObjectDefinition) -> dict[str, str | bool]:
-    """Return what unstated attributes are taken to be. A partial capture's SSLCIPH is not blank."""
+    """Return the values to assume for MQSC attributes that an object's definition omits.
+
+    A partial capture's SSLCIPH, for example, is not assumed to be blank.
+    """
     declared = ATTRIBUTES.get(TABLE_OF.get((definition.kind, definition.subtype), ""), {})
     return _SHARING | {
         x.keyword: value_text(x, x.null_equals)
@@ -492,7 +496,10 @@ def _assumed_values(definition: ObjectDefinition) -> dict[str, str | bool]:
 def _authority_commands(
     current: QmgrDefinitions, target: QmgrDefinitions, created: Collection[_Key]
 ) -> Iterator[str]:
-    """Yield the changes of authority records. Deleting an object deletes its records too."""
+    """Yield the SET and DELETE AUTHREC commands that turn `current` authorities into `target`.
+
+    Deleting an object deletes its records too, so those of `created` objects are set again.
+    """
     emptied = {x for x in created if x[0] in ("QUEUE", "TOPIC")}
     old, new = (
         {tuple(row[x] for x in _AUTHORITY): row for row in side.authorities}
@@ -509,7 +516,7 @@ def _authority_commands(
 
 
 def _chlauth_commands(current: QmgrDefinitions, target: QmgrDefinitions) -> Iterator[str]:
-    """Yield the changes of CHLAUTH rules, in an order that blocks no connection for a moment."""
+    """Yield the SET CHLAUTH commands that reach `target`; restrictions last, to block nobody."""
     old, new = current.rules, target.rules
     changed = (
         x for name, x in new.items() if x[c.ATTRIBUTES] != old.get(name, {}).get(c.ATTRIBUTES)
@@ -524,7 +531,7 @@ def _chlauth_commands(current: QmgrDefinitions, target: QmgrDefinitions) -> Iter
 
 
 def _is_built_in(definition: ObjectDefinition) -> bool:
-    """Return whether the object exists even if no file defines it."""
+    """Return whether an object exists without a DEFINE: the QMGR, or a partly known SYSTEM one."""
     is_system = definition.name.startswith("SYSTEM.") and not definition.is_whole
     return definition.kind == "qmgr" or is_system
 

@@ -104,7 +104,7 @@ def _may_differ(rows: DataFrame, table: Table, before: str, after: str) -> bool:
 
 
 def _table_changes(rows: DataFrame, table: Table, before: str, after: str) -> DataFrame:
-    """Return the rows of `diff_frame` for one table."""
+    """Return a table's differences between two snapshots, as a row per key and attribute."""
     compared = effective_values(table.name)
     keys, attributes = compared.keys, [*compared.columns]
     old, new = (rows.where(F.col(c.SNAPSHOT_ID) == x) for x in (before, after))
@@ -127,7 +127,7 @@ def _table_changes(rows: DataFrame, table: Table, before: str, after: str) -> Da
 
 
 def _no_attribute_cell(attributes: Sequence[str]) -> Column:
-    """Build the cell that reports an added or removed row whose attributes are all null."""
+    """Build the diff struct that reports an added or removed row with only null attributes."""
     is_one_sided = F.col(OLD).isNull() | F.col(NEW).isNull()
     reported = [x for x in attributes if x != c.QUEUES_COMPLETE]
     values = [F.col(f"{side}.{x}").cast("string") for side in (OLD, NEW) for x in reported]
@@ -135,7 +135,7 @@ def _no_attribute_cell(attributes: Sequence[str]) -> Column:
 
 
 def _attribute_cell(table: str, name: str) -> Column:
-    """Build the cell with an attribute's old and new value, and whether to report it."""
+    """Build a diff struct with an attribute's old and new value, and whether to report it."""
     old, new = F.col(f"{OLD}.{name}"), F.col(f"{NEW}.{name}")
     both = F.col(OLD).isNotNull() & F.col(NEW).isNotNull()
     changed = effective_values(table).differs(name)

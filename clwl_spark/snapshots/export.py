@@ -104,7 +104,7 @@ def _emptying_on_error(folder: Path | None) -> Iterator[None]:
 
 
 def _file_contents(source: TableSource, snapshot_id: str, qmgr: str | None = None) -> DataFrame:
-    """Return the contents of each queue manager's files, its row count and its omissions."""
+    """Return a DataFrame of each queue manager's MQSC export, row count and what it leaves out."""
     rows = rows_as_json(source, snapshot_id)
     if qmgr is not None:
         rows = rows.where(F.col(OWNER_COLUMN) == qmgr)
@@ -115,7 +115,7 @@ def _file_contents(source: TableSource, snapshot_id: str, qmgr: str | None = Non
 
 
 def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
-    """Generate the file contents of each queue manager in the batches; runs in `mapInPandas`."""
+    """Generate the MQSC export of each queue manager in the batches; runs in `mapInPandas`."""
     for batch in batches:
         records = [
             _generate_qmgr_files(qmgr, rows)
@@ -125,7 +125,7 @@ def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
 
 
 def _generate_qmgr_files(qmgr: str, rows: Any) -> tuple[str, list[str], int, list[list[str]]]:  # noqa: ANN401
-    """Generate one queue manager's row of `_FILES_SCHEMA` from its (table, JSON) rows."""
+    """Export one queue manager's rows as (name, MQSC texts, rows exported, what is left out)."""
     tables = group_by_table([(row[TABLE_COLUMN], json.loads(row[JSON_COLUMN])) for row in rows])
     _fill_defaults(qmgr, tables)
     texts, left_out = qmgr_file_contents(qmgr, tables)
@@ -180,7 +180,7 @@ def _write_files(folder: Path, qmgr: str, texts: list[str]) -> list[Path]:
 
 
 def _add_first_file(exported: ExportSummary, qmgr: str, texts: list[str]) -> None:
-    """Add a queue manager's first file to the combined output. A second would undo the first."""
+    """Add only a queue manager's first MQSC file to an export, since a second would undo it."""
     exported.texts += texts[:1]
     if texts[1:]:
         why = f"{len(texts) - 1} more file(s) with different definitions of the same objects"

@@ -64,14 +64,14 @@ class SnapshotDifferences:
         return self._rows[table]
 
     def join_with_pairs(self, table: DataFrame) -> DataFrame:
-        """Join a table's rows with each pair that has their snapshot, which becomes `of`."""
+        """Join rows with each (snapshot, previous) pair that has their snapshot, renamed `of`."""
         both = self.pairs.select(*PAIR, F.explode(F.array(*PAIR)).alias(_FROM_SNAPSHOT))
         return table.withColumnRenamed(c.SNAPSHOT_ID, _FROM_SNAPSHOT).join(
             F.broadcast(both), _FROM_SNAPSHOT
         )
 
     def viewers(self, *tables: str) -> DataFrame:
-        """Return the (snapshot_id, viewer) whose own rows or view of these tables have changed."""
+        """List by snapshot the queue managers whose own or displayed rows in `tables` changed."""
         owners = [self.owners(x) for x in tables if x in ("queue_managers", "cluster_channels")]
         observers = [
             self.rows(x)
@@ -82,7 +82,7 @@ class SnapshotDifferences:
         return reduce(DataFrame.union, [*owners, *observers]).distinct()
 
     def owners(self, table: str) -> DataFrame:
-        """Return the distinct (snapshot_id, viewer) that own a changed row of a table."""
+        """List by snapshot the queue managers (`viewer`) that own a changed row of a table."""
         return self.rows(table).select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
 
     def _changed_rows(self, table: DataFrame) -> DataFrame:
@@ -103,7 +103,7 @@ AVAILABLE_TIER = 1
 def find_resets(
     pairs: DataFrame, differences: SnapshotDifferences, materialize: Materialize
 ) -> DataFrame:
-    """Decide for each (viewer, snapshot_id, previous_id) whether the viewer's history is reset.
+    """Decide for each sender and snapshot whether its workload balancing history is reset.
 
     Only channels that changed or were unavailable are examined, because others reset nothing.
 
@@ -148,7 +148,7 @@ def find_resets(
 def available_channels(
     senders: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Hash each channel that is available to a sender, with the attributes that can cause a reset.
+    """Hash each sender's available channels, with their rank, priority, weight and NETPRTY.
 
     A snapshot resets the history exactly if it has a hash that the previous one lacks.
 
@@ -163,7 +163,7 @@ def available_channels(
 
 
 def _affected_targets(pairs: DataFrame, differences: SnapshotDifferences) -> DataFrame:
-    """List the queue managers whose channels may reset a viewer's history.
+    """List the queue managers whose channels may reset a sender's workload balancing history.
 
     Changed channels count only in the viewer's clusters, because most queue managers in a large
     estate share none.
@@ -203,7 +203,7 @@ ConsecutivePair = tuple[str, str]
 def read_resets(
     source: TableSource, pairs: Iterable[ConsecutivePair]
 ) -> Mapping[str, Sequence[str]]:
-    """Read which snapshots reset each queue manager's history, among some consecutive pairs."""
+    """Read which of some consecutive snapshots reset each queue manager's balancing history."""
     rows = source.in_memory(SNAPSHOT_RESETS.name)
     rows = _filter_to_pairs(rows.filter(rows[c.IS_RESET]), [*pairs])
     lists = rows.group_by(c.QMGR, use_threads=False).aggregate([(c.SNAPSHOT_ID, "distinct")])
@@ -238,7 +238,7 @@ def stored_reset_keys(
 
 
 def _filter_to_pairs(rows: pa.Table, pairs: Sequence[ConsecutivePair]) -> pa.Table:
-    """Keep the rows of some pairs, which differ in their later snapshot, and add their index."""
+    """Keep rows whose (snapshot_id, previous_id) is in `pairs` (one per ID); add its index."""
     later, earlier = (pa.array([x[side] for x in pairs], pa.string()) for side in (0, 1))
     index = pc.index_in(rows[c.SNAPSHOT_ID], later)
     is_pair = pc.equal(rows[c.PREVIOUS_ID], earlier.take(index))

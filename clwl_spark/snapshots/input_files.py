@@ -95,7 +95,7 @@ def find_sources(
     encoding: str | None = None,
     hidden: Sequence[Path] = (),
 ) -> Sources:
-    """List the files under some paths, each once, and sorted within a folder.
+    """List the input files to ingest, each once and sorted per folder; `-` reads standard input.
 
     Args:
         paths: files, folders and `-`. Folders are searched recursively, skipping hidden files,
@@ -127,7 +127,7 @@ def find_definition_sources(
     project: Project | None = None,
     hidden: Sequence[Path] = (),
 ) -> Sources:
-    """List the files as `find_sources` does, with their project file and without backups."""
+    """List the input files and their `.clwl-project.yml`, skipping backups and rollbacks."""
     sources = find_sources(paths, observer, encoding, hidden)
     on_disk = [x for x in paths if str(x) != STANDARD_INPUT]
     folders = {x if x.is_dir() else x.parent for x in on_disk}
@@ -216,14 +216,14 @@ def _why_unreadable(file: Path, root: Path) -> str:
 
 
 def read_sources(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
-    """Parse all files and infer their queue managers; `read_with_notes` without the notes."""
+    """Parse all MQSC and DISPLAY input files, and infer the queue manager of each."""
     return read_with_notes(sources, on_progress)[0]
 
 
 def read_with_notes(
     sources: Sources, on_progress: "OnProgress"
 ) -> tuple[list[FileReading], list[str]]:
-    """Read the files, and note what was inferred about their queue managers.
+    """Parse all input files, and return them with notes on how queue managers were inferred.
 
     Raises:
         IngestError: a file cannot be read or names no queue manager, or environments are mixed.
@@ -242,7 +242,7 @@ def read_with_notes(
 
 
 def check_environments(readings: Sequence[FileReading], sources: Sources) -> None:
-    """Raise `IngestError` if the files would merge two environments."""
+    """Raise `IngestError` if input files of two environments, such as dev and prod, overlap."""
     files = [x.source for x in readings if x.states]
     stated = {
         x: y for x in files if (y := project_for_file(sources.projects, x).entry(x).environment)
@@ -251,7 +251,7 @@ def check_environments(readings: Sequence[FileReading], sources: Sources) -> Non
 
 
 def parse_each_file(sources: Sources, on_progress: "OnProgress") -> list[FileReading]:
-    """Parse each file by itself. One that names no queue manager has an `error`."""
+    """Parse each input file separately; one that names no queue manager gets an `error`."""
     readings = []
     read = partial(_read_path, sources=replace(sources, files=()))
     # A caller's own parser can keep state, so it stays in this process.
@@ -282,7 +282,7 @@ def _read_path(path: Path, sources: Sources) -> list[FileReading]:
 
 
 def _read_stream(file: IO[bytes], source: str, sources: Sources) -> list[FileReading]:
-    """Read a file, or the members of an archive in the order that they have in a folder."""
+    """Decode and parse an input file, or each member of an archive, sorted by path."""
     readings = []
     for name, stream in read_members(file, source):
         if stream is None:
@@ -299,7 +299,7 @@ def _read_stream(file: IO[bytes], source: str, sources: Sources) -> list[FileRea
 
 
 def parse_text(text: str, name: str, sources: Sources) -> list[FileReading]:
-    """Fill in a text's template values, and parse it once for each of its queue managers."""
+    """Fill in an input file's template variables, and parse it for each of its queue managers."""
     project = project_for_file(sources.projects, name)
     text = project.fill_variables(text, name)
     qmgrs = () if sources.observer else project.entry(name).qmgrs
@@ -311,7 +311,7 @@ def parse_text(text: str, name: str, sources: Sources) -> list[FileReading]:
 
 
 def _read_within_limits(stream: IO[bytes], name: str) -> bytes:
-    """Read a stream to its end, but stop as soon as it exceeds a limit."""
+    """Read a stream to its end; raise `LimitError` as soon as it or a line is too long."""
     data = bytearray()
     while block := stream.read(_BLOCK):
         data += block

@@ -139,7 +139,7 @@ def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
 
 
 def _object_key(table: str, row: Row) -> tuple[object, ...]:
-    """Return a row's key without its observer."""
+    """Return a row's key without the queue manager that displayed it."""
     return tuple(row.get(x) for x in KEYS[table] if x != c.OBSERVER)
 
 
@@ -201,7 +201,7 @@ def _clusqmgr_header(qmgr: str, channel: str, cluster: str, deftype: str) -> Pai
 
 
 def _cluster_object_record(table: str, row: Row) -> Pairs:
-    """Build the DISPLAY record of a cluster queue or topic."""
+    """Build the DISPLAY QCLUSTER or TCLUSTER attributes of a cluster queue or topic."""
     if table == "topics":
         head = [("TOPIC", row[c.TOPIC]), ("TYPE", "CLUSTER")]
         mapping = KEYWORDS["topics"]
@@ -285,7 +285,7 @@ _WARNING: Final = commands.comment(
 
 
 def qmgr_file_contents(qmgr: str, rows: Tables) -> tuple[list[str], list[Omission]]:
-    """Return the contents of a queue manager's files, and what they cannot express.
+    """Export a queue manager's rows as MQSC file contents, and list what they cannot express.
 
     There is one file, unless rows contradict each other: a file can define an object only once.
     `rows` are those of which it is the `row_owner`, by table. Null columns may be absent.
@@ -324,7 +324,7 @@ def qmgr_file_contents(qmgr: str, rows: Tables) -> tuple[list[str], list[Omissio
 
 
 def _definition_lines(definition: ObjectDefinition) -> Iterator[str]:
-    """Yield an object's command, after the comments that ingest reads with it."""
+    """Yield an object's DEFINE or ALTER command, after comments with metadata for ingest."""
     row = definition.row
     if stamp := timestamp_attributes(row, "ALT"):
         yield "* " + " ".join(f"{keyword}({value})" for keyword, value in stamp)

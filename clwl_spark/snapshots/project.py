@@ -55,7 +55,7 @@ class Entry:
     skip: bool | None = None
 
     def matches(self, file: PurePath) -> bool:
-        """Return whether the pattern matches a relative path or one of its folders."""
+        """Return whether this setting's path pattern matches a file or one of its folders."""
         names = (x.as_posix() for x in (file, *file.parents))
         return any(x == self.path or fnmatchcase(x, self.path) for x in names)
 
@@ -73,7 +73,7 @@ class Project:
         return absolute_path(file).is_relative_to(self.root)
 
     def entry(self, file: str) -> Entry:
-        """Combine the entries that match a file. Later ones override earlier ones."""
+        """Return a file's settings from `.clwl-project.yml`; later matching entries win."""
         found = Entry()
         if self.entries and self.has(file):
             relative = absolute_path(file).relative_to(self.root)
@@ -88,7 +88,7 @@ class Project:
         return found
 
     def fill_variables(self, text: str, file: str) -> str:
-        """Replace the variables that have a value for this file, and leave the others."""
+        """Substitute a file's template variables, such as `${NAME}`; leave unknown ones."""
         values: dict[str, str] = {}
         for x in self.entry(file).values:
             values |= self.values_files.get(x, {}) if isinstance(x, str) else x
@@ -97,7 +97,7 @@ class Project:
         )
 
     def for_earlier_version(self, root: Path) -> "Project":
-        """Apply this file to an earlier copy of its folder, which keeps its own values.
+        """Apply these project settings to an earlier checkout, which keeps its template values.
 
         A corrected name in the project file must not look like a removed queue manager.
         """
@@ -110,12 +110,12 @@ class Project:
 
 
 def absolute_path(path: str | PurePath) -> Path:
-    """Return a path without `..`. Links stay, because entries match the name that users see."""
+    """Return an absolute path without `..`, leaving symbolic links as users see them."""
     return Path(os.path.abspath(path))  # noqa: PTH100
 
 
 def find_project(path: Path) -> Project:
-    """Load the nearest project file, up to the top of the git repository or the working folder."""
+    """Load the nearest `.clwl-project.yml`, up to the git root or the working folder."""
     folder = absolute_path(path if path.is_dir() else path.parent)
     folders = [folder, *folder.parents]
     top = next((x for x in folders if (x / ".git").exists()), None)
@@ -125,13 +125,13 @@ def find_project(path: Path) -> Project:
 
 
 def project_for_file(projects: Iterable[Project], file: str) -> Project:
-    """Return the innermost project with entries that contains a file, or else an empty one."""
+    """Return the innermost non-empty `.clwl-project.yml` above a file, or else an empty one."""
     containing = (x for x in projects if x.entries and x.has(file))
     return max(containing, key=lambda x: len(x.root.parts), default=Project(Path()))
 
 
 def load_project(root: Path, *, needs_values: bool = False) -> Project:
-    """Read the project file in a folder. The project is empty if there is none.
+    """Read a folder's `.clwl-project.yml`, which maps files to queue managers; empty if absent.
 
     Raises:
         InputError: the file is invalid, or `needs_values` and a values file is missing.
@@ -155,7 +155,7 @@ def load_project(root: Path, *, needs_values: bool = False) -> Project:
 
 
 def _parse_entry(item: object, location: str) -> Entry:
-    """Validate one entry of a project file. `location` names it in errors."""
+    """Parse and validate one item of `.clwl-project.yml`. `location` names it in errors."""
     if not isinstance(item, dict) or not isinstance(item.get("path"), str) or not item["path"]:
         raise InputError(f"{location} needs a path, which is a file, a folder or a pattern")
     for key in (x for x in item if x not in _KEYS):
@@ -187,7 +187,7 @@ def _as_list(value: object) -> list[Any]:
 
 
 def _values_files(entries: Sequence[Entry]) -> set[str]:
-    """Return the names of the values files that entries refer to."""
+    """Return the names of the files of template values that project entries refer to."""
     return {y for x in entries for y in x.values if isinstance(y, str)}
 
 
@@ -205,7 +205,7 @@ def _read_values_file(root: Path, name: str) -> dict[str, str] | None:
 
 
 def _flatten_values(value: object, name: str = "") -> Iterator[tuple[str, str]]:
-    """Yield nested values by dotted name. A value of several lines would shift line numbers."""
+    """Yield a nested dict's strings by dotted name; skip multi-line ones, which shift lines."""
     if isinstance(value, dict):
         for key, inner in value.items():
             yield from _flatten_values(inner, f"{name}.{key}" if name else key)
@@ -228,7 +228,7 @@ def _read_yaml(file: Path) -> object:
 
 
 def why_skipped(file: Path, folder: Path, project: Project) -> str:
-    """Return why a file in a folder is not part of the definitions; '' if it may be."""
+    """Return why an input file is ignored (backup, rollback script or marked skip); else ''."""
     entry, relative = project.entry(str(file)), file.relative_to(folder).as_posix()
     if entry.skip is not None:
         return f"marked as skip in {PROJECT_FILE}" if entry.skip else ""
@@ -256,7 +256,7 @@ _SHARED: Final = frozenset({"all", "base", "common", "shared"})
 
 
 def infer_environments(files: Iterable[str]) -> dict[str, str]:
-    """Infer each file's environment from its path; empty unless the paths show several."""
+    """Infer each file's environment, such as prod, from its path; empty unless several show."""
     paths = {x: PurePath(x) for x in files}
     shared = len(os.path.commonprefix([x.parent.parts for x in paths.values()]))  # noqa: RUF071
     found, twins = {}, dict[str, dict[str, str]]()
@@ -301,20 +301,20 @@ class _Proposal:
     qmgr: str = ""
 
     def overlaps(self, other: "_Proposal") -> bool:
-        """Return whether both groups define an object of the same name."""
+        """Return whether both groups of MQSC files define an object of the same name."""
         return any(
             defined_in(x).keys() & defined_in(y).keys() for x in self.files for y in other.files
         )
 
     def is_peer(self, other: "_Proposal") -> bool:
-        """Return whether the two groups seem to be queue managers that talk to each other."""
+        """Return whether two groups of files seem to be queue managers that talk to each other."""
         return any(are_peers(x, y) for x in self.files for y in other.files)
 
 
 def error_with_proposal(
     problem: str, groups: Iterable[tuple[Owners, Collection[str]]], project: Project
 ) -> IngestError:
-    """Build an `IngestError` with a note that proposes entries for the project file.
+    """Build an `IngestError` with a note that proposes a `.clwl-project.yml` for the files.
 
     Args:
         groups: the files of each environment, and those of them that need an entry.
@@ -342,7 +342,7 @@ def error_with_proposal(
 
 
 def _group_files(owners: Owners, files: Collection[str], default: str) -> list[_Proposal]:
-    """Group the files of each folder that can run on one queue manager."""
+    """Group each folder's MQSC files that seem to belong to the same queue manager."""
     proposals: list[_Proposal] = []
     for x in (x for x in owners.readings if x.source in files):
         # A shell script can have a variable in place of the name.
@@ -361,7 +361,7 @@ def _group_files(owners: Owners, files: Collection[str], default: str) -> list[_
 
 
 def _propose_entries(owners: Owners, files: Collection[str]) -> dict[str, dict[str, str]]:
-    """Guess one queue manager for each folder. Folders that repeat objects are environments."""
+    """Guess each MQSC file's queue manager, and an environment if folders repeat its objects."""
     declared = sorted(owners.declared_names())
     default = declared[0] if len(declared) == 1 else ""
     proposals = _group_files(owners, files, default)

@@ -47,19 +47,19 @@ JSON_COLUMN: Final = "row"
 
 
 def row_owner(row: Mapping[str, Any]) -> str:
-    """Return the queue manager whose files a row belongs in: its observer, or else its definer."""
+    """Return the queue manager that displayed a row, or for a definition the one that has it."""
     observer = row.get(c.OBSERVER, DEFAULT_OBSERVER)
     return str(row[c.QMGR] if observer == DEFAULT_OBSERVER else observer)
 
 
 def row_owners(rows: pa.Table) -> pa.ChunkedArray:
-    """Return the `row_owner` of each row of an Arrow table."""
+    """Return, for each Arrow row, the queue manager that displayed it or else defines it."""
     first, *second = (rows[x] for x in (c.OBSERVER, c.QMGR) if x in rows.column_names)
     return pc.if_else(pc.equal(first, DEFAULT_OBSERVER), second[0], first) if second else first
 
 
 def owner_column(table: Table) -> Column:
-    """Return the `row_owner` of a table's rows as a Spark column."""
+    """Return a Spark column of the queue manager that displayed each row or else defines it."""
     if c.OBSERVER not in table.names:
         return F.col(c.QMGR)
     if c.QMGR not in table.names:
@@ -68,7 +68,7 @@ def owner_column(table: Table) -> Column:
 
 
 def rows_as_json(source: TableSource, snapshot_id: str) -> DataFrame:
-    """Return all rows of a snapshot's tables in one frame, so that one function can process them.
+    """Return all rows of a snapshot's tables as JSON in one DataFrame.
 
     Grain: one row per row of any table: its owner, its table, and its JSON without nulls.
     """
@@ -114,18 +114,18 @@ _ADVERTISED: Final = {
 
 
 def row_key(table: str, row: Mapping[str, Any]) -> Key:
-    """Return a row's table name followed by its key. A missing observer means the default view."""
+    """Return a row's table name followed by its key values; a missing column counts as `*`."""
     return (table, *map(row.get, KEYS[table], repeat(DEFAULT_OBSERVER)))
 
 
 def self_display_key(key: Key, qmgr: str) -> Key:
-    """Convert a definition's key to that of its owner's DISPLAY of it; () if `qmgr` is not that."""
+    """Convert a definition's key to that of `qmgr`'s DISPLAY of it; () if it is not the owner."""
     of_both = KEYS[key[0]][:2] == (c.OBSERVER, c.QMGR)
     return (key[0], qmgr, *key[2:]) if of_both and key[1:3] == (DEFAULT_OBSERVER, qmgr) else ()
 
 
 def is_displayed(row: Mapping[str, Any]) -> bool:
-    """Return whether a row is from one queue manager's view, rather than a definition."""
+    """Return whether a row is from a queue manager's DISPLAY, rather than a definition."""
     return bool(row.get(c.OBSERVER, DEFAULT_OBSERVER) != DEFAULT_OBSERVER)
 
 
@@ -135,7 +135,7 @@ def is_self_display(row: Mapping[str, Any]) -> bool:
 
 
 def as_displayed(table: str, row: Row) -> Row:
-    """Undo `fill_from_definition`: return a row with only what DISPLAY showed."""
+    """Return a row with only what DISPLAY showed, without values filled in from its definition."""
     location, is_filled, columns = str(row.get(c.SOURCE) or "").partition(_FILLED)
     if not is_filled:
         return row
@@ -148,7 +148,7 @@ def as_displayed(table: str, row: Row) -> Row:
 
 
 def self_display_as_definitions(tables: Tables, qmgr: str) -> dict[str, list[Row]]:
-    """Return a queue manager's display of its own objects as rows of the default view, by table."""
+    """Return a queue manager's DISPLAY of its own objects as definition rows, by table."""
     by_table = {
         table: [
             {**row, c.OBSERVER: DEFAULT_OBSERVER}
@@ -191,7 +191,7 @@ def _has_no_rname(displayed: Row) -> bool:
 
 
 def fill_from_definition(table: str, row: Row, definition: Row) -> Row:
-    """Complete a displayed row from the object's definition, and note that in its source."""
+    """Fill a DISPLAY row's nulls from the object's definition, and list those in its `source`."""
     columns = ATTRIBUTES[table] if is_self_display(row) else _ADVERTISED.get(table, ())
     lacks_rname = is_self_display(row) and _has_no_rname(row)
     taken = {
@@ -228,7 +228,7 @@ class Inventories:
     merging: bool
 
     def would_list(self, table: str, qmgr: str, name: str) -> bool:
-        """Return whether the host's own files would define an object if it existed."""
+        """Return whether a host's complete dump or DISPLAY would list an object if it existed."""
         if (
             table not in _LISTED_BY
             or (capture := (qmgr, _LISTED_BY[table][0])) not in self._complete_captures
@@ -242,12 +242,12 @@ class Inventories:
 
     @cached_property
     def _complete_captures(self) -> set[tuple[str, str]]:
-        """The (queue manager, subject) of each capture that lists all objects."""
+        """The (queue manager, object type) for which a dump or DISPLAY lists all objects."""
         return {(x[c.QMGR], x[c.SUBJECT]) for x in self.captures.to_pylist() if x[c.WHOLE]}
 
     @cached_property
     def _earlier_observers(self) -> dict[Key, set[str]]:
-        """The observers that had each (table, queue manager, name) before the new files."""
+        """Who had displayed or defined each queue and topic before the new input files."""
         found: dict[Key, set[str]] = {}
         for table, (_, name) in _LISTED_BY.items():
             for row in self.earlier[table].select([c.OBSERVER, c.QMGR, name]).to_pylist():
@@ -258,7 +258,7 @@ class Inventories:
 def note_completeness(
     rows: dict[Key, Row], states: Sequence[FileState], earlier: Tables, *, merging: bool
 ) -> bool:
-    """Set `queues_complete` in a queue manager's row, and add the row if it is missing.
+    """Record whether all of a queue manager's queues are known, adding its row if it is missing.
 
     MQ needs no ALTER QMGR, so a script without one describes a queue manager with defaults.
 

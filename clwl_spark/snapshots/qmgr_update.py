@@ -86,7 +86,7 @@ _CHANNELS: Final = {
 def move_between_clusters(
     rows: dict[Key, Row], qmgr: str, merged: Sequence[SourcedRow], *, merging: bool
 ) -> None:
-    """Drop the rows of objects in clusters that the new rows, `merged`, no longer put them in.
+    """Move objects' rows to the clusters that the new rows, `merged`, put them in; in place.
 
     A partly stated row takes its other attributes along to its new cluster. So does an earlier
     DISPLAY of an object that a later file moves.
@@ -159,13 +159,13 @@ def drop_redefined_channels(
 
 
 def _final_channels(states: Sequence[FileState]) -> dict[str, Definition]:
-    """Return each channel's definition after all files, by name."""
+    """Return each channel's definition after all input files are applied, by name."""
     definitions = (x for state in reconcile_files(states) for x in state.objects.values())
     return {x.name: x for x in definitions if x.kind == "channel"}
 
 
 def _no_longer_belongs(table: str, row: Row, new: Definition | None) -> bool:
-    """Return whether a definition, no older than a channel's row, removes it from its table."""
+    """Return whether a channel's newer definition changes its type or leaves all clusters."""
     if new is None or new.implied or is_newer(row, alteration_time(new.attributes, "ALT")):
         return False
     if new.subtype not in _CHANNELS[table]:
@@ -202,7 +202,7 @@ def fill_memberships(rows: Mapping[Key, Row], states: Sequence[FileState]) -> No
 
 
 def new_repository_keys(rows: Mapping[Key, Row], earlier: Tables, qmgr: str) -> set[Key]:
-    """Return the keys of a queue manager's view of clusters whose full repository it has become.
+    """Return the keys of what a queue manager displays in clusters it is newly a repository for.
 
     Those rows then count as newly stated, so that the order of merged files does not matter. This
     is not done for a later change (`--base`), which must not make old output override newer facts.
@@ -323,7 +323,7 @@ class UpdatedRows:
     stated_keys: set[Key] = field(default_factory=set)
 
     def count(self, table: str) -> None:
-        """Count one row that the files supplied for a table."""
+        """Add one to the number of rows that the input files supplied for a table."""
         self.given[table] = self.given.get(table, 0) + 1
         self.used |= table not in UNCOUNTED
 
@@ -343,7 +343,7 @@ class Neighbours:
 
     @classmethod
     def of(cls, base: Mapping[str, pa.Table], states: Iterable[FileState]) -> "Neighbours":
-        """Collect receivers and cluster topics from a snapshot's tables and the new files."""
+        """Collect all CLUSRCVRs and cluster topics from a snapshot and the new input files."""
         found = cls()
         for row in base["topics"].to_pylist() if "topics" in base else ():
             if row[c.CLUSTER] and row[c.TOPICSTR] is not None:
@@ -369,7 +369,7 @@ def apply_qmgr_files(
     *,
     merging: bool,
 ) -> UpdatedRows:
-    """Apply a queue manager's parsed files, in order, to its `earlier` rows by table."""
+    """Apply a queue manager's parsed MQSC and DISPLAY files to its `earlier` snapshot rows."""
     earlier = {
         t: [as_displayed(t, row) if is_self_display(row) else row for row in rows]
         for t, rows in earlier.items()
@@ -412,7 +412,7 @@ def apply_qmgr_files(
 def _apply_rows(
     updated: UpdatedRows, qmgr: str, rows: Sequence[SourcedRow], *, merging: bool
 ) -> None:
-    """Apply all rows that the files state, and let later ones override earlier DISPLAY output."""
+    """Merge input files' rows into a queue manager's; later ones override earlier DISPLAYs."""
     # Definitions go first, because DISPLAY output in the same files is at least as new.
     for row in sorted(rows, key=lambda x: is_displayed(x.values)):
         updated.count(row.table)
@@ -425,7 +425,7 @@ def _apply_rows(
 
 
 def _drop_replaced_status(updated: UpdatedRows, qmgr: str, rows: Sequence[SourcedRow]) -> None:
-    """Drop the records that new output replaces: refused DISPLAYs, and application status."""
+    """Drop what new DISPLAY output replaces: refusals, and application and channel instances."""
     for table in {row.table for row in rows if row.partial}:
         if updated.rows.get(("views", qmgr, table), {}).get(c.WHOLE) is False:
             del updated.rows["views", qmgr, table]
@@ -470,14 +470,14 @@ def _rejected_object(reject: Reject) -> tuple[str, str] | None:
 
 
 def _object_name(key: Key) -> str:
-    """Extract the object's name from a row key."""
+    """Extract the MQ object's name from a (table, *key columns) tuple."""
     return str(key[1 + KEYS[key[0]].index(OBJECT_TABLES[key[0]].name)])
 
 
 def _run_files_on_base(
     base: FileState, states: Sequence[FileState]
 ) -> tuple[list[SourcedRow], dict[Key, SourcedRow], list[Reject]]:
-    """Return the files' own rows, the base's rows after the files' commands, and the rejects."""
+    """Apply MQSC files to existing definitions; return (new rows, existing rows, rejects)."""
     rows, rejects = assemble_rows([base, *states])
     fresh = [row for row in rows if row.file != _EARLIER]
     after = {row_key(x.table, x.values): x for x in rows if x.file == _EARLIER}
@@ -485,13 +485,13 @@ def _run_files_on_base(
 
 
 def _base_rows(base: FileState) -> dict[Key, SourcedRow]:
-    """Rebuild the base's rows from its definitions, to compare with those after the commands."""
+    """Convert a queue manager's existing definitions into table rows by key."""
     rows, _ = assemble_rows([base])
     return {row_key(row.table, row.values): row for row in rows}
 
 
 def _command_locations(states: Sequence[FileState]) -> dict[tuple[str, str], str]:
-    """Map each (kind, name) that the files change but do not define to its `file:line`."""
+    """Map each (kind, name) that MQSC files change but do not define to its `file:line`."""
     locations: dict[tuple[str, str], str] = {}
     for state in states:
         for (_, name), (_, line) in state.suspensions.items():
@@ -511,7 +511,7 @@ def _apply_commands(
     after: Mapping[Key, SourcedRow],
     locations: Mapping[tuple[str, str], str],
 ) -> None:
-    """Update the rows whose definitions the files' commands changed, and drop deleted ones."""
+    """Update the rows whose definitions MQSC commands changed, and drop the deleted ones."""
     for key in before.keys() - after.keys():
         updated.rows.pop(key, None)
         updated.used = True
@@ -529,7 +529,7 @@ def _apply_commands(
 def _apply_commands_to_display(
     updated: UpdatedRows, base: FileState, states: Sequence[FileState], rejects: Sequence[Reject]
 ) -> list[Reject]:
-    """Also apply the files' commands to a queue manager's DISPLAY of its own objects.
+    """Apply MQSC commands to a queue manager's earlier DISPLAY of its own objects.
 
     Args:
         base: what was displayed, as definitions.
@@ -560,7 +560,7 @@ def _apply_commands_to_display(
 
 
 def _changed_values(before: SourcedRow | None, after: SourcedRow) -> Row:
-    """Return the attributes that differ after the commands."""
+    """Return the columns of `after` that differ from `before`; all if there was no row."""
     old = {} if before is None else before.values
     return {x: value for x, value in after.values.items() if x not in old or old[x] != value}
 
@@ -598,7 +598,7 @@ def _with_remote_qmgrs(
 
 
 def _target_keys(updated: UpdatedRows, row: SourcedRow) -> list[tuple[Key, Row]]:
-    """Return the keys that a new row applies to, each with its values.
+    """Return the keys of the snapshot rows that an ingested row updates, each with its values.
 
     A row that omits its cluster applies to the object in all of its clusters.
     """
@@ -614,7 +614,7 @@ def _target_keys(updated: UpdatedRows, row: SourcedRow) -> list[tuple[Key, Row]]
 
 
 def _apply_row(updated: UpdatedRows, row: SourcedRow, key: Key, values: Row) -> Row:
-    """Store a new row or merge it into the existing one, and return the attributes that it set."""
+    """Store or merge an ingested row, unless the old one is newer; return the values it set."""
     old = updated.rows.get(key)
     if old is not None:
         if is_newer(old, row.stamp):
@@ -651,7 +651,7 @@ def _new_source(row: SourcedRow, values: Row) -> str:
 
 
 def _unchanged_source(old: Row, stated: Row) -> str | None:
-    """Return a row's existing source if the new statement adds nothing to it; else None."""
+    """Return a row's existing `file:line` if newly ingested values add nothing; else None."""
     same = all(old.get(column) == value for column, value in stated.items())
     source: str | None = old.get(c.SOURCE)
     is_open = c.CLUSTER in stated and (source or "").endswith(NOT_PLACED)
@@ -659,7 +659,7 @@ def _unchanged_source(old: Row, stated: Row) -> str | None:
 
 
 def _stated_columns(row: SourcedRow, values: Row) -> frozenset[str] | None:
-    """Return the columns that a new row states; None = all.
+    """Return the columns for which an ingested row gives values; None = all.
 
     ALTER QMGR states what it changes, and DISPLAY CLUSQMGR only the QMID. What a dump omits has
     MQ's default, except for the names that no command sets.

@@ -93,7 +93,7 @@ def read_snapshot(
     merging: bool = False,
     on_progress: OnProgress = ignore_progress,
 ) -> SnapshotContent:
-    """Read files into the tables that `clwl ingest` would write.
+    """Read MQSC and DISPLAY files into the Arrow tables that `clwl ingest` would write.
 
     Args:
         files: paths of files and folders, the result of `find_sources`, or files already read.
@@ -152,7 +152,7 @@ def read_snapshot(
 
 
 def reported_counts(given: Counter[str]) -> dict[str, int]:
-    """Select the row counts that a summary shows."""
+    """Select the row counts per table that an ingest summary shows."""
     return {x: given[x] for x in _COUNTED if given[x] or x not in ON_DEMAND}
 
 
@@ -162,7 +162,7 @@ def _repeatable_files(
     rejects: Sequence[Reject],
     merge: ViewMerge,
 ) -> dict[str, QmgrFiles]:
-    """Find the queue managers whose files would change and report nothing if merged again."""
+    """Find the queue managers whose unchanged files a later merge can skip without effect."""
     files = defaultdict(list)
     noisy = {x.file for x in rejects} | {x.file for x in list_skipped(readings)}
     # What a view shows is merged into definitions, so neither can be skipped without the other.
@@ -178,7 +178,7 @@ def _repeatable_files(
 def _parse_input(
     files: Sources | Sequence[Path] | Sequence[FileReading], on_progress: OnProgress
 ) -> tuple[list[FileReading], list[str]]:
-    """Parse paths or sources, unless they are parsed already; also return the notes about them."""
+    """Parse input files unless they are parsed already; also return notes on what was inferred."""
     if isinstance(files, Sources):
         return read_with_notes(files, on_progress)
     if paths := [x for x in files if not isinstance(x, FileReading)]:
@@ -208,7 +208,7 @@ def _update_batch(
     *,
     merging: bool,
 ) -> _UpdatedBatch:
-    """Apply the files of a batch of queue managers to their rows in `base`."""
+    """Apply the parsed input files of some queue managers to their snapshot rows in `base`."""
     earlier: dict[str, dict[str, list[Row]]] = {x: defaultdict(list) for x in states}
     for name, table in base.items():
         old = table.drop_columns(c.SNAPSHOT_ID).to_pylist()
@@ -247,7 +247,7 @@ def _merge_views(
 
 
 def count_changes(before: Tables, after: Tables) -> dict[str, dict[str, int]]:
-    """Count the rows added, removed and changed in each table that has any."""
+    """Count the rows added, removed and changed in each table that differs between snapshots."""
     changes = {}
     for name in (x for x in _COUNTED if x in after):
         if pairs := effective_values(name, counts=True).pairs(before[name], after[name]):
@@ -274,7 +274,7 @@ def _as_tables(rows: Mapping[Key, Row]) -> Tables:
 
 
 def as_table(table: str, rows: Iterable[Row]) -> pa.Table:
-    """Convert rows to an Arrow table with a contract table's schema. Missing columns are null."""
+    """Convert dicts to an Arrow table with the named lake table's schema; missing means null."""
     return pa.Table.from_struct_array(pa.array([*rows], pa.struct(_arrow_schema(table))))
 
 
@@ -288,7 +288,7 @@ def _in_snapshot(table: str, rows: pa.Table | None, snapshot_id: str) -> pa.Tabl
 
 
 def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
-    """Return a snapshot's rows of `ingest_rejects`."""
+    """Convert the input records that ingest could not use into rows of `ingest_rejects`."""
     return as_table(
         INGEST_REJECTS.name, ({**asdict(x), c.SNAPSHOT_ID: snapshot_id} for x in rejects)
     )
@@ -297,7 +297,7 @@ def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
 def remaining_rejects(
     lake: TableSource, snapshot_id: str, sources: Sources, outcome: SnapshotContent, before: Tables
 ) -> list[Reject]:
-    """Return the stored rejects that survive a merge: those in other queue managers' files.
+    """Return the stored ingest rejects that survive a merge: those of other queue managers.
 
     A reject names no queue manager, but the rows from its file do. A corrected file may have a new
     name, so any new file of that queue manager clears the old file's rejects.

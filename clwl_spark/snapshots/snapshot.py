@@ -51,7 +51,7 @@ _MAX_KEYS_IN_ERROR: Final = 3
 def read_checked_topology(
     source: TableSource, snapshot_ids: Sequence[str], materialize: Materialize = keep_lazy
 ) -> TopologyFrames:
-    """Read the topology for planning. Raise `LakeStateError` if a table has a duplicate key.
+    """Read snapshots' configuration tables; raise `LakeStateError` on a duplicate key.
 
     Only other programs write such rows. Source: CONTRACT, "Topology" (nulls and ranges).
     """
@@ -144,7 +144,7 @@ class Caveat:
 
 
 def read_caveats(source: TableSource, snapshot_id: str) -> list[Caveat]:
-    """Read all caveats of a snapshot, ordered by queue manager and object."""
+    """List a snapshot's warnings about unmodelled attributes and refused DISPLAY commands."""
     caveats = {x for table in _OBJECTS for x in _attribute_caveats(source, snapshot_id, table)}
     return sorted(
         {*caveats, *_refusal_caveats(source, snapshot_id)}, key=lambda x: (x.qmgr, x.text)
@@ -154,7 +154,7 @@ def read_caveats(source: TableSource, snapshot_id: str) -> list[Caveat]:
 def caveats_for(
     caveats: Iterable[Caveat], objects: Collection[tuple[str, str, str]], object_type: str
 ) -> list[str]:
-    """Return the sentences of the caveats that apply to the objects on a message's path.
+    """Return the warnings about unmodelled attributes of the objects on a message's path.
 
     Args:
         objects: (qmgr, kind, name) of each object, as in `Caveat`.
@@ -271,7 +271,7 @@ LEADS_TO: Final = (c.TARGET, c.RNAME, c.RQMNAME, c.XMITQ, c.STREAMQ)
 
 
 def every_row(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-    """Match all rows; this is a `Condition`."""
+    """Build a filter that matches all rows, with Spark's or Arrow's columns."""
     return col(c.SNAPSHOT_ID) == col(c.SNAPSHOT_ID)
 
 
@@ -282,7 +282,7 @@ def is_in(column: Any, values: Iterable[str]) -> Any:  # noqa: ANN401
 
 
 def any_of(conditions: Iterable[Condition]) -> Condition:
-    """Combine at least one condition with OR."""
+    """Combine one or more row filters with OR."""
     return lambda col: reduce(or_, (x(col) for x in conditions))
 
 
@@ -360,11 +360,11 @@ class Snapshot(TableSource):
 
     @property
     def unedited(self) -> "Snapshot":
-        """The snapshot as it was read."""
+        """The snapshot as it was read, without any simulated changes."""
         return self.source.unedited if isinstance(self.source, Snapshot) else self
 
     def replacing(self, table: str, condition: Condition, rows: pa.Table | Iterable[Row]) -> Self:
-        """Return a copy in which `rows` replace the rows that meet the condition."""
+        """Return a copy of the snapshot in which `rows` replace a table's matching rows."""
         schema = self.arrow_schema(table)
         if not isinstance(rows, pa.Table):
             with_id = [{**x, c.SNAPSHOT_ID: self.snapshot_id} for x in rows]
@@ -373,22 +373,22 @@ class Snapshot(TableSource):
         return replace(self, source=self, edit=edit, memo=Memo())
 
     def ending(self, qmgrs: frozenset[str]) -> Self:
-        """Return a copy of the snapshot in which these queue managers have also ended."""
+        """Return a copy of the snapshot that simulates these queue managers being down too."""
         if qmgrs <= self.ended:
             return self
         return replace(self, source=self, edit=None, ended=self.ended | qmgrs, memo=Memo())
 
     def edits(self) -> list[Edit]:
-        """Return all edits since the snapshot was read, in order."""
+        """Return the simulated row replacements made since the snapshot was read, in order."""
         earlier = self.source.edits() if isinstance(self.source, Snapshot) else []
         return [*earlier, self.edit] if self.edit else earlier
 
     def held(self, table: str) -> pa.Table | None:
-        """Return all rows of a table, or None if there are too many to hold."""
+        """Return a snapshot's table as cached Arrow rows; None if it is too large for memory."""
         return self.memo.get(table, lambda: self._load_table(table))
 
     def _load_table(self, table: str) -> pa.Table | None:
-        """Read a table from the source and apply this snapshot's edit; None if it is too large."""
+        """Read a table into Arrow, and apply any simulated change; None if it is too large."""
         source, edit, ids = self.source, self.edit, [self.snapshot_id]
         if not isinstance(source, Snapshot):
             limit = MAX_ROWS_IN_MEMORY if source.is_local else _MAX_ROWS_IN_FRAME
@@ -420,7 +420,7 @@ class Snapshot(TableSource):
         return {x for x in pc.unique(self.select(table, condition)[column]).to_pylist() if x}
 
     def qmgrs(self) -> frozenset[str]:
-        """Return the queue managers that own any row."""
+        """Return the queue managers that have attributes, CLUSRCVRs or queues in the snapshot."""
         tables = ("queue_managers", "cluster_channels", "queues")
         return self.memo.get(
             "qmgrs", lambda: frozenset().union(*(self.names(x, c.QMGR) for x in tables))
@@ -465,7 +465,7 @@ class Snapshot(TableSource):
         return [row for value in keys for row in found[value]]
 
     def grouped(self, table: Table, qmgr: str, column: str) -> dict[str, list[Row]]:
-        """Return one queue manager's own rows by their value in a column."""
+        """Group a table's rows about one queue manager's own objects by a column; cached."""
         key = (table.name, qmgr, column)
         if (groups := self._group_cache.get(key)) is None:
             groups = {}
@@ -502,7 +502,7 @@ class Snapshot(TableSource):
         return next((x for x in shared if self.qmgr(x[c.QMGR]).get(c.QSGNAME) == group), None)
 
     def _fetch(self, lookup: _Lookup, values: list[str]) -> pa.Table:
-        """Read a lookup's rows from memory, or with a query if the table is too large."""
+        """Read the rows whose column has one of `values`, from memory or else with a query."""
         table, column, observer, any_case = lookup
         in_memory, has_views = self.held(table), c.OBSERVER in TABLES[table].names
         if in_memory is None:
@@ -529,7 +529,7 @@ class Snapshot(TableSource):
             self.memo.get("checked", lambda: bool(read_checked_topology(self, [self.snapshot_id])))
 
     def topology_for(self, requests: Collection[Request]) -> TopologyFrames:
-        """Return the part of the topology that planning these requests can read.
+        """Return only the configuration rows that can affect the routes of these puts.
 
         Planning time grows with the rows that a query plan holds, and planning skips the steps for
         features that no row uses.
@@ -540,7 +540,7 @@ class Snapshot(TableSource):
         return read_topology(replace(self, source=self, edit=None, memo=tables), [self.snapshot_id])
 
     def _planning_filters(self, requests: Collection[Request]) -> Mapping[str, Condition]:
-        """Return a filter per table that keeps all rows the requests read (SEMANTICS 1 to 3, 9)."""
+        """Return a filter per table for the rows that can affect these puts (SEMANTICS 1-3, 9)."""
         senders = {x.qmgr for x in requests}
 
         def own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
@@ -582,7 +582,7 @@ class Snapshot(TableSource):
         }
 
     def exists(self, table: str) -> bool:
-        """Return whether the table exists in the lake, or an edit created it."""
+        """Return whether the table exists in the source, or a simulated change created it."""
         return (self.edit is not None and self.edit.table == table) or self.source.exists(table)
 
     def few_in_memory(
@@ -594,7 +594,7 @@ class Snapshot(TableSource):
         *,
         names: Sequence[str] = (),
     ) -> pa.Table | None:
-        """Return rows without a query, edits included."""
+        """Return a table's Arrow rows, with simulated changes; None if there are too many."""
         if table not in CONTENT:
             return self.source.few_in_memory(table, column, values, most, names=names)
         rows = self.held(table)
@@ -607,7 +607,7 @@ class Snapshot(TableSource):
         return select_rows(rows, "", (), names)
 
     def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
-        """Return rows as a DataFrame, edits included."""
+        """Return a table's rows as a DataFrame, with simulated changes; empty if it is missing."""
         if table not in CONTENT:
             return self.source.read_or_empty(table, column, values)
         rows = self.few_in_memory(table, column, values, _MAX_ROWS_IN_FRAME)
@@ -621,23 +621,23 @@ class Snapshot(TableSource):
         return frame.where(F.col(column).isin(*values)) if column else frame
 
     def read(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
-        """Return rows of a table that is required."""
+        """Return a table's rows as a DataFrame; raise if a lake lacks the table."""
         if table in CONTENT and self.exists(table):
             return self.read_or_empty(table, column, values)
         return self.source.read(table, column, values)
 
     def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
-        """Return whether `few_in_memory` fails only when there are too many rows."""
+        """Return whether a table that is not snapshot content can be read without a query."""
         return table not in CONTENT and self.source.reads_directly(table, column, values)
 
     @property
     def is_local(self) -> bool:
-        """Whether this process can read the source's tables without the engine."""
+        """Whether this process can read the source's tables without Spark."""
         return self.source.is_local
 
 
 def _one_row_per_object(table: Table, rows: Iterable[Row]) -> list[Row]:
-    """Keep one row per object, with defaults. Its owner's view overrides its definition (S2)."""
+    """Keep one row per MQ object, with defaults; its owner's DISPLAY beats its definition (S2)."""
     keys = [x for x in table.keys if x != c.OBSERVER]
     defaults = FILLED_DEFAULTS.get(table.name, {})
     by_key = {

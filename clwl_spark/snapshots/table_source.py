@@ -39,7 +39,7 @@ class TableSource(ABC):
 
     @abstractmethod
     def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
-        """Return rows as a DataFrame. A missing table has no rows."""
+        """Return a table's rows as a DataFrame; empty if the table is missing."""
 
     @abstractmethod
     def few_in_memory(
@@ -51,23 +51,23 @@ class TableSource(ABC):
         *,
         names: Sequence[str] = (),
     ) -> pa.Table | None:
-        """Return rows without a query; None if that is impossible or there are more than `most`.
+        """Read a table into Arrow without Spark; None if impossible or over `most` rows.
 
         `names` selects columns.
         """
 
     @abstractmethod
     def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
-        """Return whether `few_in_memory` fails only when there are too many rows."""
+        """Return whether these rows can be read without a Spark query, if they are few enough."""
 
     @property
     def is_embedded(self) -> bool:
-        """Whether the session is the embedded engine's."""
+        """Whether the Spark session is that of the embedded engine, Sail."""
         return is_embedded(self.spark)
 
     @property
     def is_local(self) -> bool:
-        """Whether this process can read the tables without the engine."""
+        """Whether this process can read the tables without Spark."""
         return True
 
     def arrow_schema(self, table: str, names: Sequence[str] = ()) -> pa.Schema:
@@ -76,7 +76,7 @@ class TableSource(ABC):
         return pa.schema([x for x in schema if x.name in names]) if names else schema
 
     def read(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
-        """Return rows of a table that is required. Only a lake raises an error if it is missing."""
+        """Return a table's rows as a DataFrame. Only a lake raises an error if it is missing."""
         return self.read_or_empty(table, column, values)
 
     def in_memory(
@@ -88,7 +88,7 @@ class TableSource(ABC):
         names: Sequence[str] = (),
         or_empty: bool = True,
     ) -> pa.Table:
-        """Return rows in memory, with a query if necessary. `or_empty=False` reads like `read`."""
+        """Read a table into Arrow, with a query if necessary; `or_empty` allows a missing one."""
         is_missed = not or_empty and self._is_absent(table)
         rows = None if is_missed else self.few_in_memory(table, column, values, names=names)
         if rows is not None:
@@ -98,7 +98,7 @@ class TableSource(ABC):
         return to_arrow(read(table, column, values).select(*schema.names)).cast(schema)
 
     def rows(self, table: str, column: str = "", values: Values = ()) -> list[dict[str, Any]]:
-        """Return the rows of `read` as dicts. Timestamps are in UTC, and a map is its pairs."""
+        """Return a required table's rows as dicts, with UTC timestamps and maps as pairs."""
         rows = self.in_memory(table, column, values, or_empty=False)
         return cast("list[dict[str, Any]]", rows.to_pylist())
 
@@ -129,10 +129,10 @@ class WritableSource(TableSource):
 
     @abstractmethod
     def add_rows(self, table: str, rows: DataFrame | pa.Table) -> None:
-        """Append rows that are already computed, and few enough for the driver to count."""
+        """Append rows to a table. They must be computed already, and few enough to count."""
 
     def arrow_rows(self, table: str, rows: Iterable[Sequence[Any]]) -> pa.Table:
-        """Build rows of a table from the values of its columns, in order."""
+        """Build an Arrow table with a lake table's schema from tuples in column order."""
         dicts = [dict(zip(TABLES[table].names, row, strict=True)) for row in rows]
         return pa.Table.from_pylist(dicts, schema=self.arrow_schema(table))
 
@@ -160,7 +160,7 @@ class MemoryTables(WritableSource):
 
     @property
     def is_local(self) -> bool:
-        """Whether this process can read the tables of `base` without the engine."""
+        """Whether this process can read any underlying source's tables without Spark."""
         return self.base is None or self.base.is_local
 
     def add_rows(self, table: str, rows: DataFrame | pa.Table) -> None:
@@ -173,15 +173,15 @@ class MemoryTables(WritableSource):
         self.tables[table] = pa.concat_tables([self.in_memory(table), new])
 
     def _delegate(self, table: str) -> TableSource | None:
-        """Return `base` if the table is not among `tables`, else None."""
+        """Return the underlying source if the table is not held in memory here; else None."""
         return None if table in self.tables else self.base
 
     def exists(self, table: str) -> bool:
-        """Return whether the table was supplied."""
+        """Return whether the table is held here or exists in the underlying source."""
         return other.exists(table) if (other := self._delegate(table)) else table in self.tables
 
     def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
-        """Return whether the table is not a DataFrame."""
+        """Return whether the table can be read without a Spark query."""
         if other := self._delegate(table):
             return other.reads_directly(table, column, values)
         return not isinstance(self.tables.get(table), DataFrame)
@@ -195,14 +195,14 @@ class MemoryTables(WritableSource):
         *,
         names: Sequence[str] = (),
     ) -> pa.Table | None:
-        """Return rows, unless the table is a DataFrame. `most` limits only those of `base`."""
+        """Return a table's Arrow rows; None for a DataFrame. `most` limits only `base`."""
         if other := self._delegate(table):
             return other.few_in_memory(table, column, values, most, names=names)
         rows = self.tables[table] if self.exists(table) else self.arrow_schema(table).empty_table()
         return None if isinstance(rows, DataFrame) else select_rows(rows, column, values, names)
 
     def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
-        """Return rows as a DataFrame."""
+        """Return a table's rows as a DataFrame; empty if the table is missing."""
         if other := self._delegate(table):
             return other.read_or_empty(table, column, values)
         rows = self.tables.get(table)

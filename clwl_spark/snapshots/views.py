@@ -2,7 +2,7 @@
 
 `viewer` is the queue manager that looks (L in SEMANTICS), and `qmgr` is the owner of a row. A
 viewer sees other queue managers' objects through its own DISPLAY output if the snapshot has any,
-and otherwise through the default view, EVERYBODY. If its own view lacks a name, it asks the full
+and otherwise through the default view, `*`. If its own view lacks a name, it asks the full
 repositories, which is a *first open*.
 
 Source: SEMANTICS 1 (S2 to S4, S2a), 3, P1, P2, P8, P35 to P37.
@@ -97,12 +97,12 @@ class TopologyFrames:
     views: DataFrame
 
     def planning(self, requests: int) -> AbstractContextManager[None]:
-        """Return a context in which Spark plans in one task, if the requests are few enough."""
+        """Return a context in which Spark runs queries as one task, if puts and tables are few."""
         is_small = self._is_in_memory and self.keep(requests) is inline
         return in_one_task(self.queues.sparkSession, when=is_small)
 
     def keep(self, requests: int) -> Materialize:
-        """Return how to materialize the steps of planning so many requests.
+        """Choose how to materialize intermediate DataFrames when planning so many puts.
 
         On a JVM, planning 2,400 requests inline takes a tenth of the jobs and half the time.
         """
@@ -118,7 +118,7 @@ class TopologyFrames:
         return all(rows_at_hand(getattr(self, x)) is not None for x in TOPOLOGY_DEFAULTS)
 
     def _max_candidates(self) -> int:
-        """Estimate the most candidates of a request: a queue's instances, or the subscribers."""
+        """Estimate the most routes that a put can have: a queue's instances, or subscribers."""
         queues, subscriptions = (
             cast("pa.Table", rows_at_hand(x)) for x in (self.queues, self.subscriptions)
         )
@@ -216,7 +216,7 @@ def _in_memory_frame(source: TableSource, name: str, rows: pa.Table) -> DataFram
 
 
 def describe_viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Add to each distinct (snapshot_id, viewer) its attributes, clusters and observers to use.
+    """Add to each sender (`viewer`) its attributes, its clusters, and whose DISPLAY it routes by.
 
     A sender without rows gets MQ's defaults (P1).
     """
@@ -243,7 +243,7 @@ def describe_viewers(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
 
 
 def observers_by_table(qmgr: str, snapshot_id: str, topology: TopologyFrames) -> dict[str, str]:
-    """Return, by table, whose view of remote objects a queue manager uses: its own or the default.
+    """Return, by table, whether a queue manager routes by its own DISPLAY or definitions (`*`).
 
     Source: SEMANTICS S2.
     """
@@ -265,12 +265,12 @@ def observers_by_table(qmgr: str, snapshot_id: str, topology: TopologyFrames) ->
 
 
 def in_clusters(cluster: str) -> Column:
-    """True where the column `cluster` names one of the viewer's clusters."""
+    """True where the column `cluster` names one of the sending queue manager's `clusters`."""
     return F.array_contains(CLUSTERS, F.col(cluster))
 
 
 def local_rows(senders: DataFrame, table: DataFrame, key: Sequence[str]) -> DataFrame:
-    """Return each sender's rows about its own objects. Its own view overrides the default view.
+    """Return the rows of each sender's own objects, preferring its DISPLAY to their definitions.
 
     Grain: one row per (snapshot_id, viewer, *key). Source: SEMANTICS S2.
     """
@@ -288,13 +288,13 @@ def local_rows(senders: DataFrame, table: DataFrame, key: Sequence[str]) -> Data
 
 
 def effective_qmgr_rows(queue_managers: DataFrame) -> DataFrame:
-    """Return one row per (snapshot_id, qmgr), preferring the queue manager's own view of itself."""
+    """Return one row per (snapshot_id, qmgr), preferring its own DISPLAY to its definition."""
     senders = queue_managers.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     return local_rows(senders, queue_managers, ()).drop(VIEWER)
 
 
 def _cached_owner_rows(table: DataFrame, key: tuple[str, ...]) -> DataFrame | None:
-    """Return `_owner_rows` of a DataFrame, cached on it; None if its rows are not in memory."""
+    """Return a cached frame of each object as its owner has it; None unless rows are in memory."""
     rows = rows_at_hand(table)
     if rows is None:
         return None
@@ -308,7 +308,7 @@ def _cached_owner_rows(table: DataFrame, key: tuple[str, ...]) -> DataFrame | No
 
 
 def _owner_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
-    """Keep one row per key: its owner's view, or else the default view's.
+    """Keep one row per MQ object: its owner's DISPLAY of it, or else its definition.
 
     Return None if a key is null or still occurs twice.
     """
@@ -328,7 +328,7 @@ def _owner_rows(rows: pa.Table, keys: Sequence[str]) -> pa.Table | None:
 
 
 def may_have_views(table: DataFrame) -> bool:
-    """Return whether a topology table may have rows of any observer but the default one."""
+    """Return whether a table may have rows from queue managers' DISPLAYs, not only definitions."""
     rows = rows_at_hand(table)
     return rows is None or pc.unique(rows[c.OBSERVER]).to_pylist() not in ([], [DEFAULT_OBSERVER])
 
@@ -346,7 +346,7 @@ def with_clwlmruc(rows: DataFrame, queue_managers: DataFrame) -> DataFrame:
 def remote_rows(
     looking: DataFrame, table: DataFrame, seen_by: str, also: Sequence[str] = ()
 ) -> DataFrame:
-    """Join viewers with the rows of other queue managers' objects that each of them sees (S2).
+    """Join senders with the rows of other queue managers' objects that each of them sees (S2).
 
     Args:
         looking: rows with snapshot_id, viewer and the column `seen_by`. Other columns are kept.
@@ -360,7 +360,7 @@ def remote_rows(
 
 
 def _with_observer(senders: DataFrame, table: DataFrame, name: str) -> DataFrame:
-    """Add a column with the observer to use for a table: the viewer if it has a view, else `*`."""
+    """Add a column naming whose rows of a table each sender uses: its own DISPLAY's, or `*`."""
     if not may_have_views(table):
         return senders.withColumn(name, F.lit(DEFAULT_OBSERVER))
     having_own = (
@@ -386,13 +386,14 @@ _LOOKED_UP: Final = (
 def with_first_opens(
     senders: DataFrame, topology: TopologyFrames, edition: Edition, keys: DataFrame | None = None
 ) -> DataFrame:
-    """Add to `describe_viewers` whether each sender asks for names that its own view lacks.
+    """Add whether each sender asks full repositories for names that its cluster cache lacks.
 
     The arrays `queues_full_in` and `channels_full_in` list the clusters in which it need not ask,
     because it is a full repository. They are null if it never asks, as in the first edition.
 
     Args:
-        keys: the same (snapshot_id, viewer), if that frame is cheaper to compute.
+        senders: the result of `describe_viewers`.
+        keys: their (snapshot_id, viewer), if that frame is cheaper to compute.
     """
     if edition == Edition.FIRST or not (
         may_have_views(topology.queues) or may_have_views(topology.cluster_channels)
@@ -421,7 +422,7 @@ def with_first_opens(
 
 
 def drop_unused_first_opens(senders: DataFrame) -> DataFrame:
-    """Drop the columns of `with_first_opens` if the rows are in memory and no sender ever asks."""
+    """Drop senders' `*_full_in` columns if it is known that none asks a full repository."""
     rows = rows_at_hand(senders)
     full = [QUEUES_FULL_IN, CHANNELS_FULL_IN]
     if rows is None or any(rows[x].null_count < rows.num_rows for x in full):
@@ -431,7 +432,7 @@ def drop_unused_first_opens(senders: DataFrame) -> DataFrame:
 
 
 def present_view_columns(senders: DataFrame, columns: Sequence[str]) -> tuple[str, ...]:
-    """Return those of QUEUE_VIEW_COLUMNS or CHANNEL_VIEW_COLUMNS that the senders still have."""
+    """Return those of `columns` that the `senders` DataFrame has."""
     return tuple(x for x in columns if x in senders.columns)
 
 
@@ -460,7 +461,7 @@ def repository_clusters(qmgr: str, snapshot_id: str, topology: TopologyFrames) -
 def incomplete_repository_views(
     qmgr: str, snapshot_id: str, topology: TopologyFrames, view: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """Return the tables in which a full repository uses its own view, although that is incomplete.
+    """Return the tables in which a full repository routes by its own incomplete DISPLAY output.
 
     `view` is the queue manager's `observers_by_table`.
     """
@@ -480,7 +481,7 @@ def remote_rows_after_first_open(
     view_columns: Sequence[str],
     by: tuple[str, tuple[str, ...]],
 ) -> DataFrame:
-    """Return `remote_rows`, plus the default view's rows for names that a viewer's own view lacks.
+    """Join senders with the remote objects that they have cached or get from a full repository.
 
     Args:
         looking: rows with snapshot_id, viewer and the `view_columns`. Other columns are kept.
@@ -541,7 +542,7 @@ def channels_in_view(
 def channels_after_first_open(
     senders: DataFrame, topology: TopologyFrames, targets: DataFrame | None = None
 ) -> DataFrame:
-    """Return `channels_in_view`, plus the channels that a first open adds, marked `first_open`.
+    """Return the CLUSRCVRs that each sender knows, or gets from a repository (`first_open`).
 
     `senders` is the result of `with_first_opens`.
     """
@@ -557,7 +558,7 @@ def channels_after_first_open(
 def _channel_lookups(
     senders: DataFrame, view_columns: Sequence[str], targets: DataFrame | None
 ) -> tuple[DataFrame, tuple[str, ...]]:
-    """Return the viewers' rows to join with channels, and the extra join columns for `targets`."""
+    """Return the senders' rows to join with CLUSRCVRs, and extra join columns for `targets`."""
     looking = senders.select(*VIEW_KEY, CLUSTERS, *view_columns)
     if targets is None:
         return looking, ()
@@ -591,7 +592,7 @@ def _combine_channels(
 def with_channel_status(
     channels: DataFrame, topology: TopologyFrames, targets: DataFrame | None = None
 ) -> DataFrame:
-    """Add `status` and `status_tier` to `channels_in_view`, as the viewer sees them.
+    """Add `status` and `status_tier` to each CLUSRCVR that a sender sees.
 
     A remote channel has the status of the viewer's CLUSSDR to it, and a local one the best status
     of its instances. No status means INACTIVE. `targets` limits the statuses that are read.
@@ -616,7 +617,7 @@ def with_channel_status(
 
 
 def status_key_columns() -> list[Column]:
-    """Return a status row's snapshot_id, the `viewer` that has it, and the CLUSRCVR's `qmgr`."""
+    """Select a channel status row's snapshot_id, its holder (`viewer`) and the receiving `qmgr`."""
     is_sender = F.col(c.CHLTYPE) == v.ChannelType.CLUSSDR.value
     to = F.when(is_sender, F.col(c.REMOTE_QMGR)).otherwise(F.col(c.QMGR))
     return [F.col(c.SNAPSHOT_ID), F.col(c.QMGR).alias(VIEWER), to.alias(c.QMGR)]
@@ -642,7 +643,7 @@ def defined_qmgrs(topology: TopologyFrames) -> DataFrame:
 
 
 def defined_qmgr_names(topology: TopologyFrames) -> frozenset[str]:
-    """Collect the names of the `defined_qmgrs` in a topology of one snapshot."""
+    """Collect the names of the queue managers whose own definitions a snapshot has."""
     return frozenset(str(row[c.QMGR]) for row in defined_qmgrs(topology).collect())
 
 

@@ -70,7 +70,7 @@ _ZOS_DONE: Final = "CSQ9022I"
 
 
 def display_script() -> str:
-    """Return the DISPLAY commands that a collection runs, as a runmqsc script."""
+    """Return the DISPLAY commands that `clwl collect` runs, as a runmqsc script."""
     lines = [
         "* Run on every queue manager, then pass the output to clwl ingest:",
         "*   runmqsc QM1 < display.mqsc > exports/QM1.txt",
@@ -84,7 +84,7 @@ def display_script() -> str:
 
 
 def commands_for(qmgr_reply: Reply) -> Sequence[str]:
-    """Return the commands that a queue manager supports, given its reply to DISPLAY QMGR."""
+    """Return the DISPLAY commands that a queue manager supports, from its DISPLAY QMGR reply."""
     text = " ".join(output_lines(qmgr_reply))
     if text.lstrip().startswith("CSQ"):
         return (*REQUIRED, QUEUE_STATUS)
@@ -93,7 +93,7 @@ def commands_for(qmgr_reply: Reply) -> Sequence[str]:
 
 
 def output_lines(reply: Reply) -> Iterator[str]:
-    """Yield the MQSC output in a reply."""
+    """Yield the lines of MQSC output in a reply of MQ's REST API."""
     for item in reply["commandResponse"]:
         yield from item.get("text", ())
 
@@ -194,13 +194,14 @@ class _Adapter(HTTPAdapter):
         return super().build_connection_pool_key_attributes(*args, **kwargs)[0], self._tls
 
     def cert_verify(self, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401
-        """Leave verification to the context. The default would add certifi's authorities to it."""
+        """Do nothing, so that requests does not add certifi's CAs to our TLS context."""
 
 
 class _Session(requests.Session):
     """A session that ignores redirects, so that credentials go only where the inventory says."""
 
     def get_redirect_target(self, resp: requests.Response) -> None:
+        """Return None, so that HTTP redirects are never followed."""
         # With only allow_redirects=False, requests still reads a redirect's body without a limit.
         del resp
 
@@ -247,7 +248,7 @@ class Client:
         return self._run_command(command)
 
     def close(self) -> None:
-        """Log out, if there is a token, and close the connections."""
+        """Log out of the mqweb server, if there is a token, and close the connections."""
         if self._has_token:
             with suppress(RequestError):
                 self._request("DELETE", "/login", seconds=_LOGOUT_SECONDS)
@@ -388,7 +389,7 @@ class Client:
 
 
 def _parse_reply_item(item: dict[str, Any]) -> dict[str, Any]:
-    """Check one item of a reply, and mask the passwords that MQ displays in it."""
+    """Validate one `commandResponse` item of an MQ REST reply, and mask passwords in it."""
     codes = {x: int(item[x]) for x in ("completionCode", "reasonCode")}
     text = item.get("text", []) if codes["completionCode"] else item["text"]
     return {**codes, "text": [*map(without_passwords, [text] if isinstance(text, str) else text)]}
@@ -424,7 +425,7 @@ class Login:
 
     @contextmanager
     def attempt(self, url: str, proxy: str) -> Iterator[None]:
-        """Guard one request. Until a server accepts the password, requests go one at a time.
+        """Guard a request against account lockout: one at a time until the password works.
 
         Raises:
             RequestError: the password has been rejected, now or earlier.
@@ -469,7 +470,7 @@ class Login:
         )
 
     def _fingerprint(self) -> str:
-        """Identify the login. 16 bits detect a changed password, but cannot confirm a guess."""
+        """Return the user and a 16-bit password hash: it shows a change, but confirms no guess."""
         secret = self._password.encode(errors="surrogateescape")
         digest = hashlib.pbkdf2_hmac("sha256", secret, self._user.encode().ljust(16), 200_000)
         return f"{self._user!a} {digest[:2].hex()} "

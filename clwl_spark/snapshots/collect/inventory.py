@@ -69,7 +69,7 @@ class Target:
 
 
 def read_inventory(path: Path) -> list[Target]:
-    """Read an inventory, with the passwords and certificates that it refers to.
+    """Read the YAML list of queue managers to query, with their passwords and certificates.
 
     Raises:
         InputError: the file, or something that it refers to, is missing or invalid.
@@ -105,7 +105,7 @@ class _Reader:
     contexts: dict[tuple[str, ...], ssl.SSLContext] = field(default_factory=dict)
 
     def targets(self, root: yaml.Node) -> list[Target]:
-        """Read all queue managers, each with the defaults and the settings of its gateway."""
+        """Read the inventory's queue managers, applying defaults and their gateway's settings."""
         defaults = self._mapping(root, (_LIST, *_SHARED_KEYS))
         listed = defaults.get(_LIST)
         if not isinstance(listed, yaml.SequenceNode) or not listed.value:
@@ -132,7 +132,7 @@ class _Reader:
         return targets
 
     def _parse_target(self, name: str, entry: _Entry, gateway: str) -> Target:
-        """Validate one queue manager's merged entry, and load its credentials."""
+        """Validate one queue manager's connection settings, and load its credentials."""
         user = self._scalar(entry, "user")
         default = "certificate" if self._scalar(entry, "cert_file") and not user else "basic"
         auth = self._scalar(entry, "auth").lower() or default
@@ -164,7 +164,7 @@ class _Reader:
         return Target(name, urls, gateway, auth, user, password, tls, server_name, proxy)
 
     def _urls(self, name: str, entry: _Entry) -> tuple[str, ...]:
-        """Return an entry's distinct base URLs, of which there must be at least one."""
+        """Return a queue manager's distinct REST base URLs; raise `InputError` if it has none."""
         node = entry.get("url")
         nodes = node.value if isinstance(node, yaml.SequenceNode) else [node] if node else []
         urls = [
@@ -178,7 +178,7 @@ class _Reader:
         return tuple(dict.fromkeys(urls))
 
     def _url(self, node: yaml.Node, text: str) -> str:
-        """Return the API's base URL, given a server's address or any URL of its console or API."""
+        """Return the MQ REST API's base URL, given a host or any URL of its console or API."""
         if "@" in node.value or "?" in text:
             raise self._error(
                 node, f"the URL must not contain a user name or a query string; {_NO_PASSWORDS}"
@@ -226,7 +226,7 @@ class _Reader:
         return text.rstrip("\r\n")
 
     def _tls_context(self, entry: _Entry) -> ssl.SSLContext:
-        """Return the TLS context for an entry's authorities and client certificate."""
+        """Return the cached TLS context for a queue manager's CA file and client certificate."""
         verify = _BOOLEANS.get(self._scalar(entry, "verify").lower() or "true")
         if verify is None:
             problem = "verify must be true or false; to trust your own authority, use ca_file"
@@ -261,7 +261,7 @@ class _Reader:
         return self.contexts.setdefault(identity, context)
 
     def _file_path(self, entry: _Entry, key: str) -> str:
-        """Return the path of the existing file that a key names; '' if the key is not set."""
+        """Return the path of the existing file that a YAML key names; '' if it is not set."""
         text = self._scalar(entry, key)
         if not text:
             return ""
@@ -272,7 +272,7 @@ class _Reader:
         return str(path)
 
     def _qmgr_name(self, entry: _Entry, key: str) -> str:
-        """Return a key's value, which must be blank or a valid queue manager name."""
+        """Return a YAML key's value, which must be blank or a valid queue manager name."""
         name = self._scalar(entry, key)
         if name and not _NAME.fullmatch(name):
             rule = "use up to 48 letters, digits and . _ / %"
@@ -280,7 +280,7 @@ class _Reader:
         return name
 
     def _scalar(self, entry: _Entry, key: str) -> str:
-        """Return a key's single value as text; '' if it is absent or null."""
+        """Return a YAML key's single value as text; '' if it is absent or null."""
         node = entry.get(key)
         if node is not None and not isinstance(node, yaml.ScalarNode):
             raise self._error(node, f"{key} must be a single value, not a list or a mapping")
@@ -310,12 +310,12 @@ class _Reader:
         return entry
 
     def _error(self, node: yaml.Node, problem: str) -> InputError:
-        """Build an `InputError` that names the file and a node's line."""
+        """Build an `InputError` that names the inventory file and a YAML node's line."""
         return InputError(f"{self.path}:{node.start_mark.line + 1}: {problem}")
 
 
 def _merge_entries(*entries: _Entry) -> _Entry:
-    """Let later entries override earlier ones. A password's two sources override each other."""
+    """Merge connection settings; later ones win, and `_env` and `_file` replace each other."""
     merged: dict[str, yaml.Node] = {}
     for entry in entries:
         for secret in _SECRETS:

@@ -49,7 +49,7 @@ def dynamic_queues(lines: Iterable[str]) -> set[str]:
 
 
 def state_digest(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> str:
-    """Hash a queue manager's rows, ignoring their order and what changes in normal operation."""
+    """Hash a queue manager's configuration and status, ignoring counts and dynamic queues."""
     return hash_texts(map(repr, _lasting_facts(rows, dynamic)))
 
 
@@ -59,7 +59,7 @@ def hash_texts(parts: Iterable[str]) -> str:
 
 
 def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Iterator[object]:
-    """Yield the parts of the rows that count for the digest, without counts and dynamic queues."""
+    """Yield the stable parts of a queue manager's rows to hash: no counts or dynamic queues."""
     for row in rows:
         values = row.values
         name = str(values.get("queue") or values.get("profile") or values.get("object") or "")
@@ -84,7 +84,7 @@ _OWN_FILE: Final = re.compile(r"([^~]+)(?:~\d+)?(?:(\.json)|~last-known\d*\.mqsc
 
 @contextmanager
 def hidden_folder(out: Path) -> Iterator[Path]:
-    """Yield a new folder that ingest skips, and delete it unless it was published.
+    """Yield a new dot-folder under `out`, and delete it afterwards unless it was renamed.
 
     Raises:
         UsageError: the folder cannot be created.
@@ -110,7 +110,7 @@ def publish_folder(folder: Path, time: datetime, suffix: str) -> Path:
 
 
 def delete_expired(out: Path, now: datetime, keep: timedelta) -> int:
-    """Delete the files of collections older than `keep`, and return how many were deleted.
+    """Delete the saved DISPLAY replies older than `keep`, and return the number of files.
 
     Links, renamed folders and other files stay, and so does a folder that still contains any.
     """
@@ -135,7 +135,7 @@ def delete_expired(out: Path, now: datetime, keep: timedelta) -> int:
 
 
 def _is_collected_file(path: Path) -> bool:
-    """Return whether both the name and the start of a file are as a collection writes them."""
+    """Return whether a file's name and first bytes show that `clwl collect` wrote it."""
     name = _OWN_FILE.fullmatch(path.name)
     if not name or path.is_symlink() or not path.is_file():
         return False
@@ -157,12 +157,12 @@ def file_names(qmgrs: Sequence[str]) -> dict[str, str]:
 
 
 def save_records(path: Path, records: Sequence[Mapping[str, Any]]) -> None:
-    """Write a queue manager's records. Indenting gives each object its own line number."""
+    """Write a queue manager's replies as JSON, indented so that each object has its own line."""
     path.write_text(json.dumps(records, indent=1) + "\n", encoding="utf-8")
 
 
 def read_saved_rows(path: Path) -> list[SourcedRow]:
-    """Read a saved file as ingest does."""
+    """Parse a file of saved DISPLAY replies into configuration rows, as ingest does."""
     states = parse_file(path.read_text(encoding="utf-8"), path.name).states
     return [row for state in states for row in assemble_rows([state])[0]]
 
@@ -211,19 +211,21 @@ class Replies:
 
     @property
     def gaps(self) -> list[QmgrResult]:
-        """The queue managers whose view is unknown."""
+        """The results of the queue managers that did not answer all required DISPLAY commands."""
         return [x for x in self.qmgrs if x.gap]
 
     @property
     def answered(self) -> list[QmgrResult]:
-        """The other queue managers."""
+        """The results of the queue managers that answered all required DISPLAY commands."""
         return [x for x in self.qmgrs if not x.gap]
 
 
 def collect_replies(
     targets: Sequence[Target], out: Path, limits: Limits, progress: OnProgress
 ) -> Replies:
-    """Save the replies of all targets in a new folder under `out`, which appears only when done.
+    """Run DISPLAY commands on queue managers over REST, and save the replies in a new folder.
+
+    The folder is under `out`, and appears only when it is complete.
 
     Raises:
         UsageError: `out` is not a writable folder.
@@ -267,7 +269,7 @@ class _Run:
 
 
 def _run_visits(visits: Sequence["_Visit"], run: _Run, progress: OnProgress) -> None:
-    """Run the visits in a thread pool, with retries, until all are done or the deadline passes."""
+    """Query queue managers in a thread pool, with retries, until done or the deadline passes."""
     # A visit that waits for a retry holds no thread and then joins the end of the queue, so that
     # servers that are down do not use up the deadline before the others have had their turn.
     waiting = list(visits)
@@ -308,7 +310,7 @@ class _Visit:
         self._last_error = ""
 
     def attempt(self) -> None:
-        """Send the remaining commands to each address in turn, until one answers them all."""
+        """Try a queue manager's remaining commands at each URL; else plan a retry or give up."""
         errors: list[RequestError] = []
         reasons: list[str] = []
         for url in self._target.urls:
@@ -335,13 +337,13 @@ class _Visit:
             self.result = self.give_up(self.out_of_time())
 
     def out_of_time(self) -> str:
-        """Return the reason for a gap that the deadline caused."""
+        """Return the text that explains that a queue manager missed the collection's deadline."""
         if self._last_error:
             return f"{self._last_error} (no time for a retry before the --deadline)"
         return "not collected before the --deadline. Increase --deadline or --concurrency"
 
     def give_up(self, reason: str) -> QmgrResult:
-        """Stop asking. Keep the replies if only optional commands are left; else save a gap."""
+        """Stop querying; save the replies if all required ones came, and else only the reason."""
         if self._todo and self._todo[0] not in client.REQUIRED:
             while self._todo:
                 self._skip(reason)
@@ -351,7 +353,7 @@ class _Visit:
         return QmgrResult(self._target.name, self._path.name, gap=reason)
 
     def _run_remaining_commands(self, url: str) -> QmgrResult:
-        """Send the remaining commands to one address, and return the queue manager's result."""
+        """Send a queue manager's remaining DISPLAY commands to one URL, and save the result."""
         target, run = self._target, self._run
         login = run.logins[target.user, target.password]
         with closing(Client(target, url, run.limits, run.stop)) as client:
@@ -364,7 +366,7 @@ class _Visit:
         return self._finish()
 
     def _accept(self, command: str, reply: client.Reply) -> str:
-        """Record a reply and advance to the next command, or return the reason for a gap."""
+        """Record a DISPLAY reply and move on; return why if MQ refused a required command."""
         if refusal := client.refusal_reason(reply):
             refusal = " ".join(refusal.split())
             if command in client.REQUIRED:
@@ -379,7 +381,7 @@ class _Visit:
         return ""
 
     def _skip(self, reason: str) -> None:
-        """Record that the next command, an optional one, failed."""
+        """Record that the next DISPLAY command, an optional one, failed, and drop it."""
         command = self._todo.pop(0)
         self._refused.append(f"{command} failed: {reason}")
         self._records.append(self._record(command, FAILED, reason))
