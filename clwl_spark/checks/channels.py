@@ -66,7 +66,7 @@ def channel_findings(usage: FlowUsage) -> Iterator[Finding]:
 
 
 def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield a finding for each channel obstacle that a flow meets or the definitions show."""
+    """Yield a finding for each fault that may stop a channel, such as a wrong port or cipher."""
     network = usage.network
     met: dict[Obstacle, set[Connection]] = defaultdict(set)
     shares: dict[Obstacle, Shares] = defaultdict(list)
@@ -92,7 +92,7 @@ def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
 def _obstacle_finding(
     usage: FlowUsage, obstacle: Obstacle, met: Sequence[Connection], shares: Shares
 ) -> Finding:
-    """Build the finding for an obstacle, given the connections and puts that meet it."""
+    """Build the finding for a fault that may stop a channel, with the puts that it affects."""
     network, (_, channel, dest, is_automatic) = usage.network, met[0]
     statuses = {x: connection_statuses(network, x) for x in met}
     flows, is_certain = usage.affected(shares), obstacle.answer == Answer.NO
@@ -129,7 +129,7 @@ def _obstacle_finding(
 
 
 def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> str:
-    """Return how to make a sender start by itself, if nothing does and `fix` does not say so."""
+    """Return advice on triggering a SDR channel that nothing restarts; '' if none is needed."""
     sender = network.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, channel)
     if sender.get(c.CHLTYPE) != "SDR" or not network.queue(qmgr, sender[c.XMITQ] or ""):
         return ""
@@ -155,7 +155,7 @@ def _backlog_finding(row: Row) -> Finding:
 
 
 def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
-    """Build the finding for a channel that has the same status on one or more queue managers."""
+    """Build the finding for a RETRYING, STOPPED or PAUSED channel from its status rows."""
     qmgr, channel, status = (rows[0][x] for x in (c.QMGR, c.CHANNEL, c.STATUS))
     subjects: list[tuple[str, ...]] = [("status", x[c.QMGR], channel) for x in rows]
     summary = f"Channel {channel} is {status} on {join_names(x[c.QMGR] for x in rows)}"
@@ -188,7 +188,7 @@ def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
 
 
 def _down_channel_finding(usage: FlowUsage, rows: Sequence[Row]) -> Finding:
-    """Build the finding for a channel that is down. It is harm if messages wait for it."""
+    """Build the finding for a channel that is down, rated as harmful if messages wait for it."""
     network, first = usage.network, rows[0]
     qmgr, channel = first[c.QMGR], first[c.CHANNEL]
     receiver = network.row(CLUSTER_CHANNELS, first[c.REMOTE_QMGR], c.CHANNEL, channel)

@@ -25,13 +25,13 @@ _NOT_DEAD_LETTERED: Final = (Disposition.BLOCKING, Disposition.DISCARDED)
 
 
 def all_endings(flow: Flow) -> dict[Ending, float]:
-    """Return a flow's endings and doubts, including the faults that a waiting channel hides."""
+    """Return each way that a put's messages can end, with its share, even past a down channel."""
     hidden = {x: share for x, share in flow.eventual.items() if x.is_harm}
     return {**hidden, **flow.problems, **flow.endings}
 
 
 def dead_end_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield a finding for each ending at which messages fail to reach a reader."""
+    """Yield findings for messages that do not reach a reader, and for DEADQ problems."""
     by_ending: dict[Ending, Shares] = defaultdict(list)
     blocked: dict[str, Shares] = defaultdict(list)
     for put, flow in usage.flows.items():
@@ -56,7 +56,7 @@ def dead_end_findings(usage: FlowUsage) -> Iterator[Finding]:
 def _ending_impact(
     usage: FlowUsage, ending: Ending, shares: Shares, *, is_used: bool
 ) -> Impact | None:
-    """Return how much an ending matters; None if it is not worth a finding."""
+    """Rate the severity of undelivered or unread messages; None if not worth reporting."""
     network = usage.network
     if ending.is_unknown:
         return Impact.UNCLEAR if is_used else None
@@ -96,7 +96,7 @@ def _similar_name(network: Network, qmgr: str, name: str) -> str:
 
 
 def spelling_hint(network: Network, ending: Ending) -> str:
-    """Return a sentence to append if a put fails on a missing name that resembles another."""
+    """Return " A similar name is X." if a put fails on a name that looks misspelled, or ''."""
     owner, name = ending.owner or ending.qmgr, ending.object
     is_missing = ending.reason and not network.queue(owner, name)
     similar = _similar_name(network, owner, name) if is_missing else ""
@@ -104,7 +104,7 @@ def spelling_hint(network: Network, ending: Ending) -> str:
 
 
 def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
-    """Build the finding for one ending of a flow, with the definitions on its path as evidence."""
+    """Build the finding for a put's undelivered or unread messages, citing the definitions."""
     owner, name = ending.owner or ending.qmgr, ending.object
     if ending.is_unknown:
         return _doubt_finding(ending)
@@ -161,7 +161,7 @@ def ending_finding(network: Network, flow: Flow, ending: Ending) -> Finding:
 
 
 def _doubt_finding(ending: Ending) -> Finding:
-    """Build the finding for messages that cannot be followed to their end."""
+    """Build the finding for messages whose delivery the snapshot cannot confirm."""
     owner, texts = (
         ending.owner or ending.qmgr,
         (as_sentence(ending.detail), as_sentence(ending.fix)),
@@ -175,7 +175,7 @@ def _doubt_finding(ending: Ending) -> Finding:
 
 
 def _relate_to_channels(found: Finding, ending: Ending) -> Finding:
-    """Return a finding with the subjects that merge it with the findings about its channel."""
+    """Tag a finding about undelivered messages so that it merges with those about its channel."""
     channel, owner = ending.channel, found.qmgr
     if ending.cause == "REPOSITORIES":
         confirm = f"{commands.display('CLUSQMGR', '*', 'QMTYPE', 'STATUS')} on {owner}"
@@ -194,7 +194,7 @@ def _relate_to_channels(found: Finding, ending: Ending) -> Finding:
 
 
 def definition_text(queue: Row) -> str:
-    """Return a queue's name and the attributes that decide where its messages go."""
+    """Format a queue's name, queue manager and routing attributes in MQSC style."""
     columns = (c.CLUSTER, *LEADS_TO, c.CLWLRANK, c.CLWLPRTY)
     values = [commands.parameter(x.upper(), queue[x]) for x in columns if queue[x]]
     if queue[c.CLUSTER] and queue[c.QTYPE] != QueueType.QLOCAL:
@@ -205,7 +205,7 @@ def definition_text(queue: Row) -> str:
 
 
 def status_text(status: Row) -> str:
-    """Return a queue's depth and readers, as far as they are known."""
+    """Format a queue status as `CURDEPTH(n) IPPROCS(n)`, omitting unknown values."""
     known = (x for x in (c.CURDEPTH, c.IPPROCS) if status.get(x) is not None)
     return " ".join(f"{x.upper()}({status[x]})" for x in known)
 

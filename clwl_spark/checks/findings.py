@@ -43,12 +43,12 @@ class Impact(IntEnum):
 
     @property
     def is_cause(self) -> bool:
-        """Whether a diagnosis lists such findings, rather than only counting them."""
+        """Whether findings of this impact are serious enough to be listed in a diagnosis."""
         return self <= Impact.RISK
 
     @property
     def verdict(self) -> Verdict:
-        """The verdict that such a finding calls for, in every command."""
+        """The verdict (harm, unknown or ok) that a finding of this impact leads to."""
         if self in (Impact.SUSPECTED, Impact.UNCLEAR):
             return Verdict.UNKNOWN
         return Verdict.HARM if self == Impact.HARM else Verdict.OK
@@ -77,17 +77,17 @@ class AffectedFlow(NamedTuple):
 
     @property
     def put(self) -> Put:
-        """The put, without its options and length."""
+        """The affected put's queue manager and target, as a `Put` with default options."""
         return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=self.object_type)
 
 
 def put_names(put: Put) -> tuple[str, str, str, str]:
-    """Return the names in a put, in the order of `AffectedFlow`, without its options and length."""
+    """Return a put's (queue manager, object name, object queue manager, object type)."""
     return put.qmgr, put.object_name, put.object_qmgr, put.object_type
 
 
 def affected_flows(puts: Iterable[tuple[Put, float, float]]) -> tuple[AffectedFlow, ...]:
-    """Sum (put, share, recorded messages) over the puts that differ only in options or length."""
+    """Total the messages that a finding affects per sender and target, from (put, share, count)."""
     shares: dict[Put, float] = defaultdict(float)
     recorded = {}
     for put, share, messages in puts:
@@ -120,12 +120,12 @@ class Cause(NamedTuple):
 
     @property
     def origin(self) -> "Cause":
-        """The cause without its queue manager, so it is equal wherever a shared script runs."""
+        """This command without its queue manager, so that one script line is always one cause."""
         return self._replace(qmgr="") if self.line else self
 
     @property
     def location(self) -> str:
-        """The file and line, as far as they are known."""
+        """The `file:line` of the MQSC command that causes a finding, as far as it is known."""
         location = f"{self.file}:{self.line}" if self.line else self.file
         return f"{location} (removed)" if location and self.removed else location
 
@@ -191,7 +191,7 @@ class Finding:
 
     @property
     def verdict(self) -> Verdict:
-        """The verdict that the finding calls for; `ok` if it is accepted or only information."""
+        """This finding's verdict (harm, unknown or ok); ok if the user has accepted it."""
         return Verdict.OK if self.accepted else self.impact.verdict
 
     @property
@@ -201,24 +201,24 @@ class Finding:
 
     @property
     def name(self) -> str:
-        """The object and its queue manager, as far as they are known."""
+        """The faulty object as `NAME on QMGR`, or the kind of finding if neither is known."""
         return " on ".join(filter(None, (self.object, self.qmgr))) or self.kind
 
     @property
     def counts(self) -> dict[str, int]:
-        """The finding's size in each unit. Units can overlap, so do not add them."""
+        """The numbers of affected messages, flows and log entries, which can overlap."""
         recorded = self.recorded or round(sum(x.messages for x in self.flows))
         sizes = (recorded, self.held, len(self.flows), self.entries)
         return dict(zip(_UNITS, sizes, strict=True))
 
     @property
     def sizes(self) -> list[str]:
-        """The counts that are not zero, each with its unit."""
+        """The finding's nonzero counts as phrases, such as "3 log entries"."""
         return [f"{n:,} {_UNITS[unit][n != 1]}" for unit, n in self.counts.items() if n]
 
     @property
     def messages(self) -> int:
-        """The messages affected: those seen undelivered or those recorded, whichever are more."""
+        """The number of messages affected: the larger of those seen stuck and those in traffic."""
         return max(self.held, self.counts["recorded_messages"])
 
     def concerns(self, put: Put) -> bool:
@@ -227,7 +227,7 @@ class Finding:
         return any(x[:4] == names for x in self.flows)
 
     def to_json(self) -> dict[str, Any]:
-        """Return one item of the JSON list `causes`."""
+        """Return the finding as an item of `causes` in the JSON of a diagnosis or validation."""
         return {
             "kind": self.kind,
             "qmgr": self.qmgr,
@@ -247,7 +247,7 @@ class Finding:
         }
 
     def to_change_json(self) -> dict[str, Any]:
-        """Return one item of `findings`, as `review` and `what-if` report it."""
+        """Return the finding as an item of `findings` in the JSON of `review` and `what-if`."""
         return {
             "kind": str(self.kind),
             "verdict": self.verdict.value,
@@ -269,18 +269,18 @@ class Finding:
 
 
 def finding_sort_key(x: Finding) -> tuple[Any, ...]:
-    """Return the sort key: impact, then the messages and flows affected, then certainty."""
+    """Return the key that ranks findings by impact, then size, with accepted ones last."""
     size, names = (-x.messages, -len(x.flows)), (x.qmgr, x.object, x.kind)
     return x.accepted, x.impact, size, -x.depth, not x.established, -x.entries, names
 
 
 def worst_verdict(findings: Iterable[Finding]) -> Verdict:
-    """Return the verdict that the worst of some findings calls for."""
+    """Return the worst verdict among findings: harm, then unknown, then ok."""
     return min((x.verdict for x in findings), key=[*Verdict].index, default=Verdict.OK)
 
 
 def merge_and_rank(findings: Iterable[Finding]) -> list[Finding]:
-    """Merge each symptom into the finding that explains it, and put the most important first."""
+    """Merge findings that are symptoms into the finding of their cause, and sort by impact."""
     groups: list[list[Finding]] = []
     by_subject: dict[tuple[str, ...], list[list[Finding]]] = defaultdict(list)
     for finding in sorted(findings, key=lambda x: (-x.depth, finding_sort_key(x))):
@@ -331,7 +331,7 @@ def _merge_group(group: list[Finding]) -> Finding:
 
 
 def evidence_in(row: Mapping[str, Any], text: str) -> tuple[Evidence, ...]:
-    """Return a snapshot's row as evidence, or nothing if the row is empty."""
+    """Cite the file and line that a snapshot row came from, with `text`; () for an empty row."""
     source = row.get("source") or ""
     if found := re.fullmatch(r"(.*):(\d+)(?:,.*)?", source):
         return (Evidence(found[1], int(found[2]), text),)
@@ -339,6 +339,6 @@ def evidence_in(row: Mapping[str, Any], text: str) -> tuple[Evidence, ...]:
 
 
 def as_sentence(text: str) -> str:
-    """Turn a clause into a sentence. A name keeps its case, so only common words are changed."""
+    """Add a period to a clause, and capitalize it unless it may start with an MQ name."""
     first = text.partition(" ")[0]
     return (text[0].upper() + text[1:] if first in _OPENERS else text).removesuffix(".") + "."

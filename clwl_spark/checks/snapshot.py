@@ -22,19 +22,19 @@ from clwl_spark.tables import columns as c
 
 
 def follow_usage(paths: Paths, traffic: Mapping[Put, float], asked: Put | None = None) -> FlowUsage:
-    """Follow the recorded puts, and a sample put to every name that an application could open."""
+    """Trace the paths of the recorded puts, and of sample puts to every queue and topic."""
     traffic = paths.merged_by_persistence(traffic)
     puts = [*traffic, *_sample_puts(paths.network), *([asked] if asked else [])]
     return FlowUsage(paths.network, paths.flows(puts), traffic, asked)
 
 
 def snapshot_findings(usage: FlowUsage) -> list[Finding]:
-    """Return all findings, before symptoms are merged into their causes."""
+    """Find a snapshot's undeliverable puts, channel faults and starved queues, not yet merged."""
     return [*dead_end_findings(usage), *channel_findings(usage), *starvation_findings(usage)]
 
 
 def _sample_puts(network: Network) -> list[Put]:
-    """Return a put for each name, from one of each kind of sender that knows it.
+    """Return puts to each queue and topic from a representative sample of queue managers.
 
     All senders times all names would be millions of puts in a large cluster, nearly all alike.
     """
@@ -102,7 +102,7 @@ def _is_healthy_local_queue(network: Network, qmgr: str, name: str) -> bool:
 
 
 def _group_similar_senders(network: Network, senders: Iterable[str]) -> dict[str, list[list[str]]]:
-    """Group each cluster's members by what can make their puts differ."""
+    """Group each cluster's queue managers whose puts behave alike, so one can stand for all."""
     snapshot = network.snapshot
     repositories = {x[c.QMGR] for x in repository_receivers(snapshot)}
     groups: dict[Hashable, list[str]] = defaultdict(list)

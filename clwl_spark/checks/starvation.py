@@ -45,12 +45,12 @@ class _Setting(NamedTuple):
 
 
 def is_lopsided(weight: int, heaviest: int) -> bool:
-    """Return whether a channel's weight gives it next to nothing."""
+    """Return whether a channel's CLWLWGHT is at most a twentieth of the highest one."""
     return weight * _LOPSIDED <= heaviest
 
 
 def starvation_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield findings for settings that starve an instance, and queues that hide a cluster queue."""
+    """Yield findings for settings and unshared queues that starve a cluster queue instance."""
     shares: dict[_Setting, Shares] = defaultdict(list)
     starved: dict[_Setting, set[str]] = defaultdict(set)
     by_name: dict[str, list[tuple[Hop, Shares]]] = defaultdict(list)
@@ -75,7 +75,7 @@ def starvation_findings(usage: FlowUsage) -> Iterator[Finding]:
 
 
 def _ignored_clussdr_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield a finding for each manual CLUSSDR with workload values that its CLUSRCVR lacks."""
+    """Yield a finding per manual CLUSSDR whose workload attributes its CLUSRCVR overrides."""
     network = usage.network
     rows = network.snapshot.lookup(CLUSTER_SENDERS, c.QMGR, sorted(network.defined))
     for row in {(x[c.QMGR], x[c.CHANNEL]): x for x in rows}.values():
@@ -117,7 +117,7 @@ def _format_attributes(values: Row) -> str:
 
 
 def _starving_settings(hop: Hop, name: str, *, is_asked: bool) -> Iterator[tuple[_Setting, str]]:
-    """Yield (setting, host) for each host that a hop permanently avoids because of that setting."""
+    """Yield (setting, host) for each host that a put avoids because of, for example, CLWLRANK."""
     chosen = [x for x in hop.candidates if x[c.ELIMINATED_BY] is None]
     # When a channel delivers to a local instance, the choice was the sender's.
     is_delivery = hop.place.via == Via.CLUSTER and all(x[c.IS_LOCAL] for x in chosen)
@@ -155,7 +155,7 @@ def _starving_settings(hop: Hop, name: str, *, is_asked: bool) -> Iterator[tuple
 
 
 def _attribute_owner(hop: Hop, name: str, candidate: Row, compared: str) -> tuple[str, str, bool]:
-    """Return the queue manager and the object that give a candidate its rank or priority."""
+    """Return (queue manager, name, is_channel) of what sets a route's CLWLRANK or CLWLPRTY."""
     # A queue manager alias has its own rank and priority in place of the channel's.
     is_alias = hop.plan[c.KIND] == PlanKind.QMGR and candidate[c.IS_ALIAS]
     is_channel = compared.startswith("channel") and not is_alias
@@ -163,7 +163,7 @@ def _attribute_owner(hop: Hop, name: str, candidate: Row, compared: str) -> tupl
 
 
 def _starved_instance_finding(network: Network, setting: _Setting, lost: str) -> Finding:
-    """Build the finding for a setting that keeps messages from an instance, with its reset."""
+    """Build the finding for a setting that starves a queue instance, with the MQSC to undo it."""
     column, qmgr, name, is_channel, others = setting
     keyword = "PUT" if column == c.PUT_ENABLED else column.upper()
     if column == c.SUSPENDED:
@@ -208,7 +208,7 @@ def _starved_instance_finding(network: Network, setting: _Setting, lost: str) ->
 def _unshared_queue_findings(
     usage: FlowUsage, name: str, hops: Sequence[tuple[Hop, Shares]]
 ) -> Iterator[Finding]:
-    """Yield findings for queues on cluster members that have a cluster queue's name, unshared."""
+    """Yield findings for non-clustered queues that have the same name as a cluster queue."""
     network = usage.network
     rows = network.snapshot.lookup(QUEUES, c.QUEUE, [name or ""])
     hosts = {x[c.QMGR] for x in rows if x[c.CLUSTER] in network.snapshot.clusters(x[c.QMGR])}
@@ -240,7 +240,7 @@ def _unshared_queue_findings(
 
 
 def _unshared_instance_finding(row: Row, others: Sequence[Row]) -> Finding:
-    """Build the finding for a queue that is like a cluster queue's instances, but not shared."""
+    """Build the finding for a queue that matches a cluster queue, but is not in its cluster."""
     qmgr, name, cluster = row[c.QMGR], row[c.QUEUE], others[0][c.CLUSTER]
     return Finding(
         "unshared-instance",

@@ -27,7 +27,10 @@ class FlowUsage:
     asked: Put | None = None
 
     def affected(self, shares: Iterable[tuple[Put, float]]) -> tuple[AffectedFlow, ...]:
-        """Return the affected flows among some (put, share), leaving out puts that nobody makes."""
+        """Total the messages that a fault affects per sender and target, from (put, share).
+
+        If there is recorded traffic, puts that are not in it are left out.
+        """
         totals: dict[Put, float] = defaultdict(float)
         for put, share in shares:
             is_asked = put == self.asked and put_names(put) not in self._recorded
@@ -43,7 +46,7 @@ class FlowUsage:
 
     @cached_property
     def _recorded(self) -> dict[tuple[str, str, str, str], float]:
-        """The recorded messages of each put, summed over its options and lengths."""
+        """The number of messages in the recorded traffic, by sender and target."""
         totals: dict[tuple[str, str, str, str], float] = defaultdict(float)
         for put, messages in self.traffic.items():
             totals[put_names(put)] += messages
@@ -51,7 +54,7 @@ class FlowUsage:
 
     @cached_property
     def steps(self) -> list[tuple[Step, Shares]]:
-        """Each hop once, with the puts whose messages get there."""
+        """Each distinct hop of all traced puts, with the puts that reach it and their shares."""
         steps: dict[Put, tuple[Step, Shares]] = {}
         for put, flow in self.flows.items():
             for step, visits in zip(flow.steps, flow.visits, strict=True):
@@ -60,5 +63,5 @@ class FlowUsage:
 
 
 def impact_if_used(impact: Impact, use: object) -> Impact:
-    """Return the impact of a fault, unless there is no sign that anything uses the object."""
+    """Return a fault's `impact` if `use` shows that the object is in use, and else UNUSED."""
     return impact if use else Impact.UNUSED

@@ -63,7 +63,7 @@ def has_qmgrmap_rules(network: Network, qmgr: str) -> bool:
 
 
 def has_all_chlauth_rules(network: Network, qmgr: str) -> bool:
-    """Return whether the files list every CHLAUTH rule. A full dump shows at least the defaults."""
+    """Return whether the snapshot is known to have all of a queue manager's CHLAUTH rules."""
     is_dumped = network.captured(qmgr, "DUMP") and network.definitions(qmgr, CHLAUTH)
     return bool(is_dumped or network.captured(qmgr, "SCRIPT") or network.captured(qmgr, "CHLAUTH"))
 
@@ -80,7 +80,7 @@ def matches_pattern(pattern: str, text: str) -> bool:
 def _rules_for_channel(
     network: Network, qmgr: str, channel: str
 ) -> list[tuple[Row, dict[str, str]]]:
-    """Return the CHLAUTH rules that match a channel's name, with their values, in MQ's order."""
+    """Return the enforced CHLAUTH rules that match a channel's name, in MQ's precedence."""
     rows = network.definitions(qmgr, CHLAUTH).values()
     if not (rows and _is_chlauth_enabled(network, qmgr)):
         return []
@@ -132,7 +132,7 @@ def chlauth_key(network: Network, entrance: Entrance) -> Hashable:
 
 
 def _rule_patterns(rule: _Rule) -> dict[str, str]:
-    """Return a rule's patterns, with one for each part of a distinguished name."""
+    """Return a CHLAUTH rule's match patterns by keyword, with distinguished names split up."""
     parts: dict[str, str] = {}
     for keyword, pattern in rule.conditions:
         if keyword.startswith("SSL"):
@@ -144,7 +144,7 @@ def _rule_patterns(rule: _Rule) -> dict[str, str]:
 
 
 def _covers(one: _Rule, other: _Rule) -> bool:
-    """Return whether a rule matches every connection that another one does."""
+    """Return whether one CHLAUTH rule matches every connection that another one matches."""
     theirs = _rule_patterns(other)
     return all(
         x in theirs and matches_pattern(y, theirs[x]) for x, y in _rule_patterns(one).items()
@@ -171,7 +171,10 @@ def _may_overlap(one: _Rule, other: _Rule) -> bool:
 def _rules_before_and_after(
     network: Network, entrance: Entrance
 ) -> list[tuple[_Rule | None, _Rule]]:
-    """Pair each rule that may decide a connection with the one that admitted it before a change."""
+    """Return (old, new) pairs of the CHLAUTH rules that may decide a connection across a change.
+
+    The old rule is one that admitted the connection. It is None if there was no such rule.
+    """
     before, now = network.before, _possible_rules(network, entrance)
     old = _possible_rules(before, entrance) if before and before.channel(*entrance[:2]) else []
     pairs: list[tuple[_Rule | None, _Rule]] = []
@@ -186,7 +189,7 @@ def _rules_before_and_after(
 
 
 def check_chlauth(network: Network, entrance: Entrance) -> ChannelCheck:
-    """Check that no CHLAUTH rule blocks a channel."""
+    """Return whether CHLAUTH rules block a channel, or may do so, with the rule and the fix."""
     qmgr, channel, remote = entrance
     pairs = _rules_before_and_after(network, entrance)
     is_blocked = all(x.blocks for _, x in pairs)
@@ -220,7 +223,7 @@ def check_chlauth(network: Network, entrance: Entrance) -> ChannelCheck:
 
 
 def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:
-    """Yield a doubt if a change enables CHLAUTH, and the files do not list all rules."""
+    """Yield a warning if a change enables CHLAUTH, and the snapshot may lack some of the rules."""
     before = network.before
     is_switched_on = (
         before and not _is_chlauth_enabled(before, qmgr) and _is_chlauth_enabled(network, qmgr)
@@ -233,7 +236,7 @@ def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:
 
 
 def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
-    """Yield a doubt if a change adds a user that clients may run as to a BLOCKUSER rule."""
+    """Yield a warning if a change makes a BLOCKUSER rule block a user that clients may run as."""
     qmgr, channel, _ = entrance
     before = network.before
     if not before or before.channel(qmgr, channel).get(c.CHLTYPE) not in CLIENT_CHANNELS:
@@ -257,12 +260,12 @@ def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obsta
 
 
 def _possible_users(network: Network, entrance: Entrance) -> set[str]:
-    """Return the users that a channel may run as, under the rules that admit it."""
+    """Return the MCAUSER values that a channel may run as, given its CHLAUTH rules."""
     return {x.user for _, x in _rules_before_and_after(network, entrance) if not x.blocks}
 
 
 def changed_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
-    """Yield a doubt if a change lets a sender whose queues are not known run as another user."""
+    """Yield a warning if a change alters an inbound channel's user, CHCKCLNT or PUTAUT."""
     qmgr, channel, _ = entrance
     is_client = network.channel(qmgr, channel).get(c.CHLTYPE) in CLIENT_CHANNELS
     texts = []
@@ -305,14 +308,14 @@ class _Grant(NamedTuple):
     rows: tuple[Row, ...] = ()
 
     def is_less_than(self, old: "_Grant") -> bool:
-        """Return whether the user lacks more than before, or a group that could help is gone."""
+        """Return whether a user has lost authority since `old`, directly or through a group."""
         kept = {x for x in old.groups if x[1] in self.missing}
         return not (self.missing <= old.missing and kept <= self.groups)
 
 
 @cached_per_network
 def _look_up_authority(network: Network, qmgr: str, user: str, queues: tuple[str, ...]) -> _Grant:
-    """Return what a user lacks to put to any one of `queues`, or to connect if there are none."""
+    """Return the authorities a user lacks to put to one of `queues`, or to connect if empty."""
     if user in _PRIVILEGED:
         return _Grant()
     objtype, needed = ("QUEUE", {"PUT", "SETALL"}) if queues else ("QMGR", {"CONNECT", "SETALL"})
@@ -343,7 +346,7 @@ def _look_up_authority(network: Network, qmgr: str, user: str, queues: tuple[str
 def check_authority(
     network: Network, entrance: Entrance, queues: tuple[str, ...] = ()
 ) -> ChannelCheck:
-    """Check that a channel's user can connect, or else put to one of the queues.
+    """Check a channel user's authority to put to one of `queues`, or to connect if it is empty.
 
     The answer is never no, because the user may belong to a group that has the authority.
     """
@@ -375,7 +378,7 @@ def check_authority(
 def _authority_obstacle(
     entrance: Entrance, user: str, grant: _Grant, queues: Sequence[str]
 ) -> Obstacle:
-    """Return the doubt that a channel's user has the authority, with the command that grants it."""
+    """Build the warning that a channel's user may lack authority, with the SET AUTHREC to run."""
     qmgr, channel, _ = entrance
     subject, permissions = queues[0] if queues else "the queue manager", sorted(grant.missing)
     text = (

@@ -45,15 +45,15 @@ class Exclusion(NamedTuple):
 
 
 def queues_named(put: PlannedPut, name: str) -> list[Row]:
-    """Return the queues of this name in any letter case, as defined and as the sender sees them."""
+    """Return the queues of a name, ignoring case, from definitions and the sender's cache."""
     defined = put.index.lookup(QUEUES, c.QUEUE, [name], any_case=True)
     return [*defined, *put.index.lookup(QUEUES, c.QUEUE, [name], observer=put.qmgr, any_case=True)]
 
 
 def excluded_instances(put: PlannedPut, name: str) -> list[Exclusion]:
-    """Explain the instances of a queue that are neither candidates nor used by name resolution.
+    """Explain why a put never considers some instances of a queue, and how to fix that.
 
-    The instances that come closest to being candidates are first.
+    The instances that come closest to being eligible are first.
     """
     is_chosen = put.plan[c.KIND] == PlanKind.QUEUE and name == put.name
     used = {x[c.DEST_QMGR] for x in put.candidates} if is_chosen else set()
@@ -84,7 +84,7 @@ def excluded_instances(put: PlannedPut, name: str) -> list[Exclusion]:
 def _exclusion_reasons(
     put: PlannedPut, queue: Row, clusters: set[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield (why, fix) for each thing that excludes a queue instance, the most basic first."""
+    """Yield (why, fix) for each reason that a put cannot use a queue instance, basic ones first."""
     qmgr, name, cluster = put.qmgr, queue[c.QUEUE], queue[c.CLUSTER]
     if queue[c.QMGR] == qmgr:
         yield (
@@ -125,7 +125,7 @@ def _exclusion_reasons(
 def _explain_other_cluster(
     put: PlannedPut, cluster: str, sender_clusters: set[str], share: str
 ) -> tuple[str, str]:
-    """Return (why, fix) for an instance that is shared in a cluster which the sender is not in."""
+    """Return (why, fix) for a queue instance shared in a cluster that the sender is not in."""
     why = f"it is shared in cluster {cluster}, while {put.qmgr} is in {join_names(sender_clusters)}"
     if cluster.upper() in {x.upper() for x in sender_clusters}:
         return f"{why} (names are case-sensitive)", share
@@ -175,7 +175,7 @@ def stale_topics(network: Network, string: str) -> Sequence[StaleEntry]:
 def _find_stale_entries(
     network: Network, table: Table, column: str, by: str
 ) -> dict[str, list[StaleEntry]]:
-    """Return a table's stale entries by the value of `by`; `column` has the objects' names."""
+    """Find queues or topics in cluster caches that their hosts no longer define, keyed by `by`."""
     snapshot, key = network.snapshot, [c.QMGR, column]
     found: dict[str, list[StaleEntry]] = {}
     cached = snapshot.select(table.name, lambda col: col(c.OBSERVER) != DEFAULT_OBSERVER)
@@ -230,9 +230,9 @@ class PutFailure:
 
 
 def put_failures(put: PlannedPut) -> list[PutFailure]:
-    """Return why a plan fails, or else each distinct reason why some of its routes fail.
+    """Explain why a put fails, or else each distinct reason why some of its routes fail.
 
-    A plan that an earlier release stored does not name its step, and has no cause.
+    The list is empty for a plan from an earlier release, which did not store the failed step.
     """
     failures = [(put.reason, put.plan[c.FAILED_STEP], put.plan[c.FAILED_OBJECT])]
     if not put.reason:
@@ -259,12 +259,12 @@ def put_failures(put: PlannedPut) -> list[PutFailure]:
 
 
 def explain_failed_step(put: PlannedPut, step: str, name: str) -> DetailAndFix:
-    """Return what is wrong with the object at which a step failed, and the fix."""
+    """Return (problem, fix) for the object at which a put's name resolution or routing failed."""
     return _BY_STEP[step](put, name)
 
 
 def _dead_letter_outcome(put: PlannedPut) -> tuple[str | None, str]:
-    """Return the dead-letter queue that takes a channel's message, and a sentence on its fate."""
+    """Return the dead-letter queue, if any, and a sentence on a channel's undeliverable message."""
     if not put.has_arrived:
         return None, ""
     network = Network(put.index)
@@ -288,6 +288,7 @@ def _alter_local_queue(put: PlannedPut, name: str, **attributes: object) -> str:
 
 
 def _explain_put_disabled(put: PlannedPut, name: str, role: str = "") -> DetailAndFix:
+    """Return (problem, fix) for a put that fails because a queue has PUT(DISABLED)."""
     queue = _describe_local_queue(put, name)
     return (
         f"{queue} on {put.qmgr}{f', {role},' if role else ''} has PUT(DISABLED)",
@@ -296,7 +297,7 @@ def _explain_put_disabled(put: PlannedPut, name: str, role: str = "") -> DetailA
 
 
 def _referring_qremote(put: PlannedPut) -> Row | None:
-    """Return the remote queue or queue manager alias that supplied the queue manager name."""
+    """Return the QREMOTE whose RQMNAME gave a put its resolved queue manager name, if any."""
     remotes = [x for x in put.definitions if x[c.QTYPE] == QueueType.QREMOTE]
     return next((x for x in reversed(remotes) if x[c.RQMNAME] == put.named_qmgr), None)
 
@@ -333,7 +334,7 @@ def _explain_missing_queue(put: PlannedPut, name: str) -> DetailAndFix:
 
 
 def _explain_local_qmgr_name(put: PlannedPut) -> DetailAndFix:
-    """Explain what named the putting queue manager, so that only its local definitions count."""
+    """Return (why, fix) for a put that names its own queue manager and so misses cluster queues."""
     only = f"names queue manager {put.named_qmgr}, so only local definitions count"
     if (remote := _referring_qremote(put)) is not None:
         return f"{describe_queue(remote)} {only}", _alter_local_queue(
@@ -525,12 +526,12 @@ def _explain_publish_disabled(put: PlannedPut, name: str) -> DetailAndFix:
 
 
 def _chosen_name(put: PlannedPut) -> str:
-    """Return the queue, topic or queue manager alias whose instances the put chooses from."""
+    """Return the name of the cluster queue, topic or queue manager that a put is balanced over."""
     return put.named_qmgr if put.plan[c.KIND] == PlanKind.QMGR else put.name
 
 
 def _explain_no_destination(put: PlannedPut, _name: str) -> DetailAndFix:
-    """Explain why the workload algorithm is left without a destination."""
+    """Return (problem, fix) for a put that the cluster workload algorithm finds no route for."""
     if put.reason == Reason.CLUSTER_PUT_INHIBITED:
         return _explain_all_put_disabled(put)
     if any(x[c.ELIMINATED_BY] == EXIT for x in put.candidates):

@@ -53,17 +53,17 @@ class Link(NamedTuple):
     dest: str
 
     def waiting(self, cause: str, name: str, owner: str, diagnosis: DetailAndFix) -> Ending:
-        """Return the ending of messages that stay on the transmission queue."""
+        """Build the result for messages that stay on this link's transmission queue."""
         where = (Disposition.WAITING, self.qmgr, self.xmitq)
         return Ending(*where, 0, cause, name, owner, self.channel, diagnosis=diagnosis)
 
     def doubt(self, cause: str, name: str, owner: str, diagnosis: DetailAndFix) -> Ending:
-        """Return the unknown ending of messages that the channel may not deliver."""
+        """Build the "unknown" result for messages that this link's channel may not deliver."""
         waiting = self.waiting(cause, name, owner, diagnosis)
         return replace(waiting, disposition=Disposition.UNKNOWN, queue="")
 
     def endings(self, check: ChannelCheck) -> list[Ending]:
-        """Return a waiting ending for each certain obstacle, and an unknown one for each other."""
+        """Convert a channel's faults to message results: waiting if certain, or else unknown."""
         return [
             (self.waiting if x.answer == Answer.NO else self.doubt)(
                 x.cause, x.object, x.owner, (x.text, x.fix)
@@ -91,7 +91,7 @@ class Crossing(NamedTuple):
     check: ChannelCheck = ChannelCheck()
 
     def with_put_authority(self, network: Network, put: Put) -> "Crossing":
-        """Return the crossing with a check that the receiving end has authority for its put."""
+        """Add to this channel transfer a warning if the receiving MCA may lack put authority."""
         link, (obstacles, is_assumed) = self.link, self.check
         check = can_put(network, Connection(link.qmgr, link.channel, link.dest), put)
         if check == ChannelCheck():
@@ -157,7 +157,7 @@ def _cross_sender(network: Network, link: Link, sender: Row, length: int) -> Cro
 
 
 def _status_tier(status: str) -> int:
-    """Return the workload rank of a channel status. An unknown status gets the best."""
+    """Return how workload balancing ranks a channel status: 1 is best, and is used if unknown."""
     return STATUS_TIERS.get(status, 1)
 
 
@@ -176,7 +176,7 @@ def _stoppages(
     check: ChannelCheck,
     table: Table,
 ) -> Iterator[Ending]:
-    """Yield an ending for each thing that keeps a channel from sending, the most basic first."""
+    """Yield each reason why a channel does not, or may not, send messages, the most basic first."""
     qmgr, xmitq, channel, dest = link
     # The channel of a shared transmission queue can run on another member than the put.
     for end in (x for x in (dest, qmgr) if x in network.down):
@@ -209,7 +209,7 @@ def _stoppages(
 
 
 def _backlog_doubts(network: Network, link: Link, status: str, table: Table) -> Iterator[Ending]:
-    """Yield a doubt if a channel has a backlog, unless a change has given it another status."""
+    """Yield a warning if a channel's XQMSGSA suggests a stall, unless its status was changed."""
     qmgr, _, channel, dest = link
     for row in network.snapshot.unedited.grouped(table, qmgr, c.CHANNEL).get(channel, ()):
         if row[c.STATUS] == status and row[c.REMOTE_QMGR] in ("", dest) and is_stalled(row):
@@ -220,7 +220,7 @@ def _backlog_doubts(network: Network, link: Link, status: str, table: Table) -> 
 
 
 def _unserved_endings(network: Network, link: Link) -> Iterator[Ending]:
-    """Yield the wait or doubt for a transmission queue that no channel in the snapshot serves."""
+    """Yield "waiting" or "unknown" for messages on an XMITQ that no known channel serves."""
     qmgr, xmitq = link.qmgr, link.xmitq
     if xmitq == QSG_TRANSMIT_QUEUE or (qmgr, xmitq) in network.stated:
         return
@@ -236,7 +236,7 @@ def _unserved_endings(network: Network, link: Link) -> Iterator[Ending]:
 def _crossing(
     network: Network, link: Link, ends: Sequence[Row], problems: Sequence[Ending], length: int
 ) -> Crossing:
-    """Combine a channel's problems with the limits and exits in its definitions, `ends`."""
+    """Return what happens to a message on a channel, given its faults, MAXMSGL and MSGEXIT."""
     qmgr, channel = link.qmgr, link.channel
     if failure := xmitq_rejection(network, qmgr, link.xmitq, length):
         return Crossing(link, failure)

@@ -36,7 +36,7 @@ class FlowChange:
 
     @property
     def _ending_pairs(self) -> list[tuple[Endings, Endings]]:
-        """The streamed, eventual and current endings, each as (before, after)."""
+        """The (before, after) results of a put's STREAMQ, eventual and current deliveries."""
         old, new = self.before, self.after
         return [
             (old.streamed, new.streamed),
@@ -46,7 +46,7 @@ class FlowChange:
 
     @cached_property
     def is_changed(self) -> bool:
-        """Whether any ending, share or doubt differs."""
+        """Whether the change alters where, or in what shares, the put's messages may end."""
         if self.before is self.after:
             return False
         pairs = [*self._ending_pairs, (self.before.problems, self.after.problems)]
@@ -54,7 +54,7 @@ class FlowChange:
 
     @cached_property
     def is_touched(self) -> bool:
-        """Whether the change is on the flow's path, even if the endings are the same."""
+        """Whether the change is on the put's path, even if its messages end as before."""
         old, new = self.before, self.after
         return (
             self.is_exposed
@@ -64,12 +64,12 @@ class FlowChange:
 
     @property
     def is_new(self) -> bool:
-        """Whether the name or the sender did not exist before."""
+        """Whether the put's target or queue manager did not exist before the change."""
         return self.is_changed and all(_is_unknown_name(self.put, x) for x in self.before.endings)
 
     @cached_property
     def new_harm(self) -> dict[Ending, float]:
-        """The endings that harm more of the messages than before, with the increase.
+        """The delivery failures that the change adds for this put, with their added shares.
 
         Messages that already failed are not harmed by failing elsewhere, unless they now block a
         channel. Waiting messages are harmed if they would no longer arrive after the wait.
@@ -85,7 +85,7 @@ class FlowChange:
         return found or self._lost_copies()
 
     def _lost_copies(self) -> dict[Ending, float]:
-        """Return an ending for each subscriber that loses its copy, although no put fails."""
+        """Return a failure for each subscriber that the change silently deprives of its copy."""
         old, new = self.before, self.after
         kept = new.share(*ARRIVED, Disposition.UNKNOWN)
         if not self.is_changed or kept > old.share(*ARRIVED, Disposition.UNKNOWN) - SHARE_TOLERANCE:
@@ -101,18 +101,18 @@ class FlowChange:
 
     @property
     def unknowns(self) -> dict[Ending, float]:
-        """The unknown endings and doubts of the flow after the change, with their shares."""
+        """The reasons why the put's delivery is uncertain after the change, with their shares."""
         return {x: y for x, y in self.after.problems.items() if x.is_unknown}
 
     @property
     def old_problems(self) -> dict[Ending, float]:
-        """The harmful endings that remain, other than those of `new_harm`."""
+        """The put's delivery failures that remain after the change, but are not caused by it."""
         problems = self.after.problems.items()
         return {x: y for x, y in problems if x.is_harm and x not in self.new_harm}
 
     @property
     def repaired(self) -> dict[Ending, float]:
-        """The harmful endings whose messages now arrive."""
+        """The put's delivery failures that the change fixes, with the share that each loses."""
         old, new = self.before, self.after
         if (
             self.is_new
@@ -123,21 +123,21 @@ class FlowChange:
 
     @property
     def newly_unread(self) -> dict[Ending, float]:
-        """The queues without a reader that get more messages than before."""
+        """The queues without a reader that get more of the put's messages after the change."""
         gains = _gains(self.before.endings, self.after.endings)
         unread = (x for x in gains if x.disposition == Disposition.NO_READER and not x.is_harm)
         return {x: gains[x] for x in unread}
 
 
 def _path_key(flow: Flow) -> list[object]:
-    """Return a flow's names, candidates and channels, without what identifies the snapshot."""
+    """Return a key for comparing a put's resolved names, routes and channels across snapshots."""
     rows = (x for hop in flow.hops for x in (hop.plan, *hop.candidates))
     links = (x.link for x in flow.crossings)
     return [*(x | {c.SNAPSHOT_ID: "", c.PLAN_ID: 0} for x in rows), *links]
 
 
 def _gains(old: Endings, new: Endings) -> dict[Ending, float]:
-    """Return the endings whose share is larger in `new` than in `old`, with the increase."""
+    """Return the delivery results whose share of messages is larger in `new`, with the increase."""
     return {x: gain for x, y in new.items() if (gain := y - old.get(x, 0.0)) > SHARE_TOLERANCE}
 
 
@@ -156,7 +156,7 @@ def _blocking_share(endings: Endings) -> float:
 
 
 def _is_unknown_name(put: Put, ending: Ending) -> bool:
-    """Return whether an ending only means that the put's name or its sender does not exist."""
+    """Return whether a put fails only because its target or its own queue manager is unknown."""
     return ending.qmgr == put.qmgr and (ending.cause, ending.object) in (
         (FailedStep.OBJECT_NAME, put.object_name),
         (FailedStep.QMGR_NAME, put.object_qmgr),
@@ -173,7 +173,7 @@ class EndingImpact:
     messages: float = 0.0
 
     def to_json(self) -> Row:
-        """Return the JSON keys of the ending, with `messages` and `puts`."""
+        """Return one delivery result for JSON output, with its message count and its puts."""
         puts = [x.put.to_json() for x in self.changes]
         return {**self.ending.to_json(), "messages": round(self.messages, 6), "puts": puts}
 
@@ -181,7 +181,7 @@ class EndingImpact:
 def impacts_by_ending(
     changes: Iterable[FlowChange], part: Callable[[FlowChange], Endings]
 ) -> list[EndingImpact]:
-    """Group the endings that `part` selects from each flow, with the most messages first."""
+    """Total the messages and puts per delivery result that `part` selects, largest first."""
     groups: dict[Ending, EndingImpact] = {}
     for change in changes:
         for ending, share in part(change).items():
@@ -203,28 +203,28 @@ class FlowComparison:
 
     @cached_property
     def new_harm(self) -> list[EndingImpact]:
-        """The harm that the change causes."""
+        """The delivery failures that the change causes, with the most messages first."""
         return impacts_by_ending(self.changes, lambda x: x.new_harm)
 
     @cached_property
     def unknowns(self) -> list[EndingImpact]:
-        """The unknown endings of the flows that the change touches, or of all if `all_matter`."""
+        """The uncertain deliveries of the puts that the change touches; all if `all_matter`."""
         uncertain = (x for x in self.changes if x.unknowns and (self.all_matter or x.is_touched))
         return impacts_by_ending(uncertain, lambda x: x.unknowns)
 
     @cached_property
     def old_problems(self) -> list[EndingImpact]:
-        """The harm that existed before."""
+        """The delivery failures that existed before the change and remain after it."""
         return impacts_by_ending(self.changes, lambda x: x.old_problems)
 
     @cached_property
     def repaired(self) -> list[EndingImpact]:
-        """The harm that the change removes."""
+        """The delivery failures that the change fixes, with the most messages first."""
         return impacts_by_ending(self.changes, lambda x: x.repaired)
 
     @cached_property
     def assessment(self) -> Assessment:
-        """The verdict on the change."""
+        """The verdict (harm, unknown or ok) on whether the change stops messages, and why."""
         if groups := self.new_harm or self.unknowns:
             ending, put = groups[0].ending, groups[0].changes[0].put
             count = len({x.put for group in groups for x in group.changes})
@@ -248,7 +248,7 @@ class FlowComparison:
         return Assessment(Verdict.OK, f"{text}.", describe_assumptions(both))
 
     def totals(self) -> dict[Disposition, tuple[float, float]]:
-        """Return the expected messages with each disposition, before and after."""
+        """Count the messages delivered, refused and so on, as (before, after) the change."""
         counts: dict[Disposition, list[float]] = defaultdict(lambda: [0.0, 0.0])
         for change in self.changes:
             for side, flow in enumerate((change.before, change.after)):
@@ -257,7 +257,7 @@ class FlowComparison:
         return {x: (round(y[0], 6), round(y[1], 6)) for x in Disposition if (y := counts.get(x))}
 
     def to_json(self) -> Row:
-        """Return the verdict, the totals and the four lists of impacts."""
+        """Return the change's verdict, totals, and new, unknown, old and fixed problems."""
         lists = ("new_harm", "unknowns", "old_problems", "repaired")
         return {
             **self.assessment.to_json(),
@@ -276,7 +276,7 @@ def compare_flows(
     *,
     all_matter: bool = False,
 ) -> FlowComparison:
-    """Compare the flows in `after` with those in `before`. By default each has one message."""
+    """Compare where puts' messages end before and after a change; by default one message each."""
     counts = messages or {}
     changes = [FlowChange(before[put], x, counts.get(put, 1.0)) for put, x in after.items()]
     return FlowComparison(changes, all_matter)

@@ -136,37 +136,37 @@ class _Ends:
 
     @property
     def old(self) -> "_Ends | None":
-        """The ends before the change, unless the channel is new."""
+        """The channel's two ends before the simulated change; None if it is new or no change."""
         old = self.earlier
         is_outside = not self.connection.qmgr
         return old if old and (old.receiver if is_outside else old.sender) else None
 
     @property
     def is_replacement(self) -> bool:
-        """Whether a new channel leads where another one did, so that it can take over its flows."""
+        """Whether this is a new channel between queue managers that were already connected."""
         qmgr, _, dest, _ = self.connection
         links = self.earlier.network.links.items() if self.earlier and not self.old else ()
         return any((x, other) == (qmgr, dest) for (x, _), other in links)
 
     @property
     def is_requested(self) -> bool:
-        """Whether the receiving end opens the connection."""
+        """Whether the channel is a SVR/RQSTR pair, so that the receiving end connects."""
         return (self.sender.get(c.CHLTYPE), self.receiver.get(c.CHLTYPE)) == ("SVR", "RQSTR")
 
     @property
     def caller(self) -> Row:
-        """The definition of the end that opens the connection, whose CONNAME is used."""
+        """The definition of the channel end that opens the connection, whose CONNAME is used."""
         return self.receiver if self.is_requested else self.sender
 
     @property
     def entrance(self) -> Entrance:
-        """The end that accepts the connection."""
+        """The queue manager, channel name and partner of the end that accepts the connection."""
         qmgr, channel, dest, _ = self.connection
         return Entrance(qmgr, channel, dest) if self.is_requested else Entrance(dest, channel, qmgr)
 
     @cached_property
     def addresses(self) -> list[Address]:
-        """The (host, port) pairs in the caller's CONNAME."""
+        """The (host, port) pairs in the CONNAME of the channel end that opens the connection."""
         return _parse_addresses(self.caller)
 
     @cached_property
@@ -182,7 +182,7 @@ class _Ends:
 
     @property
     def matching(self) -> list[Row]:
-        """The listeners on a port that the caller's CONNAME names."""
+        """The accepting queue manager's listeners on a port that the channel's CONNAME names."""
         return [self.listeners[x] for _, x in self.addresses if x in self.listeners]
 
     @cached_property
@@ -192,7 +192,7 @@ class _Ends:
 
     @property
     def calling(self) -> str:
-        """The calling channel and its CONNAME, as a clause for a message."""
+        """The connecting channel end as text, such as `SDR TO.QM2 on QM1 has CONNAME(...)`."""
         row = self.caller
         conname = commands.parameter("CONNAME", row.get(c.CONNAME) or "")
         return f"{row[c.CHLTYPE]} {row[c.CHANNEL]} on {row[c.QMGR]} has {conname}"
@@ -207,13 +207,13 @@ class _Ends:
         return f"{commands.command('PING', 'CHANNEL', self.connection.channel)} on {where}"
 
     def obstacle(self, answer: Answer, cause: str, text: str, fix: str, at: Row) -> Obstacle:
-        """Return an obstacle for which a channel's definition is responsible."""
+        """Build a channel fault that blames the definition `at`, with both ends as evidence."""
         rows = {id(x): x for x in (at, self.sender, self.receiver) if x}.values()
         evidence = tuple((x, f"{x[c.CHLTYPE]} {x[c.CHANNEL]} on {x[c.QMGR]}") for x in rows)
         return Obstacle(answer, cause, at[c.QMGR], at[c.CHANNEL], text, fix, self.ping, evidence)
 
     def unconfirmed(self, cause: str, text: str, at: Row) -> Obstacle:
-        """Return the doubt about a changed value that only a connection can confirm."""
+        """Build a warning that a changed channel attribute must be tested by connecting."""
         return self.obstacle(Answer.UNKNOWN, cause, text, f"check it with {self.ping}", at)
 
 
@@ -254,7 +254,7 @@ def can_start(network: Network, connection: Connection) -> ChannelCheck:
 
 
 def can_put(network: Network, connection: Connection, put: Put) -> ChannelCheck:
-    """Return whether the receiving end's user has the authority for the put that it makes."""
+    """Return whether a receiving channel's user may lack the authority to put a message."""
     qmgr, channel, dest, _ = connection
     if put.object_type == ObjectType.TOPIC or put.object_name == ANY_QUEUE:
         return ChannelCheck()
@@ -273,7 +273,10 @@ def _run_checks(
     connection: Connection,
     checks: tuple[Callable[[_Ends], Iterator[Obstacle]], ...],
 ) -> ChannelCheck:
-    """Run `checks` and the security checks. Of a running channel's faults, only new ones count."""
+    """Run `checks`, CHLAUTH and authority checks on a channel, and return its faults.
+
+    A channel that is RUNNING disproves most faults, except those that a change introduces.
+    """
 
     def inspect(ends: _Ends) -> ChannelCheck:
         found = [x for check in checks for x in check(ends)]
@@ -306,7 +309,7 @@ def _run_checks(
 
 
 def list_connections(network: Network) -> Iterator[Connection]:
-    """Yield each CLUSRCVR, and each sending channel whose partner can be identified."""
+    """Yield a connection for each CLUSRCVR, matched manual CLUSSDR, and SDR or SVR channel."""
     snapshot, qmgrs = network.snapshot, sorted(network.defined)
     receivers = {x[c.CHANNEL]: x[c.QMGR] for x in snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, qmgrs)}
     yield from (Connection("", *x, is_automatic=True) for x in receivers.items())
@@ -341,7 +344,7 @@ def _address_owner(network: Network, sender: Row) -> str:
 
 
 def _identify_partner(network: Network, sender: Row) -> str:
-    """Identify a sender's partner by its receiver, transmission queue, status or address."""
+    """Return the queue manager that a sender channel connects to; '' if it is not known."""
     qmgr = sender[c.QMGR]
     status = network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, sender[c.CHANNEL])
     linked = network.other_end(qmgr, sender[c.XMITQ] or "", status.get(c.REMOTE_QMGR, ""))
@@ -355,7 +358,7 @@ def _alter_channel(row: Row, **attributes: object) -> str:
 
 
 def _check_channel_pair(ends: _Ends) -> Iterator[Obstacle]:
-    """Check that the two ends exist, and that their types go together."""
+    """Yield a fault if a SDR or SVR has no matching receiver, or neither end has a CONNAME."""
     network, sender, receiver = ends.network, ends.sender, ends.receiver
     qmgr, channel, dest, is_automatic = ends.connection
     if is_automatic or not qmgr or sender.get(c.CHLTYPE) == "CLUSSDR":
@@ -380,7 +383,7 @@ def _check_channel_pair(ends: _Ends) -> Iterator[Obstacle]:
 
 
 def _missing_receiver_obstacles(ends: _Ends) -> Iterator[Obstacle]:
-    """Yield the obstacle, or the doubt, for a sender whose partner has no matching receiver."""
+    """Yield a certain or possible fault for a sender channel that has no matching receiver."""
     network, (qmgr, channel, dest, _) = ends.network, ends.connection
     sender = ends.sender or network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel)
     is_linked = (qmgr, sender.get(c.XMITQ)) in network.links
@@ -405,7 +408,7 @@ def _missing_receiver_obstacles(ends: _Ends) -> Iterator[Obstacle]:
 
 
 def _similar_receiver(network: Network, qmgr: str, channel: str) -> str:
-    """Return a receiver without a sender that has nearly this name."""
+    """Return the name of an unpaired receiver channel that resembles `channel`, or ''."""
     receivers = (x for y in RECEIVERS for x in network.rows(MESSAGE_CHANNELS, qmgr, c.CHLTYPE, y))
     namesakes = (
         network.snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [x[c.CHANNEL]]) for x in receivers
@@ -415,7 +418,7 @@ def _similar_receiver(network: Network, qmgr: str, channel: str) -> str:
 
 
 def _check_loopback(ends: _Ends) -> Iterator[Obstacle]:
-    """Doubt a CONNAME of localhost if other queue managers advertise real hosts."""
+    """Yield a warning if a channel's CONNAME is localhost while other members use real hosts."""
     called, is_automatic = ends.entrance.qmgr, ends.connection.is_automatic
     if not (called and ends.addresses and all(_LOOPBACK.fullmatch(x) for x, _ in ends.addresses)):
         return
@@ -438,7 +441,7 @@ def _real_hosts(network: Network, column: str, *values: str) -> set[str]:
 
 
 def _check_address(ends: _Ends) -> Iterator[Obstacle]:
-    """Doubt a changed address that nothing confirms, and one that is not the advertised one."""
+    """Yield a warning if a CONNAME changes to an unknown address, or retries at an unlisted one."""
     called, new = ends.entrance.qmgr, {*ends.addresses}
     if not ends.caller:
         return
@@ -479,7 +482,10 @@ def _starts_with_qmgr(listener: Row) -> bool:
 
 
 def _check_listener(ends: _Ends) -> Iterator[Obstacle]:
-    """Check that a listener runs on the port. One that runmqlsr started has no definition."""
+    """Yield faults if no running listener is known on the port in a channel's CONNAME.
+
+    Most are only possible faults, because a listener that runmqlsr started has no definition.
+    """
     called, old, ports = ends.entrance.qmgr, ends.old, [x for _, x in ends.addresses]
     confirm = f"{commands.display('LSSTATUS', '*', 'PORT')} on {called}"
     evidence = tuple(
@@ -527,7 +533,7 @@ def _start_listener_advice(listener: Row) -> str:
 
 
 def _lost_listener(old: _Ends, new: _Ends) -> tuple[Row, str] | None:
-    """Return a listener that a channel may have used, and what a change took from it."""
+    """Return a channel's listener that a change removes or restricts, and a phrase for how."""
     if old.matching and new.listeners and not new.matching:
         return None  # The port is reported.
     for port, was in old.listeners.items():
@@ -555,7 +561,7 @@ def _ciphers_conflict(one: str, other: str) -> bool:
 
 
 def _check_cipher(ends: _Ends) -> Iterator[Obstacle]:
-    """Check that SSLCIPH agrees at both ends, and doubt a changed one that nothing confirms."""
+    """Yield a fault if a channel's ends disagree on SSLCIPH, or a warning if a new one may fail."""
     network, old, channel = ends.network, ends.old, ends.connection.channel
     rows = (ends.sender, ends.receiver)
     sending, receiving = map(network.cipher, rows)
@@ -591,7 +597,7 @@ def _has_certificate(network: Network, qmgr: str, cipher: str) -> bool:
 
 
 def _check_seqwrap(ends: _Ends) -> Iterator[Obstacle]:
-    """Check that SEQWRAP agrees at both ends, and doubt a change if the other end is unknown."""
+    """Yield a fault if a channel's ends disagree on SEQWRAP, or a warning if a new one may."""
 
     def values(side: _Ends) -> list[str | None]:
         names = ((x.get(c.QMGR, ""), x.get(c.CHANNEL, "")) for x in (side.sender, side.receiver))
@@ -615,7 +621,7 @@ def _check_seqwrap(ends: _Ends) -> Iterator[Obstacle]:
 
 
 def _check_channel_is_started(ends: _Ends) -> Iterator[Obstacle]:
-    """Check that something starts a sender or server channel that is not running."""
+    """Yield a fault if a SDR or SVR channel is idle with messages waiting, or has no trigger."""
     network, (qmgr, channel, _, is_automatic) = ends.network, ends.connection
     sender = ends.sender or network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, channel)
     xmitq = sender.get(c.XMITQ)
@@ -654,7 +660,7 @@ def _check_channel_is_started(ends: _Ends) -> Iterator[Obstacle]:
 
 
 def _check_server_trigger(ends: _Ends) -> Iterator[Obstacle]:
-    """Doubt a SVR channel that messages used to start, if it loses its address or its trigger."""
+    """Yield a warning if a change takes the CONNAME or trigger from a triggered SVR channel."""
     (qmgr, channel, *_), old = ends.connection, ends.old
     if not (old and old.sender.get(c.CHLTYPE) == "SVR" and old.sender[c.CONNAME]):
         return

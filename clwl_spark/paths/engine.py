@@ -38,7 +38,7 @@ from clwl_spark.tables import columns as c
 def build_hop(
     put: Put, plan: Row, routes: Sequence[Row], network: Network, candidates: Sequence[Row] = ()
 ) -> Hop:
-    """Return a put's hop, with one branch for each route that gets messages."""
+    """Build one hop of a put's path from its routes: where each leads, and with what share."""
     if plan[c.REASON] != 0:
         branches = [Branch(1.0, end=_dead_end(put, plan[c.REASON]))]
     elif plan[c.KIND] == PlanKind.LOCAL:
@@ -51,7 +51,7 @@ def build_hop(
 
 
 def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
-    """Return the branch of a put that resolves to the transmission queue of a sender channel."""
+    """Return where a put to a sender channel's XMITQ leads: a next put, or out of the snapshot."""
     name, for_qmgr, xmitq = plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR], plan[c.XMITQ]
     other = network.other_end(put.qmgr, xmitq, for_qmgr)
     if other is None:
@@ -87,12 +87,12 @@ def _next_put(put: Put, plan: Row, dest: str) -> Put:
 
 
 def _dead_end(put: Put, reason: int) -> RouteEnd:
-    """Return the end of a route whose put fails with this reason code."""
+    """Build the marker for a route that goes no further, because its put fails with `reason`."""
     return RouteEnd(End.DEAD_END, put.qmgr, put.object_name, put.object_qmgr, reason)
 
 
 def _end_kind(plan: Row) -> End:
-    """Return whether a plan ends at a queue or at a topic."""
+    """Return whether a put resolves to a queue or to a topic."""
     return End.QUEUE if topic_string(plan) is None else End.TOPIC
 
 
@@ -118,11 +118,11 @@ class Paths:
     subscribers: dict[Arrival, list[Subscription]] = field(default_factory=dict, repr=False)
 
     def flow(self, put: Put, most_hops: int = MAX_HOPS) -> Flow:
-        """Follow one put. Use `flows` for several, because it plans them together."""
+        """Trace where one put's messages end. For several puts, `flows` is much faster."""
         return self.flows([put], most_hops)[put]
 
     def flows(self, puts: Iterable[Put], most_hops: int = MAX_HOPS) -> dict[Put, Flow]:
-        """Follow puts over all their hops, and return the flow of each, with its STREAMQ copies."""
+        """Trace where each put's messages and STREAMQ copies end, across all queue managers."""
         flows = self._flows_without_streams(puts, most_hops)
         streams = {put: found for put, flow in flows.items() if (found := self.streams(flow))}
         # Copies are not copied again.
@@ -138,7 +138,7 @@ class Paths:
         return flows
 
     def each_flow(self, puts: Iterable[Put]) -> Iterator[Flow]:
-        """Follow many puts in bounded memory. Unlike `flows`, this does not keep their plans."""
+        """Yield the traced paths of many puts, in batches that are not cached, to bound memory."""
         # Puts to the same name share their later hops.
         ordered = sorted({*puts}, key=lambda x: (x.object_name, x))
         for start in range(0, len(ordered), _FLOWS_AT_ONCE):
@@ -151,7 +151,7 @@ class Paths:
     def merged_by_persistence(
         self, traffic: Mapping[Put, float], *changed: Network
     ) -> dict[Put, float]:
-        """Merge each nonpersistent put's count into its persistent twin, unless they can differ.
+        """Add nonpersistent puts' message counts to the persistent ones where they end alike.
 
         They differ only if a channel cannot dead-letter a message, here or in a changed network.
         """
@@ -175,7 +175,7 @@ class Paths:
     def replies(
         self, flow: Flow, queue: str, qmgr: str = "", most_hops: int = MAX_HOPS
     ) -> list[tuple[Flow, float]]:
-        """Follow the reply from each queue manager that gets a request, with its share of them.
+        """Trace the replies to a request from each queue manager that gets it, with shares.
 
         `queue` and `qmgr` are the request's ReplyToQ and ReplyToQMgr, which MQ fills in if blank.
         """
@@ -194,7 +194,7 @@ class Paths:
         return {**shares}
 
     def explore(self, puts: Iterable[Put], most_hops: int = MAX_HOPS) -> None:
-        """Plan every put that these puts lead to, hop by hop."""
+        """Compute and cache the routes of these puts, and of every later hop that they reach."""
         level = dict.fromkeys(puts, 1)
         seen = {**level}
         while level:
@@ -207,7 +207,7 @@ class Paths:
             level = following
 
     def steps_at(self, puts: Collection[Put]) -> dict[Put, Step]:
-        """Return what happens at each of some puts, without following them further."""
+        """Return what happens to each put's messages on its first hop only. It is cached."""
         network, name = self.network, self.network.snapshot_id
         if new := {x: x.request(name) for x in puts if x not in self.steps}:
             plans = self.plans_of(new.values())
@@ -219,7 +219,7 @@ class Paths:
         return {x: self.steps[x] for x in puts}
 
     def steps_of(self, hops: Collection[Hop]) -> list[Step]:
-        """Return the steps of hops that the caller has planned, without caching them."""
+        """Return what happens to messages on hops whose routes the caller has computed."""
         network, has_exit = self.network, self.rule_set.exit_function is not None
         hosts = {x[c.DEST_QMGR] for hop in hops for x in hop.routes}
         network.prefetch(hosts | {x.place.qmgr for x in hops})
@@ -229,7 +229,7 @@ class Paths:
         return [evaluate_hop(network, x, self.subscribers, has_exit=has_exit) for x in hops]
 
     def plans_of(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
-        """Return the plans of requests, applying the rules to those that have none yet."""
+        """Return each put's possible routes, running the workload rules for uncached ones."""
         new = [x for x in dict.fromkeys(requests) if x not in self.plans]
         if new and self.shortcut:
             self.plans.update(self.shortcut(new))
@@ -252,13 +252,13 @@ class Paths:
             self.subscribers.update({x: found.get(x, []) for x in new})
 
     def _flows_without_streams(self, puts: Iterable[Put], most_hops: int) -> dict[Put, Flow]:
-        """Follow puts, but not the copies that streaming queues make."""
+        """Trace where each put's messages end, ignoring the copies that STREAMQ makes."""
         distinct = dict.fromkeys(puts)
         self.explore(distinct, most_hops)
         return {x: build_flow(x, self.steps, self.network, most_hops) for x in distinct}
 
     def streams(self, flow: Flow) -> list[tuple[Put, float]]:
-        """Return the puts that streaming queues make for a flow, with their shares."""
+        """Return the STREAMQ puts that a traced put's delivered messages cause, with shares."""
         return [
             (Put(x.qmgr, name, length=flow.put.length), share)
             for x, share in flow.endings.items()

@@ -92,7 +92,10 @@ class ExpectedVisits:
 
 
 def expected_visits(transitions: Transitions) -> ExpectedVisits:
-    """Return how often a message from hop 0 visits each hop on average, and its loops."""
+    """Return how often a message visits each hop on average, and any routing loops.
+
+    The hops form a Markov chain, and every message starts at hop 0.
+    """
     if all(to > at for at, shares in enumerate(transitions) for to in shares):
         return _visits_without_loops(transitions)
     inflow = np.zeros(len(transitions))
@@ -117,7 +120,7 @@ def expected_visits(transitions: Transitions) -> ExpectedVisits:
 
 
 def _visits_without_loops(transitions: Transitions) -> ExpectedVisits:
-    """Return the expected visits in the common case, where each hop leads only to later ones."""
+    """Return how often a message visits each hop on average, if hops lead only to later ones."""
     visits = [1.0] + [0.0] * (len(transitions) - 1)
     for at, shares in enumerate(transitions):
         for to, share in shares.items():
@@ -148,7 +151,7 @@ def _solve_loop(
 
 
 def _transition_matrix(transitions: Transitions, group: list[int]) -> NDArray[np.float64]:
-    """Return the matrix of the shares that pass between the hops of a loop."""
+    """Return the matrix of the shares of messages that pass between the hops of a routing loop."""
     at = {hop: position for position, hop in enumerate(group)}
     matrix = np.zeros((len(group), len(group)))
     for hop in group:
@@ -159,7 +162,7 @@ def _transition_matrix(transitions: Transitions, group: list[int]) -> NDArray[np
 
 
 def _is_closed_loop(transitions: Transitions, group: list[int]) -> bool:
-    """Return whether a loop never empties. Copies of a publication can even multiply in it."""
+    """Return whether messages circle in a routing loop forever, or even multiply as copies."""
     eigenvalues = np.linalg.eigvals(_transition_matrix(transitions, group))
     return bool(1 - np.abs(eigenvalues).max() < _NOTHING_LEFT)
 
@@ -234,7 +237,7 @@ class Transfer(NamedTuple):
 
     @property
     def wait(self) -> Ending | None:
-        """The ending that explains why the messages stay on the transmission queue, if they do."""
+        """Why these messages stay on the transmission queue; None if they do not."""
         return self.crossing.wait if self.crossing else None
 
 
@@ -248,12 +251,12 @@ class Step:
 
     @property
     def crossings(self) -> list[Crossing]:
-        """The channel crossings of the messages that leave the hop's queue manager."""
+        """What happens on each channel that carries messages away from this hop."""
         return [x.crossing for x in self.transfers if x.crossing]
 
     @property
     def next_puts(self) -> list[Put]:
-        """The puts that the routes and subscriptions lead to, even if nothing gets there."""
+        """The puts that channels and subscriptions make after this hop, even if now blocked."""
         onward = [x.to for x in self.hop.branches if x.to]
         return [
             *onward,
@@ -262,7 +265,7 @@ class Step:
 
 
 def publication_arrivals(hop: Hop, snapshot_id: str) -> list[Arrival]:
-    """Return the queue managers where a hop's publication meets subscriptions, its own first."""
+    """Return the queue managers where a publication is matched to subscriptions, local first."""
     string, put = topic_string(hop.plan), hop.place
     if string is None or hop.plan[c.REASON]:
         return []
@@ -274,7 +277,7 @@ def publication_arrivals(hop: Hop, snapshot_id: str) -> list[Arrival]:
 
 
 def evaluate_hop(network: Network, hop: Hop, subscribers: Subscribers, *, has_exit: bool) -> Step:
-    """Apply channel status, queue limits and subscriptions to the routes of a hop."""
+    """Work out what becomes of a hop's messages, from channel status, limits and subscriptions."""
     lookup = repository_lookup_problem(network, hop)
     if lookup and lookup.is_harm:
         return Step(hop, [Transfer(x.share, x, ending=lookup) for x in hop.branches])
@@ -321,7 +324,7 @@ def _branch_crossing(
 def _follow_branch(
     network: Network, hop: Hop, branch: Branch, crossing: Crossing | None
 ) -> Transfer:
-    """Follow one route. The result is incomplete if it hands a publication to subscriptions."""
+    """Return how messages on one route end, or their next put; neither if subscribers get them."""
     share = branch.share * (hop.plan["choices"] if branch.route else 1)
     if crossing and crossing.failure:
         return Transfer(share, branch, crossing, crossing.failure)
@@ -344,7 +347,10 @@ def _follow_branch(
 
 
 def _ending_outside_snapshot(network: Network, end: RouteEnd, link: Link) -> Ending:
-    """Return the ending of a route to a queue manager whose definitions the snapshot lacks."""
+    """Return the result for messages sent to a queue manager that was not ingested.
+
+    It is unknown, unless the sender's cluster cache shows a local queue there.
+    """
     seen = network.snapshot.lookup(QUEUES, c.QUEUE, [end.object_name], observer=link.qmgr)
     is_final = any((x[c.QMGR], x[c.QTYPE]) == (link.dest, QueueType.QLOCAL) for x in seen)
     if end.end == End.QUEUE and is_final:
@@ -361,7 +367,7 @@ def _fan_out(
     arrival: Arrival,
     subscriptions: Sequence[Subscription],
 ) -> Iterator[Transfer]:
-    """Yield one transfer for each subscription that gets a publication on one queue manager."""
+    """Yield where each subscriber's copy of a publication goes on one queue manager."""
     qmgr, length = arrival.qmgr, hop.place.length
     if transfer.crossing and not subscriptions:
         ending = Ending(Disposition.NO_SUBSCRIBER, qmgr)
@@ -465,17 +471,17 @@ class Flow:
 
     @property
     def crossings(self) -> list[Crossing]:
-        """The channel crossings of all steps."""
+        """What happens on each channel along all paths of the put."""
         return [x for step in self.steps for x in step.crossings]
 
     @property
     def is_publication(self) -> bool:
-        """Whether the flow is published at some hop, so that its endings are those of copies."""
+        """Whether the put reaches a topic at some hop, so that shares count subscribers' copies."""
         return any(topic_string(x.hop.plan) is not None for x in self.steps)
 
     @property
     def problems(self) -> dict[Ending, float]:
-        """The harmful and unknown endings, including those of copies, and the doubts on the way."""
+        """The ways that the put's messages or STREAMQ copies fail or may fail, with shares."""
         found = {
             ending: share
             for endings in (self.streamed, self.endings)
@@ -498,11 +504,11 @@ class Flow:
         return {x.link.dest for x in self.crossings if x.check.is_assumed}
 
     def share(self, *dispositions: Disposition) -> float:
-        """Return the share of the messages, or the number of copies, with these dispositions."""
+        """Return the share of messages, or number of copies, that end as, say, REFUSED."""
         return sum((y for x, y in self.endings.items() if x.disposition in dispositions), 0.0)
 
     def path_to(self, ending: Ending) -> list[Hop]:
-        """Return the hops of a shortest path to an ending."""
+        """Return the hops of a shortest path from the put to where some of its messages end."""
         paths: dict[Put, list[Hop]] = {self.put: []}
         nearest: list[Hop] = []
         for step in self.steps:
@@ -520,11 +526,11 @@ class Flow:
         return nearest
 
     def ranked(self) -> list[tuple[Ending, float]]:
-        """Return the endings, with the problems first and then by share."""
+        """Return each way that the put's messages end, with its share, problems first."""
         return rank_endings(self.endings)
 
     def to_json(self) -> Row:
-        """Return the JSON keys `dispositions` and `doubts`."""
+        """Return how the put's messages end, and what is uncertain about that, for JSON output."""
         doubts = (x for x in self.problems if x.is_unknown and x not in self.endings)
         return {
             "dispositions": [{**x.to_json(), "share": share} for x, share in self.ranked()],
@@ -535,7 +541,7 @@ class Flow:
 def walk_hops(
     start: Put, onward: Callable[[Put], Iterable[tuple[Put, float]]], max_hops: int
 ) -> tuple[dict[Put, int], ExpectedVisits]:
-    """Return the puts that a put leads to, each with its hop number, and their expected visits."""
+    """Return the puts that a put leads to, with hop numbers, and a message's visits to each."""
     levels, positions, queue = {start: 1}, {start: 0}, [start]
     transitions = []
     for put in queue:
@@ -556,7 +562,7 @@ def walk_hops(
 
 
 def flow_of_stopped_sender(put: Put) -> Flow:
-    """Return the flow of a put whose own queue manager is down."""
+    """Return the result for a put whose own queue manager is down: all messages are refused."""
     qmgr = put.qmgr
     endings = {
         refused_ending(qmgr, 0, "QMGR_DOWN", qmgr, (f"{qmgr} is down", f"start {qmgr}")): 1.0
@@ -567,7 +573,10 @@ def flow_of_stopped_sender(put: Put) -> Flow:
 def build_flow(
     put: Put, steps: Mapping[Put, Step], network: Network, max_hops: int, *, waits: bool = True
 ) -> Flow:
-    """Add up the steps of a put, which must all be planned, into its flow."""
+    """Combine a put's evaluated hops into the shares of messages delivered, refused and so on.
+
+    `steps` must have every hop. With `waits=False`, messages pass channels that are down.
+    """
     if put.qmgr in network.down:
         return flow_of_stopped_sender(put)
 
@@ -598,7 +607,7 @@ def build_flow(
 
 
 def _nonpersistent_endings(network: Network, endings: Endings) -> dict[Ending, float]:
-    """Convert a flow's endings to those that nonpersistent messages would have."""
+    """Convert a put's delivery results to those that nonpersistent messages would have."""
     totals: dict[Ending, float] = defaultdict(float)
     for ending, share in endings.items():
         totals[as_nonpersistent(network, ending)] += share
@@ -606,7 +615,7 @@ def _nonpersistent_endings(network: Network, endings: Endings) -> dict[Ending, f
 
 
 def _refusals(step: Step) -> list[tuple[Ending, float]]:
-    """Return the endings with which the step's own put fails, each with its share."""
+    """Return the ways in which the MQPUT at one hop fails, each with its share of the messages."""
     return [
         (x.ending, x.share)
         for x in step.transfers
@@ -617,7 +626,7 @@ def _refusals(step: Step) -> list[tuple[Ending, float]]:
 def _transfer_endings(
     transfer: Transfer, reached: Mapping[Put, Step]
 ) -> list[tuple[Ending, float]]:
-    """Return how a transfer's messages end at its hop or are refused at the next, with shares."""
+    """Return how messages on one route end at this hop, or fail at the next put, with shares."""
     ending, to = transfer.ending, transfer.to
     if to is None:
         return [(ending, 1.0)] if ending and ending.disposition != Disposition.REFUSED else []
@@ -628,7 +637,7 @@ def _transfer_endings(
 
 
 def _loop_ending(puts: Sequence[Put]) -> Ending:
-    """Return the ending of messages that circle through these puts forever."""
+    """Build the "looping" result for messages that circle through these puts forever."""
     first = min(puts)
     name = first.object_name if first.object_qmgr in ("", first.qmgr) else first.object_qmgr
     text = f"the path {' > '.join(x.qmgr for x in (*puts, puts[0]))} has no way out"

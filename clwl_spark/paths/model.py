@@ -55,12 +55,12 @@ class Put:
 
     @classmethod
     def of(cls, request: Request, bind: str = Bind.AS_Q_DEF.value, length: int = 0) -> "Put":
-        """Build a put from a planning request, a bind option and a message length."""
+        """Build a put from a routing request's names, a bind option and a message length."""
         names = (request.qmgr, request.object_name, request.object_qmgr)
         return cls(*names, request.via, request.object_type, bind, length, request.scope or "")
 
     def request(self, snapshot_id: str) -> Request:
-        """Return the planning request: the fields of the put that its plan depends on."""
+        """Return the put as a routing request: only the fields that decide its possible routes."""
         names = (self.object_type, self.object_name, self.object_qmgr)
         return Request(snapshot_id, self.qmgr, *names, self.via, self.scope or None)
 
@@ -71,7 +71,7 @@ class Put:
         return f"{name} on {self.object_qmgr}" if self.object_qmgr else name
 
     def to_json(self) -> Row:
-        """Return the queue manager and the object's names, without the put's options."""
+        """Return the put's queue manager and target for JSON output, without its options."""
         names = ("qmgr", "object_type", "object_name", "object_qmgr")
         return {x: getattr(self, x) for x in names}
 
@@ -132,7 +132,7 @@ class Hop:
 
     @property
     def endings(self) -> list[tuple[RouteEnd, float]]:
-        """The routes that lead to no further put, each with its share of the messages."""
+        """The routes on which messages go no further than this hop, each with its share."""
         return [(x.end, x.share) for x in self.branches if x.end]
 
 
@@ -147,7 +147,7 @@ class StatusOverride:
 
     @property
     def tier(self) -> int:
-        """The rank of the status in the workload algorithm; higher is worse."""
+        """How workload balancing ranks this simulated channel status; higher is worse."""
         return STATUS_TIERS[self.status]
 
 
@@ -201,7 +201,7 @@ class ChannelCheck(NamedTuple):
 
     @property
     def answer(self) -> Answer:
-        """Whether the channel works: the answer of its worst obstacle, or YES if it has none."""
+        """Whether the channel works: NO for a certain fault, UNKNOWN for a possible one, or YES."""
         return self.obstacles[0].answer if self.obstacles else Answer.YES
 
 
@@ -265,17 +265,17 @@ class Ending:
 
     @property
     def root_cause(self) -> Hashable:
-        """A key that is equal for endings with one cause, such as those on a channel's senders."""
+        """A key that groups delivery failures with one cause, such as the same stopped channel."""
         return self.cause, self.reason, self.channel or (self.owner or self.qmgr, self.object)
 
     @property
     def detail(self) -> str:
-        """What is wrong, or what is missing from the snapshot."""
+        """Why the messages do not arrive, or what the snapshot lacks to show that they do."""
         return "; ".join(filter(None, (self._detail_and_fix()[0], self.consequence)))
 
     @property
     def fix(self) -> str:
-        """How to fix it, or the command that captures what is missing."""
+        """How to fix the delivery problem, or the command that captures the missing data."""
         return self._detail_and_fix()[1]
 
     def _detail_and_fix(self) -> DetailAndFix:
@@ -283,14 +283,14 @@ class Ending:
 
     @property
     def phrase(self) -> str:
-        """The disposition, location and reason code, as text that can follow "messages are"."""
+        """Text that completes "messages are ...", such as "refused on QM1" with a reason code."""
         channel = f"channel {self.channel}" if self.channel else "their channel"
         queue = "any queue" if self.queue == ANY_QUEUE else self.queue or "a subscriber's queue"
         text = _PHRASES[self.disposition].format(qmgr=self.qmgr, queue=queue, channel=channel)
         return f"{text} with {reason_text(self.reason)}" if self.reason else text
 
     def to_json(self) -> Row:
-        """Return an element of the JSON list `dispositions`, without its share."""
+        """Return where and why these messages end, and the fix, for JSON output."""
         names = ("qmgr", "queue", "reason", "cause", "object", "owner", "channel", "detail", "fix")
         return {
             "disposition": self.disposition.value,
@@ -300,7 +300,7 @@ class Ending:
 
 
 def unknown_ending(qmgr: str, cause: str, name: str, missing: str, capture: str) -> Ending:
-    """Return the ending of messages that cannot be followed for lack of information."""
+    """Build the "unknown" result for messages that cannot be traced for lack of information."""
     diagnosis = (missing, capture)
     return Ending(Disposition.UNKNOWN, qmgr, "", 0, cause, name, qmgr, diagnosis=diagnosis)
 
@@ -308,12 +308,12 @@ def unknown_ending(qmgr: str, cause: str, name: str, missing: str, capture: str)
 def refused_ending(
     qmgr: str, reason: int, cause: str, name: str, diagnosis: DetailAndFix
 ) -> Ending:
-    """Return the ending of a put that fails because of one of the queue manager's objects."""
+    """Build the "refused" result for a put that fails because of an object on its queue manager."""
     return Ending(Disposition.REFUSED, qmgr, "", int(reason), cause, name, qmgr, "", "", diagnosis)
 
 
 def rank_endings(endings: Mapping[Ending, float]) -> list[tuple[Ending, float]]:
-    """Sort endings with harm first, then the unknown ones, and each group by falling amount."""
+    """Sort (delivery result, amount) pairs: failures, then unknown ones, each largest first."""
     return sorted(
         endings.items(),
         key=lambda x: (not x[0].is_harm, not x[0].is_unknown, -x[1], fault_key(x[0]), x[0].queue),
@@ -321,5 +321,5 @@ def rank_endings(endings: Mapping[Ending, float]) -> list[tuple[Ending, float]]:
 
 
 def fault_key(ending: Ending) -> tuple[str, int, str, str]:
-    """Return a key that is equal for endings at the same fault, whatever their disposition."""
+    """Return a key that identifies a put's fault, whether it is then refused or dead-lettered."""
     return ending.qmgr, ending.reason, ending.cause, ending.object

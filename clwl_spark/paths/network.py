@@ -47,7 +47,7 @@ _Result = TypeVar("_Result")
 def cached_per_network(
     function: Callable[Concatenate["Network", _Arguments], _Result],
 ) -> Callable[Concatenate["Network", _Arguments], _Result]:
-    """Cache a function's results for as long as its first argument, a network, lives."""
+    """Decorate a function to cache its results on its first argument, a `Network`."""
 
     @wraps(function)
     def cached(
@@ -95,19 +95,19 @@ class Network:
 
     @cached_property
     def before(self) -> "Network | None":
-        """The network before a change: the baseline, or else the snapshot without its edits."""
+        """The MQ network before the simulated change; None if there is no change."""
         unedited = self.snapshot.unedited
         is_edited = unedited is not self.snapshot
         return self.baseline or (Network(unedited, self.stated) if is_edited else None)
 
     @property
     def topology(self) -> TopologyFrames:
-        """The whole snapshot as DataFrames, which do not outlive the current request."""
+        """The snapshot's routing tables as DataFrames, valid only during the current request."""
         return read_topology(self.snapshot, [self.snapshot_id])
 
     @cached_property
     def defined(self) -> frozenset[str]:
-        """The queue managers with rows of their own, not only in another one's cluster cache."""
+        """The queue managers that the snapshot describes, not only in others' cluster caches."""
 
         def is_own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
             return (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
@@ -132,7 +132,7 @@ class Network:
         return next(guesses, None)
 
     def prefetch(self, qmgrs: Iterable[str]) -> None:
-        """Read the rows of several queue managers at once, ahead of single lookups."""
+        """Cache the snapshot rows of several queue managers at once, to speed up later lookups."""
         names = {*qmgrs}
         definitions = (QUEUE_MANAGERS, QUEUES, CLUSTER_CHANNELS, MESSAGE_CHANNELS, CAPTURES)
         for table in (*definitions, QUEUE_STATUS, CLUSTER_SENDERS, LISTENERS):
@@ -142,11 +142,11 @@ class Network:
             self.snapshot.unedited.lookup(table, c.QMGR, names)
 
     def rows(self, table: Table, qmgr: str, column: str, value: str) -> list[Row]:
-        """Return the rows of one queue manager that have a value in a column."""
+        """Return a queue manager's rows of a snapshot table in which `column` equals `value`."""
         return self.snapshot.grouped(table, qmgr, column).get(value, [])
 
     def row(self, table: Table, qmgr: str, column: str, value: str) -> Row:
-        """Return a queue manager's first row with a value in a column; empty if there is none."""
+        """Return a queue manager's first snapshot row in which `column` equals `value`, or {}."""
         return next(iter(self.rows(table, qmgr, column, value)), {})
 
     def queue(self, qmgr: str, name: str) -> Row:
@@ -178,9 +178,9 @@ class Network:
         return value and value.upper()
 
     def definitions(self, qmgr: str, kind: str) -> Mapping[str, Row]:
-        """Return a queue manager's rows of `definitions` that channels depend on, by name.
+        """Return a queue manager's raw MQSC definitions of one kind, by object name.
 
-        These are the channels, the CHLAUTH rules, the queue manager and the transmission queues.
+        It has only channels, CHLAUTH rules, the queue manager and transmission queues.
         """
 
         def read() -> dict[tuple[str, str], dict[str, Row]]:
@@ -199,7 +199,7 @@ class Network:
         return self.snapshot.memo.get("channel definitions", read).get((qmgr, kind), {})
 
     def _find_definition(self, qmgr: str, kind: str, name: str) -> Row:
-        """Return an object's row of `definitions`; empty if there is none."""
+        """Return an MQ object's raw MQSC attributes from the table `definitions`, or {}."""
         found = self.definitions(qmgr, kind).get(name)
         if found or kind != "queue":
             return found or {}
@@ -213,7 +213,7 @@ class Network:
     def attribute(
         self, qmgr: str, kind: str, name: str, keyword: str, default: str = ""
     ) -> str | None:
-        """Return an MQSC attribute that has no column, without quotes; None if not captured."""
+        """Return an object's MQSC attribute by keyword, unquoted; None if it was not captured."""
         row = self._find_definition(qmgr, kind, name)
         value = json.loads(row.get(c.ATTRIBUTES) or "{}").get(keyword)
         if value is None:
@@ -232,7 +232,7 @@ class Network:
         )
 
     def is_ingested(self, qmgr: str) -> bool:
-        """Return whether a queue manager's rows come from itself, and not from a repository."""
+        """Return whether a queue manager's own files were ingested, not just a repository's."""
         if self.snapshot.qmgr(qmgr):
             return True
         rows = (
@@ -241,13 +241,13 @@ class Network:
         return any(not (x[c.SOURCE] or "").endswith(SHOWS_IT) for x in rows)
 
     def has_all_queues(self, qmgr: str) -> bool:
-        """Return whether a queue that the snapshot lacks does not exist on the queue manager."""
+        """Return whether the snapshot has every queue of a queue manager."""
         return (
             self.is_ingested(qmgr) and self.snapshot.qmgr(qmgr).get(c.QUEUES_COMPLETE) is not False
         )
 
     def has_all_channels(self, qmgr: str) -> bool:
-        """Return whether a channel that the snapshot lacks does not exist on the queue manager."""
+        """Return whether the snapshot has every channel of a queue manager."""
         return self.is_scripted(qmgr) or bool(self.captured(qmgr, "CHANNEL"))
 
     def is_scripted(self, qmgr: str) -> bool:
@@ -261,7 +261,7 @@ def capture_advice(subject: str, qmgr: str) -> str:
 
 
 def definition_affects_paths(old: Row | None, new: Row | None) -> bool:
-    """Return whether a change to a row of `definitions` can alter a path."""
+    """Return whether a change to an object's raw MQSC attributes can affect message delivery."""
     if not (old and new) or new[c.KIND] == CHLAUTH:
         return (old or new or {}).get(c.KIND) in (CHLAUTH, "qmgr")
     before, after = (json.loads(x[c.ATTRIBUTES] or "{}") for x in (old, new))
@@ -269,7 +269,7 @@ def definition_affects_paths(old: Row | None, new: Row | None) -> bool:
 
 
 def open_network(lake: TableSource, snapshot_id: str, links: Links | None = None) -> Network:
-    """Open a snapshot for the path engine, with `links` added to the table `xmitq_links`.
+    """Open a snapshot for tracing puts. `links` says where more transmission queues lead.
 
     Raises:
         LakeStateError: a table has the same key twice.
@@ -297,7 +297,7 @@ Selection = Callable[[str, str, str, Iterable[str]], Iterable[str]]
 def entry_points(
     network: Network, *, addressed: bool = True, select: Selection | None = None
 ) -> list[Put]:
-    """Return a put for each ingested queue manager and each name defined on it or in its clusters.
+    """List the puts that applications could make: from each queue manager to each name it knows.
 
     MQ's own queues and transmission queues are left out. Topic objects and subscriptions each
     contribute one topic string.
@@ -369,7 +369,7 @@ def _topic_strings(network: Network) -> Iterator[_Name]:
 
 
 def _example_topic_string(pattern: list[str], root: list[str]) -> str:
-    """Return a string that matches a pattern, filling its wildcards from `root` where possible."""
+    """Return a topic string that matches a subscription, filling wildcards from `root` or "any"."""
     fillers = [*root, *["any"] * len(pattern)]
     return "/".join(fillers[at] if x in _WILDCARDS else x for at, x in enumerate(pattern))
 
@@ -379,7 +379,7 @@ _FEW_REQUESTS: Final = 1_000
 
 
 def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Request]:
-    """Return the requests and, if they are few, a guess at the requests of their later hops.
+    """Add guessed later-hop puts to a small batch of routing requests, to save Spark passes.
 
     A planning pass has a high fixed cost, and a few more requests add almost nothing to it. A wrong
     guess is never used, and a request that was not guessed is planned in the next pass.
@@ -400,7 +400,7 @@ def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Reque
 
 
 def _guess_topic_hops(network: Network, request: Request) -> Iterator[Request]:
-    """Yield the requests that a publication probably causes on its topic hosts."""
+    """Yield the routing requests that a publication probably causes on its topic hosts."""
     if request.via != Via.CLUSTER:
         onward = request._replace(object_qmgr=request.qmgr, via=Via.CLUSTER.value)
         for row in network.snapshot.lookup(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
@@ -409,7 +409,7 @@ def _guess_topic_hops(network: Network, request: Request) -> Iterator[Request]:
 
 
 def _guess_queue_hops(network: Network, request: Request) -> Iterator[Request]:
-    """Yield the requests that a put to a queue probably causes at the next hop."""
+    """Yield the routing requests that a put to a queue probably causes at the next hop."""
     qmgr, name = request.qmgr, request.object_name
     object_qmgr = "" if request.object_qmgr == qmgr else request.object_qmgr
     queue = network.queue(qmgr, object_qmgr or name)

@@ -110,7 +110,7 @@ def repository_problem(
 
 
 def _apply_status_overrides(statuses: list[Row], hits: Iterable[StatusOverride]) -> list[Row]:
-    """Return channel statuses with those of an outage wherever they are worse."""
+    """Return channel status rows, with a simulated outage's statuses wherever those are worse."""
     rows = {(x[c.CHANNEL], x[c.REMOTE_QMGR]): x for x in statuses}
     for hit in hits:
         key = (hit.channel, hit.dest_qmgr)
@@ -127,7 +127,7 @@ def _is_temporary(status: Row) -> bool:
 def _problem_from_statuses(
     statuses: list[Row], untried: set[str], *, has_joined: bool
 ) -> RepositoryProblem | None:
-    """Return the repository problem that the statuses of a member's CLUSSDRs show, if any."""
+    """Return why a member reaches no full repository, judging by its CLUSSDR statuses; or None."""
     temporary = [x for x in statuses if _is_temporary(x)]
     unanswered = {x[c.CHANNEL] for x in temporary}
     if any(STATUS_TIERS.get(x[c.STATUS]) == 1 and x[c.CHANNEL] not in unanswered for x in statuses):
@@ -144,7 +144,7 @@ def _problem_from_statuses(
 def _problem_from_definitions(
     snapshot: Snapshot, qmgr: str, manual: set[str], receivers: set[str]
 ) -> RepositoryProblem | None:
-    """Return the repository problem of a member whose manual CLUSSDR is wrong or missing."""
+    """Return why a member reaches no full repository, if its manual CLUSSDR is wrong or missing."""
     if manual:
         # Without any known repository, the other end was probably just not ingested.
         ends = snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, manual)
@@ -158,7 +158,7 @@ def _problem_from_definitions(
 
 
 def not_ingested_ending(qmgr: str, name: str, text: str = "") -> Ending:
-    """Return the ending of a path that needs definitions which the snapshot lacks."""
+    """Build the "unknown" result for messages whose path needs definitions that are missing."""
     text = text or f"the definitions of {qmgr} were not ingested"
     return unknown_ending(
         qmgr, "NOT_INGESTED", name, text, f"ingest the output of dmpmqcfg -m {qmgr} -a"
@@ -166,7 +166,10 @@ def not_ingested_ending(qmgr: str, name: str, text: str = "") -> Ending:
 
 
 def failed_put_ending(network: Network, hop: Hop, route: Row | None) -> Ending:
-    """Return the ending of a plan that fails, or of one of its routes that does."""
+    """Build the result for a put, or one of its routes, that fails: usually refused, with a cause.
+
+    It is unknown if missing definitions may explain it. A put to `ANY_QUEUE` counts as delivered.
+    """
     put = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
     reason, step, name = put.reason, hop.plan[c.FAILED_STEP], hop.plan[c.FAILED_OBJECT]
     if route is not None:
@@ -186,7 +189,7 @@ def failed_put_ending(network: Network, hop: Hop, route: Row | None) -> Ending:
 
 
 def _explain_failed_put(put: PlannedPut, ending: Ending) -> DetailAndFix:
-    """Return what is wrong and the fix, for the ending of a put that fails."""
+    """Return (problem, fix) for a put that is refused or dead-lettered."""
     if not ending.cause:  # An earlier release stored the plan.
         return "", ""
     has_arrived = ending.disposition != Disposition.REFUSED
@@ -194,7 +197,7 @@ def _explain_failed_put(put: PlannedPut, ending: Ending) -> DetailAndFix:
 
 
 def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending | None:
-    """Return an unknown ending if the put may fail only because something was not ingested."""
+    """Return an "unknown" result if a put may fail only because definitions were not ingested."""
     qmgr = put.qmgr
     if put.reason in (Reason.PUT_INHIBITED, Reason.CLUSTER_PUT_INHIBITED):
         return None
@@ -240,7 +243,7 @@ def _find_isolation(network: Network, qmgr: str, cluster: str) -> RepositoryProb
 
 
 def isolated_by_outage(network: Network) -> set[str]:
-    """Return the members without a full repository, in the clusters where an outage hits one."""
+    """Return the cluster members that reach no full repository during the simulated outage."""
     # A repository that was not ingested is known only from its members' views.
     repositories = network.snapshot.memo.get(
         "repository channels",
@@ -262,13 +265,13 @@ def is_isolated(network: Network, qmgr: str) -> bool:
 
 
 def repository_access_key(network: Network, qmgr: str) -> tuple[object, ...]:
-    """Return a key that differs between networks if a member's access to repositories does."""
+    """Return a key for detecting that a change alters a member's access to full repositories."""
     clusters = sorted(network.snapshot.clusters(qmgr))
     return _unseen_cluster(network, qmgr), *(_find_isolation(network, qmgr, x) for x in clusters)
 
 
 def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
-    """Return the refusal, or the doubt, of an open that no full repository can answer."""
+    """Return a certain or possible 2189 failure if an MQOPEN needs an unreachable repository."""
     qmgr, plan = hop.place.qmgr, hop.plan
     if plan[c.KIND] == PlanKind.TOPIC or any(x[c.IS_LOCAL] for x in hop.candidates):
         return None
@@ -298,7 +301,7 @@ def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
 
 
 def routing_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Ending]:
-    """Yield the reasons why MQ may route a hop differently from its plan.
+    """Yield reasons why MQ may not route a put as predicted, such as an exit or a stale cache.
 
     `has_exit` means that clwl runs a model of the workload exit.
     """
@@ -321,7 +324,7 @@ def routing_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[En
 
 
 def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
-    """Doubt a QREMOTE that names no other queue manager. IBM documents 2087 for it."""
+    """Yield a warning for a QREMOTE whose RQMNAME is blank or local. IBM documents 2087 for it."""
     qmgr, plan = hop.place.qmgr, hop.plan
     if plan[c.REASON] or (len(plan[c.RESOLUTION_PATH] or ()) <= 1 and not plan[c.XMITQ]):
         return
@@ -336,13 +339,13 @@ def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
 def _cached_rows(
     network: Network, qmgr: str, table: Table, column: str, values: Iterable[str]
 ) -> list[Row]:
-    """Return the rows that a queue manager's cluster cache displayed, without assumed ones."""
+    """Return the matching rows that a queue manager's cluster cache really showed in a DISPLAY."""
     rows = network.snapshot.lookup(table, column, values, observer=qmgr)
     return [x for x in rows if not (x[c.SOURCE] or "").endswith(OUTSIDE_FILTER)]
 
 
 def _stale_entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[StaleEntry]]:
-    """Return a DISPLAY keyword, and the stale entries that may be unseen in the sender's cache."""
+    """Return QCLUSTER or TCLUSTER, and the deleted instances that a sender may have cached."""
     qmgr, plan = hop.place.qmgr, hop.plan
     if (string := topic_string(plan)) is not None:
         keyword, column, entries = "TCLUSTER", c.TOPIC, stale_topics(network, string)
@@ -360,7 +363,7 @@ def _stale_entries_to_learn(network: Network, hop: Hop) -> tuple[str, Sequence[S
 
 
 def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
-    """Yield a doubt if the sender may have learned a deleted instance from a full repository."""
+    """Yield a warning if a full repository still lists a deleted instance that a put may use."""
     snapshot, qmgr = network.snapshot, hop.place.qmgr
     keyword, entries = _stale_entries_to_learn(network, hop)
     if not entries:
@@ -385,7 +388,7 @@ def _sender_knows_host(network: Network, hop: Hop, host: str) -> bool:
 
 
 def publication_doubts(network: Network, qmgr: str, *, is_clustered: bool) -> Iterator[Ending]:
-    """Yield a doubt for each setting of a queue manager that can change who gets a publication."""
+    """Yield a warning for each queue manager setting that can change who gets a publication."""
     for caveat in network.snapshot.caveats.get(qmgr, ()):
         is_harmless = caveat.value == "COMPAT" or (
             caveat.attribute == "PSCLUS" and not is_clustered

@@ -67,7 +67,7 @@ class PlannedPut:
 
     @property
     def reason(self) -> int:
-        """The MQRC; 0 if the put succeeds."""
+        """The put's MQ reason code; 0 if it succeeds."""
         return int(self.plan[c.REASON])
 
     @property
@@ -92,13 +92,13 @@ class PlannedPut:
 
     @property
     def is_delivery(self) -> bool:
-        """Whether a cluster channel hands the message to a local queue: the choice was made."""
+        """Whether this put is a cluster channel's final delivery to a local queue."""
         stays = self.plan[c.KIND] != PlanKind.XMITQ and all(x[c.IS_LOCAL] for x in self.routes)
         return self.is_from_cluster and self.reason == 0 and stays
 
     @property
     def misses_in_cluster(self) -> bool:
-        """Whether the put fails on a name that the full repositories could have supplied."""
+        """Whether the put fails on an unknown name that MQ would also look up in the cluster."""
         step = self.plan[c.FAILED_STEP]
         if step in (FailedStep.OBJECT_NAME, FailedStep.ALIAS_TARGET):
             return self.reason in UNKNOWN_NAME_REASONS and not self.named_qmgr
@@ -126,7 +126,7 @@ class PlannedPut:
 
 
 def topic_string(plan: Row) -> str | None:
-    """Return the string that a plan publishes, directly or through an alias; None for queues."""
+    """Return the topic string that a put publishes to, even through an alias; None for queues."""
     is_topic = plan[c.OBJECT_TYPE] == ObjectType.TOPIC
     return str(plan[c.OBJECT_NAME]) if is_topic else plan.get(c.TOPICSTR)
 
@@ -162,7 +162,7 @@ class PutPlan:
 def plan_requests(
     requests: Collection[Request], topology: TopologyFrames, rules: RuleSet
 ) -> dict[Request, PutPlan]:
-    """Plan distinct requests in one pass, and return the plan of each."""
+    """Compute the possible routes of several distinct puts, in one Spark pass."""
     if not requests:
         return {}
     spark = topology.queues.sparkSession
@@ -177,7 +177,7 @@ def plan_requests(
 def replan_with_statuses(
     variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, rules: RuleSet
 ) -> list[PutPlan]:
-    """Apply the rules again to plans of a snapshot, each with other statuses of some channels."""
+    """Recompute the routes of some puts, each with different statuses for some channels."""
     if not variants:
         return []
     spark, keep = snapshot.spark, materializer_for(len(variants))
@@ -218,7 +218,7 @@ def _request_for_plan(put: PutPlan) -> Request:
 
 
 def _apply_rules(planner: Planner, draft: DraftPlans) -> Iterator[PutPlan]:
-    """Apply the rules to draft plans, and yield each plan with its candidates and routes."""
+    """Run the workload rules on resolved puts, and yield each with its candidates and routes."""
     evaluated = planner.finish(draft)
     plans = _collect_rows(evaluated.plans)
     candidates: dict[int, list[Row]] = defaultdict(list)
@@ -241,7 +241,7 @@ def _collect_rows(frame: DataFrame) -> list[Row]:
 
 
 def candidate_order(row: Row) -> tuple[Any, ...]:
-    """Return the sort key of a plan's candidates: copy by copy, and then in route order."""
+    """Return the sort key of a put's candidate routes: by publication copy, then route order."""
     return tuple(row[name] for name in CANDIDATE_ORDER)
 
 
@@ -252,7 +252,7 @@ def _collect_sender_settings(draft: DraftPlans) -> dict[tuple[str, str], Row]:
 
 
 def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
-    """Return a plan's surviving candidates as routes, with XMITQ and long-run share."""
+    """Return the routes that the workload rules leave for a put, with XMITQ and long-run share."""
     queues = transmission_queues(sender)
     copies = shares_by_choice(candidates, sender.get(c.CLWLMRUC, 1))
     return [
@@ -263,7 +263,7 @@ def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
 
 
 def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tuple[Row, Fraction]]]:
-    """Return each choice's surviving candidates, with their long-run shares of that choice."""
+    """Return a put's remaining routes with their long-run message shares, per publication copy."""
     found = {}
     surviving = (row for row in candidates if row[c.ELIMINATED_BY] is None)
     for choice, group in groupby(surviving, key=lambda row: row[c.CHOICE]):
@@ -275,12 +275,12 @@ def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tup
 
 @lru_cache(maxsize=1024)
 def _cached_shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int) -> list[Fraction]:
-    """Return the long-run shares of routes. Most senders of a cluster have the same routes."""
+    """Return each route's long-run share of messages, cached because senders often share routes."""
     return [*long_run_shares([Route(*x) for x in routes], mruc)]
 
 
 def _route_json(row: Row, queues: TransmissionQueues, share: float) -> Row:
-    """Return a candidate as an element of `routes` in `clwl explain --json`."""
+    """Format a candidate route as an element of `routes` in `clwl explain --json`."""
     is_local = row[c.IS_LOCAL]
     return {
         **{name: row[name] for name in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL)},

@@ -80,7 +80,7 @@ class InstanceReaders:
 
 
 def readers_for_put(put: PlannedPut) -> list[InstanceReaders]:
-    """Return the readers at the destinations of a put; empty for publications and failures."""
+    """Return whether each destination queue of a put has a reader; [] for topics and failures."""
     if put.reason or put.is_publication:
         return []
     if put.plan[c.KIND] == PlanKind.LOCAL:
@@ -94,7 +94,7 @@ def readers_for_put(put: PlannedPut) -> list[InstanceReaders]:
 def readers_at(
     snapshot: Snapshot, destinations: Iterable[tuple[str, str, float]]
 ) -> list[InstanceReaders]:
-    """Return the readers of each distinct (queue manager, queue, share).
+    """Return whether an application reads each destination (queue manager, queue, share).
 
     Transmission queues and SYSTEM queues are left out, because MQ itself reads them.
     """
@@ -152,19 +152,19 @@ def _instance_readers(
 
 
 def share_with(state: ReaderState, readers: Iterable[InstanceReaders]) -> float:
-    """Return the share of the messages that go to instances in this state."""
+    """Return the share of messages that go to queue instances in a state such as NO_READER."""
     return min(1.0, sum((x.share for x in readers if x.state == state), 0.0))
 
 
 def unread_share(readers: Sequence[InstanceReaders]) -> float | None:
-    """Return the share known to go to instances without a reader; None if nothing is known."""
+    """Return the share of messages that go to queues without a reader; None if none is known."""
     if all(x.state == ReaderState.UNKNOWN for x in readers):
         return None
     return share_with(ReaderState.NO_READER, readers)
 
 
 def instances_text(state: ReaderState, readers: Iterable[InstanceReaders]) -> str:
-    """List the instances in this state, each with its depth if messages wait."""
+    """Format the queue instances in a reader state as `Q on QM`, with any nonzero CURDEPTH."""
     return join_names(
         f"{x.queue} on {x.qmgr}" + (f" (CURDEPTH {x.curdepth:,})" if x.curdepth else "")
         for x in readers
@@ -182,7 +182,7 @@ def reader_warnings(readers: Sequence[InstanceReaders], puts: str = "these puts"
 
 
 def reader_notes(snapshot: Snapshot, readers: Sequence[InstanceReaders]) -> list[str]:
-    """Return notes on the instances whose readers are uncertain, and on why some have none."""
+    """Return notes on queues with unknown or triggered readers, and on unbalanced applications."""
     if unread_share(readers) is None:
         return []
     notes = []
@@ -197,7 +197,7 @@ def reader_notes(snapshot: Snapshot, readers: Sequence[InstanceReaders]) -> list
 def suspect_applications(
     snapshot: Snapshot, readers: Sequence[InstanceReaders]
 ) -> list[ApplicationFinding]:
-    """Return the findings about applications in the clusters of the instances without a reader.
+    """Return the unbalanced applications that may explain why some queues have no reader.
 
     DISPLAY APSTATUS does not show which queues an application opens, so these are only suspects.
     """
@@ -239,7 +239,7 @@ class Fallback(NamedTuple):
     retry: tuple[str, str] | None = None
 
     def applied_to(self, refusal: Ending) -> Ending:
-        """Turn a refused put into the ending that follows, such as dead-lettered or blocking."""
+        """Convert a failed put to what MQ then does, such as dead-lettering the message."""
         disposition, queue, channel, why, retry = self
         if retry and refusal.reason in _RETRIED:
             disposition, queue, (channel, why) = Disposition.BLOCKING, "", retry
@@ -251,7 +251,7 @@ class Fallback(NamedTuple):
 
 
 def length_limits(values: Iterable[int | None]) -> list[int]:
-    """Return the message lengths above which one of these values of MAXMSGL is exceeded."""
+    """Return the message lengths that reach these MAXMSGL values, with and without MQ headers."""
     limits = {int(column_default(QUEUES.name, c.MAXMSGL)) if x is None else x for x in values}
     return sorted({x - header for x in limits for header in (0, DLH_LENGTH, XQH_LENGTH)})
 
@@ -296,7 +296,7 @@ def queue_rejection(network: Network, qmgr: str, name: str, length: int) -> Endi
 
 @cached_per_network
 def delivery_ending(network: Network, qmgr: str, name: str, length: int) -> Ending:
-    """Return the ending of a put that resolves to a local queue."""
+    """Return whether a put to a local queue is delivered, left unread or refused, and why."""
     queue = network.queue(qmgr, name)
     failure = queue_rejection(network, qmgr, name, length)
     if queue.get(c.STREAMQ) and queue[c.STRMQOS] == StreamQuality.MUSTDUP:
@@ -327,7 +327,7 @@ def delivery_ending(network: Network, qmgr: str, name: str, length: int) -> Endi
 
 
 def shadowed_instances(network: Network, queue: Row) -> list[Row]:
-    """Return the cluster queues that a queue hides, because it has their name but is not shared."""
+    """Return the cluster queue instances that a non-clustered queue of the same name hides."""
     if not queue:
         return []
     clusters = network.snapshot.clusters
@@ -340,7 +340,7 @@ def shadowed_instances(network: Network, queue: Row) -> list[Row]:
 
 
 def xmitq_rejection(network: Network, qmgr: str, xmitq: str, length: int) -> Ending | None:
-    """Return the failure of a put to a transmission queue that is full, too small or no XMITQ."""
+    """Return why a transmission queue refuses a message (full, MAXMSGL or USAGE), or None."""
     if network.queue(qmgr, xmitq).get(c.USAGE) != Usage.NORMAL:
         return queue_rejection(network, qmgr, xmitq, length and length + XQH_LENGTH)
     text = f"transmission queue {xmitq} on {qmgr} has USAGE(NORMAL)"
@@ -366,7 +366,7 @@ def channel_fallback(network: Network, qmgr: str, channel: str, length: int) -> 
 
 
 def _long_retry(network: Network, qmgr: str, channel: str) -> tuple[str, str] | None:
-    """Return (channel, explanation) if its MRRTY and MRTMR retry a put for an hour or more."""
+    """Return (channel, explanation) if MRRTY and MRTMR retry a failed put for an hour or more."""
     count, pause = (
         network.attribute(qmgr, "channel", channel, *x) or ""
         for x in (("MRRTY", "10"), ("MRTMR", "1000"))
@@ -377,7 +377,7 @@ def _long_retry(network: Network, qmgr: str, channel: str) -> tuple[str, str] | 
 
 
 def as_nonpersistent(network: Network, ending: Ending) -> Ending:
-    """Return the ending of a nonpersistent message. A fast channel discards it and carries on."""
+    """Turn "blocks the channel" into "discarded" for a nonpersistent message on a fast channel."""
     if ending.disposition != Disposition.BLOCKING or ending.consequence.startswith(_RETRIES):
         return ending
     tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS)

@@ -39,7 +39,7 @@ class Assessment:
         return f"{self.verdict.upper()}: {self.summary}"
 
     def to_json(self) -> Row:
-        """Return the JSON keys that every answer with a verdict has."""
+        """Return the verdict, its reason and its assumptions, for a command's JSON output."""
         return {
             "verdict": self.verdict.value,
             "verdict_text": self.summary,
@@ -48,14 +48,14 @@ class Assessment:
 
 
 def verdict_on_endings(endings: Collection[Ending]) -> Verdict:
-    """Return HARM if any ending is harmful, else UNKNOWN if any is unknown, else OK."""
+    """Return HARM if any messages fail to arrive, else UNKNOWN if any may, else OK."""
     if any(x.is_harm for x in endings):
         return Verdict.HARM
     return Verdict.UNKNOWN if any(x.is_unknown for x in endings) else Verdict.OK
 
 
 def describe_assumptions(flows: Iterable[Flow]) -> str:
-    """Return what flows assume about channel status and channel security, or an empty string."""
+    """Return sentences on the channel status and security that traced puts assume, or ''."""
     without_status, trusted = set(), set()
     for flow in flows:
         without_status |= flow.assumed
@@ -74,7 +74,7 @@ def describe_missing_status(names: Iterable[str]) -> str:
 
 
 def assess(flow: Flow, replies: Collection[tuple[Flow, float]] = ()) -> Assessment:
-    """Return the verdict on one put, and on its replies as `Paths.replies` returns them."""
+    """Return the verdict (harm, unknown or ok) on whether a put and its replies arrive, and why."""
     lost: dict[Ending, float] = defaultdict(float)
     for reply, share in replies:
         for ending, part in reply.problems.items():
@@ -96,12 +96,12 @@ def assess(flow: Flow, replies: Collection[tuple[Flow, float]] = ()) -> Assessme
 
 
 def percent(share: float) -> str:
-    """Format a share with at most one decimal."""
+    """Format a fraction as a percentage with at most one decimal."""
     return f"{share:.1%}".replace(".0%", "%")
 
 
 def _describe_worst_ending(endings: Endings, total: float, subject: str) -> str:
-    """Return the sentence for the worst ending and its share of `total`, such as of "replies"."""
+    """Describe the worst delivery problem, and what percentage of the `subject` it affects."""
     worst, share = rank_endings(endings)[0]
     if worst.is_unknown:
         return f"cannot confirm that the {subject} arrive: {worst.detail}."
@@ -115,7 +115,7 @@ def _describe_worst_ending(endings: Endings, total: float, subject: str) -> str:
 
 
 def _describe_arrival(flow: Flow) -> str:
-    """Return the clause that says where the messages of a flow without problems arrive."""
+    """Return the clause that says where the messages of a successful put arrive."""
     arrived = [x for x in flow.endings if x.has_arrived]
     if not arrived:
         return "the publication is accepted, but no subscription in the snapshot matches it"

@@ -28,14 +28,17 @@ _Key = tuple[str, str, str, str]
 
 
 def denial_subject(qmgr: str, name: str, user: str = "") -> tuple[str, ...]:
-    """Return the subject that merges 2035 findings. `name` is '' for a connect, * if unknown."""
+    """Return the key by which findings about the same authority failure (2035) are merged.
+
+    `name` is the denied object: '' for a connect, and * if it is unknown.
+    """
     return "denied", qmgr, name, user
 
 
 def authority_findings(
     events: Iterable[LogEvent], is_old: Callable[[LogEvent], bool]
 ) -> Iterator[Finding]:
-    """Yield a finding for each user and what was denied to it. An old denial is only suspected."""
+    """Yield a finding per user and access denied in the error logs. Old ones are only suspected."""
     for (qmgr, kind, user, name), group in _group_by_cause(events).items():
         alike = [x for x in group if x.meaning.kind == group[0].meaning.kind]
         latest = max(alike, key=lambda x: x.order)
@@ -81,7 +84,7 @@ def authority_findings(
 
 
 def _group_by_cause(events: Iterable[LogEvent]) -> dict[_Key, list[LogEvent]]:
-    """Group the entries by cause. MQ writes up to three for one rejected connection."""
+    """Group logged authority failures by cause. One rejected connection can log three entries."""
     groups: dict[_Key, list[LogEvent]] = defaultdict(list)
     connects: dict[tuple[str, ...], _Key] = {}
     ordered = sorted(events, key=lambda x: x.order, reverse=True)
@@ -104,12 +107,12 @@ def _group_by_cause(events: Iterable[LogEvent]) -> dict[_Key, list[LogEvent]]:
 
 
 def _permissions(event: LogEvent) -> set[str]:
-    """Return the permissions that a log entry reports as missing."""
+    """Return the MQ permissions that an error log entry reports as missing."""
     return set(filter(None, event.values.get("permissions", "").split("/")))
 
 
 def _affects_only_tools(event: LogEvent) -> bool:
-    """Return whether a denial stops an administration or monitoring tool, but no message."""
+    """Return whether a logged authority failure affects only administration or monitoring."""
     missing = _permissions(event)
     # JMS inquires about the queue manager and its queues, and fails if it may not.
     is_administration = bool(missing) and missing.isdisjoint(_MESSAGING) and missing != {"inq"}
@@ -117,7 +120,7 @@ def _affects_only_tools(event: LogEvent) -> bool:
 
 
 def _with_grants(found: Finding, user: str, events: Sequence[LogEvent]) -> Finding:
-    """Return a finding with the missing permissions, and the commands that grant only those."""
+    """Add a user's missing permissions, and SET AUTHREC commands for them, to a 2035 finding."""
     missing: dict[tuple[str, str], set[str]] = defaultdict(set)
     # Old entries do not state the object's type.
     types = {x.values.get("queue", ""): x.values["type"] for x in events if "type" in x.values}
@@ -170,6 +173,7 @@ def _name_and_type(keyword: str, name: str, kind: str) -> dict[str, Any]:
 
 
 def _grant_command(user: str, name: str, kind: str, permissions: set[str]) -> str:
+    """Build the SET AUTHREC command that grants a user permissions on an object."""
     added = sorted(x.upper() for x in permissions)
     attributes = _name_and_type("PROFILE", name, kind) | {
         "PRINCIPAL": user or ...,
@@ -179,7 +183,7 @@ def _grant_command(user: str, name: str, kind: str, permissions: set[str]) -> st
 
 
 def _runcheck_command(values: dict[str, str]) -> str:
-    """Build the command that shows the CHLAUTH rule that matched."""
+    """Build DISPLAY CHLAUTH MATCH(RUNCHECK) for a logged channel and host; '' without them."""
     if not (values.get("channel") and values.get("host")):
         return ""
     address = values["host"].rpartition("(")[2].strip(" )")  # As in `depot (192.0.2.7)`.

@@ -34,22 +34,23 @@ class Symptom:
 
     @property
     def _is_whole_put(self) -> bool:
+        """Whether the user named both the queue manager and the queue or topic."""
         return bool(self.qmgr.strip() and self.object_name.strip())
 
     @property
     def put_to_explain(self) -> Put | None:
-        """The put whose split is to be explained: one that is given without a reason code."""
+        """The put that the user named without a reason code, to ask where its messages go."""
         return self._put() if self.reason is None and self._is_whole_put else None
 
     def _put(self) -> Put:
-        """Return the put that the names describe. An unknown object type is an error."""
+        """Build the put that the user named. Raise UsageError for an unknown object type."""
         kind = str(self.object_type).upper()
         if kind not in tuple(ObjectType):
             raise UsageError(f"unknown object type {self.object_type!r}; use QUEUE or TOPIC")
         return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=kind)
 
     def calls(self) -> list[Call]:
-        """Return the failed call that a reason code describes, if it is not a complete put."""
+        """Return the user's reason code as a failed MQ call, unless a whole put was named."""
         if self.reason is None or self._is_whole_put:
             return []
         is_topic = str(self.object_type).upper() == ObjectType.TOPIC
@@ -57,7 +58,7 @@ class Symptom:
         return [Call(parse_reason(self.reason), "", *names, is_topic)]
 
     def failures(self) -> list[Failure]:
-        """Return the failed put that the reason code and the names describe, if any."""
+        """Return the user's reason code as a failed put, if queue manager and object are named."""
         if self.reason is None or self.calls():
             return []
         code, put = parse_reason(self.reason), self._put()
@@ -65,7 +66,7 @@ class Symptom:
 
 
 def check_recognized(files: EvidenceFiles, estate: Estate) -> None:
-    """Raise `InputError` if the files contain no evidence of any kind."""
+    """Raise InputError if the files to diagnose have no MQ logs, definitions or messages."""
     if not (files.recognized or files.readings or estate.has_traffic):
         why = "; ".join(map(str, [*files.damage.listed, *files.skipped.listed][:3]))
         raise InputError(
@@ -77,7 +78,7 @@ def check_recognized(files: EvidenceFiles, estate: Estate) -> None:
 def diagnose_evidence(
     estate: Estate, snapshot_id: str | None, files: EvidenceFiles, symptom: Symptom
 ) -> Diagnosis:
-    """Rank the findings of the definitions, traffic, logs, dead letters and reported symptom."""
+    """Merge the findings from definitions, traffic, logs and dead letters into a diagnosis."""
     if (put := symptom.put_to_explain) and not estate.split:
         raise UsageError(
             f"definitions are needed to explain where puts to {put.target} go. Pass the output of "

@@ -40,7 +40,7 @@ from clwl_spark.traffic.tabular.containers import PlainFile
 
 
 def diagnose_snapshot(context: Context, snapshot: str | None = None) -> Diagnosis:
-    """Diagnose a lake's snapshot and traffic. The result is cached until either changes."""
+    """Find why messages do not arrive in a lake's snapshot. Cached until the lake changes."""
     snapshot_id = context.snapshot(snapshot)
 
     def compute() -> Diagnosis:
@@ -59,7 +59,10 @@ def examine_estate(
     observer: str | None,
     put_to_explain: Put | None = None,
 ) -> Estate:
-    """Follow the puts of the lake and the files through the definitions of both."""
+    """Check the MQ definitions and traffic in the lake and in the given files for problems.
+
+    Files that cannot be read are recorded in `files`. The findings are not yet ranked.
+    """
     loaded = _read_traffic(context, files, observer) if files.traffic else []
     recorded = recorded_puts(context, by_persistence=True)
     traffic = recorded + count_puts_in_files(context.source.spark, loaded)
@@ -94,7 +97,7 @@ def examine_estate(
 
 
 def diagnose_paths(paths: Paths, traffic: Mapping[Put, float]) -> Diagnosis:
-    """Diagnose a snapshot for a caller that has its own engine and its own selection of traffic."""
+    """Return the ranked delivery problems of the snapshot in `paths`, for given put counts."""
     found = _diagnose_unranked(paths, traffic)
     return replace(found, findings=merge_and_rank(found.findings))
 
@@ -120,7 +123,7 @@ def _diagnose_unranked(
 
 
 def _read_traffic(context: Context, files: EvidenceFiles, observer: str | None) -> list[LoadFile]:
-    """Read the files that no other reader recognized, and return those that are traffic."""
+    """Parse the input files that may record MQ puts, and note unreadable ones in `files`."""
     observer = None if "{" in (observer or "") else observer
     # Times do not matter here, so those without a zone need not be rejected.
     file_options = FileOptions(reading=parse_read_options(observer, "UTC", None))
@@ -138,7 +141,7 @@ def _read_traffic(context: Context, files: EvidenceFiles, observer: str | None) 
 
 
 def _open_network(context: Context, snapshot_id: str | None, files: EvidenceFiles) -> Network:
-    """Open the lake's snapshot, with the files applied to it in memory."""
+    """Open the snapshot to diagnose, with the definitions in `files` applied to it in memory."""
     lake, name = context.lake, snapshot_id or FILES_SNAPSHOT_ID
     if not files.readings:
         return open_network(lake, name)
@@ -151,7 +154,7 @@ def _open_network(context: Context, snapshot_id: str | None, files: EvidenceFile
 
 
 def _current_status(context: Context, network: Network, files: EvidenceFiles) -> StatusLookup:
-    """Return channel statuses, except stored ones that may be older than the logs."""
+    """Return a lookup of channel status that ignores a snapshot older than the error logs."""
     heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [network.snapshot_id])
     log_end = max(files.logs.latest.values(), default="9999")
     is_recent = all(x and x.isoformat() > log_end for x in heads[c.VALID_FROM].to_pylist())

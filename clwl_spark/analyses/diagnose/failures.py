@@ -48,7 +48,7 @@ class Failure(NamedTuple):
 
 
 def browsed_failures(browsed: BrowsedMessages) -> Iterator[Failure]:
-    """Yield one failure for each destination and reason among browsed messages."""
+    """Yield a failure per destination and reason of browsed dead-letter or XMITQ messages."""
     for x, group in browsed.groups.items():
         # Most reasons arise at the destination, so that is where the dead-letter queue is.
         is_elsewhere = x.reason in (
@@ -64,7 +64,7 @@ def browsed_failures(browsed: BrowsedMessages) -> Iterator[Failure]:
 
 
 def failure_findings(failures: Sequence[Failure], paths: Paths | None) -> Iterator[Finding]:
-    """Yield a finding for each failure, with the definition at fault where the snapshot has it."""
+    """Yield findings for failed puts and stuck messages, with the faulty definition if known."""
     combined: dict[tuple[object, ...], Failure] = {}
     for x in failures:
         put = x.put
@@ -147,7 +147,7 @@ def _failed_put_finding(failure: Failure, code: int) -> Finding:
 
 
 def replay_failure(found: Finding, failure: Failure, network: Network, flow: Flow) -> Finding:
-    """Repeat the put in the snapshot, to find the fault and the outcome of a retry."""
+    """Add to a failed put's finding its cause in the snapshot, and whether a retry would work."""
     # Without definitions, a diagnosis must not import the path engine.
     from clwl_spark.checks.dead_ends import ending_finding, spelling_hint  # noqa: PLC0415
 
@@ -185,7 +185,7 @@ def replay_failure(found: Finding, failure: Failure, network: Network, flow: Flo
 
 
 def _can_be_checked(reason: int, network: Network, flow: Flow) -> bool:
-    """Return whether the path engine would have found this failure if it still occurred."""
+    """Return whether the snapshot has enough data to rule out that a reason code recurs."""
     from clwl_spark.tables import QUEUE_STATUS  # noqa: PLC0415
     from clwl_spark.tables import columns as c  # noqa: PLC0415
 
@@ -213,7 +213,7 @@ _ACTIONS: Final = {
 
 
 def call_findings(calls: FailedCalls, paths: Paths | None) -> Iterator[Finding]:
-    """Yield a finding for each distinct call, checked against the definitions if there are any."""
+    """Yield a finding per failed MQ call in application logs, checked against any definitions."""
     # Applications often log the bare reason, and then the exception with the names.
     detailed = {(y.source, x.reason) for x, y in calls.groups.items() if not _has_only_reason(x, y)}
     for call, occurrences in calls.groups.items():
@@ -234,7 +234,7 @@ def call_findings(calls: FailedCalls, paths: Paths | None) -> Iterator[Finding]:
 
 
 def reason_finding(call: Call, paths: Paths | None) -> Finding:
-    """Explain a reason code that the user specified without a complete put."""
+    """Build the finding for a reason code that the user gave without queue manager or queue."""
     found = _call_finding(call, Evidence("", 0, f"reason {call.reason}, as you specified"))
     return _check_against_definitions(found, call, paths) if paths else found
 
@@ -245,7 +245,7 @@ def _has_only_reason(call: Call, occurrences: Occurrences) -> bool:
 
 
 def _call_evidence(call: Call, occurrences: Occurrences) -> Evidence:
-    """Return the file, line and details of a failed call as evidence."""
+    """Return the log file, line and details of a failed MQ call, as evidence for a finding."""
     fields = {
         "call": call.verb,
         "reason": call.reason,
@@ -304,7 +304,7 @@ def _call_finding(call: Call, evidence: Evidence) -> Finding:
 
 
 def _authority_fix(call: Call) -> str:
-    """Return the advice for a call that failed with 2035."""
+    """Return advice on granting access, for an MQ call that failed with MQRC_NOT_AUTHORIZED."""
     if call.racf:
         resource, kind, access = call.racf
         return (
@@ -333,7 +333,7 @@ def _authority_fix(call: Call) -> str:
 
 
 def _check_against_definitions(found: Finding, call: Call, paths: Paths) -> Finding:
-    """Add what the definitions show about a failed call. They never make it more certain."""
+    """Add to a failed MQ call's finding what the definitions show, without raising its impact."""
     network = paths.network
     qmgr = call.qmgr or _infer_qmgr(call, network)
     if note := _connection_note(call, qmgr, network):
@@ -360,7 +360,7 @@ def _check_against_definitions(found: Finding, call: Call, paths: Paths) -> Find
 
 
 def _infer_qmgr(call: Call, network: Network) -> str:
-    """Return the only queue manager that the call can have been made on, or ''."""
+    """Return the only queue manager on which a logged MQ call can have been made, or ''."""
     names = [*network.defined]
     if len(names) > 1 and call.name and call.reason != Reason.UNKNOWN_OBJECT_NAME:
         network.prefetch(names)
@@ -369,7 +369,7 @@ def _infer_qmgr(call: Call, network: Network) -> str:
 
 
 def _connection_note(call: Call, qmgr: str, network: Network) -> str:
-    """Return a sentence if a client's queue manager, channel or port is not a defined one."""
+    """Return a sentence if a failed client used an undefined queue manager, channel or port."""
     from clwl_spark.tables import LISTENERS  # noqa: PLC0415
     from clwl_spark.tables import columns as c  # noqa: PLC0415
 

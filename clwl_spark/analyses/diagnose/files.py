@@ -86,11 +86,11 @@ class EvidenceFiles:
         self.calls = FailedCalls(self.damage)
 
     def expect_evidence(self, name: str) -> None:
-        """Note that a file seems to come from MQ, so that it is damaged if it cannot be read."""
+        """Mark a file as coming from MQ, so that failing to parse it is reported as damage."""
         self._from_mq.add(name)
 
     def not_recognized(self, name: str, advice: str = "") -> None:
-        """Record a file that no reader can use."""
+        """Record an unrecognized file: as damaged if it seems to be MQ's, or else as skipped."""
         if name in self._from_mq:
             self.damage.add(name, 0, f"it seems to come from MQ, but is not recognized{advice}")
         else:
@@ -105,9 +105,10 @@ def evidence_files(
     member: Sequence[str] = (),
     uploads: Sequence[tuple[str, bytes]] = (),
 ) -> Iterator[EvidenceFiles]:
-    """Read files, folders, archives and `-`. Unpacked traffic is deleted when the block ends.
+    """Read the logs, message dumps and definitions to diagnose from files, archives or stdin.
 
-    `uploads` are names with their content. Such a name is only a label, and never opened.
+    Unpacked copies are deleted when the `with` block ends. `uploads` are (name, content) pairs,
+    whose name is only a label and is never opened.
 
     Raises:
         InputError: a path does not exist, or a file exceeds a limit.
@@ -139,7 +140,7 @@ class _Sorter:
     sources: Sources = field(default_factory=lambda: Sources((), ""))
 
     def add_paths(self, paths: Sequence[Path]) -> None:
-        """Read files and folders. Delta tables among them are noted as traffic."""
+        """Read the files and folders to diagnose. Delta tables are only listed, as traffic."""
         self.sources = find_definition_sources(paths, self.observer, self.encoding)
         for x in self.sources.passed:
             self.found.damage.add(x.file, 0, f"skipped, because it is {x.why}")
@@ -155,7 +156,7 @@ class _Sorter:
             self._add_path(path, str(path))
 
     def add_standard_input(self) -> None:
-        """Read the evidence on standard input, which can be an archive."""
+        """Read MQ logs, message dumps or definitions from stdin, which can be an archive."""
         head = sys.stdin.buffer.read(_BLOCK)
         if detect_container(head):  # An archive is not read in order, so it needs a copy.
             self._add_path(self._copy_to_temporary_file(head, sys.stdin.buffer), "standard input")
@@ -163,11 +164,11 @@ class _Sorter:
             self._add_stream(head, sys.stdin.buffer, "standard input", None)
 
     def add_upload(self, name: str, content: bytes) -> None:
-        """Read the evidence in an uploaded file's content."""
+        """Read MQ logs, message dumps or definitions from an uploaded file's bytes."""
         self._add_path(self._copy_to_temporary_file(content, BytesIO()), name)
 
     def finished(self, member: Sequence[str]) -> EvidenceFiles:
-        """Return the evidence, after guessing the queue manager of output that names none."""
+        """Return all that was read, guessing the queue manager of definitions that name none."""
         found = self.found
         logged = {x.qmgr for x in found.logs.ends if x.qmgr}
         found.readings = Owners(found.readings).infer(self.observer, parse_members(member)).readings
@@ -188,7 +189,7 @@ class _Sorter:
         return found
 
     def _add_path(self, path: Path, source: str) -> None:
-        """Read a file or each member of an archive, and record errors as damage."""
+        """Read a file to diagnose, or each member of an archive. Read errors are only recorded."""
         try:
             with path.open("rb") as file:
                 for name, stream in read_members(file, source):
@@ -207,7 +208,7 @@ class _Sorter:
         return Path(copy.name)
 
     def _add_stream(self, head: bytes, rest: IO[bytes], name: str, path: Path | None) -> None:
-        """Read one file as evidence or definitions, or else note it as traffic or unrecognized."""
+        """Parse a file as MQ logs or definitions, or else list it as traffic or unrecognized."""
         text, lower = decode(head, self.encoding), name.lower()
         is_evidence = log_entries.is_log(text) or browsed.is_browsed(text)
         if not is_evidence and path is None:  # It may be traffic, which is read from a file.
@@ -242,7 +243,7 @@ class _Sorter:
             self.found.traffic.append((name, path))
 
     def _classify(self, blocks: Iterator[str], name: str, *, is_configuration: bool) -> bool:
-        """Pass each part of a text to the readers, and return whether any recognized something."""
+        """Collect a file's logs, browsed messages and definitions; return whether it has any."""
         folder = _QMGR_FOLDER.search(name)
         # In the name of a queue manager's folder, MQ writes ! for a period.
         qmgr = folder[1].replace("!", ".") if folder else expand_observer(self.observer, name)
@@ -274,7 +275,11 @@ class _Sorter:
         return is_recognized or bool(text)
 
     def _read_passage(self, passage: Passage) -> tuple[bool, str]:
-        """Read a passage. Return whether it is evidence, and the text that may have definitions."""
+        """Collect the log entries, FDCs, browsed messages and failed calls in part of a file.
+
+        Returns:
+            Whether it has any, and the remaining text, which may contain definitions.
+        """
         found, text = self.found, passage.text
         if text.count("\n", 0, 1 << 14) > 1 and not _NO_LOG_LINE.search(text):
             found.logs.read(passage)  # Searching it for other evidence would take as long again.
@@ -305,7 +310,7 @@ class _Definitions:
     size: int = 0
 
     def add(self, text: str, line: int) -> None:
-        """Append text that starts at a line number, and fail if the file exceeds the limits."""
+        """Buffer MQSC text that starts at `line`; raise LimitError if the file is too large."""
         self.parts.append(text if self.parts else "\n" * (line - 1) + text)
         self.size += len(text)
         if self.size > limits.DUMP_BYTES or line + text.count("\n") > limits.DUMP_LINES:
@@ -316,7 +321,7 @@ class _Definitions:
 
 
 def _split_between_entries(blocks: Iterator[str], name: str) -> Iterator[str]:
-    """Cut a text into chunks that divide no log entry or row. An export stays whole if possible."""
+    """Regroup a file's text into chunks that split no log entry, CSV row or JSON document."""
     text = next(blocks)
     if envelopes.is_wrapped(text):
         yield from _split_export(chain([text], blocks), name)
@@ -368,7 +373,7 @@ def _reads_as_configuration(text: str, name: str) -> bool:
 
 
 def _read_configuration(text: str, name: str, observer: str | None) -> FileReading:
-    """Parse definitions as ingest does, without rejecting the log entries among them."""
+    """Parse MQ definitions from a text, ignoring any error log entries mixed in with them."""
     reading = parse_file(text, name, observer)
     return replace(
         reading, rejects=tuple(x for x in reading.rejects if not log_entries.is_log(x.text))

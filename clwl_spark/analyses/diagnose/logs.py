@@ -57,7 +57,7 @@ class _History:
 
 
 def log_findings(logs: ErrorLogs, status_of: StatusLookup) -> Iterator[Finding]:
-    """Yield a finding for each problem in the error logs, with whether it still continues."""
+    """Yield a finding for each problem in MQ error logs, noting whether it still continues."""
     histories: dict[tuple[Log, str], list[LogEvent]] = defaultdict(list)
     worked = _latest_normal_ends(logs)
     denials = {id(x): x for x in logs.events.values() if x.meaning.role == "authority"}
@@ -110,7 +110,7 @@ def _latest_normal_ends(logs: ErrorLogs) -> dict[tuple[str, str], str]:
 
 
 def _limit_certainty(found: Finding, event: LogEvent) -> Finding:
-    """Lower a finding to a suspicion if its log entry has no time, or names no object."""
+    """Downgrade a finding to suspected if its log entry has no time, or no channel or queue."""
     is_named = "channel" in event.values or "queue" in event.values
     if event.log.is_timed and (is_named or found.impact != Impact.HARM):
         return found
@@ -120,7 +120,7 @@ def _limit_certainty(found: Finding, event: LogEvent) -> Finding:
 
 
 def _first_failure_findings(logs: ErrorLogs) -> Iterator[Finding]:
-    """Yield the internal errors in FDC files. One is over if the log continues long after it."""
+    """Yield a finding per FDC record, marked recovered if the log continues a day after it."""
     latest = logs.latest
     for x in logs.first_failures.values():
         log_end = latest.get(x.qmgr) or latest.get("", "")
@@ -139,17 +139,17 @@ def _first_failure_findings(logs: ErrorLogs) -> Iterator[Finding]:
 
 
 def _partner_address(event: LogEvent) -> str:
-    """Return a partner's IP address, or else its name. MQ writes one partner in several forms."""
+    """Return the IP address, or else the host name, of the remote end in an error log entry."""
     return min(_host_names(event), key=lambda x: (not x[0].isdigit(), x), default="")
 
 
 def _latest(events: Sequence[LogEvent], *roles: str) -> Order:
-    """Return the time and position of the latest event that has one of these roles."""
+    """Return the time and position of the last log event of some kinds, such as "start"."""
     return max((x.order for x in events if x.meaning.role in roles), default=_NEVER)
 
 
 def _elapsed(earlier: str, later: str) -> timedelta:
-    """Return the time between two entries, or zero if it is unknown."""
+    """Return the time between two ISO timestamps from a log; zero if either is invalid."""
     try:
         return datetime.fromisoformat(later[:19]) - datetime.fromisoformat(earlier[:19])
     except (ValueError, TypeError):
@@ -157,12 +157,12 @@ def _elapsed(earlier: str, later: str) -> timedelta:
 
 
 def is_long_before(time: str, later: str) -> bool:
-    """Return whether more than two hours lie between two entries, so that a failure may be over."""
+    """Return whether a log timestamp is more than two hours before another."""
     return _elapsed(time, later) > _QUIET
 
 
 def _latest_errors(events: Sequence[LogEvent]) -> list[LogEvent]:
-    """Return the errors of the last attempt that failed, starting with its cause.
+    """Return the logged errors of a channel's last failed attempt to run, the cause first.
 
     If that attempt shows only symptoms, an earlier one since the channel last worked can show why.
     """
@@ -183,7 +183,7 @@ def _latest_errors(events: Sequence[LogEvent]) -> list[LogEvent]:
 
 
 def _assess_failure(errors: Sequence[LogEvent], history: _History) -> tuple[Impact, str]:
-    """Return the impact of a channel's failure, and a note on whether it continues.
+    """Return the impact of a channel's logged failure, and a note on whether it continues.
 
     The first case that applies wins.
     """
@@ -270,7 +270,7 @@ def _assess_failure(errors: Sequence[LogEvent], history: _History) -> tuple[Impa
 
 
 def _only_others_worked(errors: Sequence[LogEvent], events: Sequence[LogEvent]) -> bool:
-    """Return whether a receiver has ended normally since, but only for its other partners."""
+    """Return whether a failed receiver's log shows success only with other remote hosts."""
     cause = errors[0]
     failing = {y for x in errors for y in _host_names(x)}
     if not failing or cause.meaning.role == "dropped" or cause.meaning.kind in _ADDRESS_ERRORS:
@@ -281,13 +281,13 @@ def _only_others_worked(errors: Sequence[LogEvent], events: Sequence[LogEvent]) 
 
 
 def _host_names(event: LogEvent) -> set[str]:
-    """Return the names and addresses in a value such as `depot (192.0.2.7) (1414)`."""
+    """Return the host names and IP addresses in a log entry's `depot (192.0.2.7) (1414)`."""
     parts = re.findall(r"[\w.:-]+", event.values.get("host", "").lower())
     return {x for x in parts if not x.isdigit()}
 
 
 def _error_finding(errors: Sequence[LogEvent]) -> Finding:
-    """Build the finding for the first error, with values from the others where it has none."""
+    """Build one finding from related error log entries, of which the first is the cause."""
     cause, meaning = errors[0], errors[0].meaning
     values = {name: value for x in reversed(errors) for name, value in x.values.items()}
     values |= {"qmgr": cause.qmgr, "id": cause.message_id, "text": cause.message}

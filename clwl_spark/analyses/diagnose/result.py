@@ -39,7 +39,7 @@ class Examined:
 
     @property
     def text(self) -> str:
-        """The counts as a sentence."""
+        """A sentence that says how many files, log entries and so on a diagnosis examined."""
         counts = ((getattr(self, name), nouns) for name, nouns in _NOUNS.items())
         parts = [f"{count:,} {nouns[count != 1]}" for count, nouns in counts if count]
         return f"Examined {', '.join(parts) or 'nothing'}."
@@ -66,18 +66,18 @@ class Diagnosis:
 
     @property
     def causes(self) -> list[Finding]:
-        """The findings that affect messages, or can."""
+        """The findings that affect message delivery, or could, most important first."""
         return [x for x in self.findings if x.impact.is_cause]
 
     @property
     def folded(self) -> dict[Impact, list[Finding]]:
-        """The findings that are only counted and not listed as causes, by impact."""
+        """The minor findings, grouped by impact, which the report counts but does not list."""
         impacts = Counter(x.impact for x in self.findings if not x.impact.is_cause)
         return {impact: [x for x in self.findings if x.impact == impact] for impact in impacts}
 
     @property
     def assessment(self) -> Assessment:
-        """The verdict, and its reason."""
+        """The overall verdict on message delivery (harm, unknown or ok), and its reason."""
         causes = self.causes
         if harms := [x for x in causes if x.verdict == Verdict.HARM]:
             which = "the cause" if len(harms) == 1 else f"the largest of {len(harms):,} causes"
@@ -96,7 +96,7 @@ class Diagnosis:
         return Assessment(Verdict.OK, f"{text}.", self.assumption)
 
     def _reason_for_unknown(self) -> str:
-        """Return why the evidence does not allow the verdict `ok`; blank if it does."""
+        """Return why the input cannot confirm that messages arrive; '' if it can."""
         examined = self.examined
         if doubts := sum(x.verdict == Verdict.UNKNOWN for x in self.findings):
             return f"this evidence cannot settle {doubts:,} finding{'s' * (doubts > 1)}"
@@ -151,7 +151,7 @@ class Guesses:
     unconfirmed: Collection[str] = ()
 
     def applied_to(self, found: Finding) -> Finding:
-        """Return a finding from the definitions as a suspicion, if it may rest on a guess."""
+        """Downgrade a finding to suspected if it may depend on a guessed queue manager name."""
         is_own_status = found.kind in _STATUS_KINDS and found.qmgr not in self.invented
         names = [*(() if is_own_status else self.invented)]
         names += self.unconfirmed if found.kind in _NAME_KINDS else ()

@@ -34,7 +34,7 @@ class Split:
 
     @property
     def text(self) -> str:
-        """One sentence on how the messages are divided among their destinations."""
+        """One sentence on how a put's messages are divided among their destination queues."""
         shares = [round(x.share, 6) for x in self.destinations]
         arriving = sum(x.share for x in self.destinations)
         subject = f"Messages from {self.put.qmgr} to {self.put.target}"
@@ -50,7 +50,7 @@ class Split:
         return f"{subject} are split {how}."
 
     def to_json(self) -> dict[str, Any]:
-        """Return the value of the JSON key `split`."""
+        """Return the put and each destination's share of its messages, for JSON output."""
         destinations = [x._asdict() for x in self.destinations]
         return {**self.put.to_json(), "text": self.text, "destinations": destinations}
 

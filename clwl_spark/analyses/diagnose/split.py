@@ -29,7 +29,7 @@ _BY_NETPRTY: Final = 12
 
 
 def predict_split(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
-    """Return where a put's messages arrive, and the hosts that the rules leave out."""
+    """Return each queue's share of a put's messages, and why other instances get none."""
     shares: dict[tuple[str, str], float] = defaultdict(float)
     for ending, share in flow.endings.items():
         if ending.has_arrived:
@@ -47,7 +47,7 @@ def predict_split(network: Network, flow: Flow, algorithm: Algorithm) -> Split:
 
 
 def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iterator[Finding]:
-    """Yield the ordinary settings that make a put's split uneven. They are reported on request.
+    """Yield a finding for each setting, such as CLWLWGHT, that spreads a put's messages unevenly.
 
     `known` has the findings about the whole snapshot, which are not repeated.
     """
@@ -73,7 +73,7 @@ def split_findings(usage: FlowUsage, put: Put, known: Sequence[Finding]) -> Iter
 
 
 def _deciding_hops(network: Network, flow: Flow) -> Iterator[tuple[Hop, PlannedPut]]:
-    """Yield the hops that decide where a queue's messages go."""
+    """Yield a put's hops, except publications, failures and final cluster deliveries."""
     for hop in flow.hops:
         planned = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
         if not (planned.is_delivery or planned.is_publication or planned.reason):
@@ -116,7 +116,7 @@ def _local_preference_findings(
 
 
 def _channel_status_findings(hop: Hop) -> Iterator[Finding]:
-    """Yield a finding for each candidate that is eliminated for the status of its channel."""
+    """Yield a finding for each cluster route that a put avoids because of its channel status."""
     qmgr = hop.place.qmgr
     for x in (x for x in hop.candidates if x[c.ELIMINATED_BY] in _BY_STATUS):
         channel = x[c.CHANNEL]
@@ -135,7 +135,7 @@ def _channel_status_findings(hop: Hop) -> Iterator[Finding]:
 
 
 def _uneven_channel_findings(network: Network, hop: Hop) -> Iterator[Finding]:
-    """Yield findings for hosts whose CLWLWGHT or number of CLUSRCVRs gives them another share."""
+    """Yield findings for hosts whose CLWLWGHT or extra CLUSRCVRs unbalance a put's messages."""
     routes = _routes_in_use(hop)
     weights: Counter[str] = Counter()
     for x in routes:
@@ -186,7 +186,7 @@ def _clwlmruc_findings(network: Network, hop: Hop) -> Iterator[Finding]:
 def _excluded_instance_findings(
     planned: PlannedPut, reached: set[str], reported: set[tuple[str, str]]
 ) -> Iterator[Finding]:
-    """Yield findings for the instances in the sender's clusters that are not candidates."""
+    """Yield findings for queue instances in the sender's clusters that a put never considers."""
     snapshot, qmgr = planned.index, planned.qmgr
     seen = set(reached)
     for name in dict.fromkeys(name for name, _ in planned.path if (qmgr, name) not in reported):

@@ -35,7 +35,10 @@ _WARNINGS: Final = (0, 2049, 2104)
 
 
 def count_puts(lake: TableSource, *, by_persistence: bool = True) -> Counter[Put]:
-    """Count a lake's messages by put. Lengths within a factor of 16 count as the greatest."""
+    """Count a lake's valid messages by sender, target, put options and size class.
+
+    A size class spans a factor of 16, and is represented by its longest message.
+    """
     puts: Counter[Put] = Counter()
     if lake.exists(MESSAGES.name):
         messages = with_requests(lake.read(MESSAGES.name), [SnapshotRef("any", _EVER)])
@@ -53,7 +56,7 @@ def count_puts(lake: TableSource, *, by_persistence: bool = True) -> Counter[Put
 
 
 def count_puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Put]:
-    """Count by put the messages of files that were read, but not loaded into a lake."""
+    """Count the messages in parsed traffic files by sender, target and put options."""
     tables = [x.rows[MESSAGES.name] for x in files if MESSAGES.name in x.rows]
     if not tables:
         return Counter()
@@ -93,6 +96,6 @@ def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:
 
 
 def recorded_puts(context: Context, *, by_persistence: bool = False) -> Counter[Put]:
-    """Count the lake's messages by put, whether or not they have been routed."""
+    """Count a lake's messages, routed or not, by sender, target and put options. It is cached."""
     count = partial(count_puts, context.source, by_persistence=by_persistence)
     return context.cached(("puts", by_persistence), [MESSAGES.name], count)

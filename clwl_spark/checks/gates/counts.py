@@ -85,7 +85,7 @@ class RoutedCounts:
 
 
 def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
-    """Attribute routed messages to the channel, transmission queue and queue that count them.
+    """Sum routed messages for each channel, XMITQ and queue whose MQ statistics include them.
 
     A channel has two rows: with the queue manager at its other end, and for counts that name none.
 
@@ -110,11 +110,11 @@ def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
 
 
 def counts_by_plan(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
-    """Return the messages that each plan gives each counted object in a window, and their variance.
+    """Return the predicted message count and variance per queue or channel in a time window.
 
-    Grain: one row per object and plan: outcomes, tried (all messages of the plan), spread (the
-    variance if each message is balanced), open_spread and largest (if each open is), shared (other
-    plans of the queue manager share a channel, but not all), was_reset.
+    Grain: one row per object and route plan: outcomes, tried (all messages of the plan), spread
+    (the variance if each message is balanced), open_spread and largest (if each open is), shared
+    (other plans of the queue manager share a channel, but not all), was_reset.
     """
     taken = routed.taken[window.has(routed.taken["at"])]
     by_plan = taken.groupby([c.QMGR, c.PLAN_ID], as_index=False).agg(tried=("outcomes", "sum"))
@@ -135,7 +135,7 @@ def counts_by_plan(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
 
 
 def _route_flags_by_plan(routes: pd.DataFrame) -> pd.DataFrame:
-    """Return whether each plan has `several` routes, and one `shared` with a different plan."""
+    """Flag each route plan that has `several` routes, or a channel `shared` with other plans."""
     distinct = routes[[c.QMGR, c.PLAN_ID, *_ROUTE]].drop_duplicates()
     remote = distinct.assign(way=distinct[c.DEST_QMGR] + " " + distinct[c.CHANNEL])
     remote = remote[remote[c.CHANNEL] != ""]
@@ -149,7 +149,7 @@ def _route_flags_by_plan(routes: pd.DataFrame) -> pd.DataFrame:
 
 
 def _opens_in_window(opens: pd.DataFrame, window: TimeWindow) -> pd.DataFrame:
-    """Sum the sizes of the opens that have messages in a window, by plan."""
+    """Sum per route plan the squared message counts of the MQOPENs active in a time window."""
     within = opens[(opens.first_at < window.end) & (opens.last_at >= window.start)]
     return within.groupby(c.PLAN_ID, as_index=False).agg(
         squares=("squares", "sum"), largest=("largest", "max")
@@ -179,7 +179,7 @@ class DeviationCause(StrEnum):
 
 
 def compare_counts(counts: pd.DataFrame, routed: RoutedCounts) -> pd.DataFrame:
-    """Add the expected value and bounds to each observed count, and the cause if it deviates.
+    """Compare MQ's queue and channel message counts with predictions, and explain deviations.
 
     `counts` has the columns of `observed_counts`, with times in microseconds and no nulls. The
     result adds `expected`, `tried` (messages that might have gone there), `lowest` and `highest`
@@ -207,7 +207,7 @@ def max_deviation(variance: pd.Series, largest: pd.Series | int, level: float) -
 def _compare_window(
     counts: pd.DataFrame, window: TimeWindow, routed: RoutedCounts, level: float
 ) -> pd.DataFrame:
-    """Return the counts of one time window with their expected values, bounds and causes."""
+    """Compare MQ's message counts for one time window with predictions, and explain deviations."""
     plans = counts_by_plan(routed, window)
     counts = counts[(counts.from_time == window.start) & (counts.to_time == window.end)]
     table = counts.merge(_expected_by_object(plans), on=_OBJECT, how="left")
@@ -226,7 +226,7 @@ def _compare_window(
 
 
 def _expected_by_object(plans: pd.DataFrame) -> pd.DataFrame:
-    """Sum the expected messages and their variance over the plans, for each counted object."""
+    """Sum the predicted message counts and their variances for each queue and channel."""
     return plans.groupby(_OBJECT, as_index=False).agg(
         expected=("outcomes", "sum"),
         tried=("tried", "sum"),
@@ -240,9 +240,10 @@ def _expected_by_object(plans: pd.DataFrame) -> pd.DataFrame:
 
 
 def _administration_allowance(table: pd.DataFrame, window: TimeWindow) -> pd.Series:
-    """Estimate the cluster's own messages in each count, from channels that carry no others.
+    """Estimate how many cluster administration messages each of MQ's message counts includes.
 
-    A transmission queue has those of each of its channels.
+    The rate comes from channels without application traffic. A transmission queue has the messages
+    of each of its channels.
     """
     hours = window.micros / HOUR
     is_channel = table[c.OBJECT_TYPE] == "CHANNEL"
@@ -255,10 +256,10 @@ def _administration_allowance(table: pd.DataFrame, window: TimeWindow) -> pd.Ser
 
 
 def _total_deviations(table: pd.DataFrame, plans: pd.DataFrame, level: float) -> pd.DataFrame:
-    """Return, for each count, whether the total of its family is `above` or `below` the expected.
+    """Flag MQ's message counts whose group's total is `above` or `below` the prediction.
 
-    A family shares messages: the channels of one queue manager, or the queues of one name. Its
-    total is compared only if MQ counted all its members.
+    A group is the channels of one queue manager, or the queues of one name. Its total is compared
+    only if MQ counted all its members.
     """
     is_channel = table[c.OBJECT_TYPE] == "CHANNEL"
     family = table[c.OBJECT_TYPE] + " " + table[c.QMGR].where(is_channel, table[c.OBJECT_NAME])
@@ -281,7 +282,7 @@ def _total_deviations(table: pd.DataFrame, plans: pd.DataFrame, level: float) ->
 
 
 def _likely_causes(table: pd.DataFrame, totals: pd.DataFrame, level: float) -> pd.Series:
-    """Return each count's `DeviationCause`, preferring those that the numbers prove."""
+    """Return the likeliest reason why each of MQ's message counts deviates from the prediction."""
     above, below = table.messages > table.highest, table.messages < table.lowest
     of_opens = max_deviation(table.open_spread + table.administration, table.largest, level)
     by_opens = (table.messages - table.expected).abs() <= table.edge + table.administration + (
@@ -322,7 +323,7 @@ class _TimeSlots:
     starts: tuple[int, ...]
 
     def slot(self, at: Column) -> Column:
-        """Return the start of the slot that a timestamp is in."""
+        """Round a column of timestamps down to the start of their time slot."""
         starts = np.array(self.starts)
 
         def last(times: pd.Series) -> pd.Series:
@@ -331,7 +332,7 @@ class _TimeSlots:
         return pandas_udf(last, "bigint")(at)  # type: ignore[call-overload, no-any-return]
 
     def has(self, at: Column) -> Column:
-        """True for timestamps between the first and the last boundary."""
+        """True for timestamps from the first to the last time slot boundary."""
         return at.between(self.starts[0], self.starts[-1])
 
 
@@ -354,7 +355,7 @@ def count_routed(lake: TableSource, timestamps: Sequence[int]) -> RoutedCounts:
 
 
 def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
-    """Count the successful puts of all hops, by time slot, plan and route."""
+    """Count successfully routed messages, later hops included, by time slot and route."""
     first = lake.read(OUTCOMES.name).withColumn(HOP, F.lit(1))
     later = lake.read_or_empty(HOPS.name).where(F.col(HOP) > 1)
     later = later.withColumn(c.QMGR, F.col(AT_QMGR)).withColumn(c.BOUND, F.lit(False))
@@ -380,7 +381,7 @@ def _messages_by_route(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
 
 
 def _plan_routes(lake: TableSource) -> DataFrame:
-    """Return one row per surviving route of a plan. A local route has a blank channel."""
+    """Return the routes that the workload rules leave for each put; no channel means local."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.QMGR)
     routes = lake.read_or_empty(ROUTE_CANDIDATES.name).where(F.col(c.ELIMINATED_BY).isNull())
     channel = F.when(F.col(c.IS_LOCAL), "").otherwise(blank_if_null(c.CHANNEL)).alias(c.CHANNEL)
@@ -393,7 +394,10 @@ def _plan_routes(lake: TableSource) -> DataFrame:
 
 
 def _open_sizes(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
-    """Sum the sizes of opens and groups of several messages, by plan and first and last slot."""
+    """Aggregate the message counts of bound MQOPENs and groups, by route plan and time slots.
+
+    Only those with several messages count. `squares` sums size * (size - 1).
+    """
     default = (
         F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, Bind.ON_OPEN.value)
         .when(F.col(c.BIND_DEFAULT) == DefBind.GROUP.value, Bind.ON_GROUP.value)
@@ -431,7 +435,7 @@ def _open_sizes(lake: TableSource, bounds: _TimeSlots) -> DataFrame:
 
 
 def _history_resets(lake: TableSource) -> DataFrame:
-    """Return the queue manager and time of each reset of a balancing history."""
+    """Return the queue manager and time of each restart of its round-robin workload balancing."""
     starts = lake.read_or_empty(SNAPSHOTS.name).select(
         c.SNAPSHOT_ID, F.unix_micros(c.VALID_FROM).alias(_AT)
     )
@@ -440,5 +444,5 @@ def _history_resets(lake: TableSource) -> DataFrame:
 
 
 def _plan_key(hop: Column) -> Column:
-    """Return a plan ID prefixed with its hop, because later hops number their plans separately."""
+    """Return the plan_id column prefixed with the hop number, because IDs repeat across hops."""
     return F.concat_ws(" ", hop, c.PLAN_ID).alias(c.PLAN_ID)

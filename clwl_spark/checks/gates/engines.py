@@ -61,11 +61,11 @@ class SqliteEngine:
         self._database.execute("COMMIT")
 
     def add_rows(self, name: str, table: pa.Table) -> None:
-        """Add a table that was computed later."""
+        """Load an Arrow table into SQLite, so that quality rules can query it by name."""
         self._load_table(name, table)
 
     def failing(self, sql: str) -> GateFinding:
-        """Run a rule's SQL, and return its count and first rows as failures, or else its error."""
+        """Run a quality rule's SQL; return the number and first of its rows, or the SQL error."""
         try:
             cursor = self._database.execute(sql)
             if cursor.description is None:
@@ -113,7 +113,7 @@ class SparkSqlEngine:
             self._add_checkpointed(view.name, self._named.query(view.query))
 
     def failing(self, sql: str) -> GateFinding:
-        """Run a rule's SQL, and return its count and first rows as failures, or else its error."""
+        """Run a quality rule's SQL; return the number and first of its rows, or the SQL error."""
         try:
             frame = self._named.query(sql)
             rows = tuple(_jsonable(x.asDict(recursive=True)) for x in frame.take(KEPT_ROWS))
@@ -124,7 +124,7 @@ class SparkSqlEngine:
         return GateFinding(failing, rows)
 
     def add_rows(self, name: str, table: pa.Table) -> None:
-        """Add a table that was computed later."""
+        """Load an Arrow table into Spark, so that quality rules can query it by name."""
         self._add_checkpointed(name, frame_from_arrow(self._spark, table))
 
     def add_large(self, name: str, frame: DataFrame) -> None:
@@ -134,7 +134,7 @@ class SparkSqlEngine:
             self._named.add(name, frame)
 
     def close(self) -> None:
-        """Unregister the tables and views."""
+        """Unregister the tables and views that were added to Spark for the quality rules."""
         self._named.forget()
 
     def _add_checkpointed(self, name: str, frame: DataFrame) -> None:

@@ -78,7 +78,7 @@ _IS_UNEXPECTED: Final[dict[str, Callable[..., Any]]] = {
 
 
 def unexpected_rows(expectation: ExpectationWords, table: pa.Table) -> Iterator[Row]:
-    """Yield the rows that fail an expectation, each with a `detail`.
+    """Yield the Arrow rows that fail an expectation, without importing Great Expectations.
 
     Raises:
         KeyError, TypeError: this kind of expectation, or one of its arguments, is not implemented.
@@ -96,7 +96,7 @@ def unexpected_rows(expectation: ExpectationWords, table: pa.Table) -> Iterator[
 
 
 def _duplicate_keys(table: pa.Table, column_list: Sequence[str]) -> Iterator[Row]:
-    """Yield each combination of values, other than all nulls, that several rows have."""
+    """Yield each duplicated combination of these columns' values, unless all are null."""
     counts = table.group_by([*column_list]).aggregate([([], "count_all")])
     for row in counts.filter(pc.field("count_all") > 1).to_pylist():
         if any(row[x] is not None for x in column_list):
@@ -130,16 +130,16 @@ class GateInput:
 
     @cached_property
     def in_memory(self) -> SqliteEngine:
-        """The SQLite engine, with the tables loaded."""
+        """The SQLite engine for quality rules, loaded with the tables on first use."""
         return SqliteEngine(self.arrow, self.views, self.indexes)
 
     @cached_property
     def in_spark(self) -> SparkSqlEngine:
-        """The Spark engine, with the tables registered."""
+        """The Spark SQL engine for quality rules, with the tables registered on first use."""
         return SparkSqlEngine(self.lake.spark, self.spark, self.views)
 
     def engine_for_rule(self, rule: SqlRule) -> SqliteEngine | SparkSqlEngine:
-        """Choose the engine for a rule, and add the lake or path tables that its SQL names."""
+        """Choose SQLite or Spark for a quality rule, and load any extra tables that it names."""
         views = LAKE_VIEWS.keys() & tables_read_by_gate(rule)
         is_large = rule.words.runs_on != "any" or views or TABLES.keys() & tables_read_by_gate(rule)
         if self.read_table and is_large:
@@ -155,14 +155,14 @@ class GateInput:
         return engine
 
     def close(self) -> None:
-        """Close the engines that were started."""
+        """Close the SQLite and Spark SQL engines for quality rules, if they were started."""
         for name in ("in_memory", "in_spark"):
             if name in self.__dict__:
                 getattr(self, name).close()
 
 
 def snapshot_gate_input(lake: TableSource, rows: SnapshotRows) -> GateInput:
-    """Return a snapshot's rows with the views and indexes that rules expect."""
+    """Bundle a snapshot's tables with the SQL views and indexes that quality rules query."""
     return GateInput(
         lake,
         {RAW_TABLE_NAME.format(name): table for name, table in rows.arrow.items()},
@@ -176,11 +176,12 @@ def snapshot_gate_input(lake: TableSource, rows: SnapshotRows) -> GateInput:
 
 
 def run_rules(rules: Iterable[SqlRule], tables: GateInput) -> list[GateResult]:
-    """Evaluate SQL rules in order, and return the result of each."""
+    """Evaluate SQL quality rules in order, and return the result of each."""
     return [_run_rule(rule, tables) for rule in rules]
 
 
 def _run_rule(rule: SqlRule, tables: GateInput) -> GateResult:
+    """Evaluate one SQL quality rule, and return its failing rows and run time."""
     started = time.monotonic()
     engine = tables.engine_for_rule(rule)
     finding = engine.failing(rule.words.sql)
@@ -201,7 +202,7 @@ def _run_rule(rule: SqlRule, tables: GateInput) -> GateResult:
 def ranked_causes(
     rows: SnapshotRows, rules: Sequence[SqlRule], results: Sequence[GateResult]
 ) -> tuple[Finding, ...]:
-    """Return the causes that a snapshot's validation found, ranked as in `clwl diagnose`."""
+    """Return the message delivery problems that validating a snapshot found, worst first."""
     of_paths = rows.paths.findings if rows.paths.is_computed else ()
     return tuple(
         x for x in merge_and_rank([*of_paths, *_rule_findings(rules, results)]) if x.impact.is_cause
@@ -209,14 +210,17 @@ def ranked_causes(
 
 
 def risk_findings(snapshot: Snapshot) -> list[Finding]:
-    """Run the built-in rules whose failures are causes, such as a stopped repository manager."""
+    """Find risks to delivery, such as a stopped repository manager, with built-in SQL rules."""
     rules = [x for x in load_gates(GateScope.TOPOLOGY).rules if x.words.confirm]
     results = _run_rules_in_memory(rules, snapshot, {x: snapshot.select(x) for x in CONTENT})
     return [_with_evidence(snapshot, x) for x in _rule_findings(rules, results)]
 
 
 def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[Finding]:
-    """Return the failures of built-in gates for which `clwl validate` quarantines a snapshot."""
+    """Return a finding per row that fails a built-in quality gate of severity error.
+
+    These are the failures for which `clwl validate` quarantines a snapshot.
+    """
     gates = _error_gates()
     # Loading a table into SQLite takes time, so only those that the rules name are loaded.
     sql = " ".join(x.words.sql for x in gates.rules)
@@ -245,7 +249,7 @@ def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[F
 
 @cache
 def _error_gates() -> Gates:
-    """Return the built-in snapshot gates of severity error."""
+    """Return the built-in quality gates whose failure quarantines a snapshot."""
     gates = load_gates(GateScope.TOPOLOGY)
     return Gates(
         tuple(x for x in gates.expectations if x.severity == Severity.ERROR),
@@ -256,7 +260,7 @@ def _error_gates() -> Gates:
 def _run_rules_in_memory(
     rules: Sequence[SqlRule], snapshot: Snapshot, tables: Mapping[str, pa.Table]
 ) -> list[GateResult]:
-    """Evaluate rules on SQLite, and fail if one is broken. Tables that are not given are empty."""
+    """Run SQL quality rules in SQLite, with missing tables empty. Raise if one cannot run."""
     empty = {x.name: x.arrow(x.names).empty_table() for x in SNAPSHOT_TABLES}
     rows = SnapshotRows(with_derived_tables({x: tables.get(x, y) for x, y in empty.items()}), {})
     with closing(snapshot_gate_input(snapshot, rows)) as gate_input:
@@ -266,13 +270,13 @@ def _run_rules_in_memory(
 
 
 def _object_name(row: Mapping[str, object]) -> str:
-    """Return the name of the object that a failing row is about, or an empty string."""
+    """Return the name of the MQ object in a row that fails a quality gate, or ''."""
     names = (c.CHANNEL, c.QUEUE, c.TOPIC, c.CLUSTER, c.CONNAME, c.QMID, c.QMGR)
     return next((str(row[x]) for x in names if row.get(x)), "")
 
 
 def _with_evidence(snapshot: Snapshot, found: Finding) -> Finding:
-    """Return a finding with the snapshot's rows of its object as evidence."""
+    """Add to a finding the source file and line of each snapshot row about its MQ object."""
     lookups = (
         (QUEUE_STATUS, c.QUEUE),
         (CLUSTER_SENDERS, c.CHANNEL),
@@ -289,7 +293,7 @@ def _with_evidence(snapshot: Snapshot, found: Finding) -> Finding:
 
 
 def _rule_findings(rules: Sequence[SqlRule], results: Sequence[GateResult]) -> Iterator[Finding]:
-    """Yield a finding for each failing row of the rules that have a `confirm` command."""
+    """Yield a suspected finding per failing row of the SQL rules that have a `confirm` command."""
     confirm = {x.words.id: x.words.confirm for x in rules}
     for gate in (x for x in results if confirm.get(x.gate)):
         for row in gate.found.rows:
@@ -307,7 +311,7 @@ def _rule_findings(rules: Sequence[SqlRule], results: Sequence[GateResult]) -> I
 
 
 def require_evaluated(results: Sequence[GateResult]) -> None:
-    """Raise InputError if a gate could not be evaluated. The gate is then wrong, not the data."""
+    """Raise InputError if a quality gate could not be evaluated, as with invalid SQL."""
     broken = [x for x in results if x.found.error]
     if broken:
         first, more = broken[0], len(broken) - 1

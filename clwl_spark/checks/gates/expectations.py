@@ -89,7 +89,7 @@ def has_type(stored: DataType, expected: str | list[str] | None) -> bool:
 
 
 def with_times(arguments: Mapping[str, Any], *, as_local: bool) -> dict[str, Any]:
-    """Convert the bounds and values of an expectation on a timestamp. The default zone is UTC.
+    """Return an expectation's arguments with bounds and values as datetimes, by default UTC.
 
     `as_local` gives local times without a zone, which is how Spark returns aggregates.
 
@@ -131,7 +131,7 @@ class TableRows:
 
     @classmethod
     def in_memory(cls, table: pa.Table, keys: tuple[str, ...]) -> Self:
-        """Convert an Arrow table to pandas, and keep its schema."""
+        """Wrap an Arrow table as pandas rows to validate, keeping its Spark schema."""
         return cls(to_nullable_pandas(table), keys, from_arrow_schema(table.schema))
 
     def type_of(self, expectation: Expectation) -> DataType | None:
@@ -141,7 +141,7 @@ class TableRows:
 
 
 def discard_validation(_validation: ExpectationSuiteValidationResult) -> None:
-    """Do nothing: the `OnValidated` for runs without Data Docs."""
+    """Ignore a Great Expectations result. It is the callback when no Data Docs are written."""
 
 
 def check_expectation_arguments(expectations: Sequence[Expectation]) -> None:
@@ -173,7 +173,7 @@ def run_expectations(
 def _run_on_table(
     expectations: Sequence[Expectation], rows: TableRows, keep: OnValidated
 ) -> list[GateResult]:
-    """Evaluate one table's expectations together. On Spark, only failures fetch their rows."""
+    """Run Great Expectations on one table. On Spark, a second pass fetches the failing rows."""
     started = time.monotonic()
     in_memory = isinstance(rows.frame, pd.DataFrame)
     validation = _validate_with_gx(expectations, rows, "SUMMARY" if in_memory else "BOOLEAN_ONLY")
@@ -225,7 +225,7 @@ def _validate_with_gx(
 
 
 def _gx_expectation_for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
-    """Build the expectation, with timestamps in the form that the rows' engine compares."""
+    """Build a Great Expectations object, with timestamp arguments suited to pandas or Spark."""
     if not isinstance(rows.type_of(expectation), TimestampType):
         return _gx_expectation(expectation)
     is_aggregate = not isinstance(_gx_expectation(expectation), ColumnMapExpectation)
@@ -234,7 +234,7 @@ def _gx_expectation_for_rows(expectation: Expectation, rows: TableRows) -> GxExp
 
 
 def _type_result(expectation: Expectation, rows: TableRows) -> ExpectationValidationResult:
-    """Compare the expected type with the stored one, instead of the one that pandas gave it."""
+    """Evaluate an expectation on a column's type against the Spark schema, not pandas' dtype."""
     stored, definition = rows.type_of(expectation) or DataType(), expectation.words
     try:
         expected = definition.arguments.get(TYPE_ARGUMENTS[definition.expect])
@@ -254,7 +254,7 @@ def _type_result(expectation: Expectation, rows: TableRows) -> ExpectationValida
 
 
 def _gate_id(validation: ExpectationValidationResult) -> str:
-    """Return the ID of the gate that a result of Great Expectations belongs to."""
+    """Return the ID of the quality gate that a Great Expectations result belongs to."""
     config: Any = validation.expectation_config
     return str(config.meta[_IDENTITY])
 
@@ -346,7 +346,7 @@ def _failing_row(unexpected: Mapping[str, Any], columns: str, keys: Sequence[str
 
 
 def _jsonable(value: Any) -> Any:  # noqa: ANN401  (whatever a cell has)
-    """Convert a cell for JSON: NumPy to Python, NaN to None, and timestamps and bytes to text."""
+    """Convert a value for JSON: NumPy to Python, NaN to None, and timestamps and bytes to text."""
     if hasattr(value, "item"):
         value = value.item()
     if isinstance(value, (float, datetime)) and value != value:  # noqa: PLR0124  (NaN, NaT)
@@ -372,9 +372,10 @@ _BATCH: Final = "rows"
 
 @contextmanager
 def data_docs(folder: Path | None) -> Iterator[OnValidated]:
-    """Collect validations within the block, and then replace the Data Docs in `folder` with them.
+    """Yield a collector of Great Expectations results, and write them as Data Docs on exit.
 
-    With None, nothing is written. Unlike clwl's own report, the pages load styles from the network.
+    They replace the site in `folder`. With None, nothing is written. Unlike clwl's own report, the
+    pages load styles from the network.
 
     Raises:
         UsageError: the folder has pages that clwl did not write.
@@ -392,7 +393,7 @@ def data_docs(folder: Path | None) -> Iterator[OnValidated]:
 
 
 def _foreign_pages(folder: Path) -> set[Path]:
-    """Return other people's files among those that Great Expectations would delete or replace."""
+    """Return the files, not written by clwl, that building Data Docs in a folder would destroy."""
     results, suites, index = (folder / x for x in ("validations", "expectations", "index.html"))
     ours = {*results.glob(f"**/{_SITE}/*/{_BATCH}.html")}
     ours |= {suites / f"{x.parents[2].relative_to(results)}.html" for x in ours}
@@ -405,7 +406,7 @@ def _foreign_pages(folder: Path) -> set[Path]:
 def _write_data_docs(
     validations: Sequence[ExpectationSuiteValidationResult], folder: Path, project: str
 ) -> None:
-    """Render Data Docs in a temporary project, so that no other project's files are touched."""
+    """Write Great Expectations results to `folder` as Data Docs, using a temporary project."""
     context = gx.get_context(mode="file", project_root_dir=project)
     context.add_data_docs_site(_SITE, _site_config(folder))
     run = RunIdentifier(run_name=_SITE, run_time=datetime.now(UTC))
@@ -421,7 +422,7 @@ def _write_data_docs(
 def _evaluated_suite(
     name: str, validation: ExpectationSuiteValidationResult
 ) -> gx.ExpectationSuite:
-    """Rebuild the suite of a validation from the expectations in its results."""
+    """Rebuild a Great Expectations suite from the expectations in a validation's results."""
     configs: list[Any] = [x.expectation_config for x in validation.results]
     return gx.ExpectationSuite(name, expectations=[x.to_domain_obj() for x in configs])
 

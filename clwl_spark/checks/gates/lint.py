@@ -18,7 +18,7 @@ from clwl_spark.store.lake import Lake
 
 
 def lint_snapshot(lake: Lake, snapshot_id: str | None, gates: Gates) -> ValidationReport:
-    """Evaluate the SQL rules of `gates` on a snapshot, by default the newest."""
+    """Run SQL lint rules on a snapshot, by default the newest. The report is not stored."""
     started = time.monotonic()
     head = snapshot_catalog(lake).whole(snapshot_id)
     rows = read_gate_tables(lake, head.snapshot_id, IN_MEMORY_ROWS)

@@ -5,7 +5,7 @@
 - `accounts`, `message_offences`, `binding_offences`: whether each message has the right outcomes.
 - `plans`, `candidates`, `routes`: the plans with their sender's CLWLMRUC, and their routes.
 - `message_words`: messages by day, object and options.
-- `count_ordered_messages`: the messages put in logical order, by object and binding.
+- `ordered_words`: the messages put in logical order, by object and binding.
 - `stale_causes`: why some outcomes need a restatement.
 
 Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
@@ -63,7 +63,7 @@ class PutPeriod:
         return " and ".join(f"{word} {format_timestamp(x, 'seconds')}" for word, x in ends if x)
 
     def includes(self, margin: int = 0) -> Column:
-        """Return the condition on `put_time`, widened by some microseconds."""
+        """True where `put_time` is in this period, widened by `margin` microseconds."""
         time, inside = F.col(c.PUT_TIME), F.lit(True)
         if self.since is not None:
             inside &= time >= F.lit(from_epoch_micros(to_epoch_micros(self.since) - margin))
@@ -72,18 +72,18 @@ class PutPeriod:
         return inside
 
     def limit(self, rows: DataFrame) -> DataFrame:
-        """Keep the rows of the period, if they have a put time."""
+        """Filter a DataFrame to this period by `put_time`, if it has that column."""
         return rows.where(self.includes()) if self and c.PUT_TIME in rows.columns else rows
 
     def source(self, lake: TableSource) -> TableSource:
-        """Return the lake's tables, with only the period's puts."""
+        """Return a view of the lake in which tables with `put_time` have only this period."""
         if not self:
             return lake
         timed = [x for x, table in TABLES.items() if c.PUT_TIME in table.names and lake.exists(x)]
         return MemoryTables.over(lake, {x: self.limit(lake.read(x)) for x in timed})
 
     def consecutive_outcomes(self, lake: TableSource) -> DataFrame:
-        """Return the period's outcomes, and any that a sender routed between them.
+        """Return this period's routing outcomes, plus those that fill its gaps in put_seq.
 
         Put times need not follow put_seq, and a round robin with gaps would look unbalanced.
         """
@@ -144,7 +144,10 @@ class Accounts:
 
 
 def reconcile_lake(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
-    """Match a period's unexpired messages with their outcomes, allowing for the backlog."""
+    """Check that a lake's messages each have the right routing outcomes, or still await them.
+
+    Only the period's messages that have not expired are checked.
+    """
     oldest = horizon(lake) if lake.exists(RUNS.name) else None
     is_expired = F.unix_micros(c.PUT_TIME) < to_epoch_micros(oldest) if oldest else F.lit(False)
     is_kept = ~F.coalesce(is_expired, F.lit(False))
@@ -162,9 +165,10 @@ def reconcile_lake(lake: Lake, period: PutPeriod = ALL_PUTS) -> Accounts:
 
 
 def left_bindings(lake: Lake) -> DataFrame:
-    """Return (qmgr, put_seq) of the first bound messages whose route is not their binding's.
+    """Return the first messages that were routed differently from their bound open or group.
 
-    A binding whose first message is no longer in the lake is not checked.
+    The rows have qmgr and put_seq. A binding whose first message is no longer in the lake is not
+    checked.
     """
     return reconcile_messages(lake, lake_semantics(lake), F.lit(True), has_horizon=True).bindings
 
@@ -172,9 +176,9 @@ def left_bindings(lake: Lake) -> DataFrame:
 def reconcile_messages(
     lake: TableSource, semantics: Semantics, is_kept: Column, *, has_horizon: bool
 ) -> Accounts:
-    """Match messages with their outcomes and rejections in one pass, and return the offences.
+    """Match messages with routing outcomes, to find lost, repeated or wrongly bound ones.
 
-    Rows are read again only if something is wrong. `has_horizon` means that earlier messages were
+    It takes one pass, unless something is wrong. `has_horizon` means that earlier messages were
     routed, but are not among these.
     """
     each = _rows_by_message(lake, semantics, is_kept).withColumns(
@@ -235,7 +239,7 @@ def _messages_with_binding_keys(lake: TableSource, semantics: Semantics) -> Data
 
 
 def _outcomes_with_routes(lake: TableSource) -> DataFrame:
-    """Return the outcomes with their plan's copies and DEFBIND, and a hash of their route."""
+    """Return routing outcomes with a hash of their route, their DEFBIND and expected copies."""
     default = (
         F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, _OPEN)
         .when(F.col(c.BIND_DEFAULT) == DefBind.GROUP.value, _GROUP)
@@ -269,7 +273,7 @@ def _has_no_message_key() -> Column:
 
 
 def _as_counted_rows(frame: DataFrame, name: str) -> DataFrame:
-    """Give a table's rows the common columns, with 1 in the counter `name`.
+    """Reshape message, outcome or rejection rows for a union, with 1 in the count `name`.
 
     The queue manager becomes a hash, which groups faster.
     """
@@ -287,7 +291,10 @@ def _as_counted_rows(frame: DataFrame, name: str) -> DataFrame:
 
 
 def _offence() -> Column:
-    """Return one word for what is wrong with a message, or null. A rejected duplicate is fine."""
+    """Label a message whose routing outcomes are wrong, such as "lost" or "repeated"; or null.
+
+    A rejected duplicate is not an error.
+    """
     messages, outcomes, rejects = (F.col(x) for x in (_MESSAGES, _OUTCOMES, _REJECTS))
     both = (outcomes > 0) & (rejects > 0)
     wrong = both | (rejects > 1) | ((rejects == 0) & (outcomes != F.col(_COPIES)))
@@ -301,20 +308,23 @@ def _offence() -> Column:
 
 
 def _puts_counted_by_runs() -> Column:
-    """Return how many puts runs counted for a key: deleted ones too, but no waiting duplicates."""
+    """Return the number of puts to count for one (qmgr, put_seq), to compare with run totals.
+
+    It includes messages that were since deleted, but not duplicates that still await routing.
+    """
     taken = F.col(_OUTCOMES) + F.col(_REJECTS) + F.col(_DUPLICATES)
     routed = F.least(F.col(_MESSAGES), taken)
     return F.greatest(F.lit(1), routed)
 
 
 def _binding_key() -> Column:
-    """Return the hash of the open or group that binds a message; null if it is not bound."""
+    """Return the hash of the MQOPEN or message group that fixes a message's route, or null."""
     option = F.coalesce(F.col(_OPTION), F.col(_DEFAULT))
     return F.when(option == _OPEN, F.col(_OPEN_KEY)).when(option == _GROUP, F.col(_GROUP_KEY))
 
 
 def _offence_totals(each: DataFrame) -> DataFrame:
-    """Count messages and offences, and the bindings whose messages took several routes.
+    """Count messages, each kind of routing error, and bound opens or groups that split routes.
 
     Grain: one row. The intermediate result has one per binding, and most lakes have none.
     """
@@ -335,12 +345,12 @@ def _offence_totals(each: DataFrame) -> DataFrame:
 
 
 def _messages_off_binding(each: DataFrame, *, has_horizon: bool) -> DataFrame:
-    """Return the bound messages whose route is not that of the message that made the choice.
+    """Return bound messages that left the route chosen for their MQOPEN or message group.
 
-    An expired binding (binding_ttl) chooses again, so several routes alone are no offence. Bindings
+    An expired binding (binding_ttl) chooses again, so several routes are not always wrong. Bindings
     with late messages are left out, because their order is not that of put_seq. So are queue
-    managers with a repeated put_seq, whose outcomes cannot be matched. With a horizon, the message
-    that chose may have expired.
+    managers with a repeated put_seq, whose outcomes cannot be matched. With `has_horizon`, the
+    message that chose may have expired.
     """
     of_key = Window.partitionBy(_KEY)
     within = of_key.orderBy(c.PUT_SEQ)
@@ -360,12 +370,12 @@ def _messages_off_binding(each: DataFrame, *, has_horizon: bool) -> DataFrame:
 
 
 def _first_offences(bad: DataFrame) -> DataFrame:
-    """Limit the offences of one kind, so that they cannot crowd out those of another kind."""
+    """Keep only the first `KEPT_OFFENCES` wrongly routed messages, as examples to report."""
     return bad.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES)
 
 
 def _with_qmgr_names(lake: TableSource, bad: DataFrame) -> DataFrame:
-    """Replace the hash of the queue manager in some offences with its name."""
+    """Replace the queue manager's hash with its name in rows about wrongly routed messages."""
     names = (
         lake.read(MESSAGES.name)
         .select(c.QMGR)
@@ -379,7 +389,7 @@ def _with_qmgr_names(lake: TableSource, bad: DataFrame) -> DataFrame:
 
 
 def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
-    """Count the keys that have no outcome only because no run has taken them yet."""
+    """Count the messages that have no outcome only because they have not been routed yet."""
     if not figures["lost"] or (backlog := count_backlog(lake)) == 0:
         return 0
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(_has_no_message_key()).count()
@@ -396,7 +406,7 @@ def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
 def outcome_tables(
     lake: TableSource, accounts: Accounts, period: PutPeriod
 ) -> dict[str, DataFrame]:
-    """Return the tables that rules on outcomes can query, by name."""
+    """Build the summary DataFrames that quality gates on routing outcomes query, by name."""
     figures = sorted(accounts.figures.items())
     causes = all_stale_causes(lake) if isinstance(lake, Lake) else []
     stale = [
@@ -438,7 +448,7 @@ def message_words(lake: TableSource) -> DataFrame:
 
 
 def _outcome_counts(outcomes: DataFrame) -> DataFrame:
-    """Count outcomes, and late ones, by plan, route, reason, day and whether they were bound."""
+    """Count routing outcomes, and out-of-order ones, by route, reason code, day and binding."""
     return outcomes.groupBy(
         c.PLAN_ID,
         c.SNAPSHOT_ID,
@@ -462,7 +472,7 @@ def _rejected_counts(lake: TableSource) -> DataFrame:
 
 
 def _plans_table(lake: TableSource) -> DataFrame:
-    """Return each plan with its sender's CLWLMRUC and number of balancing histories (`epochs`)."""
+    """Return `route_plans` with each sender's CLWLMRUC, and its round-robin restarts + 1."""
     planned = lake.read_or_empty(ROUTE_PLANS.name)
     plans = with_clwlmruc(planned, lake.read_or_empty(QUEUE_MANAGERS.name))
     resets = (
@@ -488,7 +498,7 @@ def _plans_table(lake: TableSource) -> DataFrame:
 
 
 def _candidates_table(lake: TableSource) -> DataFrame:
-    """Return the columns of `route_candidates` that rules read."""
+    """Return the columns of the table `route_candidates` that quality gates query."""
     return lake.read_or_empty(ROUTE_CANDIDATES.name).select(
         c.PLAN_ID,
         c.CHOICE,
@@ -504,7 +514,7 @@ def _candidates_table(lake: TableSource) -> DataFrame:
 
 
 def _utc_day(timestamp: Column) -> Column:
-    """Return the UTC day as text, in any session time zone."""
+    """Return a timestamp column's UTC date as text, whatever the session's time zone is."""
     return F.date_from_unix_date(F.floor(F.unix_micros(timestamp) / DAY).cast("int")).cast("string")
 
 

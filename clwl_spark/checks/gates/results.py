@@ -83,7 +83,7 @@ class GateResult:
 
     @property
     def verdict(self) -> GateVerdict:
-        """PASSED, FAILED, or ERROR if the gate could not be evaluated."""
+        """Whether the quality gate PASSED or FAILED, or ERROR if it could not be evaluated."""
         if self.found.error:
             return GateVerdict.ERROR
         return GateVerdict.FAILED if self.found.failing else GateVerdict.PASSED
@@ -131,7 +131,7 @@ class ValidationReport:
     others: tuple["ValidationReport", ...] = ()
 
     def having(self, verdict: GateVerdict, *severities: Severity) -> list[GateResult]:
-        """Return the gates with a verdict, and with one of these severities if any are given."""
+        """Return the quality gate results with this verdict, and these severities if given."""
         return [
             x
             for x in self.results
@@ -140,12 +140,12 @@ class ValidationReport:
 
     @property
     def failed(self) -> bool:
-        """Whether a gate of severity error failed."""
+        """Whether a quality gate of severity error failed."""
         return bool(self.having(GateVerdict.FAILED, Severity.ERROR))
 
     @property
     def broken(self) -> list[GateResult]:
-        """The gates that could not be evaluated."""
+        """The results of the quality gates that could not be evaluated, as with invalid SQL."""
         return self.having(GateVerdict.ERROR)
 
     def to_json(self) -> dict[str, Any]:
@@ -182,7 +182,7 @@ def sort_by_urgency(results: Sequence[GateResult]) -> list[GateResult]:
 
 
 def run_hook(command: str, report: ValidationReport, lake: str) -> str:
-    """Run the --on-failure command on a report's JSON, and return its own failure; blank if none.
+    """Run the --on-failure command with a validation report on stdin; return its error or ''.
 
     Its output goes to standard error. It gets the variables CLWL_LAKE, CLWL_SCOPE, CLWL_SUBJECT and
     CLWL_VALIDATION.

@@ -34,7 +34,7 @@ class SuiteDocument:
     lines: dict[YamlPath, int]
 
     def where(self, path: YamlPath) -> str:
-        """Return `file:line` of a value, or of the nearest value that contains it."""
+        """Return `file:line` of the value at a YAML path, or of its nearest known parent."""
         while path and path not in self.lines:
             path = path[:-1]
         return f"{self.name}:{self.lines.get(path, 1)}"
@@ -56,7 +56,7 @@ def read_yaml(text: str, name: str, *, is_own: bool = False) -> SuiteDocument:
 
 
 def _value_lines(node: yaml.Node, path: YamlPath, name: str) -> Iterator[tuple[YamlPath, int]]:
-    """Yield the path and line of each value under a node. A mapping's value has its key's line."""
+    """Yield the key path and line of each value under a YAML node; fail on a duplicate key."""
     yield path, node.start_mark.line + 1
     if isinstance(node, yaml.SequenceNode):
         for at, part in enumerate(node.value):
@@ -112,7 +112,7 @@ def convert_gx_suite(
 
 
 def _table_in_name(name: str, tables: Collection[str]) -> str:
-    """Find the one table in a name such as `outcomes`, `mq.outcomes.warning` or `queues_suite`."""
+    """Find the table named in a suite's name, such as `queues_suite`; '' if none or several."""
     padded = "_" + re.sub(r"\W", "_", name.lower()) + "_"
     found = [x for x in tables if f"_{x}_" in padded]
     found = [x for x in found if x != "puts"] or found  # `outcomes_of_puts` is about outcomes
@@ -252,7 +252,7 @@ class Gates:
 
     @property
     def ids(self) -> list[str]:
-        """The IDs of all gates, expectations first."""
+        """The IDs of all quality gates: expectations first, then SQL rules."""
         return [x.words.id for x in self.expectations] + [x.words.id for x in self.rules]
 
     def only_lint(self) -> "Gates":
@@ -263,13 +263,13 @@ class Gates:
 
     @property
     def user_gates(self) -> list[Expectation | SqlRule]:
-        """The gates that are not built in."""
+        """The quality gates from the user's own suite files, as opposed to built-in ones."""
         gates: list[Expectation | SqlRule] = [*self.expectations, *self.rules]
         return [x for x in gates if _is_user_gate(x)]
 
 
 def tables_read_by_gate(gate: Expectation | SqlRule) -> list[str]:
-    """Return the tables that a gate names. For SQL, these are the ones after FROM and JOIN."""
+    """Return the lake tables that a quality gate reads. In SQL, they follow FROM and JOIN."""
     if isinstance(gate, Expectation):
         return [gate.table]
     sql = re.sub(r"'[^']*'|--.*", "", gate.words.sql)
@@ -277,7 +277,7 @@ def tables_read_by_gate(gate: Expectation | SqlRule) -> list[str]:
 
 
 def gates_folder() -> Path:
-    """Return the folder of the built-in suites: in the package, or `conf/gates` in a checkout."""
+    """Return the folder of built-in quality gates: in the package, or a checkout's conf/gates."""
     package = Path(__file__).parents[2]
     packaged = package / "gates"
     return packaged if packaged.is_dir() else package.parent / "conf" / "gates"
@@ -286,7 +286,7 @@ def gates_folder() -> Path:
 def load_gates(
     scope: GateScope, added: Sequence[Path] = (), suite_table: str | None = None
 ) -> Gates:
-    """Load the gates of one scope from the built-in suites and the user's files or folders.
+    """Load the built-in and the user's quality gates for snapshots, outcomes or observed data.
 
     `suite_table` is the table that suites in Great Expectations' own format check.
 
@@ -323,7 +323,7 @@ def load_gates(
 
 
 def _gate_scope(gate: Expectation | SqlRule, suite: SuiteWords, running: GateScope) -> GateScope:
-    """Return the validation that evaluates a gate: its file's scope, or that of its tables."""
+    """Return whether a quality gate runs on snapshots, routing outcomes or observed data."""
     if suite.scope:
         return GateScope(suite.scope)
     # Released versions evaluate an expectation without a scope along with the snapshot.
@@ -338,7 +338,7 @@ def _is_user_gate(gate: Expectation | SqlRule) -> bool:
 
 
 def _not_evaluated_notes(gates: Sequence[Expectation | SqlRule], scope: GateScope) -> list[str]:
-    """Return a note that names the command which evaluates these gates; none if there are none."""
+    """Return a note that names the command which runs these skipped quality gates, if any."""
     names = ", ".join(x.words.id for x in gates)
     return [f"Not evaluated here, but by `{_COMMANDS[scope]}`: {names}"] if gates else []
 
@@ -346,7 +346,7 @@ def _not_evaluated_notes(gates: Sequence[Expectation | SqlRule], scope: GateScop
 def _read_suite_files(
     paths: Sequence[Path], table: str | None, notes: list[str]
 ) -> Iterator[SuiteDocument]:
-    """Read the suites in files and folders, and add what is skipped to `notes`."""
+    """Read quality gate suites from files and folders, and append skipped files to `notes`."""
     for path in paths:
         for file in _list_suite_files(path, paths, notes):
             document = _read_suite_file(file)
@@ -361,7 +361,7 @@ def _read_suite_files(
 
 
 def _list_suite_files(path: Path, given: Sequence[Path], notes: list[str]) -> list[Path]:
-    """Return a file, or the suite files in a folder, and add its skipped subfolders to `notes`."""
+    """Return a file, or a folder's YAML and JSON files; append skipped subfolders to `notes`."""
     if path.is_file():
         return [path]
     if not path.is_dir():
@@ -391,7 +391,7 @@ def _read_suite_file(path: Path) -> SuiteDocument:
 
 
 def _validate_suite(document: SuiteDocument) -> SuiteWords:
-    """Check a document's keys and table, and return it as a suite."""
+    """Validate a parsed file of quality gates into a model, or raise SettingsError."""
     try:
         suite = SuiteWords.model_validate(document.content)
     except ValidationError as error:
@@ -410,7 +410,7 @@ def _validate_suite(document: SuiteDocument) -> SuiteWords:
 
 
 def _suite_error(document: SuiteDocument, error: ValidationError) -> SettingsError:
-    """Convert pydantic's first complaint about a suite to an error with file and line."""
+    """Convert pydantic's first error in a quality gate file to a SettingsError with its line."""
     first = min(error.errors(), key=lambda x: x["type"] != "extra_forbidden")
     path: YamlPath = first["loc"]
     where = document.where(path)
@@ -424,14 +424,14 @@ def _suite_error(document: SuiteDocument, error: ValidationError) -> SettingsErr
 
 
 def _allowed_keys(path: YamlPath) -> list[str]:
-    """Return the keys that a suite may have next to the unknown one at this path."""
+    """Return the YAML keys that are valid at a path in a quality gate file, to suggest one."""
     kinds: Mapping[str, type[BaseModel]] = {"expectations": ExpectationWords, "rules": RuleWords}
     kind = kinds.get(str(path[0]), SuiteWords) if len(path) > 1 else SuiteWords
     return [field.alias or name for name, field in kind.model_fields.items()]
 
 
 def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expectation]:
-    """Return a suite's expectations with their locations, after checking their columns."""
+    """Return a quality gate file's expectations with `file:line`; fail on an unknown column."""
     columns = _columns_by_table().get(suite.table, ())
     expectations = []
     for at, gate in enumerate(suite.expectations):
@@ -446,7 +446,7 @@ def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expecta
 
 
 def _rules_in(document: SuiteDocument, suite: SuiteWords) -> list[SqlRule]:
-    """Return a suite's SQL rules with their locations."""
+    """Return a quality gate file's SQL rules, each with its `file:line`."""
     return [
         SqlRule(gate, suite.suite, Severity(gate.severity), document.where(("rules", at)))
         for at, gate in enumerate(suite.rules)
@@ -499,12 +499,12 @@ def _require_unique_ids(gates: Sequence[Expectation | SqlRule]) -> None:
 
 
 def _is_enabled(gate: Expectation | SqlRule, severities: Mapping[str, str]) -> bool:
-    """Return whether no suite's `severities:` switches a gate off."""
+    """Return whether a quality gate runs: no suite sets it to `off` under `severities:`."""
     return severities.get(gate.words.id) != "off"
 
 
 def _with_severity(gate: _AnyGate, severities: Mapping[str, str]) -> _AnyGate:
-    """Return a gate with the severity that a suite's `severities:` gives it, if any."""
+    """Return a quality gate with its severity overridden by `severities`, if it is listed."""
     return replace(gate, severity=Severity(severities.get(gate.words.id, gate.severity)))
 
 

@@ -86,9 +86,10 @@ _REPORTS: Final = TypeAdapter(ValidationReport)
 
 
 def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> str | None:
-    """Hash everything that the verdicts depend on. Return None if that is not known.
+    """Hash a snapshot's rows, quality gates and versions, as a cache key for its validation.
 
-    A user's gate can read the clock, the snapshot's name or other tables, so it always runs.
+    It is None if the rows are not in memory, or if the user has added gates. Those can read the
+    clock, the snapshot's name or other tables, so they always run.
     """
     if gates.user_gates or not rows.arrow:
         return None
@@ -106,7 +107,7 @@ def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> st
 
 
 def stored_report(lake: TableSource, digest: str | None) -> ValidationReport | None:
-    """Return the report that was stored with a digest, if there is one."""
+    """Return the validation report cached in `gate_results` under a content hash, if any."""
     if digest is None:
         return None
     for text in lake.in_memory(GATE_RESULTS.name, DIGEST, [digest], names=[REPORT])[0].to_pylist():
@@ -116,7 +117,7 @@ def stored_report(lake: TableSource, digest: str | None) -> ValidationReport | N
 
 
 def serialize_reusable_report(report: ValidationReport) -> str | None:
-    """Serialize a report for `stored_report`. Return None if it applies only to its snapshot."""
+    """Serialize a validation report for reuse on identical snapshots; None if not reusable."""
     anonymous = replace(report, subject="", status=None, used=None)
     text = _REPORTS.dump_json(anonymous).decode()
     is_named = json.dumps(report.subject, ensure_ascii=False)[1:-1] in text
@@ -124,7 +125,7 @@ def serialize_reusable_report(report: ValidationReport) -> str | None:
 
 
 def _parse_report(text: str) -> ValidationReport | None:
-    """Parse a stored report; None if it is not valid."""
+    """Parse a cached validation report from JSON; None if it is not valid."""
     try:
         return _REPORTS.validate_json(text)
     except ValidationError:
@@ -167,7 +168,7 @@ class ValidateOptions:
 def validate_unchecked(
     lake: Lake, options: ValidateOptions = ValidateOptions()
 ) -> ValidationReport:
-    """Validate the newest snapshot, and every valid one that has not been checked, oldest first.
+    """Validate the newest snapshot and all unchecked ones, and publish or quarantine each.
 
     Returns:
         The newest report with a failed gate, or else with a broken gate, or else the newest of
@@ -217,14 +218,14 @@ def validate_snapshot(
 def run_snapshot_gates(
     source: TableSource, snapshot_id: str | None, options: ValidateOptions
 ) -> ValidationReport:
-    """Run the gates on a snapshot, as `validate_snapshot` does, but write nothing."""
+    """Run the quality gates on a snapshot and return the report, without changing the lake."""
     return _run_or_reuse_gates(source, snapshot_id, options)[0]
 
 
 def _run_or_reuse_gates(
     source: TableSource, snapshot_id: str | None, options: ValidateOptions
 ) -> tuple[ValidationReport, str | None]:
-    """Return a snapshot's report, an earlier one if it applies, and the digest for reusing it."""
+    """Run a snapshot's quality gates, or reuse cached results; return the report and cache key."""
     gates = load_gates(GateScope.TOPOLOGY, options.gates, options.suite_table)
     check_expectation_arguments(gates.expectations)
     name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
@@ -242,7 +243,7 @@ def _run_or_reuse_gates(
 
 
 def validate_outcomes(lake: Lake, options: ValidateOptions = ValidateOptions()) -> ValidationReport:
-    """Run the gates on a lake's messages and outcomes, and record the results in the lake.
+    """Run the quality gates on a lake's messages and routing outcomes, and store the results.
 
     It scans each table twice, and collects only aggregates on the driver.
 
@@ -269,7 +270,7 @@ def run_gates_on_frames(
     *,
     is_first_batch: bool,
 ) -> ValidationReport:
-    """Run the outcome gates on DataFrames. The notes name the gates that could not run.
+    """Run the quality gates for routing outcomes on DataFrames, noting those that cannot run.
 
     Args:
         plans: has the snapshots and the outcomes' plans.
@@ -312,7 +313,7 @@ def run_gates_on_frames(
 def _run_outcome_gates(
     source: TableSource, accounts: Accounts, gates: Gates, options: ValidateOptions, started: float
 ) -> ValidationReport:
-    """Build the tables about outcomes, run the gates on them, and return the report."""
+    """Summarize routing outcomes, run the quality gates on them, and return the report."""
     frames = outcome_tables(source, accounts, options.period)
     arrow = collect_if_small(frames, options.in_memory_rows)
 
@@ -339,7 +340,7 @@ def _run_outcome_gates(
 def run_gates_on_rows(
     lake: TableSource, rows: SnapshotRows, gates: Gates, keep: OnValidated = discard_validation
 ) -> list[GateResult]:
-    """Run the expectations and then the rules on a snapshot's rows, without writing anything."""
+    """Run the expectations and SQL quality rules on a snapshot's tables, and store nothing."""
     return run_expectations_and_rules(
         gates, tables_for_expectations(lake, rows, gates), snapshot_gate_input(lake, rows), keep
     )
@@ -348,7 +349,7 @@ def run_gates_on_rows(
 def run_expectations_and_rules(
     gates: Gates, tables: Mapping[str, TableRows], gate_input: GateInput, keep: OnValidated
 ) -> list[GateResult]:
-    """Run the expectations on `tables` and the rules on `gate_input`, and close its engines."""
+    """Run Great Expectations on `tables` and SQL rules on `gate_input`, which is then closed."""
     try:
         return [
             *run_expectations(gates.expectations, tables, keep),
@@ -365,7 +366,7 @@ def build_report(
     started: float,
     notes: Sequence[str] = (),
 ) -> ValidationReport:
-    """Build a report with a new ID. `started` is `time.monotonic()` at the start."""
+    """Build a validation report with a new ID. `started` is a `time.monotonic()` value."""
     seconds = round(time.monotonic() - started, 3)
     return ValidationReport(
         uuid.uuid4().hex,
@@ -379,7 +380,7 @@ def build_report(
 
 
 def unevaluated_gate_notes(lake: TableSource, gates: Gates) -> list[str]:
-    """Return notes on the user's gates that were not evaluated, or had no rows to check."""
+    """Return notes on the user's quality gates that were skipped, or had no rows to check."""
     readers: dict[str, list[str]] = {}
     for gate in gates.user_gates:
         for table in tables_read_by_gate(gate):
@@ -394,7 +395,7 @@ def unevaluated_gate_notes(lake: TableSource, gates: Gates) -> list[str]:
 def record_report(
     lake: Lake, report: ValidationReport, subject: _Subject | None = None
 ) -> ValidationReport:
-    """Append a report to `gate_results` and `gate_failures`, and return it."""
+    """Append a validation report to the tables `gate_results` and `gate_failures`; return it."""
     subject = subject or _Subject()
     lake.create([GATE_RESULTS, GATE_FAILURES])
     lake.append(GATE_RESULTS.name, _gate_result_rows(lake, report, subject))
@@ -424,7 +425,10 @@ def tables_for_expectations(
 def _publish_or_quarantine(
     lake: Lake, head: SnapshotHead, report: ValidationReport
 ) -> ValidationReport:
-    """Set a snapshot's status from its report, and return the report with that status."""
+    """Mark a snapshot valid or quarantined in the lake, and return its report with that status.
+
+    The status does not change if a quality gate could not be evaluated and none failed.
+    """
     if report.broken and not report.failed:
         return replace(report, status=head.status)
     failed = report.failed
@@ -435,7 +439,7 @@ def _publish_or_quarantine(
 
 
 def _set_status(lake: Lake, head: SnapshotHead, status: SnapshotStatus) -> None:
-    """Store a snapshot's status, unless it already has that one."""
+    """Store a snapshot's status, such as quarantined, in the table `snapshots` if it differs."""
     if head.status == status.value:
         return
     lake.create([SNAPSHOTS])  # adds the columns that a table of an earlier release lacks
@@ -445,7 +449,7 @@ def _set_status(lake: Lake, head: SnapshotHead, status: SnapshotStatus) -> None:
 
 
 def _gate_result_rows(lake: Lake, report: ValidationReport, subject: _Subject) -> pa.Table:
-    """Return a report's rows of `gate_results`, one per gate."""
+    """Convert a validation report to rows of the table `gate_results`, one per quality gate."""
     rows = [
         (
             report.validation_id,
@@ -473,7 +477,7 @@ def _gate_result_rows(lake: Lake, report: ValidationReport, subject: _Subject) -
 
 
 def _gate_failure_rows(lake: Lake, report: ValidationReport, snapshot_id: str | None) -> pa.Table:
-    """Return a report's rows of `gate_failures`, one per failing row that was kept."""
+    """Convert a validation report's sample of failing rows to rows of the table `gate_failures`."""
     rows = [
         (
             report.validation_id,

@@ -71,7 +71,7 @@ ORDERED_SCHEMA: Final = pa.schema(
 
 
 def has_no_ordered_messages(lake: TableSource) -> bool:
-    """Return whether it is certain, without a query, that no message is in logical order."""
+    """Return True if it is certain, without a Spark job, that no put used MQPMO_LOGICAL_ORDER."""
     if not lake.is_local:
         return not lake.exists(MESSAGES.name)
     flag = c.LOGICAL_ORDER
@@ -119,7 +119,7 @@ class PathTables:
 
     @cached_property
     def _usage(self) -> FlowUsage | str:
-        """The sampled flows of the snapshot, or a text that says why there are none."""
+        """The paths of sample puts through the snapshot, or a text that says why there are none."""
         try:
             return follow_usage(self.open_paths(), {}) if self.open_paths else ""
         except (LakeStateError, PySparkException, *_INVALID_VALUE_ERRORS) as error:
@@ -133,11 +133,11 @@ class PathTables:
 
     @property
     def is_computed(self) -> bool:
-        """Whether a rule has used one of the tables."""
+        """Whether message paths have been traced yet, which happens when a gate needs them."""
         return "_usage" in vars(self)
 
     def table(self, name: str) -> pa.Table:
-        """Return `flows`, `flow_routes` or `findings` as an Arrow table."""
+        """Return traced message paths as the Arrow table `flows`, `flow_routes` or `findings`."""
         usage, names = self._usage, PATH_TABLE_COLUMNS[name].split()
         schema = pa.schema([(x, _TYPES.get(x, pa.string())) for x in names])
         if isinstance(usage, str):
@@ -153,7 +153,7 @@ class PathTables:
 
 
 def _flow_rows(usage: FlowUsage) -> Iterator[tuple[Any, ...]]:
-    """Yield the rows of `flows`, one per put and ending."""
+    """Yield the rows of the table `flows`: one per put and way that its messages can end."""
     described = {}
     for put, flow in usage.flows.items():
         for x, share in all_endings(flow).items():
@@ -165,7 +165,7 @@ def _flow_rows(usage: FlowUsage) -> Iterator[tuple[Any, ...]]:
 
 
 def _flow_route_rows(usage: FlowUsage) -> Iterator[tuple[Any, ...]]:
-    """Yield the rows of `flow_routes`, one per candidate of each choice of a cluster queue."""
+    """Yield the rows of the table `flow_routes`: one per candidate route to a cluster queue."""
     columns = (c.CHANNEL_CLUSTER, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL, c.STATUS, c.ELIMINATED_BY)
     for number, (step, _) in enumerate(usage.steps):
         hop = step.hop
@@ -213,7 +213,7 @@ class SnapshotRows:
 
 
 def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> SnapshotRows:
-    """Read the tables that a snapshot's gates query, into memory if none exceeds the row limit."""
+    """Read the tables that a snapshot's quality gates query, into memory if all are small."""
 
     def frame(name: str) -> DataFrame:
         return lake.read_or_empty(name).where(F.col(c.SNAPSHOT_ID) == snapshot_id)
@@ -243,7 +243,10 @@ def read_gate_tables(lake: TableSource, snapshot_id: str, max_rows: int) -> Snap
 
 
 def with_derived_tables(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
-    """Add the tables that rules read besides a snapshot's own. Those that need a lake are empty."""
+    """Add the derived tables that quality gates query to a snapshot's Arrow tables.
+
+    Those that need the rest of the lake, such as the previous queue status, are empty.
+    """
     return {
         QUEUE_STATUS_BEFORE: tables[QUEUE_STATUS.name].slice(0, 0),
         ORDERED_WORDS: ORDERED_SCHEMA.empty_table(),
@@ -254,7 +257,7 @@ def with_derived_tables(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
 
 
 def _ordered_messages_table(lake: TableSource) -> pa.Table:
-    """Return the counts of messages in logical order as a sorted Arrow table."""
+    """Return the counts of messages put with MQPMO_LOGICAL_ORDER as a sorted Arrow table."""
     if has_no_ordered_messages(lake):
         return ORDERED_SCHEMA.empty_table()
     with interpreting(lake.spark):  # one job, because the result is small
@@ -270,13 +273,16 @@ def _put_authority_table(authorities: pa.Table) -> pa.Table:
 
 
 def _put_authority_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
-    """Return `_put_authority_table` as a DataFrame. Authority records always fit in memory."""
+    """Return who may put to cluster queues as a DataFrame. It is computed on the driver."""
     grants = _put_authority_table(to_arrow(frames[AUTHORITIES.name])).to_pylist()
     return frame_from_rows(lake.spark, [tuple(x.values()) for x in grants], put_authority.DDL)
 
 
 def application_findings_table(table: Callable[[str], pa.Table]) -> pa.Table:
-    """Return the findings about applications, from a function that reads a snapshot's table."""
+    """Return an Arrow table of the applications that DISPLAY APSTATUS shows as unbalanced.
+
+    `table` returns one of the snapshot's tables by name.
+    """
     findings = []
     if statuses := table(APPLICATION_STATUS.name).to_pylist():
         channels, qmgrs = (table(x.name).to_pylist() for x in (CLUSTER_CHANNELS, QUEUE_MANAGERS))
@@ -285,7 +291,7 @@ def application_findings_table(table: Callable[[str], pa.Table]) -> pa.Table:
 
 
 def _application_findings_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
-    """Return the findings about applications as a DataFrame."""
+    """Return a DataFrame of the applications that DISPLAY APSTATUS shows as unbalanced."""
     rows = application_findings_table(lambda name: to_arrow(frames[name])).to_pylist()
     return frame_from_rows(lake.spark, [tuple(x.values()) for x in rows], applications.DDL)
 
@@ -293,7 +299,7 @@ def _application_findings_frame(lake: TableSource, frames: Mapping[str, DataFram
 def _previous_queue_status(
     lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame]
 ) -> DataFrame:
-    """Return the previous valid snapshot's queue status, without rows that were carried over.
+    """Return the previous valid snapshot's queue status, except rows copied into this one.
 
     Grain: one row per (qmgr, queue).
     """
@@ -320,7 +326,7 @@ def _read_snapshot_if_small(
 
 
 def _sort_rows(table: pa.Table) -> pa.Table:
-    """Sort rows, because engines return them in any order and rules keep the first that fail."""
+    """Sort an Arrow table by all columns, so that quality gates report the same rows each time."""
     return table.sort_by([(x, "ascending") for x in table.column_names])
 
 
@@ -348,7 +354,7 @@ def to_nullable_pandas(table: pa.Table) -> pd.DataFrame:
 
 
 def snapshot_views() -> list[SqlView]:
-    """Return the SQL views of a snapshot, each after those that it reads."""
+    """Return the SQL views that quality gates on a snapshot can query, in dependency order."""
     views = []
     for table in SNAPSHOT_TABLES:
         if {c.OBSERVER, c.QMGR} <= set(table.names):
@@ -378,7 +384,7 @@ def _select_with_defaults(table: Table) -> str:
 
 
 def _select_one_row_per_object(table: Table) -> str:
-    """Return the SQL for each object's definition, or else its owner's or another's view of it."""
+    """Return SQL that keeps one row per MQ object, preferring its definition to DISPLAY output."""
     names = [x.name for x in table.columns if x.name not in (c.OBSERVER, c.SNAPSHOT_ID)]
     keys = [x for x in table.keys if x in names]
     columns = ", ".join(names)

@@ -75,7 +75,7 @@ SnapshotFrames = Mapping[str, DataFrame]
 
 
 def with_defaults_filled(tables: SnapshotFrames) -> SnapshotFrames:
-    """Replace the nulls that ingest would have filled with MQ's defaults, and return those tables.
+    """Fill MQ's defaults into nulls that ingest would overwrite; return the affected tables.
 
     Only other programs write such rows, so the result is usually empty. Ingest completes a queue
     manager's DISPLAY of its own objects from their definitions, and definitions from views.
@@ -97,7 +97,7 @@ def with_defaults_filled(tables: SnapshotFrames) -> SnapshotFrames:
 
 
 def _displays_with_definitions(table: str, rows: DataFrame) -> DataFrame:
-    """Join a queue manager's DISPLAY rows of its own objects to their definitions' values.
+    """Join a queue manager's DISPLAY rows of its own objects to the values in their definitions.
 
     Grain: one row per such DISPLAY row.
     """
@@ -108,7 +108,7 @@ def _displays_with_definitions(table: str, rows: DataFrame) -> DataFrame:
 
 
 def _sourceless_definitions_with_views(table: str, rows: DataFrame) -> DataFrame:
-    """Return the definitions without a source file that have a null, and that a view shows too."""
+    """Return definitions with a null attribute and no source file that a cluster cache also has."""
     keys = [x for x in TABLES[table].keys if x != c.OBSERVER]
     views = rows.where((F.col(c.OBSERVER) != DEFAULT_OBSERVER) & ~_is_own_display()).select(*keys)
     has_null = reduce(or_, (F.col(x).isNull() for x in TOPOLOGY_DEFAULTS[table]))
@@ -116,7 +116,10 @@ def _sourceless_definitions_with_views(table: str, rows: DataFrame) -> DataFrame
 
 
 def _fill_defaults(table: str, rows: DataFrame, displays: DataFrame) -> DataFrame:
-    """Return a table with MQ's defaults in the nulls that `with_defaults_filled` describes."""
+    """Put MQ's defaults into nulls of owners' DISPLAY rows, and of definitions without a file.
+
+    A DISPLAY row's null is filled only if the definition sets that attribute.
+    """
     defaults = {x: F.lit(default) for x, default in TOPOLOGY_DEFAULTS[table].items()}
     in_displays = {
         x: F.when(_is_missing_from_display(x), y).otherwise(F.col(x)) for x, y in defaults.items()
@@ -130,22 +133,22 @@ def _fill_defaults(table: str, rows: DataFrame, displays: DataFrame) -> DataFram
 
 
 def _is_missing_from_display(column: str) -> Column:
-    """True where the definition sets the attribute but the DISPLAY row is null."""
+    """True where an MQ object's definition sets an attribute that is null in its DISPLAY row."""
     return F.col(column).isNull() & F.col(_definition_column(column)).isNotNull()
 
 
 def _is_sourceless_definition() -> Column:
-    """True for a definition that was not ingested from a file."""
+    """True for a row with an MQ object's definition that was not ingested from a file."""
     return (F.col(c.OBSERVER) == DEFAULT_OBSERVER) & F.col(c.SOURCE).isNull()
 
 
 def _is_own_display() -> Column:
-    """True where a queue manager displays one of its own objects."""
+    """True for rows from a queue manager's DISPLAY output about its own objects."""
     return F.col(c.OBSERVER) == F.col(c.QMGR)
 
 
 def _definition_column(column: str) -> str:
-    """Return the name of the column with the definition's value of an attribute."""
+    """Return the temporary column name for an attribute's defined, not displayed, value."""
     return f"_defined_{column}"
 
 
@@ -163,16 +166,16 @@ _Members = dict[tuple[str, str], bool]
 
 
 def tables_with_views(snapshot: Snapshot) -> list[str]:
-    """Return the tables of cluster objects that have rows from a cluster cache."""
+    """Return the names of a snapshot's channel, queue and topic tables that have DISPLAY rows."""
     return [x for x in _ASKED_FOR if snapshot.names(x, c.OBSERVER) - {DEFAULT_OBSERVER}]
 
 
 def with_current_views(
     before: Snapshot, after: Snapshot, stated: Sequence[Mapping[str, pa.Table]] = ()
 ) -> Snapshot:
-    """Let the definitions that differ between two snapshots override the later one's views.
+    """Return `after` with its cluster cache rows updated for definitions changed since `before`.
 
-    A DISPLAY can be older than the dump next to it. Ingest completes definitions from the views,
+    A DISPLAY can be older than the dump next to it. Ingest completes definitions from the caches,
     and senders keep their entries for a deleted queue.
 
     Args:
@@ -206,13 +209,13 @@ def with_current_views(
 
 
 def _owner_definitions(snapshot: Snapshot, table: str) -> pa.Table:
-    """Return the definitions that come from their owners, and not from a full repository."""
+    """Return a table's definitions read from their own queue manager, not from a repository."""
     rows = snapshot.select(table, lambda col: col(c.OBSERVER) == DEFAULT_OBSERVER)
     return rows.filter(pc.invert(pc.ends_with(rows[c.SOURCE].fill_null(""), SHOWS_IT)))
 
 
 def _has_all_objects(network: Network, table: str, qmgr: str) -> bool:
-    """Return whether the snapshot has all of a queue manager's objects of one table."""
+    """Return whether the snapshot has all queues, channels or topics of a queue manager."""
     if table == "queues":
         return network.has_all_queues(qmgr)
     subject = "CHANNEL" if table == _CHANNELS else "TOPIC"
@@ -222,7 +225,10 @@ def _has_all_objects(network: Network, table: str, qmgr: str) -> bool:
 def propagate_to_views(
     before: Snapshot, after: Snapshot, hosts: set[str] | None = None
 ) -> Snapshot:
-    """Return `after` with changed objects, or those of `hosts`, updated in others' views."""
+    """Return `after` with changed definitions copied into other queue managers' cluster caches.
+
+    `hosts` names the queue managers whose objects changed. By default they are found by comparison.
+    """
     tables = [x for x in _VIEWED if _observers(before, x) or (hosts and _observers(after, x))]
     if not tables:
         return after
@@ -257,7 +263,7 @@ def propagate_to_views(
 def _update_view_rows(
     table: str, rows: list[Row], old: dict[_Key, Row], new: dict[_Key, Row]
 ) -> Iterator[Row]:
-    """Yield the rows, with views of changed objects updated and views of deleted ones dropped."""
+    """Yield rows with cluster cache entries updated to the `new` definitions, or else dropped."""
     attributes = [
         x for x in TABLES[table].names if x not in (*TABLES[table].keys, c.SOURCE, c.ALTERED)
     ]
@@ -279,9 +285,10 @@ def _new_view_rows(
     members: _Members,
     joined: set[tuple[str, str]],
 ) -> Iterator[Row]:
-    """Yield new cache entries for full repositories, and for members that have asked for the name.
+    """Yield the cluster cache rows that a change adds on repositories and interested members.
 
-    An object needs one if it did not exist, or if its owner or the observer has just joined.
+    A member is interested if it has asked for the name. An object needs a row if it did not exist,
+    or if its owner or the observer has just joined the cluster.
     """
     (old, new), asked_for = definitions, _ASKED_FOR[table]
     observers = defaultdict(list)
@@ -307,7 +314,7 @@ def _new_view_rows(
 
 
 def _definitions_by_key(table: str, rows: list[Row]) -> dict[_Key, Row]:
-    """Return objects as they are defined, or else as their owner displays them."""
+    """Map each MQ object's key to its definition, or else to its owner's DISPLAY row."""
     displayed = {_object_key(table, x): x for x in rows if x[c.OBSERVER] == x[c.QMGR]}
     return displayed | {_object_key(table, x): x for x in rows if x[c.OBSERVER] == DEFAULT_OBSERVER}
 
@@ -323,7 +330,7 @@ def _cluster_members(snapshot: Snapshot) -> _Members:
 
 
 def _observers(snapshot: Snapshot, table: str) -> set[str]:
-    """Return the queue managers that have their own view of other members' objects."""
+    """Return the queue managers whose cluster cache has rows in one of a snapshot's tables."""
     key = ("viewers", table)
     return snapshot.memo.get(key, lambda: snapshot.names(table, c.OBSERVER, _is_view))
 
@@ -334,7 +341,7 @@ def _is_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
 
 
 def _object_key(table: str, row: Row) -> _Key:
-    """Return a row's key without its snapshot and observer."""
+    """Return the key of the MQ object in a row, whichever snapshot or DISPLAY it comes from."""
     return tuple(row[x] for x in TABLES[table].keys if x not in (c.SNAPSHOT_ID, c.OBSERVER))
 
 
@@ -370,12 +377,12 @@ class Sides:
 
     @property
     def before(self) -> SnapshotFrames:
-        """The tables of `original`."""
+        """The configuration tables before the change, as DataFrames by name."""
         return configuration_tables(self.original, self.original.snapshot_id)
 
     @property
     def after(self) -> SnapshotFrames:
-        """The tables of `changed`."""
+        """The configuration tables after the change, as DataFrames by name."""
         return configuration_tables(self.changed, self.changed.snapshot_id)
 
 
@@ -388,7 +395,7 @@ def apply_changes(
     qmgrs: Mapping[str, str] | None = None,
     acts: bool = False,
 ) -> Sides:
-    """Apply MQSC scripts and then parsed changes, in order, to a snapshot.
+    """Apply MQSC scripts and what-if changes to a snapshot in memory; return before and after.
 
     Args:
         qmgrs: by file name, the queue manager of a script that does not name one.
@@ -416,7 +423,7 @@ def apply_changes(
 
 
 def _as_svrconn_command(snapshot: Snapshot, change: Change) -> OtherCommand | None:
-    """Return the STOP or START of a SVRCONN, whose status no table holds, as a plain command."""
+    """Return a STOP or START CHANNEL of a SVRCONN as a command that sets no status; else None."""
     if isinstance(change, ChannelCommand):
         rows = snapshot.lookup(DEFINITIONS, c.OBJECT, [change.channel])
         if any((x[c.QMGR], x[c.SUBTYPE]) == (change.on, "SVRCONN") for x in rows):
@@ -427,7 +434,7 @@ def _as_svrconn_command(snapshot: Snapshot, change: Change) -> OtherCommand | No
 def apply_readings(
     snapshot: Snapshot, readings: Sequence[FileReading]
 ) -> tuple[Snapshot, list[Reject]]:
-    """Apply scripts as far as MQ would, and also return the commands that it would reject."""
+    """Apply parsed MQSC scripts to a snapshot in memory; also return the commands MQ rejects."""
     rejects: list[Reject] = []
     return _apply_scripts_and_changes(snapshot, readings, (), rejects.extend).changed, rejects
 
@@ -438,7 +445,7 @@ def _apply_scripts_and_changes(
     changes: Sequence[Change],
     on_rejects: _OnRejects,
 ) -> Sides:
-    """Apply scripts, their channel commands and then changes, and return both snapshots."""
+    """Apply MQSC scripts, then what-if changes, and return the snapshot before and after."""
     start, states = _snapshot_with_defaults(original), [*channel_commands_in(scripts)]
     # Commands come after the scripts. Ingested together with them, they would contradict them.
     base = _ingest_readings(start, scripts, on_rejects) if scripts else start
@@ -473,7 +480,7 @@ def sides_from_snapshots(lake: TableSource, snapshot_id: str, other_id: str) -> 
 
 
 def configuration_tables(lake: TableSource, snapshot_id: str) -> SnapshotFrames:
-    """Return the tables that describe a snapshot's configuration."""
+    """Return a snapshot's MQ configuration tables as DataFrames, by name."""
     return {
         name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
         for name in CONFIGURATION_TABLES
@@ -481,7 +488,7 @@ def configuration_tables(lake: TableSource, snapshot_id: str) -> SnapshotFrames:
 
 
 def _snapshot_with_defaults(snapshot: Snapshot) -> Snapshot:
-    """Fill in the nulls that applying a change would otherwise give other values."""
+    """Return a snapshot with MQ's defaults in the nulls that applying a change would overwrite."""
 
     def tables() -> dict[str, pa.Table]:
         if all(snapshot.names(x, c.OBSERVER) <= {DEFAULT_OBSERVER} for x in TABLES_WITH_VIEWS):
@@ -497,7 +504,7 @@ def _snapshot_with_defaults(snapshot: Snapshot) -> Snapshot:
 def _ingest_readings(
     snapshot: Snapshot, readings: Sequence[FileReading], on_rejects: _OnRejects
 ) -> Snapshot:
-    """Apply parsed files to a snapshot, with all the steps of `clwl ingest --base`."""
+    """Apply parsed MQSC files to a snapshot in memory, as `clwl ingest --base` would."""
     qmgrs = {name for x in readings for name in x.qmgrs}
     # What a full repository displays can change the definitions of other queue managers.
     scope = {x: every_row if x in TABLES_WITH_VIEWS else _owned_by(x, qmgrs) for x in CONTENT}
@@ -511,7 +518,10 @@ def _ingest_readings(
 
 
 def _apply_change_texts(snapshot: Snapshot, texts: ChangeTexts) -> Snapshot:
-    """Apply generated MQSC with ingest's merge step, which takes milliseconds and no query."""
+    """Return a snapshot with the MQSC and channel status of what-if changes merged in memory.
+
+    It usually needs only ingest's merge step, which takes milliseconds and no query.
+    """
     if not texts.of_qmgr:
         return snapshot
     sources = Sources((), "what-if", text="".join(texts.of_qmgr.values()).encode())
@@ -563,7 +573,7 @@ def _read_states_by_qmgr(sources: Sources) -> dict[str, list[FileState]]:
 def _needs_repositories(
     snapshot: Snapshot, before: Mapping[Any, Row], after: Mapping[Any, Row]
 ) -> bool:
-    """Return whether a CLUSRCVR is redefined, so that ingest may take SUSPEND from a view."""
+    """Return whether a change redefines a CLUSRCVR whose SUSPEND may be in a cluster cache."""
     is_redefined = any(
         row.get(c.SUSPENDED) is None and (key not in before or before[key][c.SUSPENDED] is not None)
         for key, row in after.items()
@@ -573,7 +583,7 @@ def _needs_repositories(
 
 
 def _with_displays_filled(table: str, rows: Mapping[Any, Row]) -> list[Row]:
-    """Complete what a queue manager displays of its own objects from their definitions."""
+    """Return rows with gaps in owners' DISPLAY output filled from the objects' definitions."""
     return [
         fill_from_definition(table, row, rows.get((table, DEFAULT_OBSERVER, *key[2:]), {}))
         if is_self_display(row)
@@ -583,7 +593,7 @@ def _with_displays_filled(table: str, rows: Mapping[Any, Row]) -> list[Row]:
 
 
 def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]) -> Snapshot:
-    """Set IPPROCS of some (queue manager, queue) pairs."""
+    """Return a snapshot with new IPPROCS values for some (queue manager, queue) pairs."""
     if not consumers:
         return snapshot
     queues = {queue for _, queue in consumers}
@@ -600,7 +610,7 @@ def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]
 
 
 def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
-    """Return the condition for the rows that come from these queue managers' files."""
+    """Return a filter for a snapshot table's rows that were ingested from these queue managers."""
     columns = [x for x in (c.OBSERVER, c.QMGR) if x in TABLES[table].names]
     if len(columns) == 1:
         return lambda col: is_in(col(columns[0]), qmgrs)
@@ -611,6 +621,7 @@ def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
 
 
 def _fail_on_rejects(rejects: Sequence[Reject]) -> None:
+    """Raise InputError with the first few reasons, if any of a change's MQSC was rejected."""
     if rejects:
         reasons = "; ".join(
             f"{x.text.strip() or x.file}: {x.reason}" for x in rejects[:_MAX_REJECTS_LISTED]
@@ -621,7 +632,7 @@ def _fail_on_rejects(rejects: Sequence[Reject]) -> None:
 
 
 def _outline_with_new_channels(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
-    """Outline the snapshot, including the channels that some of the changes define."""
+    """Collect the names and statuses that changes refer to, including channels that they define."""
     outline = _outline(snapshot, changes)
     defining = [x for x in changes if isinstance(x, DefinitionChange)]
     if len(changes) == len(defining) or not any(
@@ -633,7 +644,7 @@ def _outline_with_new_channels(snapshot: Snapshot, changes: Sequence[Change]) ->
 
 
 def _outline(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline:
-    """Outline a snapshot, with the status of only those channels and queues that changes name."""
+    """Collect a snapshot's object names, and the status of the channels and queues in `changes`."""
     outline = snapshot.memo.get("outline", lambda: _outline_objects(snapshot))
     channels = {x.channel for x in changes if isinstance(x, ChannelCommand)}
     if down := {x.qmgr for x in changes if isinstance(x, QmgrDown | QmgrUp)}:
@@ -682,7 +693,7 @@ def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
 
 
 def _local_instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, str], Instance]:
-    """Return the local queues of these names, by (queue manager, queue)."""
+    """Return the clustering, CLWLPRTY and IPPROCS of the named QLOCALs, by (qmgr, queue)."""
 
     def named(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
         return is_in(col(c.QUEUE), queues)
@@ -701,7 +712,7 @@ def _local_instances(snapshot: Snapshot, queues: set[str]) -> dict[tuple[str, st
 
 
 def _require_an_effect(sides: Sides) -> Sides:
-    """Reject a change that changes nothing."""
+    """Return the before and after snapshots, or raise NothingHitError if they do not differ."""
     rows = changed_rows(sides.original, sides.changed, (*COMPARED_TABLES, DEFINITIONS.name))
     if sides.down or not all(_is_fluctuation(x, sides.changed) for x in rows):
         return sides
@@ -712,7 +723,10 @@ def _require_an_effect(sides: Sides) -> Sides:
 
 
 def _is_fluctuation(row: ChangedRow, snapshot: Snapshot) -> bool:
-    """Whether only a queue's depth or writers differ, and it is neither empty nor full."""
+    """Return whether a changed row only shows normal drift in a queue's depth or writers.
+
+    The queue must be neither empty nor full, both before and after.
+    """
     if row.table != QUEUE_STATUS.name or not (row.before and row.after) or c.IPPROCS in row.columns:
         return False
     qmgr, queue = row.after[c.QMGR], row.after[c.QUEUE]

@@ -73,7 +73,7 @@ class Effect:
 
     @cached_property
     def rows(self) -> list[ChangedRow]:
-        """The changed rows that the path engine reads."""
+        """The snapshot rows that the change alters in a way that can affect message paths."""
         rows = (
             x
             for x in self.differences
@@ -84,16 +84,16 @@ class Effect:
 
     @cached_property
     def scope(self) -> PutScope:
-        """The puts whose flows can differ, unless there is a workload exit."""
+        """The set of puts whose paths the change can alter, if there is no workload exit."""
         return affected_puts(self.rows, self.before.network, self.changed)
 
     def affects(self, put: Put | Request) -> bool:
-        """Return whether a put's flow can differ. A workload exit can read anything."""
+        """Return whether the change can alter a put's paths; always so with a workload exit."""
         return self._has_exit or put in self.scope
 
     @cached_property
     def after(self) -> Paths:
-        """The paths after the change."""
+        """The engine that traces puts through the changed snapshot, reusing unaffected routes."""
         shortcut = None if self._has_exit else self._reusable_plans
         is_other = any(
             x.table in ("topics", "subscriptions", "cluster_channels") for x in self.rows
@@ -103,7 +103,7 @@ class Effect:
         return Paths(network, self.before.rule_set, shortcut, subscribers=matched)
 
     def possible_puts(self, *, members: bool = False) -> list[Put]:
-        """Return the entry points of either side that the change can affect.
+        """Return each put that an application could make, and that the change can affect.
 
         Args:
             members: also put to each cluster member by its name, as a reply can. Without
@@ -127,12 +127,12 @@ class Effect:
         all_matter: bool = False,
         known: Mapping[Put, Flow] | None = None,
     ) -> FlowComparison:
-        """Compare the flows of some puts before and after the change.
+        """Compare where the messages of some puts end before and after the change.
 
         Args:
             messages: by put. The default is one for each of `possible_puts`.
-            all_matter: as in `FlowComparison`.
-            known: their flows before the change, if the caller has them.
+            all_matter: report an unknown path even if the change does not touch it.
+            known: the flows before the change, if the caller has them.
         """
         counts = dict.fromkeys(self.possible_puts(), 1.0) if messages is None else messages
         old, down = known or self.before.flows(counts), self.changed.down
@@ -151,6 +151,7 @@ class Effect:
 
     @property
     def _has_exit(self) -> bool:
+        """Whether routing runs a model of a cluster workload exit."""
         return self.before.rule_set.exit_function is not None
 
     @cached_property
@@ -158,19 +159,19 @@ class Effect:
         return {x.versions[0][c.QUEUE] for x in self.rows if x.table == "queues"}
 
     def _may_return(self, flow: Flow) -> bool:
-        """Return whether a flow leaves the snapshot on its way to a name that has changed."""
+        """Return whether messages leave the known queue managers, bound for a changed queue."""
         return any(x.is_unknown and x.queue in self._changed_queues for x in flow.endings)
 
     @cached_property
     def _replan_scope(self) -> PutScope:
-        """The puts whose plans can differ, and not only their delivery."""
+        """The puts whose choice of routes the change can alter, and not only their delivery."""
         rows = [x for x in self.rows if x.table in TOPOLOGY_TABLES]
         rows = [x for x in rows if _differs_except(x, columns_with_role(x.table, Role.DELIVERY))]
         is_all = len(rows) == len(self.rows)
         return self.scope if is_all else affected_puts(rows, self.before.network, self.changed)
 
     def _reusable_plans(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
-        """Return the plans from before the change that it cannot have altered."""
+        """Return the routes already computed for these puts, where the change cannot alter them."""
         name, plans = self.before.network.snapshot_id, self.before.plans
         return {
             x: plan if x.snapshot_id == name else _relabel_plan(plan, x)
@@ -185,13 +186,13 @@ def _differs_except(row: ChangedRow, ignored: Collection[str]) -> bool:
 
 
 def _relabel_plan(plan: PutPlan, request: Request) -> PutPlan:
-    """Return a plan with the snapshot ID and plan ID of another request."""
+    """Copy a put's computed routes for reuse in another snapshot, with that request's IDs."""
     names = {c.SNAPSHOT_ID: request.snapshot_id, c.PLAN_ID: spark_hash(request)}
     return replace(plan, plan=plan.plan | names)
 
 
 def obstacles_for_outside_senders(network: Network) -> list[Obstacle]:
-    """Return what a change puts in the way of the channels that no flow crosses.
+    """Return the new problems that a change may cause on channels that no traced put uses.
 
     These are the channels of clients and partners, whose other end is never in the files, and the
     manual CLUSSDRs. Whether they are in use is not known, so no answer is worse than unknown.
@@ -227,7 +228,7 @@ def _is_stopped(network: Network, connection: Connection) -> bool:
 
 @cached_per_network
 def _connections_outside_flows(network: Network) -> list[Connection]:
-    """Return the manual CLUSSDRs, and the channels whose senders are outside the snapshot."""
+    """Return the manual CLUSSDRs, and the inbound channels whose senders were not ingested."""
     snapshot = network.snapshot
     network.prefetch(network.defined)
     found, paired = [], set()

@@ -142,7 +142,7 @@ class SnapshotOutline:
         return sorted(x for x, clusters in self.clusters.items() if x != qmgr and clusters & joined)
 
     def with_channels_of(self, later: "SnapshotOutline") -> "SnapshotOutline":
-        """Return this outline with the channels and cluster members of a later one added."""
+        """Return these snapshot names, plus the channels and cluster members in `later`."""
         channels = {x: names for x, names in later.owners.items() if x[0] == "channel"}
         return replace(
             self,
@@ -209,7 +209,7 @@ class _ChangeDraft:
     receivers: dict[tuple[str, str], str] = field(default_factory=dict)
 
     def define(self, change: DefinitionChange, qmgrs: Sequence[str]) -> None:
-        """Add a command on some queue managers, and track the object that it defines or deletes."""
+        """Record an MQSC command for some queue managers, and update who owns its object."""
         for qmgr in qmgrs:
             self.lines[qmgr].append(change.text)
             self.commands[qmgr].append(self._runnable_command(change, qmgr))
@@ -226,7 +226,7 @@ class _ChangeDraft:
             self.owners[key] = owners.difference(qmgrs)
 
     def _runnable_command(self, change: DefinitionChange, qmgr: str) -> str:
-        """Return a command as runmqsc needs it: with the CHLTYPE that a what-if may omit."""
+        """Return a change's MQSC without passwords, adding CHLTYPE if ALTER CHANNEL lacks it."""
         command, text = change.command, without_passwords(change.text)
         is_receiver = qmgr in self.owners.get((command.kind, command.name), ())
         is_altered = (command.verb, command.kind) == ("ALTER", "channel")
@@ -252,7 +252,7 @@ class _ChangeDraft:
         self.instances[key] = instance
 
     def show(self, sender: str, channel: str, owner: str, status: str) -> None:
-        """Set a CLUSSDR's status. It is at best RETRYING if the other end is down or stopped."""
+        """Record a CLUSSDR's simulated status: at best RETRYING if its other end is down."""
         _, xmitq = self.senders.get((sender, channel, owner), ("", ""))
         is_closed = owner in self.down or self.receivers.get((owner, channel)) == "STOPPED"
         if is_closed and STATUS_TIERS[status] < STATUS_TIERS[_RETRYING]:
@@ -264,7 +264,7 @@ class _ChangeDraft:
 
 
 def build_change_texts(changes: Sequence[Change], outline: SnapshotOutline) -> ChangeTexts:
-    """Turn changes, in order, into the text that ingest reads for each queue manager.
+    """Turn what-if changes into MQSC and DISPLAY CHSTATUS text to ingest, per queue manager.
 
     Raises:
         NothingHitError: the snapshot has no such queue manager, channel or object.
@@ -312,7 +312,7 @@ def build_change_texts(changes: Sequence[Change], outline: SnapshotOutline) -> C
 
 
 def _set_consumers(change: ConsumerChange, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
-    """Stop or start a queue's consumers, and set CLWLPRTY on all its hosts as AMQSCLM would.
+    """Simulate stopping or starting a queue's readers, and AMQSCLM's CLWLPRTY updates if asked.
 
     AMQSCLM sets 0 where IPPROCS is 0, and 1 elsewhere. An instance with unknown IPPROCS is assumed
     to have a consumer, and one that has a consumer keeps a priority above 1.
@@ -335,7 +335,7 @@ def _set_consumers(change: ConsumerChange, outline: SnapshotOutline, draft: _Cha
 def _consumer_hosts(
     change: ConsumerChange, hosts: list[str], outline: SnapshotOutline
 ) -> list[str]:
-    """Return the hosts of a queue on which STOP or START CONSUMERS applies."""
+    """Return the queue managers on which a what-if stops or starts a queue's readers."""
     if change.on not in ("", EVERYWHERE):
         _require_qmgr(change.words, change.on, outline)
     if not hosts:
@@ -354,7 +354,7 @@ def _consumer_hosts(
 
 
 def _target_qmgrs(change: DefinitionChange, outline: SnapshotOutline) -> list[str]:
-    """Return where a command runs: on the queue manager after ON, or on the object's owners."""
+    """Return the queue managers for a what-if command: its ON clause, or its object's owners."""
     command = change.command
     kind = command.kind if command.kind in _NAMED_KINDS else ""
     owners = outline.owners.get((kind, command.name), frozenset())
@@ -391,7 +391,7 @@ def _missing_qmgr_error(change: str) -> NothingHitError:
 def _set_channel_status(
     change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> None:
-    """Apply a STOP or START CHANNEL, on one queue manager or on all that have the channel."""
+    """Record in `draft` the statuses that a simulated STOP or START CHANNEL leaves."""
     if change.on:
         _require_qmgr(change.words, change.on, outline)
     is_clustered = ("channel", change.channel) in outline.owners
@@ -421,7 +421,7 @@ def _set_channel_status(
 def _set_message_channel(
     change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> bool:
-    """Stop or start a channel outside the clusters, and return whether there is one.
+    """Simulate STOP or START of a non-cluster channel, and return whether the channel exists.
 
     Without ON, the sending end is meant if the snapshot has it.
     """
@@ -437,14 +437,14 @@ def _set_message_channel(
 
 
 def channel_command(change: ChannelCommand) -> str:
-    """Return the START or STOP CHANNEL command of a change."""
+    """Format a parsed what-if change as an MQSC START CHANNEL or STOP CHANNEL command."""
     if change.status == "RUNNING":
         return commands.start_channel(change.channel)
     return commands.stop_channel(change.channel, to=change.to, status=change.status)
 
 
 def _receiver_hosts(change: ChannelCommand, outline: SnapshotOutline) -> list[str]:
-    """Return the queue managers that define the CLUSRCVR, or the one that QMNAME names."""
+    """Return the hosts of the CLUSRCVR in a STOP or START CHANNEL, narrowed by QMNAME, or fail."""
     owners = outline.owners.get(("channel", change.channel), frozenset())
     ends = sorted(x for x in owners if change.to in ("", x))
     if ends:
@@ -465,7 +465,7 @@ def _receiver_hosts(change: ChannelCommand, outline: SnapshotOutline) -> list[st
 def _set_receiver_status(
     change: ChannelCommand, owner: str, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> None:
-    """Stop or start a CLUSRCVR, and make its senders retry or run.
+    """Simulate stopping or starting a CLUSRCVR, which makes its senders retry or run.
 
     A CLUSSDR in a worse state, such as STOPPED, keeps it.
     """
@@ -482,7 +482,7 @@ def _set_receiver_status(
 
 
 def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
-    """End a queue manager: nothing is put there, and the channels to it retry."""
+    """Simulate endmqm: mark the queue manager as down, and the channels to it as RETRYING."""
     _require_qmgr(change.words, change.qmgr, outline)
     draft.down.add(change.qmgr)
     draft.operations.append(StatusChange(change.qmgr, "", "STOPPED"))
@@ -498,7 +498,7 @@ def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -
 
 
 def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
-    """Start a queue manager: the channels that retry connect to it, and stopped ones stay so."""
+    """Simulate strmqm: RETRYING channels to the queue manager run, and stopped ones stay so."""
     _require_qmgr(change.words, change.qmgr, outline)
     draft.down.discard(change.qmgr)
     draft.operations.append(StatusChange(change.qmgr, "", "RUNNING"))
@@ -509,7 +509,7 @@ def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: _ChangeDraft) -
 
 
 def _sender_status_tier(outline: SnapshotOutline, sender: str, channel: str, owner: str) -> int:
-    """Return the workload rank of a CLUSSDR's status; 0 if it has none."""
+    """Return how workload balancing ranks a CLUSSDR's status (higher is worse); 0 if none."""
     status, _ = outline.senders.get((sender, channel, owner), ("", ""))
     return STATUS_TIERS.get(status, 0)
 
@@ -521,14 +521,14 @@ def _chstatus_output(body: str) -> str:
 
 
 def _require_qmgr(change: str, qmgr: str, outline: SnapshotOutline) -> None:
-    """Fail, quoting the change, unless the snapshot has the queue manager."""
+    """Raise NothingHitError if a change names a queue manager that is not in the snapshot."""
     if qmgr not in outline.qmgrs:
         hint = _suggest_names(sorted(outline.qmgrs), qmgr)
         raise NothingHitError(f"'{change}': there is no queue manager {qmgr}. {hint}")
 
 
 def _suggest_names(names: Iterable[str], missing: str) -> str:
-    """Suggest the same name in another letter case, or else the first few names."""
+    """Return an error hint for an unknown MQ name: the name in another case, or some that exist."""
     near = near_names(missing, list(names))
     hint = "Names are case-sensitive, and lower-case names need quotes"
     return f"{hint}. Available: {near}" if near else "The snapshot has none"
@@ -557,7 +557,7 @@ def channel_commands_in(scripts: Iterable[FileReading]) -> Iterator[ChannelComma
 
 
 def is_channel_in_snapshot(change: ChannelCommand, outline: SnapshotOutline) -> bool:
-    """Return whether the snapshot has the channel. Scripts also start others, such as SVRCONNs."""
+    """Return whether a STOP or START CHANNEL names a message channel that the snapshot has."""
     try:
         build_change_texts([change], outline)
     except NothingHitError:

@@ -81,7 +81,7 @@ class Components:
     senders: frozenset[Outage] = frozenset()
 
     def outages(self, parts: Iterable[OutageKind] = tuple(OutageKind)) -> list[Outage]:
-        """Return every single outage of these kinds, sorted."""
+        """List every possible outage of one channel, queue manager or cluster, of given kinds."""
         outages = set[Outage]()
         others = {*self.senders, *(Outage(OutageKind.QMGR, x) for x in self.defined)}
         for part in parts:
@@ -96,10 +96,10 @@ class Components:
         return sorted(outages)
 
     def hits(self, case: Sequence[Outage]) -> list[StatusOverride]:
-        """Return the worst status that a case gives each cluster channel on each sender.
+        """Return the worst status that simultaneous outages give each cluster channel.
 
         Raises:
-            UnknownOutageError: the case names something that the snapshot does not have.
+            UnknownOutageError: an outage names something that the snapshot does not have.
         """
         worst: dict[tuple[str, str, str], StatusOverride] = {}
         for outage in case:
@@ -110,7 +110,7 @@ class Components:
         return sorted(worst.values(), key=lambda hit: (hit.on, hit.dest_qmgr, hit.channel))
 
     def stopped_senders(self, case: Sequence[Outage]) -> frozenset[tuple[str, str]]:
-        """Return (queue manager, channel) of the sender and server channels that a case stops."""
+        """Return (queue manager, channel) of the SDR and SVR channels that outages stop."""
         return frozenset(
             (x.on, x.name)
             for outage in case
@@ -122,7 +122,7 @@ class Components:
 
     @cached_property
     def _receivers(self) -> dict[tuple[OutageKind, str], list[tuple[str, str]]]:
-        """The CLUSRCVRs that depend on each channel name, queue manager and cluster."""
+        """The CLUSRCVRs that each outage of a channel, queue manager or cluster would disable."""
         found = defaultdict(list)
         for qmgr, channel, cluster in self.rows:
             found[OutageKind.CHANNEL, channel].append((qmgr, channel))
@@ -148,7 +148,7 @@ class Components:
         return hits
 
     def _suggest_names(self, outage: Outage) -> str:
-        """Return the end of an error message: the name in another letter case, or the first few."""
+        """Return the end of the error for an unknown outage, which suggests valid names."""
         names = sorted({x.name for x in self.outages([outage.part])})
         near = [x for x in names if x.upper() == outage.name.upper()] or names[:8]
         more = ", ..." if len(names) > len(near) else ""
@@ -159,13 +159,13 @@ class Components:
 
 
 def down_qmgrs(case: Sequence[Outage]) -> frozenset[str]:
-    """Return the queue managers that are down in a case, on which nothing is put."""
+    """Return the names of the queue managers that are down in a set of simulated outages."""
     return frozenset(x.name for x in case if x.part is OutageKind.QMGR)
 
 
 @cached_per_network
 def list_components(network: Network) -> Components:
-    """Return everything that can fail in a network."""
+    """Return the channels, queue managers and clusters whose outage can be simulated."""
     receivers = network.snapshot.distinct("cluster_channels", (c.QMGR, c.CHANNEL, c.CLUSTER))
     senders = (
         Outage(OutageKind.CHANNEL, name, network.other_end(qmgr, xmitq, "") or "", qmgr)
@@ -198,7 +198,7 @@ class _CasePaths:
         )
 
     def statuses(self, qmgr: str, candidates: Iterable[Row]) -> Statuses:
-        """Return the statuses that the case makes worse among a sender's candidates."""
+        """Return the channel statuses that these outages make worse on a sender's routes."""
         return {
             (hit.dest_qmgr, hit.channel): hit.status
             for row in candidates
@@ -207,14 +207,14 @@ class _CasePaths:
         }
 
     def cuts(self, step: Step) -> bool:
-        """Return whether a step uses a stopped sender, or a failed or isolated queue manager."""
+        """Return whether these outages cut a hop's SDR, queue managers or repository access."""
         links = (x.link for x in step.crossings)
         return step.hop.place.qmgr in self.isolated or any(
             {x.qmgr, x.dest} & self.down or (x.qmgr, x.channel) in self.stopped for x in links
         )
 
     def is_absorbed(self, step: Step) -> bool:
-        """Return whether a step's messages only move among the routes that they take already."""
+        """Return whether these outages at most shift a hop's messages among routes in use."""
         hop = step.hop
         if not hop.candidates or hop.place.qmgr in self.isolated:
             return not self.cuts(step)
@@ -232,13 +232,13 @@ class _CasePaths:
         )
 
     def _plan_requests(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
-        """Return the plans of requests during this case."""
+        """Compute the routes that puts can take during these outages."""
         _plan_for_cases(self._base, [(self, x) for x in requests])
         return {x: self.paths.plans[x] for x in requests}
 
 
 def _plan_for_cases(base: Paths, requests: Collection[tuple[_CasePaths, Request]]) -> None:
-    """Plan each case's requests, applying the rules again where it changes a candidate's status."""
+    """Compute and cache puts' routes under sets of outages, reusing those that are unaffected."""
     plans, variants = base.plans_of({x for _, x in requests}), {}
     for case, request in requests:
         if request not in case.paths.plans:
@@ -251,10 +251,12 @@ def _plan_for_cases(base: Paths, requests: Collection[tuple[_CasePaths, Request]
 
 
 def paths_during(base: Paths, puts: Mapping[OutageCase, Iterable[Put]]) -> dict[OutageCase, Paths]:
-    """Return the paths during each case, with its puts planned. Other puts work too, but slowly.
+    """Return a path engine for each set of simultaneous outages, with its puts already routed.
+
+    Other puts work too, but slowly.
 
     Raises:
-        UnknownOutageError: a case names something that the snapshot does not have.
+        UnknownOutageError: an outage names something that the snapshot does not have.
     """
     cases, name = {x: _CasePaths(base, x) for x in puts}, base.network.snapshot_id
     level = {cases[x]: {*case_puts} for x, case_puts in puts.items()}
@@ -280,7 +282,7 @@ def paths_during(base: Paths, puts: Mapping[OutageCase, Iterable[Put]]) -> dict[
 def flow_changes_during(
     base: Paths, flows: Mapping[Put, Flow], cases: Sequence[OutageCase]
 ) -> Iterator[tuple[OutageCase, list[FlowChange]]]:
-    """Yield the cases that can harm some of these flows, each with those flows before and after.
+    """Yield each set of outages that may harm some puts, with their paths before and during it.
 
     The puts of a queue manager that is down are left out.
     """
@@ -316,13 +318,13 @@ def flow_changes_during(
 
 
 def _leads_forward(flow: Flow) -> bool:
-    """Return whether each step leads only to later ones, which rules out a loop."""
+    """Return whether each hop of a put leads only to later hops, which rules out a loop."""
     order = {x.hop.place: at for at, x in enumerate(flow.steps)}
     return all(order.get(to, 0) > at for at, x in enumerate(flow.steps) for to in x.next_puts)
 
 
 def _component_names(flows: Iterable[Flow]) -> Iterator[str]:
-    """Yield the names of the channels and queue managers that flows use or choose among."""
+    """Yield the names of the channels and queue managers that traced puts use or choose among."""
     for step in (x for flow in flows for x in flow.steps):
         yield from (x[c.CHANNEL] for x in step.hop.candidates)
         for link in (x.link for x in step.crossings):

@@ -138,7 +138,7 @@ Change = DefinitionChange | ChannelCommand | QmgrDown | QmgrUp | ConsumerChange 
 
 
 def parse_change(words: str) -> Change:
-    """Parse the text of one change.
+    """Parse one what-if change: an MQSC command or an action such as ENDMQM, with optional ON.
 
     Raises:
         UnknownChangeError: it is not a supported change. The message suggests similar ones.
@@ -188,7 +188,7 @@ def _parse_mqsc_change(words: str, text: str, on: str) -> DefinitionChange | Oth
 
 
 def _split_on_clause(text: str) -> tuple[str, str]:
-    """Split a change into the command and the queue manager after ON, which can be blank."""
+    """Split a what-if change such as `... ON QM1` into its command and queue manager, or ''."""
     match = _ON.search(text)
     if match is None:
         return text, ""
@@ -197,7 +197,7 @@ def _split_on_clause(text: str) -> tuple[str, str]:
 
 
 def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> ConsumerChange:
-    """Build the change for a STOP or START CONSUMERS."""
+    """Parse the what-if change STOP or START CONSUMERS, which simulates a queue's readers."""
     verb, option = match[1].upper(), match[3].upper()
     if option not in ("", "AMQSCLM"):
         raise UnknownChangeError(
@@ -208,7 +208,7 @@ def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> Consume
 
 
 def _parse_channel_command(words: str, match: re.Match[str], on: str) -> ChannelCommand:
-    """Build the change for a STOP or START CHANNEL, with the status that it leaves."""
+    """Parse a what-if STOP or START CHANNEL, and work out the status that it leaves."""
     verb, rest = match[1].upper(), match[3]
     outside = re.sub(r"\((?:[^()]|\([^()]*\))*\)", " ", rest)
     unknown = {x.upper() for x in re.findall(r"\w+", outside)} - _CHANNEL_KEYWORDS
@@ -237,7 +237,7 @@ def _suggest_command(text: str) -> str:
 
 
 def _suggest_attribute(text: str) -> str:
-    """Return a "did you mean" for the first attribute that the object does not have, or ''."""
+    """Return a "did you mean" for the first unknown attribute in an MQSC command, or ''."""
     keywords = re.findall(r"([A-Za-z]\w*)\s*\(", text)
     head = re.match(r"\s*(\w+)\s+(\w+)", text)
     if head is None or head[1].upper() not in VERBS or head[2].upper() not in OBJECTS:

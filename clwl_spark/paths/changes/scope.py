@@ -45,14 +45,14 @@ class ChangedRow:
 
     @property
     def columns(self) -> list[str]:
-        """The columns that differ, apart from the key."""
+        """The names of the non-key columns whose values differ before and after the change."""
         old, new, keys = self.before or {}, self.after or {}, TABLES[self.table].keys
         if old and new:
             return _row_comparison(self.table).differing(old, new)
         return [x for x in self.versions[0] if x not in keys and old.get(x) != new.get(x)]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the row's key, and the values of the columns that differ."""
+        """Return the changed row's table, key, and old and new values, for JSON output."""
         row, keys = self.versions[0], TABLES[self.table].keys
         return {
             "table": self.table,
@@ -70,7 +70,10 @@ def _is_derived(snapshot: object, origin: Snapshot) -> bool:
 
 
 def changed_rows(before: Snapshot, after: Snapshot, tables: Iterable[str]) -> Iterator[ChangedRow]:
-    """Yield the rows that differ in these tables. For an edited snapshot, only edits are read."""
+    """Yield the rows of these tables that differ between two snapshots.
+
+    If `after` is an edited copy of `before`, only the edited rows are read.
+    """
     is_edited = _is_derived(after, before)
     edits = after.edits()[len(before.edits()) :]
     for table in tables:
@@ -82,7 +85,7 @@ def changed_rows(before: Snapshot, after: Snapshot, tables: Iterable[str]) -> It
 def _compare_table(
     before: Snapshot, after: Snapshot, table: str, condition: Condition
 ) -> Iterator[ChangedRow]:
-    """Yield the differing rows of one table, using Spark if it is not in memory."""
+    """Yield one table's rows that differ between two snapshots, on Spark if not in memory."""
     comparison = _row_comparison(table)
     if before.held(table) is None or after.held(table) is None:
         old, new = (x.read_or_empty(table).where(condition(F.col)) for x in (before, after))
@@ -95,13 +98,13 @@ def _compare_table(
 
 
 def _row_comparison(table: str) -> RowComparison:
-    """Return the rules for comparing two versions of a table's row."""
+    """Return the comparer that decides whether a table's row differs between two snapshots."""
     # Unlike `clwl diff`, what-if can change the number of readers.
     return effective_values(table, counts=table == QUEUE_STATUS.name)
 
 
 def _with_defaults(table: str, row: Row) -> Row:
-    """Return a row with MQ's defaults for nulls, and without the columns that are not compared."""
+    """Return a snapshot row with MQ's defaults for nulls, and without its provenance columns."""
     defaults = TOPOLOGY_DEFAULTS.get(table, {})
     return {
         x: effective_value(table, x, y) if x in defaults else y
@@ -142,7 +145,7 @@ class PutScope:
         return bool(self.senders_to(put.object_type, put.object_name, put.object_qmgr, [put.qmgr]))
 
     def senders_to(self, kind: str, name: str, qmgr: str, senders: Iterable[str]) -> list[str]:
-        """Return those of the senders whose put to an object is in the set."""
+        """Return the sending queue managers whose put to an object is in this set of puts."""
         met = [PUBLICATION] if kind == ObjectType.TOPIC else [(NAME, name), (NAME, qmgr)]
         is_local, is_at_qmgr = (not x.isdisjoint(met) for x in (self.local, self.qmgrs))
         if not self.anywhere.isdisjoint(met) or (is_local and is_at_qmgr):
@@ -157,7 +160,7 @@ class PutScope:
 
 
 def affected_puts(rows: Sequence[ChangedRow], before: Network, after: Network) -> PutScope:
-    """Return the puts whose flows can differ between two networks that differ in these rows."""
+    """Return a set that includes every put whose paths some changed snapshot rows can alter."""
     found, sides = PutScope(), (before, after)
     for change in rows:
         for row in change.versions:
@@ -172,7 +175,10 @@ def affected_puts(rows: Sequence[ChangedRow], before: Network, after: Network) -
 
 
 def puts_through(network: Network, column: str, name: str) -> PutScope:
-    """Return the puts that can meet an object. `column` is `queue`, `channel` or `qmgr`."""
+    """Return the set of puts whose messages can pass a queue, channel or queue manager.
+
+    `column` is `queue`, `channel` or `qmgr`.
+    """
     nodes = {(AT, name)}
     if column == c.QUEUE:
         users = (x for x in network.defined if is_implicit_queue(network, x, name))
@@ -186,7 +192,7 @@ def puts_through(network: Network, column: str, name: str) -> PutScope:
 def _add_row_to_scope(
     scope: PutScope, change: ChangedRow, row: Row, sides: Sequence[Network]
 ) -> None:
-    """Add the names and queue managers that a flow must meet in order to read a changed row."""
+    """Add the names and queue managers that a changed row concerns to a set of affected puts."""
     table, qmgr = change.table, row.get(c.QMGR, "")
     is_own = qmgr == row_owner(row)
     if table in ("queues", "queue_status"):
@@ -215,7 +221,7 @@ def _changes_membership(change: ChangedRow) -> bool:
 
 
 def is_implicit_queue(network: Network, qmgr: str, queue: str) -> bool:
-    """Return whether a queue manager uses a queue although no put or definition names it."""
+    """Return whether a queue manager uses a queue implicitly, as its DEADQ or a cluster XMITQ."""
     is_default = queue.startswith(("SYSTEM.CLUSTER.TRANSMIT.", "SYSTEM.QSG."))
     return is_default or (qmgr, queue) in _implicit_queues(network)
 
@@ -240,7 +246,7 @@ def _implicit_queues(network: Network) -> set[tuple[str, str]]:
 
 
 def _qmgrs_with_own_view(network: Network, table: str) -> set[str]:
-    """Return the observers of other queue managers' objects, which ignore the shared view."""
+    """Return a table's observers, `*` included, that have rows about others' cluster objects."""
     return network.snapshot.names(table, c.OBSERVER, lambda col: col(c.OBSERVER) != col(c.QMGR))
 
 
@@ -263,7 +269,7 @@ def _qmgrs_with_changed_repository_access(
 
 
 def _leading_to(nodes: Collection[Node], sides: Sequence[Network]) -> set[Node]:
-    """Return the nodes, and all from which a flow can reach one of them in either network."""
+    """Return these MQ names and queue managers, plus all from which messages can reach them."""
     found, queue = {*nodes}, [*nodes]
     for kind, name in queue:
         earlier = {x for side in sides for x in _predecessors(side).get((kind, name), ())}
@@ -278,7 +284,7 @@ def _leading_to(nodes: Collection[Node], sides: Sequence[Network]) -> set[Node]:
 
 @cached_per_network
 def _predecessors(network: Network) -> dict[Node, set[Node]]:
-    """Map each node to the nodes from which a flow can reach it directly."""
+    """Map each MQ name or queue manager to those from which messages can reach it directly."""
     found = defaultdict(set)
     for source, target in reachability_edges(network):
         if all(x[1] or x == PUBLICATION for x in (source, target)):
@@ -287,7 +293,7 @@ def _predecessors(network: Network) -> dict[Node, set[Node]]:
 
 
 def reachability_edges(network: Network) -> Iterator[tuple[Node, Node]]:
-    """Yield (a, b) wherever a flow that meets a can therefore meet b."""
+    """Yield the (from, to) edges along which messages pass between MQ names and queue managers."""
     distinct = network.snapshot.distinct
     for name, kind, *targets in distinct("queues", (c.QUEUE, c.TARGTYPE, *LEADS_TO)):
         yield from (((NAME, name), (NAME, x)) for x in targets if x)
