@@ -43,12 +43,12 @@ class Storage(BaseModel):
     retries: Annotated[int, Field(ge=0, le=100)] = 10
 
     def endpoint_of(self, kind: str) -> str:
-        """Return the address of a kind of store (`store_kind`); '' = the provider's default."""
+        """Return the endpoint URL for s3, azure or gs; '' = the provider's default."""
         return (self.endpoint or _first_variable(_ENDPOINTS[kind])).rstrip("/")
 
     @property
     def s3_region(self) -> str:
-        """The bucket's region; '' = neither settings nor environment name one."""
+        """The S3 region from the settings, or else from the environment; '' if neither has one."""
         return self.region or _first_variable(_REGIONS)
 
 
@@ -66,12 +66,12 @@ _PREFIXES: Final = ("AWS_", "AZURE_", "GOOGLE_")
 
 
 def store_variables() -> dict[str, str]:
-    """Return the environment variables that the stores' libraries read, including credentials."""
+    """Return the AWS_, AZURE_ and GOOGLE_ environment variables, including credentials."""
     return {x: os.environ[x] for x in os.environ if x.startswith(_PREFIXES)}
 
 
 def set_store_variables(given: Mapping[str, str]) -> None:
-    """Replace this process's `store_variables` with those of another process."""
+    """Replace all of this process's AWS_, AZURE_ and GOOGLE_ environment variables with these."""
     for name in store_variables():
         del os.environ[name]
     os.environ.update(given)
@@ -90,7 +90,7 @@ def use_storage(storage: Storage) -> None:
 
 
 def current_storage() -> Storage:
-    """Return the storage settings of this process."""
+    """Return this process's object store settings: endpoint, region, timeout and retries."""
     return _PROCESS.storage
 
 
@@ -109,14 +109,14 @@ def delta_options(location: str) -> dict[str, str]:
 
 
 def sail_variables() -> dict[str, str]:
-    """Return the environment variables that Sail needs for as long as its session lives."""
+    """Return the environment variables that give the Sail engine object stores' endpoints."""
     return {
         x: y for kind in _ENDPOINTS for x, y in _address_options(current_storage(), kind).items()
     }
 
 
 def _address_options(storage: Storage, kind: str) -> dict[str, str]:
-    """Return a kind of store's endpoint and region, as options that are also variable names."""
+    """Return the endpoint and region for s3, azure or gs, by environment variable name."""
     endpoint = storage.endpoint_of(kind)
     given = {
         _ENDPOINTS[kind][-1]: endpoint,
@@ -159,13 +159,13 @@ def object_store(root: str) -> Any:  # noqa: ANN401  (obstore's stores have no c
 
 
 def _total_timeout(storage: Storage) -> timedelta:
-    """Return the time that a request may take with all of its retries."""
+    """Return the time that an object store request may take with all of its retries."""
     return timedelta(seconds=storage.timeout_seconds * (storage.retries + 1))
 
 
 @lru_cache(maxsize=16)
 def arrow_store(root: str) -> Any:  # noqa: ANN401  (Arrow's file systems are not typed)
-    """Return Arrow's file system below the root of a store, for Parquet files.
+    """Return an Arrow file system for an object store's bucket, such as s3://bucket.
 
     Arrow's own clients for Azure and Google do not find the credentials that delta-rs, `obstore`
     and Sail use (account keys, SAS tokens, service account keys), so delta-rs' handler is used
@@ -198,7 +198,7 @@ _ACCOUNT_KEY: Final = "AZURE_STORAGE_ACCOUNT_KEY"
 
 
 def spark_settings(location: str, *, is_prepared: bool) -> dict[str, str]:
-    """Return the settings with which Spark reaches a store as this process does; none for a folder.
+    """Return Spark's Hadoop settings for a location's object store; none for a local folder.
 
     If spark-submit has prepared the session, its platform's file systems and roles are left alone,
     unless `[storage]` is set or the environment names an endpoint.
@@ -211,6 +211,7 @@ def spark_settings(location: str, *, is_prepared: bool) -> dict[str, str]:
 
 
 def _s3a_settings(storage: Storage) -> dict[str, str]:
+    """Translate the object store settings into options of Hadoop's S3A connector."""
     endpoint = storage.endpoint_of("s3")
     return {
         "s3.impl": "org.apache.hadoop.fs.s3a.S3AFileSystem",
@@ -223,6 +224,7 @@ def _s3a_settings(storage: Storage) -> dict[str, str]:
 
 
 def _abfs_settings(storage: Storage) -> dict[str, str]:
+    """Translate the object store settings into options of Hadoop's Azure connector."""
     endpoint = urlsplit(storage.endpoint_of("azure"))
     return {
         "azure.account.key": f"${{env.{_ACCOUNT_KEY}}}" if _ACCOUNT_KEY in os.environ else "",
@@ -234,6 +236,7 @@ def _abfs_settings(storage: Storage) -> dict[str, str]:
 
 
 def _gcs_settings(storage: Storage) -> dict[str, str]:
+    """Translate the object store settings into options of Hadoop's Google Cloud connector."""
     endpoint = storage.endpoint_of("gs")
     return {
         "gs.impl": f"{_GCS}.GoogleHadoopFileSystem",

@@ -151,10 +151,10 @@ def delete_file(file: str) -> None:
 
 
 def write_new(file: str, text: str) -> bool:
-    """Create a small file atomically: locally with a link, in a store with a conditional put.
+    """Create a small text file atomically, locally or in an object store, unless it exists.
 
     Returns:
-        False if the file exists, and it stays. After a lost answer it may be ours anyway.
+        False if the file exists. If a store's response was lost, this call may have created it.
     """
     if is_store(file):
         return _put_new(file, text.encode(), access.current_storage().retries)
@@ -171,7 +171,7 @@ def write_new(file: str, text: str) -> bool:
 
 
 def write_over(file: str, text: str) -> None:
-    """Overwrite a small file."""
+    """Write text to a local file or an object store's file, replacing any content."""
     if not is_store(file):
         Path(file).write_text(text, encoding="utf-8")
         return
@@ -180,7 +180,7 @@ def write_over(file: str, text: str) -> None:
 
 
 def copy_into(folder: str, source: Path) -> None:
-    """Copy a local file into a folder under the same name, and check its size in a store."""
+    """Copy a local file into a folder under the same name. An upload's size is verified."""
     file = join_path(folder, source.name)
     if not is_store(folder):
         with parquet_sink(folder, source.name) as sink:
@@ -231,7 +231,7 @@ def parquet_source(file: str) -> Any:  # noqa: ANN401  (Arrow takes either)
 
 
 def parquet_file(file: str, **options: Any) -> pq.ParquetFile:  # noqa: ANN401  (Arrow's own words)
-    """Open a Parquet file for reading. In a store, neighbouring parts are fetched together."""
+    """Open a local or object store Parquet file for reading with Arrow."""
     if not is_store(file):
         return pq.ParquetFile(file, memory_map=True, **options)
     return pq.ParquetFile(parquet_source(file), pre_buffer=True, **options)
@@ -261,7 +261,7 @@ def parquet_sink(folder: str, name: str) -> Iterator[Any]:
 
 
 def unfinished_files(folder: str) -> list[FileEntry]:
-    """List the files that `parquet_sink` is writing in a folder, or left when it was killed."""
+    """List a local folder's temporary Parquet files: still being written, or left by a kill."""
     return (
         [] if is_store(folder) else [x for x in list_files(folder) if _UNFINISHED.fullmatch(x.name)]
     )
@@ -269,7 +269,7 @@ def unfinished_files(folder: str) -> list[FileEntry]:
 
 @contextmanager
 def explaining_store_errors(location: str) -> Iterator[None]:
-    """Turn a store's errors in the block into `StorageError`, except FileNotFoundError."""
+    """Turn object store errors in a `with` block into `StorageError`, except a missing file."""
     try:
         yield
     except (FileNotFoundError, StorageError):
@@ -279,17 +279,17 @@ def explaining_store_errors(location: str) -> Iterator[None]:
 
 
 def as_store_error(location: str, error: Exception) -> StorageError | None:
-    """Convert an error of delta-rs, Arrow or Sail to `StorageError`; None if no store caused it."""
+    """Convert a library's error to `StorageError` if an object store caused it; else None."""
     return store_error(location, error) if _STORE_ERROR.search(str(error)) else None
 
 
 def is_put_timeout(error: Exception) -> bool:
-    """Return whether a put timed out and was not retried, as a conditional put never is."""
+    """Return whether an error is an object store's HTTP PUT that timed out without a retry."""
     return _LATE.search(str(error)) is not None
 
 
 def store_error(location: str, error: Exception) -> StorageError:
-    """Build the error for a store that failed, as one sentence without secrets."""
+    """Build the `StorageError` for a failed object store request, with secrets masked."""
     root, _ = split_store_uri(location)
     cause = " ".join(without_secrets(_error_summary(str(error))).split())
     return StorageError(
@@ -299,7 +299,7 @@ def store_error(location: str, error: Exception) -> StorageError:
 
 
 def _error_summary(text: str) -> str:
-    """Return an error's first lines without the debug text, and the code from a store's XML."""
+    """Shorten an object store error to its first lines and the error code in its XML body."""
     message, _, document = _COLOUR.sub("", text).partition("Debug source")[0].partition("<")
     lines = [x.strip() for x in message.splitlines() if x.strip()]
     return " ".join([*lines[:4], *_CODE.findall(document)[:1]])[:700]
@@ -323,6 +323,7 @@ def _obstore_errors() -> tuple[type[Exception], ...]:
 
 
 def _store_and_path(location: str) -> tuple[Any, str]:
+    """Return the `obstore` client for a URI's bucket, and the path within the bucket."""
     root, below = split_store_uri(location)
     return access.object_store(root), below
 

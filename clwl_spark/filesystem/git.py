@@ -14,9 +14,10 @@ from clwl_spark.errors import InputError
 
 @contextmanager
 def at_revision(path: Path, revision: str, within: Path | None = None) -> Iterator[Path]:
-    """Yield a temporary copy of `path` at a revision. It does not exist if the revision lacks it.
+    """Yield a temporary copy of a file or folder as it was at a git revision.
 
-    The rest of the folder `within`, which contains `path`, is copied around it.
+    The yielded path does not exist if the revision lacks it. The rest of the folder `within`, which
+    contains `path`, is copied around it.
 
     Raises:
         InputError: git is missing, the path is not in a repository, or the revision is unknown.
@@ -71,7 +72,7 @@ class SourceLinks:
             self._blobs = f"{project}/-/blob"
 
     def url(self, file: str, line: int, *, is_removed: bool) -> str:
-        """Return the URL, or a blank if no page shows the line."""
+        """Return a link to a file's line on GitHub or GitLab, or a relative one; '' if none."""
         base = self._base if is_removed else None
         anchor = f"#L{line}" if line else ""
         if self._blobs and (commit := self._resolve_commit(base or "HEAD")):
@@ -85,11 +86,12 @@ class SourceLinks:
         return quote(os.fsencode(Path(os.path.relpath(file)).as_posix())) + anchor
 
     def _resolve_commit(self, revision: str) -> str:
+        """Return the commit hash of a git revision; '' if it is unknown."""
         return self._git("rev-parse", "--verify", "--end-of-options", f"{revision}^{{commit}}")
 
 
 def _git(*arguments: str) -> str:
-    """Return what git prints, or a blank if it fails."""
+    """Run git with these arguments, and return its output; '' if it fails."""
     command = ["git", "--literal-pathspecs", *arguments]
     try:
         done = subprocess.run(command, capture_output=True, check=True)  # noqa: S603

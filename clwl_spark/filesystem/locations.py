@@ -45,12 +45,12 @@ def store_kind(location: str) -> str:
 
 
 def is_store(location: str) -> bool:
-    """Return whether a location is in an object store that this process can reach itself."""
+    """Return whether a location is a URI of S3, Azure or Google Cloud Storage."""
     return store_kind(location) != ""
 
 
 def is_plain_uri(location: str) -> bool:
-    """Return whether a URI has no character that any of its readers treats specially."""
+    """Return whether a URI has only ASCII letters, digits and the characters `_./=@+:-`."""
     return _PLAIN.fullmatch(location) is not None
 
 

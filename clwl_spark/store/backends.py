@@ -58,11 +58,11 @@ class SparkBackend:
     needs_jobs: ClassVar[bool] = True
 
     def open_log(self, table: str) -> DeltaTable | None:
-        """Return the table's newest version in delta-rs; None if delta-rs cannot open it."""
+        """Return a table as a delta-rs `DeltaTable`; always None if only Spark reaches it."""
         return None
 
     def has_table(self, table: str) -> bool:
-        """Return whether a table exists. One in a folder need not be readable."""
+        """Return whether a Delta table exists, even if its rows cannot be read."""
         return load_if_exists(self.lake, table) is not None
 
     def is_known_absent(self, table: str) -> bool:
@@ -75,7 +75,7 @@ class SparkBackend:
         return detail.id, self.lake.version(table)
 
     def greatest_rows(self, table: str, column: str) -> pa.Table | None:
-        """Return the rows with the greatest number in a column; None if that takes a query."""
+        """Return the rows with a column's maximum; None if that would take a Spark query."""
         return None
 
     def streams_from_start(self, table: str, *, is_early: bool) -> bool:
@@ -87,15 +87,15 @@ class SparkBackend:
         return is_early and is_only_appended(self.lake.spark, self.lake.sql_name(table))
 
     def newest_transaction(self, table: str, application: str) -> int:
-        """Return an application's newest transaction version; NO_TRANSACTION if none is known."""
+        """Return NO_TRANSACTION, because Spark cannot show a Delta table's txnVersion."""
         return NO_TRANSACTION
 
     def probe_transaction(self, table: str, transaction: Transaction) -> bool:
-        """Return whether an existing table has a transaction. Spark needs the right to write."""
+        """Test with a dummy append whether a Delta table has an idempotent write's ID."""
         return has_transaction_by_spark(self.lake, TABLES[table], transaction)
 
     def mark(self, table: str, transaction: Transaction) -> None:
-        """Commit a transaction without rows, if it could be read back."""
+        """Record a Delta transaction ID without rows; a no-op on Spark, which cannot read it."""
 
     def may_have_written(self, table: str, access: TableAccess) -> bool:
         """Return whether this process may have committed to a table while `access` was recorded.
@@ -105,22 +105,22 @@ class SparkBackend:
         return not is_embedded(self.lake.spark) or self.lake.path(table) in access.written
 
     def appended_files(self, table: str, after: int, upto: int) -> list[tuple[str, int]]:
-        """Return the known (path, rows) appended between two versions; -1 = from the start."""
+        """List the (path, row count) of files appended between two versions; Spark lists none."""
         return []
 
     def takes_files(self, table: str) -> bool:
-        """Return whether `Lake.add_files` can commit Parquet files in the table's folder."""
+        """Return whether ready-made Parquet files can be committed directly to a Delta table."""
         return False
 
     def unknown_features(self, table: str) -> list[str]:
-        """Return the features that keep this backend from rewriting a table's files."""
+        """Return the Delta table features that keep this back end from rewriting its files."""
         return []
 
     def compact_small_files(self, table: str) -> None:
-        """Compact a table that gets a row at a time, if that needs no Spark job."""
+        """Compact a Delta table's small files; a no-op on Spark, where it would take a job."""
 
     def session_for(self, folder: str) -> SparkSession | None:
-        """Return the session that reads a checkpoint folder; None if this process reads it."""
+        """Return the Spark session needed to read a checkpoint folder; None if none is needed."""
         return self.lake.spark
 
     def can_list(self, folder: str) -> bool:
@@ -128,10 +128,10 @@ class SparkBackend:
         return False
 
     def make_folder(self, folder: str) -> None:
-        """Create a working folder now if it is local, so that a missing right shows early."""
+        """Create a local working folder early, to reveal missing permissions; no-op on Spark."""
 
     def shares_temp_folder(self) -> bool:
-        """Return whether a lake can be in this machine's temporary folder. A cluster's cannot."""
+        """Return whether the engine's tasks are sure to see this machine's temporary folder."""
         return is_embedded(self.lake.spark)
 
 
@@ -144,12 +144,14 @@ class DeltaRsBackend(SparkBackend):
     needs_jobs: ClassVar[bool] = False
 
     def open_log(self, table: str) -> DeltaTable | None:
+        """Open a table's newest version with delta-rs; None if it is missing or unreadable."""
         return open_table(self.lake.path(table))
 
     def has_table(self, table: str) -> bool:
         return has_log(self.lake.path(table))
 
     def is_known_absent(self, table: str) -> bool:
+        """Return whether a table has no local folder, or in an object store no Delta log."""
         return local_reads.is_absent(self.lake.path(table))
 
     def identity(self, table: str) -> tuple[str, int] | None:
@@ -168,28 +170,28 @@ class DeltaRsBackend(SparkBackend):
         return local_reads.is_only_appended(self.lake.path(table))
 
     def newest_transaction(self, table: str, application: str) -> int:
-        """Read an application's newest transaction version from the log, even if it has expired."""
+        """Return the newest txnVersion of a txnAppId in a Delta log; NO_TRANSACTION if none."""
         folder = self.lake.path(table)
         delta = open_table(folder)
         return NO_TRANSACTION if delta is None else newest_transaction(folder, delta, application)
 
     def probe_transaction(self, table: str, transaction: Transaction) -> bool:
-        """Return whether the table's log has a transaction, or a later one."""
+        """Return whether a Delta log has a txnAppId at the given txnVersion or a later one."""
         return self.newest_transaction(table, transaction.application) >= transaction.version
 
     def mark(self, table: str, transaction: Transaction) -> None:
-        """Commit a transaction without rows."""
+        """Record an idempotent write's ID (txnAppId, txnVersion) in an empty Delta commit."""
         mark_transaction(self.lake.path(table), transaction.application, transaction.version)
 
     def appended_files(self, table: str, after: int, upto: int) -> list[tuple[str, int]]:
-        """Read from the log the (path, rows) appended between two versions."""
+        """List the (path, row count) of files appended between two versions; all after -1."""
         if after < 0:
             return local_reads.active_files(self.lake.path(table), upto) or []
         added = local_reads.new_files(self.lake.path(table), after, upto)
         return [] if added is None else added.appended
 
     def takes_files(self, table: str) -> bool:
-        """Return whether the table's protocol, constraints and partitions allow adding files."""
+        """Return whether ready-made Parquet files can be committed directly to a Delta table."""
         folder = self.lake.path(table)
         return not has_unsafe_name(folder) and not why_unwritable(folder, TABLES[table])
 
@@ -199,18 +201,19 @@ class DeltaRsBackend(SparkBackend):
         return [] if delta is None else unknown_features(delta)
 
     def compact_small_files(self, table: str) -> None:
-        """Compact once there are enough small files."""
+        """Compact a Delta table if it has enough small files. A failure is only logged."""
         compact_in_passing(self.lake.path(table))
 
     def session_for(self, folder: str) -> SparkSession | None:
-        """Return the session if a checkpoint folder is a URI; this process reads other folders."""
+        """Return the Spark session to read a checkpoint folder at a URI; None for a local one."""
         return self.lake.spark if is_uri(folder) else None
 
     def can_list(self, folder: str) -> bool:
-        """Return whether a folder is local, or in an object store while no Apache Spark runs."""
+        """Return whether a folder can be listed without Spark: local, or a store on Sail."""
         return not is_uri(folder) or (is_store(folder) and is_embedded(self.lake.spark))
 
     def make_folder(self, folder: str) -> None:
+        """Create a new local folder with its parents; do nothing for a URI."""
         if not is_uri(folder):
             Path(folder).mkdir(parents=True)
 

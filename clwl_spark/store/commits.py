@@ -38,7 +38,7 @@ class DataFile:
 
 
 def why_unreadable(folder: str, table: Table) -> str:
-    """Return why a table's Parquet files cannot be read directly; '' if they can."""
+    """Return why a Delta table's Parquet files cannot be read without Spark; '' if they can."""
     delta = open_table(folder)
     if delta is None:
         return f"{folder} is not a table in a local folder"
@@ -53,7 +53,7 @@ def why_unreadable(folder: str, table: Table) -> str:
 
 
 def why_unwritable(folder: str, table: Table) -> str:
-    """Return why Parquet files cannot be added to a table directly; '' if they can."""
+    """Return why ready-made Parquet files cannot be committed to a Delta table; '' if they can."""
     delta = open_table(folder)
     if delta is None:
         return f"{folder} is not a table in a local folder"
@@ -76,7 +76,7 @@ def commit_files(
     version: int,
     replacing: Period | None = None,
 ) -> None:
-    """Append files to a table atomically, together with the application's transaction.
+    """Commit Parquet files to a Delta table as one idempotent write (txnAppId, txnVersion).
 
     Nothing happens if the table has the transaction, for example from another machine that resumed
     the same batch. If it arrives meanwhile, delta-rs rejects the commit. The same commit deletes
@@ -107,7 +107,7 @@ def commit_files(
 
 
 def _enforce_not_null(folder: str, delta: DeltaTable, files: Sequence[DataFile]) -> None:
-    """Delete the files and raise if they break a NOT NULL, which delta-rs would not check."""
+    """Delete new Parquet files and raise if they break a NOT NULL, which delta-rs ignores."""
     required = [x.name for x in delta.schema().fields if not x.nullable]
     paths = [join_path(folder, x.name) for x in files] if required else []
     column = next(filter(None, (_first_column_with_null(x, required) for x in paths)), None)
@@ -136,17 +136,17 @@ def _first_column_with_null(file: str, columns: Sequence[str]) -> str | None:
 
 
 def _partition_reasons(partitions: Sequence[str]) -> list[str]:
-    """Return a reason for each partition column, because its values are not in the files."""
+    """Return the phrase "is partitioned by X" for each partition column, for an error."""
     return [f"is partitioned by {x}" for x in partitions]
 
 
 def mark_transaction(folder: str, application: str, version: int) -> None:
-    """Commit a transaction of an application to a table, without rows."""
+    """Record an idempotent write's ID (txnAppId, txnVersion) in an empty Delta commit."""
     commit_files(folder, [], application, version)
 
 
 def _schema_reasons(delta: DeltaTable, table: Table) -> list[str]:
-    """Return the differences from the declared schema that rule out adding files directly."""
+    """Describe a Delta table's wrong column types and extra NOT NULL columns, for an error."""
     types = column_types(delta)
     wrong = [x.name for x in table.columns if types.get(x.name, x.optional and x.type) != x.type]
     fields = delta.schema().fields
@@ -156,5 +156,5 @@ def _schema_reasons(delta: DeltaTable, table: Table) -> list[str]:
 
 
 def _type_reasons(columns: Sequence[str]) -> list[str]:
-    """Return the reason that some columns have other types, or nothing if there are none."""
+    """Return a list with the phrase "has other types in" these columns; empty without any."""
     return [f"has other types in {', '.join(columns)}"] if columns else []

@@ -92,7 +92,7 @@ def _check_property(column: Column) -> str:
 
 
 def has_declared_properties(actual: Mapping[str, str], table: Table) -> bool:
-    """Return whether `actual` has exactly the table's declared properties, ignoring blanks.
+    """Return whether a Delta table's properties are exactly the declared ones, ignoring spaces.
 
     The CHECK of an optional column may be absent, because adding the column does not add it. The
     retention properties may have any value: they do not affect the rows that a writer adds. A user
@@ -176,7 +176,7 @@ def create_in_folder(folder: str, table: Table) -> bool:
 
 
 def _is_blank(folder: Path) -> bool:
-    """Return whether a folder is missing, or has only the temporary files of first commits.
+    """Return whether a folder is missing, or has only temporary files of a first Delta commit.
 
     Those remain if a process was killed, or the disk was full, before a commit got its name.
     """
@@ -187,7 +187,7 @@ def _is_blank(folder: Path) -> bool:
 
 
 def _first_commit(table: Table) -> list[dict[str, Any]]:
-    """Return the actions of the commit that creates a table."""
+    """Return the Delta log actions of the commit that creates a table."""
     now = time.time_ns() // 1_000_000
     configuration = declared_properties(table)
     parameters = {
@@ -215,7 +215,7 @@ def _first_commit(table: Table) -> list[dict[str, Any]]:
 
 
 def _protocol(table: Table) -> dict[str, Any]:
-    """Return the oldest protocol that supports the table's features, as Spark would choose it."""
+    """Return the oldest Delta protocol that supports a table's features, as Spark chooses it."""
     checked = any(x.check is not None for x in table.columns)
     if not table.change_feed:
         return {"minReaderVersion": 1, "minWriterVersion": 3 if checked else 2}
@@ -264,7 +264,7 @@ def _open_in_store(folder: str, version: int | None = None) -> DeltaTable:
 
 
 def _await_newest_commit(folder: str, table: DeltaTable) -> DeltaTable:
-    """Reopen a table until the store's listing has the newest commit that exists by name."""
+    """Reopen a Delta table until the object store's lagging listing shows its newest commit."""
     newest = table.version()
     while is_file(join_path(folder, LOG, f"{newest + 1:020}.json")):
         newest += 1

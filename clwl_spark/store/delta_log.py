@@ -71,17 +71,17 @@ class Commit:
 
     @property
     def is_append(self) -> bool:
-        """Whether it adds rows, all of which are new."""
+        """Whether the Delta commit adds rows, all of which are new."""
         return not self.hides_rows and self.new_rows != 0
 
 
 def commit_info(actions: Actions) -> CommitInfo:
-    """Return a commit's commitInfo, which the protocol lets a writer omit."""
+    """Return the commitInfo among a Delta commit's actions; empty if the writer omitted it."""
     return next((x["commitInfo"] for x in actions if "commitInfo" in x), {})
 
 
 def classify_actions(actions: Actions) -> Commit:
-    """Classify a commit by its actions in the log."""
+    """Determine from a Delta commit's actions whether it changed rows, and how many are new."""
     adds, removes = (
         any(x[kind].get("dataChange", True) for x in actions if kind in x)
         for kind in ("add", "remove")
@@ -90,7 +90,7 @@ def classify_actions(actions: Actions) -> Commit:
 
 
 def classify_history_row(info: CommitInfo) -> Commit:
-    """Classify a commit by its row of DESCRIBE HISTORY, which does not list its files."""
+    """Determine from DESCRIBE HISTORY whether a commit changed rows, and how many are new."""
     operation = info.get("operation")
     if operation in _LEAVE_ROWS or info.get("userMetadata") == COMPACTION:
         return _classify(info, adds=False, removes=False)
@@ -103,7 +103,7 @@ def classify_history_row(info: CommitInfo) -> Commit:
 
 
 def _classify(info: CommitInfo, *, adds: bool, removes: bool) -> Commit:
-    """Classify a commit, given whether it adds and removes data files."""
+    """Determine whether a Delta commit changed rows, and how many are new, from its commitInfo."""
     if not adds:
         return Commit(removes, new_rows=0)
     operation = info.get("operation")
@@ -119,7 +119,7 @@ def _classify(info: CommitInfo, *, adds: bool, removes: bool) -> Commit:
 
 
 def _metric(info: CommitInfo, *names: str) -> int | None:
-    """Return an operation metric. Spark writes numTargetRows, delta-rs num_target_rows."""
+    """Return a Delta commit's operation metric, in Spark's or delta-rs' spelling, or None."""
     metrics = (info.get("operationMetrics") or {}).items()
     values = (str(y) for x, y in metrics if x.replace("_", "").lower() in names)
     return next((int(x) for x in values if x.isdecimal()), None)
@@ -131,18 +131,21 @@ _AGAIN: Final = "-again-"
 
 
 def repeat_application(application: str, table_version: int) -> str:
-    """Return the application id under which a batch is written to a table a second time."""
+    """Return a new Delta txnAppId for writing a batch again, so that Delta does not skip it."""
     return f"{application}{_AGAIN}{table_version}"
 
 
 def parse_commit(commit: str) -> list[dict[str, Any]]:
-    """Parse a commit's JSON into its actions, without the kinds that a writer lists as null."""
+    """Parse the text of a Delta commit file into its actions, dropping null members."""
     lines = (json.loads(x) for x in commit.split("\n") if x.strip())
     return [{kind: x for kind, x in line.items() if x is not None} for line in lines]
 
 
 def transactions_of_files(folder: str, application: str) -> dict[str, int]:
-    """Map data files to the application's transaction that added them, as far as the log goes."""
+    """Map a Delta table's data files to the txnVersion of this txnAppId that added them.
+
+    Only the commits that are still in the log are covered.
+    """
     return {
         unquote(x["add"]["path"]): version
         for _, actions in _commits_newest_first(folder)
@@ -154,7 +157,7 @@ def transactions_of_files(folder: str, application: str) -> dict[str, int]:
 
 
 def logged_transactions(folder: str, application: str) -> Iterator[tuple[int, int]]:
-    """Yield (table version, transaction version) of an application's commits, newest first.
+    """Yield (table version, txnVersion) of a txnAppId's commits in a Delta log, newest first.
 
     A commit still names its transaction when the table's state has let it expire.
     """
@@ -164,7 +167,7 @@ def logged_transactions(folder: str, application: str) -> Iterator[tuple[int, in
 
 
 def undone_by_restore(folder: str, application: str) -> set[int]:
-    """Return the transactions whose commits a RESTORE has undone since the last ordinary one.
+    """Return a txnAppId's txnVersions that a Delta RESTORE undid since its last normal write.
 
     RESTORE removes the rows but leaves the transaction. It may name its target by a timestamp in
     the writer's zone, so the target is found by going back until the same files are active.
@@ -189,6 +192,7 @@ def undone_by_restore(folder: str, application: str) -> set[int]:
 
 
 def _commits_newest_first(folder: str) -> Iterator[tuple[int, Actions]]:
+    """Yield (version, actions) of each commit in a Delta table's log, newest first."""
     for file in reversed(list_files(join_path(folder, LOG))):
         if COMMIT_FILE.fullmatch(file.name):
             try:
@@ -199,17 +203,18 @@ def _commits_newest_first(folder: str) -> Iterator[tuple[int, Actions]]:
 
 
 def _transaction_versions(actions: Actions, application: str) -> set[int]:
-    """Return the versions of an application's transactions in a commit."""
+    """Return the txnVersions that a Delta commit records for a txnAppId."""
     return {int(x["version"]) for x in _txn_actions(actions) if x["appId"] == application}
 
 
 def _repeated_versions(actions: Actions, application: str) -> set[int]:
-    """Return the versions that a commit wrote a second time (`repeat_application`)."""
+    """Return a txnAppId's txnVersions that a Delta commit wrote a second time, under a new ID."""
     prefix = application + _AGAIN
     return {int(x["version"]) for x in _txn_actions(actions) if x["appId"].startswith(prefix)}
 
 
 def _txn_actions(actions: Actions) -> Iterator[dict[str, Any]]:
+    """Yield the `txn` actions of a Delta commit, which identify idempotent writes."""
     return (x["txn"] for x in actions if "txn" in x)
 
 
@@ -227,31 +232,31 @@ class Offsets:
     spark: SparkSession | None = None
 
     def batches(self) -> list[int]:
-        """Return the numbers of the batches that have begun, in ascending order."""
+        """Return the numbers of the micro-batches in a streaming checkpoint, in order."""
         return self._batch_numbers("offsets")
 
     def done(self) -> list[int]:
-        """Return the numbers of the batches that Spark has committed, in ascending order."""
+        """Return the numbers of the micro-batches that Spark has committed, in order."""
         return self._batch_numbers("commits")
 
     def has_begun(self, batch: int) -> bool:
-        """Return whether Spark has recorded a batch's offsets."""
+        """Return whether the streaming checkpoint has a micro-batch's offsets."""
         return self._has_file(f"offsets/{batch}")
 
     def is_done(self, batch: int) -> bool:
-        """Return whether Spark has committed a batch."""
+        """Return whether the streaming checkpoint shows a micro-batch as committed."""
         return self._has_file(f"commits/{batch}")
 
     def is_last(self, batch: int) -> bool:
-        """Return whether a batch is committed and no later one has begun."""
+        """Return whether a micro-batch is committed and no later one has begun."""
         return self.is_done(batch) and not self.has_begun(batch + 1)
 
     def end(self, batch: int) -> dict[str, Any]:
-        """Return the offset at which a batch ends in the table's log; empty if it is unknown."""
+        """Return the Delta source offset at which a micro-batch ends; empty if unknown."""
         return self._read_json_line(f"offsets/{batch}", -1)
 
     def whole_end(self, batch: int) -> tuple[str, int] | None:
-        """Return Delta's ID of the table, and the last version that a batch has read completely.
+        """Return the source Delta table's ID, and its last version that a micro-batch read whole.
 
         The result is None if the batch ended inside a version, or the checkpoint does not say.
         """
@@ -263,10 +268,11 @@ class Offsets:
         return (str(end.get("reservoirId")), version - 1) if at_its_start else None
 
     def query_id(self) -> str:
-        """Return the ID that Spark gave the checkpoint before its first batch; '' if none."""
+        """Return the streaming query's ID from the checkpoint's metadata file; '' if none."""
         return str(self._read_json_line("metadata", 0).get("id", ""))
 
     def _has_file(self, name: str) -> bool:
+        """Return whether the streaming checkpoint's folder has a file at this relative path."""
         file = join_path(self.folder, name)
         return (
             is_file(file)
@@ -275,7 +281,7 @@ class Offsets:
         )
 
     def _batch_numbers(self, part: str) -> list[int]:
-        """Return the batch numbers that name the files in a subfolder, in ascending order."""
+        """Return the sorted micro-batch numbers in a checkpoint's `offsets` or `commits`."""
         folder = join_path(self.folder, part)
         if self.spark is None:
             names = [x.name for x in list_files(folder)]

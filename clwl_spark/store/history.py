@@ -28,7 +28,7 @@ _FIRST_LOOK: Final = 16
 def commits_after(
     lake: Lake, table: str, version: int, upto: int | None = None
 ) -> list[Commit] | None:
-    """Return the commits after a version (-1 = all), unordered; None if the log has lost some."""
+    """Summarize a Delta table's commits after a version, unordered; None if some have expired."""
     last = lake.version(table) if upto is None else upto
     if lake.uses_delta_rs:
         try:
@@ -40,7 +40,7 @@ def commits_after(
 
 
 def has_changes_after(lake: Lake, table: str, version: int, upto: int | None = None) -> bool | None:
-    """Return whether any of `commits_after` changed rows; None if the log has lost some."""
+    """Return whether a Delta commit after a version changed rows; None if some have expired."""
     commits = commits_after(lake, table, version, upto)
     return None if commits is None else any(x.changes_rows for x in commits)
 
@@ -52,7 +52,7 @@ def may_add_rows_after(lake: Lake, table: str, version: int) -> bool | None:
 
 
 def is_committed_after(lake: Lake, table: str, version: int, time: datetime) -> bool:
-    """Return whether a version's commit has a later timestamp; False if it has none."""
+    """Return whether a Delta table's version was committed after `time`; False if unknown."""
     try:
         if lake.uses_delta_rs:
             (actions,) = commit_actions(lake.path(table), version, version)
@@ -83,7 +83,7 @@ def _actions_if_newer(lake: Lake, table: str, version: int, time: datetime) -> l
 
 
 def _history_rows(lake: Lake, table: str, versions: range, limit: int) -> list[Row]:
-    """Return the history rows of these versions, reading further back if new commits arrive."""
+    """Return a table's DESCRIBE HISTORY rows for these versions, even while commits arrive."""
     while limit > 0:
         rows = table_history(lake.spark, lake.sql_name(table), limit)
         if len(rows) < limit or min(x.version for x in rows) <= versions.start:
@@ -103,7 +103,7 @@ States = tuple[tuple[object, ...] | None, ...]
 
 
 def table_versions(lake: TableSource, tables: Iterable[str]) -> Versions | None:
-    """Return the ID and newest version of each table; None if that would need Spark."""
+    """Return each Delta table's ID and newest version; None if that would need Spark."""
     if isinstance(lake, Snapshot):
         return table_versions(lake.source, tables)
     if not isinstance(lake, Lake) or lake.memory is not None:  # Tables in memory never change.
@@ -117,9 +117,10 @@ def table_versions(lake: TableSource, tables: Iterable[str]) -> Versions | None:
 
 
 def table_states(lake: TableSource, tables: Sequence[str]) -> States | None:
-    """As `table_versions`, for caches that must notice when the lake is replaced by a copy.
+    """Return each Delta table's ID, version and log fingerprint; None if that needs Spark.
 
-    Copies of a table have its ID, and can reach the same version by other commits.
+    Caches need the fingerprint: copies of a table have its ID, and can reach the same version by
+    other commits.
     """
     if isinstance(lake, Snapshot):
         return table_states(lake.source, tables)

@@ -164,7 +164,7 @@ class Lake(WritableSource):
 
     @property
     def option(self) -> str:
-        """The command-line option that specifies `root`."""
+        """The command-line option that specifies this lake: --catalog or --lake."""
         return "--catalog" if self.in_catalog else "--lake"
 
     def name_of(self, table: str) -> str:
@@ -172,7 +172,7 @@ class Lake(WritableSource):
         return table
 
     def path(self, table: str) -> str:
-        """Return the folder of a table in a path lake. Every write starts by asking for it."""
+        """Return a table's folder or URI. Raise `UsageError` if the lake is only in memory."""
         if self.memory is not None:
             raise UsageError(f"this needs the table '{table}' in a lake; ingest the files first")
         # Messages that only Spark can read may have no path; `read` and `stream` find them.
@@ -196,17 +196,17 @@ class Lake(WritableSource):
 
     @property
     def is_here(self) -> bool:
-        """The earlier name of `uses_delta_rs`, which programs reach through `OpenLake.tables`."""
+        """Whether delta-rs reads and writes the tables; an earlier name that users may call."""
         return self.uses_delta_rs
 
     @property
     def is_local(self) -> bool:
-        """Whether the tables are in memory, or delta-rs reads them."""
+        """Whether the tables can be read without Spark: from memory, or with delta-rs."""
         return self.uses_delta_rs or self.memory is not None
 
     @property
     def backend(self) -> SparkBackend:
-        """The back end's capabilities, and its access to the tables' logs and files."""
+        """The object that accesses the tables' Delta logs and files, by delta-rs or Spark."""
         return DeltaRsBackend(self) if self.uses_delta_rs else SparkBackend(self)
 
     def sql_name(self, table: str) -> str:
@@ -218,7 +218,7 @@ class Lake(WritableSource):
         return name_of_folder(self.path(table))
 
     def _require_spark(self, table: str) -> None:
-        """Raise if there is no Apache Spark to do what delta-rs cannot do with a table."""
+        """Raise `EngineError` on the embedded engine, for a table that needs Apache Spark."""
         if self.is_embedded and has_unsafe_name(self.path(table)):
             why = describe_unsafe_name(self.path(table))
             raise EngineError(
@@ -248,6 +248,7 @@ class Lake(WritableSource):
     # and 3 s to sort the files for a stream that starts from the table's current state.
 
     def exists(self, table: str) -> bool:
+        """Return whether the lake has this table."""
         if self.memory is not None:
             return self.memory.exists(table)
         delta = self.backend.open_log(table)
@@ -283,18 +284,18 @@ class Lake(WritableSource):
         )
 
     def _without_left_out(self, table: str, rows: DataFrame) -> DataFrame:
-        """Drop the messages of the queue managers in `left_out`."""
+        """Drop the excluded queue managers' rows from `messages`; other tables are unchanged."""
         if table != MESSAGES.name or not self.left_out:
             return rows
         return rows.where(~F.coalesce(F.col(c.QMGR).isin(sorted(self.left_out)), F.lit(False)))
 
     def read_from(self, table: str, at_least: AtLeast) -> DataFrame:
-        """As `read`, but skip the files whose values are all below `at_least`."""
+        """Read a table, possibly skipping files below the column minimums in `at_least`."""
         frame = None if table in _CONTENT else self._load(table, at_least)
         return self.read(table) if frame is None else conform_to_table(frame, TABLES[table])
 
     def read_period(self, table: str, period: Period, version: int | None = None) -> DataFrame:
-        """Return the rows of a period. Only Apache Spark can read an earlier `version`."""
+        """Return a table's rows put in a period. Only Apache Spark reads an older `version`."""
         if version is None:
             rows = self.read_from(table, period.at_least)
         else:
@@ -303,7 +304,7 @@ class Lake(WritableSource):
         return rows.where(F.expr(period.sql(spark_one_of)) & is_valid)
 
     def expect(self, table: str) -> None:
-        """Check that a table exists and has its columns, from its log alone if possible."""
+        """Raise unless a table exists with its declared columns and types."""
         delta = self.backend.open_log(table)
         if delta is None or unreadable_features(delta):
             self.read(table)
@@ -313,7 +314,7 @@ class Lake(WritableSource):
     def read_or_empty(
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
     ) -> DataFrame:
-        """As `read`, but a missing table has no rows."""
+        """Read a table, or its rows with one of `values` in `column`; empty if it is missing."""
         frame = self._load_cached(table)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
@@ -322,14 +323,14 @@ class Lake(WritableSource):
         )
 
     def stored(self, table: str) -> DataFrame:
-        """As `read_or_empty`, without the rows of snapshots that are stored as changes."""
+        """Read a table as stored, without rebuilding the snapshots that are kept as changes."""
         frame = self._load_cached(table)
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         return conform_to_table(frame, TABLES[table])
 
     def steps(self) -> dict[str, StoredChange]:
-        """Return the snapshots that are stored as changes, by name, in timeline order."""
+        """Return the topology snapshots stored as changes to an earlier one, by name, in order."""
         if self.memory is not None:
             return {}
         if self.backend.is_known_absent(SNAPSHOT_CHANGES.name):
@@ -342,7 +343,7 @@ class Lake(WritableSource):
         return timeline_steps(_stored_as_changes(self.in_memory(SNAPSHOTS.name)).to_pylist())
 
     def _selected_steps(self, table: str, column: str, values: Sequence[Any]) -> list[StoredChange]:
-        """Return the snapshots stored as changes that a selection of a table's rows includes."""
+        """Return the snapshots, stored only as changes, that this read of a table must rebuild."""
         if table not in _CONTENT:
             return []
         steps = self.steps()
@@ -353,7 +354,7 @@ class Lake(WritableSource):
     def _select_with_steps(
         self, table: str, frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]
     ) -> DataFrame:
-        """Select rows by a column, and add the rows of snapshots that are stored as changes."""
+        """Filter a table's rows by a column, after rebuilding snapshots stored only as changes."""
         selected = self._selected_steps(table, column, values)
         if selected:
             last = {x.root: 0 for x in selected}
@@ -366,6 +367,7 @@ class Lake(WritableSource):
         return where_in(frame, column, values)
 
     def _is_absent(self, table: str) -> bool:
+        """Return whether a table certainly does not exist."""
         return self.backend.is_known_absent(table) if self.uses_delta_rs else not self.exists(table)
 
     def few_in_memory(
@@ -377,9 +379,10 @@ class Lake(WritableSource):
         *,
         names: Sequence[str] = (),
     ) -> pa.Table | None:
-        """Return the rows of `read_or_empty` without a query, with only the columns in `names`.
+        """Read the rows with one of `values` in `column` into Arrow, avoiding a Spark query.
 
-        The result is None if there are more than `most` rows, or if only Spark can read them.
+        `names` selects columns, and a missing table has no rows. The result is None if there are
+        more than `most` rows, or if only Spark can read them.
         """
         if self.memory is not None:
             return self.memory.few_in_memory(table, column, values, most, names=names)
@@ -405,11 +408,11 @@ class Lake(WritableSource):
     def reads_directly(
         self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
     ) -> bool:
-        """Return False for a catalog, and for a snapshot stored as changes: those need a query."""
+        """Return whether Arrow can read the selected rows from a table's files, without Spark."""
         return self.dataset(table, column, values) is not None
 
     def _read_small_or_empty(self, table: str) -> pa.Table | None:
-        """As `_read_small`, but a missing table has no rows."""
+        """Return a small table's cached rows on Spark: empty if it is missing, None if large."""
         if (rows := self._read_if_was_small(table)) is not None:
             return rows
         return (
@@ -445,7 +448,7 @@ class Lake(WritableSource):
         return local_reads.open_dataset(self.path(table), schema, version, left_out, optional)
 
     def scan(self, table: str, column: str, values: Sequence[str]) -> Dataset | DataFrame:
-        """Return at least the selected rows, to search; from their files if possible."""
+        """Return a dataset or DataFrame with at least the rows with one of `values` in `column`."""
         files = self.dataset(table, column, values)
         if files is None:
             return super().scan(table, column, values)
@@ -456,7 +459,7 @@ class Lake(WritableSource):
         return local_reads.files_frame(self.spark, self.path(table), files, TABLES[table].schema)
 
     def greatest(self, table: str, column: str) -> list[dict[str, Any]]:
-        """Return the rows that have the greatest number in a column, as dicts like `rows`."""
+        """Return a table's rows that have the greatest number in a column, as dicts."""
         rows = self.backend.greatest_rows(table, column)
         schema = self.arrow_schema(table)
         if rows is None or rows.schema.types != schema.types:
@@ -537,15 +540,15 @@ class Lake(WritableSource):
         return local_reads.count_rows(self.path(table), delta)
 
     def has_transaction(self, table: str, transaction: Transaction) -> bool:
-        """Return whether the table is known to have a transaction. Spark cannot show them."""
+        """Return whether a table has an idempotent write's ID; always False via Spark's SQL."""
         return self.newest_transaction(table, transaction.application) >= transaction.version
 
     def newest_transaction(self, table: str, application: str) -> int:
-        """Return an application's newest transaction version; NO_TRANSACTION if none is known."""
+        """Return a table's newest Delta txnVersion for a txnAppId; NO_TRANSACTION if unknown."""
         return self.backend.newest_transaction(table, application)
 
     def _load_cached(self, table: str) -> DataFrame | None:
-        """As `_load`, but use the cached rows of a small table that only Spark can read."""
+        """Return a table as a DataFrame, from the cache if it is small; None if it is missing."""
         if self.memory is not None:
             return self.memory.read_or_empty(table)
         if (rows := self._read_if_was_small(table)) is not None:
@@ -555,7 +558,7 @@ class Lake(WritableSource):
         return frame if rows is None else frame_from_arrow(self.spark, rows)
 
     def _read_if_was_small(self, table: str) -> pa.Table | None:
-        """As `_read_small`, but only for a table that was small before, and so must exist."""
+        """Return a small table's current rows if an earlier read cached it; otherwise None."""
         is_known = not self.uses_delta_rs and was_small(self.spark, self.sql_name(table))
         return self._read_small(table) if is_known else None
 
@@ -576,10 +579,10 @@ class Lake(WritableSource):
         return None if rows is None else rows.cast(schema)
 
     def _load(self, table: str, at_least: AtLeast | None = None) -> DataFrame | None:
-        """Return a table as a frame, skipping files below `at_least`; None if it is missing.
+        """Return a table as a DataFrame, without checking its columns; None if it is missing.
 
-        In a local folder, delta-rs reads few rows for either engine, because Spark is slow to open
-        a table.
+        Files below the column minimums in `at_least` may be skipped. In a local folder, delta-rs
+        reads few rows for either engine, because Spark is slow to open a table.
         """
         if self.uses_delta_rs:
             folder = self.path(table)
@@ -607,7 +610,7 @@ class Lake(WritableSource):
         return run_parallel(self.spark, self._create_or_explain, tables)
 
     def check_writable(self, tables: Iterable[str], *, deletes: bool = False) -> None:
-        """Check all tables of an operation before it changes the first one.
+        """Raise if any of the tables cannot be written, before an operation changes the first.
 
         Args:
             tables: those that get rows. Missing tables are skipped.
@@ -626,7 +629,7 @@ class Lake(WritableSource):
             self.check_deletable(tables)
 
     def check_deletable(self, tables: Iterable[str]) -> None:
-        """As `check_writable`, for an operation that only deletes periods or old rows."""
+        """Raise if a table does not allow deletes: it is read-only, append-only or needs Spark."""
         for table in filter(self.exists, tables):
             self._require_writable_folder(table)
             if self.properties(table).get("delta.appendOnly", "").lower() == "true":
@@ -651,7 +654,7 @@ class Lake(WritableSource):
                 )
 
     def behind(self, table: Table) -> SchemaGap | None:
-        """Return what `create` would add to an existing table; None if the table is missing."""
+        """Return the optional columns and current CHECKs that a table lacks; None if missing."""
         existing = self._column_names(table.name)
         if existing is None:
             return None
@@ -716,7 +719,7 @@ class Lake(WritableSource):
         return None if frame is None else frame.columns
 
     def add_rows(self, table: str, rows: DataFrame | pa.Table) -> None:
-        """Append rows that are already computed; without Spark if they fit in memory."""
+        """Append computed rows to a table, with delta-rs if they are few and else with Spark."""
         is_counted = self.uses_delta_rs and not self.is_embedded
         if isinstance(rows, DataFrame) and is_counted and rows_at_hand(rows) is None:
             self.append(table, rows, None, rows.count())
@@ -730,7 +733,7 @@ class Lake(WritableSource):
         transaction: Transaction | None = None,
         most: int | None = None,
     ) -> None:
-        """Append rows, only once if there is a transaction. Without rows nothing is committed.
+        """Append rows to a table, idempotently if given a transaction ID. No rows, no commit.
 
         delta-rs writes rows in memory where that is safe (`local_writes`), and also a frame that
         has few rows. `most` is an upper bound of a frame's rows; None = unknown.
@@ -747,7 +750,7 @@ class Lake(WritableSource):
     def append_staged(
         self, table: str, rows: DataFrame, once: Transaction, describe: Callable[[Path], DataFile]
     ) -> None:
-        """Append many rows exactly once. The caller guarantees the table's CHECK constraints.
+        """Append many rows to a table exactly once. The caller guarantees its CHECK constraints.
 
         The embedded engine's Parquet files are committed as they are, with the statistics from
         `describe`. `append` would read them back so that delta-rs can check and write them again,
@@ -772,14 +775,14 @@ class Lake(WritableSource):
     def replace_period(
         self, table: str, rows: DataFrame | Dataset, period: Period, once: Transaction | None = None
     ) -> None:
-        """Replace the rows of a period with these, in one commit."""
+        """Replace a table's rows that were put in a period with these, in one commit."""
         replace = partial(replace_rows, condition=period.sql(one_of), once=_as_tuple(once))
         if not self._write_staged(table, rows, replace):
             frame = self._as_frame(table, rows)
             replace_frame(self, TABLES[table], frame, period.sql(spark_one_of), once)
 
     def delete_period(self, table: str, period: Period | None) -> None:
-        """Delete the rows of a period, or all rows."""
+        """Delete a table's rows that were put in a period, or all rows if it is None."""
         self._delete_where(table, (lambda _: "true") if period is None else period.sql)
 
     def delete_before(self, table: str, column: str, time: int) -> None:
@@ -798,7 +801,7 @@ class Lake(WritableSource):
         write: Callable[[str, Table, Any], bool],
         max_rows: int | None = None,
     ) -> bool:
-        """As `_write_by_delta_rs`, but a large frame of the embedded engine goes through files."""
+        """Write rows with delta-rs, via temporary files if many; False if Spark must write."""
         if self.is_embedded and isinstance(rows, DataFrame) and not _are_few(rows, max_rows):
             with rows_in_files(rows, self.arrow_schema(table)) as staged:
                 return self._write_by_delta_rs(table, staged, write)
@@ -812,7 +815,10 @@ class Lake(WritableSource):
         values: Iterable[str],
         most: int | None = None,
     ) -> None:
-        """Replace the rows that have one of `values` in a string column. `most`: see `append`."""
+        """Replace a table's rows that have one of `values` in a string column with `rows`.
+
+        `most` is an upper bound of the number of new rows; None = unknown.
+        """
         which = sorted(values)
         replace = partial(replace_rows, condition=one_of(column, which))
         if not self._write_by_delta_rs(table, rows, replace, most):
@@ -828,7 +834,7 @@ class Lake(WritableSource):
         once: Transaction,
         replacing: Period | None = None,
     ) -> None:
-        """Commit Parquet files that are in the table's folder, in place of a period if given."""
+        """Commit Parquet files in a table's folder once, deleting the rows of `replacing`."""
         commit_files(self.path(table), files, once.application, once.version, replacing)
 
     def merge(
@@ -838,10 +844,10 @@ class Lake(WritableSource):
         transaction: Transaction | None = None,
         within: str = "",
     ) -> None:
-        """Update the rows whose key exists, and insert the others. This is idempotent.
+        """Upsert rows into a table by its primary key. This is idempotent.
 
-        Only delta-rs records the transaction, because Spark's MERGE has none. For `within`, see
-        `merge_rows`.
+        Only delta-rs records the transaction, because Spark's MERGE has none. `within` names a
+        non-null column whose value never changes for a key, so that files can be skipped.
         """
         once = _as_tuple(transaction)
         if not self._write_by_delta_rs(table, rows, partial(merge_rows, once=once, within=within)):
@@ -925,14 +931,14 @@ class Lake(WritableSource):
         return self._try_delta_rs(table, lambda x: write(x, TABLES[table], rows))
 
     def _try_delta_rs(self, table: str, write: Callable[[str], bool]) -> bool:
-        """Let delta-rs write to the table's folder; False = Spark must. Without Spark, raise."""
+        """Try a write with delta-rs; return False if Spark must write, or raise without Spark."""
         if self.uses_delta_rs and write(self.path(table)):
             return True
         self._require_spark(table)
         return False
 
     def _collect(self, table: str, frame: DataFrame, extra_columns: Sequence[str]) -> pa.Table:
-        """Collect a frame's rows, cast to the table's declared types."""
+        """Collect a DataFrame into an Arrow table with a lake table's declared column types."""
         schema = self.arrow_schema(table)
         names, at_hand = [*schema.names, *extra_columns], rows_at_hand(frame)
         rows = to_arrow(frame.select(*names)) if at_hand is None else at_hand.select(names)
@@ -941,6 +947,7 @@ class Lake(WritableSource):
         return pa.table(columns, names=rows.column_names)
 
     def _as_frame(self, table: str, rows: DataFrame | pa.Table | Dataset) -> DataFrame:
+        """Convert Arrow rows to a DataFrame with a table's schema; a DataFrame stays as it is."""
         rows = rows.to_table() if isinstance(rows, Dataset) else rows
         if isinstance(rows, pa.Table):
             return frame_from_arrow(self.spark, rows, TABLES[table].schema)
@@ -948,6 +955,7 @@ class Lake(WritableSource):
 
 
 def _as_tuple(transaction: Transaction | None) -> tuple[str, int] | None:
+    """Return an idempotent Delta write's (txnAppId, txnVersion), or None."""
     return (transaction.application, transaction.version) if transaction else None
 
 
@@ -963,4 +971,5 @@ def _stored_as_changes(snapshots: pa.Table) -> pa.Table:
 
 
 def _dataset_if_readable(table: DeltaTable) -> Dataset | None:
+    """Return a Delta table as an Arrow dataset; None if it uses features that need Spark."""
     return None if unreadable_features(table) else arrow_dataset(table)

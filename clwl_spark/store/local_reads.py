@@ -88,7 +88,7 @@ def open_dataset(
 
 
 def _dataset_if_complete(folder: str, table: DeltaTable) -> FileSystemDataset | None:
-    """Return a table's dataset; None if a file is missing or delta-rs cannot read it."""
+    """Return a Delta table as an Arrow dataset; None if a file is missing or it is unreadable."""
     if first_missing(_file_paths(folder, table)):
         return None
     try:
@@ -104,7 +104,10 @@ def scan(
     one_of: tuple[str, pa.Array | None],
     max_rows: int | None,
 ) -> pa.Table | None:
-    """As `read_selected`, but cache a small table's rows; None if a file cannot be read."""
+    """Read a Delta table's rows that match (column, values) with Arrow; None if that fails.
+
+    All rows of a small table are cached.
+    """
     table = open_table(folder)
     try:
         rows = cached_rows(table) if table is not None and arrow_dataset(table) is source else None
@@ -121,7 +124,7 @@ def read_selected(
     one_of: tuple[str, pa.Array | None],
     max_rows: int | None = None,
 ) -> pa.Table:
-    """Read some columns of the rows that `one_of` selects: (column, values), or None for all.
+    """Read columns of an Arrow dataset's rows that match (column, values); None values = all.
 
     Reading may stop after more than `max_rows`. Files that delta-rs rewrote (DELETE, MERGE,
     OPTIMIZE) declare string views, and Arrow fails to compare a string with their statistics. It
@@ -143,9 +146,10 @@ def read_selected(
 
 
 def searchable(source: Dataset, column: str, values: Sequence[str]) -> Dataset:
-    """Return a dataset with at least the selected rows, which can be filtered by any string.
+    """Return an Arrow dataset that accepts string filters and has at least the matching rows.
 
-    The rows are read into memory if one of their files has string views (`read_selected`).
+    The rows with one of `values` in `column` are read into memory if one of their files has string
+    views, which Arrow cannot filter.
     """
     wanted = pa.array(values, pa.string())
     files = source.get_fragments(pc.field(column).isin(wanted))
@@ -157,12 +161,13 @@ def searchable(source: Dataset, column: str, values: Sequence[str]) -> Dataset:
 def select_in_memory(
     rows: pa.Table, columns: Sequence[str], one_of: tuple[str, pa.Array | None]
 ) -> pa.Table:
-    """As `read_selected`, for a table in memory."""
+    """Return columns of an Arrow table's rows that match (column, values); None values = all."""
     (column, values), selected = one_of, rows.select(columns)
     return selected if values is None else selected.filter(pc.is_in(rows[column], values))
 
 
 def _without_files(source: FileSystemDataset, names: AbstractSet[str]) -> Dataset:
+    """Return an Arrow dataset without the Parquet files that have these paths."""
     fragments = [x for x in source.get_fragments() if x.path not in names]
     return FileSystemDataset(fragments, source.schema, source.format, source.filesystem)
 
@@ -212,9 +217,10 @@ class NewFiles:
 def active_files(
     folder: str, version: int, at_least: Mapping[str, int] | None = None
 ) -> list[tuple[str, int]] | None:
-    """Return the (path, rows) of a version's files, skipping those that are below `at_least`.
+    """List the (path, row count) of the data files in a version of a Delta table.
 
-    The result is None if the log lacks the version, or the table has deletion vectors.
+    Files below the column minimums in `at_least` are skipped. The result is None if the log lacks
+    the version, or the table has deletion vectors.
     """
     return query_version(folder, version, partial(_active_files, folder, at_least=at_least))
 
@@ -222,7 +228,10 @@ def active_files(
 def _active_files(
     folder: str, table: DeltaTable, at_least: Mapping[str, int] | None = None
 ) -> list[tuple[str, int]] | None:
-    """As `active_files`, for a table that is open."""
+    """List the (path, row count) of an open Delta table's files; None if that needs Spark.
+
+    Files below the column minimums in `at_least` are skipped.
+    """
     if "deletionVectors" in unreadable_features(table):
         return None
     files = files_reaching(table, at_least or {})
@@ -241,7 +250,7 @@ def count_rows(folder: str, table: DeltaTable) -> int:
 
 
 def _with_row_count(file: str, rows: int | None) -> tuple[str, int]:
-    """Return (file, rows), reading the count from the footer if the log has none."""
+    """Return (path, row count) of a Parquet file, reading its footer if `rows` is None."""
     if rows is not None:
         return file, rows
     with parquet_file(file) as parquet:
@@ -249,7 +258,7 @@ def _with_row_count(file: str, rows: int | None) -> tuple[str, int]:
 
 
 def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
-    """Return the files with new rows that the commits in (after, upto] added.
+    """Return the data files with new rows that the Delta versions in (after, upto] added.
 
     The result is None if the log no longer has those commits, or they use deletion vectors.
     """
@@ -267,7 +276,7 @@ def new_files(folder: str, after: int, upto: int) -> NewFiles | None:
 
 
 def is_only_appended(folder: str) -> bool:
-    """Return whether the log is short, complete, and has nothing but appends."""
+    """Return whether a Delta log is complete, has at most about 100 commits, and only appends."""
     newest = newest_version(folder)
     if newest is None or newest > _FEW_COMMITS:
         return False
@@ -283,14 +292,18 @@ def is_only_appended(folder: str) -> bool:
 
 
 def commit_actions(folder: str, first: int, last: int) -> Iterator[list[dict[str, Any]]]:
-    """Yield the actions of each commit in a range. Raise OSError if the log has lost one."""
+    """Yield the actions of each Delta commit in a range; raise OSError if one has expired."""
     for version in range(first, last + 1):
         commit = read_text(join_path(folder, LOG, f"{version:020}.json"))
         yield parse_commit(commit)
 
 
 def _added_files(folder: str, actions: Sequence[dict[str, Any]]) -> Iterator[tuple[str, int]]:
-    """Yield the (path, rows) that a commit added; raise ValueError if one cannot be used."""
+    """Yield (path, row count) of each file that a Delta commit added, other than by compacting.
+
+    Raises:
+        ValueError: a file has a deletion vector, or is named by a URI.
+    """
     for added in (x["add"] for x in actions if "add" in x):
         if added["dataChange"]:
             if added.get("deletionVector") or is_uri(added["path"]):
@@ -306,6 +319,7 @@ def newest_version(folder: str) -> int | None:
 
 
 def _file_paths(folder: str, table: DeltaTable) -> list[str]:
+    """Return the full paths of a Delta table's current data files."""
     return [join_path(folder, x) for x in add_actions(table)["name"].to_pylist()]
 
 
@@ -323,7 +337,7 @@ def table_frame(
     at_least: AtLeast | None = None,
     like: Table | None = None,
 ) -> DataFrame | None:
-    """Return a table's rows as a frame of nullable columns; None if Spark should read it itself.
+    """Read a delta-rs table as a DataFrame of nullable columns; None if Spark should read it.
 
     Args:
         at_least: files without such rows may be skipped.
@@ -365,14 +379,14 @@ def _frame_schema(table: DeltaTable, like: Table | None) -> StructType:
 def _files_to_read(
     table: DeltaTable, types: StructType, at_least: AtLeast | None
 ) -> pa.Table | None:
-    """Return the `add_actions` of the files that may reach `at_least`; None = read all."""
+    """Return a Delta table's files that may have values from `at_least` up; None = all files."""
     if not at_least or partitions_among(table, types.names):
         return None
     return files_reaching(table, at_least)
 
 
 def _is_inlined(spark: SparkSession, table: DeltaTable, files: pa.Table, types: StructType) -> bool:
-    """Return whether to read the rows now: they are few, or have partitions, which Sail misses."""
+    """Return whether to load a Delta table into memory: it is small, or partitioned on Sail."""
     if is_embedded(spark) and partitions_among(table, types.names):
         return True
     counted = files["num_records"].to_pylist()
@@ -380,6 +394,7 @@ def _is_inlined(spark: SparkSession, table: DeltaTable, files: pa.Table, types: 
 
 
 def _read_all_rows(table: DeltaTable) -> pa.Table:
+    """Read a whole Delta table into Arrow, from the cache if it is small."""
     cached = cached_rows(table)
     return arrow_dataset(table).to_table() if cached is None else cached
 
@@ -387,7 +402,7 @@ def _read_all_rows(table: DeltaTable) -> pa.Table:
 def files_frame(
     spark: SparkSession, folder: str, files: Sequence[tuple[str, int]], types: StructType
 ) -> DataFrame:
-    """Return a frame over some of a table's (path, rows) files. Missing columns are null."""
+    """Read Parquet files, given as (path, row count), as a DataFrame; absent columns are null."""
     nullable = StructType([StructField(x.name, x.dataType) for x in types])
     if sum(rows for _, rows in files) <= INLINE_ROWS:
         return frame_from_arrow(spark, _read_parquet([x for x, _ in files], nullable), nullable)
@@ -413,7 +428,7 @@ def _read_parquet(files: Sequence[str], types: StructType) -> pa.Table:
 def _read_by_sail(
     spark: SparkSession, folder: str, names: Iterable[str], types: StructType
 ) -> DataFrame:
-    """Return a frame in which Sail reads these files of a table."""
+    """Return a DataFrame over these Parquet files of a table, on Sail, the embedded engine."""
     sail_folder = folder.rstrip("/") if is_store(folder) else plain_path(spark, folder)
     frames = (
         _cast_to_schema(spark.read.parquet(*files), types)

@@ -92,7 +92,7 @@ def commit(
     once: tuple[str, int] | None = None,
     conflicts: int = 5,
 ) -> bool:
-    """Change a table in one commit, and retry after a conflict or a timeout.
+    """Change a Delta table in one delta-rs commit, and retry after a conflict or a timeout.
 
     Args:
         newest: opens the newest version; if it returns None, the result is False.
@@ -138,7 +138,10 @@ def commit(
 
 
 def _spare_later_listings(table: DeltaTable, before: int) -> None:
-    """Update the object after a commit, and checkpoint more often than delta-rs. Both may fail."""
+    """Refresh a delta-rs table after a commit, and checkpoint its log every 20 commits.
+
+    That saves readers requests to an object store. Failures are ignored.
+    """
     commits = before + 2
     with suppress(DeltaError, OSError):
         if table.version() == before:  # a commit of files leaves the object as it was
@@ -148,7 +151,7 @@ def _spare_later_listings(table: DeltaTable, before: int) -> None:
 
 
 def _commit_options(table: DeltaTable, token: str, once: tuple[str, int] | None) -> CommitOptions:
-    """Return delta-rs' options for the next commit: token, transaction and log clean-up.
+    """Return delta-rs' options for a commit: unique token, idempotency ID and log clean-up.
 
     delta-rs would list the whole log after each commit to find expired files. As in Spark, only
     commits that get a checkpoint do that. It is left to Spark if delta-rs would misread the log's
@@ -174,7 +177,7 @@ def _commit_options(table: DeltaTable, token: str, once: tuple[str, int] | None)
 
 
 def _has_commit(folder: str, after: int | None, token: str) -> bool:
-    """Return whether a commit after a version has this token. Local disks need no token."""
+    """Return whether a Delta commit after a version carries this writer's unique token."""
     if after is None or not token:
         return False
     version = after + 1
@@ -188,7 +191,7 @@ def _has_commit(folder: str, after: int | None, token: str) -> bool:
 def _raise_unless_retryable(
     folder: str, error: Exception, conflicts_left: int, timeouts: int
 ) -> None:
-    """Raise unless the error is a conflict or a timeout, and attempts are left."""
+    """Raise a failed Delta commit's error, unless it is a conflict or timeout with retries left."""
     if isinstance(error, CommitFailedError):
         if conflicts_left >= 0:
             return
@@ -216,7 +219,7 @@ _READ_AHEAD: Final = 2_000_000
 def append_rows(
     folder: str, table: Table, rows: pa.Table | Dataset, once: tuple[str, int] | None = None
 ) -> bool:
-    """Append rows, unless there are none or the table has the transaction; False = Spark must."""
+    """Append rows with delta-rs, unless already written as `once`; False if Spark must write."""
 
     def append(delta: DeltaTable, options: CommitOptions) -> None:
         if count := _count_rows(rows):
@@ -227,7 +230,7 @@ def append_rows(
 
 
 def _batch_reader(rows: Dataset, count: int) -> pa.RecordBatchReader:
-    """Stream a dataset of `count` rows. Threads are faster, but read gigabytes ahead."""
+    """Stream an Arrow dataset as record batches, with little read-ahead if it is large."""
     if count <= _READ_AHEAD:
         return rows.scanner().to_reader()
     return rows.scanner(batch_readahead=1, fragment_readahead=1, use_threads=False).to_reader()
@@ -240,7 +243,7 @@ def _count_rows(rows: pa.Table | Dataset) -> int:
 def merge_rows(
     folder: str, table: Table, rows: pa.Table, once: tuple[str, int] | None = None, within: str = ""
 ) -> bool:
-    """Update the rows whose key exists and insert the others; False = Spark must.
+    """Upsert rows into a Delta table by key with delta-rs; return False if Spark must write.
 
     A repeated key is left to Spark, which rejects it. `within` names a non-null column whose value
     never changes for a key, so that files without those values are skipped.
@@ -267,7 +270,7 @@ def replace_rows(
     condition: str,
     once: tuple[str, int] | None = None,
 ) -> bool:
-    """Replace the rows that meet a SQL condition with these; False = Spark must."""
+    """Replace the rows that meet a SQL condition, with delta-rs; False if Spark must write."""
 
     def replace(delta: DeltaTable, options: CommitOptions) -> None:
         given = rows if isinstance(rows, pa.Table) else _batch_reader(rows, _count_rows(rows))
@@ -277,9 +280,10 @@ def replace_rows(
 
 
 def change_rows(folder: str, table: Table, rows: pa.Table, gone: str, condition: str) -> bool:
-    """Insert or replace rows by key, and delete those whose `gone` is true; False = Spark must.
+    """Upsert rows by key with delta-rs, and delete those whose column `gone` is true.
 
-    Keys must be unique and not null. `condition` is true for all rows `t` that may change.
+    Returns False if Spark must write. Keys must be unique and not null. `condition` is true for all
+    target rows `t` that may change.
     """
     same = " AND ".join(f"t.{key} = s.{key}" for key in table.keys)
     values = {name: f"s.{name}" for name in table.names}
@@ -297,7 +301,7 @@ def change_rows(folder: str, table: Table, rows: pa.Table, gone: str, condition:
 def update_rows(
     folder: str, table: Table, rows: pa.Table, on: str, values: Mapping[str, str]
 ) -> bool:
-    """Set values in the rows `t` that match one of the rows `s`; False = Spark must."""
+    """Update matching rows in a delta-rs MERGE of `s` into `t`; False if Spark must write."""
 
     def update(delta: DeltaTable, options: CommitOptions) -> None:
         merging = delta.merge(rows, on, source_alias="s", target_alias="t", **options)
@@ -307,7 +311,7 @@ def update_rows(
 
 
 def add_columns(folder: str, table: Table) -> bool:
-    """Add the optional columns that a table lacks; False = Spark must."""
+    """Add a Delta table's missing optional columns with delta-rs; False if Spark must do it."""
     delta = open_table(folder)
     if delta is None or unwritable_features(delta):
         return False
@@ -320,7 +324,7 @@ def add_columns(folder: str, table: Table) -> bool:
 
 
 def renew_checks(folder: str, table: Table) -> bool:
-    """Replace the CHECKs of an earlier release with the declared ones; False = Spark must.
+    """Update a Delta table's outdated CHECK constraints with delta-rs; False if Spark must do it.
 
     An old CHECK would reject new values, such as a new error. The CHECK is set as a property,
     because delta-rs' `add_constraint` rewrites its text and cannot replace one, so that a kill
@@ -349,7 +353,7 @@ def renew_checks(folder: str, table: Table) -> bool:
 
 
 def _alter_table(folder: str, how: Callable[..., None], what: object) -> None:
-    """Apply a method of `TableAlterer` in a commit that is retried like those of rows."""
+    """Alter a Delta table with a method of delta-rs' `TableAlterer`, retrying on conflicts."""
     commit(folder, lambda: delta_table(folder), lambda x, options: how(x.alter, what, **options))
 
 
@@ -360,7 +364,7 @@ def one_of(column: str, values: Sequence[str | int]) -> str:
 
 
 def delete_rows(folder: str, table: Table, condition: str) -> bool:
-    """Delete the rows that meet a SQL condition; False = Spark must."""
+    """Delete the rows that meet a SQL condition with delta-rs; False if Spark must do it."""
 
     def delete(delta: DeltaTable, options: CommitOptions) -> None:
         delta.delete(condition, **options)
@@ -369,19 +373,22 @@ def delete_rows(folder: str, table: Table, condition: str) -> bool:
 
 
 def expire_rows(folder: str, condition: str) -> bool:
-    """As `delete_rows`, also from a table with a user's own columns, partitions or properties."""
+    """Delete rows by a SQL condition with delta-rs, even from a table that a user altered.
+
+    Returns False if Spark must do it.
+    """
     opening = partial(open_if_deletable, folder)
     return commit(folder, opening, lambda delta, options: delta.delete(condition, **options))
 
 
 def open_if_deletable(folder: str) -> DeltaTable | None:
-    """Return the table if `expire_rows` can delete from it."""
+    """Open a Delta table for writing; None if delta-rs cannot safely delete rows from it."""
     delta = open_to_write(folder)
     return None if delta is None or has_unsafe_name(folder) or unknown_features(delta) else delta
 
 
 def clear_rows(folder: str, table: Table, columns: Sequence[str], condition: str) -> bool:
-    """Set columns to null in the rows that meet a SQL condition; False = Spark must."""
+    """Null out columns in the rows that meet a SQL condition; False if Spark must do it."""
 
     def clear(delta: DeltaTable, options: CommitOptions) -> None:
         delta.update(dict.fromkeys(columns, "NULL"), predicate=condition, **options)
@@ -395,7 +402,7 @@ def _commit_if_declared(
     change: Callable[[DeltaTable, CommitOptions], None],
     once: tuple[str, int] | None = None,
 ) -> bool:
-    """Commit a change if the table is exactly as declared; False = Spark must."""
+    """Commit with delta-rs if a table's schema and properties are as declared; else False."""
     with _explaining_violations(table):
         return commit(folder, lambda: _open_if_declared(folder, table), change, once)
 
@@ -419,7 +426,7 @@ def _explaining_violations(table: Table) -> Iterator[None]:
 
 
 def _open_if_declared(folder: str, table: Table) -> DeltaTable | None:
-    """Open a table for writing if it matches its declaration; otherwise return None."""
+    """Open a Delta table for writing; None unless its schema and properties are as declared."""
     delta = open_to_write(folder)
     if delta is None or has_unsafe_name(folder):
         return None
@@ -427,7 +434,7 @@ def _open_if_declared(folder: str, table: Table) -> DeltaTable | None:
 
 
 def needs_spark_writer(folder: str, table: Table) -> bool:
-    """Return whether only Spark can write a table, even with current columns and CHECKs."""
+    """Return whether a Delta table has custom columns, properties or features that need Spark."""
     delta = open_table(folder)
     if delta is None:
         return False
@@ -441,7 +448,10 @@ def needs_spark_writer(folder: str, table: Table) -> bool:
 def _is_as_declared(
     delta: DeltaTable, table: Table, properties: Mapping[str, str], but_for: Container[str] = ()
 ) -> bool:
-    """Return whether a table with these properties is as declared, ignoring columns `but_for`."""
+    """Return whether a Delta table has just the declared columns, properties and features.
+
+    The columns in `but_for` are ignored.
+    """
     if unknown_features(delta):
         return False
     if delta.metadata().partition_columns or not has_declared_properties(properties, table):

@@ -83,7 +83,7 @@ File = dict[str, Any]
 
 
 def group_small_files(table: DeltaTable, enough_rows: int = _NO_LIMIT) -> list[list[File]]:
-    """Group each partition's small files, oldest first, into groups that each become one file."""
+    """Group a Delta table's small files for compaction into one file per group, oldest first."""
     name, default = _TARGET_SIZE
     configured = table.metadata().configuration.get(name, "")
     target = int(configured) if configured.isdecimal() else default
@@ -106,7 +106,7 @@ def group_small_files(table: DeltaTable, enough_rows: int = _NO_LIMIT) -> list[l
 
 
 def _busy_days(files: pa.Table) -> pa.Array:
-    """Return the UTC day of each file's first put, or null if that day has few rows.
+    """Return the UTC day of each Parquet file's first put, or null if that day has few rows.
 
     Busy days stay in files of their own, so that restating, expiring or querying one of them does
     not read the others.
@@ -132,7 +132,7 @@ def is_removable(path: str, name: str) -> bool:
 
 
 def compact_in_passing(folder: str) -> None:
-    """Compact a table that gets a row at a time, once it has enough small files.
+    """Compact a Delta table if it has at least ten small files that can be combined.
 
     A failure is only logged, because no row depends on it and the next call tries again.
     """
@@ -151,7 +151,7 @@ def compact_in_passing(folder: str) -> None:
 
 
 def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) -> None:
-    """Replace each group of `group_small_files` with one file, in one commit.
+    """Rewrite each group of a Delta table's small files as one file, in one commit.
 
     Appends of other writers may come before that commit.
 
@@ -197,9 +197,9 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
 def period_removal(
     folder: str, table: DeltaTable, period: Period
 ) -> list[AddAction | RemoveAction]:
-    """Return the actions that delete a period from an unpartitioned table.
+    """Return the Delta actions that delete a period's puts from an unpartitioned table.
 
-    Only files that also have other rows are rewritten, a batch at a time.
+    Files that also have other rows are rewritten without the period now, a batch at a time.
     """
     schema, now = pa.schema(table.schema().to_arrow()), int(time.time() * 1000)
     keys = pa.schema(map(schema.field, period.columns))
@@ -226,7 +226,7 @@ def period_removal(
 def _rewrite_files(
     folder: str, table: DeltaTable, group: Sequence[File], without: Period | None = None
 ) -> list[AddAction]:
-    """Write the rows of some files as one file in the table's folder, via a temporary table."""
+    """Rewrite a Delta table's files as one, minus the period `without`; return the add actions."""
     schema, metadata = pa.schema(table.schema().to_arrow()), table.metadata()
     skipping = {x: y for x, y in metadata.configuration.items() if "dataSkipping" in x}
     failures: list[str] = []
@@ -262,7 +262,7 @@ def _rewrite_files(
 
 
 def _row_group_size(sources: Sequence[str | pa.Buffer]) -> int | None:
-    """Return a smaller row group size for files with long lists; None if there are none."""
+    """Return a smaller Parquet row group size if the files have long arrays; otherwise None."""
     width = 1
     for source in sources:
         with suppress(OSError, pa.ArrowException):  # reading its rows reports the error
@@ -272,7 +272,7 @@ def _row_group_size(sources: Sequence[str | pa.Buffer]) -> int | None:
 
 
 def _path_or_bytes(file: str) -> str | pa.Buffer:
-    """Return a local file's path, or download a store's file. A group's files fit in memory."""
+    """Return a local file's path, or the downloaded bytes of an object store's file."""
     if not is_store(file):
         return file
     with explaining_store_errors(file), parquet_source(file) as source:
@@ -282,7 +282,7 @@ def _path_or_bytes(file: str) -> str | pa.Buffer:
 def _read_batches(
     source: str | pa.Buffer, file: File, schema: pa.Schema, rows: int
 ) -> Iterator[pa.RecordBatch]:
-    """Yield a file's rows in the table's schema. Missing columns are its partition's, or null."""
+    """Yield a Parquet file's rows in a table's schema, filling in partition values and nulls."""
     # Spark writes timestamps as INT96, whose range does not fit Arrow's nanoseconds.
     with pq.ParquetFile(source, coerce_int96_timestamp_unit="us") as parquet:
         present = set(parquet.schema_arrow.names)
@@ -401,7 +401,7 @@ def maintain_folder(
 def _expired_log_files(
     log: Sequence[FileEntry], keep: timedelta, log_from: int | None
 ) -> list[FileEntry]:
-    """Return the log files that neither a version within `keep` nor a stream needs.
+    """Return the Delta log files that neither a version within `keep` nor a stream needs.
 
     Any version can be rebuilt from a checkpoint, so the commits before one that is older than
     `keep` may go. So may the temporary commit files of killed writers.
@@ -414,7 +414,10 @@ def _expired_log_files(
 def _files_before_checkpoint(
     log: Sequence[FileEntry], oldest: datetime, log_from: int | None
 ) -> list[FileEntry]:
-    """Return the log files that precede the last checkpoint from before `oldest`."""
+    """Return the Delta log files that precede the last checkpoint older than `oldest`.
+
+    Commits from the version `log_from` on are never included.
+    """
     files = [x for x in log if _OF_VERSION.match(x.name)]
     expired = {x: int(x.name[:20]) for x in files if x.changed_at <= oldest}
     checkpoints = [
@@ -462,13 +465,13 @@ def _unneeded_files(
 
 
 def _vacuum_candidates(table: DeltaTable, keep: timedelta, *, full: bool) -> list[str]:
-    """Return what delta-rs would delete: among all files, or among those that the log removed."""
+    """Dry-run delta-rs' VACUUM and return its files; `full` includes those not in the log."""
     hours = math.ceil(keep / timedelta(hours=1))
     return table.vacuum(hours, dry_run=True, enforce_retention_duration=False, full=full)
 
 
 def _files_in_log(log: Sequence[FileEntry], since: datetime) -> tuple[set[str], set[str]]:
-    """Return all files that the log's commits name, and those that were removed since a time."""
+    """Return the data files that a Delta log's commits name, and those removed since a time."""
     logged: set[str] = set()
     removed: set[str] = set()
     for log_file in (x for x in log if COMMIT_FILE.fullmatch(x.name)):
@@ -504,7 +507,7 @@ def _protect_log(
     permission: Permission,
     logs: Sequence[FileEntry],
 ) -> Permission:
-    """Forbid compaction and checkpoints if delta-rs would then delete needed log files.
+    """Return `permission` without compaction and checkpoints if they would delete needed commits.
 
     delta-rs shortens the log whenever it commits or checkpoints. It goes by the table's retention,
     and knows neither `keep` nor the streams. `logs` are the files that may go.
@@ -517,7 +520,7 @@ def _protect_log(
 
 
 def _checkpoint_due(log: Sequence[FileEntry], version: int) -> int | None:
-    """Return `version` if the log should get a checkpoint of it, and otherwise None."""
+    """Return `version` if the Delta log's last checkpoint is ten or more behind it; else None."""
     last = max(
         (int(x.name[:20]) for x in log if _OF_VERSION.match(x.name) and ".checkpoint." in x.name),
         default=0,

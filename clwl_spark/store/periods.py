@@ -36,21 +36,21 @@ class Period:
 
     @property
     def start(self) -> int | None:
-        """No row of the period is earlier than this."""
+        """The earliest put time in the period, in microseconds; None = from the beginning."""
         return self.earliest if self.stragglers else self.since
 
     @property
     def at_least(self) -> dict[str, int]:
-        """The bound by which files are skipped."""
+        """The period's lowest put_time, by column name, for skipping files by their statistics."""
         return {} if self.start is None else {c.PUT_TIME: self.start}
 
     @property
     def columns(self) -> list[str]:
-        """The columns that `mask` needs."""
+        """The columns needed to decide whether a put is in the period."""
         return [*PERIOD_COLUMNS] if self.stragglers or self.kept else [c.PUT_TIME]
 
     def sql(self, one_of: OneOf) -> str:
-        """Return the condition in SQL."""
+        """Return the SQL condition that selects the puts in the period."""
         if self.since is None or self.start is None:
             return f"{c.PUT_TIME} IS NOT NULL"
         start, since = (f"{c.PUT_TIME} >= {time_literal(x)}" for x in (self.start, self.since))
@@ -64,7 +64,7 @@ class Period:
         return f"{inside} AND ({c.QMGR} IS NULL OR {c.PUT_SEQ} IS NULL OR NOT {kept})"
 
     def mask(self, rows: pa.RecordBatch) -> pa.Array:
-        """Return whether each row is in the period."""
+        """Return a Boolean mask of the Arrow rows whose put is in the period."""
         times = rows[c.PUT_TIME].cast(pa.int64())
         if self.since is None:
             return times.is_valid()
@@ -77,25 +77,25 @@ class Period:
         return inside.fill_null(False)
 
     def to_text(self) -> str:
-        """Serialize the period as JSON."""
+        """Serialize the period of put times as JSON."""
         return json.dumps({x: y for x, y in asdict(self).items() if y or x != "kept"})
 
     @classmethod
     def from_text(cls, text: str) -> "Period":
-        """Parse the result of `to_text`."""
+        """Parse a period of put times from its JSON text."""
         fields = json.loads(text)
         pairs = {x: tuple(map(tuple, fields.get(x, ()))) for x in ("stragglers", "kept")}
         return cls(**fields | pairs)
 
 
 def _is_later(rows: pa.RecordBatch, positions: Sequence[tuple[str, int]]) -> pa.Array:
-    """Return whether each row is after its sender's put_seq; null for other senders."""
+    """Return whether each row's put_seq exceeds the one given for its qmgr; null if none is."""
     qmgrs, last = map(pa.array, zip(*positions, strict=True))
     return pc.greater(rows[c.PUT_SEQ], last.take(pc.index_in(rows[c.QMGR], qmgrs)))
 
 
 def time_literal(microseconds: int) -> str:
-    """Return a time that both SQL dialects compare with a timestamp, in any session time zone."""
+    """Format epoch microseconds as a UTC timestamp literal for Spark's and delta-rs' SQL."""
     return f"'{format_timestamp(from_epoch_micros(microseconds))}'"
 
 

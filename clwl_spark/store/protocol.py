@@ -108,7 +108,7 @@ class _OpenTable:
     log: tuple[object, ...]
 
     def is_newest(self, folder: str) -> bool:
-        """Return whether the log is unchanged since the table was read."""
+        """Return whether a cached Delta table's log is unchanged since it was read."""
         return bool(self.log) and self.log == log_state(folder, self.table.version())
 
 
@@ -126,7 +126,7 @@ _OPENING: Final[dict[str, threading.Lock]] = {}
 
 
 def open_table(folder: str) -> DeltaTable | None:
-    """Return a table's newest version, cached while its log is unchanged; None if unreadable."""
+    """Open a Delta table with delta-rs, cached while its log is unchanged; None if unreadable."""
     if not is_store(folder):
         return _open_cached(folder)
     # Threads that ask at once would each list the log.
@@ -151,6 +151,7 @@ def query_version(
 
 
 def _open_cached(folder: str) -> DeltaTable | None:
+    """Return a delta-rs table from the cache, or reopen it if stale; None if it is unreadable."""
     seen = _NEWEST.get(folder)
     if seen is not None and seen.is_newest(folder):
         return seen.table
@@ -161,9 +162,10 @@ def _open_cached(folder: str) -> DeltaTable | None:
 
 
 def open_to_write(folder: str) -> DeltaTable | None:
-    """As `open_table`, but the caller owns the object, because a write through it changes it.
+    """Open a Delta table with delta-rs for the caller's sole use; None if it is unreadable.
 
-    Reading a log again costs more than a small write, so the cached object is handed over.
+    A write changes the object. Reading a log again costs more than a small write, so the cached
+    object is taken out of the cache and handed over.
     """
     seen = _NEWEST.pop(folder, None)
     if seen is not None and seen.is_newest(folder):
@@ -172,14 +174,14 @@ def open_to_write(folder: str) -> DeltaTable | None:
 
 
 def cache_table(folder: str, table: DeltaTable) -> None:
-    """Cache a table object that was just read or written, for `open_table`."""
+    """Cache a delta-rs table that was just read or written, so that its log is not read again."""
     if len(_NEWEST) >= MAX_CACHED_TABLES:
         _NEWEST.clear()
     _NEWEST[folder] = _OpenTable(table, log_state(folder, table.version()))
 
 
 def _open_uncached(folder: str, version: int | None) -> DeltaTable | None:
-    """Open a version of a table; None if it is missing or unreadable."""
+    """Open a version of a Delta table with delta-rs; None if it is missing or unreadable."""
     if not has_log(folder):
         return None
     try:
@@ -215,7 +217,7 @@ def add_actions(table: DeltaTable) -> pa.Table:
 
 
 def files_reaching(table: DeltaTable, at_least: Mapping[str, int]) -> pa.Table:
-    """Return the `add_actions` of the files that may have these numbers or times, or higher."""
+    """Return a Delta table's files whose statistics allow values of `at_least` or higher."""
     files = add_actions(table)
     for column, least in at_least.items():
         if (name := f"max.{column}") in files.column_names:
@@ -224,7 +226,7 @@ def files_reaching(table: DeltaTable, at_least: Mapping[str, int]) -> pa.Table:
 
 
 def _may_reach(greatest: pa.ChunkedArray, least: int) -> pa.Array | pa.ChunkedArray:
-    """Return for each file whether its maximum may reach a value. String bounds say nothing."""
+    """Return a mask of the files whose maximum statistic may be `least` or higher."""
     if pa.types.is_timestamp(greatest.type) and greatest.type.tz:
         # Statistics truncate timestamps.
         greatest, least = greatest.cast(pa.timestamp("us", "UTC")), least - SECOND
@@ -239,7 +241,7 @@ def partitions_among(table: DeltaTable, columns: Container[str]) -> list[str]:
 
 
 def why_files_elsewhere(folder: str) -> str:
-    """Say that a table has files outside its folder, which only Spark reads; '' if it has none."""
+    """Return a message if a Delta table has data files outside its folder; otherwise ''."""
     table = open_table(folder)
     if table is None or not _has_absolute_paths(table):
         return ""
@@ -248,6 +250,7 @@ def why_files_elsewhere(folder: str) -> str:
 
 @cached_per_version
 def _has_absolute_paths(table: DeltaTable) -> bool:
+    """Return whether a Delta log names any current data file by a URI or an absolute path."""
     return any(is_uri(x) or x.startswith("/") for x in add_actions(table)["path"].to_pylist())
 
 
@@ -259,7 +262,7 @@ def column_types(table: DeltaTable) -> dict[str, str]:
 
 @cached_per_version
 def arrow_dataset(table: DeltaTable) -> FileSystemDataset:
-    """Return a table as a lazy dataset on Arrow's own file systems."""
+    """Return a Delta table as a lazy Arrow dataset, on Arrow's own file systems if possible."""
     uri, files = table.table_uri, None
     if is_plain_uri(uri):
         local = (LocalFileSystem(), uri.removeprefix("file://"))
@@ -277,7 +280,7 @@ def arrow_dataset(table: DeltaTable) -> FileSystemDataset:
 
 
 def _dataset_from_files(table: DeltaTable, files: FileSystem) -> FileSystemDataset:
-    """Build the dataset from the table's list of files."""
+    """Build an Arrow dataset from a Delta table's list of files, where delta-rs builds none."""
     schema, parquet = pa.schema(table.schema().to_arrow()), ParquetFileFormat(INT96_AS_MICROS)
     names = table.metadata().partition_columns
     parts = [schema.field(x) for x in names]
@@ -324,7 +327,7 @@ def _partition_condition(values: Mapping[str, object], parts: Sequence[pa.Field]
 
 
 def _files_without_bounds(files: pa.Table) -> set[str]:
-    """Return the files that may have strings or integers for which the log has no bounds."""
+    """Return the Delta data files that lack min/max statistics for a string or integer column."""
     unbounded: set[str] = set()
     for name, cells in zip(files.column_names, files.columns, strict=True):
         bound, _, column = name.partition(".")
@@ -338,7 +341,7 @@ def _files_without_bounds(files: pa.Table) -> set[str]:
 
 @cached_per_version
 def cached_rows(table: DeltaTable) -> pa.Table | None:
-    """Read and cache all rows of a small table; None if it is not small."""
+    """Return all rows of a small Delta table in Arrow, cached per version; None if it is large."""
     files = add_actions(table)
     if files.num_rows > SMALL_FILES:
         return None
@@ -350,7 +353,7 @@ def cached_rows(table: DeltaTable) -> pa.Table | None:
 
 @cached_per_version
 def has_long_lists(table: DeltaTable) -> bool:
-    """Return whether a table's lists hold far more values than its rows and bytes suggest.
+    """Return whether a Delta table's array columns hold too many values to read quickly.
 
     That happens to `runs` after months: each row names all snapshots, which takes almost no bytes.
     """
@@ -371,7 +374,7 @@ def max_column_values(file: pq.FileMetaData) -> int:
 
 
 def log_state(folder: str, version: int) -> tuple[object, ...]:
-    """Return a fingerprint of the log; () if `version` is not its newest."""
+    """Return a fingerprint of a Delta table's log; () if `version` is not its newest."""
     log = join_path(folder, LOG)
     newest = fingerprint(join_path(log, f"{version:020}.json"))
     if newest is None or is_file(join_path(log, f"{version + 1:020}.json")):
@@ -403,12 +406,12 @@ def unwritable_features(table: DeltaTable) -> list[str]:
 
 
 def unknown_features(table: DeltaTable) -> list[str]:
-    """Return the features that keep this package from reading a table's rows and rewriting them."""
+    """Return a Delta table's reader and writer features that only Spark can handle."""
     return [*unreadable_features(table), *unwritable_features(table)]
 
 
 def newest_transaction(folder: str, table: DeltaTable, application: str) -> int:
-    """Return an application's newest transaction version, even if expired; or NO_TRANSACTION."""
+    """Return a txnAppId's newest Delta txnVersion, even if expired; NO_TRANSACTION if none."""
     newest = table.transaction_version(application)
     if newest is None and TRANSACTION_RETENTION in table.metadata().configuration:
         logged = logged_transactions(folder, application)
@@ -417,5 +420,5 @@ def newest_transaction(folder: str, table: DeltaTable, application: str) -> int:
 
 
 def has_transaction(folder: str, table: DeltaTable, application: str, version: int) -> bool:
-    """Whether the table has the transaction, or a later one of the same application."""
+    """Return whether a Delta table has recorded a txnAppId at this txnVersion or a later one."""
     return newest_transaction(folder, table, application) >= version

@@ -42,7 +42,7 @@ class Retention:
 
 
 def effective_retention(properties: Mapping[str, str], keep: timedelta) -> Retention:
-    """Combine a table's properties with `--keep`."""
+    """Return how long a Delta table's files and commits stay: `keep`, or its own longer period."""
     files = _parse_interval(properties, FILE_RETENTION, timedelta(0))
     log = _parse_interval(properties, LOG_RETENTION, _DEFAULT_LOG)
     if log is None or not cleans_log(properties):
@@ -56,19 +56,19 @@ def effective_retention(properties: Mapping[str, str], keep: timedelta) -> Reten
 
 
 def cleans_log(properties: Mapping[str, str]) -> bool:
-    """Whether the table allows expired commits to be deleted."""
+    """Return whether a Delta table's properties allow expired log files to be deleted."""
     return properties.get(LOG_CLEANUP, "true").lower() == "true"
 
 
 def transaction_lifetime(properties: Mapping[str, str]) -> timedelta:
-    """Return how long the table is sure to keep the id of an idempotent write."""
+    """Return how long a Delta table is sure to remember the ID of an idempotent write."""
     return _parse_interval(properties, TRANSACTION_RETENTION, FOREVER) or timedelta(0)
 
 
 def _parse_interval(
     properties: Mapping[str, str], name: str, default: timedelta
 ) -> timedelta | None:
-    """Parse a property that is an interval; None = it is invalid."""
+    """Parse a Delta table property such as "interval 7 days"; None if it is invalid."""
     text = properties.get(name)
     if text is None:
         return default

@@ -66,17 +66,17 @@ class EngineChoice:
 
 
 def reads_little(choice: EngineChoice) -> bool:
-    """Return whether the work is known to read few rows."""
+    """Return whether the tables that a command will read are known to total few rows."""
     return choice.rows is not None and choice.rows <= FEW_ROWS
 
 
 def running_session() -> SparkSession | None:
-    """Return the session that is already active in this process, if there is one."""
+    """Return the Spark session that is already active in this process, or None."""
     return SparkSession.getActiveSession()
 
 
 def session_engine(spark: SparkSession) -> Engine:
-    """Return the engine that a session runs on."""
+    """Return whether a session runs on Apache Spark or on the embedded engine, Sail."""
     return Engine.EMBEDDED if is_embedded(spark) else Engine.SPARK
 
 
@@ -86,7 +86,7 @@ def is_session_given() -> bool:
 
 
 def is_left_to_spark(settings: Settings) -> bool:
-    """Return whether this process must not look at the lake's files itself.
+    """Return whether only Spark, and not delta-rs in this process, may access the lake's files.
 
     That includes an object store when Apache Spark runs, which may have other credentials.
     """
@@ -139,7 +139,7 @@ def choose_engine(
 def _try_embedded(
     settings: Settings, tables: Iterable[str] | None, only_spark: str
 ) -> EngineChoice:
-    """Return the embedded engine as the choice, with `why` set if it cannot do the work."""
+    """Check whether the embedded engine can read these tables; the result's `why` says why not."""
     reason = only_spark or _why_location_needs_spark(settings)
     if reason:
         return EngineChoice(Engine.EMBEDDED, reason)
@@ -164,7 +164,10 @@ def _why_cannot_write(settings: Settings, tables: Iterable[str]) -> str:
 
 
 def _why_cannot_scan(settings: Settings, tables: Sequence[str]) -> str:
-    """Return why the embedded engine cannot scan the tables. It loads partitioned ones whole."""
+    """Return why the embedded engine cannot scan the tables; '' if it can.
+
+    It loads partitioned tables whole, so those must be within its row limit.
+    """
     deltas = {x: open_table(join_path(settings.lake, x)) for x in tables}
     loaded = [
         x for x, y in deltas.items() if y is not None and partitions_among(y, TABLES[x].names)
@@ -176,7 +179,7 @@ def _why_cannot_scan(settings: Settings, tables: Sequence[str]) -> str:
 def session_for(
     choice: EngineChoice, settings: Settings, app_name: str, suited: Mapping[str, str]
 ) -> Iterator[SparkSession]:
-    """Yield the running session, or start the chosen engine for the block.
+    """Yield the running Spark session, or start one on the chosen engine for a `with` block.
 
     `suited` has Spark settings for this work, which the user's settings override.
     """
@@ -195,7 +198,7 @@ def session_for(
 
 
 def lake_from_settings(spark: SparkSession, settings: Settings) -> Lake:
-    """Return the lake that the settings name, and apply their profile to the session."""
+    """Return the lake that the settings name, and set or lift the session's serverless limits."""
     warn_if_untested(pyspark.__version__)
     if settings.catalog:
         lake = Lake(spark, settings.catalog, in_catalog=True, checkpoints=settings.checkpoints)
@@ -234,7 +237,7 @@ def _choice_for_running(running: SparkSession, name: str, only_spark: str) -> En
 
 
 def _why_location_needs_spark(settings: Settings) -> str:
-    """Return why this process cannot read the lake where it is; '' if it can."""
+    """Return why only Spark can reach the lake's catalog or URI; '' if delta-rs can too."""
     if settings.catalog:
         return f"{settings.catalog} is in a catalog, which only Spark can access"
     if settings.lake.startswith("file:"):

@@ -47,14 +47,14 @@ class TableNames(Protocol):
 
     @property
     def spark(self) -> SparkSession:
-        """The session."""
+        """The Spark session that reads and writes the lake's tables."""
 
     @property
     def in_catalog(self) -> bool:
         """Whether the lake is a `catalog.schema`."""
 
     def path(self, table: str) -> str:
-        """Return the table's folder."""
+        """Return the folder or URI of one of the lake's Delta tables."""
 
     def sql_name(self, table: str) -> str:
         """Return the table's quoted name in SQL."""
@@ -104,6 +104,7 @@ class _TableDetail(NamedTuple):
 
     @property
     def is_small(self) -> bool:
+        """Whether the Delta table has so few files and bytes that its rows may be cached."""
         return self.files <= _SMALL_FILES and self.size <= _SMALL_BYTES
 
 
@@ -136,7 +137,7 @@ def load_table(lake: TableNames, table: str) -> DataFrame:
 
 
 def load_if_exists(lake: TableNames, table: str) -> DataFrame | None:
-    """As `load_table`, but return None if there is no such table."""
+    """Read a table with Spark's Delta reader; None if there is no such table."""
     try:
         frame = load_table(lake, table)
         # With Spark Connect, this is the call that finds out whether the table exists.
@@ -149,7 +150,7 @@ def load_if_exists(lake: TableNames, table: str) -> DataFrame | None:
 
 
 def was_small(spark: SparkSession, name: str) -> bool:
-    """Return whether `read_small_table` last returned rows, which shows that the table exists."""
+    """Return whether the session has cached a table's rows, which shows that the table exists."""
     before = _CACHE.get(spark, {}).get(name)
     return before is not None and before.rows is not None
 
@@ -157,9 +158,9 @@ def was_small(spark: SparkSession, name: str) -> bool:
 def read_small_table(
     spark: SparkSession, name: str, load: Callable[[], DataFrame]
 ) -> pa.Table | None:
-    """Return the current rows of a small table, cached or from `load`; None if it is not small.
+    """Return a small Delta table's current rows, cached or from `load`; None if it is large.
 
-    The table or view must exist, or be one that `was_small`.
+    The table or view must exist, or have been cached before.
     """
     with reading_logs(spark):
         state = _describe(spark, name)
@@ -202,13 +203,16 @@ def table_version(spark: SparkSession, name: str) -> int:
 
 
 def _reported_version(spark: SparkSession, name: str) -> int | None:
-    """Return a table's newest version without a job; None if Delta does not reveal it."""
+    """Return a Delta table's newest version without a Spark job; None if that fails."""
     versions = _reported_versions(spark, name)
     return versions and versions[1]
 
 
 def _reported_versions(spark: SparkSession, name: str) -> tuple[int, int] | None:
-    """Return the oldest and newest version without a job: Delta names them to reject another."""
+    """Return a Delta table's oldest and newest version without a Spark job, or None.
+
+    They are parsed from the error for time travel to a version that does not exist.
+    """
     try:
         _ = spark.sql(f"SELECT * FROM {name} VERSION AS OF {_NO_SUCH_VERSION}").columns  # noqa: S608
     except (PySparkException, Py4JJavaError) as error:
@@ -235,7 +239,7 @@ def table_history(spark: SparkSession, name: str, limit: int) -> list[Row]:
 
 
 def is_only_appended(spark: SparkSession, name: str) -> bool:
-    """Whether a table's recent history is its whole life, with nothing but appends."""
+    """Return whether a Delta table has at most 16 commits: its creation, then only appends."""
     *later, first = table_history(spark, name, _RECENT)
     is_append = (
         x.operation == "WRITE" and classify_history_row(x.asDict()).is_append for x in later
@@ -252,7 +256,7 @@ def table_detail(spark: SparkSession, name: str) -> Row:
 def _read_through_cache(
     spark: SparkSession, key: str, state: _TableDetail, read: Callable[[], object]
 ) -> _CachedTable:
-    """Call `read`, unless the table certainly has not changed since the last call."""
+    """Return the cached result of a Delta table's query, calling `read` if it may be stale."""
     cache, since = _CACHE.setdefault(spark, {}), time.monotonic()
     if (before := cache.get(key)) is not None and before.state == state:
         if before.is_certain:
@@ -301,7 +305,7 @@ def writing_through(
     *,
     may_be_skipped: bool = False,
 ) -> Iterator[None]:
-    """Update the cache for a block that writes a frame to a table in exactly one commit.
+    """Keep a small table's cached rows current across a `with` block that commits one write.
 
     Args:
         frame: the written rows. Nothing is cached unless they are in memory.
@@ -331,17 +335,17 @@ def writing_through(
 
 
 def after_append(old: pa.Table, _new: pa.Table) -> pa.Table:
-    """Return the old rows that stay after an append: all of them."""
+    """Return `old` unchanged: all of a table's cached rows stay after an append."""
     return old
 
 
 def after_replace(column: str, values: Sequence[str], old: pa.Table, _new: pa.Table) -> pa.Table:
-    """Return the old rows that stay after a replacement: those without any of the values."""
+    """Return a table's cached rows that survive a replace: those without `values` in `column`."""
     return old.filter(pc.invert(pc.is_in(old[column], pa.array(values, pa.string()))))
 
 
 def after_merge(keys: Sequence[str], old: pa.Table, new: pa.Table) -> pa.Table | None:
-    """Return the old rows that stay after a merge; None if a key is repeated among them."""
+    """Return a table's cached rows whose keys a MERGE did not write; None if old keys repeat."""
     had, written = ([*zip(*(x[y].to_pylist() for y in keys), strict=True)] for x in (old, new))
     if len(set(had)) < len(had):
         return None
@@ -357,7 +361,7 @@ _CONSTANT_SOURCE: Final = {"spark.databricks.delta.merge.materializeSource": "no
 def append_frame(
     lake: TableNames, table: Table, frame: DataFrame, transaction: Transaction | None
 ) -> None:
-    """Append a frame with Spark, only once if there is a transaction."""
+    """Append a DataFrame to a Delta table with Spark, idempotently if given a transaction ID."""
     writer = _table_writer(table, frame, "append").options(**_transaction_options(transaction))
     name, is_once = lake.sql_name(table.name), transaction is not None
     through = writing_through(lake.spark, name, frame, after_append, may_be_skipped=is_once)
@@ -369,10 +373,10 @@ def append_frame(
 
 
 def has_transaction_by_spark(lake: TableNames, table: Table, transaction: Transaction) -> bool:
-    """Return whether a table has a transaction or a later one. This needs the right to write.
+    """Return whether a Delta table has a txnAppId at this txnVersion or a later one.
 
     Spark's SQL does not show transactions. But Delta skips an append that it knows without
-    evaluating its rows, and the one row of this append always fails.
+    evaluating its rows, and the one row of this append always fails. This needs write permission.
 
     Source: Delta Lake's manual, "Idempotent writes".
     """
@@ -411,7 +415,7 @@ def replace_frame(
 
 
 def merge_frame(lake: TableNames, table: Table, frame: DataFrame) -> None:
-    """Update the rows whose key exists, and insert the others."""
+    """Upsert a DataFrame into a Delta table by its primary key, with Spark's MERGE."""
     keys = " AND ".join(f"t.`{key}` <=> s.`{key}`" for key in table.keys)
     name = lake.sql_name(table.name)
     through = writing_through(lake.spark, name, frame, partial(after_merge, table.keys))
@@ -444,7 +448,7 @@ def change_frame(
 def update_frame(
     lake: TableNames, table: Table, frame: DataFrame, on: str, values: Mapping[str, str]
 ) -> None:
-    """Set values in the rows `t` that match one of the frame's rows `s`."""
+    """Update a Delta table's rows (`t`) that match a DataFrame's (`s`), with Spark's MERGE."""
     sets = ", ".join(f"t.{name} = {value}" for name, value in values.items())
     with _writing(frame, lake.sql_name(table.name)), named_frame(frame) as source:
         frame.sparkSession.sql(
@@ -467,13 +471,13 @@ def clear_by_spark(lake: TableNames, table: Table, columns: Sequence[str], condi
 
 
 def write_settings(spark: SparkSession) -> AbstractContextManager[None]:
-    """Apply the settings of every write, such as a timestamp type that all readers support."""
+    """Temporarily apply the Spark settings for Delta writes, such as microsecond timestamps."""
     return with_settings(spark, TIMESTAMPS_AS_MICROS | small_log_settings(spark))
 
 
 @contextmanager
 def _writing(frame: DataFrame, joined_table: str = "") -> Iterator[None]:
-    """Apply the settings for writing a frame, which a MERGE also joins with a table."""
+    """Temporarily apply the Spark settings for writing a DataFrame, tuned if it has few rows."""
     spark = frame.sparkSession
     with write_settings(spark):
         if rows_at_hand(frame) is None:
@@ -488,6 +492,7 @@ def _writing(frame: DataFrame, joined_table: str = "") -> Iterator[None]:
 
 
 def _transaction_options(transaction: Transaction | None) -> dict[str, str]:
+    """Return the writer options txnAppId and txnVersion that make a Delta write idempotent."""
     if transaction is None:
         return {}
     return {"txnAppId": transaction.application, "txnVersion": str(transaction.version)}
@@ -514,7 +519,7 @@ _HIVE: Final = ("spark.sql.catalogImplementation", "hive")
 
 
 def require_permanent_catalog(schema: str, settings: Mapping[str, str]) -> None:
-    """Fail if a session that we start would not know the catalog, or would lose its tables.
+    """Raise if a new Spark session would not know the lake's catalog, or would lose its tables.
 
     Spark's built-in catalog is in memory, with its files in a temporary folder, unless the settings
     name a Hive metastore and a warehouse. Nothing is checked if `SPARK_CONF_DIR` is set, or if
@@ -542,7 +547,7 @@ def require_permanent_catalog(schema: str, settings: Mapping[str, str]) -> None:
 
 
 def require_schema(spark: SparkSession, schema: str, *, makes: bool) -> None:
-    """Raise `MissingSchemaError` unless a schema exists, or `makes` is set and creates it."""
+    """Ensure that a catalog schema exists: create it if `makes`, else raise if it is missing."""
     try:
         if spark.catalog.databaseExists(schema):
             return

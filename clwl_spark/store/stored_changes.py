@@ -38,7 +38,7 @@ class StoredChange:
 
 
 def timeline_steps(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChange]:
-    """Return the snapshots that are stored as changes, by name, each after its base."""
+    """Find each snapshot stored as changes, with its full root snapshot and position after it."""
     following = {x[c.BASE]: x[c.SNAPSHOT_ID] for x in snapshots if x[c.CHANGED_TABLES] is not None}
     later = set(following.values())
     steps: dict[str, StoredChange] = {}
@@ -57,7 +57,7 @@ def with_steps(
     changes: pa.Table,
     line: Iterable[StoredChange],
 ) -> DataFrame:
-    """Add the rows of the `selected` snapshots, which are stored as changes, to a table's rows.
+    """Add to a topology table the rebuilt rows of `selected` snapshots, stored only as changes.
 
     `line` has the timeline up to the last of them, and `changes` its rows of `snapshot_changes`.
 
@@ -80,7 +80,7 @@ def with_steps(
 
 
 def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange]) -> pa.Table:
-    """Return a table's changed rows, each with the range of timeline positions in which it holds.
+    """Return a topology table's changed rows, each with the range of snapshots it is valid in.
 
     Grain: one row per (root, key, change): the table's columns without snapshot_id, `_ROOT`,
     `_FIRST`, `_END` and `_GONE`.

@@ -19,7 +19,7 @@ _RECORDINGS: Final[list[TableAccess]] = []
 
 @contextmanager
 def recording_access() -> Iterator[TableAccess]:
-    """Record the tables that any thread reads or writes during the block."""
+    """Collect, for lineage, the tables that any thread reads or writes in a `with` block."""
     used = TableAccess()
     _RECORDINGS.append(used)
     try:
@@ -29,12 +29,12 @@ def recording_access() -> Iterator[TableAccess]:
 
 
 def note_read(path: str) -> None:
-    """Record that a table's rows are being read."""
+    """Record, for lineage, that this process is reading a table's rows."""
     for used in _RECORDINGS:
         used.read.add(path)
 
 
 def note_written(path: str) -> None:
-    """Record that a commit to a table is being attempted."""
+    """Record, for lineage, that this process is attempting a commit to a table."""
     for used in _RECORDINGS:
         used.written.add(path)

@@ -58,7 +58,7 @@ def maintain_table(
 
 @contextmanager
 def _explaining_damage(lake: Lake, folder: str) -> Iterator[None]:
-    """Turn a store's rejection, or a damaged table, into an error with its remedy."""
+    """Turn errors of an object store or a damaged Delta table into ones that state the fix."""
     try:
         yield
     except (DeltaError, OSError) as error:
@@ -123,7 +123,7 @@ def _optimize_and_vacuum(
 def _within_retention(
     lake: Lake, name: str, permission: Permission, retention: Retention
 ) -> Permission:
-    """Forbid the commands with which Spark would delete something that has to stay."""
+    """Return `permission` without OPTIMIZE or VACUUM if Spark would delete history too early."""
     if retention.log > retention.delta_log and (permission.compact or permission.vacuum):
         # OPTIMIZE and VACUUM commit, and a commit that gets a checkpoint cleans up the log.
         commits = lake.spark.sql(f"DESCRIBE HISTORY {name}").select("timestamp").collect()
@@ -143,4 +143,5 @@ def _optimize(lake: Lake, name: str) -> int:
 
 
 def _count_files(lake: Lake, name: str) -> int:
+    """Return a Delta table's number of data files, from DESCRIBE DETAIL."""
     return int(lake.spark.sql(f"DESCRIBE DETAIL {name}").collect()[0]["numFiles"])

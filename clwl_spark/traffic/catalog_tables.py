@@ -53,7 +53,7 @@ _SCHEMA: Final = pa.schema(
 
 
 def add_frame_puts(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
-    """Convert a DataFrame to puts, and add them to `file`: to its `frames`, if they are many.
+    """Convert a DataFrame's rows to puts and add them to `file`; on executors if they are many.
 
     Raises:
         UnreadableFileError: none of it can be used.
@@ -91,7 +91,7 @@ def _quoted_column(name: str) -> Column:
 
 
 def _timestamp_examples(rows: DataFrame, fields: Mapping[str, str]) -> Iterator[pa.Table]:
-    """Yield a row for each numeric date, and for each pattern of digits in a date or time."""
+    """Yield sample rows that cover each numeric date and timestamp layout in a DataFrame."""
     types = dict(rows.dtypes)
     for name in (fields[x] for x in (c.PUT_TIME, PUT_DATE) if x in fields):
         if not types[name].startswith(("timestamp", "date")):
@@ -148,7 +148,7 @@ class _Converter:
 
 
 def _as_output_batches(rows: pa.Table) -> list[pa.RecordBatch]:
-    """Return rows as batches with `_SCHEMA`, with null in the columns that they lack."""
+    """Return an executor's puts, rejects or totals as Arrow batches in one shared schema."""
     columns = [
         rows[x.name] if x.name in rows.column_names else pa.nulls(rows.num_rows, x.type)
         for x in _SCHEMA
@@ -157,7 +157,7 @@ def _as_output_batches(rows: pa.Table) -> list[pa.RecordBatch]:
 
 
 def _merge_warnings(warnings: Sequence[LoadWarning]) -> list[LoadWarning]:
-    """Add up the warnings that differ only in the value that they quote."""
+    """Combine load warnings that differ only in a quoted value, and add up their row counts."""
     merged: dict[str, LoadWarning] = {}
     for x in sorted(warnings, key=lambda x: x.line):
         key = QUOTED_VALUE.sub("", x.message)
@@ -205,7 +205,7 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
 def read_catalog_table(
     spark: SparkSession, name: str, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile | None:
-    """Return the rows that were appended since the last load; None if there is no new version.
+    """Read the puts appended to a catalog's Delta table since its last load; None if unchanged.
 
     Raises:
         UsageError: the name is invalid, or the session has no catalogs.
@@ -241,7 +241,7 @@ def read_catalog_table(
 
 
 def _appended_rows(name: str, before: DataFrame, now: DataFrame) -> DataFrame:
-    """Return the new rows: those of the new files, or the difference after a compaction."""
+    """Return the rows appended between two versions of a table; raise if old rows changed."""
     old, files = ({x.rpartition("/")[2] for x in y.inputFiles()} for y in (before, now))
     if old <= files:
         rows = now.where(F.col("_metadata.file_name").isin([*files - old]))

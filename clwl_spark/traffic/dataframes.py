@@ -76,7 +76,7 @@ class FrameIngestResult:
     changed: bool
 
     def to_json(self) -> dict[str, Any]:
-        """Return the fields as a JSON object."""
+        """Return the result of ingesting topology DataFrames as a JSON object."""
         return asdict(self)
 
 
@@ -103,7 +103,7 @@ class FrameLoadResult:
     renumbered: Sequence[str] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """Return the fields as a JSON object."""
+        """Return the result of loading a DataFrame of messages as a JSON object."""
         return asdict(self)
 
 
@@ -111,7 +111,7 @@ class FrameLoadResult:
 def ingest_frames(
     lake: Lake, tables: Mapping[str, Frame], snapshot: str, valid_from: TimeOption | None = None
 ) -> FrameIngestResult:
-    """Make a snapshot consist of exactly these rows. Everything is checked before it is written.
+    """Validate DataFrames of cluster topology, and store them as a snapshot's entire content.
 
     Only a table's key columns are required. `snapshot_id` is filled in, and `observer` defaults to
     '*' (except in `views`). Any other missing column is null, which means MQ's default.
@@ -144,7 +144,7 @@ def ingest_frames(
 
 
 def checked_frames(lake: TableSource, tables: Mapping[str, Frame], snapshot: str) -> Inspection:
-    """Check the DataFrames of `ingest_frames`, and compare them with the rows that `lake` has."""
+    """Validate a snapshot's topology DataFrames, and compare them with its stored rows."""
     frames = {name: _topology_frame(lake, name, x, snapshot) for name, x in tables.items()}
     inspection = inspect_snapshots(lake, [snapshot], frames)
     if not any(inspection.rows.values()):
@@ -204,7 +204,7 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
 
 
 def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
-    """Write the repeated puts, the new ones and then the row of `loads`."""
+    """Write a DataFrame's new and repeated puts once, and record the load in the table `loads`."""
     load_id = derive_load_id(content)
     # The transaction is named after the content, so it also protects against a concurrent retry.
     # Delta remembers a transaction, so the content needs a new one after each unload.
@@ -237,7 +237,7 @@ def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
 
 
 def read_outcomes(lake: Lake, run: RunSummary | str | None = None) -> DataFrame:
-    """Return the outcomes of one run, or all outcomes, as a DataFrame of the lake's session.
+    """Return the predicted message destinations of one routing run, or of all, as a DataFrame.
 
     Do not call this within `command_scope` or `releasing`, which may delete files that the
     DataFrame reads.
@@ -263,7 +263,7 @@ def read_outcomes(lake: Lake, run: RunSummary | str | None = None) -> DataFrame:
 
 
 def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
-    """Keep the outcomes of a load's puts, including those that an earlier load also supplied.
+    """Keep the routing outcomes of one load's puts, even those that an earlier load also had.
 
     Raises:
         UsageError: the load is unknown, or its messages do not carry its ID.
@@ -286,7 +286,7 @@ def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
 
 
 def _topology_frame(lake: TableSource, name: str, data: Frame, snapshot: str) -> DataFrame:
-    """Return the rows of one topology table, with the missing columns filled in."""
+    """Check a user's DataFrame for a topology table, and add snapshot_id and missing columns."""
     if name not in CONTENT:
         raise InputError(
             f"{name!r} is not one of the cluster configuration tables; "
@@ -313,7 +313,7 @@ def _topology_frame(lake: TableSource, name: str, data: Frame, snapshot: str) ->
 
 
 def _spark_frame(lake: TableSource, table: Table, data: Frame) -> DataFrame:
-    """Return the input as a Spark DataFrame; columns without a type get the table's type."""
+    """Convert a user's pandas or Spark DataFrame to Spark, giving all-null columns their types."""
     subject = f"the input for table '{table.name}'"
     if not isinstance(data, DataFrame | pd.DataFrame):
         raise UsageError(f"{subject} is a {type(data).__name__}; pass a Spark or pandas DataFrame")
@@ -330,7 +330,7 @@ def _spark_frame(lake: TableSource, table: Table, data: Frame) -> DataFrame:
 
 
 def _arrow_table(lake: TableSource, table: Table, frame: pd.DataFrame) -> pa.Table:
-    """Convert a pandas DataFrame. Timestamps without a zone are in UTC."""
+    """Convert a pandas DataFrame to Arrow for a lake table. Timestamps without a zone are UTC."""
     types, columns = lake.arrow_schema(table.name), {}
     for name, values in frame.items():
         if name not in types.names:  # Only its name is used, in an error or a warning.
@@ -347,7 +347,7 @@ def _arrow_table(lake: TableSource, table: Table, frame: pd.DataFrame) -> pa.Tab
 
 
 def _arrow_column(values: "pd.Series[Any]", expected: pa.DataType) -> pa.Array:
-    """Convert a pandas column, correcting the types that pandas represents differently."""
+    """Convert a pandas column to Arrow, fixing float integers, nanoseconds and categoricals."""
     column = pa.array(values, from_pandas=True)
     if column.null_count == len(column):
         return pa.nulls(len(column), expected)
@@ -363,7 +363,7 @@ def _arrow_column(values: "pd.Series[Any]", expected: pa.DataType) -> pa.Array:
 
 
 def _reject_unreadable(frame: DataFrame, name: str) -> None:
-    """Report a cell that `conform_to_table` could not convert, and has replaced with null."""
+    """Raise `InputError`, naming a message whose value in this column could not be parsed."""
     (row,) = frame.where(unread_name(name)).select(c.QMGR, c.PUT_SEQ).limit(1).collect()
     expected = "an ISO 8601 timestamp" if name == c.PUT_TIME else "a 64-bit integer"
     raise InputError(
@@ -373,7 +373,7 @@ def _reject_unreadable(frame: DataFrame, name: str) -> None:
 
 
 def _hash_parts() -> list[Column]:
-    """Return two 60-bit parts of a row's hash. Their sums identify the rows in any order."""
+    """Return two 60-bit parts of a message's hash, whose sums identify a DataFrame in any order."""
     data = (x for x in MESSAGES.columns if x.name != t.LOAD_ID)
     digest = F.sha2(F.to_json(F.struct(*(_as_text(x.name, x.type) for x in data))), 256)
     # As decimals, the sums cannot overflow.

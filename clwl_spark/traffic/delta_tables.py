@@ -27,7 +27,7 @@ _LOG: Final = "_delta_log"
 
 
 def separate_delta_tables(files: Iterable[Path]) -> tuple[list[Path], list[Path]]:
-    """Return the files that are in no Delta table, and the folders of the tables with the rest."""
+    """Split paths into ordinary files, and the folders of the Delta tables that hold the others."""
     plain: list[Path] = []
     tables: dict[Path, None] = {}
     cache: dict[Path, Path | None] = {}
@@ -70,7 +70,10 @@ def read_delta_folder(
 
 
 def version_hashes(folder: Path) -> dict[int, str]:
-    """Return a Delta table's hash in `loads` for each number of versions; empty if unreadable."""
+    """Return the hash that identifies a load of each version of a Delta folder; {} if unreadable.
+
+    The keys are version + 1.
+    """
     try:
         return _table_hashes(DeltaTable(folder.absolute()))
     except (DeltaError, OSError):
@@ -78,18 +81,18 @@ def version_hashes(folder: Path) -> dict[int, str]:
 
 
 def _table_hashes(table: DeltaTable) -> dict[int, str]:
-    """Return an open Delta table's hash in `loads` for each number of versions."""
+    """Return the hash that identifies a load of each version of a Delta table, by version + 1."""
     return hash_versions(str(table.metadata().id), table.version() + 1)
 
 
 def hash_versions(table_id: str, versions: int) -> dict[int, str]:
-    """Return the hash that identifies a table in `loads`, for each size from 1 to `versions`."""
+    """Hash a Delta table's ID with each version count from 1 up, to recognize earlier loads."""
     sizes = range(1, versions + 1)
     return {x: hashlib.sha256(f"delta {table_id} {x}".encode()).hexdigest() for x in sizes}
 
 
 def _read_versions(table: DeltaTable, folder: Path, versions: range) -> pa.Table:
-    """Read the rows that a range of versions appended, or all rows if it starts at 0."""
+    """Read the rows that a range of Delta versions appended, or all rows if it starts at 0."""
     schema = pa.schema(table.schema().to_arrow())
     files = _data_files(table, folder, versions)
     batches = (y for x in files for y in x.to_batches(schema, batch_readahead=1))
@@ -97,7 +100,7 @@ def _read_versions(table: DeltaTable, folder: Path, versions: range) -> pa.Table
 
 
 def _data_files(table: DeltaTable, folder: Path, versions: range) -> Iterator[Fragment]:
-    """Yield the data files that the versions added, as fragments with their partition values."""
+    """Yield the Parquet files that a range of Delta versions added, as Arrow dataset fragments."""
     if versions.start == 0:
         yield from arrow_dataset(table).get_fragments()
         return
@@ -110,7 +113,7 @@ def _data_files(table: DeltaTable, folder: Path, versions: range) -> Iterator[Fr
 
 
 def _appended_files(folder: Path, version: int) -> Iterator[str]:
-    """Yield the paths of the data files that one version appends.
+    """Yield the paths of the data files that one version of a Delta table appends.
 
     Raises:
         UnreadableFileError: the version changes or deletes rows, or is no longer in the log.

@@ -76,12 +76,15 @@ class NewPuts:
     late_times: Sequence[int] = ()
 
     def count(self, table: str) -> int:
-        """Return the number of rows that will be written to a table."""
+        """Return the number of rows that this load will write to a table."""
         return self.tables[table].num_rows if table in self.tables else 0
 
 
 def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> list[SenderSurvey]:
-    """Summarise each queue manager's puts in one query, and total the `summed` integer columns."""
+    """Summarize a DataFrame's puts by queue manager: counts, times and duplicate put_seq.
+
+    The same query also totals the `summed` integer columns.
+    """
     time = F.unix_micros(c.PUT_TIME)
     with_id = F.when(has_message_id(), time)
     sums = [f"sum_{at}" for at in range(len(summed))]
@@ -122,7 +125,7 @@ def prepare_new_puts(
     keep_repeated: bool,
     earlier_loads: Sequence[str] = (),
 ) -> NewPuts:
-    """Separate the puts that the lake already has, and give the others their put_seq.
+    """Split a DataFrame's puts into repeats of loaded ones and new ones, and assign put_seq.
 
     Args:
         puts: checkpointed rows with the columns of `messages`. If they also have the column `line`,
@@ -163,7 +166,10 @@ def prepare_new_puts(
 
 
 def _with_order_counts(new: NewPuts, numbered: DataFrame) -> NewPuts:
-    """Count the numbered puts that tie in time or arrived late. There must be at least one put."""
+    """Return `new` with the counts of newly numbered puts that tie in time or arrived late.
+
+    There must be at least one put.
+    """
     days = numbered.groupBy(F.floor(F.col("late_time") / DAY)).agg(
         F.count_if("is_guessed"), F.count("late_time"), F.min("late_time")
     )
@@ -180,7 +186,7 @@ def _join_last_puts(puts: DataFrame, last: LastPuts) -> DataFrame:
 
 
 def _assign_put_seq(puts: DataFrame, last: LastPuts) -> DataFrame:
-    """Number the puts that have no put_seq, as `numbering.assign_put_seq` does for files."""
+    """Fill a DataFrame's missing put_seq in time order, after each queue manager's highest."""
     sender = Window.partitionBy(c.QMGR)
     in_order = sender.orderBy(c.PUT_TIME, LINE)
     time, needs_number = F.unix_micros(c.PUT_TIME), F.col(c.PUT_SEQ).isNull()

@@ -47,24 +47,24 @@ class TimeBounds:
 
     @property
     def name(self) -> str:
-        """The bounds as text, which is part of a partial load's hash; "" = no bounds."""
+        """The load's --since and --until as text, for a partial load's hash; "" = no bounds."""
         times = [x.isoformat() if x else "" for x in (self.since, self.until)]
         return "/".join(times) if any(times) else ""
 
     def within(self, table: str, rows: pa.Table) -> pa.Table:
-        """Return the rows that lie entirely within the bounds. Rows without a time do not."""
+        """Return the rows that lie entirely within a load's time bounds; all if it has none."""
         if not self.name or table not in _PERIOD_COLUMNS:
             return rows
         return rows.filter(self._contains(table, rows))
 
     def without(self, table: str, rows: pa.Table) -> pa.Table:
-        """Return the rows that `within` leaves out."""
+        """Return the rows that are not entirely within a load's time bounds, or have no time."""
         if not self.name or table not in _PERIOD_COLUMNS:
             return rows.slice(0, 0)
         return rows.filter(pc.invert(self._contains(table, rows)))
 
     def _contains(self, table: str, rows: pa.Table) -> pa.ChunkedArray:
-        """Return a mask of the rows that lie within the bounds."""
+        """Return a mask of the rows whose time or interval lies within a load's time bounds."""
         begin, end = _PERIOD_COLUMNS[table]
         inside = pc.is_valid(rows[begin])
         if self.since is not None:
@@ -86,7 +86,7 @@ _ID_LENGTH: Final = 16
 
 
 def load_transaction(transaction_id: str) -> Transaction:
-    """Return the Delta transaction that keeps a load's append from being done twice."""
+    """Return the Delta (txnAppId, txnVersion) that makes a load's append idempotent."""
     return Transaction(f"{_APPLICATION}{transaction_id}", 1)
 
 
@@ -147,7 +147,7 @@ class LoadedContents:
     def part(
         self, data: bytes | mmap, *, grows: bool, size: int | None = None, bounds: str = ""
     ) -> NewPart:
-        """Return the part of a file that is not loaded yet. If none is, `start` equals the size.
+        """Find by hash how much of a file is already loaded; `start` is the first new byte.
 
         Args:
             grows: the format allows appending, so a loaded content may be a prefix of this one.
@@ -159,7 +159,7 @@ class LoadedContents:
         return self.new_part(prefix_hashes(data, sizes), bounds)
 
     def new_part(self, hashes: Mapping[int, str], bounds: str) -> NewPart:
-        """Return the part of a content that is not loaded, given its hash at each size it had."""
+        """Find how much of a file or Delta table is loaded, given its hash at each size."""
         loaded = {size: x for size, x in sorted(hashes.items()) if self.has(x, size, bounds)}
         content = hashes[max(hashes)]
         within = _bounded_hash(content, bounds)
@@ -174,23 +174,26 @@ class LoadedContents:
         return NewPart(max(loaded, default=0), content, written, within, content, bounded, ids)
 
     def has(self, content: str, size: int, bounds: str = "") -> bool:
-        """Return whether a content is loaded, either completely or for the same time bounds."""
+        """Return whether a file with this hash was loaded, whole or with the same time bounds."""
         digests = self.contents.get(size, ())
         return content in digests or _bounded_hash(content, bounds) in digests
 
 
 def _bounded_hash(content: str, bounds: str) -> str:
-    """Return the hash that identifies a load of only a period of a content; "" without bounds."""
+    """Combine a file's hash with a load's time bounds into a new hash; "" without bounds."""
     return hashlib.sha256(f"{content} {bounds}".encode()).hexdigest() if bounds else ""
 
 
 def current_loads(lake: Lake) -> list[dict[str, Any]]:
-    """Return the rows of `loads`, without those that were unloaded."""
+    """Return the lake's records of loaded files (table `loads`), except the unloaded ones."""
     return [x for x in lake.in_memory(LOADS.name).to_pylist() if x[t.UNLOADED_AT] is None]
 
 
 def read_loaded_contents(lake: Lake) -> LoadedContents:
-    """Return what the lake has loaded. A killed load counts only for the tables that it wrote."""
+    """Read the hashes of the files that the lake has loaded, to recognize them again.
+
+    A killed load counts only for the tables that it wrote.
+    """
     rows = current_loads(lake)
     missing = _missing_writes(lake, rows)
     loaded = [x for x in rows if _write_key(x) not in missing]
@@ -215,12 +218,12 @@ def read_loaded_contents(lake: Lake) -> LoadedContents:
 
 
 def _write_key(row: Mapping[str, Any]) -> tuple[str, str]:
-    """Return the table and the transaction ID that identify the write of a row of `loads`."""
+    """Return the target table and the Delta transaction ID from a row of the table `loads`."""
     return row[c.TABLE], row[t.TRANSACTION_ID] or row[t.LOAD_ID]
 
 
 def _missing_writes(lake: Lake, rows: Sequence[Mapping[str, Any]]) -> set[tuple[str, str]]:
-    """Return (table, transaction) of the writes that a table does not have.
+    """Return (table, transaction ID) of recorded loads whose rows never reached that table.
 
     Each lookup reads the table's log, or takes a write on Spark, so finished loads are trusted.
     """
@@ -235,7 +238,7 @@ def _missing_writes(lake: Lake, rows: Sequence[Mapping[str, Any]]) -> set[tuple[
 
 
 def _is_written(lake: Lake, table: str, transaction_id: str) -> bool:
-    """Return whether a table has a load's transaction.
+    """Return whether a load's write reached a table, judging by its Delta transaction ID.
 
     A MERGE on Spark records no transaction, so it is repeated.
     """

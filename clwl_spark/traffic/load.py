@@ -100,7 +100,7 @@ WHEN_WHOLE: Final = "it is taken when it is whole"
 def read_new_content(
     data: Bytes, index: int, source: PlainFile, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile | None:
-    """Return the part of a file that the lake does not have; None if it has all of it.
+    """Read the part of an input file that is not loaded yet; None if all of it is.
 
     A table of puts is read at once. MQ's records are only divided into parts, which are read later
     with those of the other files; `index` is the file's position among these.
@@ -122,7 +122,10 @@ def read_new_content(
 
 
 def identifying_bytes(data: Bytes) -> tuple[Bytes, bool]:
-    """Return the bytes whose hash identifies a file, and whether it holds MQ's records."""
+    """Return a file's bytes as they are hashed, and whether it has MQ traces, events or counts.
+
+    Some encodings are converted to UTF-8 first.
+    """
     head = data[:HEAD_BYTES]
     has_records = is_text(head) and has_mq_records(
         convert_to_utf8(data[: 4 * HEAD_BYTES])[:HEAD_BYTES]
@@ -154,7 +157,10 @@ def _add_encoding_hint(reject: LoadReject, head: bytes) -> LoadReject:
 def _read_put_table(
     name: str, data: Bytes, original: Bytes, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile:
-    """Read a table of puts. `data` identifies it, and `original` is the file before conversion."""
+    """Read the puts that are not loaded yet from a CSV, JSON, Parquet or Arrow file.
+
+    `data` is hashed to identify the file, and `original` is the file before conversion to UTF-8.
+    """
     grows = can_grow(data)
     file = LoadFile(name, loaded.part(data, grows=grows, bounds=options.bounds.name), len(data))
     if file.has_nothing_new:
@@ -206,7 +212,10 @@ def _defer_incomplete_record(
 def _split_record_file(
     index: int, source: PlainFile, data: Bytes, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile:
-    """Divide the new, complete records in a file of MQ's records into parts to read."""
+    """Split a file of MQ traces, events or statistics into byte ranges for parsing later.
+
+    An incomplete last record is rejected, and does not count as loaded.
+    """
     size = complete_records_size(data)
     file = LoadFile(
         source.name, loaded.part(data, grows=True, size=size, bounds=options.bounds.name), size
@@ -252,7 +261,7 @@ def load(
     on_progress: OnProgress,
     timeline: Timeline | None = None,
 ) -> LoadSummary:
-    """Load files and folders into the lake, and skip the content that it already has.
+    """Load files of puts, traces, events or statistics into the lake, skipping loaded content.
 
     Args:
         paths: files and folders. Folders are read recursively, without hidden files.
@@ -328,7 +337,7 @@ def _load_large(
     options: FileOptions,
     summary: LoadSummary,
 ) -> LoadSummary:
-    """Load a table whose puts stay on the executors, and add its figures to the summary."""
+    """Write a catalog table's puts to the lake from the executors, and add them to the summary."""
     assign_load_ids([file])
     puts = file.frames[MESSAGES.name].frame
     new = prepare_new_puts(
@@ -371,7 +380,7 @@ def _load_large(
 def read_traffic_files(
     lake: Lake, files: Sequence[PlainFile], options: FileOptions
 ) -> list[LoadFile]:
-    """Read files and the folders of Delta tables as `load` does, without writing their rows."""
+    """Parse files and Delta folders of puts, traces, events or statistics, and write nothing."""
     inputs, loaded = _Inputs(), LoadedContents()
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
         unpacking = Unpacker(Path(folder), options.fields, inputs.passed)
@@ -405,12 +414,12 @@ class _NewRows:
 
     @property
     def has_rows(self) -> bool:
-        """Whether there is a file or a count to record in `loads`."""
+        """Whether the load has a new file or synthetic puts to record."""
         return bool(self.files or self.derived.counts)
 
     @property
     def has_changes(self) -> bool:
-        """Whether there are rows or snapshots to write."""
+        """Whether the load has rows or topology snapshots to write."""
         return self.has_rows or (self.grown is not None and self.grown.snapshots > 0)
 
 
@@ -421,7 +430,7 @@ def _prepare_rows(
     options: FileOptions,
     timeline: Timeline | None,
 ) -> _NewRows:
-    """Combine the files' rows, derive counts and synthetic puts, and assign put_seq."""
+    """Build all that a load will write: rows, synthetic puts, put_seq and event-based snapshots."""
     tables, from_counters = add_counts_from_readings(lake, _concat_rows_by_table(files))
     if OBSERVED_COUNTS.name in tables:
         grown_files = {x.name for x in files if x.part.start and not x.part.earlier}
@@ -445,7 +454,7 @@ def _write_rows_and_snapshots(
     timeline: Timeline | None,
     on_progress: OnProgress,
 ) -> None:
-    """Write the new rows, and then the snapshots that their events produce."""
+    """Write a load's rows to the lake, and then the topology snapshots that its events produce."""
     on_progress("writing", 0, 1)
     if new.messages.late:
         mark_late(lake, new.messages.late_times)
@@ -463,7 +472,7 @@ def _read_and_deduplicate(
     options: FileOptions,
     on_progress: OnProgress,
 ) -> TraceNotes:
-    """Read the files' records, then drop rows that are out of bounds, repeated or written."""
+    """Parse the files' MQ records, drop duplicate and out-of-period rows, and assign load IDs."""
     earlier = [x.path for x in already_loaded if x.path.is_file()]
     operations = add_earlier_opens(read_record_files(files, on_progress), earlier, options.reading)
     spans = skip_repeated_spans(lake, files, options.bounds)
@@ -490,7 +499,7 @@ def _skipped_files(sources: Sources, files: Sequence[LoadFile]) -> Iterator[Pass
 
 
 def _redact_reject(reject: LoadReject, options: FileOptions) -> LoadReject:
-    """Remove the record's text and the quoted values from a reject, if `options.redact` is set."""
+    """Remove a rejected record's text and quoted values, if `options.redact` is set."""
     if not options.redact:
         return reject
     return replace(reject, text="", reason=QUOTED_VALUE.sub("'...'", reject.reason))
@@ -524,7 +533,7 @@ class _Inputs:
     _series_puts: int = 0
 
     def add(self, source: PlainFile, file: LoadFile | None) -> None:
-        """Record a file as new, incomplete or already loaded. `file` is None if nothing is new.
+        """Classify an input file as new, incomplete or already loaded (`file` is None).
 
         Raises:
             LimitError: the series of all files together have too many puts.
@@ -556,7 +565,7 @@ def _read_inputs(
     options: FileOptions,
     on_progress: OnProgress,
 ) -> _Inputs:
-    """Find what is new in each source. Archives and workbooks are unpacked into `folder`."""
+    """Read what is not loaded yet from each input file, unpacking archives into `folder`."""
     inputs = _Inputs()
     unpacking = Unpacker(folder, options.fields, inputs.passed)
     paths, tables = separate_delta_tables(sources.files)
@@ -595,7 +604,7 @@ def _check_loadable(
     *,
     strict: bool,
 ) -> None:
-    """Raise `NothingLoadedError` if no file is usable, or if `strict` forbids a reject or loss."""
+    """Raise if no input file is usable, or with `strict` if a record or value was dropped."""
     first = "; ".join(f"{x.file}:{x.line}: {x.reason}" for x in rejects[:_REJECTS_IN_ERROR])
     if files and not any(x.has_valid_content or x.part.written for x in files):
         raise NothingLoadedError(
@@ -627,7 +636,7 @@ def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
 def _link_observed_routes(
     files: Sequence[LoadFile], tables: dict[str, pa.Table], messages: NumberedPuts
 ) -> None:
-    """Give the observed routes in `tables` the put_seq of their traced messages."""
+    """Give each destination seen in activity trace (`observed_routes`) its message's put_seq."""
     first = 0
     for file in files:
         if MESSAGES.name in file.rows:
@@ -639,6 +648,7 @@ def _link_observed_routes(
 
 
 def _concat_rows_by_table(files: Sequence[LoadFile]) -> dict[str, pa.Table]:
+    """Concatenate the rows of all input files, by the lake table that they go to."""
     parts: dict[str, list[pa.Table]] = {}
     for file in files:
         for name, rows in file.rows.items():

@@ -130,12 +130,12 @@ class LoadFile:
 
     @property
     def counts(self) -> dict[str, int]:
-        """The number of rows that the file produces, by table."""
+        """The number of rows that this input file produces, by lake table."""
         return {x: y.num_rows for rows in (self.rows, self.frames) for x, y in rows.items()}
 
     @property
     def is_numbered(self) -> bool:
-        """Whether clwl generates put_seq for all of its puts."""
+        """Whether the input file supplies no put_seq, so that clwl numbers all of its puts."""
         if self.keys is None:
             return not self.has_put_seq
         return bool(self.keys[PUT_SEQ].null_count == len(self.keys) > 0)
@@ -153,6 +153,7 @@ class LoadFile:
 
     @property
     def _has_skipped_rows(self) -> bool:
+        """Whether any of the file's rows were skipped as duplicates or as outside the period."""
         return bool(self.repeated or self.outside or self.loaded_before)
 
     @property
@@ -161,7 +162,7 @@ class LoadFile:
         return self.part.start == self.size > 0
 
     def add_rejects(self, records: Iterable[RejectedRecord]) -> None:
-        """Add rejected records, with their text shortened and made valid UTF-8."""
+        """Add records to this input file's rejects, with their text shortened and valid UTF-8."""
         self.rejects += [
             LoadReject(
                 self.name,
@@ -173,7 +174,7 @@ class LoadFile:
         ]
 
     def skip_puts(self, copies: NDArray[np.int64]) -> int:
-        """Move the messages whose `copies` is not 0 to `repeated_puts`, and count them."""
+        """Move the file's duplicate puts (`copies` > 0) to `repeated_puts`; return how many."""
         if count := int(np.count_nonzero(copies)):
             messages = self.rows[MESSAGES.name]
             self.note_repeats(messages, copies)
@@ -184,14 +185,14 @@ class LoadFile:
         return count
 
     def note_repeats(self, messages: pa.Table, copies: NDArray[np.int64]) -> None:
-        """Add the messages whose `copies` is not 0 to `repeated_puts`."""
+        """Copy the duplicate puts (`copies` > 0) to the file's rows for `repeated_puts`."""
         if copies.any():
             rows = rows_where(messages.append_column(COPIES, pa.array(copies)), copies > 0)
             earlier = self.rows.get(REPEATED_PUTS.name, rows.slice(0, 0))
             self.rows[REPEATED_PUTS.name] = pa.concat_tables([earlier, rows])
 
     def apply_bounds(self, bounds: TimeBounds) -> None:
-        """Drop the rows outside the time bounds, and those that an earlier partial load supplied.
+        """Drop the file's rows outside --since and --until, or in an already loaded period.
 
         If any row is outside the bounds, the file is recorded as only partly loaded.
         """
@@ -225,7 +226,7 @@ class LoadFile:
             self.message_of = np.where(message_of >= 0, new_index[message_of], -1)
 
     def _drop_loaded_before(self, name: str, rows: pa.Table) -> pa.Table:
-        """Return a table's rows without those that a load with other bounds supplied."""
+        """Return rows without those in a period already loaded from this file, and count those."""
         remaining = rows
         for table, bounds in self.part.earlier:
             if any({table, name} <= x for x in _APPENDED):
@@ -235,7 +236,7 @@ class LoadFile:
         return remaining
 
     def drop_written_tables(self) -> None:
-        """Drop the tables that have no rows, and those that a killed run has written."""
+        """Discard the file's rows for tables that a killed load already wrote, and empty ones."""
         written = self.part.written
         self.rows = {x: y for x, y in self.rows.items() if y.num_rows and x not in written}
         self.frames = {x: y for x, y in self.frames.items() if y.num_rows and x not in written}

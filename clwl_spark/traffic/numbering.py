@@ -167,7 +167,7 @@ class _Numberer:
         self._last = (-1, -1)
 
     def order(self) -> Longs:
-        """Return the row indices sorted by queue manager and time; ties keep the files' order."""
+        """Return the messages' indices sorted by queue manager and put time; ties keep order."""
         order: Longs = scratch_array(len(self._code))
         starts = np.cumsum(self._counts) - self._counts
         free = starts.copy()
@@ -192,7 +192,7 @@ class _Numberer:
         rows[:] = rows[np.argsort(self._time[rows], kind="stable")]
 
     def number(self, part: pa.Table, rows: Longs) -> Longs:
-        """Return the put_seq of the next slice of sorted messages, whose indices are `rows`."""
+        """Return put_seq for the next slice of sorted messages, generating the missing ones."""
         given = part[c.PUT_SEQ].combine_chunks()
         is_given = given.is_valid().to_numpy(zero_copy_only=False)
         code, time, needs_number = self._code[rows], self._time[rows], ~is_given
@@ -218,7 +218,7 @@ class _Numberer:
 
 
 def _shift_right(last: int, numbers: NDArray[Any]) -> NDArray[Any]:
-    """Return each number's predecessor; `last` precedes the first."""
+    """Shift an array right by one position, with `last` as its new first element."""
     return np.concatenate([np.array([last], dtype=numbers.dtype), numbers[:-1]])
 
 
@@ -230,7 +230,7 @@ def _put_time_micros(rows: pa.Table) -> Longs:
 def _update_highest_put_seq(
     greatest: dict[int, int], codes: NDArray[np.int32], given: pa.Array
 ) -> None:
-    """Raise each queue manager's entry in `greatest` to its highest given put_seq."""
+    """Update `greatest` in place with the highest put_seq in `given` for each queue manager."""
     if given.null_count == len(given):
         return
     is_given = given.is_valid().to_numpy(zero_copy_only=False)
@@ -278,7 +278,10 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
 def prefix_restarted_frame(
     lake: Lake, messages: DataFrame, last: LastPuts
 ) -> tuple[DataFrame, list[str]]:
-    """Prefix restarting put_seq with the put's minute. Return the affected senders too."""
+    """Prefix a DataFrame's put_seq with the put's minute where a sender's numbers restart.
+
+    Return the messages, and the queue managers that this affects.
+    """
     periods = _find_restarting_senders(lake, messages.select(*_KEYS), last)
     if not periods:
         return messages, []
@@ -294,7 +297,7 @@ def prefix_restarted_frame(
 def _find_restarting_senders(
     lake: Lake, keys: DataFrame, last: LastPuts
 ) -> dict[str, tuple[int, int]]:
-    """Find the queue managers whose numbers restart, each with the period of its plain numbers.
+    """Find queue managers whose put_seq restarts, each with the period of its unprefixed puts.
 
     Numbers restart if two puts at least an hour apart share one. Puts within the period that the
     lake stores with plain numbers stay plain, so that they still match their copies.
@@ -324,13 +327,13 @@ _SAME: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, t.LOAD_ID)
 
 
 def mark_late(lake: Lake, times: Collection[int]) -> None:
-    """Record that generated numbers are out of time order, given each day's first late put."""
+    """Mark routing results as stale from these put times, whose puts were loaded out of order."""
     record_stale(lake, times, _REASON)
 
 
 @releasing()
 def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
-    """Put the generated put_seq of late puts into time order, before a restatement.
+    """Rewrite late-loaded puts' generated put_seq into time order, before they are rerouted.
 
     Numbers that the user gave are never changed.
 

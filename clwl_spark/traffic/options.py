@@ -33,7 +33,7 @@ def parse_timeline_options(base: str | None, step: str) -> TimelineOptions | Non
 def parse_read_options(
     observer: str | None, time_zone: str | None, time_format: str | None
 ) -> ReadOptions:
-    """Check --observer, --time-zone and --time-format; raise `UsageError` if one is invalid."""
+    """Build the file reading options from --observer, --time-zone and --time-format, or raise."""
     if time_format is not None:
         check_time_format(time_format)
     return ReadOptions(observer, parse_time_zone(time_zone), time_format)

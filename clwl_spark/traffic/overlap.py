@@ -45,7 +45,7 @@ _TAIL: Final = 8
 
 
 def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
-    """Move the puts that an earlier load or file supplied to `repeated_puts`, and count them.
+    """Move puts that duplicate an earlier load's or file's to `repeated_puts`; return how many.
 
     Traces and spans have been compared with the lake already, so here they only count as earlier.
     """
@@ -86,7 +86,7 @@ def has_message_id() -> Column:
 def mark_repeats(
     lake: Lake, puts: DataFrame, period: tuple[int, int], load_id: str, earlier_loads: Sequence[str]
 ) -> DataFrame | None:
-    """Add the columns `IS_REPEAT` and `copies` to a DataFrame; None if it can have no repeats.
+    """Flag a DataFrame's puts that the lake has (`is_repeat`, `copies`); None if it can have none.
 
     Args:
         period: the first and last microsecond of the puts that have a message ID.
@@ -130,12 +130,13 @@ def read_rows_in_period(
 
 
 def _has_message_ids(file: LoadFile) -> bool:
+    """Return whether any put in an input file has a message ID."""
     rows = file.rows.get(MESSAGES.name)
     return rows is not None and rows[c.MESSAGE_ID].null_count < rows.num_rows
 
 
 def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
-    """For each put that an earlier source has too, count its copies in its own source; else 0."""
+    """For each put that an earlier table also has, count its copies in its own table; else 0."""
     keys = pa.concat_tables(sources)
     ends = np.cumsum([x.num_rows for x in sources])
     hashes, copies = scratch_array(keys.num_rows), scratch_array(keys.num_rows)
@@ -156,7 +157,7 @@ def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
 
 
 def _hash_puts(keys: pa.Table) -> Longs:
-    """Hash the time and the end of the message ID, which is the part that MQ counts up."""
+    """Hash each put's time and the last 8 bytes of its message ID, which MQ counts up."""
     ids = keys[c.MESSAGE_ID].combine_chunks().fill_null(b"")
     tails = pc.binary_slice(pc.binary_join_element_wise(bytes(_TAIL), ids, b""), -_TAIL)
     numbers = np.frombuffer(tails.buffers()[2], np.int64, len(ids))

@@ -81,7 +81,7 @@ class FieldContents:
     has_observer: bool
 
     def cells(self, field: str) -> Iterator[pa.Array]:
-        """Yield all cells of a field, in slices."""
+        """Yield all values of an input file's field in slices, including rows loaded earlier."""
         earlier = [self.table.earlier()] if self.table.earlier else []
         for rows in (*earlier, self.table.rows):
             for chunk in rows[field].chunks if field in rows.column_names else ():
@@ -90,7 +90,7 @@ class FieldContents:
                 )
 
     def mapping(self, given: Mapping[str, str]) -> FieldMapping:
-        """Map columns to fields by name and content, starting from the user's choices.
+        """Choose the input field for each column of `messages`, by --map, name and content.
 
         Raises:
             UnreadableFileError: two fields with different values could be the same column.
@@ -118,7 +118,7 @@ class FieldContents:
         return any(is_mqi_name(x or "") for x in cells_as_text(first).to_pylist())
 
     def fits(self, column: str, field: str) -> bool:
-        """Return whether a field's values suit a column.
+        """Return whether an input field's values are plausible for a column of `messages`.
 
         For put_date, `field` is the time, and the result is whether it needs a date.
         """
@@ -157,12 +157,12 @@ class FieldContents:
         return sample if as_written else clean_cells(cells_as_text(sample)).drop_null()
 
     def _has_field_for(self, column: str, besides: str = "") -> bool:
-        """Return whether the name of any field other than `besides` suggests this column."""
+        """Return whether an input field other than `besides` is named like a message column."""
         meanings = (suggested_column(x) for x in self.table.fields if x != besides)
         return any(x is not None and x[0] == column for x in meanings)
 
     def _is_sequence(self, field: str) -> bool:
-        """Return whether a field is a put_seq, not MQMD's sequence number within a group."""
+        """Return whether a field numbers a queue manager's puts, and is not MQMD's MsgSeqNumber."""
         qmgr = map_fields(self.table.fields, {}).get(c.QMGR)
         rows = self.table.earlier() if self.table.earlier else self.table.rows
         if not rows.num_rows or not {field, qmgr or field} <= {*rows.column_names}:
@@ -188,7 +188,7 @@ _RULE: Final = re.compile(r"[-=:+\s]*")
 
 
 def add_table_puts(file: LoadFile, table: FileTable, options: FileOptions) -> None:
-    """Convert a table to puts, and add them to `file` with their rejects and warnings.
+    """Convert an input table's rows to puts, and add them, rejects and warnings to `file`.
 
     Raises:
         UnreadableFileError: none of it can be used; the file has no rows then.
@@ -211,7 +211,7 @@ def add_table_puts(file: LoadFile, table: FileTable, options: FileOptions) -> No
 
 
 def map_table_fields(table: FileTable, options: FileOptions) -> FieldMapping:
-    """Map the columns of `messages` to a table's fields, and check that the required ones exist."""
+    """Choose the input field for each column of `messages`; raise if a required one has none."""
     fields = FieldContents(table, options.reading.observer is not None).mapping(options.fields)
     _check_required_columns(fields, table.fields, options.reading)
     return fields
@@ -271,7 +271,7 @@ class _PutTable:
         self._series_number = 0
 
     def convert(self) -> None:
-        """Convert all rows, and store the messages, their keys and the warnings in the file."""
+        """Convert an input table's rows to messages, and store them and warnings in its file."""
         file, table = self._file, self._table
         puts = TableSpool(MESSAGES.arrow(MESSAGES.names))
         lines_of_keys = TableSpool(pa.schema([(LINES, pa.int64())]))
@@ -301,7 +301,7 @@ class _PutTable:
         file.unused = [x for x in unused if table.rows[x].null_count < table.rows.num_rows]
 
     def _convert_slices(self) -> Iterator[tuple[ConvertedRows, Longs, list[Series]]]:
-        """Convert the table a slice at a time, and record its rejects and warnings."""
+        """Convert an input table to messages slice by slice, recording rejects and warnings."""
         for at in index_slices(self._table.rows.num_rows):
             rows = self._table.rows[at].select(self._table.fields)
             lines = self._table.lines(at)
@@ -323,7 +323,7 @@ class _PutTable:
             yield cells, lines, series
 
     def _warn(self, key: str, lines: Longs, message: str, *, is_loss: bool = False) -> None:
-        """Count these lines under the warning for `key`, which keeps its first line and message."""
+        """Count these input lines under one load warning per `key`, keeping its first message."""
         new = LoadWarning(self._file.name, int(lines[0]), message, 0, is_loss)
         warning = self._warnings.get(key, new)
         self._warnings[key] = replace(warning, rows=warning.rows + len(lines))
@@ -337,7 +337,7 @@ class _PutTable:
         self._warn(OPERATION, lines, why)
 
     def _reject_invalid_rows(self, rows: pa.Table, cells: ConvertedRows, lines: Longs) -> None:
-        """Record the invalid rows, except for empty ones and repetitions of the header."""
+        """Add invalid input rows to the rejects, except empty rows and repeated headers."""
         if not cells.reasons:
             return
         where = np.array(sorted(cells.reasons))
@@ -353,7 +353,7 @@ class _PutTable:
                 self._table.reject(line, text, cells.reasons[at])
 
     def _is_data(self, row: Sequence[str], line: int) -> bool:
-        """Return False for a line of dashes or a repeated header; raise for a different header."""
+        """Return whether a row is data, not dashes or a repeated header; raise for a new header."""
         if all(map(_RULE.fullmatch, row)):
             return False
         if count_needed_columns(row, self._fields) < len(NEEDED):
@@ -367,7 +367,7 @@ class _PutTable:
         return False
 
     def _find_line_with_date(self, date: str) -> int:
-        """Return the line of the first new row with this date; 0 if only loaded rows have it."""
+        """Return the input line of the first new row with this date, for an error; 0 if none."""
         column = self._table.rows[self._fields.get(PUT_DATE, self._fields[c.PUT_TIME])]
         for at in index_slices(len(column)):
             has_date = pc.match_substring(cells_as_text(column[at].combine_chunks()), date)
@@ -376,7 +376,7 @@ class _PutTable:
         return 0
 
     def _parse_series(self, rows: pa.Table, cells: ConvertedRows) -> list[Series]:
-        """Parse the series of the usable rows, and reject the rows where that fails."""
+        """Parse each row's count and interval of repeated puts, and reject the invalid rows."""
         columns = {
             x: clean_cells(cells_as_text(rows[self._fields[x]].combine_chunks()))
             for x in SERIES
@@ -400,7 +400,7 @@ class _PutTable:
         return series
 
     def _expand_series(self) -> Iterator[tuple[pa.Table, Longs]]:
-        """Yield the puts that rows with a count and an interval stand for, with their lines."""
+        """Expand rows with a count and an interval into single puts, with their line numbers."""
         if self._table.earlier:
             # Identifiers must differ from those of the part that is loaded. Released versions
             # numbered series by their line.
@@ -423,7 +423,7 @@ class _PutTable:
 
 
 def _usable_rows(part: tuple[ConvertedRows, Longs, object]) -> tuple[pa.Table, Longs]:
-    """Return the valid messages of a converted slice, and their lines."""
+    """Return the valid messages in a converted slice of an input table, and their line numbers."""
     cells, lines, _ = part
     if cells.usable.all():
         return cells.rows, lines

@@ -50,7 +50,7 @@ _ROW: Final = "row"
 
 
 def skip_repeated_spans(lake: Lake, files: Sequence[LoadFile], bounds: TimeBounds) -> int:
-    """Drop the spans that the lake or an earlier file has, and return the number of such puts.
+    """Drop OpenTelemetry spans that the lake or an earlier file has; return how many puts.
 
     Exports overlap, and exporters resend. Only files with times finer than a millisecond are
     compared, because an application may give all its messages one ID. Spans outside `bounds` are
@@ -86,7 +86,7 @@ def _has_microsecond_times(file: LoadFile) -> bool:
 
 
 def _find_repeats(lake: Lake, name: str, keys: pa.Table, bounds: TimeBounds) -> Mask:
-    """Return a mask of the keys that the lake's table has, or that repeat an earlier key."""
+    """Return a mask of the puts that a lake table has, or that repeat an earlier one in `keys`."""
     numbered = keys.append_column(_ROW, pa.array(np.arange(keys.num_rows)))
     comparable = bounds.within(name, numbered).drop_null()
     first = comparable.group_by([*IDENTITY]).aggregate([(_ROW, "min")])[f"{_ROW}_min"].to_numpy()
@@ -97,7 +97,7 @@ def _find_repeats(lake: Lake, name: str, keys: pa.Table, bounds: TimeBounds) -> 
 
 
 def is_in_lake(lake: Lake, name: str, keys: pa.Table, to_check: Longs) -> Mask:
-    """Return a mask of the keys that the table `name` has. Only the rows `to_check` are checked."""
+    """Return a mask of the rows of `keys` found in a lake table, checking only those `to_check`."""
     found = np.zeros(keys.num_rows, dtype=np.bool_)
     if not len(to_check) or not lake.exists(name):
         return found
@@ -137,7 +137,7 @@ class TraceNotes:
 
 
 def read_record_files(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.Table:
-    """Read the files' parts into their rows, and return the trace operations of all files."""
+    """Parse MQ's records into each file's rows, and return all files' traced MQI calls."""
     spool = TableSpool(SCHEMA)
     parts = [part for file in files for part in file.parts]
     for done, (part, rows) in enumerate(read_parts(parts)):
@@ -151,7 +151,7 @@ def read_record_files(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.
 def add_earlier_opens(
     operations: pa.Table, loaded_files: Sequence[Path], options: ReadOptions
 ) -> pa.Table:
-    """Add the MQOPENs and MQCLOSEs of already loaded files, if a put lacks its MQOPEN."""
+    """Extend traced calls with MQOPENs and MQCLOSEs from loaded files, if a put lacks its open."""
     if not loaded_files or not operations.num_rows:
         return operations
     handles = match_puts_to_opens(operations)
@@ -167,7 +167,7 @@ def add_earlier_opens(
 
 
 def _spool_operations(spool: TableSpool, part: FilePart, operations: pa.Table) -> None:
-    """Append a part's operations to the spool, with the index of their file."""
+    """Append traced MQI calls to a temporary Arrow file, with the index of their input file."""
     if operations.num_rows:
         number = np.full(operations.num_rows, part.file, dtype=np.int32)
         spool.write(operations.append_column(FILE, pa.array(number)))
@@ -181,7 +181,10 @@ def _opens_and_closes(operations: pa.Table) -> pa.Table:
 
 
 def _add_part_rows(file: LoadFile, part: FilePart, result: RecordedRows) -> pa.Table:
-    """Add a part's rows and rejects to its file, and return its trace operations."""
+    """Add the rows and rejects parsed from a byte range to their file; return its traced calls.
+
+    From a range that was loaded before, only the successful MQOPENs and MQCLOSEs are used.
+    """
     operations = result.operations
     if part.is_known:
         return _opens_and_closes(operations)
@@ -193,7 +196,7 @@ def _add_part_rows(file: LoadFile, part: FilePart, result: RecordedRows) -> pa.T
 
 
 def add_traced_puts(lake: Lake, files: Sequence[LoadFile], operations: pa.Table) -> TraceNotes:
-    """Add the messages and routes of activity trace to their files, except those in the lake."""
+    """Add activity trace's puts and their destinations to their files, unless the lake has them."""
     if not operations.num_rows:
         return TraceNotes()
     trace = derive_traced_puts(operations, [x.name for x in files])
@@ -233,7 +236,7 @@ class _LakeRows:
 def _add_new_traced_rows(
     file: LoadFile, trace: ActivityRows, in_lake: _LakeRows, messages: slice, routes: slice
 ) -> None:
-    """Add a file's slices of the traced messages and routes to it, except those in the lake."""
+    """Add a file's traced puts and their destinations to its rows, unless the lake has them."""
     is_stored, failed = in_lake.messages[messages], in_lake.failures[routes]
     file.repeated += int(np.count_nonzero(is_stored)) + int(np.count_nonzero(failed))
     before = file.rows[MESSAGES.name].num_rows if MESSAGES.name in file.rows else 0
@@ -268,20 +271,20 @@ def _add_new_traced_rows(
 
 
 def _append_rows(file: LoadFile, name: str, rows: pa.Table) -> None:
-    """Append rows to those that a file has for the table `name`."""
+    """Append rows to those that an input file will write to the lake table `name`."""
     if rows.num_rows:
         file.rows[name] = pa.concat_tables([file.rows[name], rows]) if name in file.rows else rows
 
 
 def _puts_in_lake(lake: Lake, trace: ActivityRows) -> Mask:
-    """Return a mask of the traced messages that the lake has."""
+    """Return a mask of activity trace's puts that the lake has, by exact time and message ID."""
     keys = trace.messages.select(IDENTITY)
     is_sure = trace.is_exact & keys[c.MESSAGE_ID].is_valid().to_numpy()
     return is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_sure))
 
 
 def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
-    """Return a mask of the traced routes that the lake has, or that cannot be identified.
+    """Return a mask of the traced destinations that the lake has, or that cannot be identified.
 
     If the lake has none of the `puts`, nothing is looked up and the mask is all true.
     """
@@ -295,7 +298,7 @@ def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
 
 
 def _failures_in_lake(lake: Lake, trace: ActivityRows) -> Mask:
-    """Return a mask of the traced routes that record a failure which the lake has."""
+    """Return a mask of the traced results that are failed puts or MQOPENs already in the lake."""
     keys = trace.routes.select(_FAILURE_KEY)
     has_failed = pc.not_equal(keys[c.REASON], 0).to_numpy()
     return is_in_lake(
@@ -304,7 +307,7 @@ def _failures_in_lake(lake: Lake, trace: ActivityRows) -> Mask:
 
 
 def link_routes(file: LoadFile, put_seq: Longs, first: int) -> None:
-    """Give a file's observed routes the put_seq of their messages.
+    """Give a file's traced destinations (`observed_routes`) the put_seq of their messages.
 
     `put_seq` covers the messages of all files, and this file's start at index `first`.
     """

@@ -18,14 +18,14 @@ from clwl_spark.traffic.tabular.series import expand_series, parse_series
 
 
 def samples_folder() -> Path:
-    """Return the folder of the samples: inside the package, or next to it in a checkout."""
+    """Return the folder of the sample cluster's files, in the package or in a checkout."""
     package = Path(__file__).parents[1]
     packaged = package / "samples"
     return packaged if packaged.is_dir() else package.parent / "data" / "samples"
 
 
 def sample_messages(path: Path, day: int = 0) -> list[tuple[Any, ...]]:
-    """Expand the sample list of puts into rows of `messages`, with put_seq in time order.
+    """Expand the demo's CSV file of puts into rows of `messages`, with put_seq in time order.
 
     With `day`, the same puts are made that many days later, with new message IDs and opens.
     """
@@ -39,7 +39,10 @@ def sample_messages(path: Path, day: int = 0) -> list[tuple[Any, ...]]:
 
 
 def _expand_puts(series_rows: list[dict[str, str]], day: int) -> Iterator[dict[str, Any]]:
-    """Yield one day's puts unchecked, because the demo shows how routing rejects a bad bind."""
+    """Expand the demo's rows of count and interval into one day's single puts.
+
+    They are not validated, because the demo shows how routing rejects a bad bind.
+    """
     starts = [datetime.fromisoformat(x["start"]) + timedelta(days=day) for x in series_rows]
     rows = [{**row, c.PUT_TIME: start} for row, start in zip(series_rows, starts, strict=True)]
     series = [
@@ -56,7 +59,7 @@ def _expand_puts(series_rows: list[dict[str, str]], day: int) -> Iterator[dict[s
 
 
 def _with_put_seq(puts: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
-    """Number the puts from 1 for each queue manager."""
+    """Yield the puts with a put_seq that counts from 1 for each queue manager."""
     last: defaultdict[str, int] = defaultdict(int)
     for put in puts:
         last[put[c.QMGR]] += 1

@@ -41,7 +41,7 @@ def memory_map(file: IO[bytes], *, writable: bool = False) -> mmap.mmap:
 
 @contextmanager
 def releasing_pages() -> Iterator[None]:
-    """Keep mapped pages from piling up in the process's resident set while the block runs.
+    """Keep memory-mapped pages out of the process's resident set during a `with` block.
 
     The system can reclaim them, but schedulers that limit the resident set count them. They stay
     in the page cache, and the next access maps them again. A thread does this because delta-rs
@@ -90,13 +90,13 @@ class TableSpool:
         self._writer = pa.ipc.new_stream(pa.PythonFile(self._file, "w"), schema)
 
     def write(self, rows: pa.Table) -> None:
-        """Append rows that have the spool's schema."""
+        """Append Arrow rows to the temporary file. They must have its schema."""
         if rows.num_rows:
             self._writer.write_table(rows, max_chunksize=SLICE)
             self.rows += rows.num_rows
 
     def table(self) -> pa.Table:
-        """Close the spool and return all its rows."""
+        """Close the temporary file and return its rows as an Arrow table, mapped if large."""
         self._writer.close()
         self._file.flush()
         with self._file:
@@ -118,7 +118,7 @@ def spool_tables(schema: pa.Schema, parts: Iterable[pa.Table]) -> pa.Table:
 
 
 def rows_where(rows: pa.Table, mask: Mask) -> pa.Table:
-    """Filter a table without holding the result in memory."""
+    """Filter an Arrow table by a mask into a memory-mapped temporary file, to save memory."""
     if mask.all():
         return rows
     parts = (x.filter(pa.array(mask[at : at + x.num_rows])) for at, x in table_slices(rows))
@@ -145,7 +145,7 @@ def one_chunk(rows: pa.Table) -> pa.Table:
 
 
 def table_slices(rows: pa.Table) -> Iterator[tuple[int, pa.Table]]:
-    """Yield a table in slices of up to `SLICE` rows, each with the index of its first row."""
+    """Yield (index of first row, slice) for an Arrow table, in slices of up to 65,536 rows."""
     batches: list[pa.RecordBatch] = []
     start = count = 0
     for batch in rows.to_batches(max_chunksize=SLICE):
@@ -159,13 +159,13 @@ def table_slices(rows: pa.Table) -> Iterator[tuple[int, pa.Table]]:
 
 
 def index_slices(size: int) -> Iterator[slice]:
-    """Yield slices of up to `SLICE` indices that cover 0 to `size`."""
+    """Yield Python slices of up to 65,536 indices that together cover range(size)."""
     for at in range(0, size, SLICE):
         yield slice(at, min(at + SLICE, size))
 
 
 def count_slices(size: int) -> int:
-    """Return how many slices of `SLICE` rows it takes to cover `size` rows."""
+    """Return how many slices of 65,536 rows it takes to cover `size` rows."""
     return -(-size // SLICE)
 
 
@@ -178,7 +178,7 @@ class Gatherer:
         self._starts = np.cumsum([0, *(x.num_rows for x in self._batches)])
 
     def take(self, indices: Longs) -> pa.Table:
-        """Return the rows at the indices, in that order, as one chunk."""
+        """Return a many-chunk Arrow table's rows at these indices, in order, as one chunk."""
         order = None if np.all(np.diff(indices) >= 0) else np.argsort(indices, kind="stable")
         ascending = indices if order is None else indices[order]
         cuts = np.searchsorted(ascending, self._starts)

@@ -68,7 +68,7 @@ class LoadSummary:
     loads: Mapping[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl load --json`."""
+        """Return the load's summary as the JSON object that `clwl load --json` prints."""
         return {
             "files": self.files,
             "known": self.known,

@@ -193,7 +193,7 @@ class Definitions:
                 )
 
     def apply(self, event: Row) -> None:
-        """Create, change or delete an object according to a row of `config_events`."""
+        """Create, change or delete an object's definition according to a configuration event."""
         table, name = TABLE_BY_OBJECT_TYPE[event["object_type"]]
         object_key = (table, event[c.QMGR], event["object_name"])
         rows = self.rows[object_key]
@@ -214,7 +214,7 @@ class Definitions:
             self._update_row(table, row, {**changed, c.SOURCE: event[c.SOURCE], c.ALTERED: None})
 
     def _update_row(self, table: str, row: Row, attributes: Row) -> None:
-        """Store a row with new attributes. A CLUSRCVR that is in no cluster is dropped."""
+        """Store an MQ object's changed attributes. A CLUSRCVR that is in no cluster is dropped."""
         now = {**row, **attributes}
         if table == CLUSTER_CHANNELS.name:
             if not now[c.CLUSTER]:
@@ -224,12 +224,12 @@ class Definitions:
         self._store_row(table, now)
 
     def is_receiver(self, qmgr: str, channel: str) -> bool:
-        """Return whether a queue manager has this CLUSRCVR in a cluster, in its own view."""
+        """Return whether a queue manager currently defines this channel as a cluster's CLUSRCVR."""
         rows = self.rows[CLUSTER_CHANNELS.name, qmgr, channel].values()
         return any(x[c.OBSERVER] in (DEFAULT_OBSERVER, qmgr) for x in rows)
 
     def pop_changes(self) -> list[RowChange]:
-        """Return the rows that changed since the last call, sorted by object and key."""
+        """Return the object definitions that events added, changed or removed since last asked."""
         earlier, self._earlier = self._earlier, {}
         return [
             x
@@ -239,7 +239,7 @@ class Definitions:
 
     @staticmethod
     def _blank_row(table: str, name: str, event: Row) -> Row:
-        """Return a row without attributes for the object that an event creates."""
+        """Return a definition without attributes for the MQ object that an event creates."""
         row = dict.fromkeys(x for x in TABLES[table].names if x != c.SNAPSHOT_ID)
         row |= {c.OBSERVER: DEFAULT_OBSERVER, c.QMGR: event[c.QMGR]}
         if name:
@@ -247,7 +247,7 @@ class Definitions:
         return row
 
     def _store_row(self, table: str, row: Row) -> None:
-        """Add or replace a row under its key."""
+        """Add or replace a queue's, CLUSRCVR's or queue manager's definition in memory."""
         keys = (x for x in TABLES[table].keys if x != c.SNAPSHOT_ID)
         object_key = (table, row[c.QMGR], row.get(_NAME_COLUMN[table], ""))
         self.rows[object_key][tuple(row[x] for x in keys)] = row
@@ -256,7 +256,7 @@ class Definitions:
 def _diff_object_rows(
     table: str, earlier: Mapping[Key, Row], rows: Mapping[Key, Row]
 ) -> Iterator[RowChange]:
-    """Yield the rows of one object that were added, changed or removed."""
+    """Compare an MQ object's old and new rows, and yield those added, changed or removed."""
     for key in sorted({*rows, *earlier}, key=repr):
         now, before = rows.get(key), earlier.get(key)
         if now is None:
@@ -315,7 +315,7 @@ class Statuses:
             self._owners[channel].discard(qmgr)
 
     def apply(self, event: Row) -> bool:
-        """Apply a row of `status_events`. Return False if it affects no known cluster channel."""
+        """Update channel statuses from a channel event; False if it is for no cluster channel."""
         keys = self._affected_keys(event)
         for key in keys:
             before = self.rows.get(key, dict.fromkeys(CHANNEL_STATUS.names[1:]))
@@ -327,7 +327,7 @@ class Statuses:
         return bool(keys)
 
     def pop_changes(self) -> list[RowChange]:
-        """Return the rows whose status or backlog changed since the last call, sorted by key."""
+        """Return the channel status rows whose status or backlog changed since the last call."""
         earlier, self._earlier = self._earlier, {}
         return [
             RowChange(
@@ -341,14 +341,14 @@ class Statuses:
         ]
 
     def _store_row(self, row: Row) -> None:
-        """Add or replace a row under its key."""
+        """Add or replace a channel instance's status row in memory."""
         key: _StatusKey = tuple(row[x] for x in _KEY)
         if key not in self.rows:
             self._by_channel[key[0], key[1]].append(key)
         self.rows[key] = row
 
     def _affected_keys(self, event: Row) -> list[_StatusKey]:
-        """Return the keys of the status rows that an event applies to.
+        """Return the keys of the channel instances whose status a channel event changes.
 
         Without a channel type, the channel is a CLUSRCVR on its owner and a CLUSSDR elsewhere.
         Without a remote queue manager, a CLUSRCVR that stopped affects all its instances, and any
@@ -371,13 +371,17 @@ class Statuses:
 def _sender_keys(
     qmgr: str, channel: str, owners: set[str], existing: Iterable[_StatusKey]
 ) -> list[_StatusKey]:
-    """Return the keys of the existing CLUSSDRs to a channel's owners, or else one per owner."""
+    """Return the status keys of a queue manager's CLUSSDRs to those that define this CLUSRCVR.
+
+    If it has none yet, there is a new key for each of them.
+    """
     kind = ChannelType.CLUSSDR.value
     to_owners = [x for x in existing if x[3] in owners]
     return to_owners or [(qmgr, channel, kind, x) for x in sorted(owners - {qmgr})]
 
 
 def _status_and_backlog(row: Row) -> tuple[str | None, int | None]:
+    """Return the status and the backlog from a row of `channel_status`."""
     return row[c.STATUS], row[c.BACKLOG]
 
 
@@ -424,7 +428,7 @@ class TimelineSummary:
     left_to: str | None
 
     def to_json(self) -> dict[str, Any]:
-        """Return the `timeline` object of `clwl load --json`."""
+        """Return the summary of the snapshots built from events, for `clwl load --json`."""
         return {
             "base": self.base,
             "snapshots": self.snapshots,
@@ -453,7 +457,7 @@ class Timeline:
     _moments: list[TimelineStep] = field(default_factory=list)
 
     def reject_unusable_events(self, files: Iterable[LoadFile]) -> None:
-        """Move the events that are out of order, or too old for the timeline, to the rejects."""
+        """Reject the files' channel and configuration events that are out of order or too old."""
         for file in files:
             for table in (STATUS_EVENTS, CONFIG_EVENTS):
                 rows = file.rows.get(table.name)
@@ -467,7 +471,7 @@ class Timeline:
     def _find_unusable_events(
         self, table: Table, events: Sequence[Mapping[str, Any]]
     ) -> dict[int, RejectedRecord]:
-        """Return a reject for each of a file's events that is out of order or too old, by index."""
+        """Return a reject, by index, for each MQ event that is out of order or too old to apply."""
         reasons: dict[int, str] = {}
         by_qmgr: dict[str, list[int]] = defaultdict(list)
         for at, event in enumerate(events):
@@ -488,7 +492,7 @@ class Timeline:
         return {at: _event_reject(events[at], why) for at, why in reasons.items()}
 
     def _why_too_old(self, event: Mapping[str, Any], *, is_new: bool) -> str:
-        """Return why an event is too old to extend the timeline; '' if it is not."""
+        """Return why an MQ event is too old to produce a new topology snapshot; '' if it is not."""
         root, begins = self.line.root, self.line.root.valid_from or 0
         if to_epoch_micros(event[AT]) < begins:
             return (
@@ -505,7 +509,7 @@ class Timeline:
         return ""
 
     def plan_snapshots(self, new: Mapping[str, pa.Table]) -> TimelineSummary:
-        """Compute the next snapshots from the lake's events and the `new` rows, without writing.
+        """Compute, without writing, the topology snapshots that stored and new MQ events produce.
 
         Raises:
             LakeStateError: a snapshot with the name of one of them already exists.
@@ -547,11 +551,11 @@ class Timeline:
         )
 
     def write_snapshots(self) -> None:
-        """Write the snapshots that `plan_snapshots` computed."""
+        """Write to the lake the topology snapshots that were computed from MQ events."""
         write_timeline(self.lake, self.line, self._moments)
 
     def _read_statuses(self, receivers: Iterable[Row]) -> Statuses:
-        """Read the channel statuses of the timeline's last snapshot."""
+        """Read the channel statuses of the last snapshot, to which new events will be applied."""
         at_end = (c.SNAPSHOT_ID, [self.line.last])
         rows = self.lake.in_memory(CHANNEL_STATUS.name, *at_end).to_pylist()
         names = (c.QMGR, c.CHANNEL)
@@ -560,7 +564,7 @@ class Timeline:
         return Statuses(rows, map(receiver, channels.to_pylist()), map(receiver, receivers))
 
     def _read_definitions(self, events: Iterable[Row], receivers: Iterable[Row]) -> Definitions:
-        """Read the last snapshot's definitions for the queue managers that the events change."""
+        """Read the last snapshot's object definitions on the queue managers that have events."""
         qmgrs = {x[c.QMGR] for x in events}
         tables = {table for table, _ in TABLE_BY_OBJECT_TYPE.values()} if qmgrs else set()
         by_table = {x: self.lake.in_memory(x, c.SNAPSHOT_ID, [self.line.last]) for x in tables}
@@ -571,7 +575,7 @@ class Timeline:
         )
 
     def _pending_events(self, table: Table, new: Mapping[str, pa.Table]) -> list[dict[str, Any]]:
-        """Return the stored and new events after the timeline's end; the last one for each key."""
+        """Return the stored and new MQ events that no snapshot reflects yet, without duplicates."""
         rows = self.lake.in_memory(table.name).to_pylist()
         if table.name in new:
             rows += new[table.name].to_pylist()
@@ -579,19 +583,19 @@ class Timeline:
         return [*by_key.values()]
 
     def _precedes_successor(self, event: Mapping[str, Any]) -> bool:
-        """Return whether an event is before the newer snapshot that ends the timeline, if any."""
+        """Return whether an event precedes the next full snapshot; True if there is none."""
         successor = self.line.successor
         return successor is None or to_epoch_micros(event[AT]) < successor.valid_from
 
     def _is_after_end(self, at: datetime) -> bool:
-        """Return whether a time is after the last snapshot starts, or equal if it is the base."""
+        """Return whether an event at this time is too new for the last snapshot to reflect it."""
         if self.line.last == self.line.root.snapshot_id:
             return at >= self.line.last_from
         return at > self.line.last_from
 
 
 def begin_timeline(lake: Lake, options: TimelineOptions) -> Timeline:
-    """Open the timeline that starts at the snapshot `options.base`, in order to extend it.
+    """Open the series of snapshots that starts at `options.base`, to extend it with MQ events.
 
     Raises:
         MissingLakeError: the lake has no snapshots.
@@ -615,17 +619,17 @@ def begin_timeline(lake: Lake, options: TimelineOptions) -> Timeline:
 
 
 def _event_key(table: Table, event: Mapping[str, Any]) -> tuple[Any, ...]:
-    """Return the table's name and the event's primary key in it."""
+    """Return the key that identifies an MQ event: its table's name and its primary key."""
     return table.name, *(event[x] for x in table.keys)
 
 
 def _payload(event: Mapping[str, Any]) -> tuple[Any, ...]:
-    """Return the status or the attribute change that an event reports."""
+    """Return the channel status or the attribute change that an MQ event reports."""
     return tuple(event.get(x) for x in (c.STATUS, CHANGE, ATTRIBUTES))
 
 
 def _apply_event(event: Row, statuses: Statuses, definitions: Definitions) -> bool:
-    """Apply a status or configuration event. Return False if it affects no cluster channel."""
+    """Apply an MQ event to the topology in memory; False for a non-cluster channel's status."""
     if c.STATUS in event:
         return statuses.apply(event)
     definitions.apply(event)
@@ -636,14 +640,14 @@ def _apply_event(event: Row, statuses: Statuses, definitions: Definitions) -> bo
 
 
 def _event_sort_key(event: Mapping[str, Any]) -> tuple[datetime, bool, str, str]:
-    """Sort by time. At equal times, all configuration events come before status events."""
+    """Return a key that sorts MQ events by time, with configuration before status events."""
     return event[AT], c.STATUS in event, event[c.QMGR], event.get(c.CHANNEL) or ""
 
 
 def _group_by_step(
     events: Sequence[dict[str, Any]], seconds: int
 ) -> Iterator[list[dict[str, Any]]]:
-    """Group sorted events into intervals of `seconds`, and skip the empty intervals."""
+    """Group time-ordered MQ events into intervals of `seconds`, and skip the empty intervals."""
     length = seconds * SECOND
     for _, step in groupby(events, key=lambda x: to_epoch_micros(x[AT]) // length):
         yield [*step]
@@ -674,7 +678,7 @@ def _explain_out_of_order(qmgr: str, timestamp: str, *, is_ahead: bool) -> str:
 
 
 def _event_reject(event: Mapping[str, Any], why: str) -> RejectedRecord:
-    """Build the reject for an event, with its line and a short description."""
+    """Build the record of a rejected MQ event: its line, a short description and the reason."""
     line = str(event[c.SOURCE] or "").rpartition(":")[2]
     what = [event.get(x) for x in (c.CHANNEL, c.STATUS, c.OBJECT_TYPE, c.OBJECT_NAME, "change")]
     text = " ".join([event[c.QMGR], format_timestamp(event[AT]), *(str(x) for x in what if x)])

@@ -61,13 +61,15 @@ class UnloadSummary:
     written: bool
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl unload --json`."""
+        """Return the unload's summary as the JSON object that `clwl unload --json` prints."""
         return asdict(self)
 
 
 @releasing()
 def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> UnloadSummary:
-    """Remove the loads that `targets` name: files, folders or load IDs.
+    """Delete the messages and traced destinations loaded from these files, folders or load IDs.
+
+    Puts that another load also supplied stay, and so do counts and events.
 
     Raises:
         UsageError: a target matches no load, or cannot be separated from another load.
@@ -104,7 +106,7 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
 
 
 def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
-    """Return the rows of `loads` that a target names. A file that exists is matched by content."""
+    """Find the load records for a load ID or path, or raise. Existing files match by content."""
     if by_id := [x for x in loads if x[t.LOAD_ID] == target]:
         return by_id
     path = Path(target)
@@ -126,7 +128,7 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
 
 
 def _find_loads_by_content(path: Path, loads: Sequence[Row]) -> Iterator[Row]:
-    """Yield the loads of the files under a path, including those from before a file grew."""
+    """Yield the load records whose hash matches a file under a path, or its earlier content."""
     for name, size, hashes in _file_hashes(path, {x[t.BYTES] for x in loads}):
         starts = [x for x in loads if (x[t.WHOLE] or x[t.CONTENT]) in hashes]
         # A shorter file with another name is another load, although this one starts like it.
@@ -158,7 +160,7 @@ def _describe_loads(rows: Sequence[Row]) -> str:
 
 
 def _check_removable(lake: Lake, rows: Sequence[Row]) -> None:
-    """Raise an error if the loads have no puts, or an earlier release stored no load ID."""
+    """Raise if loads cannot be undone: they have no puts, or their rows carry no load ID."""
     if not any(x[c.TABLE] in (*WITH_LOAD_ID, "") for x in rows):
         raise UsageError(
             f"load {_describe_loads(rows)} supplied only counts or events, which unload does not "
@@ -176,7 +178,7 @@ def _check_removable(lake: Lake, rows: Sequence[Row]) -> None:
 
 
 def _find_heirs(rows: Sequence[Row], others: Sequence[Row]) -> dict[str, str]:
-    """Map each load being removed to the remaining load that continues it and gets its rows.
+    """Map each load being undone to the later load of the same, grown file that takes its rows.
 
     Raises:
         UsageError: several loads need the rows, or one needs only some of them.
@@ -200,9 +202,9 @@ def _find_heirs(rows: Sequence[Row], others: Sequence[Row]) -> dict[str, str]:
 
 
 def _predecessor_chain(load: Row, leaving: Mapping[str, str | None]) -> list[Any]:
-    """Return the leaving loads that a load continues, newest first.
+    """Return the IDs of a growing file's earlier loads that are being undone, newest first.
 
-    The last item is the remaining load before them, or None.
+    The last item is the load before those, which stays, or None.
     """
     chain = [load[t.CONTINUES]]
     while chain[-1] in leaving and len(chain) <= len(leaving):
@@ -211,7 +213,10 @@ def _predecessor_chain(load: Row, leaving: Mapping[str, str | None]) -> list[Any
 
 
 def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> DataFrame | None:
-    """Return the leaving messages that another load also supplied, with that load's values."""
+    """Return the messages being unloaded that another load also has, with that load's values.
+
+    The result is None if the lake has no table `repeated_puts`.
+    """
     if not lake.exists(REPEATED_PUTS.name):
         return None
     is_other, same = ~F.coalesce(F.col(t.LOAD_ID).isin(*ids), F.lit(False)), [*IDENTITY]
@@ -240,7 +245,7 @@ def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> D
 def _remove_rows(
     lake: Lake, ids: Sequence[str], staying: DataFrame | None, heirs: Mapping[str, str]
 ) -> None:
-    """Hand the staying puts and their routes to their other load, then delete the rest."""
+    """Delete these loads' messages and routes, after reassigning those that other loads need."""
     tables = [x for x in (OBSERVED_ROUTES, MESSAGES, REPEATED_PUTS) if lake.exists(x.name)]
     lake.create([*tables, LOADS])
     if staying is not None:
@@ -258,7 +263,7 @@ def _remove_rows(
 
 
 def _mark_unloaded(lake: Lake, rows: Sequence[Row], others: Sequence[Row]) -> None:
-    """Delete the files' rejects and mark the loads, so that the files can be loaded again."""
+    """Mark loads as undone and delete their rejects, so that the files can be loaded again."""
     files = {x[t.FILE] for x in rows} - {x[t.FILE] for x in others}
     if files and lake.exists(LOAD_REJECTS.name):
         lake.delete(LOAD_REJECTS.name, t.FILE, *files)

@@ -63,14 +63,14 @@ class SyntheticPuts:
 
     @property
     def load_id(self) -> str:
-        """The load ID that these messages are stored with."""
+        """The load ID for these synthetic puts, hashed from the message counts behind them."""
         return derive_load_id(hashlib.sha256(" ".join(sorted(self.counts)).encode()).hexdigest())
 
 
 def add_counts_from_readings(
     lake: Lake, tables: Mapping[str, pa.Table]
 ) -> tuple[dict[str, pa.Table], ReadingCounts]:
-    """Return a load's tables with the counts from its counter readings added, and those counts."""
+    """Return a load's tables with message counts derived from its counters, and those counts."""
     by_table = dict(tables)
     if COUNTER_READINGS.name not in by_table:
         return by_table, ReadingCounts(OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names).empty_table())
@@ -87,7 +87,7 @@ def synthesize_new_puts(
     options: FileOptions,
     split: Sequence[Row] = (),
 ) -> SyntheticPuts:
-    """Generate puts for the new and stored counts that have none yet, if `options.seed` is set.
+    """Generate synthetic puts for the message counts that have none yet, if a seed is set.
 
     `split` has the stored counts that a new reading divides. If one already has its puts, its parts
     get none.
@@ -113,7 +113,7 @@ def synthesize_new_puts(
 
 
 def _counts_within(wholes: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
-    """Yield the counts whose interval lies within that of one of `wholes` for the same object."""
+    """Yield the message counts whose interval lies within one of `wholes` for the same queue."""
     spans = defaultdict(list)
     for whole in wholes:
         spans[whole[c.QMGR], whole[c.OBJECT_NAME]].append((whole[FROM], whole[TO]))
@@ -124,6 +124,7 @@ def _counts_within(wholes: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
 
 
 def _check_puts_fit_in_memory(puts: int) -> None:
+    """Raise `UsageError` if this many synthetic puts need over half of the machine's memory."""
     limit = machine_memory_mib() // 2 * _PUTS_PER_MIB
     if puts > limit:
         raise UsageError(
@@ -157,7 +158,7 @@ _KEYED: Final = frozenset(
 
 
 def assign_load_ids(files: Sequence[LoadFile]) -> None:
-    """Give each file its load ID, and put it into the file's rows."""
+    """Derive each input file's load ID from its hash, and fill in its rows' load_id column."""
     joint = next((x for x in files if x.is_joint), None)
     for file in files:
         file.load_id = derive_load_id((joint if joint and file.is_joint else file).part.content)
@@ -166,7 +167,7 @@ def assign_load_ids(files: Sequence[LoadFile]) -> None:
 
 
 def with_load_id(rows: pa.Table, load_id: str) -> pa.Table:
-    """Fill the column load_id. Its chunks share one buffer, so it takes almost no memory."""
+    """Return Arrow rows with this load_id in every row, sharing one buffer to save memory."""
     chunk = pa.repeat(load_id, min(rows.num_rows, SLICE))
     chunks = [chunk[: x.stop - x.start] for x in index_slices(rows.num_rows)]
     at = rows.schema.get_field_index(t.LOAD_ID)
@@ -181,7 +182,7 @@ def write_load(
     synthetic: SyntheticPuts = _NOT_DERIVED,
     split: Sequence[Row] = (),
 ) -> None:
-    """Record the files in `loads`, and write their rejects and rows, each table once.
+    """Write input files' rows and rejects to the lake exactly once, and record them as loaded.
 
     A row of `loads` has no `loaded_at` until its table is written. The `split` counts are deleted
     before the readings are written, so that a retry finds them again.
@@ -203,7 +204,7 @@ def write_load(
 def write_rows(
     lake: Lake, table: str, rows: pa.Table | CountedFrame, transaction: Transaction
 ) -> None:
-    """Write a load's rows to one table, once."""
+    """Write a load's rows to a table exactly once: merge counts and events, and append the rest."""
     if isinstance(rows, CountedFrame):
         # `Lake.append` collects a frame that it knows to be small, which is faster.
         max_rows = rows.num_rows if rows.num_rows <= MAX_INLINE_ROWS else None
@@ -216,19 +217,19 @@ def write_rows(
 
 
 def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -> None:
-    """Merge rows into `loads`. Those for `pending` tables get no `loaded_at` yet."""
+    """Record loads in the table `loads`, without `loaded_at` for tables still to be written."""
     if loads := [{**x, c.LOADED_AT: None} if x[c.TABLE] in pending else x for x in rows]:
         lake.merge(LOADS.name, pa.Table.from_pylist(loads, lake.arrow_schema(LOADS.name)))
 
 
 def _write_rejects(lake: Lake, rejects: Sequence[LoadReject], transaction: Transaction) -> None:
-    """Append rejects to `load_rejects`, once for the transaction."""
+    """Append rejected input records to the table `load_rejects`, idempotently."""
     if rows := [(x.file, x.line, x.text, x.reason) for x in rejects]:
         lake.append(LOAD_REJECTS.name, lake.arrow_rows(LOAD_REJECTS.name, rows), transaction)
 
 
 def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[Row]:
-    """Yield the rows of `loads`: one for each content and table."""
+    """Yield a load's bookkeeping rows: one per file and target table, or per synthesized count."""
     now = datetime.now(UTC)
     for at, file in enumerate(x for x in files if x.has_valid_content):
         load = {
@@ -259,7 +260,7 @@ def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[
 
 
 def _delete_counts(lake: Lake, counts: Sequence[Row]) -> None:
-    """Delete the given rows from `observed_counts`."""
+    """Delete these message counts from the table `observed_counts`."""
     rows = pa.Table.from_pylist([*counts], lake.arrow_schema(OBSERVED_COUNTS.name))
     frame = frame_from_arrow(lake.spark, rows).withColumn(_GONE, F.lit(True))
     lake.change(OBSERVED_COUNTS.name, frame, _GONE, c.QMGR, {x[c.QMGR] for x in counts})

@@ -55,7 +55,7 @@ class ReadingCounts:
 
 
 def sum_accounting_counts(rows: pa.Table) -> pa.Table:
-    """Add up a file's accounting counts that have the same object and interval.
+    """Add up the message counts of MQ accounting records with the same object and interval.
 
     Accounting counts each connection or task separately. Repeated statistics are the same count,
     so they are not added.
@@ -73,7 +73,7 @@ def sum_accounting_counts(rows: pa.Table) -> pa.Table:
 
 
 def resolve_duplicate_counts(lake: Lake, rows: pa.Table, grown: Container[str]) -> pa.Table:
-    """Reduce a load's counts to one per key, taking the lake's counts into account.
+    """Keep one message count per MQ object and interval, among new and already stored counts.
 
     Statistics and counters cover all puts, so they win over accounting, whichever came first. Among
     counts of one kind the last wins. For the files in `grown`, of which only the appended part was
@@ -98,7 +98,10 @@ def resolve_duplicate_counts(lake: Lake, rows: pa.Table, grown: Container[str]) 
 def _choose_count(
     before: dict[str, Any] | None, row: dict[str, Any], grown: Container[str] = ()
 ) -> dict[str, Any]:
-    """Choose between two counts with the same key, or add them if their file is in `grown`."""
+    """Choose between two message counts for one object and interval; statistics beat accounting.
+
+    Otherwise the later one wins. Accounting counts from the same file in `grown` are added up.
+    """
     if before is None or not _is_accounting(row):
         return row
     if not _is_accounting(before):
@@ -109,7 +112,7 @@ def _choose_count(
 
 
 def _is_accounting(row: Row) -> bool:
-    """Return whether a count comes from an accounting record."""
+    """Return whether a message count comes from an MQ accounting record."""
     return str(row[c.SOURCE]).endswith(_ACCOUNTING_SUFFIX)
 
 
@@ -119,12 +122,12 @@ def _count_key(row: Row) -> tuple[Any, ...]:
 
 
 def _source_file(count: Row) -> str:
-    """Return the name of the file that an accounting count came from."""
+    """Return the name of the file that an MQ accounting record's message count came from."""
     return str(count[c.SOURCE]).removesuffix(_ACCOUNTING_SUFFIX).rpartition(":")[0]
 
 
 def counts_from_readings(lake: Lake, fresh: pa.Table) -> ReadingCounts:
-    """Derive counts from new counter readings and their neighbours in the lake.
+    """Derive message counts per interval from new readings of MQ counters and the stored ones.
 
     Grain: one row per object and interval between two consecutive readings, at least one new.
     """
@@ -148,12 +151,12 @@ def counts_from_readings(lake: Lake, fresh: pa.Table) -> ReadingCounts:
 
 
 def _group_by_counter(readings: Mapping[Any, Row]) -> list[list[Row]]:
-    """Group readings by counter, each group in time order."""
+    """Group readings of MQ message counters by counter, each group in time order."""
     return [list(x) for _, x in groupby((readings[x] for x in sorted(readings)), _counter_key)]
 
 
 def _derive_all_counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dict[str, Any]]:
-    """Return every count that the readings produce, by primary key."""
+    """Derive the message count of each object and interval from readings of MQ counters."""
     rows = (
         x for history in _group_by_counter(readings) for x in _differences(history, readings)[0]
     )
@@ -161,17 +164,17 @@ def _derive_all_counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dic
 
 
 def _counter_key(reading: Row) -> tuple[str, ...]:
-    """Return the values that identify the counter that a reading belongs to."""
+    """Return the queue manager, object and counter name that a counter reading belongs to."""
     return tuple(reading[x] for x in _COUNTER)
 
 
 def _reading_key(reading: Row) -> tuple[Any, ...]:
-    """Return a reading's counter and time, which identify it."""
+    """Return the key of an MQ counter's reading: queue manager, object, counter and time."""
     return (*_counter_key(reading), reading[t.AT])
 
 
 def _differences(history: list[Row], fresh: Container[Any]) -> tuple[list[dict[str, Any]], int]:
-    """Return the counts between one counter's consecutive readings, and its number of restarts.
+    """Return the message counts between a counter's readings, and how often it restarted.
 
     Only intervals with a reading whose key is in `fresh` are included.
     """
@@ -204,7 +207,7 @@ def _is_same_run(before: Row, after: Row) -> bool:
 def _count_row(
     reading: Row, begin: datetime, messages: int, source: str
 ) -> Iterator[dict[str, Any]]:
-    """Yield the count from `begin` to the reading's time, unless that interval is empty."""
+    """Yield a message count row from `begin` to a counter reading's time, unless that is empty."""
     if begin < reading[t.AT]:
         yield {
             **{x: reading[x] for x in _OBJECT},
@@ -216,7 +219,7 @@ def _count_row(
 
 
 def _sum_per_object(rows: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
-    """Add up the counts that several counters give for the same object and interval."""
+    """Add up the message counts that several counters give for one MQ object and interval."""
     by_key: dict[tuple[Any, ...], dict[str, Any]] = {}
     for row in rows:
         key = tuple(row[x] for x in (*_OBJECT, FROM, TO))
@@ -233,7 +236,7 @@ _NONE: Final = np.empty(0, np.int64)
 
 
 def counts_application_puts(count: Mapping[str, Any]) -> bool:
-    """Return whether a row of `observed_counts` counts applications' puts to a queue."""
+    """Return whether a message count is nonzero, has a duration, and is for a non-SYSTEM queue."""
     return bool(
         count[c.OBJECT_TYPE] == "QUEUE"
         and not count[c.OBJECT_NAME].startswith(_SYSTEM_PREFIX)
@@ -243,7 +246,7 @@ def counts_application_puts(count: Mapping[str, Any]) -> bool:
 
 
 def count_hash(count: Mapping[str, Any]) -> str:
-    """Return the hash that records a count's synthetic puts in `loads`. It ignores their number."""
+    """Hash a message count's queue and interval, so that its puts are synthesized only once."""
     parts = (
         count[c.QMGR],
         count[c.OBJECT_NAME],
@@ -254,7 +257,7 @@ def count_hash(count: Mapping[str, Any]) -> str:
 
 
 def synthesize_puts(counts: Iterable[Mapping[str, Any]], seed: int) -> pa.Table:
-    """Generate as many messages as each count says, at random times within its interval.
+    """Generate synthetic puts for message counts from MQ statistics, at random times in each.
 
     Grain: one row per message, `put_seq` null, in put order within a count.
     """
@@ -278,14 +281,14 @@ def synthesize_puts(counts: Iterable[Mapping[str, Any]], seed: int) -> pa.Table:
 
 
 def _draw_put_times(count: Mapping[str, Any], digest: bytes, seed: int) -> NDArray[np.int64]:
-    """Draw a sorted random time for each message of a count, in microseconds since 1970."""
+    """Draw sorted random times, in epoch microseconds, for the puts counted in an interval."""
     random = np.random.default_rng([seed, int.from_bytes(digest[:8])])
     begin, end = to_epoch_micros(count[FROM]), to_epoch_micros(count[TO])
     return np.sort(random.integers(begin, end, count[COUNT]))
 
 
 def _synthetic_message_ids(hashes: Sequence[bytes], sizes: Sequence[int]) -> pa.Array:
-    """Build message IDs from the hash of each count and the message's position in it."""
+    """Build 24-byte IDs for synthetic puts, from a hash per interval and each put's position."""
     size = MESSAGE_ID_BYTES - 8
     prefixes = np.frombuffer(b"".join(x[:size] for x in hashes), np.uint8).reshape(-1, size)
     positions = np.concatenate([_NONE, *map(np.arange, sizes)]).astype(">u8")

@@ -77,7 +77,7 @@ RowErrors = dict[int, str]
 def operations_table(
     operations: Operations, zone: ZoneInfo | None
 ) -> tuple[pa.Table, list[RejectedRecord]]:
-    """Convert parsed MQI calls to a table with `SCHEMA`. Return it and the rejected calls.
+    """Convert activity trace's MQI calls to an Arrow table. Return it and the rejected calls.
 
     `zone` applies to times that MQ writes without one. Without it, puts with only such a time are
     rejected.
@@ -120,7 +120,7 @@ def _clear_warning_reasons(reasons: pa.Array, codes: Sequence[Any]) -> pa.Array:
 
 
 def _event_columns(events: Sequence[ActivityEvent], indices: pa.Array) -> dict[str, pa.Array]:
-    """Return the fields of each operation's trace event, as columns."""
+    """Return each traced MQI call's queue manager, connection and other event fields as columns."""
     cells = zip(*events, strict=True)
     return {
         name: _to_arrow(values, SCHEMA.field(name).type).take(indices)
@@ -129,7 +129,7 @@ def _event_columns(events: Sequence[ActivityEvent], indices: pa.Array) -> dict[s
 
 
 def _opened_at(raw: Mapping[str, Sequence[Any]]) -> pa.Array:
-    """Return each MQOPEN's timestamp as the trace spells it; null for other operations."""
+    """Return each MQOPEN's timestamp as activity trace spells it; null for other MQI calls."""
     times: list[str | None] = [None] * len(raw[KIND])
     for at, kind in enumerate(raw[KIND]):
         if kind == OperationKind.OPEN:
@@ -145,7 +145,7 @@ def _to_arrow(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
 
 
 def _convert_column(name: str, values: Sequence[Any], errors: RowErrors) -> pa.Array:
-    """Convert a field's values to its type in `SCHEMA`. Invalid ones go to `errors`, as null."""
+    """Convert a field of traced MQI calls to Arrow; invalid values are null and go in `errors`."""
     kind = SCHEMA.field(name).type
     types = set(map(type, values))
     if types == {type(None)}:
@@ -165,7 +165,7 @@ def _convert_column(name: str, values: Sequence[Any], errors: RowErrors) -> pa.A
 
 
 def _name_column(name: str, values: Sequence[Any], types: set[type], errors: RowErrors) -> pa.Array:
-    """Convert names to a dictionary array without trailing blanks; a blank name becomes null."""
+    """Convert MQ names to an Arrow dictionary array without trailing blanks; blank becomes null."""
     try:
         plain = (
             values if types <= {str, type(None)} else _parse_each(name, values, _parse_name, errors)
@@ -185,7 +185,7 @@ def _name_column(name: str, values: Sequence[Any], types: set[type], errors: Row
 def _parse_each(
     name: str, values: Iterable[Any], read: Callable[[Any], Any], errors: RowErrors
 ) -> list[Any]:
-    """Apply `read` to each value. One that fails is added to `errors` and becomes null."""
+    """Parse each value with `read`. A failure gives None, and its reason is stored in `errors`."""
     parsed: list[Any] = []
     for at, value in enumerate(values):
         try:
@@ -199,7 +199,7 @@ def _parse_each(
 def _int32_column(
     name: str, values: Sequence[Any], kind: pa.DataType, errors: RowErrors
 ) -> pa.Array:
-    """Build an integer column. A value beyond 32 bits is added to `errors` and becomes null."""
+    """Build an Arrow integer array. A value beyond 32 bits is null, and is noted in `errors`."""
     try:
         numbers = pa.array(values, kind)
         lowest, highest = pc.min_max(numbers).as_py().values()
@@ -216,7 +216,7 @@ def _int32_column(
 
 
 def _parse_number(value: object) -> int | None:
-    """Parse an integer from a number, from text, or from an object with a name and a value."""
+    """Parse a trace field as an integer: a number, text, or a JSON object with a value."""
     if isinstance(value, dict):
         value = value["value"] if "value" in value else value.get("options")
     if value is None or type(value) is int:
@@ -238,7 +238,7 @@ def _parse_identifier(value: object) -> bytes | None:
 
 
 def _parse_name(value: object) -> str | None:
-    """Read a name from text, from a number, or from an object with a name and a value."""
+    """Parse a trace field as a name: text, a number, or a JSON object with a name or a value."""
     if isinstance(value, dict):
         value = value.get("name", value.get("value"))
     if type(value) is int:
@@ -251,7 +251,7 @@ def _parse_name(value: object) -> str | None:
 def _operation_times(
     raw: Mapping[str, Sequence[Any]], options: pa.Array, zone: ZoneInfo | None, errors: RowErrors
 ) -> tuple[pa.Array, pa.Array]:
-    """Return each operation's time, and whether it has microsecond precision.
+    """Return each traced MQI call's time, and whether it has microsecond precision.
 
     An invalid time rejects only a put, because an MQCLOSE or a successful MQOPEN needs none.
     """
@@ -318,7 +318,7 @@ class Connections:
         self._codes: dict[tuple[str | None, str | None], int] = {}
 
     def codes(self, operations: pa.Table) -> Longs:
-        """Return the number of each operation's connection. The table must have one chunk."""
+        """Number each traced MQI call's connection, consistently across single-chunk tables."""
         qmgrs, names = (operations[x].combine_chunks() for x in (QMGR, CONNECTION))
         both = (_dictionary_codes(qmgrs) << 32) | (_dictionary_codes(names) + 1)
         distinct, first, code = np.unique(both, return_index=True, return_inverse=True)
@@ -361,7 +361,7 @@ _COLUMNS: Final = (
 
 
 def find_duplicate_operations(operations: pa.Table, connections: Connections) -> tuple[Mask, bool]:
-    """Return a mask of the repeated operations, and whether each connection's events are in order.
+    """Return a mask of duplicate traced MQI calls, and whether each connection is in order.
 
     An operation is a duplicate if an earlier one has the same connection, microsecond and message
     ID. Without an exact time or an ID, the event's sequence number and the position in the event
@@ -383,7 +383,7 @@ def find_duplicate_operations(operations: pa.Table, connections: Connections) ->
 
 
 def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
-    """Return whether no connection's sequence numbers decrease.
+    """Return whether activity trace's event sequence numbers never decrease within a connection.
 
     `last` has each connection's last number in the earlier slices, and is updated.
     """
@@ -403,7 +403,7 @@ def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
 
 
 def _duplicate_keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
-    """Return the columns, except for the message ID, that identify a connection's operations."""
+    """Return the values, besides connection and message ID, that identify a traced MQI call."""
     is_exact = operations[IS_EXACT].to_numpy() & operations["msgid"].is_valid().to_numpy()
     position = (int_column(operations, SEQUENCE) << 32) | int_column(operations, PLACE)
     time = pc.fill_null(operations[TIME].cast(pa.int64()), 0).to_numpy()
@@ -416,7 +416,7 @@ def _duplicate_keys(operations: pa.Table) -> dict[str, NDArray[Any]]:
 
 
 def _mark_duplicates(operations: pa.Table, sums: Longs, connections: Connections) -> Mask:
-    """Return a mask of the operations that equal an earlier one. `sums` hashes their keys."""
+    """Return a mask of the traced MQI calls that equal an earlier one. `sums` has their hashes."""
     repeated = np.zeros(len(sums), dtype=np.bool_)
     alike = indices_of_duplicates(sums)
     if not len(alike):

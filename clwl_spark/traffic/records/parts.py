@@ -54,7 +54,7 @@ class RecordedRows:
 def rows_from_records(
     text: str, file: str, options: ReadOptions, first_line: int = 1, head: str = ""
 ) -> RecordedRows:
-    """Parse JSON documents or a tool's output into rows of the lake's tables.
+    """Parse a text of MQ traces, events or statistics into rows of the lake's tables.
 
     Records without a queue manager or a time zone are rejected, unless `options` supplies it.
 
@@ -102,7 +102,7 @@ def _values_in_utc(record: Record, zone: ZoneInfo | None) -> dict[str, Any] | No
 
 
 def _resolve_repeated_hour(record: Record, values: dict[str, Any], zone: ZoneInfo | None) -> None:
-    """Correct a count's interval in the hour that repeats when daylight saving ends.
+    """Correct a statistics interval that is in the hour repeated when daylight saving ends.
 
     The end moves to the second occurrence if that is nearer to when the record was written, or if
     it would otherwise precede the start. The start moves if it stays before the end. Only
@@ -130,7 +130,7 @@ def _to_utc(when: datetime, zone: ZoneInfo) -> datetime:
 def _build_valid_rows(
     name: str, rows: list[tuple[int, dict[str, Any]]], rejects: list[RejectedRecord]
 ) -> pa.Table:
-    """Build a table from (line, row) pairs. Rows that do not fit its types go to `rejects`."""
+    """Build a lake table's Arrow rows from (line, row) pairs; mistyped ones go to `rejects`."""
     try:
         return _rows_to_arrow(name, [x for _, x in rows])
     except _CONVERSION_ERRORS:
@@ -220,9 +220,10 @@ def convert_to_utf8(data: Bytes) -> Bytes:
 
 
 def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
-    """Split a file at record boundaries. `file.start` is where its new content begins.
+    """Split a file of MQ's records into byte ranges of whole records, for parallel parsing.
 
-    The content before that is included if it may hold the MQOPENs of later puts.
+    `file.start` is where its new content begins. The content before that is included if it may hold
+    the MQOPENs of later puts.
     """
     pattern = record_start_pattern(data)
     head = decode(data[:HEAD_BYTES]) if file.start else ""
@@ -250,7 +251,7 @@ def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
 
 
 def loaded_trace_parts(path: Path, options: ReadOptions) -> Iterator[FilePart]:
-    """Yield the parts of an already loaded file that may hold the MQOPENs of later puts."""
+    """Yield byte ranges of an already loaded activity trace, to search for later puts' MQOPENs."""
     data = read_or_map(path)
     if not is_text(data[:HEAD_BYTES]):
         return
@@ -264,7 +265,7 @@ def loaded_trace_parts(path: Path, options: ReadOptions) -> Iterator[FilePart]:
 
 
 def read_parts(parts: Sequence[FilePart]) -> Iterator[tuple[FilePart, RecordedRows]]:
-    """Yield each part with its rows, in order. Large loads are read by worker processes."""
+    """Parse byte ranges of MQ's records, in worker processes if large; yield each with its rows."""
     size = sum(x.stop - x.start for x in parts)
     if size < IN_PROCESS_BYTES or len(parts) < 2:  # noqa: PLR2004  (no two to share out)
         yield from zip(parts, map(read_part, parts), strict=True)
@@ -274,7 +275,7 @@ def read_parts(parts: Sequence[FilePart]) -> Iterator[tuple[FilePart, RecordedRo
 
 
 def read_part(part: FilePart) -> RecordedRows:
-    """Parse the records in one part of a file into rows."""
+    """Parse one byte range of a file of MQ traces, events or statistics into rows."""
     data = part.data
     if data is None:
         with part.path.open("rb") as file:

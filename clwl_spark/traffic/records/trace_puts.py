@@ -66,7 +66,7 @@ class Handles:
 
 
 def match_puts_to_opens(operations: pa.Table) -> Handles:
-    """Find the MQOPEN of each put's handle, and the duplicates, in the operations of all files."""
+    """Find the MQOPEN of each MQPUT's handle in activity trace, and flag duplicate calls."""
     connections = Connections()
     is_duplicate, is_ordered = find_duplicate_operations(operations, connections)
     walk = _HandleWalk(connections, is_duplicate)
@@ -83,7 +83,7 @@ def match_puts_to_opens(operations: pa.Table) -> Handles:
 
 
 def _order_by_sequence(operations: pa.Table) -> Longs:
-    """Return the row indices sorted by event sequence number, which orders each connection."""
+    """Return the indices of traced MQI calls, sorted by their event's sequence number."""
     sequence = pc.fill_null(operations[o.SEQUENCE], 0).to_numpy()
     order: Longs = scratch_array(len(sequence))
     order[:] = np.argsort(sequence, kind="stable")
@@ -102,7 +102,10 @@ class _HandleWalk:
         self._last_time: dict[int, int] = {}
 
     def advance(self, part: pa.Table, rows: Longs) -> None:
-        """Process the next operations: one chunk with `_COLUMNS`, whose indices are `rows`."""
+        """Match the next slice of traced MQPUTs to their MQOPENs, and count clock setbacks.
+
+        `part` has one chunk, and `rows` are its indices among all calls.
+        """
         code = self._connections.codes(part)
         is_new = ~self._is_duplicate[rows]
         kind = int_column(part, o.KIND)
@@ -119,7 +122,7 @@ class _HandleWalk:
             self._count_clock_setbacks(code[is_attempt], time[is_attempt])
 
     def _find_open_rows(self, handle: Longs, mark: Longs, rows: Longs) -> Longs:
-        """Return the row of the MQOPEN that opened each operation's handle; -1 if unknown."""
+        """Return the row of the MQOPEN that opened each traced call's handle; -1 if unknown."""
         order = np.argsort(handle, kind="stable")
         handle, mark, row = handle[order], mark[order], rows[order]
         position, is_first = np.arange(len(order)), run_starts(handle)
@@ -137,7 +140,7 @@ class _HandleWalk:
         return opened
 
     def _remember_opens(self, handles: list[int], rows: list[int]) -> None:
-        """Store each handle's MQOPEN for the next slice, and forget the closed handles."""
+        """Remember each open handle's MQOPEN for later trace rows, and forget closed handles."""
         for handle, row in zip(handles, rows, strict=True):
             if row == _NONE:
                 self._open_at.pop(handle, None)
@@ -164,7 +167,7 @@ class _HandleWalk:
 
 
 def put_attempts(operations: pa.Table) -> Mask:
-    """Return a mask of the puts, and of the MQOPENs for output that failed before any put."""
+    """Return a mask of the traced calls that are puts, or failed MQOPENs for output."""
     kind = int_column(operations, o.KIND)
     failed: Mask = (kind == OperationKind.OPEN) & (int_column(operations, "reasoncode") != 0)
     failed &= (int_column(operations, "openoptions") & _MQOO_OUTPUT) != 0
@@ -174,7 +177,7 @@ def put_attempts(operations: pa.Table) -> Mask:
 
 
 def _assign_open_ids(operations: pa.Table, opened: Longs) -> Longs:
-    """Return an open_id for each MQOPEN that has puts, from its connection, handle and time."""
+    """Derive an ID for each traced MQOPEN that has puts, from its connection, handle and time."""
     is_used = np.zeros(len(opened), dtype=np.bool_)
     for at in index_slices(len(opened)):
         is_used[opened[at][opened[at] >= 0]] = True
@@ -213,7 +216,7 @@ def row_tuples(operations: pa.Table, rows: NDArray[np.int64]) -> list[tuple[Any,
 
 
 def ids_without_open(operations: pa.Table, rows: Longs) -> list[int]:
-    """Return an open_id for each of these puts, whose MQOPEN is unknown: one ID per handle."""
+    """Derive an open_id from connection and handle, for traced puts whose MQOPEN is missing."""
     keys = row_tuples(operations.select(_HANDLE_KEY), rows)
     numbers = {x: hash_to_open_id(*x) for x in set(keys)}
     return [numbers[x] for x in keys]
@@ -267,7 +270,7 @@ class ActivityRows:
 
 
 def derive_traced_puts(operations: pa.Table, files: Sequence[str]) -> ActivityRows:
-    """Derive messages and observed routes from the operations of all files, with column `file`.
+    """Derive messages and their actual destinations from the MQI calls in activity trace.
 
     Grain: messages: one row per put that succeeded; routes: one row per put that failed, or whose
     destination the trace shows.
@@ -299,7 +302,7 @@ class _TraceCollector:
         self._unopened = 0
 
     def add(self, start: int, part: pa.Table) -> None:
-        """Add the puts in a slice of operations that begins at row `start`, except duplicates."""
+        """Collect the puts and destinations in a slice of activity trace, except duplicates."""
         is_duplicate = self._handles.is_duplicate[start : start + part.num_rows]
         is_repeated_put = is_duplicate & (int_column(part, o.KIND) >= OperationKind.PUT)
         self._repeated += self._count_by_file(int_column(part, FILE)[is_repeated_put])
@@ -308,7 +311,7 @@ class _TraceCollector:
             self._add_attempts(part.take(pa.array(attempts - start)), attempts)
 
     def _add_attempts(self, puts: pa.Table, numbers: Longs) -> None:
-        """Convert puts and failed MQOPENs to messages and routes; `numbers` are their indices."""
+        """Convert traced puts and failed MQOPENs to rows of `messages` and `observed_routes`."""
         opened = self._handles.opened[numbers]
         opens = self._fetch_opens(opened)
         if (is_stale := _has_stale_open(puts, opens)).any():
@@ -336,18 +339,18 @@ class _TraceCollector:
         self._unopened += int(np.count_nonzero(unopened & has_name))
 
     def _count_by_file(self, files: Longs) -> Longs:
-        """Count how often each file's index occurs."""
+        """Count the rows from each input file, given every row's file index."""
         return np.bincount(files, minlength=len(self._names)).astype(np.int64)
 
     def _fetch_opens(self, opened: Longs) -> pa.Table:
-        """Return the MQOPEN at each of the row indices, and a null row for -1."""
+        """Return the traced MQOPEN at each of these row indices, and a null row for -1."""
         distinct, position = np.unique(opened[opened >= 0], return_inverse=True)
         at = np.zeros(len(opened), dtype=np.int64)
         at[opened >= 0] = position
         return self._opens.take(distinct).take(pa.array(at, mask=opened < 0))
 
     def _open_ids(self, puts: pa.Table, opened: Longs) -> pa.Array:
-        """Return the open_id of each MQPUT, and null for other operations."""
+        """Return the ID of each traced MQPUT's open handle, and null for other calls."""
         ids = np.where(opened >= 0, self._handles.ids[opened], 0)
         is_put = int_column(puts, o.KIND) == OperationKind.PUT
         lone = np.flatnonzero(is_put & (opened < 0))
@@ -356,7 +359,7 @@ class _TraceCollector:
         return pa.array(ids, mask=~is_put)
 
     def _as_observed_routes(self, rows: pa.Table) -> pa.Table:
-        """Add `source` (file:line), and select the columns of `observed_routes`."""
+        """Shape traced puts as rows of `observed_routes`, with file:line as their source."""
         names = self._names.take(rows[FILE].combine_chunks())
         lines = rows[o.LINE].combine_chunks().cast(pa.string())
         rows = rows.append_column(c.SOURCE, pc.binary_join_element_wise(names, lines, ":"))
@@ -365,7 +368,7 @@ class _TraceCollector:
         return rows.select(names).cast(OBSERVED_ROUTES.arrow(names))
 
     def result(self) -> ActivityRows:
-        """Return the messages and routes of all slices."""
+        """Return all messages, destinations and rejects collected from the activity trace."""
         messages, routes = self._messages.table(), self._routes.table()
         return ActivityRows(
             messages=messages,
@@ -476,12 +479,12 @@ def _string_column(table: pa.Table, name: str) -> pa.ChunkedArray:
 
 
 def _is_topic(operations: pa.Table) -> pa.ChunkedArray:
-    """Return a mask of the operations whose object is a topic."""
+    """Return a mask of the traced MQI calls whose object is a topic."""
     return pc.is_in(_string_column(operations, "objecttype"), pa.array(_TOPICS))
 
 
 def _has_option(options: pa.ChunkedArray, flag: int) -> pa.ChunkedArray:
-    """Return whether each options value has the bit `flag` set."""
+    """Return whether each MQI options value has the bit `flag` set."""
     return pc.not_equal(pc.bit_wise_and(options, flag), 0)
 
 
@@ -499,7 +502,7 @@ def _has_destination(rows: pa.Table) -> Mask:
 
 
 def _as_messages(rows: pa.Table) -> pa.Table:
-    """Select the columns of `messages`, and fill the missing ones with null."""
+    """Shape Arrow rows to the schema of the table `messages`; missing columns are null."""
     schema = MESSAGES.arrow(MESSAGES.names)
     cells = [
         rows[x.name].cast(x.type) if x.name in rows.column_names else pa.nulls(len(rows), x.type)
@@ -509,7 +512,7 @@ def _as_messages(rows: pa.Table) -> pa.Table:
 
 
 def _reject_nameless_puts(puts: pa.Table) -> list[tuple[int, int, str, str]]:
-    """Return (file, line, text, reason) for puts whose object the trace does not name."""
+    """Build a reject (file, line, text, reason) for each of these traced puts without an object."""
     why = (
         "the traced put has no object name, and the trace does not include the MQOPEN for its "
         "handle. Start the trace before the application opens the queue"

@@ -37,7 +37,7 @@ _STEPS: Final = 1_000_000
 
 
 def numbered_rows(spark: SparkSession, count: int) -> DataFrame:
-    """Return the numbers 0..count-1 in `id`, in partitions that make files of a good size."""
+    """Return a DataFrame of the numbers 0..count-1 in `id`, partitioned for good file sizes."""
     partitions = (
         1
         if count <= _ONE_PARTITION_ROWS
@@ -47,7 +47,7 @@ def numbered_rows(spark: SparkSession, count: int) -> DataFrame:
 
 
 def number_grid(spark: SparkSession, sizes: Mapping[str, int]) -> DataFrame:
-    """Return a row for every combination of the numbers 0..size-1, with a column per size.
+    """Return a DataFrame with every combination of the numbers 0..size-1, a column per size.
 
     The last column changes fastest.
     """
@@ -67,7 +67,7 @@ def floor_div(value: Column, by: Column | int) -> Column:
 
 
 def random_number(spec: GenerateSpec, purpose: str, *key: Column) -> Column:
-    """Return a pseudo-random long that depends only on the seed, the purpose and the key."""
+    """Return a pseudo-random long column that depends only on the seed, purpose and key."""
     return F.xxhash64(F.lit(spec.seed), F.lit(purpose), *(part.cast("long") for part in key))
 
 
@@ -77,7 +77,7 @@ def draw_below(drawn: Column, limit: Column | int) -> Column:
 
 
 def in_random_share(drawn: Column, share: float) -> Column:
-    """Return a condition that is true for the given share of random numbers."""
+    """Return a condition on a random number column that holds for the fraction `share` of rows."""
     return F.pmod(drawn, F.lit(_STEPS)) < F.lit(round(share * _STEPS))
 
 
@@ -88,44 +88,44 @@ def numbered_name(prefix: str, value: Column, count: int) -> Column:
 
 
 def generated_qmgr_name(spec: GenerateSpec, qmgr: Column) -> Column:
-    """Return the name for a queue manager's number, such as QM01."""
+    """Return the name of a synthetic queue manager from its number, such as QM01."""
     return numbered_name("QM", qmgr, spec.qmgrs)
 
 
 def generated_cluster_name(spec: GenerateSpec, cluster: Column) -> Column:
-    """Return the name for a cluster's number, such as CLUS1."""
+    """Return the name of a synthetic cluster from its number, such as CLUS1."""
     return numbered_name("CLUS", cluster, spec.clusters)
 
 
 def generated_queue_name(spec: GenerateSpec, queue: Column) -> Column:
-    """Return the name for a cluster queue's number, such as Q01."""
+    """Return the name of a synthetic cluster queue from its number, such as Q01."""
     return numbered_name("Q", queue, spec.queues)
 
 
 def generated_alias_name(spec: GenerateSpec, queue: Column) -> Column:
-    """Return the name of a cluster queue's QALIAS, such as A.Q01."""
+    """Return the name of a synthetic cluster queue's QALIAS, such as A.Q01."""
     return numbered_name("A.Q", queue, spec.queues)
 
 
 def has_alias(spec: GenerateSpec, queue: Column) -> Column:
-    """True where the cluster's members have a QALIAS for the queue."""
+    """Return a condition that picks the random fraction of synthetic queues with a QALIAS."""
     return in_random_share(random_number(spec, "alias", queue), spec.aliases)
 
 
 def generated_topic_name(spec: GenerateSpec, topic: Column) -> Column:
-    """Return the name for a topic object's number, such as T1."""
+    """Return the name of a synthetic topic object from its number, such as T1."""
     return numbered_name("T", topic, spec.topics)
 
 
 def generated_topic_string(spec: GenerateSpec, topic: Column) -> Column:
-    """Return the TOPICSTR for a topic object's number, such as clwl/T1."""
+    """Return the TOPICSTR of a synthetic topic object from its number, such as clwl/T1."""
     return F.concat(F.lit("clwl/"), generated_topic_name(spec, topic))
 
 
 def generated_channel_name(
     spec: GenerateSpec, cluster: Column, qmgr: Column, channel: Column
 ) -> Column:
-    """Return the name of a CLUSRCVR: CLUSTER.QMGR.NUMBER."""
+    """Return the name of a synthetic CLUSRCVR: CLUSTER.QMGR.NUMBER."""
     parts = (
         generated_cluster_name(spec, cluster),
         generated_qmgr_name(spec, qmgr),
@@ -135,32 +135,38 @@ def generated_channel_name(
 
 
 def cluster_in_slot(spec: GenerateSpec, qmgr: Column, slot: Column | int) -> Column:
-    """Return the number of a queue manager's home cluster (slot 0) or second cluster (slot 1)."""
+    """Return the number of a synthetic queue manager's first (slot 0) or second (1) cluster."""
     return (qmgr + F.lit(slot)) % F.lit(spec.clusters)
 
 
 def uses_slot(spec: GenerateSpec, qmgr: Column, slot: Column) -> Column:
-    """True where a queue manager is in a cluster through this slot; always for its home, slot 0."""
+    """Return whether a synthetic queue manager joins its first (slot 0) or second (1) cluster.
+
+    All join their first, and a random fraction their second.
+    """
     if spec.clusters == 1:
         return slot == F.lit(0)
     return (slot == F.lit(0)) | in_random_share(random_number(spec, "overlap", qmgr), spec.overlap)
 
 
 def count_home_members(spec: GenerateSpec, cluster: Column) -> Column:
-    """Return how many queue managers have this cluster as their home."""
+    """Return how many synthetic queue managers have this cluster as their primary one."""
     return floor_div(F.lit(spec.qmgrs + spec.clusters - 1) - cluster, spec.clusters)
 
 
 def nth_member(
     spec: GenerateSpec, cluster: Column, index: Column, slot: Column | int = 0
 ) -> Column:
-    """Return the number of a cluster's index-th queue manager in a slot, which may not exist."""
+    """Return the number of a synthetic cluster's index-th queue manager, which may not exist.
+
+    Slot 0 counts the members whose first cluster it is, and slot 1 those whose second it may be.
+    """
     home = F.pmod(cluster - F.lit(slot), F.lit(spec.clusters))
     return home + index * F.lit(spec.clusters)
 
 
 def host_number(spec: GenerateSpec, object_no: Column, instance: Column) -> Column:
-    """Return the number of the queue manager that hosts an instance of a queue or topic.
+    """Return the number of the synthetic queue manager that hosts a queue or topic instance.
 
     Object n is shared in cluster n modulo `clusters`, and its instances are spread evenly.
     """
@@ -170,19 +176,19 @@ def host_number(spec: GenerateSpec, object_no: Column, instance: Column) -> Colu
 
 
 def generated_snapshot_id(spec: GenerateSpec) -> Column:
-    """Return the ID for the row's snapshot number, such as S1."""
+    """Return the ID of a row's synthetic topology snapshot, such as S1."""
     return numbered_name("S", F.col(SNAPSHOT_NO), spec.snapshots)
 
 
 def default_view_columns(spec: GenerateSpec) -> dict[str, Column]:
-    """Return snapshot_id and the observer '*', which is the full repositories' view."""
+    """Return snapshot_id and observer '*' (the full repositories' view) for synthetic rows."""
     return {c.SNAPSHOT_ID: generated_snapshot_id(spec), c.OBSERVER: F.lit("*")}
 
 
 def select_table_columns(
     frame: DataFrame, table: Table, columns: Mapping[str, Column]
 ) -> DataFrame:
-    """Select a table's columns in order and typed from these expressions; the others are null."""
+    """Build a DataFrame in a table's schema from these expressions; other columns are null."""
     expressions = []
     for column in table.columns:
         value = columns.get(column.name, F.lit(None)).cast(column.type)
@@ -205,7 +211,7 @@ _SUBSCRIBERS: Final = 3
 
 
 def generate_topics(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate topic objects: TOPICHOST ones on `instances` hosts, DIRECT ones on the first.
+    """Generate synthetic cluster topics: TOPICHOST ones on several hosts, DIRECT ones on one.
 
     Grain: one row per snapshot, topic and queue manager that defines it.
     """
@@ -231,7 +237,7 @@ def generate_topics(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def generate_subscriptions(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate subscriptions to the DIRECT topics, with proxies on the cluster's other members.
+    """Generate synthetic subscriptions to DIRECT topics, with proxies on the other members.
 
     Grain: one row per snapshot, topic, subscriber and queue manager that holds it.
     """
@@ -270,11 +276,12 @@ def generate_subscriptions(spark: SparkSession, spec: GenerateSpec) -> DataFrame
 
 
 def _is_direct(spec: GenerateSpec, topic: Column) -> Column:
-    """True where a topic has CLROUTE(DIRECT), which every second topic of a cluster has."""
+    """Return whether a synthetic topic has CLROUTE(DIRECT), as half of a cluster's topics do."""
     return floor_div(topic, spec.clusters) % F.lit(2) == F.lit(1)
 
 
 def _is_in_topic_cluster(spec: GenerateSpec, topic: Column, qmgr: Column) -> Column:
+    """Return whether a synthetic queue manager is a member of a topic's cluster."""
     cluster = topic % F.lit(spec.clusters)
     at_home = cluster_in_slot(spec, qmgr, 0) == cluster
     second = (cluster_in_slot(spec, qmgr, 1) == cluster) & uses_slot(spec, qmgr, F.lit(1))
@@ -290,7 +297,7 @@ _MANY_CHANNELS: Final = 8
 
 
 def generate_topology(spark: SparkSession, spec: GenerateSpec) -> dict[str, DataFrame]:
-    """Generate all topology tables of a spec, by table name. The observer is always '*'."""
+    """Generate synthetic MQ clusters as DataFrames of the topology tables, by table name."""
     return {
         schemas.SNAPSHOTS.name: generate_snapshots(spark, spec),
         schemas.QUEUE_MANAGERS.name: generate_queue_managers(spark, spec),
@@ -303,7 +310,7 @@ def generate_topology(spark: SparkSession, spec: GenerateSpec) -> dict[str, Data
 
 
 def generate_snapshots(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate one valid snapshot every `snapshot_interval` from `start`."""
+    """Generate the synthetic `snapshots` table: one topology snapshot per interval."""
     start = F.lit(spec.start_micros)
     offset = F.col(SNAPSHOT_NO) * F.lit(spec.interval_micros)
     columns = {
@@ -318,7 +325,7 @@ def generate_snapshots(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def generate_queue_managers(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate a row per snapshot and queue manager. A non-default CLWLMRUC is 1..8."""
+    """Generate a row per snapshot and synthetic queue manager, some with a CLWLMRUC of 1..8."""
     qmgr = F.col(QMGR_NO)
     owner = generated_qmgr_name(spec, qmgr)
     mruc = (draw_below(random_number(spec, "mruc", qmgr), _MANY_CHANNELS) + 1).cast("int")
@@ -337,7 +344,7 @@ def generate_queue_managers(spark: SparkSession, spec: GenerateSpec) -> DataFram
 
 
 def generate_cluster_channels(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate the CLUSRCVRs, with two full repositories a cluster and changing weights.
+    """Generate synthetic CLUSRCVRs, with two full repositories a cluster and changing weights.
 
     Grain: one row per snapshot, queue manager, cluster it is in, and channel.
     """
@@ -361,7 +368,7 @@ def generate_cluster_channels(spark: SparkSession, spec: GenerateSpec) -> DataFr
 
 
 def generate_channel_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate the status of both ends of each cluster channel, unless it is INACTIVE.
+    """Generate a synthetic status for both ends of each cluster channel, omitting INACTIVE ones.
 
     Grain: one row per snapshot and channel instance.
     """
@@ -369,7 +376,7 @@ def generate_channel_status(spark: SparkSession, spec: GenerateSpec) -> DataFram
 
 
 def generate_queues(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate the instances of the cluster queues, and the local aliases for them.
+    """Generate the instances of synthetic cluster queues, and the local aliases for them.
 
     Grain: one row per snapshot, queue and instance; and per snapshot, alias and member.
     """
@@ -403,7 +410,7 @@ def generate_queues(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def _generate_aliases(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate local QALIASes: one row per snapshot, aliased queue and queue manager."""
+    """Generate synthetic local QALIASes: one row per snapshot, aliased queue and queue manager."""
     queue, qmgr = F.col(OBJECT_NO), F.col(QMGR_NO)
     columns = default_view_columns(spec) | {
         c.QMGR: generated_qmgr_name(spec, qmgr),
@@ -424,7 +431,7 @@ def _generate_aliases(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def _receiver_grid(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Enumerate the CLUSRCVRs: one row of numbers per snapshot, queue manager, slot and channel."""
+    """Enumerate synthetic CLUSRCVRs: a row of indices per snapshot, member, cluster and channel."""
     sizes = {
         SNAPSHOT_NO: spec.snapshots,
         QMGR_NO: spec.qmgrs,
@@ -435,7 +442,7 @@ def _receiver_grid(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def _sender_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate the status rows of the CLUSSDRs from each queue manager to the other members."""
+    """Generate synthetic status rows for the CLUSSDRs between members, omitting INACTIVE ones."""
     sender, slot = F.col(QMGR_NO), F.col(SLOT)
     cluster = cluster_in_slot(spec, sender, slot)
     other = nth_member(spec, cluster, F.col(MEMBER_NO), F.col(MEMBER_SLOT))
@@ -467,7 +474,7 @@ def _sender_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def _receiver_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate a status row per snapshot and CLUSRCVR, with the next member as its partner."""
+    """Generate a synthetic status row per snapshot and CLUSRCVR, omitting INACTIVE ones."""
     qmgr, slot = F.col(QMGR_NO), F.col(SLOT)
     cluster = cluster_in_slot(spec, qmgr, slot)
     key = (qmgr, slot, F.col(CHANNEL_NO))
@@ -486,9 +493,10 @@ def _receiver_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def _draw_status(spec: GenerateSpec, *key: Column) -> Column:
-    """Draw a channel's status: a worse one for `bad_status`, otherwise RUNNING or INACTIVE.
+    """Draw a synthetic channel's status: mostly RUNNING or INACTIVE, sometimes a worse one.
 
-    In later snapshots, the `changed` share is drawn again.
+    `spec.bad_status` is the fraction that is worse. In later snapshots, the fraction `spec.changed`
+    is drawn again.
     """
     snapshot = F.col(SNAPSHOT_NO)
     is_redrawn = in_random_share(random_number(spec, "status?", snapshot, *key), spec.changed)
@@ -505,7 +513,7 @@ def _draw_status(spec: GenerateSpec, *key: Column) -> Column:
 
 
 def _draw_rank(spec: GenerateSpec, purpose: str, *key: Column) -> Column:
-    """Draw a rank or priority: 0, or 1..9 for the non-default share."""
+    """Draw a synthetic CLWLRANK, CLWLPRTY or NETPRTY: 0, or 1..9 for a configured fraction."""
     value = (draw_below(random_number(spec, purpose, *key), v.MAX_RANK) + 1).cast("int")
     return F.when(
         in_random_share(random_number(spec, f"{purpose}?", *key), spec.non_default), value
@@ -513,7 +521,7 @@ def _draw_rank(spec: GenerateSpec, purpose: str, *key: Column) -> Column:
 
 
 def _draw_weight(spec: GenerateSpec) -> Column:
-    """Draw CLWLWGHT: 50 except for the non-default share, and changed in some later snapshots."""
+    """Draw a synthetic channel's CLWLWGHT: usually 50, and changed in some later snapshots."""
     qmgr, slot, snapshot = F.col(QMGR_NO), F.col(SLOT), F.col(SNAPSHOT_NO)
     key = (qmgr, slot, F.col(CHANNEL_NO))
     others = v.MAX_WEIGHT - 1
@@ -531,7 +539,7 @@ def _draw_weight(spec: GenerateSpec) -> Column:
 
 
 def _shift_weight(weight: Column, by: Column) -> Column:
-    """Return a different weight in 1..99, by adding `by` + 1 and wrapping. `by` is 0..97."""
+    """Return a different CLWLWGHT in 1..99, by adding `by` + 1 and wrapping. `by` is 0..97."""
     return F.pmod(weight + by, F.lit(v.MAX_WEIGHT)) + F.lit(1)
 
 
@@ -548,7 +556,7 @@ _OPEN_DRAW: Final = "open_draw"
 
 
 def generate_messages(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate the messages of a spec in put order; put_seq counts from 1 on each sender.
+    """Generate synthetic messages in put order; put_seq counts from 1 on each queue manager.
 
     Grain: one row per message; partitions, and so files, follow one another in time.
     """
@@ -560,7 +568,7 @@ def generate_messages(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def _assign_senders(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
-    """Add each message's sender and put_seq: round robin, with the hot sender spread evenly."""
+    """Give each synthetic message its sender and put_seq: round robin, or with one busy sender."""
     message = F.col(ID)
     hot_steps = round(spec.hot_sender * _HOT_STEPS)
     if hot_steps == 0 or spec.sender_count == 1:
@@ -578,14 +586,14 @@ def _assign_senders(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
 
 
 def _assign_round_robin(numbered: DataFrame, senders: int) -> DataFrame:
-    """Add each message's sender and put_seq, with all senders taking equal turns."""
+    """Give each synthetic message its sending queue manager and put_seq, in round robin."""
     message = F.col(ID)
     sequence = floor_div(message, senders) + F.lit(1)
     return numbered.withColumns({_SENDER: message % F.lit(senders), c.PUT_SEQ: sequence})
 
 
 def _assign_opens(sent: DataFrame, spec: GenerateSpec) -> DataFrame:
-    """Add each message's open_id. A sender alternates between eight opens at a time."""
+    """Give each synthetic message the ID of its MQOPEN. A sender interleaves eight handles."""
     before = F.col(c.PUT_SEQ) - F.lit(1)
     block = floor_div(before, min(_LANES * spec.messages_per_open, spec.messages))
     opens = block * F.lit(_LANES) + before % F.lit(_LANES) + F.lit(1)
@@ -594,7 +602,7 @@ def _assign_opens(sent: DataFrame, spec: GenerateSpec) -> DataFrame:
 
 
 def _assign_objects(opened: DataFrame, spec: GenerateSpec) -> DataFrame:
-    """Add whether each message is a publication, and its queue or topic in a sender's cluster."""
+    """Pick each synthetic message's queue or topic at random from one of its sender's clusters."""
     sender = F.col(_SENDER)
     elsewhere = uses_slot(spec, sender, F.lit(1)) & (_draw_per_open(spec, "slot", 2) == F.lit(1))
     slot = F.when(elsewhere, F.lit(1)).otherwise(F.lit(0))
@@ -607,7 +615,7 @@ def _assign_objects(opened: DataFrame, spec: GenerateSpec) -> DataFrame:
 
 
 def _message_columns(spec: GenerateSpec) -> dict[str, Column]:
-    """Return the expressions for the messages table, from sender, open and object."""
+    """Return the Spark expression for each column of a synthetic row of `messages`."""
     body = random_number(spec, "body", F.col(ID))
     micros = F.floor(F.col(ID) * F.lit(spec.put_interval_micros)).cast("long")
     object_type = F.when(F.col(_IS_TOPIC), v.ObjectType.TOPIC.value)
@@ -630,7 +638,7 @@ def _message_columns(spec: GenerateSpec) -> dict[str, Column]:
 
 
 def _object_name(spec: GenerateSpec) -> Column:
-    """Return the name that a put opens: a queue, an alias, an unknown queue or a topic string."""
+    """Return what a synthetic put opens: a queue, an alias, an unknown queue or a topic string."""
     queue = generated_queue_name(spec, F.col(_OBJECT))
     by_alias = has_alias(spec, F.col(_OBJECT)) & (_draw_per_open(spec, "alias", 2) == F.lit(1))
     if spec.aliases:
@@ -645,7 +653,7 @@ def _object_name(spec: GenerateSpec) -> Column:
 
 
 def _object_qmgr(spec: GenerateSpec) -> Column:
-    """Return a host of the queue for the `named_qmgr` share of the opens, and otherwise blank."""
+    """Return a synthetic put's ObjectQMgrName: blank, or for some MQOPENs a host of the queue."""
     if not spec.named_qmgr:
         return F.lit("")
     host = host_number(spec, F.col(_OBJECT), _draw_per_open(spec, "instance", spec.instances))
@@ -654,7 +662,7 @@ def _object_qmgr(spec: GenerateSpec) -> Column:
 
 
 def _draw_bind(spec: GenerateSpec) -> Column:
-    """Draw an open's bind option: ON_GROUP, ON_OPEN or the spec's `bind`."""
+    """Draw a synthetic MQOPEN's bind option: ON_GROUP, ON_OPEN or the configured default."""
     rest = F.lit(str(spec.bind))
     opened = F.when(_is_group(spec), F.lit(v.Bind.ON_GROUP.value)).when(
         _in_share_of_opens(spec, "bind", spec.on_group + spec.on_open), F.lit(v.Bind.ON_OPEN.value)
@@ -663,24 +671,24 @@ def _draw_bind(spec: GenerateSpec) -> Column:
 
 
 def _is_group(spec: GenerateSpec) -> Column:
-    """True where the open puts a message group, and so binds ON_GROUP."""
+    """Return whether a synthetic MQOPEN puts a message group, and so binds ON_GROUP."""
     return _in_share_of_opens(spec, "bind", spec.on_group)
 
 
 def _in_share_of_opens(spec: GenerateSpec, purpose: str, share: float) -> Column:
-    """True for a random share of the opens. A share of 0 or 1 gives a literal."""
+    """Return a condition that holds for all puts of a random fraction of synthetic MQOPENs."""
     if share in (0, 1):
         return F.lit(share == 1)
     return in_random_share(random_number(spec, purpose, F.col(_OPEN_DRAW)), share)
 
 
 def _draw_per_open(spec: GenerateSpec, purpose: str, limit: Column | int) -> Column:
-    """Draw a number in 0..limit-1 that is the same for all puts of an open."""
+    """Draw a number in 0..limit-1 that is the same for all puts of a synthetic MQOPEN."""
     return draw_below(random_number(spec, purpose, F.col(_OPEN_DRAW)), limit)
 
 
 def _build_identifier(spec: GenerateSpec, prefix: str, number: Column) -> Column:
-    """Build a 24-byte ID like MQ's: a prefix, 12 characters of the sender's name and a counter."""
+    """Build a synthetic 24-byte MsgId or GroupId from a prefix, the sender's name and a counter."""
     qmgr = F.rpad(generated_qmgr_name(spec, F.col(_SENDER)), _QMGR_PART, " ")
     text = F.concat(F.lit(prefix), qmgr)
     counter = F.unhex(F.lpad(F.hex(number), 16, "0"))

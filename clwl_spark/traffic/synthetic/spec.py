@@ -132,22 +132,22 @@ class GenerateSpec:
 
     @property
     def sender_count(self) -> int:
-        """The number of queue managers that put messages."""
+        """The number of queue managers that put synthetic messages."""
         return self.qmgrs if self.senders is None else self.senders
 
     @property
     def start_micros(self) -> int:
-        """`start` in microseconds since 1970."""
+        """The time of the first synthetic snapshot and message, in microseconds since 1970."""
         return (self.start - EPOCH) // _MICROSECOND
 
     @property
     def interval_micros(self) -> int:
-        """The time between two snapshots, in microseconds."""
+        """The time between two synthetic topology snapshots, in microseconds."""
         return self.snapshot_interval // _MICROSECOND
 
     @property
     def put_interval_micros(self) -> float:
-        """The time between two messages, in microseconds."""
+        """The time between two synthetic messages, in microseconds."""
         if self.rate is not None:
             return 1_000_000 / self.rate
         return self.snapshots * self.interval_micros / self.messages
@@ -160,7 +160,7 @@ def _reject(message: str, *, when: bool) -> None:
 
 
 def _check_sizes(spec: GenerateSpec) -> None:
-    """Reject topology sizes that contradict each other or exceed MQ's name lengths."""
+    """Raise if a synthetic topology's sizes contradict each other or make names too long for MQ."""
     smallest = spec.qmgrs // spec.clusters
     _reject(
         f"instances is {spec.instances}, but the smallest cluster has {smallest} queue managers: "
@@ -189,7 +189,7 @@ def _check_sizes(spec: GenerateSpec) -> None:
 
 
 def _check_traffic(spec: GenerateSpec) -> None:
-    """Reject traffic options that are out of range or do not fit the topology."""
+    """Raise if the options for synthetic messages are out of range or do not fit the topology."""
     _reject(
         f"senders must be from 1 to {spec.qmgrs} (the value of qmgrs), not {spec.senders}",
         when=not 1 <= spec.sender_count <= spec.qmgrs,

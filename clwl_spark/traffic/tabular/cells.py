@@ -95,7 +95,7 @@ class ConvertedRows:
     other_calls: Mask | None = None
 
     def reject(self, where: pa.Array, why: str | Callable[[int], str]) -> None:
-        """Reject the rows where the mask is true. A row keeps its first reason."""
+        """Mark the input rows where the mask is true as invalid. A row keeps its first reason."""
         if where.true_count:
             rows = np.flatnonzero(_to_numpy_mask(where) & self.usable)
             self.usable[rows] = False
@@ -110,7 +110,7 @@ class ConvertedRows:
 def timestamp_reader(
     fields: Mapping[str, str], options: ReadOptions, all_cells: Callable[[str], Iterable[pa.Array]]
 ) -> TimestampReader:
-    """Create a file's timestamp reader; `all_cells` returns every cell of one of its fields."""
+    """Create the parser for a file's put times; `all_cells` returns all values of a field."""
     time, date = fields.get(c.PUT_TIME, ""), fields.get(PUT_DATE, "")
     is_mqmd = normalize_table_field(date).endswith("putdate") and normalize_table_field(
         time
@@ -168,7 +168,7 @@ def convert_to_messages(
 
 
 def _keep_puts(operations: pa.Array, cells: ConvertedRows) -> pa.Array:
-    """Mark the rows of other MQI calls as unusable, and return a mask of the MQPUT1 rows."""
+    """Mark input rows whose MQI call is not a put as unusable; return a mask of the MQPUT1 rows."""
     texts = cells_as_text(operations).fill_null("")
     names = convert_distinct(texts, values.parse_mqi_call, pa.string())[0]
     cells.reject(
@@ -184,7 +184,10 @@ def _keep_puts(operations: pa.Array, cells: ConvertedRows) -> pa.Array:
 
 
 def convert_column(name: str, given: pa.Array) -> tuple[pa.Array, pa.Array]:
-    """Convert a column other than a name or the time. Return it, and which cells are invalid."""
+    """Convert input values to a `messages` column's type; also return a mask of invalid ones.
+
+    This does not handle names or put_time.
+    """
     kind = _SCHEMA.field(name).type
     all_valid = pa.repeat(False, len(given))
     if pa.types.is_binary(kind):
@@ -204,7 +207,10 @@ def convert_column(name: str, given: pa.Array) -> tuple[pa.Array, pa.Array]:
 
 
 def _convert_and_check(name: str, given: pa.Array, cells: ConvertedRows) -> pa.Array:
-    """Convert a column. An invalid cell rejects its row if routing needs it, or else warns."""
+    """Convert input values to a `messages` column, rejecting rows whose value is invalid.
+
+    If routing does not use the column, the value becomes null with a warning instead.
+    """
     column, is_invalid = convert_column(name, given)
     if not is_invalid.true_count:
         return column
@@ -309,7 +315,7 @@ def _parse_destinations(
 
 
 def _clean_object_qmgrs(texts: pa.Array, cells: ConvertedRows) -> pa.Array:
-    """Clean the object queue manager names. Placeholders such as NULL become null, and warn."""
+    """Trim ObjectQMgrName values. Placeholders such as NULL become null, with a warning."""
     names = _clean_names(texts)
     placeholders = [x for x in names.unique().to_pylist() if x and x.lower() in values.NULL_WORDS]
     if not placeholders:
@@ -363,7 +369,7 @@ def _check_names(column: str, names: pa.Array, cells: ConvertedRows) -> None:
 
 
 def _quote(texts: pa.Array, at: int) -> str:
-    """Return the start of one cell in quotes, for a message."""
+    """Return the first 80 characters of one value in quotes, for an error message."""
     return repr(texts[at].as_py()[:_MAX_QUOTED])
 
 

@@ -51,7 +51,9 @@ class Unpacker:
     rejects: list[LoadReject] = field(default_factory=list)
 
     def files_in(self, name: str, path: Path) -> list[PlainFile]:
-        """Return the plain files in a file. A damaged container gives none, and a reject.
+        """Unpack an archive or Excel workbook into temporary files; return any other file as is.
+
+        A damaged one gives no files, and a reject.
 
         Raises:
             LimitError: an archive or a workbook exceeds a limit.
@@ -93,7 +95,7 @@ class Unpacker:
                 yield PlainFile(member.name, Path(copy.name))
 
     def _extract_sheets(self, name: str, workbook: Path) -> list[PlainFile]:
-        """Convert a workbook to CSV files. Return those with puts, or else all non-empty ones."""
+        """Convert a workbook's sheets to CSV files; return those with puts, or all non-empty."""
         folder = Path(tempfile.mkdtemp(dir=self.folder))
         reader = subprocess.run(  # noqa: S603  (our own program and temporary files)
             [sys.executable, "-P", "-m", _READER, workbook, folder],

@@ -50,17 +50,17 @@ class Header:
 
     @property
     def separator(self) -> str:
-        """The separator that occurs most often in the line."""
+        """The CSV separator that occurs most often in the header: comma, semicolon, tab or bar."""
         return max(_SEPARATORS, key=self.text.count)
 
     @property
     def cells(self) -> list[str]:
-        """The line's cells, including blank ones."""
+        """The CSV header line's cells, including blank ones."""
         return split_csv_record(self.text, self.separator)[0]
 
 
 def split_csv_record(record: str, separator: str) -> tuple[list[str], bool]:
-    """Split a record. Return its cells, and whether one has an opening quote but no closing one.
+    """Split a CSV record into cells, and also return whether one has an unclosed quote.
 
     Such a quote stays in the cell as an ordinary character. The csv module cannot do that, and it
     limits the size of a cell.
@@ -77,20 +77,20 @@ def split_csv_record(record: str, separator: str) -> tuple[list[str], bool]:
 
 @cache
 def _cell_pattern(separator: str) -> re.Pattern[str]:
-    """Compile a pattern that matches one quoted or plain cell and its separator."""
+    """Compile a pattern that matches one quoted or plain CSV cell and its separator."""
     mark = re.escape(separator)
     return re.compile(f"{QUOTED}{mark}|([^{mark}]*+){mark}")
 
 
 def lines_with_cells(text: bytes, start: int = 0) -> Iterator[Header]:
-    """Yield the first few lines after an offset that have values, as candidates for the header."""
+    """Yield the first 30 CSV lines with values after an offset, as candidates for the header."""
     matches = enumerate(LINE.finditer(text, start), 1)
     every = (Header(x[1].decode(errors="replace"), at, x.end()) for at, x in matches)
     return islice((x for x in every if not NO_CELLS.fullmatch(x.text)), _HEADER_LINES)
 
 
 def find_header(text: bytes, given: Mapping[str, str] | None = None) -> Header:
-    """Find the header in the start of a CSV file: its first line with values, unless a title.
+    """Find a CSV file's header: its first line with values, skipping any title lines above.
 
     It is a title if a later line names the fields that a put needs and has more values than each
     line above. So a row is not mistaken for the header of fields with unknown names. `given` is
@@ -138,7 +138,7 @@ def read_csv_table(
 
 
 def _field_names(header: Header, sample: list[str]) -> list[str]:
-    """Return a distinct name for each cell of a row, from the header and some sample rows."""
+    """Return unique column names from a CSV header, allowing for the rows' trailing separators."""
     names = [x.strip().replace("\0", "") for x in header.cells]
     if not 1 < len(names) <= MAX_CELLS or header.end == HEADER_BYTES:
         raise UnreadableFileError(
@@ -175,7 +175,7 @@ class _CsvReader:
         self._record = re.compile(whole.encode())
 
     def rows(self, start: int) -> pa.Table:
-        """Read all rows from the byte offset `start`, a block at a time."""
+        """Read the CSV rows from byte `start` on into an Arrow table of text with line numbers."""
         spool = TableSpool(self._schema)
         while start < len(self._text):
             stop = end_of_line(self._text, start + BLOCK_BYTES)
@@ -193,7 +193,7 @@ class _CsvReader:
         return spool.table()
 
     def _read_with_arrow(self, block: bytes) -> pa.Table | None:
-        """Read a block in which each line is a valid row; None = it is not such a block."""
+        """Parse a chunk of CSV quickly with Arrow; None unless each line is one valid row."""
         if block.isspace():
             self._line += _line_count(block)
             return self._schema.empty_table()
@@ -222,7 +222,7 @@ class _CsvReader:
         return rows.append_column(LINES, pa.array(np.arange(-rows.num_rows, 0) + self._line))
 
     def _read_by_record(self, at: int, stop: int) -> tuple[pa.Table, int]:
-        """Read the records that begin in a block. Return them, and where the last one ends."""
+        """Parse a chunk of CSV in Python, rejecting bad rows; return rows and the end offset."""
         rows: list[list[str]] = []
         lines: list[int] = []
         while at < stop and (match := LINE.match(self._text, at)):
@@ -245,13 +245,13 @@ class _CsvReader:
         return pa.table([*columns, lines], schema=self._schema), at
 
     def _match_multiline_record(self, at: int) -> re.Match[bytes] | None:
-        """Match a record with line breaks in quoted cells, unless its lines are rows themselves."""
+        """Match a CSV record with quoted line breaks; None if its lines look like separate rows."""
         match = self._record.match(self._text, at, at + _LONGEST_RECORD)
         first, *others = match[1].splitlines() if match else [b""]
         return None if self._is_row(first) and any(map(self._is_row, others)) else match
 
     def _is_row(self, line: bytes) -> bool:
-        """Return whether a line has the header's number of cells and something like a time."""
+        """Return whether a CSV line has the header's number of cells and something like a time."""
         text = line.decode(errors="replace")
         is_full = len(split_csv_record(text, self._separator)[0]) == len(self._names)
         return is_full and bool(_TIME_LIKE.search(text))

@@ -69,18 +69,18 @@ class FileTable:
 
     @property
     def fields(self) -> list[str]:
-        """The names of the file's own fields."""
+        """The input file's column names, without the added column of line numbers."""
         return [x for x in self.rows.column_names if x != LINES]
 
     def lines(self, at: slice) -> Longs:
-        """Return the line numbers of a range of rows."""
+        """Return the line numbers in the input file of a range of rows."""
         if LINES not in self.rows.column_names:
             return np.arange(at.start, at.stop) + self.first_line
         lines: Longs = self.rows[LINES][at].to_numpy()
         return lines
 
     def reject(self, line: int, text: str, reason: str) -> None:
-        """Add a rejected record.
+        """Record a line of the input file as rejected, with its text and the reason.
 
         Raises:
             TableLimitError: too many are rejected, which suggests a fault of the whole file.

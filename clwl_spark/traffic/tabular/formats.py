@@ -30,7 +30,7 @@ _LINE_END: Final = re.compile(rb"\r\n?|\n|\Z")
 
 
 def read_file_table(data: Bytes, given: Mapping[str, str]) -> FileTable:
-    """Read a whole file as a table; raise `UnreadableFileError` if it is not one.
+    """Read a CSV, JSON, Parquet or Arrow file as a table, or raise `UnreadableFileError`.
 
     `given` is the user's mapping, which helps to find the puts in it.
     """
@@ -62,7 +62,7 @@ def _read_parquet_or_arrow(data: Bytes) -> pa.Table:
 
 
 def can_grow(data: Bytes) -> bool:
-    """Return whether rows can be appended to such a file: it is text, and not a JSON list."""
+    """Return whether a file's format allows appending rows: it is text, and not a JSON list."""
     start = _JSON.match(to_utf8(data[:_BEGINNING]))
     return is_text(data) and (start is None or start[1] != b"[")
 
@@ -73,13 +73,13 @@ def is_text(data: Bytes) -> bool:
 
 
 def count_line_feeds(data: Bytes, start: int, stop: int) -> int:
-    """Count the line feeds between two offsets, a block at a time."""
+    """Count the line feeds between two byte offsets, reading 8 MiB at a time."""
     steps = range(start, stop, _BLOCK)
     return sum(data[at : min(at + _BLOCK, stop)].count(b"\n") for at in steps)
 
 
 def start_of_line(data: Bytes, from_end: int) -> int:
-    """Return the offset of the last line, or of the one `from_end` lines before it."""
+    """Return the byte offset of a file's last line, or of the one `from_end` lines before it."""
     codec = encoding_from_bom(data[:4])
     if codec is None:
         at = len(data)

@@ -59,14 +59,14 @@ def is_span_table(names: Sequence[str]) -> bool:
 
 
 def spans_to_otlp(rows: pa.Table) -> str:
-    """Convert a table of spans to OTLP JSON lines, as the collector's file exporter writes them."""
+    """Convert a table of OpenTelemetry spans to OTLP JSON lines, as the collector writes them."""
     plain = [_letters_and_digits(x) for x in rows.column_names]
     spans = (dict(zip(plain, row.values(), strict=True)) for row in rows.to_pylist())
     return "\n".join(json.dumps(_otlp_document(x), default=str) for x in spans)
 
 
 def _otlp_document(row: Row) -> Row:
-    """Convert one row of a table of spans to an OTLP document."""
+    """Convert one row of a table of OpenTelemetry spans to an OTLP document."""
     if _DOCUMENT in row:
         return {"resourceSpans": _drop_nulls(_parse_if_json(row[_DOCUMENT]))}
     resource = dict(_attribute_pairs(_first_non_null(row, _RESOURCE)))
@@ -82,7 +82,7 @@ def _otlp_document(row: Row) -> Row:
 
 
 def _attribute_pairs(attributes: object) -> Iterator[tuple[str, object]]:
-    """Yield (key, value) from attributes given as a map, a list of pairs or JSON text."""
+    """Yield (key, value) from a span's attributes, given as a map, a list of pairs or JSON text."""
     attributes = _parse_if_json(attributes)
     if isinstance(attributes, Mapping):
         inner = attributes.get("attributes")
@@ -124,7 +124,7 @@ def _to_nanos(value: object) -> object:
 
 
 def _drop_nulls(value: object) -> object:
-    """Remove null members recursively. A typed column has a member for every kind of value."""
+    """Return nested lists and dicts without the dict entries whose value is None."""
     if isinstance(value, list):
         return [_drop_nulls(x) for x in value]
     if isinstance(value, dict):
@@ -165,7 +165,7 @@ _NO_ROW: Final = "the record is not a JSON object with at least one field"
 
 
 def flatten_objects(row: Mapping[str, Any], prefix: str = "") -> JsonRow:
-    """Replace nested objects by fields with dotted names."""
+    """Flatten nested JSON objects into one dict with dotted names."""
     flat: JsonRow = {}
     for name, value in row.items():
         if isinstance(value, dict):
@@ -194,7 +194,7 @@ class JsonRecords:
         self._is_span = lru_cache(maxsize=256)(is_span_table)
 
     def rows(self) -> Iterator[tuple[int, JsonRow]]:
-        """Yield (line, record) until the window ends between two values.
+        """Yield (line, record) from the next buffered chunk of JSON, rejecting invalid records.
 
         Raises:
             UnreadableFileError: a list that is too large to check first turns out to be broken.
@@ -218,7 +218,7 @@ class JsonRecords:
     def _records_in_value(
         self, value: object, end: int, outer: JsonRow, depth: int
     ) -> Iterator[tuple[int, JsonRow]]:
-        """Yield the records in the value at the position, as `_peek` returned it."""
+        """Yield (line, record) for the JSON value at the cursor, descending into lists of puts."""
         if depth > limits.NESTING:
             raise json.JSONDecodeError(TOO_DEEP, self._text, self._at)
         if self._text[self._at] == "[" and (value is _LARGE or self._holds_puts(value)):
@@ -240,7 +240,7 @@ class JsonRecords:
     def _records_in_members(
         self, parsed: JsonRow, outer: JsonRow, depth: int
     ) -> Iterator[tuple[int, JsonRow]]:
-        """Yield the records in an object's members. They inherit its other members."""
+        """Yield the puts nested in a JSON object, each with the object's other fields added."""
         plain = {name: x for name, x in parsed.items() if not self._holds_puts(x)}
         line, is_wrapper = self.line, False
         self._move_to(self._at + 1)
@@ -267,11 +267,11 @@ class JsonRecords:
             yield line, outer | self._to_record(plain)
 
     def _to_record(self, value: JsonRow) -> JsonRow:
-        """Flatten a JSON object into a record, unless it is a span."""
+        """Flatten a JSON object to dotted field names, unless it is an OpenTelemetry span."""
         return value if self._is_span((*value,)) else flatten_objects(value)
 
     def _holds_puts(self, value: object) -> bool:
-        """Return whether a value is a list of puts, or has one inside and is not a put itself."""
+        """Return whether a JSON value is a list of puts, or wraps one and is not a put itself."""
         if isinstance(value, list):
             return any(self._is_like_put(x) or self._holds_puts(x) for x in value)
         if not isinstance(value, dict) or self._is_span((*value,)):
@@ -282,11 +282,14 @@ class JsonRecords:
         return is_candidate and any(map(self._holds_puts, lists))
 
     def _is_like_put(self, value: object) -> bool:
-        """Return whether a value is an object with a field for a put's time or object name."""
+        """Return whether a JSON value is an object with a field for a put's time or queue name."""
         return isinstance(value, dict) and self._needed((*flatten_objects(value),)) > 0
 
     def _peek(self, start: str) -> tuple[object, int]:
-        """Parse the value at the position without moving. Return it and its end, or `_LARGE`."""
+        """Parse the JSON value at the cursor without advancing; return it and its end index.
+
+        An object or list that is too large to parse at once gives the marker `_LARGE` instead.
+        """
         while True:
             has_more = self.offset < len(self._data)
             try:
@@ -312,7 +315,7 @@ class JsonRecords:
             self._extend_window(size)
 
     def _next_token(self, *, at_top: bool = False) -> str:
-        """Move to the next token and return its first character; '' = the end."""
+        """Advance to the next JSON token and return its first character; '' = the end."""
         while True:
             between = _BETWEEN.match(self._text, self._at)
             self._move_to(between.end() if between else self._at)
@@ -321,7 +324,7 @@ class JsonRecords:
             self._extend_window()
 
     def _skip_broken(self, reason: str) -> None:
-        """Reject the text up to the next line that can begin a record."""
+        """Reject and skip invalid JSON, up to the next line that can begin a record."""
         while not (match := _NEXT_RECORD.search(self._text, self._at)):
             size = len(self._text) - self._at
             if self.offset == len(self._data) or size >= WHOLE_BYTES:
@@ -337,12 +340,12 @@ class JsonRecords:
         self._move_to(end)
 
     def _move_to(self, to: int) -> None:
-        """Move to an index in the window, and count the lines that this passes."""
+        """Move the JSON reader's cursor to an index in its buffer, and update the line number."""
         self.line += self._text.count("\n", self._at, to)
         self._at = to
 
     def _extend_window(self, size: int = 0) -> None:
-        """Drop what has been read from the window and add more, up to a line end if one is near."""
+        """Drop the consumed text from the JSON reader's buffer, and read more of the file."""
         stop = self.offset + max(size, WINDOW_BYTES)
         stop = self._data.find(b"\n", stop, stop + WINDOW_BYTES) + 1 or stop
         more = self._decoder.decode(self._data[self.offset : stop])
@@ -390,7 +393,7 @@ class _JsonReader:
         self._is_full = False
 
     def parts(self) -> Iterator[pa.Table]:
-        """Yield the file's rows as tables of text cells, whose columns may differ."""
+        """Yield a JSON file's records in Arrow tables of text, whose columns may differ."""
         records, stop = self._records, 1
         while records.offset < len(self._text):
             rows = self._records_until(stop)
@@ -408,12 +411,12 @@ class _JsonReader:
                 records.offset, records.line = stop, records.line + part.num_rows
 
     def _records_until(self, stop: int) -> Iterator[tuple[int, JsonRow]]:
-        """Yield (line, record) one by one, until the byte offset `stop` is passed."""
+        """Yield (line, record) from a JSON file, until the byte offset `stop` is passed."""
         while self._records.offset < stop:
             yield from self._records.rows()
 
     def _records_to_table(self, batch: Sequence[tuple[int, JsonRow]]) -> pa.Table:
-        """Convert (line, record) pairs to a table of text cells with line numbers."""
+        """Convert (line, JSON record) pairs to an Arrow table of text with line numbers."""
         names = dict.fromkeys(name for _, row in batch for name in row)
         columns = {
             replace_surrogates(name): pa.array(
@@ -425,7 +428,7 @@ class _JsonReader:
         return pa.table({**columns, LINES: pa.array([line for line, _ in batch], pa.int64())})
 
     def _admit_field(self, name: str, line: int) -> bool:
-        """Return whether a field gets a column, and warn at the first that exceeds the limit.
+        """Return whether a JSON field is kept as a column; warn once when there are too many.
 
         Without a limit, an object keyed by identifiers would add a column for each record.
         """
@@ -444,7 +447,7 @@ class _JsonReader:
         return False
 
     def _read_with_arrow(self, block: bytes) -> pa.Table | None:
-        """Read a block with one put per line, like those at its start; None = it is not one."""
+        """Parse a chunk of JSON lines quickly with Arrow; None if it is irregular or invalid."""
         try:
             if (schema := self._infer_schema(block)) is None or is_too_deep(block):
                 return None
@@ -466,7 +469,7 @@ class _JsonReader:
         return pa.table({**columns, LINES: np.arange(lines) + self._records.line})
 
     def _infer_schema(self, block: bytes) -> pa.Schema | None:
-        """Infer a block's types from its first lines; None if Arrow should not read the block.
+        """Infer an Arrow schema from a chunk's first JSON lines; None if Arrow is unsuitable.
 
         Arrow's own inference would drop time zones.
         """
@@ -483,7 +486,7 @@ class _JsonReader:
 
 
 def _column_as_text(column: pa.ChunkedArray) -> pa.ChunkedArray | pa.Array:
-    """Convert a column to text like `_value_as_text`; raise ValueError if it may lose digits."""
+    """Convert an Arrow column read from JSON to text; raise ValueError if a float lost digits."""
     if pa.types.is_floating(column.type):
         if pc.any(pc.greater_equal(pc.abs(column), _EXACT)).as_py():
             raise ValueError(column.type)

@@ -108,7 +108,7 @@ class _Match(IntEnum):
 
 
 def normalize_table_field(name: str) -> str:
-    """Remove case, separators and a unit in parentheses from a name."""
+    """Normalize an input field's name: lower case, no separators, no unit such as (UTC)."""
     return re.sub(r"\((?:utc|gmt|bytes|hex)\)|[^a-z0-9]", "", name.lower())
 
 
@@ -126,7 +126,7 @@ _COLUMN_BY_NAME: Final = {
 
 @lru_cache(maxsize=4096)
 def suggested_column(field: str) -> tuple[str, _Match] | None:
-    """Return the column that a field's name suggests, and how strongly."""
+    """Return the `messages` column that an input field's name suggests, and how well; or None."""
     field = _KEYWORD.sub("", field)
     if not field.startswith(OUTER) and (found := _COLUMN_BY_NAME.get(normalize_table_field(field))):
         return found
@@ -148,7 +148,7 @@ def suggested_column(field: str) -> tuple[str, _Match] | None:
 
 
 def rival_fields(field: str, fields: Iterable[str]) -> list[str]:
-    """Return the fields that name the queue manager or the object as plausibly as this one."""
+    """Return other input fields that could equally be this one's queue manager or queue column."""
     meaning = suggested_column(field)
     if meaning is None or meaning[0] not in _RIVALS:
         return []
@@ -164,7 +164,7 @@ def is_topic_field(field: str) -> bool:
 
 
 def count_needed_columns(fields: Iterable[str], given: Mapping[str, str]) -> int:
-    """Count the `NEEDED` columns that these names provide, to recognize a header or a put."""
+    """Count how many of put time and object name (0 to 2) these input field names provide."""
     names = [*fields]
     present = {column: field for column, field in given.items() if field in names}
     return len(map_fields(names, present).keys() & NEEDED)
@@ -175,7 +175,7 @@ def map_fields(
     given: Mapping[str, str],
     fits: Callable[[str, str], bool] = lambda _column, _field: True,
 ) -> FieldMapping:
-    """Choose the field for each column of `messages`, and return column -> field.
+    """Choose the input field for each column of `messages`, and return column -> field.
 
     Args:
         fields: the file's fields. Among equally good ones, the first is used.
@@ -219,7 +219,7 @@ def map_fields(
 def _best_field(
     column: str, candidates: Sequence[tuple[_Match, str]], fits: Callable[[str, str], bool]
 ) -> str:
-    """Choose a column's field; '' = none of the candidates will do."""
+    """Choose a `messages` column's input field by name match, then content; '' if none fits."""
     ranked = sorted(candidates, key=lambda x: x[0])
     match, first = ranked[0]
     if match == _Match.NESTED and len(ranked) > 1:
@@ -267,7 +267,7 @@ def _expand_map_file(text: str) -> Sequence[str]:
 
 
 def save_map(file: Path, mappings: Mapping[str, FieldMapping], unmapped: Iterable[str] = ()) -> str:
-    """Write the files' common mapping for `--map @FILE`. Return why not, or "" if it was saved.
+    """Save the column mapping that all files share, for `--map @FILE`; return why not, or "".
 
     `mappings` has each loaded file's mapping, and `unmapped` the columns that the user unmapped.
     """

@@ -45,7 +45,9 @@ class Series(NamedTuple):
 
 
 def parse_series(number: int, cells: Mapping[str, str | None], start: int) -> Series:
-    """Parse a line's count, interval, per_open and per_group; `start` is in microseconds.
+    """Parse an input row that stands for many puts: its count, interval, per_open and per_group.
+
+    `start` is the first put's time in microseconds.
 
     Raises:
         UsageError: one of them is invalid.
@@ -65,7 +67,7 @@ def parse_series(number: int, cells: Mapping[str, str | None], start: int) -> Se
 
 
 def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
-    """Parse a line's count, per_open or per_group; raise `UsageError` if it is out of range."""
+    """Parse a row's number of puts (count, per_open or per_group); raise if it is out of range."""
     text = cells.get(name) or ""
     try:
         number = parse_integer(64, text)
@@ -80,7 +82,7 @@ def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
 def expand_series(
     firsts: pa.Table, series: Sequence[Series], given: Collection[str]
 ) -> Iterator[tuple[pa.Table, Longs]]:
-    """Yield the puts of all series a slice at a time, with the index of each put's series.
+    """Expand rows of count and interval into single puts; yield slices with their row indices.
 
     Args:
         firsts: the first put of each series, with the columns of `messages`.
@@ -113,10 +115,10 @@ def expand_series(
 
 
 def _open_or_group_numbers(number: Longs, index: Longs, per: Longs) -> pa.Array:
-    """Number the opens or groups that puts belong to; null where their series has none."""
+    """Give each run of `per` generated puts an MQOPEN or group number; null where `per` is 0."""
     return pa.array(number * _PER_LINE + index // np.maximum(per, 1), mask=per == 0)
 
 
 def _hash_to_identifiers(keys: Sequence[bytes]) -> pa.Array:
-    """Derive a repeatable identifier of MQ's length from each key."""
+    """Hash each key to a repeatable 24-byte MQ message or group ID."""
     return pa.array([hashlib.sha256(x).digest()[:MESSAGE_ID_BYTES] for x in keys], pa.binary())

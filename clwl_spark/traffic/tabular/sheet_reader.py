@@ -29,7 +29,7 @@ def _cell_text(value: object) -> str:
 
 
 def _write_sheets(workbook: Path, folder: Path) -> list[str]:
-    """Write the sheets as files 0, 1, ... and return their names."""
+    """Write a workbook's sheets as CSV files named 0, 1, ... and return the sheets' names."""
     with workbook.open("rb") as file:
         book = CalamineWorkbook.from_filelike(file)
     for number in range(len(book.sheet_names)):

@@ -137,7 +137,7 @@ def _any_zone(name: str | None, offset: int | None) -> tzinfo | None:
 
 
 def parse_zone_suffix(suffix: str, default: ZoneInfo | None) -> tzinfo | None:
-    """Parse what follows the time: an offset, an abbreviation or a zone name. None = unknown."""
+    """Parse a timestamp's zone offset or name; return `default` if empty, None if unknown."""
     if not suffix:
         return default
     if match := _OFFSET.fullmatch(suffix):
@@ -262,12 +262,12 @@ class TimestampReader:
 
     @property
     def is_gmt(self) -> bool:
-        """Whether the times are MQMD's HHMMSSTH, which IBM defines as GMT."""
+        """Whether the file's times are MQMD's PutTime (HHMMSSTH), which IBM defines as GMT."""
         return self.is_mqmd and self.time_format is None and self._time_width == len("HHMMSSTH")
 
     @cached_property
     def is_serial(self) -> bool:
-        """Whether the file has Excel's serial dates. One such number among others is doubtful."""
+        """Whether most of the file's first dates are Excel's serial day numbers."""
         first = next((x for x in self.all_dates() if x.null_count < len(x)), None)
         if first is None or pa.types.is_temporal(first.type):
             return False
@@ -275,7 +275,7 @@ class TimestampReader:
         return bool(2 * cells_matching(sample, SERIAL).true_count > len(sample))
 
     def _cast_iso(self, texts: pa.Array) -> pa.Array | None:
-        """Cast cells that are all ISO 8601, with or without a zone. None = some are not."""
+        """Cast ISO 8601 strings to UTC timestamps in one step; None if any is not ISO 8601."""
         for kind in (_UTC, _LOCAL):
             try:
                 texts[:16].cast(kind)  # A failing cast is slow, so try a few cells first.
@@ -286,7 +286,7 @@ class TimestampReader:
         return None
 
     def _parse_any_format(self, written: pa.Array, texts: pa.Array) -> pa.Array:
-        """Try --time-format on the cells as written, then each known format on the rest."""
+        """Parse timestamps to UTC with --time-format, then try each known format on the rest."""
         parsed = pa.nulls(len(texts), _UTC)
         if self.time_format == EPOCH_FORMAT:
             parsed = _parse_epoch(texts, is_certain=True)
@@ -327,7 +327,7 @@ class TimestampReader:
         return self._parse_date_time_zone(pc.if_else(pc.equal(texts, original), None, texts))
 
     def _parse_date_time_zone(self, texts: pa.Array) -> pa.Array:
-        """Parse a date followed by an optional time and zone."""
+        """Parse texts of a date with an optional time and zone to UTC; null where invalid."""
         texts = pc.if_else(cells_matching(texts, r"^\d+([.,]\d+)?$"), None, texts)
         split = pc.extract_regex(texts, _PARTS)
         parts = dict(zip((x.name for x in split.type), split.flatten(), strict=True))
@@ -380,7 +380,7 @@ class TimestampReader:
 
     @cached_property
     def _time_width(self) -> int:
-        """The width of times that are only digits; a spreadsheet drops their leading zeros."""
+        """The digit count of the file's times such as 083000, to restore dropped leading zeros."""
         longest = 0
         for cells in self.all_times():
             texts = clean_cells(cells_as_text(cells))
@@ -426,7 +426,7 @@ def _fraction_to_micros(fraction: pa.Array) -> pa.Array:
 
 
 def _time_of_day(parts: dict[str, pa.Array]) -> pa.Array:
-    """Return microseconds since midnight; null for an hour that contradicts AM or PM."""
+    """Convert parsed time fields to microseconds since midnight; null for an hour like 13 AM."""
     hour, half = _digits_to_int(parts["hour"]), pc.utf8_upper(parts["half"])
     is_morning, is_afternoon = pc.equal(half, "A"), pc.equal(half, "P")
     hour = pc.if_else(pc.and_(is_morning, pc.greater(hour, 12)), None, hour)
@@ -457,7 +457,7 @@ def _parse_epoch(texts: pa.Array, *, is_certain: bool = False) -> pa.Array:
 
 
 def _serial_micros(texts: pa.Array) -> pa.Array:
-    """Convert Excel's serial dates to wall-clock time, rounded to its precision of 1 ms."""
+    """Convert Excel's serial dates to wall-clock microseconds, rounded to its precision of 1 ms."""
     serials = pc.replace_substring(pc.if_else(cells_matching(texts, SERIAL), texts, None), ",", ".")
     days = pc.subtract(serials.cast(pa.float64()), _SERIAL_OF_1970)
     return pc.multiply(pc.round(pc.multiply(days, DAY / 1_000)).cast(pa.int64()), 1_000)

@@ -89,7 +89,7 @@ def is_bytes(kind: pa.DataType) -> bool:
 
 
 def decode_cells(cells: pa.Array) -> pa.Array:
-    """Decode dictionaries and extension types, and turn NaN into null."""
+    """Decode an Arrow array's dictionary or extension type, and turn NaN into null."""
     if isinstance(cells, pa.ExtensionArray):
         cells = cells.storage
     if isinstance(cells, pa.DictionaryArray):
@@ -100,7 +100,7 @@ def decode_cells(cells: pa.Array) -> pa.Array:
 
 
 def cells_as_text(cells: pa.Array) -> pa.Array:
-    """Convert cells of any type to text."""
+    """Convert an Arrow array of any type to strings."""
     cells = decode_cells(cells)
     kind = cells.type
     if kind == pa.string():
@@ -131,7 +131,7 @@ def _value_text(value: object) -> str:
 
 
 def clean_cells(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
-    """Remove what exports and pasting put around a value; an empty value becomes null."""
+    """Strip padding, quotes and spreadsheet marks from input values; empty ones become null."""
     if cells_matching(texts, _CLEAN).true_count + texts.null_count == len(texts):
         return texts
     for pattern, replacement in _CLEANING if is_topic else (*_CLEANING, *_MORE_CLEANING):
@@ -142,7 +142,7 @@ def clean_cells(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
 def convert_distinct(
     texts: pa.Array, convert: Callable[[str], object], kind: pa.DataType
 ) -> tuple[pa.Array, pa.Array]:
-    """Convert each distinct value once. Return the column, and which cells raised ValueError."""
+    """Parse a text array, once per distinct value; also return a mask of the invalid values."""
     encoded = texts.dictionary_encode()
     values: list[object] = []
     invalid = [False] * len(encoded.dictionary)
@@ -157,7 +157,7 @@ def convert_distinct(
 
 
 def parse_constant(column: str, text: str) -> object:
-    """Parse a spelling of one of a column's `CONSTANTS`; raise ValueError if it is unknown."""
+    """Parse an MQ constant or flag in any known spelling, such as MQOO_BIND_ON_OPEN, or raise."""
     whole = _WHOLE.fullmatch(text)
     word = whole[1] if whole else _PREFIXES.sub("", re.sub(r"[ _-]", "", text.upper()))
     if word not in CONSTANTS[column]:
@@ -209,19 +209,19 @@ _SYNONYMS: Final = {
 
 
 def parse_mqi_call(text: str) -> str:
-    """Return the MQI call for a value such as MQXF_PUT, Get or receive, or raise ValueError."""
+    """Return the MQI call's name for a value such as MQXF_PUT, Get or receive; else ValueError."""
     if not (match := _match_call(text)):
         raise ValueError(text)
     return f"MQ{match['verb']}"
 
 
 def is_mqi_name(text: str) -> bool:
-    """Return whether a value can only be an MQI call."""
+    """Return whether a value is an MQI call's name with its MQ prefix, such as MQPUT."""
     return bool((match := _match_call(text)) and match["prefix"])
 
 
 def are_calls(values: Iterable[str]) -> bool:
-    """Return whether values are MQI calls, not HTTP methods or business verbs such as GET."""
+    """Guess whether a column's values are MQI calls, rather than HTTP methods or business verbs."""
     matches = [_match_call(x) for x in values]
     if any(x and x["prefix"] for x in matches):
         return True
@@ -229,6 +229,6 @@ def are_calls(values: Iterable[str]) -> bool:
 
 
 def _match_call(text: str) -> re.Match[str] | None:
-    """Match a value, or the MQI verb that it is a synonym of, against the names of MQI calls."""
+    """Match text such as MQPUT, put or send to an MQI verb and its MQ prefix; None if it fails."""
     word = text.strip().upper()
     return _CALL.fullmatch(_SYNONYMS.get(word, word))
