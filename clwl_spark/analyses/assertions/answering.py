@@ -70,7 +70,7 @@ class SnapshotAnswers:
         )
 
     def answer(self, questions: Sequence[PutQuestion]) -> Mapping[PutQuestion, Answer]:
-        """Answer all questions, planning the puts of all cases together."""
+        """Predict the routes of the puts that assertions ask about, under each one's outages."""
         base = Paths(self._network, self._rules)
         puts = {x: _to_put(x.request) for x in questions}
         paths = _paths_by_question(base, {x: [put] for x, put in puts.items()})
@@ -100,7 +100,7 @@ class SnapshotAnswers:
 def _paths_by_question(
     base: Paths, puts: Mapping[PutQuestion, Iterable[Put]]
 ) -> dict[PutQuestion, Paths]:
-    """Return the paths of each question's case, with these puts planned."""
+    """Return a path engine per assertion question, with its outages applied and puts planned."""
     by_case: dict[OutageCase, list[Put]] = defaultdict(list)
     for question, question_puts in puts.items():
         by_case[_outages(question)] += question_puts
@@ -109,7 +109,7 @@ def _paths_by_question(
 
 
 def _outages(question: PutQuestion) -> OutageCase:
-    """Return a question's conditions as sorted outages for the path engine."""
+    """Return the outages that an assertion assumes for a put, as sorted `Outage` values."""
     return tuple(sorted(_to_outage(hit) for hit in question.case))
 
 
@@ -131,7 +131,7 @@ def _to_put(request: PutClause) -> Put:
 
 
 def _build_answer(flow: Flow, path: WholePath | None, legs: Iterable[Leg] | None) -> Answer:
-    """Build the answer from a flow's first hop: its route shares, or its reason code."""
+    """Build the result that assertions test for a put: first-hop shares, or its reason code."""
     hop = flow.steps[0].hop
     is_refused = all(x.disposition == Disposition.REFUSED for x in flow.endings)
     if reason := hop.plan[c.REASON] or (is_refused and min(x.reason for x in flow.endings)):
@@ -156,7 +156,10 @@ def _build_answer(flow: Flow, path: WholePath | None, legs: Iterable[Leg] | None
 def _summarize_path(
     flow: Flow, replies: Sequence[tuple[Flow, float]] | None, snapshot: Snapshot
 ) -> WholePath:
-    """Summarize a flow's whole path. With `replies`, an arriving message ends as its reply does."""
+    """Summarize a put's path for assertions: destinations, hops, clusters, loops and readers.
+
+    With `replies`, a message that arrives ends as its reply does.
+    """
     ends = [*_destinations(flow, 1.0)]
     total = sum(flow.endings.values())
     if replies is not None:
@@ -191,7 +194,7 @@ def _summarize_path(
 
 
 def _destinations(flow: Flow, scale: float, prefix: str = "") -> Iterator[Destination]:
-    """Yield a flow's endings, with shares that add up to `scale` even in a publication."""
+    """Yield where a put's messages end, with shares that sum to `scale` even for a publication."""
     total = sum(flow.endings.values())
     for ending, share in flow.ranked():
         missed = f"{prefix}{ending.phrase}" if ending.is_harm or ending.is_unknown else ""
@@ -200,7 +203,7 @@ def _destinations(flow: Flow, scale: float, prefix: str = "") -> Iterator[Destin
 
 
 def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[InstanceReaders]:
-    """Mark the queues that nothing can read although they may be open."""
+    """Mark as unread the queues where a put ends without a reader, even if they are open."""
     unread = {(x.qmgr, x.queue) for x in flow.endings if x.disposition == Disposition.NO_READER}
     return [
         replace(x, state=ReaderState.NO_READER) if (x.qmgr, x.queue) in unread else x
@@ -209,7 +212,10 @@ def _with_get_disabled(readers: Iterable[InstanceReaders], flow: Flow) -> list[I
 
 
 def _next_puts(step: Step) -> Iterator[tuple[Put, float]]:
-    """Yield the next puts. A nameless one stands for a queue manager on which a route ends."""
+    """Yield (put, share) for the messages that a hop passes on, except those that wait.
+
+    A put without an object name stands for a queue manager on which a route ends.
+    """
     for transfer in (x for x in step.transfers if not x.wait):
         crossing = transfer.crossing
         if transfer.to:
@@ -219,7 +225,7 @@ def _next_puts(step: Step) -> Iterator[tuple[Put, float]]:
 
 
 def _longest_path(start: Put, onward: Mapping[Put, Sequence[tuple[Put, float]]]) -> int:
-    """Count the channels on the longest path. Returning to a put ends the count."""
+    """Count the channels on a put's longest path. A loop is not followed a second time."""
     lengths: dict[Put, int] = {}
 
     def longest(put: Put) -> int:

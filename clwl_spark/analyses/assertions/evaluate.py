@@ -80,12 +80,12 @@ def separate_lines_text(fact: SeparateFact, one: Lines, other: Lines) -> str:
 
 
 def _lines_on(qmgr: str, lines: Lines) -> Lines:
-    """Return the transmission queues and channels that belong to one queue manager."""
+    """Keep the (transmission queue, channel) pairs of a put that are on one queue manager."""
     return [x for x in lines if x.qmgr == qmgr]
 
 
 def _shared_on_qmgr_text(qmgr: str, one: Lines, other: Lines) -> str:
-    """Describe what two puts share on one queue manager. A shared channel implies an XMITQ."""
+    """Describe the channels and XMITQs that two puts share on a queue manager, and the fix."""
     xmitqs = {x.xmitq for x in one} & {x.xmitq for x in other}
     if not xmitqs:
         return ""
@@ -100,7 +100,7 @@ def _shared_on_qmgr_text(qmgr: str, one: Lines, other: Lines) -> str:
 
 
 def _line_channels(lines: Lines) -> set[tuple[str, str]]:
-    """Return the distinct (channel, destination) pairs of some lines."""
+    """Return the distinct (channel, destination) pairs that serve some transmission queues."""
     return {(x.channel, x.dest_qmgr) for x in lines if x.channel is not None}
 
 
@@ -162,7 +162,7 @@ class UnansweredError(ClwlError):
 
 
 def required_value(statement: Statement) -> Requirement:
-    """Return the comparison that a statement requires, with its negation applied.
+    """Return the operator and target value that an assertion requires, with `not` applied.
 
     `reachable` requires all messages to arrive and `not reachable` none, so neither holds if only
     some arrive.
@@ -182,14 +182,14 @@ def required_value(statement: Statement) -> Requirement:
 
 
 def is_met(figure: Measurement, demand: Requirement) -> bool:
-    """Return whether a measurement satisfies a requirement. One without a value never does."""
+    """Return whether a measured value satisfies an assertion's comparison; False if it is None."""
     return figure.value is not None and _OPERATORS[demand.comparison](
         _difference_from_target(figure.value, demand), 0.0
     )
 
 
 def violation_size(figure: Measurement, demand: Requirement) -> float:
-    """Return how far a measurement is on the wrong side of a requirement, to rank the cases."""
+    """Return how far a measured value misses an assertion's target, to find the worst outage."""
     if figure.value is None:
         return float("inf")
     above = _difference_from_target(figure.value, demand)
@@ -205,21 +205,23 @@ def violation_size(figure: Measurement, demand: Requirement) -> float:
 
 
 def _difference_from_target(value: float, demand: Requirement) -> float:
-    """Return the value minus the required one, or 0 if that is only rounding error."""
+    """Return a value minus an assertion's target, or 0 if that is only rounding error."""
     above = value - float(demand.target)
     return 0.0 if abs(above) <= SHARE_TOLERANCE else above
 
 
 def needs_whole_path(fact: Fact) -> bool:
-    """Return whether a fact depends on hops after the first."""
+    """Return whether an assertion depends on a put's hops after the first."""
     return fact.kind in ("hops", "reachable", "consumed", "crosses", "goes to")
 
 
 def measure_fact(fact: Fact, answer: Answer, other: Answer | None = None) -> Measurement:
-    """Measure the value that a fact is about. `other` answers the second put of `separate`.
+    """Compute the value that an assertion tests, such as a share, from a put's predicted routes.
+
+    `other` is the prediction for the second put of `separate(...)`.
 
     Raises:
-        UnansweredError: the fact needs a part of the answer that is missing.
+        UnansweredError: the assertion needs a part of the prediction that is missing.
     """
     if isinstance(fact, SeparateFact):
         return _measure_separation(fact, answer, other)
@@ -241,14 +243,14 @@ def measure_fact(fact: Fact, answer: Answer, other: Answer | None = None) -> Mea
 
 
 def _measure_failed_put(fact: Fact, reason: int) -> Measurement:
-    """Measure a fact about a put that fails: 0, or no value for a share or a hop count."""
+    """Return an assertion's value if its put fails: 0, or None for a share or a hop count."""
     explanation = f"the put fails with {reason_text(reason)}"
     has_figure = not isinstance(fact, ShareFact) and fact.kind != "hops"
     return Measurement(0.0 if has_figure else None, explanation)
 
 
 def _measure_unknown_path(fact: Fact, path: WholePath, *, is_refused: bool) -> Measurement:
-    """Measure a fact on a partly unknown path, which cannot show whether messages arrive."""
+    """Return an assertion's value on a partly unknown path; None if it tests message arrival."""
     found = _measure_path(fact, path)
     if is_refused or isinstance(fact, ReachableFact | ConsumedFact):
         return Measurement(
@@ -258,7 +260,7 @@ def _measure_unknown_path(fact: Fact, path: WholePath, *, is_refused: bool) -> M
 
 
 def _measure_separation(fact: SeparateFact, one: Answer, other: Answer | None) -> Measurement:
-    """Measure 1 if two puts share nothing and 0 if they do. A failing put gives no value."""
+    """Return 1 if two puts share no channel or transmission queue, else 0; None if one fails."""
     if other is None:
         raise UnansweredError(f"the routes of {fact.other}")
     for put, answer in ((fact.request, one), (fact.other, other)):
@@ -275,7 +277,7 @@ def _measure_separation(fact: SeparateFact, one: Answer, other: Answer | None) -
 
 
 def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
-    """Measure the share of the routes to the fact's queue manager or over its channel."""
+    """Sum a put's first-hop share to the queue manager or channel that `share(...)` names."""
     share = sum(
         x.share
         for x in answer.routes
@@ -299,7 +301,7 @@ def _measure_destinations(answer: Answer) -> Measurement:
 
 
 def _measure_path(fact: Fact, path: WholePath) -> Measurement:
-    """Measure a fact that depends on the whole path of a put."""
+    """Return the value of a reachable, consumed, crosses, goes to or hops assertion on a path."""
     match fact:
         case ReachableFact():
             return _measure_reachable(path, fact.request)
@@ -316,14 +318,14 @@ def _measure_path(fact: Fact, path: WholePath) -> Measurement:
 
 
 def _measure_hops(path: WholePath) -> Measurement:
-    """Measure the hops on the longest path. There is no value if messages loop."""
+    """Count the hops on a put's longest path for `hops(...)`. The value is None for a loop."""
     if path.loop:
         return Measurement(None, f"messages loop: {_loop_text(path)}")
     return Measurement(path.hops, _count_text(path.hops, "hop"))
 
 
 def _measure_reachable(path: WholePath, put: PutClause) -> Measurement:
-    """Measure the share of the messages that arrive."""
+    """Return the share of a put's messages that arrive, for a `reachable(...)` assertion."""
     arriving = sum(x.share for x in path.ends if not x.missed)
     goal = "the end of their path (with or without subscribers)" if put.is_topic else "a queue"
     goal = "a queue and get their reply back" if put.reply_to else goal
@@ -332,12 +334,12 @@ def _measure_reachable(path: WholePath, put: PutClause) -> Measurement:
 
 
 def _undelivered_texts(path: WholePath) -> list[str]:
-    """Describe the first few endings at which messages do not arrive, with their shares."""
+    """Describe the first few ways in which a put's messages fail to arrive, with their shares."""
     return [f"{precise_percent(x.share)} {x.missed}" for x in path.ends if x.missed][:_MAX_LISTED]
 
 
 def _measure_consumed(path: WholePath) -> Measurement:
-    """Measure the share that is read. There is no value if some readers are unknown."""
+    """Return the share of a put's messages on queues with a reader; None if any is unknown."""
     if not path.readers and any(not x.missed for x in path.ends):
         return Measurement(None, "the messages do not end on an application queue")
     read = sum(share_with(x, path.readers) for x in (ReaderState.READ, ReaderState.TRIGGERED))
@@ -371,9 +373,10 @@ MAX_CASES: Final = 10_000
 
 
 def expand_cases(statement: Statement, network: Inventory) -> tuple[list[CaseClauses], list[str]]:
-    """Return the distinct outage cases in which a statement must hold, and its naming errors.
+    """Return the combinations of outages under which an assertion must hold, and its errors.
 
-    The cases are sorted by their text. One of the two lists is empty.
+    The errors are unknown or inconsistent names, or more than `MAX_CASES` combinations. The
+    combinations are sorted by their text. One of the two lists is empty.
     """
     problems = list(
         dict.fromkeys(
@@ -398,7 +401,7 @@ def expand_cases(statement: Statement, network: Inventory) -> tuple[list[CaseCla
 def _expand_condition(
     condition: Condition, statement: Statement, network: Inventory
 ) -> list[tuple[OutageClause, ...]]:
-    """List the sets of outages that a condition stands for. Only `any` has more than one."""
+    """List the sets of outages that an assertion's `when` condition means; several for `any`."""
     match condition:
         case AnyDown(kind="channel"):
             ends = {(x.channel, x.qmgr) for x in network.channels}
@@ -419,7 +422,7 @@ def _expand_condition(
 
 
 def _matching_cluster_channels(condition: ChannelStopped, network: Inventory) -> list[KnownChannel]:
-    """Return the cluster channels that a condition stops."""
+    """Return the cluster channels that an assertion's `channel ... stopped` condition names."""
     seen_from = network.clusters_of(condition.on) if condition.on else network.clusters
     return [
         x
@@ -432,7 +435,7 @@ def _matching_cluster_channels(condition: ChannelStopped, network: Inventory) ->
 
 
 def _matching_senders(condition: ChannelStopped, network: Inventory) -> list[ChannelStopped]:
-    """Return the sender channels that a condition stops, at either end."""
+    """Return the sender channels that a `channel ... stopped` condition stops, at either end."""
     same_name = (x for x in network.senders if x.channel == condition.channel)
     return [
         x for x in same_name if condition.to in (None, x.to) and condition.on in (None, x.on, x.to)
@@ -440,7 +443,7 @@ def _matching_senders(condition: ChannelStopped, network: Inventory) -> list[Cha
 
 
 def _unknown_name_errors(statement: Statement, network: Inventory) -> Iterator[str]:
-    """Yield an error for each name in a statement that is not in the snapshot."""
+    """Yield an error for each MQ name in an assertion that is not in the snapshot."""
     for qmgr in _mentioned_qmgrs(statement, network):
         if qmgr not in network.qmgrs:
             yield f"unknown queue manager {qmgr}: {did_you_mean(qmgr, network.qmgrs)}"
@@ -457,7 +460,7 @@ def _unknown_name_errors(statement: Statement, network: Inventory) -> Iterator[s
 
 
 def _allows_unknown_name(statement: Statement) -> bool:
-    """Return whether a `reason(...)` fact is meaningful for a name that does not exist."""
+    """Return whether an assertion is a `reason(...)` that is meaningful for an undefined queue."""
     fact = statement.fact
     if not isinstance(fact, ReasonIs):
         return False
@@ -492,7 +495,7 @@ def _unknown_object_errors(request: PutClause, network: Inventory) -> Iterator[s
 
 
 def _inconsistency_errors(statement: Statement, network: Inventory) -> Iterator[str]:
-    """Yield an error for each combination of existing names that makes no sense."""
+    """Yield errors for an assertion's contradictions, such as its own sender being down."""
     fact = statement.fact
     if isinstance(fact, SeparateFact):
         yield from _separate_errors(fact, statement)
@@ -517,7 +520,7 @@ def _inconsistency_errors(statement: Statement, network: Inventory) -> Iterator[
 
 
 def _separate_errors(fact: SeparateFact, statement: Statement) -> Iterator[str]:
-    """Yield errors for a `separate(...)` that repeats a put or has a condition."""
+    """Yield errors for a `separate(...)` assertion that repeats a put or has a `when`."""
     if fact.request == fact.other:
         yield "separate(...) names the same put twice. Specify two different puts"
     if statement.conditions:
@@ -554,7 +557,7 @@ def _stopped_channel_errors(condition: ChannelStopped, network: Inventory) -> It
 
 
 def _mentioned_qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
-    """Yield the queue managers in a statement that must exist in the snapshot."""
+    """Yield the queue managers that an assertion names and that must exist in the snapshot."""
     fact = statement.fact
     yield from dict.fromkeys(x.sender for x in put_clauses(fact))
     if isinstance(fact, ShareFact) and fact.to and fact.to not in network.beyond:
@@ -569,7 +572,7 @@ def _mentioned_qmgrs(statement: Statement, network: Inventory) -> Iterator[str]:
 
 
 def _mentioned_channels(statement: Statement, network: Inventory) -> Iterator[str]:
-    """Yield the channels in a statement that must be cluster channels."""
+    """Yield the channels that an assertion names, except known sender and server channels."""
     if isinstance(statement.fact, ShareFact) and statement.fact.over:
         yield statement.fact.over
     stopped = (x.channel for x in statement.conditions if isinstance(x, ChannelStopped))
@@ -577,7 +580,7 @@ def _mentioned_channels(statement: Statement, network: Inventory) -> Iterator[st
 
 
 def _mentioned_clusters(statement: Statement) -> Iterable[str]:
-    """Return the clusters that a statement's fact and conditions name."""
+    """Return the clusters that an assertion names in `crosses` or `cluster ... down`."""
     crossed = [statement.fact.cluster] if isinstance(statement.fact, CrossesFact) else []
     return crossed + [x.cluster for x in statement.conditions if isinstance(x, ClusterDown)]
 
@@ -595,7 +598,7 @@ class _AssertionCases:
 
 
 def evaluate_assertions(assertions: Sequence[Assertion], answers: Answerer) -> AssertionReport:
-    """Evaluate assertions in order, with at most one call to the engine for all their questions.
+    """Check assertions about routing in order, predicting all their puts in one batch.
 
     Raises:
         UnansweredError: the engine omitted an answer, or a part of one.
@@ -610,7 +613,7 @@ def evaluate_assertions(assertions: Sequence[Assertion], answers: Answerer) -> A
 
 
 def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
-    """Build one question per put and case, covering what all the assertions need from it."""
+    """List each (outages, put) that the assertions need predicted once, with the detail needed."""
     questions: dict[tuple[CaseClauses, PutClause], PutQuestion] = {}
     for one in prepared:
         fact = one.assertion.statement.fact
@@ -628,7 +631,7 @@ def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
 def _evaluate_assertion(
     one: _AssertionCases, questions: _Questions, answered: Mapping[PutQuestion, Answer]
 ) -> AssertionResult:
-    """Measure an assertion in each of its cases, and return its verdict and its worst case."""
+    """Test an assertion under each combination of outages; return the verdict and worst one."""
     if one.problems:
         return AssertionResult(one.assertion, AssertionVerdict.ERROR, error="; ".join(one.problems))
     statement = one.assertion.statement
@@ -652,7 +655,7 @@ def _evaluate_assertion(
 
 
 def _answer_to(question: PutQuestion, answered: Mapping[PutQuestion, Answer]) -> Answer:
-    """Return the answer to a question, or raise UnansweredError."""
+    """Look up the prediction for one put and set of outages, or raise UnansweredError."""
     if question not in answered:
         raise UnansweredError(f"{question.request} when {case_text(question.case)}")
     return answered[question]

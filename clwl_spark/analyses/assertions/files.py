@@ -61,7 +61,7 @@ class YamlFile:
     problems: tuple[FileProblem, ...] = ()
 
     def spot(self, path: YamlPath) -> LineColumn:
-        """Return the position of a value, or of its nearest existing parent."""
+        """Return the line and column of a YAML value, or of its nearest existing parent."""
         while path and path not in self.nodes:
             path = path[:-1]
         node = self.nodes.get(path)
@@ -96,7 +96,7 @@ def parse_yaml_file(text: str, name: str) -> YamlFile:
 
 
 def _walk_nodes(node: yaml.Node, path: YamlPath) -> Iterator[tuple[YamlPath, yaml.Node]]:
-    """Yield the path and node of each value and key under a node."""
+    """Yield the path and node of each value and key under a YAML node, up to three levels deep."""
     yield path, node
     if len(path) == _MAX_DEPTH:
         return
@@ -121,7 +121,7 @@ def _index_position(text: str, at: int) -> LineColumn:
 
 
 def _source_index(text: str, node: yaml.ScalarNode, offset: int) -> int:
-    """Return the index in the file of a scalar's character at `offset`.
+    """Return the index in a YAML file of the character at `offset` in a scalar's value.
 
     A scalar may be folded, indented or quoted, but its non-blank characters stay in order. For a
     double-quoted scalar with escapes, the result is its start.
@@ -203,7 +203,7 @@ def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
 
 
 def _expand_folders(paths: Iterable[Path]) -> dict[Path, None]:
-    """List each file once. A folder without YAML files is kept, so that reading it fails."""
+    """Replace folders with their YAML files, listing each once. A folder without any stays."""
     files: dict[Path, None] = {}
     for path in paths:
         inside = path.iterdir() if path.is_dir() else ()
@@ -232,7 +232,7 @@ def _read_assertions(file: YamlFile, problems: list[FileProblem]) -> list[Assert
 
 
 def _read_items(file: YamlFile, problems: list[FileProblem]) -> list[Any]:
-    """Return the list under the key `assertions`, and append any errors to `problems`."""
+    """Return the list under a YAML file's key `assertions`, and append errors to `problems`."""
     content = file.content
     if not isinstance(content, dict):
         problems.append(FileProblem(file.name, file.spot(()), f"expected {_HINT}"))
@@ -252,7 +252,7 @@ def _read_items(file: YamlFile, problems: list[FileProblem]) -> list[Any]:
 def _read_assertion(
     file: YamlFile, at: int, item: object, problems: list[FileProblem]
 ) -> Assertion | None:
-    """Convert a list item to an assertion, or append its errors to `problems` and return None."""
+    """Convert a YAML list item to an assertion, or add its errors to `problems` and return None."""
     path: YamlPath = (_LIST, at)
     fields = None
     try:
@@ -277,7 +277,7 @@ def _read_assertion(
 def _read_statement(
     file: YamlFile, path: YamlPath, text: object, problems: list[FileProblem]
 ) -> Statement | None:
-    """Parse an item's fact. Return None if it is not a string, or after recording its error."""
+    """Parse an assertion's text from YAML; None if blank, or after adding to `problems`."""
     if not isinstance(text, str) or not text.strip():
         return None
     try:
@@ -289,7 +289,7 @@ def _read_statement(
 
 
 def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> FileProblem:
-    """Convert a pydantic error about a list item to a message with its position."""
+    """Convert a pydantic error about a YAML assertion to a message with its line and column."""
     path: YamlPath = (*item, *error["loc"])
     key = str(path[-1])
     if error["type"] == "extra_forbidden":
@@ -315,7 +315,7 @@ def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> 
 def _check_unique_names(
     file: YamlFile, by_index: Mapping[int, Assertion], problems: list[FileProblem]
 ) -> None:
-    """Report assertions with the same name, which CI results could not distinguish."""
+    """Add an error to `problems` for each assertion in a file whose name is a duplicate."""
     first: dict[str, Assertion] = {}
     for at, assertion in by_index.items():
         other = first.setdefault(assertion.name, assertion)

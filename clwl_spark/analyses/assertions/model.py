@@ -179,7 +179,7 @@ Fact = (
 
 
 def put_clauses(fact: Fact) -> tuple[PutClause, ...]:
-    """Return the one or two puts that a fact is about."""
+    """Return the put that an assertion tests, or both puts of `separate(...)`."""
     return (fact.request, fact.other) if isinstance(fact, SeparateFact) else (fact.request,)
 
 
@@ -282,7 +282,7 @@ _BARE: Final = re.compile(r"[A-Za-z0-9._/%]+")
 
 
 def statement_text(statement: Statement) -> str:
-    """Format a statement as one line that parses back to the same value."""
+    """Format an assertion as one line of text that parses back to the same value."""
     text = _fact_text(statement.fact)
     if statement.is_negated:
         is_about_path = isinstance(statement.fact, CrossesFact | GoesToFact)
@@ -293,7 +293,7 @@ def statement_text(statement: Statement) -> str:
 
 
 def condition_text(condition: Condition) -> str:
-    """Format a condition, such as `queue manager QM2 down`."""
+    """Format an assertion's outage condition, such as `queue manager QM2 down`."""
     match condition:
         case DownClause():
             return f"queue manager {_quote_if_needed(condition.qmgr)} down"
@@ -308,12 +308,12 @@ def condition_text(condition: Condition) -> str:
 
 
 def case_text(case: CaseClauses) -> str:
-    """Format the outages of a case, or `as it is` if there are none."""
+    """Join the outages that an assertion assumes with `and`, or return `as it is` for none."""
     return " and ".join(condition_text(hit) for hit in case) or "as it is"
 
 
 def _fact_text(fact: Fact) -> str:
-    """Format a fact without its negation and conditions."""
+    """Format an assertion without its `not` and `when`, such as `hops(ORDERS from APP1) <= 1`."""
     put = _put_text(fact.request)
     match fact:
         case ShareFact():
@@ -333,7 +333,7 @@ def _fact_text(fact: Fact) -> str:
 
 
 def _put_text(request: PutClause) -> str:
-    """Format a put, such as `ORDERS at QM9 from APP1`."""
+    """Format a put in the syntax of assertions, such as `ORDERS at QM9 from APP1`."""
     sender = f"from {_quote_if_needed(request.sender)}"
     if request.reply_to:
         sender += f" reply to {' at '.join(_quote_if_needed(x) for x in request.reply_to if x)}"
@@ -344,7 +344,7 @@ def _put_text(request: PutClause) -> str:
 
 
 def _quote_if_needed(name: str) -> str:
-    """Quote a name if it is a keyword or has special characters."""
+    """Quote an MQ name if it is a keyword of assertions or has special characters."""
     is_bare = _BARE.fullmatch(name) and name.lower() not in KEYWORDS
     return name if is_bare else _quoted(name)
 
@@ -488,12 +488,12 @@ class Answerer(Protocol):
     """An engine that answers the questions of assertions."""
 
     def network(self) -> Inventory:
-        """Return the names in the snapshot."""
+        """Return the snapshot's queue managers, queues and channels, which assertions can name."""
         ...
 
     def answer(self, questions: Sequence[PutQuestion]) -> Mapping[PutQuestion, Answer]:
-        """Answer all questions in one call, so that they can be planned together.
+        """Predict the routes of all the puts that assertions ask about, in one batch.
 
-        No two questions have the same case and request.
+        No two questions have the same outages and put.
         """
         ...

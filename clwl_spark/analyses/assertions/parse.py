@@ -41,13 +41,13 @@ class StatementBuilder(Transformer[Token, m.Statement]):
     """
 
     def start(self, parts: Sequence[Any]) -> m.Statement:
-        """Build a statement from an optional `not`, a fact and optional conditions."""
+        """Build a whole assertion from its optional `not`, its test and its `when` conditions."""
         negation, (fact, is_never), conditions = parts
         is_negated = (negation is not None) != is_never
         return m.Statement(fact=fact, is_negated=is_negated, conditions=conditions or ())
 
     def share(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse `share(...) <= 40%`."""
+        """Parse an assertion such as `share(...) <= 40%`, rejecting a share above 100%."""
         request, (to, over), comparison, token = parts
         figure = re.sub(r"\s", "", token)
         try:
@@ -59,17 +59,17 @@ class StatementBuilder(Transformer[Token, m.Statement]):
         return m.ShareFact(request=request, to=to, over=over, comparison=sign, figure=figure), False
 
     def destinations(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse `destinations(...) >= 2`."""
+        """Parse an assertion such as `destinations(...) >= 2`."""
         request, sign, count = parts
         return _count_fact("destinations", request, sign, count), False
 
     def hops(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse `hops(...) <= 1`."""
+        """Parse an assertion such as `hops(...) <= 1`."""
         request, sign, count = parts
         return _count_fact("hops", request, sign, count), False
 
     def reason(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse `reason(...) = 2085`, where the reason can also be an MQRC name."""
+        """Parse an assertion such as `reason(...) = 2085`, with a number or an MQRC name."""
         request, comparison, token = parts
         codes = {text: code for code, text in REASON_TEXTS.items()}
         code = int(token) if token.isdigit() else codes.get(token.upper())
@@ -85,44 +85,44 @@ class StatementBuilder(Transformer[Token, m.Statement]):
         return m.ReasonIs(request=request, comparison=sign, reason=code), False
 
     def reachable(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse `reachable(...)`."""
+        """Parse the assertion `reachable(...)`: all of a put's messages arrive."""
         request, reply_to = parts
         return m.ReachableFact(request=request.model_copy(update={"reply_to": reply_to})), False
 
     def reply_to(self, parts: Sequence[Any]) -> tuple[str, str]:
-        """Parse `reply to ANSWERS at QM1`."""
+        """Parse `reply to ANSWERS at QM1` in an assertion, as (ReplyToQ, ReplyToQMgr)."""
         return self.qmgr(parts), parts[1] or ""
 
     def consumed(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse `consumed(...)`."""
+        """Parse the assertion `consumed(...)`: all of a put's messages reach a reader."""
         return m.ConsumedFact(request=parts[0]), False
 
     def crosses(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse `never crosses cluster K (...)`."""
+        """Parse the assertion `[never] crosses cluster K (...)`."""
         never, cluster, request = parts
         return m.CrossesFact(request=request, cluster=cluster), never is not None
 
     def goes_to(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse `never goes to queue manager QM (...)`."""
+        """Parse the assertion `[never] goes to queue manager QM (...)`."""
         never, qmgr, request = parts
         return m.GoesToFact(request=request, qmgr=qmgr), never is not None
 
     def separate(self, parts: Sequence[Any]) -> ParsedFact:
-        """Parse `separate(A from QM1, B from QM1)`."""
+        """Parse the assertion `separate(A from QM1, B from QM1)`: no shared channel or XMITQ."""
         request, other = parts
         return m.SeparateFact(request=request, other=other), False
 
     def to_qmgr(self, parts: Sequence[Any]) -> tuple[str, str | None]:
-        """Parse `to QM1 over TO.QM1`."""
+        """Parse `to QM1 [over TO.QM1]` in a share assertion, as (queue manager, channel)."""
         to, over = parts
         return to, over
 
     def over_channel(self, parts: Sequence[Any]) -> tuple[None, str]:
-        """Parse `over TO.QM1`."""
+        """Parse `over TO.QM1` in a share assertion, as (None, channel)."""
         return None, parts[0]
 
     def queue_request(self, parts: Sequence[Any]) -> m.PutClause:
-        """Parse `ORDERS at QM9 from APP1`, where the queue can also be a JMS URI."""
+        """Parse an assertion's put, `ORDERS at QM9 from APP1`. The queue can be a JMS URI."""
         token, at, sender = parts
         try:
             name, at, kind = jms.parse_destination(token, at or "")
@@ -137,41 +137,41 @@ class StatementBuilder(Transformer[Token, m.Statement]):
         return m.PutClause(object_name=name, object_qmgr=at, sender=sender)
 
     def topic_request(self, parts: Sequence[Any]) -> m.PutClause:
-        """Parse `topic 'a/b' from APP1`."""
+        """Parse an assertion's publication, `topic 'a/b' from APP1`."""
         topic, sender = parts
         return m.PutClause(object_name=topic, sender=sender, is_topic=True)
 
     def when(self, parts: Sequence[Any]) -> tuple[m.Condition, ...]:
-        """Parse `when A and B`."""
+        """Parse an assertion's `when A and B` as a tuple of outage conditions."""
         return tuple(parts)
 
     def qmgr_down(self, parts: Sequence[Any]) -> m.Condition:
-        """Parse `QM2 down`."""
+        """Parse an assertion's outage condition `QM2 down`."""
         return m.DownClause(qmgr=parts[0])
 
     def channel_stopped(self, parts: Sequence[Any]) -> m.Condition:
-        """Parse `channel C to QM1 on QM2 stopped`."""
+        """Parse an assertion's outage condition `channel C to QM1 on QM2 stopped`."""
         channel, to, on = parts
         return m.ChannelStopped(channel=channel, to=to, on=on)
 
     def cluster_down(self, parts: Sequence[Any]) -> m.Condition:
-        """Parse `cluster K down`."""
+        """Parse an assertion's outage condition `cluster K down`."""
         return m.ClusterDown(cluster=parts[0])
 
     def any_down(self, parts: Sequence[Any]) -> m.Condition:
-        """Parse `any channel down`."""
+        """Parse an assertion's condition `any channel down`, or any queue manager or cluster."""
         return m.AnyDown(kind=parts[0])
 
     def any_channel(self, _: Sequence[Any]) -> str:
-        """Parse `any channel`."""
+        """Return "channel", the kind of outage in an assertion's `any channel down`."""
         return "channel"
 
     def any_qmgr(self, _: Sequence[Any]) -> str:
-        """Parse `any queue manager`."""
+        """Return "queue manager", the kind of outage in `any queue manager down`."""
         return "queue manager"
 
     def any_cluster(self, _: Sequence[Any]) -> str:
-        """Parse `any cluster`."""
+        """Return "cluster", the kind of outage in an assertion's `any cluster down`."""
         return "cluster"
 
     def qmgr(self, parts: Sequence[Any]) -> str:
@@ -203,13 +203,13 @@ class StatementBuilder(Transformer[Token, m.Statement]):
 def _count_fact(
     kind: Literal["destinations", "hops"], request: m.PutClause, sign: str, count: str
 ) -> m.Fact:
-    """Build a fact that compares the number of destinations or hops with `count`."""
+    """Build a `destinations(...)` or `hops(...)` assertion that compares with `count`."""
     comparison = m.ComparisonOperator(sign)
     return m.CountFact(kind=kind, request=request, comparison=comparison, count=int(count))
 
 
 def _validate_name(kind: TypeAdapter[str], token: Token, expected: str) -> str:
-    """Return a token's text, or raise OutOfRangeError if it is not valid for its kind."""
+    """Return a token's text, or raise OutOfRangeError if it is not a valid MQ name of its kind."""
     try:
         return kind.validate_python(str(token))
     except ValidationError:
@@ -276,7 +276,7 @@ def parse_statement(text: str) -> Statement:
 
 @cache
 def _parser() -> Lark:
-    """Build the parser from `grammar.lark`, once."""
+    """Build the Lark parser for assertions from `grammar.lark`, once."""
     return Lark.open(
         "grammar.lark",
         rel_to=__file__,
@@ -322,12 +322,12 @@ def _terminal_label(terminal: str) -> str:
 
 
 def _terminal_sort_key(terminal: str) -> tuple[bool, str]:
-    """Sort names before keywords, and each group alphabetically."""
+    """Return a sort key for grammar terminals: names before keywords, each alphabetically."""
     return terminal.startswith("_") or terminal == "$END", terminal.strip("_")
 
 
 def _example_for(before: str) -> str:
-    """Return an example of the kind of assertion that the text before an error begins."""
+    """Return a valid example assertion, chosen by the keywords before a syntax error."""
     words = [x.lower() for x in _WORD.findall(before)]
     if "when" in words:
         return f"... {_CONDITION}"

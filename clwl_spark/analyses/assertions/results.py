@@ -49,7 +49,7 @@ class AssertionResult:
 
     @property
     def said(self) -> str:
-        """The result in one line: the error, or the value found and its case."""
+        """The assertion's result in one line: its error, or the value under its worst outage."""
         if self.worst is None:
             return self.error
         if not self.assertion.statement.conditions:
@@ -63,7 +63,7 @@ class AssertionResult:
         return f"{self.worst.found} when {self.worst.case} ({counted}; this is the worst)"
 
     def to_json(self) -> dict[str, Any]:
-        """Return an element of `results` in `clwl assert --json`."""
+        """Return one assertion's verdict and failures, as listed by `clwl assert --json`."""
         return {
             "name": self.assertion.name,
             "assertion": statement_text(self.assertion.statement),
@@ -86,7 +86,7 @@ class AssertionReport:
     seconds: float = 0.0
 
     def having(self, verdict: AssertionVerdict) -> list[AssertionResult]:
-        """Return the results that have a given verdict."""
+        """Return the results of the assertions with one verdict: PASSED, FAILED or ERROR."""
         return [x for x in self.results if x.verdict == verdict]
 
     @property
@@ -118,9 +118,9 @@ _NOT_XML: Final = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U001
 
 
 def junit_xml(report: AssertionReport) -> str:
-    """Return the report as JUnit XML, with a suite per file and a testcase per assertion.
+    """Return assertion results as JUnit XML, with a suite per file and a testcase per assertion.
 
-    All questions are answered at once, so each testcase gets an equal part of the time.
+    All assertions are evaluated together, so each testcase gets an equal part of the time.
     """
     each = report.seconds / len(report.results) if report.results else 0.0
     root = ET.Element("testsuites", {"name": "clwl assert", **_junit_totals(report.results, each)})

@@ -105,7 +105,10 @@ class HypothesisSearch:
         self._channels = max(len(sender.channels), 2)
 
     def ranked(self) -> list[Hypothesis]:
-        """Return all hypotheses, cheapest first. UNKNOWN precedes those that explain no more."""
+        """Test and rank explanations of why MQ's recorded routes differ from the prediction.
+
+        The best takes the fewest bits to state. UNKNOWN precedes those that explain no more.
+        """
         nothing = Supposition(MismatchCause.UNKNOWN, "", None, self._sender.variants[0].routes, 0)
         hypotheses = [
             self._score(nothing, Trial(), self._baseline, 0.0),
@@ -126,11 +129,14 @@ class HypothesisSearch:
         return [*sorted([unchanged, *better], key=by_bits), *sorted(idle, key=by_bits)]
 
     def _weight_bits(self) -> float:
-        """Return the bits needed to name one channel and one weight."""
+        """Return the information cost, in bits, of assuming another CLWLWGHT for one channel."""
         return log2(self._channels) + log2(len(_distinct_weights()))
 
     def _route_hypotheses(self) -> Iterator[Hypothesis]:
-        """Test each supposition on all messages, and a channel status also on time ranges."""
+        """Score how well each assumed status or attribute change explains MQ's recorded routes.
+
+        A channel status or suspension is also tested on ranges of the messages.
+        """
         for at, one in enumerate(self._sender.variants[1:], 1):
             change_bits = log2(self._channels) + 1
             cost = change_bits * one.changes if one.of or one.changes > 1 else 1.0
@@ -147,7 +153,7 @@ class HypothesisSearch:
                 )
 
     def _initial_history_hypotheses(self) -> Iterator[Hypothesis]:
-        """Test whether the history before the first message differed from the known one."""
+        """Score whether other initial workload-balancing counters explain MQ's recorded routes."""
         start = None if self._sender.begin else infer_initial_counters(self._sender)
         if start is None:
             return
@@ -168,7 +174,7 @@ class HypothesisSearch:
         yield self._score(one, trial, self._sender.run_trial(trial), cost)
 
     def _stray_record_hypotheses(self) -> Iterator[Hypothesis]:
-        """Test whether the records that match no message took part in workload balancing."""
+        """Score whether traced puts that `messages` lacks explain MQ's workload balancing."""
         strays = self._sender.evidence.strays
         is_system = strays[c.OBJECT_NAME].fillna("").str.startswith("SYSTEM.").to_numpy(dtype=bool)
         for which, cause, whose in (
@@ -190,7 +196,7 @@ class HypothesisSearch:
             yield self._score(one, trial, self._sender.run_trial(trial), 0.0)
 
     def _unrecorded_put_hypotheses(self) -> Iterator[Hypothesis]:
-        """Test whether unrecorded puts were made between the recorded ones."""
+        """Score whether untraced puts between the traced ones explain MQ's workload balancing."""
         trial = Trial(max_extra=_MAX_EXTRA_CHOICES)
         verdicts = self._sender.run_trial(trial)
         if verdicts.extra.any() and verdicts.wrong * _MIN_IMPROVEMENT <= self._baseline.wrong:
@@ -202,7 +208,7 @@ class HypothesisSearch:
             yield self._score(one, trial, verdicts, _extra_choice_bits(verdicts))
 
     def _weight_hypotheses(self) -> Iterator[Hypothesis]:
-        """Test whether a channel had another CLWLWGHT: always, from a message, or until one."""
+        """Score whether another CLWLWGHT, always or for a time, explains MQ's recorded routes."""
         others = self._other_weights()
         sifted = sorted(others, key=_fewest_mismatches_first)
         for other in sifted[:_SHORTLISTED_WEIGHTS]:
@@ -214,7 +220,7 @@ class HypothesisSearch:
             yield self._test_weight(other, trial, self._weight_bits() + ends)
 
     def _test_weight(self, other: OtherWeight, trial: Trial, cost: float) -> Hypothesis:
-        """Run a trial with another CLWLWGHT, and return its scored hypothesis."""
+        """Replay the puts with another CLWLWGHT, and score how well they match MQ's records."""
         to, name = self._sender.channels[other.channel]
         claim = f"CLWLWGHT of {name} to {to} is {other.weight}, not {other.known}"
         if trial.span is not None:
@@ -225,7 +231,7 @@ class HypothesisSearch:
         return self._score(one, trial, self._sender.run_trial(trial), cost)
 
     def _other_weights(self) -> list[OtherWeight]:
-        """Try each other weight on each suspect channel that competes with another route."""
+        """Replay a sample of puts with each other CLWLWGHT on each suspect, competing channel."""
         sender, choices = self._sender, self._sender.choices
         several = np.diff(choices.route_start) > 1
         used = {
@@ -247,7 +253,7 @@ class HypothesisSearch:
     def _score(
         self, one: Supposition, trial: Trial, verdicts: TrialResult, cost: float
     ) -> Hypothesis:
-        """Build the `Hypothesis` for a trial, adding the cost of its mismatches to `cost`."""
+        """Score an explanation of MQ's routes in bits: its prior, `cost` and its mismatches."""
         size = verdicts.compared
         each = log2(self._channels) + _MISMATCH_BITS
         left = _subset_bits(size, verdicts.wrong) + verdicts.wrong * each
@@ -270,6 +276,7 @@ class HypothesisSearch:
 
 
 def _fewest_mismatches_first(x: OtherWeight) -> tuple[int, int, int, int]:
+    """Return a sort key for tried CLWLWGHT values: fewest wrong routes, then nearest to 50."""
     wrong = int(np.count_nonzero(x.verdict == DIFFERS))
     return wrong, abs(x.weight - DEFAULT_WEIGHT), x.channel, x.weight
 
@@ -289,7 +296,7 @@ def _subset_bits(total: int, some: int) -> float:
 
 
 def _extra_choice_bits(verdicts: TrialResult) -> float:
-    """Return the bits needed to state where the unrecorded choices were made."""
+    """Return the information cost, in bits, of the untraced puts that a replay had to assume."""
     extra = verdicts.extra[verdicts.extra > 0]
     one_by_one = _subset_bits(verdicts.compared + int(extra.sum()), int(extra.sum()))
     sizes = float(np.sum(2 * np.log2(extra) + 1))
@@ -297,7 +304,7 @@ def _extra_choice_bits(verdicts: TrialResult) -> float:
 
 
 def _best_spans(before: NDArray[np.int32], after: NDArray[np.int32]) -> list[tuple[int, int]]:
-    """Return the ranges of messages in which a supposition removes the most mismatches.
+    """Return the ranges of messages in which an assumed change fixes the most wrong predictions.
 
     These are the best prefix, the best suffix and the best range overall.
     """
@@ -316,7 +323,7 @@ _NO_BETTER_FIT: Final = "none of the tested hypotheses fits better than the orig
 
 
 def hypothesis_text(x: Hypothesis) -> str:
-    """Describe a hypothesis and the number of messages that match it, in one sentence."""
+    """Describe a possible cause of wrong predictions, and how many messages match it."""
     claim = x.claim or _NO_BETTER_FIT
     if x.span is not None:
         claim = f"{claim} from put_seq {x.span[0]} to {x.span[1]}"
@@ -324,7 +331,7 @@ def hypothesis_text(x: Hypothesis) -> str:
 
 
 def confirmation_advice(x: Hypothesis, qmgr: str) -> str:
-    """Return what to collect or run in order to confirm a hypothesis."""
+    """Return the MQ output to collect in order to confirm a suspected cause of mispredictions."""
     host, channel = x.of or ("*", "*")
     if x.claim.endswith(" suspended"):
         return (
@@ -383,7 +390,7 @@ def missing_definitions_advice(disagreement: Disagreement) -> str:
 
 
 def skipped_channels_note(disagreement: Disagreement) -> str:
-    """Return a note if only some of the channels were tested, or else ""."""
+    """Return a note if the search for a misprediction's cause skipped channels, or else ""."""
     if disagreement.suspects is None:
         return ""
     total = len(disagreement.statuses)
@@ -411,7 +418,7 @@ def conformity_summary(conformity: Conformity) -> str:
 
 
 def _agreement_percent(conformity: Conformity) -> str:
-    """Format the share that agrees, without rounding it to exactly 0% or 100%."""
+    """Format the percentage of correctly predicted messages, never rounding it to 0% or 100%."""
     if not conformity.compared:
         return ""
     percent = f"{conformity.agree / conformity.compared:.2%}"
@@ -443,7 +450,7 @@ _CANDIDATE_COLUMNS: Final = (
 def with_status_events(
     lake: TableSource, disagreements: Sequence[Disagreement]
 ) -> list[Disagreement]:
-    """Add to each disagreement the channel status events within an hour of its put."""
+    """Add to each mispredicted message the channel status events within an hour of its put."""
     events = _status_events(lake, disagreements)
     return [replace(x, status_events=events.get(x.qmgr, ())) for x in disagreements]
 
@@ -451,7 +458,7 @@ def with_status_events(
 def with_best_hypothesis(
     disagreement: Disagreement, sender: ObservedSender, tried: Sequence[Hypothesis]
 ) -> Disagreement:
-    """Add a disagreement's cause, advice and evidence. `tried` has the best hypothesis first."""
+    """Add to a mispredicted message its likely cause, `tried[0]`, with advice and evidence."""
     best = tried[0]
     is_lost = best.cause == MismatchCause.UNKNOWN
     message = int(sender.evidence.puts[c.PUT_SEQ].searchsorted(disagreement.put_seq))
@@ -477,6 +484,7 @@ def with_best_hypothesis(
 
 
 def _suspects_json(sender: ObservedSender) -> list[Row] | None:
+    """Return the channels tested as causes of a misprediction, as JSON; None if all were."""
     keys = sender.evidence.suspects
     return None if keys is None else [{c.DEST_QMGR: x, c.CHANNEL: y} for x, y in sorted(keys)]
 
@@ -496,14 +504,14 @@ def _hypothesis_json(x: Hypothesis) -> Row:
 
 
 def _message_candidates(sender: ObservedSender, message: int) -> list[dict[str, Any]]:
-    """Return the candidates of a message's plan, in route order."""
+    """Return the candidate destinations of the message at an index, eliminated ones included."""
     rows = sender.evidence.candidates
     plan = int(sender.evidence.puts[c.PLAN_ID][message])
     return sorted(rows.filter(pc.equal(rows[c.PLAN_ID], plan)).to_pylist(), key=candidate_order)
 
 
 def _candidates_json(rows: Sequence[dict[str, Any]], sender: ObservedSender) -> list[Row]:
-    """Return each candidate's attributes, and the reason why it was eliminated."""
+    """Return a JSON row per candidate destination: its attributes and any rule that removed it."""
     x = sender.evidence
     whys = elimination_reasons(rows, x.qmgr, Via.LOCAL.value, x.semantics.algorithm)
     return [
@@ -513,19 +521,20 @@ def _candidates_json(rows: Sequence[dict[str, Any]], sender: ObservedSender) -> 
 
 
 def _channel_statuses(rows: Sequence[Mapping[str, Any]]) -> list[Row]:
-    """Return the status of each remote channel among the candidates, once."""
+    """Return the status of each distinct remote channel among a put's candidate destinations."""
     by_channel = {(x[c.DEST_QMGR], x[c.CHANNEL]): x for x in rows if not x[c.IS_LOCAL]}
     names = (c.DEST_QMGR, c.CHANNEL, c.STATUS, c.STATUS_TIER)
     return [{name: by_channel[key][name] for name in names} for key in sorted(by_channel)]
 
 
 def _history_json(sender: ObservedSender, message: int, best: Hypothesis) -> list[Row]:
-    """Return the channel counters just before a message, under the best hypothesis."""
+    """Return the channels' balancing counters before a message, assuming the likeliest cause."""
     balance = sender.balance_before(message, replace(best.trial, max_extra=0, strays=None))
     return _counters_json(sender, balance.tolist())
 
 
 def _initial_counters_json(sender: ObservedSender, start: InitialCounters | None) -> list[Row]:
+    """Return the inferred sequence number and factor of channels before the first message."""
     if start is None:
         return []
     both = zip(start.number.tolist(), start.factor.tolist(), strict=True)
@@ -533,7 +542,7 @@ def _initial_counters_json(sender: ObservedSender, start: InitialCounters | None
 
 
 def _counters_json(sender: ObservedSender, values: Sequence[Sequence[int]]) -> list[Row]:
-    """Return one row for each channel whose sequence number or factor is not 0."""
+    """Return a JSON row per channel whose balancing sequence number or factor is not 0."""
     return [
         {
             c.DEST_QMGR: to,
@@ -549,7 +558,10 @@ def _counters_json(sender: ObservedSender, values: Sequence[Sequence[int]]) -> l
 def _status_events(
     lake: TableSource, disagreements: Sequence[Disagreement]
 ) -> dict[str, list[Row]]:
-    """Return, by queue manager, the status changes of its candidates' channels near the put."""
+    """Read channel status changes within an hour of each queue manager's mispredicted put.
+
+    Only the channels to that put's candidate destinations are included.
+    """
     channels = {(x.qmgr, y[c.CHANNEL]) for x in disagreements for y in x.statuses}
     if not channels or not lake.exists(STATUS_EVENTS.name):
         return {}

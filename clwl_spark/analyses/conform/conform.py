@@ -95,7 +95,7 @@ def conform(
 
 
 def agreement_by_qmgr(lake: Lake) -> list[Row]:
-    """Count the comparable and the agreeing records, without explaining disagreements.
+    """Count each queue manager's observed routes that can be compared, and those as predicted.
 
     Grain: one row per queue manager with comparable records, the most disagreements first.
 
@@ -115,12 +115,12 @@ def _with_nones(tally: pd.DataFrame) -> pd.DataFrame:
 
 
 def _count_records(rows: pd.DataFrame) -> int:
-    """Sum the record counts in some rows of the tally."""
+    """Sum the `records` column: the number of observed routes in some aggregated rows."""
     return int(rows[RECORD_COUNT].sum())
 
 
 def _agreement_by(compared: pd.DataFrame, by: list[str]) -> list[Row]:
-    """Sum the compared and agreeing records by some columns, the most disagreements first."""
+    """Count compared and correctly predicted messages by some columns, the most errors first."""
     rows = compared.assign(agree=compared[RECORD_COUNT].where(compared[AGREES].astype(bool), 0))
     sums = rows.groupby(by, dropna=False)[[RECORD_COUNT, "agree"]].sum().reset_index()
     sums = sums.rename(columns={RECORD_COUNT: "compared"})
@@ -136,7 +136,7 @@ def _none_if_na(value: Any) -> Any:  # noqa: ANN401
 
 
 def _agreement_by_channel(compared: pd.DataFrame) -> list[Row]:
-    """Count the predicted, seen and agreeing messages of each queue manager's channels.
+    """Count the predicted, observed and matching messages of each queue manager's channels.
 
     A record that agrees but names no channel counts for the predicted channel.
     """
@@ -155,7 +155,7 @@ def _agreement_by_channel(compared: pd.DataFrame) -> list[Row]:
 
 
 def _count_skip_reasons(tally: pd.DataFrame, count_missing: Callable[[], int]) -> list[Row]:
-    """Count the records that were not compared, by reason, the most frequent first."""
+    """Count by reason the observed routes not compared with a prediction, most frequent first."""
     sums = tally[tally[WHY_NOT].notna()].groupby(WHY_NOT)[RECORD_COUNT].sum().to_dict()
     missing = SkipReason.NO_OUTCOME.value
     if missing in sums:
@@ -170,7 +170,7 @@ def _count_skip_reasons(tally: pd.DataFrame, count_missing: Callable[[], int]) -
 
 
 def _first_disagreements(compared: pd.DataFrame) -> list[dict[str, Any]]:
-    """Return each queue manager's first disagreement, those with the most disagreements first."""
+    """Return each queue manager's first mispredicted message, those with the most errors first."""
     rows = compared[~compared[AGREES].astype(bool)]
     if rows.empty:
         return []
@@ -186,7 +186,7 @@ def _first_disagreements(compared: pd.DataFrame) -> list[dict[str, Any]]:
 def _explain_disagreements(
     lake: Lake, first: Sequence[Mapping[str, Any]], limit: int, binding_ttl: timedelta
 ) -> list[Disagreement]:
-    """Build the `Disagreement`s, and find the likely cause of the first `limit` of them."""
+    """Describe each queue manager's first mispredicted message; find causes for `limit` of them."""
     looked_into = first[:limit]
     seqs = {x[c.QMGR]: int(x[FIRST_SEQ]) for x in looked_into}
     evidence = gather_evidence(lake, seqs, binding_ttl) if seqs else []
@@ -201,7 +201,7 @@ def _explain_disagreements(
 
 
 def _unexplained_disagreement(row: Mapping[str, Any]) -> Disagreement:
-    """Convert a row of the tally to a `Disagreement` that has no cause yet."""
+    """Build a `Disagreement` without a cause from a row with a predicted and an observed route."""
     at = row[FIRST_TIME]
     return Disagreement(
         qmgr=row[c.QMGR],

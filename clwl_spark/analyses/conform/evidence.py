@@ -82,11 +82,11 @@ class SenderEvidence:
     suspects: frozenset[tuple[str, str]] | None = None
 
     def is_suspect(self, channel: tuple[str, str]) -> bool:
-        """Return whether hypotheses about a (dest_qmgr, channel) are to be tested."""
+        """Return whether to test a (dest_qmgr, channel) as a cause of wrong predictions."""
         return self.suspects is None or channel in self.suspects
 
     def pending_resets(self) -> list[bool]:
-        """Return, for each snapshot, whether its history reset has yet to be applied."""
+        """Return, per snapshot, whether it still has to reset the workload-balancing counters."""
         resets = set(self.resets) - self.routing_state.brought
         return [name in resets for name in self.snapshots]
 
@@ -94,10 +94,10 @@ class SenderEvidence:
 def gather_evidence(
     lake: Lake, first: Mapping[str, int], binding_ttl: timedelta
 ) -> list[SenderEvidence]:
-    """Load the evidence for each queue manager in `first`, in that order.
+    """Load the puts, observed routes and candidates needed to replay some queue managers' choices.
 
-    `first` maps a queue manager to the put_seq of its first disagreement. A queue manager is left
-    out if more than `MAX_MESSAGES` messages come before that.
+    `first` maps each queue manager, in the order of the result, to the put_seq of its first wrong
+    prediction. One is left out if more than `MAX_MESSAGES` messages come before that.
     """
     bounds = {x: up_to for x, up_to in _put_seq_bounds(lake, first).items() if first[x] <= up_to}
     if not bounds:
@@ -146,7 +146,7 @@ def gather_evidence(
 
 
 def _put_seq_bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
-    """Return the last put_seq to read for each queue manager."""
+    """Return each queue manager's last put_seq to load, a little after its first misprediction."""
     spread = (
         lake.read(OUTCOMES.name)
         .where(F.col(c.QMGR).isin(list(first)))
@@ -161,7 +161,7 @@ def _put_seq_bounds(lake: Lake, first: Mapping[str, int]) -> dict[str, int]:
 
 
 def _read_puts(lake: Lake, bounds: Mapping[str, int], semantics: Semantics) -> pd.DataFrame:
-    """Read each routed message within the bounds once, with its binding columns."""
+    """Load each routed message up to its queue manager's put_seq limit, with its bind options."""
     near = within_bounds(lake.read(OUTCOMES.name).select(*_PUT), bounds).distinct()
     messages = lake.read_or_empty(MESSAGES.name)
     present = [x for x in _BINDING if x in messages.columns]
@@ -190,7 +190,7 @@ def _one_per_put_seq(rows: pd.DataFrame) -> pd.DataFrame:
 
 
 def _stray_records(near: DataFrame, puts: pd.DataFrame) -> pd.DataFrame:
-    """Return the records that match no message, up to the time of the last put that was read."""
+    """Return MQ's observed routes that match no routed message, up to the last of `puts`."""
     unmatched = near.where(F.col(WHY_NOT).isNotNull() & F.col(c.PUT_TIME).isNotNull())
     with_route = unmatched.where(
         F.col(SEEN_COLUMNS[1]).isNotNull() | F.col(SEEN_COLUMNS[2]).isNotNull()
@@ -216,7 +216,7 @@ def _to_pandas(frame: DataFrame) -> pd.DataFrame:
 
 
 def _read_plans(lake: Lake, ids: Sequence[int]) -> tuple[pa.Table, pa.Table]:
-    """Read some plans and their candidates, in a deterministic order."""
+    """Read the `route_plans` and `route_candidates` of some plan_ids, as sorted Arrow tables."""
     plan_ids = F.broadcast(frame_from_rows(lake.spark, [(x,) for x in ids], f"{c.PLAN_ID} long"))
     plans = lake.read(ROUTE_PLANS.name).join(plan_ids, c.PLAN_ID, "left_semi")
     rows = lake.read(ROUTE_CANDIDATES.name).join(plan_ids, c.PLAN_ID, "left_semi")
@@ -225,7 +225,7 @@ def _read_plans(lake: Lake, ids: Sequence[int]) -> tuple[pa.Table, pa.Table]:
 
 
 def _split_by_qmgr(rows: pa.Table, owner: Mapping[int, str]) -> dict[str, pa.Table]:
-    """Split rows with a plan_id by the queue manager that owns the plan."""
+    """Split an Arrow table by putting queue manager, which `owner` gives for each plan_id."""
     positions: dict[str, list[int]] = {}
     for at, plan in enumerate(rows[c.PLAN_ID].to_pylist()):
         positions.setdefault(owner[plan], []).append(at)
@@ -233,7 +233,7 @@ def _split_by_qmgr(rows: pa.Table, owner: Mapping[int, str]) -> dict[str, pa.Tab
 
 
 def _read_senders(lake: Lake, plans: pa.Table) -> list[Mapping[str, Any]]:
-    """Return the routing attributes of each plan's queue manager, once per snapshot."""
+    """Read the routing attributes of the putting queue managers in `plans`, once per snapshot."""
     keys = {*zip(plans[c.SNAPSHOT_ID].to_pylist(), plans[c.QMGR].to_pylist(), strict=True)}
     key_frame = frame_from_rows(
         lake.spark, sorted(keys), f"{c.SNAPSHOT_ID} string, {VIEWER} string"
@@ -249,7 +249,7 @@ _CHANNEL: Final = [c.DEST_QMGR, c.CHANNEL]
 
 
 def with_suspects(evidence: SenderEvidence, first: int) -> SenderEvidence:
-    """Limit the channels to test, if a queue manager has too many channels and candidates.
+    """Limit the channels tested as causes of a misprediction, if all would not fit in memory.
 
     Every message before the first disagreement went as predicted. The cause therefore concerns a
     channel that the message with put_seq `first` could have taken. The recorded destination has
@@ -268,7 +268,7 @@ def with_suspects(evidence: SenderEvidence, first: int) -> SenderEvidence:
 
 
 def evidence_batches(evidence: Sequence[SenderEvidence]) -> Iterator[list[SenderEvidence]]:
-    """Yield consecutive groups of queue managers whose hypotheses fit in memory together."""
+    """Split queue managers into batches whose mispredictions can be analysed in memory together."""
     part: list[SenderEvidence] = []
     pairs = 0
     for x in evidence:
@@ -282,7 +282,7 @@ def evidence_batches(evidence: Sequence[SenderEvidence]) -> Iterator[list[Sender
 
 
 def _count_pairs(x: SenderEvidence) -> int:
-    """Return the number of channels to test times the number of candidates."""
+    """Estimate the size of a misprediction analysis: channels to test times candidate routes."""
     channels = x.candidates.group_by(_CHANNEL).aggregate([]) if x.suspects is None else x.suspects
     return len(channels) * len(x.candidates)
 
@@ -302,7 +302,7 @@ _NO_ROUTE_REASONS: Final = (
 
 
 def xmitq_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[np.int64]]:
-    """Return a sender's distinct sets of transmission queues, and each plan's index into them."""
+    """Return a sender's distinct XMITQ configurations over snapshots, and each plan's index."""
     sets: list[TransmissionQueues] = []
     number: dict[str, int] = {}
     for snapshot, queues in bucket.queues[0].items():
@@ -313,12 +313,12 @@ def xmitq_sets(bucket: BucketPlans) -> tuple[list[TransmissionQueues], NDArray[n
 
 
 def hashable_record(record: Sequence[Any]) -> tuple[Any, ...]:
-    """Convert a record's fields to a hashable tuple, with None for nulls. The reason is first."""
+    """Convert an observed (reason, dest_qmgr, channel, xmitq) to a tuple with None for nulls."""
     return tuple(None if pd.isna(x) else int(x) if at == 0 else x for at, x in enumerate(record))
 
 
 def match_matrix(kinds: Mapping[tuple[int, tuple[Any, ...]], int], ends: Ends) -> NDArray[np.bool_]:
-    """Return a (kinds, ends) matrix of whether a distinct record is consistent with an end."""
+    """Return a Boolean matrix: whether each observed route (row) fits each possible outcome."""
     distinct: dict[tuple[Any, ...], int] = {}
     positions = [distinct.setdefault(x, len(distinct)) for x in ends]
     fits = np.zeros((max(len(kinds), 1), len(distinct)), np.bool_)
@@ -329,7 +329,10 @@ def match_matrix(kinds: Mapping[tuple[int, tuple[Any, ...]], int], ends: Ends) -
 
 
 def _is_consistent(kind: tuple[Any, ...], end: tuple[Any, ...]) -> bool:
-    """Return whether a record is consistent with an end. Reason -1 is a choice without routes."""
+    """Return whether an observed route or reason code fits a possible outcome of a put.
+
+    Fields that MQ did not record fit anything. Reason -1 means that no route is left.
+    """
     xmitq_set, (reason, *recorded) = kind
     if reason or end[0]:
         return bool(reason in _NO_ROUTE_REASONS if end[0] == -1 else reason == end[0])
@@ -338,7 +341,7 @@ def _is_consistent(kind: tuple[Any, ...], end: tuple[Any, ...]) -> bool:
 
 
 def route_ends(bucket: BucketPlans, sets: Sequence[TransmissionQueues]) -> Ends:
-    """Return where each route leads. A local route has no channel or transmission queue."""
+    """Return (reason, dest_qmgr, channel, xmitqs) per route; no channel or XMITQ if local."""
     routes = bucket.routes.slice(0, len(bucket.weight))
     names = (routes[x].to_pylist() for x in (c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL))
     none = (None,) * len(sets)
@@ -353,7 +356,7 @@ def route_ends(bucket: BucketPlans, sets: Sequence[TransmissionQueues]) -> Ends:
 
 
 def plan_ends(bucket: BucketPlans, choices: Choices, qmgr: str, sets: int) -> Ends:
-    """Return where each plan's messages go without a choice, or the reason why they fail."""
+    """Return each put's outcome if no cluster route is chosen: local, XMITQ or reason code."""
     takes = bucket.takes.to_pylist()
     first = choices.choice_start[:-1].tolist()
     ends: list[tuple[Any, ...]] = []

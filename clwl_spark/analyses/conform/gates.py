@@ -56,7 +56,7 @@ _ROW_COUNTS: Final = pa.schema([("name", pa.string()), ("counted", pa.int64())])
 
 
 def validate_observed(lake: Lake, options: ValidateOptions = _DEFAULT) -> ValidationReport:
-    """Check `observed_counts` and `observed_routes` against the outcomes, and store the results.
+    """Run the quality gates that compare MQ's counts and routes with predictions; store results.
 
     Raises:
         SettingsError: a suite is invalid.
@@ -97,7 +97,7 @@ def _read_counts(lake: Lake) -> DataFrame:
 
 
 def _gate_tables(lake: Lake, counts: pa.Table, least: float) -> dict[str, pa.Table]:
-    """Build the tables that the gates refer to, by name."""
+    """Build the observed-versus-predicted tables that quality gates query, by name."""
     agreeing = agreement_table(lake, least)
     compared = agreeing["compared"][0].as_py() if agreeing.num_rows else 0
     row_counts = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: compared}
@@ -109,7 +109,7 @@ def _gate_tables(lake: Lake, counts: pa.Table, least: float) -> dict[str, pa.Tab
 
 
 def agreement_table(lake: Lake, least: float) -> pa.Table:
-    """Count the comparable and the agreeing records. `least` is the share that must agree.
+    """Count the observed routes that were compared and that match; `least` is the required share.
 
     Grain: a total row with qmgr `*`, and then one row per queue manager with comparable records.
     """
@@ -120,7 +120,7 @@ def agreement_table(lake: Lake, least: float) -> pa.Table:
 
 
 def count_comparisons(lake: Lake, counts: pa.Table) -> pa.Table:
-    """Compare each observed count with its expected range, and name the cause of a difference.
+    """Compare each of MQ's message counts with its predicted range, and name a difference's cause.
 
     Grain: one row per complete count, with expected, lowest, highest, cause and detail.
     """
@@ -136,7 +136,7 @@ def count_comparisons(lake: Lake, counts: pa.Table) -> pa.Table:
 
 
 def _difference_text(messages: int, expected: int, lowest: int, highest: int) -> str:
-    """Describe a count, its expected value and the range that chance explains."""
+    """Describe MQ's message count, the predicted count and the range that chance explains."""
     return (
         f"{messages:,} counted, {expected:,} expected; "
         f"random variation and cluster traffic explain {lowest:,} to {highest:,}"
@@ -144,7 +144,10 @@ def _difference_text(messages: int, expected: int, lowest: int, highest: int) ->
 
 
 def _complete_counts(counts: pd.DataFrame) -> pd.DataFrame:
-    """Keep the complete counts, the greatest of any duplicates, with times in microseconds."""
+    """Drop MQ's message counts with null fields or empty intervals; use microsecond times.
+
+    Of duplicate counts, the greatest is kept.
+    """
     needed = [c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, "messages", *_TIMES]
     usable = counts.dropna(subset=needed).fillna({c.REMOTE_QMGR: ""})
     for name in _TIMES:
@@ -156,6 +159,6 @@ def _complete_counts(counts: pd.DataFrame) -> pd.DataFrame:
 
 
 def _interval_edges(counts: pd.DataFrame) -> list[int]:
-    """Return the start and end times of the counts, each also shifted by ±`EDGE_MICROS`."""
+    """Return the start and end times of MQ's statistics intervals, each also ±`EDGE_MICROS`."""
     ends = pd.concat([counts[name] for name in _TIMES]).unique().tolist()
     return sorted({at + step for at in ends for step in (-EDGE_MICROS, 0, EDGE_MICROS)})

@@ -36,7 +36,7 @@ _ROW: Final = "row"
 
 
 def surviving_candidates(spark: SparkSession, rows: pa.Table, algorithm: Algorithm) -> pa.Table:
-    """Apply the rules afresh to rows of `route_candidates`, and return the survivors by plan_id.
+    """Rerun the cluster workload rules on `route_candidates` rows, and return the survivors.
 
     Most choices are equivalent, because a supposition changes few of them and a cluster's queues
     differ in little but their names. The rules therefore run on only one choice of each kind.
@@ -57,7 +57,10 @@ def surviving_candidates(spark: SparkSession, rows: pa.Table, algorithm: Algorit
 
 
 def _representative_rows(rows: pa.Table) -> NDArray[np.int64]:
-    """Map each row to the same row of the first equivalent choice. Rows are sorted by choice."""
+    """Map each candidate row to its twin in the first workload choice with the same attributes.
+
+    The rows must be sorted by choice.
+    """
     cells: pd.DataFrame = rows.to_pandas(strings_to_categorical=True)
     position = cells.groupby([*CHOICE_KEY]).cumcount()
     choice = (position == 0).cumsum()
@@ -138,7 +141,10 @@ class _CellChange:
 def build_suppositions(
     spark: SparkSession, evidence: Sequence[SenderEvidence]
 ) -> list[list[Supposition]]:
-    """Return the suppositions to test for each queue manager. The first assumes no change."""
+    """List per queue manager the changes that might explain wrong predictions, with their routes.
+
+    The first of each list assumes no change.
+    """
     changes, unknown = (
         [[*_possible_changes(x)] for x in evidence],
         [*map(_unknown_destinations, evidence)],
@@ -180,7 +186,7 @@ def build_suppositions(
 
 
 def _other_version_supposition(x: SenderEvidence, routes: pa.Table) -> Supposition:
-    """Suppose that the queue manager applies the rules in the other MQ version's order."""
+    """Build the hypothesis that a queue manager uses the other MQ version's rule order (v7, v9)."""
     is_v7 = x.semantics.algorithm == Algorithm.V9
     claim = f"the queue manager applies the rules in {'v7' if is_v7 else 'v9'} order"
     by_factor = replace(x.semantics, algorithm=_other_algorithm(x.semantics.algorithm)).by_factor
@@ -195,7 +201,10 @@ def _other_algorithm(algorithm: Algorithm) -> Algorithm:
 def _distinct_suppositions(
     x: SenderEvidence, suppositions: Sequence[Supposition]
 ) -> list[Supposition]:
-    """Return the unchanged plans, and then one supposition for each other set of routes."""
+    """Return the no-change hypothesis, then one per distinct set of routes that others leave.
+
+    The claims of duplicates are appended to the `also` of the one that is kept.
+    """
     unchanged = Supposition(
         MismatchCause.UNKNOWN, "", None, _renumber_plans(_not_eliminated(x.candidates), x, 0)
     )
@@ -219,7 +228,7 @@ def _not_eliminated(rows: pa.Table) -> pa.Table:
 
 
 def _possible_changes(x: SenderEvidence) -> Iterator[_CellChange]:
-    """Yield each status, suspension and attribute change to test on the suspect channels."""
+    """Yield the status, suspension and attribute changes that might explain a misprediction."""
     candidates = _left_by_exit(x.candidates)
     rows = candidates.filter(pc.invert(candidates[c.IS_LOCAL]))
     names = (c.DEST_QMGR, c.CHANNEL, c.ELIMINATED_BY)
@@ -252,7 +261,7 @@ def _queue_instance_mask(x: SenderEvidence, candidates: pa.Table) -> NDArray[np.
 def _status_changes(
     key: ChannelTo, of_channel: NDArray[np.bool_], eliminated_by: set[int | None]
 ) -> Iterator[_CellChange]:
-    """Yield "was down" if the channel has a route, and "was up" if it has an eliminated one."""
+    """Yield the hypotheses that a channel was down (if it is used) or up (if it is eliminated)."""
     name, cause = f"{key[1]} to {key[0]}", MismatchCause.STATUS_KNOWN_LATE
     if None in eliminated_by:
         yield _CellChange(cause, f"{name} was down", key, c.STATUS_TIER, of_channel, _WORST_TIER)
@@ -263,7 +272,7 @@ def _status_changes(
 def _suspension_changes(
     key: ChannelTo, host: NDArray[np.bool_], each: Sequence[set[int | None]]
 ) -> Iterator[_CellChange]:
-    """Yield the suppositions that a host was or was not suspended, on all of its channels."""
+    """Yield the hypotheses that a destination queue manager was, or was not, suspended."""
     by, cause = set().union(*each), MismatchCause.STATUS_KNOWN_LATE
     if by - {None}:
         yield _CellChange(cause, f"{key[0]} was not suspended", key, c.SUSPENDED, host, value=False)
@@ -277,7 +286,7 @@ def _attribute_changes(
     host: NDArray[np.bool_],
     is_queue: NDArray[np.bool_],
 ) -> Iterator[_CellChange]:
-    """Yield changes of PUT, rank, priority and CLWLUSEQ for one channel and its host."""
+    """Yield hypotheses that a route's PUT, CLWLRANK, CLWLPRTY, NETPRTY or CLWLUSEQ differed."""
     cause = MismatchCause.WEIGHT
     for word, is_enabled in (("enabled", True), ("disabled", False)):
         yield _CellChange(cause, f"PUT is {word} on {key[0]}", key, c.PUT_ENABLED, host, is_enabled)
@@ -294,7 +303,10 @@ def _attribute_changes(
 def _changed_candidates(
     spark: SparkSession, senders: Iterable[tuple[SenderEvidence, Sequence[_CellChange], int]]
 ) -> pa.Table:
-    """Return each sender's candidates once per change, with plans numbered from the given start."""
+    """Copy each sender's candidate routes once per assumed change, and apply it to the copy.
+
+    Each sender's copies get new plan_ids, counted from its given start.
+    """
     bases, variants, edits = [], [], []
     for x, changes, first in (x for x in senders if x[1]):
         base, size = _renumber_plans(_left_by_exit(x.candidates), x, first), x.plans.num_rows
@@ -324,7 +336,7 @@ def _left_by_exit(candidates: pa.Table) -> pa.Table:
 
 
 def _unknown_destinations(x: SenderEvidence) -> list[tuple[int, str, str]]:
-    """Return each recorded (plan_id, dest_qmgr, channel) that is not a candidate of its plan."""
+    """Return each (plan_id, dest_qmgr, channel) that MQ used but that was not a candidate route."""
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL)
     candidates = set(zip(*(x.candidates[n].to_pylist() for n in names), strict=True))
     hosts = {(plan, dest) for plan, dest, _ in candidates}
@@ -352,7 +364,10 @@ def _partial_view_text(unknown: Sequence[tuple[int, str, str]]) -> str:
 def _with_unknown_destinations(
     x: SenderEvidence, unknown: Sequence[tuple[int, str, str]]
 ) -> pa.Table:
-    """Return the candidates, plus a copy of a plan's best one for each unknown destination."""
+    """Add to the candidate routes one for each destination that MQ used but the snapshot lacks.
+
+    Each is a copy of its put's best remote candidate. Those that an exit eliminated are dropped.
+    """
     base = _left_by_exit(x.candidates)
     by_plan: dict[int, dict[str, Any]] = {}
     for row in base.to_pylist() if unknown else ():
@@ -368,7 +383,7 @@ def _with_unknown_destinations(
 
 
 def _renumber_plans(rows: pa.Table, x: SenderEvidence, first: int) -> pa.Table:
-    """Replace each plan_id with the plan's position, counted from `first`."""
+    """Replace each plan_id with its position among the sender's plans, counted from `first`."""
     position = {plan: at for at, plan in enumerate(x.plans[c.PLAN_ID].to_pylist(), first)}
     number = [position[y] for y in rows[c.PLAN_ID].to_pylist()]
     at = rows.schema.get_field_index(c.PLAN_ID)
@@ -389,7 +404,7 @@ def _survivors_in_other_order(
 
 
 def _slice_plans(rows: pa.Table, first: int, size: int) -> pa.Table:
-    """Return the rows of `size` plans from number `first`, renumbered from 0."""
+    """Return the rows with `size` consecutive plan_ids from `first`, renumbered from 0."""
     ids = rows[c.PLAN_ID].to_numpy()
     begin, end = np.searchsorted(ids, [first, first + size])
     part = rows.slice(begin, end - begin)
@@ -406,7 +421,7 @@ class InitialCounters:
 
     @property
     def counters(self) -> int:
-        """The number of counters that are not 0."""
+        """The number of channel sequence numbers and factors that do not start at 0."""
         return int(np.count_nonzero(self.number) + np.count_nonzero(self.factor))
 
 
@@ -442,10 +457,10 @@ class TrialResult:
 
     @property
     def compared(self) -> int:
-        """The number of messages that have a record."""
+        """The number of replayed messages for which MQ recorded a route."""
         return int(np.count_nonzero(self.verdict))
 
     @property
     def wrong(self) -> int:
-        """The number of messages whose record differs from the trial's choice."""
+        """The number of replayed messages whose route differs from the one that MQ recorded."""
         return int(np.count_nonzero(self.verdict == DIFFERS))

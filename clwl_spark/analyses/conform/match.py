@@ -71,7 +71,7 @@ class RecordFilter:
             raise UsageError("--since is after --until: swap them")
 
     def condition(self) -> Column:
-        """Return the filter as a column. A row with a null name or time passes that test."""
+        """Return a Spark filter on qmgr, object name and put time. A null name or time passes."""
         passes = F.lit(True)
         if self.qmgr is not None:
             passes = passes & (F.col(c.QMGR) == self.qmgr)
@@ -97,9 +97,9 @@ def match_records(
     selection: RecordFilter = ALL_RECORDS,
     bounds: Mapping[str, int] | None = None,
 ) -> DataFrame:
-    """Join MQ's records with the predicted outcomes of their messages.
+    """Join MQ's observed routes with the predicted outcomes of their messages, and mark agreement.
 
-    `bounds` limits the result as in `within_bounds`.
+    `bounds` has the last put_seq to include, by queue manager.
 
     Grain: one row per record. Records are made distinct if there are publications or duplicates,
     or if they are matched by message_id. The put's columns come from the message, or else from the
@@ -129,7 +129,7 @@ def match_records(
 
 
 def tally_matches(pairs: DataFrame) -> DataFrame:
-    """Count the rows of `match_records` by prediction, observation and verdict.
+    """Count messages by queue manager, object, predicted route, observed route and agreement.
 
     Grain: one row per `TALLY_KEY`, with the number of records and their first put_seq and put_time.
     """
@@ -141,7 +141,7 @@ def tally_matches(pairs: DataFrame) -> DataFrame:
 
 
 def count_without_message(lake: TableSource, pairs: DataFrame) -> int:
-    """Count the records without an outcome that also have no row in `messages`."""
+    """Count MQ's observed routes that have neither a prediction nor a row in `messages`."""
     without = pairs.where(F.col(WHY_NOT) == SkipReason.NO_OUTCOME.value)
     messages = lake.read_or_empty(MESSAGES.name)
     for name in (x for x in (c.PUT_SEQ, c.MESSAGE_ID) if x in messages.columns):
@@ -183,28 +183,28 @@ def _read_records(lake: TableSource, selection: RecordFilter) -> DataFrame:
 
 
 def _has_result() -> Column:
-    """True where a record shows where its message went, or why the put failed."""
+    """True where an observed route shows where its message went, or why the put failed."""
     failed = F.coalesce(F.col(_SEEN[c.REASON]) != 0, F.lit(False))
     ends = [F.col(_SEEN[x]).isNotNull() for x in ROUTE_FIELDS[1:]]
     return reduce(Column.__or__, ends, failed)
 
 
 def _match_keys_in_use(records: DataFrame) -> Sequence[bool]:
-    """Return the keys by which records can be matched: True is put_seq, False is message_id."""
+    """Return which join keys the observed routes have: True for put_seq, False for message_id."""
     has_seq = F.col(c.PUT_SEQ).isNotNull()
     identified = _comparable_records(records).where(has_seq | F.col(c.MESSAGE_ID).isNotNull())
     return [bool(x[0]) for x in identified.select(has_seq).distinct().collect()]
 
 
 def _comparable_records(records: DataFrame) -> DataFrame:
-    """Keep the records that have a queue manager and show the result of their put."""
+    """Keep the observed routes that have a queue manager, and a destination or a reason code."""
     return records.where(_has_result() & F.col(c.QMGR).isNotNull())
 
 
 def _match_by_put_seq(
     lake: TableSource, records: DataFrame, outcomes: DataFrame
 ) -> Sequence[DataFrame]:
-    """Match the records that have a put_seq. With several outcomes, the best one counts."""
+    """Join observed routes to predictions by put_seq. Of several copies, the best match counts."""
     usable = _comparable_records(records).where(F.col(c.PUT_SEQ).isNotNull())
     usable = usable.withColumn(c.MESSAGE_ID, F.lit(None).cast("binary"))
     by_seq = outcomes.drop(c.MESSAGE_ID).withColumnRenamed(_ROUTED_SEQ, c.PUT_SEQ)
@@ -215,14 +215,17 @@ def _match_by_put_seq(
 
 
 def _match_by_message_id(records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
-    """Match the records that have a message_id but no put_seq."""
+    """Join the observed routes that have no put_seq to their predictions by message_id."""
     no_seq = F.col(c.PUT_SEQ).isNull() & F.col(c.MESSAGE_ID).isNotNull()
     usable = _comparable_records(records).where(no_seq).drop(c.PUT_SEQ)
     return _match_distinct(usable, outcomes.withColumn(c.PUT_SEQ, F.col(_ROUTED_SEQ)), c.MESSAGE_ID)
 
 
 def _match_distinct(records: DataFrame, outcomes: DataFrame, key: str) -> Sequence[DataFrame]:
-    """Match each distinct record once. The costly `_best_copy` runs only on repeated keys."""
+    """Join each distinct observed route to one prediction by `key`, the best if there are several.
+
+    Picking the best is costly, so repeated keys are matched in a separate DataFrame.
+    """
     several = _repeated_keys(outcomes, key)
     lone, others = (records.join(several, [c.QMGR, key], x) for x in ("left_anti", "left_semi"))
     return [
@@ -246,7 +249,10 @@ _RECORD_COLUMNS: Final = (c.QMGR, c.MESSAGE_ID, *_RECORDED_PUT.values(), *_SEEN.
 
 
 def _join_outcomes(records: DataFrame, outcomes: DataFrame, key: str) -> DataFrame:
-    """Join records to outcomes and mark agreement. The outcome's object name and time win."""
+    """Left-join observed routes to predicted outcomes by `key`, and mark whether they agree.
+
+    The outcome's object name and put time take precedence.
+    """
     pairs = records.join(outcomes, [c.QMGR, key], "left")
     is_routed = F.col(_ROUTED_SEQ).isNotNull()
     put_columns = {
@@ -257,7 +263,7 @@ def _join_outcomes(records: DataFrame, outcomes: DataFrame, key: str) -> DataFra
 
 
 def _agrees() -> Column:
-    """True where every field that a record contains equals the predicted one."""
+    """True where each field of a route that MQ recorded equals the predicted one."""
     reason = F.coalesce(F.col(_SEEN[c.REASON]), F.lit(0))
     ends = [
         F.col(_SEEN[x]).isNull() | F.coalesce(F.col(_SEEN[x]) == F.col(x), F.lit(False))
@@ -268,7 +274,7 @@ def _agrees() -> Column:
 
 
 def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
-    """Reduce each record's matches to the copy that agrees, or else one with its destination.
+    """Keep one prediction per observed route: the copy that agrees, or one with its destination.
 
     A record that matches several different messages is marked as ambiguous.
 
@@ -294,19 +300,19 @@ def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
 
 
 def _has_publications(lake: TableSource) -> bool:
-    """Return whether the lake has planned any put to a topic."""
+    """Return whether the lake's `route_plans` has any put that resolves to a topic."""
     plans = lake.read_or_empty(ROUTE_PLANS.name)
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
     return not plans.where(is_topic | F.col(c.TOPICSTR).isNotNull()).isEmpty()
 
 
 def _repeated_keys(outcomes: DataFrame, key: str) -> DataFrame:
-    """Return the keys that have several outcomes: publications, or duplicates that were kept."""
+    """Return the put_seqs or message_ids with several outcomes: publications or kept duplicates."""
     return outcomes.groupBy(c.QMGR, key).count().where(F.col("count") > 1).drop("count")
 
 
 def _unmatchable_records(records: DataFrame) -> DataFrame:
-    """Return the records that cannot be matched, each with its `SkipReason`."""
+    """Return the observed routes that lack a result or a message key, each with the reason."""
     is_named = F.col(c.QMGR).isNotNull() & (
         F.col(c.PUT_SEQ).isNotNull() | F.col(c.MESSAGE_ID).isNotNull()
     )
@@ -363,7 +369,7 @@ def compare_channel_counts(lake: TableSource, selection: RecordFilter) -> list[R
 
 
 def _with_predicted(counts: DataFrame, outcomes: DataFrame) -> DataFrame:
-    """Add the number of predicted messages in each count's interval.
+    """Add to each of MQ's channel message counts the number predicted for the same interval.
 
     It subtracts running totals, because a join would pair each message with every count of its
     channel.

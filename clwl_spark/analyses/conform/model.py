@@ -48,7 +48,7 @@ class Disagreement:
     suspects: Sequence[Row] | None = None
 
     def to_json(self) -> Row:
-        """Return an element of `first_disagreements`."""
+        """Return a mispredicted message and its likely cause, for `clwl conform --json`."""
         return {name: getattr(self, name) for name in self.__slots__}
 
 
@@ -75,7 +75,7 @@ class Conformity:
 
     @property
     def start(self) -> list[Row]:
-        """The estimated initial counters of the queue managers whose history was unknown."""
+        """The channels' inferred initial balancing counters, where they explain mispredictions."""
         return [
             {"qmgr": x.qmgr, "counters": list(x.start), "fits": x.fits, "of": x.of}
             for x in self.first_disagreements

@@ -96,12 +96,12 @@ class ObservedSender:
         self._before = self._skip_early_messages()
 
     def uses_factor(self, variant: int) -> bool:
-        """Return whether a variant balances by the factor, even with default weights."""
+        """Return whether a hypothesis balances by sequence factor even with default CLWLWGHT."""
         override = self.variants[variant].by_factor
         return self.choices.by_factor if override is None else override
 
     def first_reset_before(self, message: int) -> int:
-        """Return the index of the first message that resets the history, at most `message`."""
+        """Return the index of the first message that resets balancing counters, or `message`."""
         pending = np.flatnonzero(self.evidence.pending_resets()).tolist()
         snapshot = self._snapshot_indexes(self.plan[:message], self.time[:message])
         if not pending or not len(snapshot):
@@ -117,7 +117,7 @@ class ObservedSender:
         return self._bucket.snapshot[plan] if in_force is None else in_force.indexes_at(time)
 
     def run_trial(self, trial: Trial, limit: int | None = None) -> TrialResult:
-        """Repeat up to `limit` choices under a trial, and compare each with its record."""
+        """Replay up to `limit` puts under a hypothesis, and compare each route with MQ's record."""
         size = min(limit or TRIAL_MESSAGES, TRIAL_MESSAGES, len(self.plan) - self.begin)
         unchanged, pattern, key, time = self._message_arrays(self.begin, self.begin + size)
         plan = unchanged + trial.variant * self._plans
@@ -139,18 +139,21 @@ class ObservedSender:
         return TrialResult(verdict[counted], extra[counted])
 
     def balance_before(self, message: int, trial: Trial) -> NDArray[np.int64]:
-        """Return each channel's sequence number and factor just before a message."""
+        """Replay puts up to a message, and return each channel's sequence number and factor."""
         history = self._initial_history(trial)
         self._repeat_choices(trial, *self._message_arrays(self.begin, message), history=history)
         return history.balance
 
     def _message_arrays(self, begin: int, end: int) -> _Messages:
-        """Return the plan, pattern, binding key and time of a range of messages."""
+        """Return the replay inputs of a range of puts: plan, observed route, binding key, time."""
         rows = slice(begin, end)
         return self.plan[rows], self.pattern[rows], self._key[rows], self.time[rows]
 
     def _skip_early_messages(self) -> History | None:
-        """Set `begin` to the first message to test, and return the history there, or None at 0."""
+        """Replay the puts long before the first misprediction once, and set `begin` after them.
+
+        Return the balancing state at `begin`, or None if no put is skipped.
+        """
         first = int(self.evidence.puts[c.PUT_SEQ].searchsorted(self.first))
         begin = max(0, first - MESSAGES_BEFORE) if len(self.plan) > TRIAL_MESSAGES else 0
         if not begin:
@@ -169,7 +172,10 @@ class ObservedSender:
         time: NDArray[np.int64],
         history: History | None = None,
     ) -> tuple[NDArray[np.int32], NDArray[np.int64]]:
-        """Run the kernel over some messages, and return their verdicts and extra choices."""
+        """Replay workload balancing; return per put if it matches MQ, and the extra puts assumed.
+
+        A given `history` is updated in place.
+        """
         size = len(plan)
         snapshot = self._snapshot_indexes(plan, time)
         verdicts = Verdicts(np.zeros(size, np.int32), np.zeros(size, np.int64))
@@ -186,7 +192,7 @@ class ObservedSender:
         return verdicts.verdict, verdicts.extra
 
     def _weight_ranges(self, trial: Trial, size: int) -> Iterator[tuple[int, int, Choices]]:
-        """Yield (begin, end, choices) for each range of messages with the same weights."""
+        """Split a replay where a CLWLWGHT is assumed to change, as (begin, end, routes)."""
         choices = self.choices._replace(by_factor=self.uses_factor(trial.variant))
         if trial.weight is None:
             yield 0, size, choices
@@ -204,7 +210,7 @@ class ObservedSender:
     def count_mismatches(
         self, altered: Longs, rows: slice, weight: tuple[int, int] | None
     ) -> Longs:
-        """Count the messages that would differ from their records after each weight change.
+        """Count, for each possible CLWLWGHT change, the replayed routes that differ from MQ's.
 
         Args:
             altered: one row per change: first message (from `begin`), channel, weight, resets.
@@ -234,7 +240,7 @@ class ObservedSender:
         return wrong
 
     def _initial_history(self, trial: Trial) -> History:
-        """Return a new copy of the kernel's history at the first message of a trial."""
+        """Return a new copy of the balancing counters and bindings with which a replay starts."""
         if self._before is not None:
             return History._make(x.copy() for x in self._before)
         state = self.evidence.routing_state
@@ -251,7 +257,7 @@ class ObservedSender:
         )
 
     def _routing_facts(self) -> dict[str, Any]:
-        """Build the routing inputs: all plans once per variant, and one plan without routes."""
+        """Build a replay's input: each put's routes under every hypothesis, and a put with none."""
         x, size = self.evidence, self._plans
         plans = {name: x.plans[name].to_pylist() * len(self.variants) for name in PLAN_COLUMNS}
         plans[c.PLAN_ID] = list(range(size * len(self.variants)))
@@ -272,7 +278,7 @@ class ObservedSender:
         }
 
     def _binding_keys(self) -> NDArray[np.int32]:
-        """Number each message's open or group, or give it `NO_KEY`. Also set `is_bound`."""
+        """Number the MQOPEN or group that binds each message, or `NO_KEY`. Also set `is_bound`."""
         x, puts = self.evidence, self.evidence.puts
         default = self._bucket.bind_default[self.plan]
         kind = np.array(
@@ -299,7 +305,7 @@ class ObservedSender:
         return keys
 
     def _number_records(self) -> dict[tuple[Any, ...], int]:
-        """Number the distinct records, and set `pattern` and the routes and ends that each fits."""
+        """Number MQ's distinct observed routes, and store which predicted outcomes each fits."""
         kinds: dict[tuple[Any, ...], int] = {}
         sets, plan_sets = xmitq_sets(self._bucket)
         self._own_set = plan_sets[self.plan]
@@ -324,17 +330,17 @@ class ObservedSender:
         return kinds
 
     def _stray_key(self, record: Sequence[Any], at: int) -> tuple[int, tuple[Any, ...]]:
-        """Return the key of a record without a message, with the previous message's xmitqs."""
+        """Return the key of a traced put that `messages` lacks: the XMITQs then, and its route."""
         before = max(int(np.searchsorted(self.time, at, side="right")) - 1, 0)
         return int(self._own_set[before]), hashable_record(record)
 
     def stray_pattern(self, record: Sequence[Any], at: int) -> int:
-        """Return the pattern number of a record without a message, which was put at `at`."""
+        """Return the number of the observed route of a put at time `at` that `messages` lacks."""
         return self._kinds[self._stray_key(record, at)]
 
 
 def _with_columnar_xmitqs(row: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert the current transmission queues in a row of `senders` to one list per column."""
+    """Convert a sender's current transmission queues from a list of rows to a list per column."""
     current = row.get(CURRENT) or []
     return {**row, CURRENT: {name: [x[name] for x in current] for name in CURRENT_COLUMNS}}
 
@@ -349,7 +355,7 @@ _UNUSED: Final = -1
 
 
 def infer_initial_counters(sender: ObservedSender) -> InitialCounters | None:
-    """Return the smallest initial counters that explain as many early choices as possible.
+    """Infer the smallest initial sequence numbers and factors that explain MQ's early choices.
 
     The result is None if those are the known, empty ones.
 
@@ -390,7 +396,10 @@ class _ObservedChoice(NamedTuple):
 
 
 def _choices_before_reset(sender: ObservedSender) -> Iterator[_ObservedChoice]:
-    """Yield the choices up to the first history reset, except those whose record fits no route."""
+    """Yield a sender's workload choices up to a counter reset, with the routes MQ may have used.
+
+    Bound messages are skipped, and so are those whose observed route fits no predicted one.
+    """
     choices = sender.choices
     for message in range(sender.first_reset_before(min(len(sender.plan), _INFERENCE_MESSAGES))):
         if sender.is_bound[message]:
@@ -411,7 +420,7 @@ def _choices_before_reset(sender: ObservedSender) -> Iterator[_ObservedChoice]:
 def _fit_counters(
     choices: list[_ObservedChoice], channels: int, *, has_ties: bool
 ) -> tuple[int, InitialCounters]:
-    """Return how many choices no initial counters explain, and the smallest that fit the rest."""
+    """Fit initial balancing counters to MQ's choices; return (unexplained choices, counters)."""
     zeros = np.zeros(channels, np.int64)
     histories = [
         _PossibleHistory(
@@ -446,7 +455,7 @@ class _CounterBounds:
     gaps: Mapping[int, Longs]
 
     def with_gap(self, one: int, others: Ints, by: Longs) -> "_CounterBounds | None":
-        """Require `others` to exceed channel `one` by at least `by`; None on a contradiction."""
+        """Add the constraint that channels' counters exceed `one`'s by `by`; None if impossible."""
         before = self.gaps.get(one)
         if before is not None and (before[others] >= by).all():
             return self
@@ -479,11 +488,11 @@ class _PossibleHistory:
     has_ties: bool
 
     def total(self) -> int:
-        """Return the sum of the initial counters that this history requires."""
+        """Sum the smallest initial sequence numbers and factors that allow these route choices."""
         return int(self.numbers.least.sum() + self.factors.least.sum())
 
     def after(self, at: int, choice: _ObservedChoice, taken: int) -> "_PossibleHistory | None":
-        """Extend the history by a choice of route `taken`; None if no counters allow that."""
+        """Narrow the initial balancing counters by one more chosen route; None if none allow it."""
         one = int(choice.channels[taken])
         positions = np.flatnonzero(choice.channels != one)
         others, in_order = choice.channels[positions], (positions < taken).astype(np.int64)
@@ -527,7 +536,7 @@ class OtherWeight:
 def find_weight_changes(
     sender: ObservedSender, baseline: NDArray[np.int32], others: Sequence[OtherWeight]
 ) -> Iterator[tuple[OtherWeight, Trial]]:
-    """Yield trials for the CLWLWGHT changes between two messages that explain the most.
+    """Yield the CLWLWGHT changes in mid-trace that best explain MQ's recorded routes.
 
     Altering a channel with status tier 1 sets all factors to 0 (C1), so the later messages show
     when it happened. The opposite reset behaviour is tried if no change explains everything.
@@ -550,7 +559,10 @@ def _weight_change_trials(
     others: Sequence[OtherWeight],
     resets: NDArray[np.bool_],
 ) -> Iterator[tuple[OtherWeight, Trial]]:
-    """Yield the best changes to and from another weight. `resets` marks channels that reset."""
+    """Yield the best-fitting times at which a channel's CLWLWGHT left or reached its known value.
+
+    `resets` marks the channels whose alteration sets all sequence factors to 0.
+    """
     size = len(baseline)
     onward = [(x.channel, x.weight, resets[x.channel], x) for x in others]
     for begin, x in _best_weight_changes(sender, _first_mismatch(baseline), onward, size, None):
@@ -567,7 +579,7 @@ def _weight_change_trials(
 
 
 def _first_mismatch(verdict: NDArray[np.int32]) -> int:
-    """Return the index of the first message that differs, or the number of messages."""
+    """Return the index of the first replayed route that differs from MQ's, or else the length."""
     wrong = np.flatnonzero(verdict == DIFFERS)
     return int(wrong[0]) if len(wrong) else len(verdict)
 
@@ -579,7 +591,7 @@ def _best_weight_changes(
     size: int,
     before: tuple[int, int] | None,
 ) -> list[tuple[int, OtherWeight]]:
-    """Return (position, weight) of the changes that leave the fewest mismatches, best first.
+    """Return (message index, weight) of the CLWLWGHT changes that fit MQ's routes, best first.
 
     Args:
         at: the first message that differs without a change.
@@ -604,7 +616,7 @@ def _best_weight_changes(
 
 
 def _resetting_channels(sender: ObservedSender) -> NDArray[np.bool_]:
-    """Mark the channels with status tier 1, whose alteration sets all factors to 0."""
+    """Mark the channels with the best status (tier 1), whose ALTER zeroes all sequence factors."""
     rows = sender.evidence.candidates
     names = (c.DEST_QMGR, c.CHANNEL, c.STATUS_TIER)
     best = min(STATUS_TIERS.values())

@@ -103,7 +103,7 @@ def _authority_object(lake: TableSource, put: Request, answer: PutPlan) -> tuple
 
 
 def _defines_queue(lake: TableSource, put: Request) -> bool:
-    """Return whether the sender defines the queue. A queue manager alias does not count."""
+    """Return whether a put's queue is defined on its own queue manager, except as a QMGR alias."""
     is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.coalesce(c.RNAME, F.lit("")) == "")
     own = (
         (F.col(c.QMGR) == put.qmgr)
@@ -115,7 +115,7 @@ def _defines_queue(lake: TableSource, put: Request) -> bool:
 
 
 def _profiles_text(puts: Sequence[PutPermission]) -> str:
-    """Describe which users and groups each matching profile allows or forbids to put."""
+    """Describe which users and groups each matching authority profile allows or forbids to put."""
     by_profile: dict[tuple[str, bool], list[str]] = {}
     for put in puts:
         who = f"{put.entity_type.lower()} {put.entity}"
@@ -206,7 +206,7 @@ Check = Callable[[PlannedPut], Iterator[Finding]]
 def collect_caveats(
     puts: Iterable[PlannedPut], checks: Sequence[Check] | None = None
 ) -> tuple[list[str], list[str]]:
-    """Return the distinct notes and warnings about some puts; by default from all checks."""
+    """Return the distinct (notes, warnings) that qualify the predicted routes of some puts."""
     found = [x for put in puts for check in checks or _CHECKS for x in check(put)]
     notes, warnings = (
         [*dict.fromkeys(x.summary for x in found if x.impact == impact)]
@@ -216,7 +216,7 @@ def collect_caveats(
 
 
 def _caveat(put: PlannedPut, text: str, *, is_warning: bool = False) -> Finding:
-    """Build a note, or a warning that MQ may well behave differently from the answer.
+    """Build a note on a put's predicted routes, or a warning that MQ may behave differently.
 
     The text names its queue manager, so that it can stand alone in a trace.
     """
@@ -225,7 +225,7 @@ def _caveat(put: PlannedPut, text: str, *, is_warning: bool = False) -> Finding:
 
 
 def _remote_routes(put: PlannedPut) -> list[Row]:
-    """Return the candidates to which the put sends messages over a channel."""
+    """Return the candidate destinations to which a put really sends messages over a channel."""
     taken = {(x[c.DEST_QMGR], x[c.CHANNEL], x[c.CLUSTER]) for x in put.routes if not x[c.IS_LOCAL]}
     return [
         x for x in put.candidates if (x[c.DEST_QMGR], x[c.CHANNEL], x[c.CHANNEL_CLUSTER]) in taken
@@ -250,7 +250,7 @@ def _check_sender_repositories(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
-    """Warn of destinations that may never have reached a full repository."""
+    """Warn of a put's destination queue managers that may never have reached a full repository."""
     hosts = {(x[c.DEST_QMGR], x[c.CHANNEL_CLUSTER]) for x in _remote_routes(put)}
     if not 0 < len(hosts) <= _MAX_HOSTS:
         return
@@ -271,7 +271,7 @@ def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
-    """Report unknown channel statuses, and routes whose channel is down."""
+    """Note if a sender's channel statuses are unknown, and warn if a put uses one that is down."""
     routes = _remote_routes(put)
     if routes and not put.index.lookup(CHANNEL_STATUS, c.QMGR, [put.qmgr]):
         yield _caveat(
@@ -330,7 +330,7 @@ def _check_letter_case(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _names_in_any_case(put: PlannedPut) -> Iterator[tuple[str, str, list[tuple[str, str]]]]:
-    """Yield (kind of object, name, [(owner, name in any case)]) for each name that a put uses."""
+    """Look up each name that a put uses, ignoring case; yield (kind, name, [(qmgr, spelling)])."""
     if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
         for string in _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else ():
             topics = put.index.lookup(TOPICS, c.TOPICSTR, [string], any_case=True)
@@ -375,7 +375,7 @@ def _check_all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
-    """Warn if the answer depends on queues that the snapshot may not contain."""
+    """Warn if a put's predicted route depends on queues that the snapshot may not contain."""
     is_complete = put.index.qmgr(put.qmgr).get(c.QUEUES_COMPLETE)
     partial = (
         f"the snapshot may not have all queues of {put.qmgr}"
@@ -415,7 +415,7 @@ def _check_intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_local_queue(put: PlannedPut) -> Iterator[Finding]:
-    """Report a local target that is a model queue or a streaming queue."""
+    """Note if a put goes to a local model queue, or to a local queue that has a STREAMQ."""
     is_local = put.plan[c.KIND] == PlanKind.LOCAL or any(x[c.IS_LOCAL] for x in put.routes)
     queue = put.own(put.name) if is_local and not (put.reason or put.is_publication) else None
     if queue is None:
@@ -449,7 +449,7 @@ def _check_unmodelled_attributes(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _caveat_applies(put: PlannedPut, caveat: Caveat) -> bool:
-    """Return whether an unmodelled attribute can affect the put."""
+    """Return whether an attribute that routing does not model, such as CLWLEXIT, affects a put."""
     if caveat.kind != "QMGR" or caveat.applies_to == ObjectType.TOPIC:
         return True
     # The other attributes of a queue manager act on the choices that it makes itself.
@@ -489,7 +489,7 @@ def _topic_levels(put: PlannedPut) -> list[str]:
 
 
 def sender_channels(put: PlannedPut) -> list[str]:
-    """Return the sender and server channels that serve the transmission queue of a plan."""
+    """Return the sender and server channels that serve the XMITQ to which a put resolves."""
     xmitq = put.plan[c.XMITQ]
     channels = put.index.lookup(MESSAGE_CHANNELS, c.QMGR, [put.qmgr] if xmitq else [])
     return [x[c.CHANNEL] for x in channels if x[c.XMITQ] == xmitq]

@@ -142,12 +142,12 @@ class Explanation:
 
     @property
     def assessment(self) -> Assessment:
-        """The verdict on the whole path."""
+        """The verdict (ok, harm or unknown) on whether the put's messages arrive, over all hops."""
         return assess(self.flow)
 
     @property
     def unread_share(self) -> float | None:
-        """The share that goes to instances without a reader; None if no IPPROCS is known."""
+        """The share of messages that go to queues without a reader; None if IPPROCS is unknown."""
         return unread_share(self.readers)
 
     def to_json(self) -> dict[str, Any]:
@@ -209,7 +209,7 @@ def explain(lake: TableSource, request: ExplainRequest) -> Explanation:
 def explain_with_paths(
     paths: Paths, catalog: SnapshotCatalog, request: ExplainRequest
 ) -> Explanation:
-    """Explain a request with the snapshot, rules and plans of a path engine."""
+    """Explain where a put goes and why, reusing the snapshot and cached routes in `paths`."""
     snapshot = paths.network.snapshot
     put = planning_request(request, snapshot.snapshot_id)
     if _is_forwarded_publication(put):
@@ -222,7 +222,10 @@ def explain_with_paths(
 def _sender_details(
     paths: Paths, catalog: SnapshotCatalog, put: Request, plan: PutPlan
 ) -> SenderDetails:
-    """Look up the sender's view, resets and authorities, caching the queries in the snapshot."""
+    """Look up a putting queue manager's cluster view, repositories, counter resets and authority.
+
+    Some of the queries are cached in the snapshot.
+    """
     snapshot, qmgr, snapshot_id = paths.network.snapshot, put.qmgr, put.snapshot_id
     recent = snapshot.memo.get("senders", lambda: Memo(_MAX_CACHED_SENDERS))
     topology = snapshot.topology_for([put])
@@ -260,7 +263,7 @@ def _is_forwarded_publication(put: Request) -> bool:
 
 
 def apply_recent_use(lake: TableSource, request: ExplainRequest, answer: PutPlan) -> PutPlan:
-    """Mark the candidates that rule 15 (CLWLMRUC) eliminates, given the sender's history.
+    """Mark the candidate routes that CLWLMRUC (rule 15) eliminates, given the sender's recent use.
 
     The routes and their long-run shares do not change.
 
@@ -283,7 +286,7 @@ def apply_recent_use(lake: TableSource, request: ExplainRequest, answer: PutPlan
 
 
 def first_open_repositories(answer: PutPlan, topology: TopologyFrames) -> list[str]:
-    """Return the full repositories that answer a plan's first open; empty if it has none.
+    """Return the full repositories that a sender asks about an uncached name; [] if it is cached.
 
     A sender that is a full repository of all the relevant clusters answers itself.
     """
@@ -298,7 +301,7 @@ def first_open_repositories(answer: PutPlan, topology: TopologyFrames) -> list[s
 def build_explanation(
     request: ExplainRequest, answer: PutPlan, sender: SenderDetails, paths: Paths
 ) -> Explanation:
-    """Combine a put's plan with its flow, notes, warnings, causes and readers."""
+    """Build the result of `clwl explain`: a put's routes, path, warnings, failures and readers."""
     snapshot, key = paths.network.snapshot, planning_request(request, paths.network.snapshot_id)
     flow = paths.flow(Put.of(key, str(request.bind), request.length))
     answer = apply_recent_use(paths.network.snapshot, request, answer)
@@ -341,7 +344,7 @@ _ENUM_OPTIONS: Final[Mapping[str, type[StrEnum]]] = {
 
 
 def enum_options(request: ExplainRequest) -> dict[str, str]:
-    """Return a request's object_type, via, bind and scope, by name."""
+    """Return the object_type, via, bind and scope of a put to explain, by name."""
     return {name: getattr(request, name) for name in _ENUM_OPTIONS}
 
 
@@ -354,7 +357,7 @@ def check_put_options(options: Mapping[str, str]) -> None:
 
 
 def planning_request(request: ExplainRequest, snapshot_id: str) -> Request:
-    """Convert an `ExplainRequest` to the request that is planned in a snapshot."""
+    """Convert the options of `clwl explain` to the key of the put whose routes are computed."""
     is_kept = request.object_type == ObjectType.TOPIC and request.scope == Reach.QMGR
     return Request(
         snapshot_id,
@@ -368,7 +371,7 @@ def planning_request(request: ExplainRequest, snapshot_id: str) -> Request:
 
 
 def count_history_resets(lake: TableSource, qmgr: str, snapshot_ids: Sequence[str]) -> int:
-    """Count the recorded resets of a queue manager's history between consecutive snapshots."""
+    """Count the resets of a queue manager's balancing counters between consecutive snapshots."""
     pairs = consecutive_pairs(snapshot_ids)
     resets = lake.read_or_empty(SNAPSHOT_RESETS.name).where(
         (F.col(c.QMGR) == qmgr) & F.col(c.IS_RESET)
@@ -389,13 +392,16 @@ def _undefined_sender_warnings(qmgr: str, plan: Row, sender: SenderDetails) -> l
 
 
 def _later_failures(flow: Flow) -> list[str]:
-    """Describe the harm on other queue managers, which the first hop's routes do not show."""
+    """Describe how a put's messages fail on later queue managers, beyond the first hop."""
     later = (x for x, _ in flow.ranked() if x.is_harm and x.qmgr != flow.put.qmgr)
     return [f"messages are {x.phrase}: {x.detail}" for x in later]
 
 
 def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails) -> str:
-    """Describe the result of looking up a new name. Other clusters cannot supply it (P35)."""
+    """Describe what a sender's query to the full repositories would yield for an uncached name.
+
+    Clusters that the sender is not in cannot supply it (P35).
+    """
     if plan[c.REASON] in UNKNOWN_NAME_REASONS:
         return f"the lookup fails, because it is only in clusters that {request.qmgr} is not in"
     if sender.asks:
@@ -404,7 +410,7 @@ def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails
 
 
 def _first_open_note(request: ExplainRequest, name: str, plan: Row, sender: SenderDetails) -> str:
-    """Explain why the plan uses a name that is missing from the sender's own view."""
+    """Explain why a put is routed to an object that is not in its sender's cluster cache."""
     if [*sender.asks] == [request.qmgr]:
         return (
             f"{request.qmgr} is a full repository, but its DISPLAY output was filtered or covers "
@@ -417,7 +423,7 @@ def _first_open_note(request: ExplainRequest, name: str, plan: Row, sender: Send
 
 
 def _assumption_notes(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> list[str]:
-    """Return notes on what the answer relies on: first open, scope, history, view, authority."""
+    """Return notes on what a put's predicted routes assume: cluster cache, CLWLMRUC, authority."""
     plan, notes = answer.plan, []
     if plan[c.FIRST_OPEN]:
         name = plan[c.RESOLVED_QMGR if plan[c.KIND] == PlanKind.QMGR else c.RESOLVED_OBJECT]
@@ -479,7 +485,7 @@ class PlanCache:
     _latest: Memo = field(default_factory=lambda: Memo(1))
 
     def current(self, lake: TableSource) -> LakeVersion | None:
-        """Return the cache for the lake as it is now; None if only Spark can read its versions."""
+        """Return cached snapshots for the current Delta versions; None if only Spark can tell."""
         versions = table_states(lake, _CACHED_TABLES)
         if versions is None:
             return None
@@ -489,7 +495,7 @@ class PlanCache:
 def explain_cached(
     plan_cache: PlanCache, lake: TableSource, request: ExplainRequest
 ) -> Explanation:
-    """Explain a request as `explain` does, using and filling the cache.
+    """Explain where a put's messages go, using and filling a cache of snapshots and routes.
 
     A request with a workload exit is never cached, because an exit may answer differently each
     time.
@@ -503,7 +509,7 @@ def explain_cached(
 
 
 def cached_paths(snapshot: Snapshot, semantics: Semantics, links: Links | None = None) -> Paths:
-    """Return a path engine that the snapshot keeps for later calls with the same links."""
+    """Return an engine that follows puts through a snapshot, cached there with its routes."""
     latest = snapshot.memo.get(("paths", semantics), lambda: Memo(1))
 
     def start() -> Paths:
@@ -522,7 +528,10 @@ def cached_paths(snapshot: Snapshot, semantics: Semantics, links: Links | None =
 
 
 def _plan_ahead(paths: Paths, requests: Collection[Request]) -> Mapping[Request, PutPlan]:
-    """Plan the first requests and, in a small snapshot, its entry points and their later hops."""
+    """Precompute the routes of `requests` and of all other possible puts, to speed up later ones.
+
+    The result is empty for a large or edited snapshot.
+    """
     network, snapshot = paths.network, paths.network.snapshot
     # An edited snapshot is asked about only a few puts, so planning ahead would not pay.
     if snapshot.edits():

@@ -38,12 +38,12 @@ class _Elimination:
     via: str
 
     def compared_text(self, attribute: str, label: str, describe: Callable[[Row], str]) -> str:
-        """Format a comparison with the best rival, such as `queue CLWLRANK 3 < 5 on QM2`."""
+        """Format how a destination lost to its best rival, as in `queue CLWLRANK 3 < 5 on QM2`."""
         winner = max(self.rivals, key=lambda rival: rival[attribute])
         return f"{label} {self.row[attribute]} < {winner[attribute]} {describe(winner)}"
 
     def channel_text(self, winner: Row) -> str:
-        """Name the winner's channel, with its queue manager if the name is ambiguous."""
+        """Name the channel that beat an eliminated route, with its queue manager if ambiguous."""
         if winner[c.IS_ALIAS]:
             return f"of the alias on {winner[c.DEST_QMGR]}"
         if winner[c.CHANNEL] == self.row[c.CHANNEL]:
@@ -54,9 +54,9 @@ class _Elimination:
 def elimination_reasons(
     rows: Sequence[Row], qmgr: str, via: str, algorithm: Algorithm
 ) -> list[str]:
-    """Return why each of a plan's candidates was eliminated, or "" for a route.
+    """Return why each of a put's candidate destinations was eliminated, or "" if it was not.
 
-    An example is `NETPRTY 3 < 5 on QM2`. `rows` must contain all candidates of the plan.
+    An example is `NETPRTY 3 < 5 on QM2`. `rows` must contain all candidates of the put.
     """
     rule_order = {number: at for at, numbers in enumerate(ORDER[algorithm]) for number in numbers}
     lost_at = [
@@ -96,6 +96,7 @@ def _cluster_mismatch_text(verdict: _Elimination) -> str:
 
 
 def _put_disabled_text(verdict: _Elimination) -> str:
+    """Describe rule 5: `PUT(DISABLED)` for a queue, or `PUB(DISABLED)` for a topic."""
     return "PUB(DISABLED)" if verdict.row[c.KIND] == PlanKind.TOPIC else "PUT(DISABLED)"
 
 
@@ -135,7 +136,7 @@ def _netprty_text(verdict: _Elimination) -> str:
 
 
 def _duplicate_route_text(verdict: _Elimination) -> str:
-    """Name the cluster of the route that a candidate duplicates."""
+    """Describe a candidate destination as a duplicate of the same route in another cluster."""
     row = verdict.row
     key = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS)
     clusters = (
@@ -154,7 +155,7 @@ def _clwlmruc_text(verdict: _Elimination) -> str:
 
 
 def _on_qmgr_text(winner: Row) -> str:
-    """Format the winning candidate's location, such as `on QM2`."""
+    """Format the queue manager of the destination that beat an eliminated one, as `on QM2`."""
     return f"on {winner[c.DEST_QMGR]}"
 
 
@@ -182,7 +183,7 @@ _TEXT_BY_RULE: Final[dict[int, Callable[[_Elimination], str]]] = {
 
 
 def verdict_text(row: Row, why: str) -> str:
-    """Format a candidate's verdict, such as `rule 12: NETPRTY 3 < 5 on QM2` or `route`."""
+    """Format why a destination is eliminated, as `rule 12: NETPRTY 3 < 5 on QM2`, or `route`."""
     if row[c.ELIMINATED_BY] is None:
         return "route"
     if row[c.ELIMINATED_BY] in (SAME_ROUTE, EXIT):

@@ -14,7 +14,7 @@ from clwl_spark.paths.model import Put
 def diagnose_incident(
     paths: Paths, traffic: Mapping[Put, float], waiting: Sequence[WaitingMessages]
 ) -> list[Finding]:
-    """Return the causes that `clwl diagnose` finds on these flows, in its order."""
+    """Return the `clwl diagnose` findings that affect an incident's puts, most important first."""
     # Bound messages can wait for a channel that no new put would choose.
     stuck: dict[tuple[str, ...], int] = {
         ("status", x.qmgr, x.channel): x.of_object for x in waiting if x.is_down

@@ -51,7 +51,7 @@ class IncidentPeriod:
 
     @property
     def start(self) -> int:
-        """The start of the comparison period before `since`."""
+        """The start of the equally long period before the incident, in microseconds."""
         return self.since - (self.until - self.since)
 
 
@@ -86,7 +86,7 @@ class PutFilter:
 
 
 def with_aliases(lake: Lake, puts: PutFilter) -> PutFilter:
-    """Add the alias and remote queues that lead to the object in any snapshot."""
+    """Add to a filter the alias and remote queues that lead to its object in any snapshot."""
     target = F.coalesce(F.nullif(c.TARGET, F.lit("")), c.RNAME).alias(c.TARGET)
     queues = lake.stored(QUEUES.name).select(c.QUEUE, target).where(F.col(c.TARGET) != "")
     links, names = distinct_rows(queues, c.QUEUE, c.TARGET), {puts.object_name}
@@ -98,7 +98,7 @@ def with_aliases(lake: Lake, puts: PutFilter) -> PutFilter:
 def puts_by_bind_option(
     lake: Lake, requests: Mapping[RequestKey, int], span: IncidentPeriod
 ) -> dict[Put, float]:
-    """Divide each request's messages by the bind options in use, with their greatest lengths."""
+    """Split each put's message count by the bind options in `messages`, with the longest length."""
     bind = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))
     is_free = (bind == Bind.ON_GROUP.value) & F.col(c.GROUP_ID).isNull()
     rows = (
@@ -123,7 +123,7 @@ def puts_by_bind_option(
 
 
 def in_period(lake: Lake, requests: Collection[RequestKey], span: IncidentPeriod) -> Column:
-    """Return the condition by which `count_dispositions` selects the period's messages."""
+    """Return a Spark filter for the messages of these puts that were put during an incident."""
     names = sorted({x[2] for x in requests})
     plans = lake.in_memory(
         ROUTE_PLANS.name, c.OBJECT_NAME, names, names=(c.PLAN_ID, *REQUEST_KEY_COLUMNS)
@@ -138,14 +138,14 @@ def in_period(lake: Lake, requests: Collection[RequestKey], span: IncidentPeriod
 
 
 def last_put_time(lake: Lake, puts: PutFilter) -> int | None:
-    """Return the time of the object's last message in microseconds, or None if there is none."""
+    """Return when the last routed message was put to an object, in microseconds; None if never."""
     outcomes = _object_outcomes(lake, puts)
     last: int | None = outcomes.agg(F.max(F.unix_micros(c.PUT_TIME))).collect()[0][0]
     return last
 
 
 def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[RouteCount]:
-    """Count the object's messages by request and route, before and during the incident."""
+    """Count the messages routed to an object by sender and route, before and during an incident."""
     put_at = F.unix_micros(c.PUT_TIME)
     rows = _object_outcomes(lake, puts).where((put_at >= span.start) & (put_at <= span.until))
     if puts.qmgr is not None:
@@ -167,7 +167,7 @@ def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[Ro
 
 
 def _object_outcomes(lake: Lake, puts: PutFilter) -> DataFrame:
-    """Read the object's outcomes. Their plans supply `via`, and the target of a failed put."""
+    """Read the `outcomes` of puts to an object or its aliases, failed ones too, and add `via`."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.RESOLVED_OBJECT, c.VIA)
     is_leading = F.col(c.RESOLVED_OBJECT).isin(puts.object_name, *puts.aliases)
     relevant = plans.where(is_leading | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
@@ -193,7 +193,7 @@ def _is_put_to_object(puts: PutFilter) -> Column:
 def down_channels(
     lake: Lake, snapshot_id: str, senders: Iterable[tuple[str, str]]
 ) -> dict[tuple[str, str], tuple[str, int]]:
-    """Return the status and backlog of the (qmgr, channel) senders that are down or backed up.
+    """Return the status and backlog of those (qmgr, channel) CLUSSDRs that are down or backed up.
 
     Several channels with one name have their best status and their total backlog (SEMANTICS P40).
     """
@@ -268,7 +268,7 @@ class PathObjects:
     subscriptions: frozenset[tuple[str, str]]
 
     def concerns(self, change: Change) -> bool:
-        """Return whether a change from `clwl diff` affects one of these objects."""
+        """Return whether a `clwl diff` row changes an object on the paths of an incident's puts."""
         table, key = change[TABLE], change[KEY]
         is_on_path = key.get(c.QMGR) in self.qmgrs
         if table.endswith(("_channels", "channel_status")):
@@ -290,7 +290,7 @@ def objects_on_paths(
     flows: FlowComparison,
     changes: Sequence[Change],
 ) -> PathObjects:
-    """Collect the objects that the puts pass through, before or after the incident.
+    """Collect the MQ objects that an incident's puts pass through, before or after it.
 
     Subscriptions are matched only if `changes` includes one.
     """
@@ -361,7 +361,7 @@ def put_disabled_queue_types(
 def enable_command(
     side: PutPlan, row: Mapping[str, Any] | None, types: Mapping[tuple[str, str], str]
 ) -> str:
-    """Return the command that enables puts to a candidate, or "" if its type is unknown."""
+    """Return the ALTER that enables puts to a destination queue or topic; "" if type is unknown."""
     if row is None:
         return ""
     name = _candidate_object(side, row)
@@ -372,6 +372,6 @@ def enable_command(
 
 
 def _candidate_object(side: PutPlan, row: Mapping[str, Any]) -> str:
-    """Return a candidate's object name. For a queue manager alias, that is the alias itself."""
+    """Return a candidate destination's object name; for a queue manager alias, the alias's name."""
     is_qmgr_alias = row[c.KIND] == PlanKind.QMGR.value and row[c.IS_ALIAS]
     return str(side.plan[c.RESOLVED_QMGR] if is_qmgr_alias else row[c.DEST_OBJECT])

@@ -77,7 +77,7 @@ from clwl_spark.time_options import TimeOption, micros_before, optional_micros
 
 
 def leads_to_object(paths: Paths, put: Put, name: str) -> bool:
-    """Return whether the routes of an explored put lead to an object, even if messages wait."""
+    """Return whether a put's hops, already in `paths`, lead to an object, even if messages wait."""
     steps = paths.steps
     reached, _ = walk_hops(put, lambda x: steps[x].hop.onward, MAX_HOPS)
     return any(name in (x.object_name, steps[x].hop.plan[c.RESOLVED_OBJECT]) for x in reached)
@@ -89,7 +89,7 @@ def assess_incident(
     routed: DispositionCounts,
     waiting: Sequence[WaitingMessages],
 ) -> Assessment:
-    """Return the verdict. An incident asks about health, so harm that is not new counts too.
+    """Judge whether an incident's messages arrive: ok, harm or unknown. Old faults count too.
 
     Args:
         network: the network at the end of the period.
@@ -120,7 +120,7 @@ def assess_incident(
 def _other_harm(
     comparison: FlowComparison, past: Assessment, waiting: Sequence[WaitingMessages]
 ) -> Iterator[str]:
-    """Describe harm that the changes did not cause: old problems, past messages and backlogs."""
+    """Describe an incident's harm apart from new faults: old faults, failed messages, backlogs."""
     for x in comparison.old_problems:
         put = x.changes[0].put
         yield (
@@ -134,7 +134,7 @@ def _other_harm(
 
 
 def path_fixes(comparison: FlowComparison, puts: Sequence[IncidentPut]) -> list[str]:
-    """Return the fixes of the harmful endings that no remedy of a lost route covers."""
+    """Return fixes for the faults on an incident's paths, except those advised for a lost route."""
     remedies = [y.remedy for x in puts for y in x.ways if y.is_lost]
     endings = (x.ending for x in impacts_by_ending(comparison.changes, lambda x: x.after.problems))
     return [
@@ -148,7 +148,7 @@ def path_fixes(comparison: FlowComparison, puts: Sequence[IncidentPut]) -> list[
 def simulate_advice(
     paths: Paths, comparison: FlowComparison, puts: Sequence[IncidentPut], fixes: Collection[str]
 ) -> tuple[FixCheck | None, list[str]]:
-    """Return the verdict after the advised MQSC, and a warning for each route that stays lost."""
+    """Simulate the MQSC advised for an incident; return a verdict, and warnings of lost routes."""
     network = paths.network
     lost = [(x, y) for x in puts for y in x.ways if y.is_lost and _remedy_commands(network, y)]
     advised = {y for x in fixes for y in extract_commands(network, x)}
@@ -217,9 +217,9 @@ def advice_to_restore_route(
 def missing_candidate_reason(
     plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str, *, is_now: bool
 ) -> str:
-    """Explain why a route is not a candidate in `plan`, given the `other` snapshot's plan.
+    """Explain why a put has a candidate route in the `other` snapshot but not in `plan`.
 
-    `is_now` is True if `plan` is the later of the two.
+    `is_now` is True if `plan` is from the later of the two snapshots.
     """
     resolved = (c.RESOLVED_OBJECT, c.RESOLVED_QMGR)
     now, then = _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
@@ -244,7 +244,10 @@ def recovery_steps(
     until: int,
     option: str = "--lake",
 ) -> list[str]:
-    """List the steps to take, in order. Commands select the lake with `option` and `root`."""
+    """List the steps to recover from an incident: restore routes, reallocate, reopen queues.
+
+    The `clwl` commands in them select the lake with `option` and `root`.
+    """
     lost = [route for put in puts for route in put.ways if route.is_lost]
     steps = list(dict.fromkeys(route.remedy for route in lost if route.remedy))
     if more := steps[_MAX_REMEDIES:]:
@@ -291,7 +294,7 @@ class IncidentQuestion:
 def resolve_question(
     lake: Lake, puts: PutFilter, since: TimeOption, until: TimeOption | None
 ) -> IncidentQuestion:
-    """Resolve the object's aliases and the period's times. An invalid time raises UsageError.
+    """Resolve an incident's object aliases, --since and --until; raise UsageError for a bad time.
 
     A time of day in `since` is its last occurrence before `until` or the object's last message.
     """
@@ -380,7 +383,7 @@ def investigate_incident(
 
 
 def _with_readers(put: IncidentPut, now: PutPlan, snapshot: Snapshot) -> IncidentPut:
-    """Add the readers of the queue instances to which the put goes now."""
+    """Add to an incident's put whether applications read the queues to which it now goes."""
     return replace(
         put, readers=readers_for_put(PlannedPut(snapshot, now.plan, now.candidates, now.routes))
     )
@@ -398,7 +401,7 @@ def _timestamp_text(at: int) -> str:
 
 
 def _period_end(lake: Lake, question: IncidentQuestion) -> int:
-    """Return `until`, or else the time of the object's last message in the period, or else now."""
+    """Return when an incident ends: `until`, else the object's last put after `since`, else now."""
     if question.until is not None:
         return question.until
     now = to_epoch_micros(datetime.now(UTC))
@@ -407,7 +410,7 @@ def _period_end(lake: Lake, question: IncidentQuestion) -> int:
 
 
 def _snapshots_around(catalog: SnapshotCatalog, span: IncidentPeriod) -> tuple[str, list[str]]:
-    """Return the snapshot in force before the period, and those that took effect during it."""
+    """Return the snapshot in force before an incident, and those that took effect during it."""
     first = from_epoch_micros(catalog.refs[0].valid_from) if catalog.refs else None
     name, valid_from = next(iter(catalog.history(first).items()))
     if span.since <= to_epoch_micros(valid_from):
@@ -425,7 +428,10 @@ def _snapshots_around(catalog: SnapshotCatalog, span: IncidentPeriod) -> tuple[s
 def _counts_by_request(
     put_counts: Sequence[RouteCount], puts: PutFilter
 ) -> dict[RequestKey, list[RouteCount]]:
-    """Group route counts by request, the most frequent request first."""
+    """Group an incident's message counts by sender and name put to, the busiest first.
+
+    Without messages, the selected queue manager gets an empty group, or InputError is raised.
+    """
     by_request: dict[RequestKey, list[RouteCount]] = {}
     for x in put_counts:
         by_request.setdefault(x.asked, []).append(x)
@@ -446,7 +452,7 @@ def _counts_by_request(
 def _without_unrelated_aliases(
     found: list[RouteCount], puts: PutFilter, old: Paths, new: Paths
 ) -> list[RouteCount]:
-    """Leave out the puts to an alias's name that do not lead to the object in either snapshot."""
+    """Drop counts of puts to an alias that leads to the incident's object in neither snapshot."""
     asked = {Put.of(Request("", *x.asked)): x.asked for x in found} if puts.aliases else {}
     old.explore(asked)
     new.explore(asked)
@@ -461,7 +467,7 @@ def _without_unrelated_aliases(
 
 
 def _plan_request(paths: Paths, key: RequestKey) -> PutPlan:
-    """Plan one request in the snapshot of a path engine."""
+    """Compute one put's candidate destinations and routes in the snapshot of `paths`."""
     request = Request(paths.network.snapshot_id, *key)
     return paths.plans_of([request])[request]
 
@@ -473,7 +479,7 @@ def _compare_routes(
     types: Mapping[tuple[str, str], str],
     rules: RuleSet,
 ) -> IncidentPut:
-    """Compare a request's routes before and after: shares, counts, verdicts and remedies."""
+    """Compare a put's routes before and after an incident: shares, counts, causes and remedies."""
     before, after = (_expected_shares(x, request[0]) for x in sides)
     plans = [x.plan for x in sides]
     new = missing_candidate_reason(plans[0], plans[1], request[0], is_now=False)
@@ -520,7 +526,7 @@ def _lost_routes_first(route: IncidentWay) -> tuple[bool, float, float, str, str
 
 
 def _expected_shares(side: PutPlan, qmgr: str) -> dict[_RouteKey, float]:
-    """Return the long-run share of each route. A put without a choice has one, with no channel."""
+    """Return a put's long-run share by (dest_qmgr, channel). Only cluster channels are named."""
     plan = side.plan
     if plan[c.REASON] != 0:
         return {("", ""): 1.0}
@@ -540,7 +546,10 @@ def _route_key(row: Mapping[str, Any]) -> _RouteKey:
 
 
 def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[_RouteKey, str]:
-    """Return why each route is eliminated. Of candidates with the same route, the last counts."""
+    """Return the reason why a put does not use each eliminated (dest_qmgr, channel).
+
+    Rule 15 (CLWLMRUC) is ignored. Of candidates with the same route, the last counts.
+    """
     whys = elimination_reasons(side.candidates, qmgr, side.plan[c.VIA], rules.algorithm)
     return {
         _route_key(x): verdict_text(x, why)
@@ -550,14 +559,14 @@ def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[_RouteK
 
 
 def _eliminated_candidates(side: PutPlan) -> dict[_RouteKey, Mapping[str, Any]]:
-    """Return a plan's eliminated candidates by destination and channel."""
+    """Return a put's eliminated candidate destinations by queue manager and channel."""
     return {_route_key(x): x for x in side.candidates if x[c.ELIMINATED_BY] is not None}
 
 
 def _bound_to_lost_routes(
     put_counts: Sequence[RouteCount], lost: Collection[tuple[str, str, str, str]]
 ) -> list[BoundMessages]:
-    """Count the messages that bindings kept on a lost route, the largest group first."""
+    """Count the messages that stayed bound to a route lost in an incident, the most first."""
     totals: dict[tuple[str, str, str, str], int] = {}
     for x in put_counts:
         key = (x.asked[0], x.asked[2], x.dest_qmgr, x.channel)

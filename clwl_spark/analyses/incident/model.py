@@ -38,7 +38,7 @@ class IncidentWay:
 
     @property
     def is_lost(self) -> bool:
-        """Whether it was a route before the incident and is not one now."""
+        """Whether a put could take this route before the incident, and cannot now."""
         return not self.verdict_before and bool(self.verdict_after)
 
 

@@ -38,7 +38,7 @@ class Blame:
         self._at_hop: dict[Put, list[Edit]] = {}
 
     def causes(self, change: FlowChange, ending: Ending | None = None) -> tuple[Cause, ...]:
-        """Return the commands that cause a new ending, or else any change in the flow's choices."""
+        """Return the MQSC commands that make a put fail as in `ending`, or else reroute it."""
         crossings = change.after.crossings
         about = ending and (ending.cause, ending.owner, ending.object)
         met = {
@@ -74,7 +74,7 @@ class Blame:
         return tuple(sorted({y.cause for x in {*found} for y in self._root_edits(x)}))
 
     def edits_behind_obstacle(self, obstacle: Obstacle) -> list[Edit]:
-        """Return the edits that put an obstacle in a channel's way."""
+        """Return the changed objects and authority records that can be why a channel is blocked."""
         rows = [x for x, _ in obstacle.evidence]
         names = {
             (x[c.QMGR], x[y]) for x in rows for y in (c.CHANNEL, c.QUEUE, c.LISTENER) if y in x
@@ -101,7 +101,7 @@ class Blame:
         return (qmgr, name) in self._named
 
     def is_redirected(self, flow: Flow, ending: Ending) -> bool:
-        """Return whether a definition on the way to an ending names something new."""
+        """Return whether a change gives a definition on a put's path a new target or cluster."""
         after, puts = self._networks[-1], {x.place for x in flow.path_to(ending)}
         edits = []
         for put in puts:
@@ -122,7 +122,7 @@ class Blame:
         )
 
     def _root_edits(self, edit: Edit) -> list[Edit]:
-        """Return the edits that an edit is only a consequence of, or else the edit itself."""
+        """Return the changes behind a changed object, such as a deleted QMGR, or else itself."""
         roots = [x for x in self._edits_of([edit.qmgr], [""], "qmgr") if not x.new]
         if edit.kind == "qstatus" and not edit.is_altered:
             roots = roots or self._edits_of([edit.qmgr], [edit.name], "queue")
@@ -136,12 +136,12 @@ class Blame:
         return roots or [edit]
 
     def _edits_of(self, qmgrs: Iterable[str], names: Iterable[str], *kinds: str) -> list[Edit]:
-        """Return the edits of objects of these kinds with these names on these queue managers."""
+        """Return the changed MQ objects of these kinds and names on these queue managers."""
         keys = ((x, y) for y in names for x in qmgrs)
         return [x for key in keys for x in self._named.get(key, ()) if x.kind in kinds]
 
     def _edits_at_fault(self, ending: Ending) -> Iterator[Edit]:
-        """Yield the edits of an ending's faulty object, and of the dead-letter settings it uses."""
+        """Yield the changes to the object at which messages fail, and to its dead-letter setup."""
         yield from self._named.get((ending.owner, ending.object), ()) if ending.object else ()
         if ending.disposition in (Disposition.BLOCKING, Disposition.DEAD_LETTERED):
             dead = {x.snapshot.qmgr(ending.qmgr).get(c.DEADQ) or "" for x in self._networks}
@@ -150,7 +150,7 @@ class Blame:
             yield from (x for x in others if x.is_altered and {"DEADQ", "USEDLQ"} & {*x.keywords})
 
     def _edits_read_at_hop(self, steps: Sequence[Step]) -> list[Edit]:
-        """Return the edits of the objects that a hop reads, before or after the change."""
+        """Return the changed queues, channels and topics that one hop of a put depends on."""
         put = steps[0].hop.place
         if put not in self._at_hop:
             self._at_hop[put] = [
@@ -161,7 +161,7 @@ class Blame:
         return self._at_hop[put]
 
     def _queue_edits(self, steps: Sequence[Step]) -> Iterator[Edit]:
-        """Yield the edits of the queues that a hop resolves through or chooses among."""
+        """Yield the changed queues that one hop of a put resolves through or chooses among."""
         put = steps[0].hop.place
         names = [put.object_qmgr, put.object_name]
         names += {x.link.xmitq for y in steps for x in y.crossings}
@@ -176,7 +176,7 @@ class Blame:
         yield from _steering_edits(self._edits_of(hosts, names, "queue"))
 
     def _route_edits(self, steps: Sequence[Step]) -> Iterator[Edit]:
-        """Yield the edits of channels, statuses and queue managers that steer a hop's routes."""
+        """Yield the changed channels, statuses and queue managers that steer one hop of a put."""
         qmgr = steps[0].hop.place.qmgr
         candidates = [x for y in steps for x in y.hop.candidates]
         links = [x.link for y in steps for x in y.crossings]
@@ -190,7 +190,7 @@ class Blame:
         yield from _steering_edits(self._edits_of([qmgr], [""], "qmgr"))
 
     def _topic_edits(self, steps: Sequence[Step]) -> Iterator[Edit]:
-        """Yield the edits of the subscriptions and topic objects that a hop's publication meets."""
+        """Yield the changed subscriptions and topics that affect one hop of a publication."""
         old, new = ({x.subscription for x in y.transfers if x.subscription} for y in steps)
         for subscription in old ^ new:
             yield from self._edits_of([subscription.qmgr], [subscription.sub_name], "sub")
@@ -202,23 +202,23 @@ class Blame:
 
 
 def _steering_edits(edits: Iterable[Edit]) -> list[Edit]:
-    """Return the edits that add or remove an object, or alter an attribute that steers routing."""
+    """Keep the changes that add or remove an MQ object, or alter a routing attribute."""
     return [
         x for x in edits if not x.is_altered or not steering_keywords(x.kind).isdisjoint(x.keywords)
     ]
 
 
 def _step_outcomes(step: Step) -> set[object]:
-    """Return a step's next puts, endings, waits and doubts, to compare it with another."""
+    """Return all that can happen to messages at one hop, to compare it across a change."""
     return {*((x.to, x.ending, x.wait) for x in step.transfers), *step.doubts}
 
 
 def route_alternatives(step: Step) -> set[object]:
-    """Return the routes that a hop takes, and those that it could fall back on."""
+    """Return the routes that one hop of a put takes, and those that it could fall back on."""
     candidates = {(x[c.DEST_QMGR], x[c.CHANNEL], x[c.ELIMINATED_BY]) for x in step.hop.candidates}
     return {*candidates, *(x.link for x in step.crossings)}
 
 
 def route_choices(step: Step) -> set[object]:
-    """Return a hop's alternatives, and the share that each next put gets."""
+    """Return a hop's used and fallback routes and its shares, to detect a change in routing."""
     return route_alternatives(step) | {(x.to, x.share, x.subscription) for x in step.transfers}

@@ -70,7 +70,7 @@ class ObjectState:
     is_whole: bool = False
 
     def get(self, keyword: str) -> str:
-        """Return an attribute's value without quotes; blank if it is not known."""
+        """Return an MQSC attribute's value or default, without quotes; blank if it is not known."""
         return unquote_value(str(self.values.get(keyword, self.defaults.get(keyword, ""))))
 
     def text(self, keyword: str) -> str:
@@ -98,17 +98,17 @@ class Edit:
 
     @property
     def is_status(self) -> bool:
-        """Whether it is the status of a channel or queue, and not a definition."""
+        """Whether what changed is the status of a channel or queue, and not a definition."""
         return self.kind.endswith("status")
 
     @property
     def is_altered(self) -> bool:
-        """Whether both sides have the object, with the same type."""
+        """Whether the MQ object exists both before and after the change, with the same type."""
         return bool(self.old and self.new and self.old.subtype == self.new.subtype)
 
     @cached_property
     def keywords(self) -> list[str]:
-        """The MQSC keywords of the attributes that differ."""
+        """The MQSC keywords of the object's attributes that differ before and after the change."""
         old, new = ((x or ObjectState()).values for x in (self.old, self.new))
         differing = (x for x in old.keys() | new.keys() if old.get(x) != new.get(x))
         return sorted(
@@ -119,12 +119,15 @@ class Edit:
 
     @cached_property
     def interpreted(self) -> list[str]:
-        """The differing attributes that flows can depend on."""
+        """The MQSC keywords of the changed attributes that clwl uses to predict message paths."""
         return [x for x in self.keywords if any(x in y.defaults for y in self.sides)]
 
     @cached_property
     def cause(self) -> Cause:
-        """The script's command, or else the difference as a command, at the line that changed."""
+        """The MQSC command, file and line to blame for this object's change.
+
+        Unless a script made the change, the command is reconstructed from the difference.
+        """
         changed = {*(self.interpreted or self.keywords)}
 
         def relevance(x: ScriptStatement) -> tuple[bool, bool]:
@@ -147,7 +150,7 @@ class Edit:
         return commands.parameter(word, self.name) if self.name else word
 
     def _as_clause(self) -> str:
-        """Describe the difference in plain words."""
+        """Describe an object's change in words, such as `QLOCAL(ORDERS) is no longer defined`."""
         old, new = self.old, self.new
         if self.kind == "suspension":
             clusters = ", ".join(sorted(new.clusters)) if new else "no cluster"
@@ -163,7 +166,7 @@ class Edit:
         return f"{self._label} is new" + (f", with {values}" if values else "")
 
     def _as_command(self) -> str:
-        """Describe the difference as the MQSC command that would make it, where there is one."""
+        """Describe an object's change as the MQSC command that would make it, if there is one."""
         old, new, label = self.old, self.new, self._label
         if self.kind == "suspension":
             was, now = ((x or ObjectState()).clusters for x in (old, new))
@@ -196,7 +199,7 @@ class AuthorityEdit(Edit):
 
     @cached_property
     def cause(self) -> Cause:
-        """The last command about the record, or else the difference."""
+        """The last command that changed this authority record, or else a text of the change."""
         if self.statements:
             return self.statements[-1].cause
         who = commands.parameter(self.record.entity_type, self.record.entity)
@@ -212,7 +215,7 @@ def edits_between(
     *,
     is_scripted: bool = False,
 ) -> list[Edit]:
-    """Return the objects that differ, with those of the changed commands that are about each."""
+    """Return the MQ objects that differ between two snapshots, each with the commands about it."""
     rows = [(x.table, x.versions[0]) for x in changed_rows(before, after, _TABLES)]
     qmgrs = {x[c.QMGR] for _, x in rows}
     names = {x[_TABLES[table][1]] for table, x in rows} | qmgrs
@@ -244,7 +247,7 @@ def edits_between(
 def _authority_edits(
     before: Snapshot, after: Snapshot, statements: Sequence[ScriptStatement], *, is_scripted: bool
 ) -> Iterator[AuthorityEdit]:
-    """Yield the authority records that differ, each with the commands about it."""
+    """Yield the authority records that differ between two snapshots, each with its commands."""
     about: dict[tuple[str, AuthorityKey], list[ScriptStatement]] = defaultdict(list)
     for statement in statements:
         for change in statement.authorities:
@@ -262,14 +265,14 @@ def _authority_edits(
 
 
 def record_key(row: Row) -> AuthorityKey:
-    """Return the key of a row of `authorities`."""
+    """Return the profile, object type and entity that identify a row of `authorities`."""
     return AuthorityKey(*(row[x] for x in AuthorityKey._fields))
 
 
 def _object_states(
     snapshot: Snapshot, qmgrs: set[str], names: set[str]
 ) -> dict[QmgrObjectKey, ObjectState]:
-    """Return the state of each object with one of these names on these queue managers."""
+    """Read the attributes of the objects with these names on these queue managers in a snapshot."""
     states: dict[QmgrObjectKey, ObjectState] = defaultdict(ObjectState)
     for table, (kind, column) in _TABLES.items() if qmgrs else ():
         own_rows = snapshot.select(table, lambda col: is_in(col(c.QMGR), qmgrs))
@@ -296,7 +299,7 @@ def _object_states(
 
 
 def object_state(network: Network, key: QmgrObjectKey) -> ObjectState | None:
-    """Return one object's definition, or None if there is no such object."""
+    """Return the type and attributes of one MQ object in a snapshot; None if it does not exist."""
     qmgr, kind, name = key
     tables = ((x, y) for x, y in _TABLES.items() if y[0] in ("", kind))
     state, is_found = ObjectState(), False
@@ -312,7 +315,7 @@ def object_state(network: Network, key: QmgrObjectKey) -> ObjectState | None:
 
 
 def _add_row_to_state(state: ObjectState, table: str, row: Row) -> None:
-    """Add the attributes in one row of a snapshot to an object's state."""
+    """Merge one snapshot row into an MQ object's attributes, which are keyed by MQSC keyword."""
     state.source = row[c.SOURCE] or state.source
     if table == "definitions":
         state.subtype, state.is_whole = row[c.SUBTYPE] or "", bool(row[c.WHOLE])
@@ -335,7 +338,7 @@ def _add_row_to_state(state: ObjectState, table: str, row: Row) -> None:
 
 
 def _add_cluster(state: ObjectState, keyword: str, cluster: str | None) -> None:
-    """Add a cluster to an object's state, as a value of CLUSTER or REPOS."""
+    """Add a cluster to the CLUSTER or REPOS attribute of an MQ object, in place."""
     state.defaults[keyword] = "' '"
     state.stated.add(keyword)
     if cluster:

@@ -56,7 +56,7 @@ class FlowReview:
     finds_single_points: bool = True
 
     def concerns(self, changes: Sequence[FlowChange]) -> Iterator[Finding]:
-        """Yield one finding for each kind of difference in flows and each set of causes."""
+        """Yield review findings on puts whose paths change, grouped by effect and by command."""
         found = [y for x in changes if x.is_touched for y in self._classify_differences(x)]
         failing = {x.change.put for x in found if x.verdict != Verdict.OK or x.kind == Kind.STOPPED}
         if self.finds_single_points:
@@ -75,7 +75,7 @@ class FlowReview:
                 yield _group_finding(self.effect, group, accepted=accepted)
 
     def _check_acceptance(self, difference: _Difference) -> tuple[bool, list[str]]:
-        """Return whether a difference is accepted, and the narrowest patterns that would do it."""
+        """Return whether --accept covers a put's new path, and the narrowest patterns to do so."""
         change, ending, covers = difference.change, difference.ending, self.acceptance.covers
         put, name, defined = change.put, opened_name(change.put), self.effect.changed.defined
         is_removed = all(_is_name_gone(put, x) for x in change.after.endings)
@@ -104,7 +104,7 @@ class FlowReview:
         return is_covered and is_named, [name, ending.object] if is_off else []
 
     def _classify_differences(self, change: FlowChange) -> list[_Difference]:
-        """Return each harm, doubt, repair, diversion and shifted share in one flow."""
+        """List a change's effects on a put: failures, unknowns, repairs, diversions, new shares."""
         harm = {x: y for x, y in change.new_harm.items() if not self._is_inherited(change, x)}
         is_delay = bool(harm) and self._is_unused_route(change, harm)
         # A new name for a partner's queue can never be followed, but it takes nothing away.
@@ -145,7 +145,7 @@ class FlowReview:
         )
 
     def _is_inherited(self, change: FlowChange, ending: Ending) -> bool:
-        """Return whether a new flow is disabled from the start, or only meets an old fault."""
+        """Return whether a new put fails only on an old fault or on a queue created disabled."""
         if not change.is_new:
             return False
         network = self.effect.before.network
@@ -158,7 +158,10 @@ class FlowReview:
         return ending.owner != change.put.qmgr and not any(self.blame.is_edited(*x) for x in met)
 
     def _diversions(self, change: FlowChange) -> Iterator[_Difference]:
-        """Yield the new destinations that are more than another instance of the same queue."""
+        """Yield the new destinations that a change diverts a put to, except new cluster instances.
+
+        A new instance of the same queue still counts if the messages used to pass through its host.
+        """
         put, shifts = change.put, _share_shifts(change)
         lost = {queue for (_, queue), (old, new) in shifts.items() if new < old}
         # Messages that used to leave the snapshot and now stay in it are diverted too.
@@ -180,7 +183,7 @@ class FlowReview:
             yield _Difference(Kind.DIVERTED, verdict, change, share, ending)
 
     def _new_single_points(self, changes: Iterable[FlowChange]) -> Iterator[_Difference]:
-        """Yield the flows that have more single points of failure than before."""
+        """Yield the puts whose paths have more single points of failure after the change."""
         narrowed = {
             x.put: x
             for x in changes
@@ -204,7 +207,7 @@ class FlowReview:
 
 
 def _is_channel_doubt(kind: Kind, ending: Ending) -> bool:
-    """Return whether an ending's channel may work after all, so that its name can accept it."""
+    """Return whether a put's new problem is an unconfirmed channel, or one with a wrong port."""
     is_unsure = ending.is_unknown or ending.cause == "PORT"
     return kind != Kind.REPAIRED and bool(ending.channel) and is_unsure
 
@@ -216,7 +219,7 @@ def _is_name_gone(put: Put, ending: Ending) -> bool:
 
 
 def _lost_subscriptions(change: FlowChange, ending: Ending) -> list[Subscription]:
-    """Return the subscriptions whose copies an ending misses."""
+    """Return the subscriptions that no longer get a publication, if `ending` is that loss."""
     if ending.disposition != Disposition.NO_SUBSCRIBER:
         return []
     old, new = (
@@ -234,7 +237,7 @@ def _lost_subscriptions(change: FlowChange, ending: Ending) -> list[Subscription
 
 
 def sender_rank(effect: Effect, put: Put) -> tuple[bool, ...]:
-    """Return a sort key for examples, which prefers puts that an application is likely to make."""
+    """Return a sort key for a review's example puts, with likely application puts first."""
     return put.object_name == ANY_QUEUE, *_sender_role(effect.before.network, put.qmgr)
 
 
@@ -250,7 +253,7 @@ def _sender_role(network: Network, qmgr: str) -> tuple[bool, bool]:
 
 
 def _is_balanced(flow: Flow, ending: Ending) -> bool:
-    """Return whether a cluster chose the destination, as opposed to a definition that names it."""
+    """Return whether workload balancing, not an explicit queue manager, chose a destination."""
     return any(
         x[c.DEST_QMGR] == ending.qmgr and x[c.CLUSTER] and hop.plan[c.RESOLVED_QMGR] != ending.qmgr
         for hop in flow.hops
@@ -259,12 +262,12 @@ def _is_balanced(flow: Flow, ending: Ending) -> bool:
 
 
 def _possible_routes(flow: Flow) -> set[object]:
-    """Return the routes that a flow takes or could fall back on, each with its sender."""
+    """Return the routes that a put takes or could fall back on at any hop, with their senders."""
     return {(x.hop.place.qmgr, y) for x in flow.steps for y in route_alternatives(x)}
 
 
 def _arrival_shares(flow: Flow) -> dict[tuple[str, str], float]:
-    """Return the share of a flow that eventually arrives on each (queue manager, queue)."""
+    """Return the share of a put's messages that finally arrives on each (queue manager, queue)."""
     shares: dict[tuple[str, str], float] = defaultdict(float)
     for ending, share in (*flow.eventual.items(), *flow.streamed.items()):
         if ending.has_arrived:
@@ -273,7 +276,7 @@ def _arrival_shares(flow: Flow) -> dict[tuple[str, str], float]:
 
 
 def _share_shifts(change: FlowChange) -> dict[tuple[str, str], tuple[float, float]]:
-    """Return the (old, new) share of each (queue manager, queue) whose share has changed."""
+    """Return a put's (old, new) share on each (queue manager, queue) whose share a change moves."""
     old, new = _arrival_shares(change.before), _arrival_shares(change.after)
     return {
         x: (old[x], new[x]) for x in sorted({*old, *new}) if abs(old[x] - new[x]) > SHARE_TOLERANCE
@@ -283,7 +286,7 @@ def _share_shifts(change: FlowChange) -> dict[tuple[str, str], tuple[float, floa
 def _merge_by_causes(
     groups: Mapping[tuple[Cause, ...], list[_Difference]],
 ) -> dict[tuple[Cause, ...], list[_Difference]]:
-    """Add each group to one with more flows whose causes include its own."""
+    """Merge each group of affected puts into a larger one blamed on a superset of its commands."""
     merged: dict[tuple[Cause, ...], list[_Difference]] = {}
     containing: dict[Cause, list[tuple[Cause, ...]]] = defaultdict(list)
     for causes in sorted(groups, key=lambda x: (-len(groups[x]), -len(x), x)):
@@ -296,7 +299,7 @@ def _merge_by_causes(
 
 
 def _group_finding(effect: Effect, group: Sequence[_Difference], *, accepted: bool) -> Finding:
-    """Build one finding for similar differences, with the most relevant put as its example."""
+    """Build one review finding for puts that a change affects alike, with the best example."""
 
     def interest(x: _Difference) -> tuple[object, ...]:
         """Prefer traffic, then an application's put, then the sender furthest from the change."""
@@ -332,12 +335,12 @@ def _group_finding(effect: Effect, group: Sequence[_Difference], *, accepted: bo
 
 
 def _has_same_disposition(one: _Difference, other: _Difference) -> bool:
-    """Return whether two differences have the same disposition and reason code."""
+    """Return whether two affected puts end alike, such as dead-lettered with one reason code."""
     return len({x.ending and (x.ending.disposition, x.ending.reason) for x in (one, other)}) == 1
 
 
 def describe_path(flow: Flow, ending: Ending) -> list[str]:
-    """Return each hop on the way to an ending, as the queue manager and the name put to there."""
+    """Format each hop on a put's path to `ending` as `QMGR (name put to)`."""
     return [f"{x.place.qmgr} ({opened_name(x.place)})" for x in flow.path_to(ending)]
 
 
@@ -346,7 +349,7 @@ def _describe_destination(ending: Ending) -> str:
 
 
 def _describe_difference(difference: _Difference) -> str:
-    """Return the clause that says what now happens to the messages of one flow."""
+    """Describe in a clause what happens to one put's messages after a change."""
     change, ending, put = difference.change, difference.ending, difference.change.put
     messages = f"messages from {put.qmgr} to {put.target}"
     if difference.kind == Kind.SINGLE_POINT:
@@ -384,7 +387,7 @@ def outside_sender_findings(
     blame: Blame,
     acceptance: Acceptance,
 ) -> Iterator[Finding]:
-    """Yield a finding for each new obstacle to clients and partners that no flow meets too."""
+    """Yield findings on changes that may block clients or partners, unless a put shows it too."""
     yield from _unseen_rule_removals(effect.before.network, statements, acceptance)
     lost = obstacles_for_outside_senders(effect.after.network)
     changed = (x for x in flows if x.is_changed) if lost else ()
@@ -407,7 +410,7 @@ def outside_sender_findings(
 def _unseen_rule_removals(
     network: Network, statements: Iterable[ScriptStatement], acceptance: Acceptance
 ) -> Iterator[Finding]:
-    """Yield a doubt for each removed CHLAUTH mapping rule that the files do not have."""
+    """Yield a finding for each removal of a CHLAUTH mapping rule that the input files lack."""
     for x in statements:
         if not x.rule or x.is_removed or not x.rule.action.startswith("REMOVE"):
             continue

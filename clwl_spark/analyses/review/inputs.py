@@ -101,7 +101,7 @@ class _Side(NamedTuple):
 def review_inputs(
     context: Context, inputs: ReviewInputs, criteria: Criteria, accept: Sequence[str]
 ) -> Review:
-    """Review the change in each environment, and combine the results.
+    """Review a change to MQ definitions in files or snapshots, and combine all its environments.
 
     `accept` and the .clwl-accept files among the inputs replace the acceptance of `criteria`.
     """
@@ -133,7 +133,7 @@ def review_text(
     qmgr: str | None = None,
     accept: Sequence[str] = (),
 ) -> Review:
-    """Review MQSC against a snapshot, and build its back-out. No file is read or written.
+    """Review MQSC text against a snapshot, and build MQSC to undo it. No file is read or written.
 
     Args:
         scripts: a name such as QM1.mqsc -> its text.
@@ -157,7 +157,7 @@ def review_text(
 
 
 def review_snapshots(context: Context, before: str, after: str) -> Review:
-    """Review the difference between two snapshots. The names are never taken as paths."""
+    """Review how the change between two stored snapshots (never file paths) affects messages."""
 
     def compute() -> Review:
         change = _change_between(
@@ -170,7 +170,7 @@ def review_snapshots(context: Context, before: str, after: str) -> Review:
 
 
 def _read_sides(context: Context, inputs: ReviewInputs) -> dict[str, list[_Side]]:
-    """Return the earlier and, unless there is a script, the later side of each environment."""
+    """Load each environment's MQ definitions before a change and, if it is not a script, after."""
     snapshots = context.source.in_memory(SNAPSHOTS.name)[c.SNAPSHOT_ID].to_pylist()
     if inputs.before is None and not snapshots:
         raise UsageError("--script needs the current definitions: specify their folder, or --lake")
@@ -223,7 +223,7 @@ def _read_sides(context: Context, inputs: ReviewInputs) -> dict[str, list[_Side]
 def _read_tree(
     inputs: ReviewInputs, path: Path, earlier: FileTree | None, *, is_before: bool
 ) -> tuple[FileTree, list[str]]:
-    """Read one side's files, and its accepted names."""
+    """Read the MQ files before or after a change, from git if needed, and their .clwl-accept."""
     revision = inputs.base if is_before else None
     latest = Path(inputs.after or path) if is_before else path
     project = find_project(latest if latest.exists() else path)
@@ -245,7 +245,7 @@ def _read_tree(
 
 
 def _side_from_files(context: Context, version: Version, accepted: Sequence[str]) -> _Side:
-    """Return one side of a change from definitions that were read from files."""
+    """Open the definitions parsed from files as the before or after state of a review."""
     lake = context.source
     tables = {**version.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
     network = open_network(MemoryTables(lake.spark, tables=tables), version.snapshot_id)
@@ -253,7 +253,7 @@ def _side_from_files(context: Context, version: Version, accepted: Sequence[str]
 
 
 def _side_from_snapshot(context: Context, name: str | None) -> _Side:
-    """Return one side of a change from a stored snapshot, by default the latest valid one."""
+    """Open a stored snapshot (default: the latest valid) as a review's before or after state."""
     snapshot_id = context.snapshot(name)
     version = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
     source = version.snapshot(context.source, snapshot_id) if version else context.source
@@ -261,7 +261,7 @@ def _side_from_snapshot(context: Context, name: str | None) -> _Side:
 
 
 def _side_from_network(context: Context, network: Network) -> _Side:
-    """Add a stored snapshot's rejected records and quarantine status to its network."""
+    """Bundle a stored snapshot for review with its ingest rejects and whether it is quarantined."""
 
     def rows(table: str) -> list[Row]:
         return [*context.source.in_memory(table, c.SNAPSHOT_ID, [network.snapshot_id]).to_pylist()]
@@ -275,7 +275,7 @@ def _side_from_network(context: Context, network: Network) -> _Side:
 
 
 def simulated_change(context: Context, effect: Effect, run: ScriptRun | None) -> ReviewedChange:
-    """Describe a what-if for review. Without `run`, it compares two stored snapshots."""
+    """Build a review's input from a what-if. Without `run`, it compares two stored snapshots."""
     before = _side_from_network(context, effect.before.network)
     after = before if run else _side_from_network(context, effect.changed)
     return ReviewedChange(
@@ -290,7 +290,7 @@ def simulated_change(context: Context, effect: Effect, run: ScriptRun | None) ->
 
 
 def _change_between(before: _Side, after: _Side) -> ReviewedChange:
-    """Describe the difference between two complete sets of definitions."""
+    """Build a review's input from two full sets of definitions, with the commands that differ."""
     changed, current = [], after.network.snapshot
     if before.files and after.files:
         changed = changed_statements(before.files, after.files)
@@ -321,7 +321,7 @@ def _change_between(before: _Side, after: _Side) -> ReviewedChange:
 def _scripted_changes(
     sides: Mapping[str, Sequence[_Side]], scripts: Scripts, observer: str | None
 ) -> dict[str, ReviewedChange]:
-    """Run each script in its own environment, or else in all that have its queue manager."""
+    """Simulate each MQSC script in its own environment, or else in all with its queue manager."""
     name_parts = {x: {*Path(x).parent.parts, *re.split(r"[-_.]", Path(x).name)} for x in scripts}
     environment_of = infer_environments(scripts)
     environment_of |= {
@@ -352,7 +352,7 @@ def _scripted_changes(
 def _scripted_change(
     before: _Side, texts: Mapping[str, str], observer: str | None
 ) -> ReviewedChange:
-    """Run scripts on the earlier definitions, and describe the change that they make."""
+    """Simulate MQSC scripts on the current definitions, and return the change to review."""
     run = run_scripts(before.network, texts, observer)
     notes = _input_notes(before.rejects, before.files)
     notes += _skipped_file_notes(texts.skipped) if isinstance(texts, Scripts) else ()
@@ -375,7 +375,7 @@ def _scripted_change(
 
 
 def _input_notes(old_rejects: Sequence[Reject], files: Version | None) -> list[str]:
-    """Return notes on what was inferred, skipped or already unreadable in the input."""
+    """Return review notes on inferred queue managers, skipped files and old unreadable lines."""
     notes = []
     if files:
         tree, owners = files.part
@@ -392,7 +392,7 @@ def _skipped_file_notes(reasons: Mapping[str, str]) -> list[str]:
 
 
 def read_script_files(scripts: Sequence[Path], encoding: str | None = None) -> Scripts:
-    """Read the scripts in some files and folders, by file name."""
+    """Read MQSC scripts from files and folders, by name. Other files in a folder are skipped."""
     texts = Scripts()
 
     def keep(text: str, name: str, _observer: str | None) -> FileReading:
@@ -419,13 +419,13 @@ def read_script_files(scripts: Sequence[Path], encoding: str | None = None) -> S
 
 
 def _read_accept_file(path: Path) -> list[str]:
-    """Return the names in the .clwl-accept file of a folder, or next to a file."""
+    """Read the names of intended changes from the .clwl-accept in a folder, or next to a file."""
     file = (path.parent if path.is_file() else path) / ACCEPT_FILE
     return read_accept_patterns(file) if file.exists() else []
 
 
 def count_traffic(context: Context, paths: Sequence[Path] = ()) -> Mapping[Put, float]:
-    """Count the messages of the lake and of these files by put. They rank a review's findings."""
+    """Count the messages in the lake and in traffic files by put, to rank a review's findings."""
     lake = context.source
     stored = recorded_puts(context)
     if not paths:

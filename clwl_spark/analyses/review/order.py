@@ -68,7 +68,7 @@ _TOPIC: Final = "topic"
 
 
 def bit_indexes(bits: Bits) -> Iterator[int]:
-    """Yield the indexes of a set of commands, in ascending order."""
+    """Yield the positions of the 1 bits in an integer, lowest first. Each stands for a command."""
     while bits:
         lowest = bits & -bits
         yield lowest.bit_length() - 1
@@ -102,11 +102,11 @@ class ScriptCommands:
 
     @property
     def can_fail(self) -> bool:
-        """Whether there can be a state in between that is worse than both ends."""
+        """Whether puts might fail partway through the script, yet work before and after it."""
         return bool(self.taking) and sum(map(len, self._by_key.values())) > 1
 
     def met_by(self, put: Put) -> Bits:
-        """Return the commands that a put's flow can depend on."""
+        """Return a bitmask of the script's commands that can affect a put's path."""
         nodes = [(NAME, put.object_name), (NAME, put.object_qmgr)]
         if put.object_type == ObjectType.TOPIC:
             levels = accumulate(put.object_name.split("/"), "{}/{}".format)
@@ -118,7 +118,7 @@ class ScriptCommands:
         return objects & qmgrs | self._graph.everywhere
 
     def _commands_reached(self, start: Node) -> tuple[Bits, Bits]:
-        """Return two sets of commands: a node leads to their object, or to their queue manager."""
+        """Return bitmasks of the commands on the objects, and queue managers, a name leads to."""
         if start not in self._reached:
             graph, found, queue = self._graph, {start}, [start]
             objects = qmgrs = 0
@@ -132,7 +132,7 @@ class ScriptCommands:
 
     @cached_property
     def _graph(self) -> "_Graph":
-        """The graph of names and queue managers, with the script's commands attached."""
+        """The graph of which MQ names lead to which, with the script's commands on its nodes."""
         graph = _Graph(self._sides, self._statements)
         for key, indexes in self._by_key.items():
             graph.add(key, [self._statements[x] for x in indexes], _to_bits(indexes))
@@ -141,7 +141,7 @@ class ScriptCommands:
         return graph
 
     def _risky_commands(self, key: QmgrObjectKey) -> Iterator[int]:
-        """Yield the index of each command about an object, except grants and higher limits."""
+        """Yield the indexes of the commands on an MQ object, except grants and raised limits."""
         limits: Mapping[str, int] = {}
         if key[1] == "queue" and (row := self._sides[0].queue(key[0], key[2])):
             limits = {
@@ -160,7 +160,7 @@ class ScriptCommands:
             limits = {**limits, **new} if stated else {}
 
     def _only_grants(self, statement: ScriptStatement) -> bool:
-        """Return whether a command only adds authority, and hides no generic profile's."""
+        """Return whether a SET AUTHREC only adds authority, and overrides no generic profile."""
         return bool(statement.authorities) and not any(
             x.removed
             or x.gone
@@ -171,7 +171,7 @@ class ScriptCommands:
 
     @cached_property
     def _generic_profiles(self) -> dict[tuple[str, ...], set[str]]:
-        """The generic profiles of each queue manager, entity and object type."""
+        """The wildcard authority profiles, by queue manager, user or group, and object type."""
         columns = (c.QMGR, c.ENTITY, c.OBJTYPE, c.PROFILE)
         found: dict[tuple[str, ...], set[str]] = defaultdict(set)
         for side in self._sides:
@@ -212,6 +212,7 @@ class _Graph:
     def _names_on_either_side(
         self, table: str, column: str, condition: Condition = every_row
     ) -> set[str]:
+        """Return a column's distinct values in the snapshots before and after the change."""
         return {x for side in self._sides for x in side.snapshot.names(table, column, condition)}
 
     def _link(self, sources: Iterable[Node], targets: Iterable[Node]) -> None:
@@ -221,7 +222,7 @@ class _Graph:
             self.onward[AT if kind == TO else kind, name] |= nodes
 
     def _link_definitions(self) -> None:
-        """Add the edges that the definitions before and after the change imply."""
+        """Add an edge wherever an old or new definition leads messages from one name to another."""
         for at in self._qmgrs:
             self._link([(NAME, at[1])], [at])
         for side in self._sides:
@@ -243,7 +244,7 @@ class _Graph:
                 self._link([_topic_root_node(string)], hosts if cluster else [])
 
     def add(self, key: QmgrObjectKey, statements: Sequence[ScriptStatement], bits: Bits) -> None:
-        """Add the commands about one object, and the names that they state."""
+        """Attach a script's commands on one object to the graph, with edges to names they set."""
         qmgr, kind, name = key
         here, nodes = (AT, qmgr), self._nodes_reading(key, statements)
         names = [(NAME, x) for x in _stated_values(statements, *POINTERS, "DEADQ", "LIKE")]
@@ -282,7 +283,7 @@ class _Graph:
     def _nodes_reading(
         self, key: QmgrObjectKey, statements: Sequence[ScriptStatement]
     ) -> list[Node]:
-        """Return the nodes at which a flow reads an object."""
+        """Return the graph nodes (names, topics, queue managers) where an object affects a put."""
         qmgr, kind, name = key
         if kind == "queue":
             return [(NAME, name)]
@@ -314,24 +315,24 @@ def _names_matching_profile(names: set[str], profile: str) -> set[str]:
 
 
 def _topic_root_node(string: str | None) -> Node:
-    """Return the node for the leading levels of a topic pattern, up to its first wildcard."""
+    """Return the graph node for the levels of a topic string before its first wildcard."""
     literal, *wildcards = re.split("[#+*?%]", string or "")
     return _TOPIC, literal.rpartition("/")[0] if wildcards else literal
 
 
 def _stated_values(statements: Iterable[ScriptStatement], *keywords: str) -> set[str]:
-    """Return the values, other than blanks, that commands give to some attributes."""
+    """Return the non-blank values that MQSC commands give to any of these attributes."""
     attributes = (x.command.attributes for x in statements if x.command)
     return {value for x in attributes for y in keywords if (value := x.get(y, "").strip())}
 
 
 def _to_bits(indexes: Iterable[int]) -> Bits:
-    """Return the set of commands with these indexes."""
+    """Return a bitmask with the bits at these command indexes set."""
     return sum(1 << x for x in indexes)
 
 
 def _path_keywords(statement: ScriptStatement) -> set[str]:
-    """Return the stated attributes that can decide whether a message arrives."""
+    """Return the attributes in an MQSC command that can decide whether a message arrives."""
     command = statement.command
     return (
         {*command.attributes, *command.others & READ_BY_PATHS} - KEEP_ROUTES if command else set()
@@ -339,14 +340,14 @@ def _path_keywords(statement: ScriptStatement) -> set[str]:
 
 
 def _can_affect_paths(statement: ScriptStatement) -> bool:
-    """Return whether a command changes anything that the path engine reads."""
+    """Return whether an MQSC command changes anything that can decide whether messages arrive."""
     if not statement.command:
         return bool(statement.operates_channel or statement.rule or statement.authorities)
     return statement.command.verb != "ALTER" or bool(_path_keywords(statement))
 
 
 def _edit_affects_paths(edit: Edit) -> bool:
-    """Return whether an edit adds or removes an object, or alters what decides arrival."""
+    """Return whether a change adds or removes an MQ object, or alters whether messages arrive."""
     keywords = {*edit.interpreted, *READ_BY_PATHS.intersection(edit.keywords)}
     return not edit.is_altered or bool(keywords - KEEP_ROUTES)
 
@@ -370,14 +371,14 @@ _Failures = dict[Put, _Failure]
 
 
 def temporary_failure(change: FlowChange) -> Ending | None:
-    """Return how a put that worked at the start fails in a state between two commands."""
+    """Return how a put that worked before an MQSC script fails partway through it, or None."""
     # Waiting for a channel that the script restarts is not a failure.
     endings = (x for x in change.new_harm if x.disposition != Disposition.WAITING)
     return next(endings, None) if _is_working(change.before) and not change.is_new else None
 
 
 def _is_working(flow: Flow) -> bool:
-    """Return whether at least some of a flow's messages are not harmed."""
+    """Return whether at least some of a put's messages are not known to fail or be stuck."""
     return not all(x.is_harm for x in flow.endings)
 
 
@@ -401,7 +402,7 @@ class StepCheck:
     _failures: dict[_State, _Failures] = field(default_factory=dict)
 
     def concerns(self) -> Iterator[Finding]:
-        """Yield a finding for each command after which puts begin to fail."""
+        """Yield a finding for each MQSC command after which puts fail until a later one has run."""
         if not (unsafe := self._unsafe_commands(range(len(self.statements)))):
             return
         verdict, fix, order = self._remedy()
@@ -430,12 +431,12 @@ class StepCheck:
 
     @cached_property
     def _commands(self) -> ScriptCommands:
-        """The script's commands that can change where messages end."""
+        """The MQSC script's commands that can change where messages go, indexed by object."""
         return ScriptCommands(self.effect, self.statements, self.edits)
 
     @cached_property
     def _puts_at_risk(self) -> dict[Bits, list[Put]]:
-        """The puts that work at both ends and can fail in between, by the commands they meet."""
+        """The puts that might fail only midway through a script, by bitmask of their commands."""
         steps, found = self._commands, defaultdict(list)
         if not steps.can_fail:
             return {}
@@ -450,7 +451,7 @@ class StepCheck:
         return {**found}
 
     def _unsafe_commands(self, order: Sequence[int]) -> dict[int, _Failures]:
-        """Return the commands after which puts begin to fail, if they run in this order."""
+        """Return the puts that begin to fail after each MQSC command, if they run in this order."""
         position = {x: at for at, x in enumerate(order)}
         states: list[tuple[int, _State]] = []
         for met in self._puts_at_risk:
@@ -473,7 +474,7 @@ class StepCheck:
         return {**unsafe}
 
     def _examine_states(self, states: Iterable[_State]) -> None:
-        """Record the failing puts of each new state, packing the states into few snapshots."""
+        """Cache which puts fail at these points in a script, sharing snapshots where possible."""
         batches: list[_Batch] = []
         for state in dict.fromkeys(states):
             if state not in self._failures:
@@ -485,7 +486,7 @@ class StepCheck:
                 self._follow_puts(batch.done, batch.states)
 
     def _follow_puts(self, done: Bits, states: Collection[_State]) -> None:
-        """Apply the commands in `done`, and record which puts of these states then fail."""
+        """Simulate the MQSC commands in the bitmask `done`, and cache which at-risk puts fail."""
         start = self.effect.before
         snapshot, _ = apply_statements(
             start.network.snapshot, (self.statements[x] for x in bit_indexes(done))
@@ -499,7 +500,7 @@ class StepCheck:
                 self._failures[puts[change.put]][change.put] = failure
 
     def _remedy(self) -> tuple[Verdict, str, Sequence[int]]:
-        """Return the verdict, the fix, and the commands involved in their safe order."""
+        """Return a verdict, advice and a safe order for a script that makes puts fail midway."""
         statements, indexes = self.statements, range(len(self.statements))
         # Nothing says in which order the files of different queue managers run.
         files = [[*group] for _, group in groupby(indexes, key=lambda x: statements[x].file)]
@@ -518,10 +519,10 @@ class StepCheck:
     def _safe_order(
         self, runs: Sequence[Sequence[int]], subject: Callable[[ScriptStatement], object]
     ) -> tuple[list[int], list[int]] | None:
-        """Move unsafe runs of commands to the end until none is left, or return None.
+        """Move harmful groups of MQSC commands to the end until no put fails midway, or None.
 
-        Runs with one subject keep their order. The result is the commands that were moved or that a
-        failing put meets, and those that were moved.
+        Groups with the same `subject` keep their order. The result is the commands that were moved
+        or that affect a failing put, and those that were moved.
         """
         tried: list[list[int]] = []
         moved: set[int] = set()
@@ -547,7 +548,7 @@ class StepCheck:
         return None
 
     def _has_same_result(self, order: Sequence[int], moved: Collection[int]) -> bool:
-        """Return whether a new order gives the same objects. LIKE and defaults can prevent that."""
+        """Return whether reordered MQSC gives the same objects. LIKE or defaults can prevent it."""
         qmgrs = {self.statements[x].qmgr for x in moved}
         affected = [x for x in order if self.statements[x].qmgr in qmgrs]
         (new, rejects), (old, _) = (
@@ -566,7 +567,7 @@ class _Batch:
     states: list[_State]
 
     def add(self, state: _State) -> bool:
-        """Add a state if it fits, and return whether it did."""
+        """Add a partly run script state if one snapshot can simulate it too; return whether so."""
         if (self.done ^ state.done) & self.met & state.met:
             return False
         self.met, self.done = self.met | state.met, self.done | state.done

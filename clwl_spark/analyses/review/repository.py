@@ -97,7 +97,7 @@ class FileTree:
     readings: Sequence[FileReading] = ()
 
     def read(self, sources: Sources, earlier: "FileTree | None" = None) -> None:
-        """Read and parse the files, reusing the results for those that `earlier` has too."""
+        """Read and parse one revision's MQ files, reusing the results for those in `earlier`."""
         unopened = [x for x in sources.files if x != self.actual and is_program_or_media(x.name)]
         for file in (*unopened, *(Path(x.file) for x in sources.skipped)):
             self.others[self.shown(file)] = _hash_and_mqsc(file)
@@ -126,24 +126,24 @@ class FileTree:
         self.readings = parse_each_file(replace(self.sources, parse=parse), ignore_progress)
 
     def shown(self, path: str | Path) -> str:
-        """Return the report's name for a file below `actual`."""
+        """Return a file's path for reports, with a temporary git checkout replaced by the root."""
         if self.actual == self.root:
             return str(path)
         return str(Path(str(path).replace(str(self.actual), str(self.root), 1)))
 
     def relative(self, name: str) -> str:
-        """Return a file's name without the root, which is the same in both versions."""
+        """Return a file's path relative to the reviewed folder, the same in both revisions."""
         prefix = "" if self.root == Path() else str(self.root)
         return name.removeprefix(prefix).lstrip("/\\")
 
     def entry(self, name: str) -> Entry:
-        """Return the project file's settings for a file."""
+        """Return what the project file specifies for a file, such as its queue managers."""
         path = str(self.actual / self.relative(name))
         return project_for_file(self.sources.projects, path).entry(path)
 
     @property
     def unreadable(self) -> list[Reject]:
-        """The links and devices that were not read, although they could have definitions."""
+        """Rejects for the symlinks and devices that were not read but could hold MQ definitions."""
         return [Reject(self.shown(x.file), 0, "", f"it is {x.why}") for x in self.sources.passed]
 
 
@@ -164,9 +164,10 @@ class EnvironmentFiles(NamedTuple):
 
 
 def split_environments(trees: Sequence[FileTree]) -> dict[str, list[EnvironmentFiles]]:
-    """Split one or two versions into environments, and return those that differ, or else one.
+    """Split a repository's MQ files by environment (such as prod), keeping those that changed.
 
-    A single version gives all of its environments. Files outside any environment are in each.
+    If none changed, the largest is kept. A single revision gives all of its environments. Files
+    outside any environment are in each.
 
     Raises:
         IngestError: some files cannot be placed. The error has a project file for them.
@@ -191,7 +192,7 @@ def split_environments(trees: Sequence[FileTree]) -> dict[str, list[EnvironmentF
 def _environment_files(
     trees: Sequence[FileTree], env_by_file: Mapping[str, str], name: str
 ) -> list[EnvironmentFiles]:
-    """Return one environment's files in each version, with queue manager names that agree.
+    """Return one environment's MQ files in each revision, with consistent queue manager names.
 
     The names differ only if the deployments do.
     """
@@ -219,7 +220,7 @@ def _environment_files(
 def _owners_from_other_version(
     other: EnvironmentFiles, tree: FileTree, readings: Sequence[FileReading]
 ) -> dict[str, Owner]:
-    """Return each file's queue manager as the other version shows it.
+    """Return each MQSC file's queue manager according to the repository's other revision.
 
     A change may remove or misspell the very channel that showed whose file it is.
     """
@@ -244,7 +245,7 @@ def _owners_from_other_version(
 def _unplaced_files(
     parts: Sequence[EnvironmentFiles], env_by_file: Mapping[str, str]
 ) -> Iterator[tuple[EnvironmentFiles, str, str]]:
-    """Yield the files that need an entry in the project file, each with the reason."""
+    """Yield the files whose queue manager or environment is unclear, each with the reason."""
     for part in reversed(parts):
         tree, owners = part
         yield from ((part, x.source, x.error) for x in owners.readings if x.error)
@@ -265,7 +266,10 @@ def _unplaced_files(
 def _conflicting_scripts(
     part: EnvironmentFiles, env_by_file: Mapping[str, str]
 ) -> Iterator[tuple[FileReading, ...]]:
-    """Yield the pairs of scripts in different folders that are unlikely to both run."""
+    """Yield pairs of scripts in different folders that define one object on one queue manager.
+
+    Only those count that have the same file name, or whose queue managers were both inferred.
+    """
     tree, owners = part
     by_qmgr: dict[str, list[FileReading]] = {}
     for x in (x for x in owners.readings if x.script and len(x.qmgrs) == 1):
@@ -284,7 +288,7 @@ def _conflicting_scripts(
 def _placement_error(
     problem: str, latest: FileTree, problems: Sequence[tuple[EnvironmentFiles, str, str]]
 ) -> Exception:
-    """Build the error for unplaced files, with project file entries for both versions."""
+    """Build the error for files of unclear queue manager or environment, with a project file."""
     groups = []
     for part in {id(x): x for x, _, _ in problems}.values():
 
@@ -305,7 +309,7 @@ def _placement_error(
 
 
 def is_program_or_media(name: str) -> bool:
-    """Return whether a file's name shows that it is not a script or a dump."""
+    """Return whether a file's name marks it as source code, a binary or media, and so not MQSC."""
     return bool(_PROGRAMS.search(name) or _MEDIA.search(name))
 
 
@@ -351,7 +355,7 @@ def _hash_and_mqsc(file: Path) -> str:
 
 
 def _parse_in_parallel(sources: Sources) -> dict[tuple[str, str | None], FileReading]:
-    """Parse many files ahead, by text and observer. The result is empty for a few small ones."""
+    """Parse MQ files in worker processes, keyed by (text, observer); {} for a few small files."""
     if not sources.needs_workers:
         return {}
     files: list[tuple[str, str, str | None]] = []
@@ -393,11 +397,11 @@ class Version:
 
     @property
     def readings(self) -> Sequence[FileReading]:
-        """The parsed files, each with its queue managers."""
+        """The parsed MQ files of this revision and environment, each with its queue managers."""
         return self.part.owners.readings
 
     def build(self, earlier: "Version | None" = None) -> None:
-        """Build the snapshot, reusing the rows of queue managers that `earlier` has unchanged."""
+        """Set `tables` and `rejects` from the MQ files, reusing unchanged rows of `earlier`."""
         kept = self._unchanged_qmgrs(earlier) if earlier else set()
         base = _rows_owned_by(earlier.tables, kept) if earlier and kept else None
         rest = [
@@ -408,7 +412,7 @@ class Version:
         self.tables, self.rejects = content.tables, [*content.rejects, *self.part.tree.unreadable]
 
     def _unchanged_qmgrs(self, earlier: "Version") -> set[str]:
-        """Return the queue managers whose rows must be the same as in the earlier version."""
+        """Return the queue managers whose snapshot rows can be reused from the earlier revision."""
         old, new = earlier.states(), self.states()
         same = _same_qmgrs(old, new)
         others = [[y for x in side if x not in same for y in side[x]] for side in (old, new)]
@@ -420,14 +424,14 @@ class Version:
         return same if is_isolated and not has_views else set()
 
     def states(self) -> dict[str, list[FileState]]:
-        """Return the parsed content of the files, by queue manager."""
+        """Return the definitions and statuses in this revision's files, by queue manager."""
         found: dict[str, list[FileState]] = {}
         for state in (y for x in self.readings for y in x.states):
             found.setdefault(state.qmgr, []).append(state)
         return found
 
     def statements(self, other: "Version") -> list[ScriptStatement]:
-        """Return the commands of the files that the other version does not have as they are."""
+        """Return the MQSC commands of the files that are new or different from revision `other`."""
         same = {(text, qmgrs) for (_, text), qmgrs in other.scripts().items()}
         found: list[ScriptStatement] = []
         for (file, text), qmgrs in self.scripts().items():
@@ -439,7 +443,7 @@ class Version:
         return found
 
     def definitions(self, keys: Collection[QmgrObjectKey]) -> dict[QmgrObjectKey, ScriptStatement]:
-        """Return the last DEFINE command of each of some objects."""
+        """Return the last DEFINE in this revision's MQSC of each (qmgr, kind, name) in `keys`."""
         qmgrs = {x[0] for x in keys}
         found: dict[QmgrObjectKey, ScriptStatement] = {}
         for (file, text), names in self.scripts().items():
@@ -450,7 +454,7 @@ class Version:
         return found
 
     def scripts(self) -> dict[tuple[str, str], tuple[str, ...]]:
-        """Return the queue managers that run each text, by file and text."""
+        """Map the (file name, text) of each MQSC script to the queue managers that run it."""
         found: dict[tuple[str, str], tuple[str, ...]] = {}
         texts = self.part.tree.texts
         for x in (x for x in self.readings if x.source in texts):
@@ -470,13 +474,13 @@ def _without_file_names(states: Sequence[FileState]) -> list[object]:
 
 
 def _rows_owned_by(tables: Tables, qmgrs: set[str]) -> Mapping[str, pa.Table]:
-    """Return the rows of each table that come from these queue managers' files."""
+    """Return the rows of each snapshot table that come from these queue managers' files."""
     names = pa.array(sorted(qmgrs))
     return {x: rows.filter(pc.is_in(row_owners(rows), names)) for x, rows in tables.items()}
 
 
 def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Version]) -> Snapshot:
-    """Return `after` with its cluster caches updated from the definitions that the files change."""
+    """Update the cluster caches in snapshot `after` with the definitions that its files change."""
     if not tables_with_views(after):
         return after
     sides = [
@@ -508,7 +512,7 @@ def new_qmgrs(before: Version, after: Version) -> set[str]:
 
 
 def changed_statements(before: Version, after: Version) -> list[ScriptStatement]:
-    """Return the commands that only one version has, the removed ones first."""
+    """Return the MQSC commands that are in only one of two revisions, the removed ones first."""
     old, new = before.statements(after), after.statements(before)
     return [*(replace(x, is_removed=True) for x in _unmatched(old, new)), *_unmatched(new, old)]
 
@@ -516,7 +520,7 @@ def changed_statements(before: Version, after: Version) -> list[ScriptStatement]
 def _unmatched(
     statements: Sequence[ScriptStatement], others: Sequence[ScriptStatement]
 ) -> Iterator[ScriptStatement]:
-    """Yield the commands that `others` lacks, counting repeats and ignoring spacing."""
+    """Yield the MQSC commands that `others` lacks, counting repeats and ignoring spacing."""
     spare = Counter((x.qmgr, *x.text.split()) for x in others)
     for x in statements:
         key = (x.qmgr, *x.text.split())
@@ -528,7 +532,7 @@ def _unmatched(
 def unreadable_changes(
     old: Sequence[Reject], new: Sequence[Reject], changed: Sequence[ScriptStatement]
 ) -> list[Finding]:
-    """Report the changed lines that could not be read, given each version's rejected records."""
+    """Return a review finding for each added or removed line that cannot be read as MQSC."""
     reasons = {(x.file, x.line, side is old): x.reason for side in (old, new) for x in side}
     added = [x.text for x in changed if not x.is_removed]
     found = {}

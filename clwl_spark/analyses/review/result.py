@@ -83,9 +83,10 @@ def change_finding(  # noqa: PLR0913  (the fields of a finding)
     accepted: bool = False,
     accept: Iterable[str] | None = None,
 ) -> Finding:
-    """Build a finding about a change.
+    """Build one finding of `clwl review`, with an impact that follows from its verdict and kind.
 
-    `text` is a clause, and `about` is (qmgr, object). By default, the object's name accepts it.
+    `text` is a clause, and `about` is (qmgr, object). `accept` has the --accept patterns to
+    suggest, by default the object's name.
     """
     patterns = filter(None, about[1:] if accept is None else accept)
     return Finding(
@@ -120,7 +121,7 @@ class BackOut:
     verified: bool
 
     def to_json(self) -> Row:
-        """Return the value of the JSON key `back_out`."""
+        """Return the MQSC that undoes a change, its limits and whether it is verified, as JSON."""
         return {"scripts": {**self.scripts}, "limits": [*self.limits], "verified": self.verified}
 
 
@@ -150,13 +151,13 @@ class Review:
 
     @property
     def worst(self) -> Finding | None:
-        """The finding that the verdict states, unless the verdict is `ok`."""
+        """The review's most severe finding; None if the verdict is `ok`."""
         verdict = worst_verdict(self.concerns)
         return next((x for x in self.concerns if x.verdict == verdict != Verdict.OK), None)
 
     @property
     def assessment(self) -> Assessment:
-        """The verdict and its sentence."""
+        """The review's overall verdict (ok, harm or unknown), with a one-sentence summary."""
         if worst := self.worst:
             problems = [x for x in self.concerns if x.verdict != Verdict.OK]
             more = f" (1 of {len(problems):,} problems)" if problems[1:] else ""
@@ -171,7 +172,7 @@ class Review:
         return Assessment(Verdict.OK, f"{text}, but {but}." if but else f"{text}.")
 
     def fails(self, verdict: Verdict) -> bool:
-        """Return whether a verdict fails the review."""
+        """Return whether a verdict fails the review: `harm`, or `unknown` unless it is allowed."""
         return verdict == Verdict.HARM or (verdict == Verdict.UNKNOWN and not self.allow_unknown)
 
     @property
@@ -197,7 +198,7 @@ class Review:
 
 
 def combine_reviews(reviews: Mapping[str, Review]) -> Review:
-    """Merge the reviews of several environments, given by name. A lone one has the name ''."""
+    """Merge the reviews of environments such as test and prod. One named '' is returned as is."""
     first, *others = reviews.values()
     if "" in reviews:
         return first
@@ -222,7 +223,7 @@ def combine_reviews(reviews: Mapping[str, Review]) -> Review:
 
 
 def _combine_back_outs(reviews: Mapping[str, Review]) -> BackOut:
-    """Merge the environments' back-outs, with scripts named ENVIRONMENT-QMGR."""
+    """Merge the undo scripts of several environments, naming each ENVIRONMENT-QMGR."""
     parts = {name: x.back_out for name, x in reviews.items() if x.back_out}
     return BackOut(
         {f"{name}-{qmgr}": text for name, x in parts.items() for qmgr, text in x.scripts.items()},
@@ -255,7 +256,7 @@ class Acceptance:
     inherited: Sequence[str] = ()
 
     def covers(self, put: Put, *, is_removed: bool = False, moved_to: str = "") -> bool:
-        """Return whether a pattern declares the change to a put intended."""
+        """Return whether an --accept pattern marks a change's effect on this put as intended."""
         name = opened_name(put)
         for x in (*self.patterns, *(self.inherited if is_removed else ())):
             text = f"{name}@{put.qmgr}" if "@" in x else name
@@ -271,7 +272,7 @@ def opened_name(put: Put) -> str:
 
 
 def read_accept_patterns(file: Path) -> list[str]:
-    """Read one pattern from each line. A # at the start or after a blank also begins a comment."""
+    """Read the names of intended changes from a .clwl-accept file, skipping * and # comments."""
     try:
         lines = read_small_text(file).splitlines()
     except OSError as error:

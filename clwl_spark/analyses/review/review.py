@@ -90,9 +90,10 @@ def review_change(
     effect: Effect | None = None,
     only: FlowComparison | None = None,
 ) -> Review:
-    """Compare every flow that the change can affect, and check its channels, commands and result.
+    """Judge whether an MQ configuration change stops messages, from all the puts it can affect.
 
-    Pass `effect` if some of its flows are planned already. `only` limits the review to those flows.
+    Channels, commands, assertions and quality gates are checked too. Pass `effect` if some paths
+    are computed already. `only` limits the review to those puts.
     """
     before, after, traffic = change.before, change.after, criteria.traffic
     sides, acceptance = (before.snapshot, after.snapshot), criteria.acceptance
@@ -150,7 +151,7 @@ def review_change(
 
 
 def _unused_qmgrs(change: ReviewedChange, comparison: FlowComparison) -> frozenset[str]:
-    """Return the new queue managers that join no earlier one's cluster or flows."""
+    """Return the new queue managers that no existing one shares a cluster with or sends to."""
     new, snapshot = change.new_qmgrs, change.after.snapshot
     if not new:
         return new
@@ -164,9 +165,9 @@ def _unused_qmgrs(change: ReviewedChange, comparison: FlowComparison) -> frozens
 def _lost_repositories(
     after: Network, edits: Sequence[Edit], acceptance: Acceptance
 ) -> Iterator[Finding]:
-    """Yield a finding for each cluster that is left with fewer than two full repositories.
+    """Yield a finding for each cluster that a change leaves with fewer than two full repositories.
 
-    Cached names hide that from flows for weeks.
+    Puts do not show that for weeks, because their names stay cached.
     """
     lost: dict[str, list[Cause]] = {}
     for edit in (x for x in edits if x.kind == "qmgr" and x.old):
@@ -218,7 +219,7 @@ def _failing_assertions(change: ReviewedChange, criteria: Criteria) -> Iterator[
 def _failing_gates(
     change: ReviewedChange, edits: Sequence[Edit], acceptance: Acceptance
 ) -> Iterator[Finding]:
-    """Report why `clwl validate` would quarantine the result.
+    """Yield a finding for each quality gate that would quarantine the changed definitions.
 
     An earlier failure is not this change's harm, but it makes every prediction unreliable.
     """

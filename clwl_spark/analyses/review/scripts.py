@@ -83,7 +83,7 @@ class Interpreter:
     _emptied: set[QmgrObjectKey] = field(default_factory=set)
 
     def run(self, statement: ScriptStatement) -> str:
-        """Return why MQ would reject a command. If it would not, record the command's effect."""
+        """Simulate one MQSC command: return why MQ would reject it, or "" and record its effect."""
         command, key = statement.parsed, statement.key
         if statement.rejection or statement.problem or command is None:
             return statement.rejection
@@ -106,7 +106,7 @@ class Interpreter:
         return ""
 
     def rejection_in_result(self, statement: ScriptStatement, earlier: Network) -> str:
-        """Return why MQ would reject one of the commands that the network was built from."""
+        """Return why MQ would reject a command that the definitions already include, or ""."""
         command, key = statement.parsed, statement.key
         is_defining = statement.is_stored and statement.words[0] in ("DEFINE", "ALTER")
         if statement.rejection or not (command and is_defining and (new := self._look_up(key))):
@@ -123,7 +123,7 @@ class Interpreter:
         return ""
 
     def _look_up(self, key: QmgrObjectKey) -> _Object | None:
-        """Return an object as the commands so far have left it; None if it does not exist."""
+        """Return an MQ object as the script's commands so far have left it; None if absent."""
         return self._changed[key] if key in self._changed else _stored_object(self.network, key)
 
     def _existence_conflict(
@@ -165,7 +165,7 @@ class Interpreter:
     def _object_after(
         self, key: QmgrObjectKey, command: ParsedCommand, old: _Object | None
     ) -> _Object:
-        """Return an object as a DEFINE or ALTER leaves it."""
+        """Return an object's type and attributes after a DEFINE or ALTER, defaults included."""
         subtype, values = _stored_type(command), command.values
         if command.verb == "ALTER":
             kept = {**old.values} if old else {}
@@ -245,7 +245,7 @@ class Interpreter:
     def _warn_if_in_use(
         self, x: ScriptStatement, command: ParsedCommand, old: _Object | None
     ) -> None:
-        """Warn of a command that the captured status would block. It may be different by then."""
+        """Add a warning if a queue was captured in use, so that a DELETE or new USAGE may fail."""
         if command.word != "QLOCAL" or not old:
             return
         status = self.network.row(QUEUE_STATUS, x.qmgr, c.QUEUE, command.name)
@@ -263,7 +263,7 @@ class Interpreter:
 def with_rejections(
     unread: Sequence[Finding], before: Network, after: Network, changed: Sequence[ScriptStatement]
 ) -> list[Finding]:
-    """Report the new commands of two versions that MQ rejects, and the other unreadable lines."""
+    """Return findings for added MQSC that MQ would reject, plus `unread` ones on other lines."""
     later = Interpreter(after)
     added = (x for x in changed if not x.is_removed)
     found = [
@@ -298,12 +298,12 @@ def _stored_type(command: ParsedCommand) -> str:
 
 
 def _is_group(values: Mapping[str, str]) -> bool:
-    """Return whether it is a z/OS group definition, which exists next to its local copies."""
+    """Return whether an object has QSGDISP(GROUP), and so exists next to its z/OS local copies."""
     return values.get("QSGDISP") == "GROUP"
 
 
 def _initial_values(kind: str, subtype: str) -> dict[str, str]:
-    """Return the initial values of the attributes that the rules depend on."""
+    """Return MQ's defaults for the attributes that decide whether a DEFINE or ALTER is valid."""
     parameters = syntax.parameters("DEFINE", kind, subtype)
     return {
         x: _INITIAL.get(x) or initial_value(kind, subtype, x)
@@ -313,7 +313,7 @@ def _initial_values(kind: str, subtype: str) -> dict[str, str]:
 
 
 def _changed_keywords(command: ParsedCommand, old: _Object, new: _Object) -> Iterator[str]:
-    """Yield the attributes that a command states with another value than they are known to have."""
+    """Yield the attributes whose known value a DEFINE or ALTER changes."""
     for keyword in sorted(command.values.keys() & old.values.keys()):
         was, now = old.values[keyword], new.values[keyword]
         # A subscription's stored topic string starts with that of its TOPICOBJ.
@@ -342,7 +342,7 @@ class Scripts(dict[str, str]):
         self.skipped: dict[str, str] = {}
 
     def only(self, files: Iterable[str]) -> "Scripts":
-        """Return the scripts of these files, with the same project entries."""
+        """Return a copy with only these files' MQSC scripts, keeping the project settings."""
         found = Scripts()
         found.update({x: self[x] for x in files})
         found.entries, found.skipped = self.entries, self.skipped
@@ -361,7 +361,7 @@ class ScriptRun:
 def read_scripts(
     network: Network, texts: Mapping[str, str], observer: str | None
 ) -> tuple[list[ScriptStatement], list[Reject]]:
-    """Return the commands of scripts, given by file name, and the lines that cannot be read."""
+    """Parse MQSC texts, keyed by file name, into commands with queue managers, and rejects."""
     statements: list[ScriptStatement] = []
     rejects: list[Reject] = []
     for file, text in texts.items():
@@ -376,7 +376,7 @@ def read_scripts(
 
 
 def run_scripts(network: Network, texts: Mapping[str, str], observer: str | None) -> ScriptRun:
-    """Run scripts, given by file name, in order.
+    """Simulate MQSC scripts on a snapshot in order; return the new snapshot and any findings.
 
     Raises:
         InputError: the queue manager of a script is unknown.
@@ -400,7 +400,7 @@ def lacks_commands(text: str, *, or_comments: bool = False) -> bool:
 
 
 def no_commands_finding(file: str) -> Finding:
-    """Build the finding for a script in which no command was read."""
+    """Build the review finding for a script in which no MQSC command was read."""
     text, fix = f"no MQSC command was read in {file}", "check that this is the right file"
     return change_finding(
         Kind.UNREADABLE, Verdict.UNKNOWN, text, [Cause("", "no command", file)], fix=fix
@@ -413,7 +413,10 @@ def run_statements(
     rejects: Sequence[Reject] = (),
     result: Snapshot | None = None,
 ) -> ScriptRun:
-    """Run commands in order. `result` is the snapshot after them, if the caller has it."""
+    """Simulate MQSC commands as runmqsc would; return the snapshot, those that ran, and findings.
+
+    `result` is the snapshot after all of them, if the caller has it.
+    """
     objects = Interpreter(network)
     failures = {x: why for x in statements if (why := objects.run(x))}
     tried = [x for x in statements if x.qmgr and x.action and x not in failures]
@@ -434,7 +437,7 @@ def run_statements(
 def apply_statements(
     snapshot: Snapshot, statements: Iterable[ScriptStatement]
 ) -> tuple[Snapshot, list[Reject]]:
-    """Return the snapshot after some commands, and those of them that could not be applied."""
+    """Return a copy of a snapshot after some MQSC commands, and rejects for those not applied."""
     readings = []
     for (file, qmgr), group in groupby(statements, key=lambda x: (x.file, x.qmgr)):
         events = tuple(
@@ -448,7 +451,7 @@ def apply_statements(
 def _assign_qmgr(
     statements: Sequence[ScriptStatement], qmgrs: Collection[str], observer: str | None
 ) -> list[ScriptStatement]:
-    """Give commands their queue manager: the observer, or else the one in the file's path."""
+    """Give MQSC commands without a queue manager the --observer, or the one in the file's path."""
     if not statements:
         return []
     path, by_upper = PurePath(statements[0].file), {x.upper(): x for x in qmgrs}
@@ -468,7 +471,7 @@ def _assign_qmgr(
 
 
 def _check_qmgrs(statements: Sequence[ScriptStatement], qmgrs: Collection[str]) -> None:
-    """Fail on an unknown queue manager, unless its script defines a channel named after it."""
+    """Raise if MQSC is for an unknown queue manager, unless it defines a channel named after it."""
     new = {
         x.qmgr
         for x in statements
@@ -484,7 +487,7 @@ def _check_qmgrs(statements: Sequence[ScriptStatement], qmgrs: Collection[str]) 
 def _rejection_findings(
     snapshot: Snapshot, failures: Mapping[ScriptStatement, str], ran: Sequence[ScriptStatement]
 ) -> Iterator[Finding]:
-    """Yield findings for rejected commands. One is harmless if the result is as it intends."""
+    """Yield findings for MQSC that MQ would reject: harm, unless the result is still as meant."""
     repeated = {x: y for x, why in failures.items() if (y := _with_replace(x, why))}
     forced, _ = apply_statements(snapshot, repeated.values())
     differing = {(x.qmgr, x.kind, x.name): {*x.keywords} for x in edits_between(snapshot, forced)}
@@ -499,7 +502,7 @@ def _rejection_findings(
 
 
 def _with_replace(statement: ScriptStatement, why: str) -> ScriptStatement | None:
-    """Return a command that failed because its object exists, in the form that replaces it."""
+    """Add REPLACE to a command that failed because its object exists; None for other failures."""
     option = {EXISTS: "REPLACE", SAME_RULE: "ACTION(REPLACE)"}.get(why)
     return replace(statement, text=f"{statement.text.rstrip('; ')} {option}") if option else None
 
@@ -564,7 +567,7 @@ def build_back_out(
 def _restore_channels(
     scripts: dict[str, ChangeScript], edits: Sequence[Edit]
 ) -> Iterator[QmgrObjectKey]:
-    """Add the commands that stop and start channels again, and yield those channels."""
+    """Add to `scripts` the MQSC that undoes STOP and START CHANNEL, and yield those channels."""
     new = {(x.qmgr, x.kind, x.name) for x in edits if x.old is None}
     for edit in (x for x in edits if x.kind == "chstatus" and x.statements):
         last = edit.statements[-1]
@@ -578,7 +581,7 @@ def _restore_channels(
 def _restore_listeners(
     scripts: dict[str, ChangeScript], edits: Sequence[Edit], changed: Sequence[ScriptStatement]
 ) -> Iterator[QmgrObjectKey]:
-    """Add the commands that stop and start listeners again, and yield those listeners.
+    """Add to `scripts` the MQSC that undoes STOP and START LISTENER, and yield those listeners.
 
     MQ does not delete a listener that is running.
     """

@@ -73,35 +73,35 @@ class ScriptStatement:
 
     @cached_property
     def command(self) -> Command | None:
-        """The command as ingest parses it; None unless it is valid and about a stored object."""
+        """The MQSC command parsed leniently; None if invalid or about an unstored object type."""
         with suppress(StatementError):
             return parse_command(self.text.replace("+QMNAME+", self.qmgr), lenient=True)
         return None
 
     @property
     def parsed(self) -> ParsedCommand | None:
-        """The command as the strict parser reads it, for any verb and object; None if malformed."""
+        """The MQSC command parsed strictly, for any verb and object type; None if malformed."""
         return split_command(self.text)
 
     @cached_property
     def rejection(self) -> str:
-        """Why any queue manager would reject it; blank if no rule says so."""
+        """Why any queue manager would reject this MQSC command, whatever its objects; or blank."""
         return rejection_reason(self.text) if self.qmgr and not self.is_cut else ""
 
     @cached_property
     def action(self) -> str:
-        """Its verb and object type, such as SET CHLAUTH; blank if it is not MQSC."""
+        """The command's verb and object type, such as SET CHLAUTH; blank if it is not MQSC."""
         return " ".join(verb_and_object_type(self.text)).strip()
 
     @property
     def words(self) -> tuple[str, str]:
-        """Its verb and its object type, without abbreviations."""
+        """The MQSC command's (verb, object type), with abbreviations such as DEF QL expanded."""
         verb, _, word = self.action.partition(" ")
         return ABBREVIATIONS.get(verb, verb), ABBREVIATIONS.get(word, word)
 
     @property
     def parameters(self) -> dict[str, str]:
-        """Its keywords with their values as written, for any type of object."""
+        """The MQSC command's keywords with their values as written, for any type of object."""
         word, text = self.action.partition(" ")[2], self.text.split(maxsplit=1)[-1]
         with suppress(StatementError):
             # The object type and its name read like one more attribute.
@@ -110,7 +110,7 @@ class ScriptStatement:
 
     @property
     def authorities(self) -> list[AuthorityChange]:
-        """The records that it changes, if it is a valid SET or DELETE AUTHREC."""
+        """The authority records that this command changes, if it is a SET or DELETE AUTHREC."""
         with suppress(StatementError):
             if is_authority_command(self.text):
                 return parse_authority_command(
@@ -120,7 +120,7 @@ class ScriptStatement:
 
     @cached_property
     def rule(self) -> RuleChange | None:
-        """The CHLAUTH rule that it changes; None unless it is a valid SET CHLAUTH."""
+        """The CHLAUTH rule that this command changes; None unless it is a valid SET CHLAUTH."""
         with suppress(StatementError):
             if is_rule_command(self.text):
                 return parse_rule_command(Script(self.line, self.text, "SET", cut=self.is_cut))
@@ -138,24 +138,24 @@ class ScriptStatement:
 
     @property
     def is_stored(self) -> bool:
-        """Whether snapshots hold the object that it changes. They omit client channels."""
+        """Whether snapshots hold the object this command changes. They omit client channels."""
         values = self.command.attributes if self.command else {}
         is_client = values.get("CHLTYPE") == "CLNTCONN" or values.get("CHLTABLE") == "CLNTTBL"
         return self.command is not None and not is_client
 
     @property
     def operates_channel(self) -> bool:
-        """Whether it stops or starts a channel."""
+        """Whether this MQSC command stops or starts a channel."""
         return self.action in OPERATING
 
     @property
     def keywords(self) -> set[str]:
-        """The attributes and flags that it states."""
+        """The names of the attributes and flags in this MQSC command."""
         return {*self.command.attributes, *self.command.others} if self.command else set()
 
     @property
     def problem(self) -> str:
-        """Why it cannot be relied on, even if ingest does not reject it; blank if it can."""
+        """Why this MQSC command's effect is unknown, such as a template variable; or blank."""
         if not self.action:
             return "it is not an MQSC command"
         if not self.qmgr:
@@ -173,7 +173,7 @@ class ScriptStatement:
 
     @property
     def cause(self) -> Cause:
-        """The command as a report shows it, without secrets."""
+        """The MQSC command as findings cite it: short, without passwords, with file and line."""
         text = " ".join(without_passwords(self.text).split())
         text = text if len(text) <= _MAX_COMMAND_LENGTH else f"{text[:_MAX_COMMAND_LENGTH]} ..."
         qmgr = "" if self.qmgr == UNNAMED else self.qmgr
@@ -186,7 +186,7 @@ def is_mqsc_file(name: str) -> bool:
 
 
 def statements_in(text: str, file: str) -> tuple[list[ScriptStatement], list[Reject]]:
-    """Return a file's commands, other than DISPLAY, and the lines that ingest rejects outright."""
+    """Return a file's MQSC commands, except DISPLAY, PING and END, and the lines ingest rejects."""
     events = [*scan_events(text)] if text.strip() else []
     sections, rejects = read_sections(events, file, UNNAMED)
     qmgrs = {id(event): x.qmgr for x in sections for event in x.events}
@@ -208,7 +208,7 @@ def statements_in(text: str, file: str) -> tuple[list[ScriptStatement], list[Rej
 
 
 def unreadable_finding(statement: ScriptStatement, reason: str) -> Finding:
-    """Build the finding for a changed line whose effect is not known."""
+    """Build the review finding for a changed MQSC line that could not be read."""
     text = f"{statement.cause.location} could not be read: {reason}"
     return change_finding(Kind.UNREADABLE, Verdict.UNKNOWN, text, [statement.cause])
 
@@ -223,5 +223,5 @@ def rejected_finding(
 
 
 def rejected_line(reject: Reject) -> ScriptStatement:
-    """Return the statement that stands for a rejected record."""
+    """Wrap a line that ingest rejected as a `ScriptStatement`, so that a finding can cite it."""
     return ScriptStatement("", reject.text, reject.file, reject.line)

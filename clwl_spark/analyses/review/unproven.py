@@ -104,7 +104,10 @@ class UnprovenChanges:
     unused: frozenset[str] = frozenset()
 
     def concerns(self, acceptance: Acceptance, reported: Iterable[Finding]) -> Iterator[Finding]:
-        """Yield a finding for each unproven change, unless `reported` already fails its command."""
+        """Yield a finding for each risky MQ change whose safety simulated puts cannot confirm.
+
+        Commands that already fail the review in `reported` are skipped.
+        """
         blamed = {y for x in reported if x.verdict != Verdict.OK for y in x.causes}
         removed = self._before.defined - self.effect.changed.defined
         doubts = (
@@ -135,13 +138,13 @@ class UnprovenChanges:
 
     @property
     def _before(self) -> Network:
-        """The network before the change."""
+        """The queue managers and their definitions before the change."""
         return self.effect.before.network
 
     # ---- objects that snapshots store
 
     def _object_doubts(self, edit: Edit) -> Iterator[_Doubt]:
-        """Yield the doubts about one new, altered or deleted object whose effect no flow shows."""
+        """Yield the risks of a new, altered or deleted MQ object that no simulated put checks."""
         old, new, key = edit.old, edit.new, (edit.qmgr, edit.kind, edit.name)
         if edit.kind not in _WHO_USES or edit.name in _TEMPLATES:
             return
@@ -168,7 +171,7 @@ class UnprovenChanges:
         yield from _attribute_doubts(edit, risky, confirm)
 
     def _is_omitted(self, edit: Edit) -> bool:
-        """Return whether a seemingly new object exists. Most scripts omit MQ's own objects."""
+        """Return whether a seemingly new object existed already, like an unlisted SYSTEM object."""
         key = (edit.qmgr, edit.kind, edit.name)
         first = next((x.command for x in edit.statements if x.command and x.key == key), None)
         if not first or not first.replace:
@@ -177,7 +180,7 @@ class UnprovenChanges:
         return is_own and not self._before.queue(edit.qmgr, DEFAULT_OBJECTS["queue", "QLOCAL"])
 
     def _new_object_doubts(self, edit: Edit, new: ObjectState) -> Iterator[_Doubt]:
-        """Yield a doubt if a new queue or topic restricts flows that already exist."""
+        """Yield a risk if a new queue has lower limits, or a new topic restricts existing ones."""
         if new.subtype == QueueType.QLOCAL:
             keywords = self._lower_limits(edit.qmgr, edit.name)
         else:
@@ -198,7 +201,7 @@ class UnprovenChanges:
         return any(x.startswith(own) or own.startswith(x) for x in others)
 
     def _lower_limits(self, qmgr: str, name: str) -> list[str]:
-        """Return the limits of a new queue that are below those on the paths that it joins."""
+        """Return which of a new queue's MAXDEPTH and MAXMSGL are below its puts' earlier limits."""
 
         def limit(network: Network, queue: tuple[str, str], keyword: str) -> int:
             value = network.queue(*queue).get(keyword.lower())
@@ -215,7 +218,7 @@ class UnprovenChanges:
 
     @cached_property
     def _earlier_queues(self) -> dict[tuple[str, str], list[set[tuple[str, str]]]]:
-        """For each queue that flows begin to use, the queues that each of them used before."""
+        """For each queue that a change adds to puts' paths, the queues each put used before."""
         found = defaultdict(list)
         for x in self._affected_flows:
             if x.before.is_publication or not x.is_touched:
@@ -228,7 +231,7 @@ class UnprovenChanges:
     def _unproven_risk(
         self, edit: Edit, old: ObjectState, new: ObjectState, keyword: str, *, is_followed: bool
     ) -> Declaration | None:
-        """Return an attribute's declaration, unless its change is checked or takes nothing away."""
+        """Return how a changed attribute can stop messages; None if it is safe or was simulated."""
         declaration = attribute_declaration(edit.kind, keyword)
         is_sent = old.subtype == QueueType.QLOCAL and self._before.rows(
             MESSAGE_CHANNELS, edit.qmgr, c.XMITQ, edit.name
@@ -257,11 +260,11 @@ class UnprovenChanges:
 
     @property
     def _after(self) -> Network:
-        """The network after the change."""
+        """The queue managers and their definitions after the change."""
         return self.effect.changed
 
     def _is_followed(self, edit: Edit) -> bool:
-        """Return whether the flows, or the check of inbound channels, show what uses an object."""
+        """Return whether simulated puts or inbound channel checks cover a changed object's use."""
         state, qmgr, name = edit.sides[0], edit.qmgr, edit.name
         if edit.kind == "queue":
             return self._is_queue_followed(edit)
@@ -274,7 +277,7 @@ class UnprovenChanges:
         return edit.kind not in ("sub", "namelist") or not name.startswith(_SYSTEM)
 
     def _is_queue_followed(self, edit: Edit) -> bool:
-        """Return whether the compared flows show all that depends on a changed queue."""
+        """Return whether a review's simulated puts cover all that depends on a changed queue."""
         state, qmgr, name = edit.sides[0], edit.qmgr, edit.name
         if name.startswith(_SYSTEM) or state.subtype == QueueType.QMODEL:
             return (qmgr, name) in self._objects_in_use and state.subtype != QueueType.QMODEL
@@ -289,7 +292,7 @@ class UnprovenChanges:
         return all(self._ingested_members(x) - {qmgr} for x in left)
 
     def _is_channel_followed(self, qmgr: str, name: str) -> bool:
-        """Return whether a channel's other end is in the files, or it carries nothing anyway."""
+        """Return whether a review can judge a channel: it is used, stopped, or has a known peer."""
         snapshot = self._before.snapshot
         ends = {x[c.QMGR] for x in snapshot.lookup(MESSAGE_CHANNELS, c.CHANNEL, [name])}
         for row in snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [name]):
@@ -304,7 +307,7 @@ class UnprovenChanges:
         return {x[c.QMGR] for x in rows if self._before.is_ingested(x[c.QMGR])}
 
     def _keeps_a_repository(self, qmgr: str, cluster: str) -> bool:
-        """Return whether a queue manager that loses a CLUSSDR still has those that it needs."""
+        """Return whether a queue manager still has the CLUSSDRs to full repositories it needs."""
         rows = self._after.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
         senders = {
             x[c.CHANNEL] for x in self._after.rows(CLUSTER_SENDERS, qmgr, c.CLUSTER, cluster)
@@ -317,12 +320,12 @@ class UnprovenChanges:
 
     @cached_property
     def _affected_flows(self) -> list[FlowChange]:
-        """The compared flows that the change can affect."""
+        """The before and after paths of the puts that the reviewed change can affect."""
         return [x for x in self.flows if self.effect.affects(x.put)]
 
     @cached_property
     def _objects_in_use(self) -> set[tuple[str, str]]:
-        """The transmission queues, channels and final queues that flows used before the change."""
+        """The XMITQs, channels and final queues that the affected puts used before the change."""
         flows = [x.before for x in self._affected_flows]
         links = {y.link for x in flows for y in x.crossings}
         return {
@@ -333,12 +336,15 @@ class UnprovenChanges:
 
     @cached_property
     def _has_subscribers(self) -> bool:
-        """Whether an affected publication has a subscriber. Dumps omit those of applications."""
+        """Whether a publication that the change can affect reached a known subscriber before it.
+
+        Dumps omit the subscriptions of applications.
+        """
         publications = (x.before for x in self._affected_flows if x.before.is_publication)
         return any(y.has_arrived for x in publications for y in x.eventual)
 
     def _is_relevant(self, key: QmgrObjectKey) -> bool:
-        """Return whether an object can affect the flows that the review is limited to, if any."""
+        """Return whether an object can affect the puts that a review is limited to; True if all."""
         if not self.only_these_flows:
             return True
         qmgr, kind, name = key
@@ -349,7 +355,7 @@ class UnprovenChanges:
     # ---- authority records
 
     def _authority_doubts(self) -> Iterator[_Doubt]:
-        """Yield a doubt for each lost authority. The files show neither applications nor groups."""
+        """Yield a risk for each authority that a change revokes, as who needs it is not known."""
         causes: dict[tuple[str, AuthorityKey], Cause] = {}
         revoked: dict[tuple[str, AuthorityKey], frozenset[str]] = {}
         for x in (y for y in self.statements if not y.is_removed):
@@ -371,7 +377,7 @@ class UnprovenChanges:
                 )
 
     def _lost_authorities(self, qmgr: str, key: AuthorityKey, revoked: frozenset[str]) -> set[str]:
-        """Return what an entity can no longer do with the objects that a profile matches."""
+        """Return the non-admin authorities that a user or group loses on a profile's objects."""
         old, new = (_authorities_by_profile(x, qmgr, key) for x in (self._before, self._after))
         names = {key.profile}
         if key.objtype in ("QUEUE", "TOPIC"):
@@ -395,7 +401,7 @@ class UnprovenChanges:
     # ---- commands that change no stored object
 
     def _command_doubts(self) -> Iterator[_Doubt]:
-        """Yield the doubts about commands whose effect no stored object shows."""
+        """Yield the risks of MQSC that snapshots cannot show, such as CLEAR or a new password."""
         about: dict[QmgrObjectKey, list[ScriptStatement]] = defaultdict(list)
         for x in self.statements:
             # Other verbs, such as CLEAR and RESET, suggest a queue manager that is in use.
@@ -424,14 +430,14 @@ class UnprovenChanges:
                     yield _Doubt(key, what, declaration.danger, confirm, [x.cause], is_removal)
 
     def _purges(self, x: ScriptStatement) -> bool:
-        """Return whether a DELETE discards messages, unless the queue was captured empty."""
+        """Return whether a DELETE QLOCAL has PURGE, and its queue is not known to be empty."""
         depth = self._before.row(QUEUE_STATUS, x.qmgr, c.QUEUE, x.key[2]).get(c.CURDEPTH)
         return "PURGE" in x.keywords and depth != 0
 
     def _describe_risky_action(
         self, x: ScriptStatement, related: Sequence[ScriptStatement], declaration: Declaration
     ) -> str:
-        """Return a label for a command such as STOP or RESET; blank if it is safe."""
+        """Label a command that may stop messages, such as `STOP LISTENER(L1)`; blank if safe."""
         verb, word = x.words
         label = f"{verb} {word}({x.key[2]})" if x.key[2] else f"{verb} {word}"
         kept = [y.words[0] for y in related if not y.is_removed]
@@ -451,7 +457,10 @@ class UnprovenChanges:
     def _describe_hidden_change(
         self, x: ScriptStatement, related: Sequence[ScriptStatement], edit: Edit | None
     ) -> tuple[str, Declaration]:
-        """Return the label and risk of a change to a secret or unstored object; blank if safe."""
+        """Return (label, risk) for MQSC on a password or an object that snapshots omit.
+
+        The label is blank if the command is safe.
+        """
         (verb, word), (_, kind, name) = x.words, x.key
         safe, deleting = ("", Declaration()), f"deleting {word}({name})"
         defining = [y for y in related if y.words[0] in ("DEFINE", "ALTER")]
@@ -498,7 +507,7 @@ class UnprovenChanges:
 def _attribute_doubts(
     edit: Edit, risky: Mapping[str, Declaration], confirm: str
 ) -> Iterator[_Doubt]:
-    """Yield one doubt for all the risky attributes of an edit, if there are any."""
+    """Yield one unconfirmed risk that lists an object's risky changed attributes, if it has any."""
     if risky:
         values = " ".join(map(edit.sides[-1].text, risky))
         dangers = "; ".join(dict.fromkeys(x.danger for x in risky.values()))
@@ -508,7 +517,7 @@ def _attribute_doubts(
 
 
 def _queues_used_by(network: Network, flow: Flow) -> set[tuple[str, str]]:
-    """Return the queues that must accept a flow's messages."""
+    """Return (qmgr, queue) of the XMITQs and final queues that must accept a put's messages."""
     links = (x.link for x in flow.crossings)
     ends = {(x.qmgr, x.queue) for x in flow.eventual if x.has_arrived}
     if any(network.queue(*x).get(c.STRMQOS) == StreamQuality.MUSTDUP for x in ends):
@@ -517,7 +526,7 @@ def _queues_used_by(network: Network, flow: Flow) -> set[tuple[str, str]]:
 
 
 def _dropped_keywords(statement: ScriptStatement) -> set[str]:
-    """Return the keywords of a DEFINE or ALTER that the reader ignores, such as ALTDATE."""
+    """Return the keywords of a DEFINE or ALTER that clwl does not apply, such as ALTDATE."""
     command = statement.command
     if not (command and statement.is_stored and command.verb in ("DEFINE", "ALTER")):
         return set()
@@ -529,7 +538,7 @@ def _dropped_keywords(statement: ScriptStatement) -> set[str]:
 
 
 def _effective_value(network: Network, edit: Edit, state: ObjectState, keyword: str) -> str:
-    """Return an attribute's value, which is MQ's initial one if a whole definition omits it."""
+    """Return an attribute's value: MQ's default if a full definition omits it, else `UNSTATED`."""
     is_whole = state.is_whole or (edit.kind == "qmgr" and network.is_scripted(edit.qmgr))
     if keyword not in state.stated and not is_whole:
         return UNSTATED
@@ -539,7 +548,7 @@ def _effective_value(network: Network, edit: Edit, state: ObjectState, keyword: 
 
 
 def _authorities_by_profile(network: Network, qmgr: str, key: AuthorityKey) -> dict[str, set[str]]:
-    """Return the authorities of a record's entity for its type of object, by profile."""
+    """Return a user's or group's authorities for one object type on a queue manager, by profile."""
     return {
         x[c.PROFILE]: {*filter(None, (x[c.AUTHORITIES] or "").split(","))}
         for x in network.rows(AUTHORITIES, qmgr, c.ENTITY, key.entity)

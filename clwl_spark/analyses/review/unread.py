@@ -33,7 +33,7 @@ _KEY: Final = re.compile(r"""(?<![\w-])([A-Za-z_][\w-]*+)["']?\s*+[:=]""")
 
 
 def unread_changes(old: FileTree, new: FileTree) -> tuple[list[Finding], list[str]]:
-    """Return findings about changed values, deployments and programs, and notes on other files."""
+    """Return findings on changed non-MQSC files that may alter the MQSC, and a note on the rest."""
     files = _Files(old, new)
     findings, unrelated = [], []
     for file in files.changed():
@@ -74,7 +74,7 @@ class _Files:
         self.ignored |= {*filter(is_documentation, self.before | self.after)}
 
     def changed(self) -> list[str]:
-        """Return the files that differ, other than those that were only renamed."""
+        """Return the files that differ between two revisions, except those only renamed."""
         before, after = self.before, self.after
         moved = {*before.values()} & {*after.values()}
         return [
@@ -85,14 +85,14 @@ class _Files:
         ]
 
     def is_filled_in(self, file: str) -> bool:
-        """Return whether the project file takes values from a file."""
+        """Return whether the project file lists a file as a source of MQSC template values."""
         named = {
             absolute_path(x.root / y) for x in self.new.sources.projects for y in x.values_files
         }
         return absolute_path(self.new.root / file) in named
 
     def doubt(self, file: str) -> _Doubt | None:
-        """Return how a changed file may alter the MQSC that runs."""
+        """Return how a changed program, deployment or values file may alter the MQSC, or None."""
         was, now = self.before.get(file, ""), self.after.get(file, "")
         if is_program_or_media(file):
             fix = f"review that MQSC with --script, or mark the file as skip in {PROJECT_FILE}"
@@ -121,7 +121,10 @@ class _Files:
 
     @cached_property
     def _templates(self) -> list["_Template"]:
-        """The templates that both versions have. The commands of the others count as changed."""
+        """The MQSC templates that exist in both revisions, with the variables that they use.
+
+        The commands of added or removed templates count as changed anyway.
+        """
         files = sorted((self.before.keys() & self.after.keys()) - self.ignored)
         texts = {x: dict.fromkeys((self.before[x], self.after[x])) for x in files}
         values = [y for x in files if _VALUES_FILE.search(x) for y in texts[x]]
@@ -148,7 +151,7 @@ class _Template(NamedTuple):
     is_chart: bool
 
     def set_by(self, file: str, keys: set[str], *, is_values: bool) -> set[str]:
-        """Return the template's variables that are among the changed keys of a file."""
+        """Return the variables of this MQSC template that a file's changed keys can set."""
         if is_values:
             return self.variables & keys
         if self.is_chart:
@@ -159,7 +162,7 @@ class _Template(NamedTuple):
 def _parse_template(
     file: str, text: str, values: Sequence[str], *, is_script: bool
 ) -> _Template | None:
-    """Return the variables and logic with which a file decides what MQSC runs; None if none."""
+    """Find the variables and logic that decide a template's MQSC; None if the file has neither."""
     # A Helm template can choose a file of MQSC.
     is_chooser = ".Files." in text and "mqsc" in text.lower()
     if not ((is_script or is_chooser) and _EXPRESSION.search(text)):
@@ -192,7 +195,7 @@ def _variables_in(line: str) -> set[str]:
 
 
 def _changed_lines(text: str, other: str) -> Iterator[tuple[str, set[str]]]:
-    """Yield each line that the other text lacks at that place, with the keys on and above it."""
+    """Yield each line that the other text lacks at that nesting, with its own and parent keys."""
     spare = Counter(_nested_lines(other))
     for path in _nested_lines(text):
         spare[path] -= 1
@@ -211,7 +214,7 @@ def _nested_lines(text: str) -> Iterator[tuple[str, ...]]:
 
 
 def _script_names(tree: FileTree) -> set[str]:
-    """Return the file names of a version's MQSC scripts, also of those inside deployments."""
+    """Return the file names of a revision's MQSC scripts, including those embedded in manifests."""
     items = (y for x in tree.readings if x.deployment for y in x.deployment.items)
     names = {x.key for x in items if is_mqsc_file(x.key)}
     return names | {PurePath(x).name for x in tree.texts}
@@ -225,7 +228,7 @@ def _redeployed_scripts(names: Iterable[str], was: str, now: str) -> list[str]:
 
 
 def hidden_changes(old: EnvironmentFiles, new: EnvironmentFiles) -> list[Finding]:
-    """Return findings for changes that another file may cancel on the same queue manager."""
+    """Return findings for MQSC changes that another file for their queue manager may override."""
     before, after = _definitions_by_file(old), _definitions_by_file(new)
     inferred = {x.tree.relative(y): z for x in (old, new) for y, z in x.owners.inferred.items()}
     certain = (Evidence.MOUNT, Evidence.FILE_NAME)
@@ -271,6 +274,6 @@ def hidden_changes(old: EnvironmentFiles, new: EnvironmentFiles) -> list[Finding
 def _definitions_by_file(
     part: EnvironmentFiles,
 ) -> dict[tuple[str, str], dict[tuple[str, str], Mapping[str, str]]]:
-    """Return the attributes of each object, by file and queue manager."""
+    """Map (file, queue manager) to the attributes of the MQ objects that the file defines."""
     readings = [x for x in part.owners.readings if len(x.qmgrs) == 1]
     return {(part.tree.relative(x.source), x.qmgrs[0]): defined_in(x) for x in readings}

@@ -104,7 +104,7 @@ class Advice:
 
 
 def advise_weights(put: PutVolume, ratio: Mapping[str, int], paths: Paths) -> Advice:
-    """Find the weights that come nearest to a ratio of positive integers by queue manager.
+    """Find the CLWLWGHT values that best split a put among queue managers in an integer ratio.
 
     The current weights are kept if they come as near.
 
@@ -159,7 +159,7 @@ def advise_weights(put: PutVolume, ratio: Mapping[str, int], paths: Paths) -> Ad
 
 
 def with_weights(paths: Paths, weights: Mapping[Channel, int]) -> Paths:
-    """Return the paths after a change of CLWLWGHT that has reached every view."""
+    """Return a path engine for a copy of the snapshot in which every view has these CLWLWGHTs."""
     snapshot, table = paths.network.snapshot, CLUSTER_CHANNELS.name
     of_hosts: Condition = lambda col: is_in(col(c.QMGR), {x for x, _ in weights})  # noqa: E731
     rows = [
@@ -171,7 +171,7 @@ def with_weights(paths: Paths, weights: Mapping[Channel, int]) -> Paths:
 
 
 def with_replayed_shares(advice: Advice, routes: Sequence[Row]) -> Advice:
-    """Add the shares from `Replay.routes`, and warn if real traffic departs from the advice."""
+    """Add to CLWLWGHT advice the shares from replaying real traffic, and warn if they differ."""
     put, got, rivals = advice.put, Counter[str](), set()
     channels = {x[c.CHANNEL] for x in advice.weights}
     for x in routes:
@@ -200,7 +200,7 @@ def with_replayed_shares(advice: Advice, routes: Sequence[Row]) -> Advice:
 
 
 def parse_share_ratio(text: str) -> dict[str, int]:
-    """Parse `QM=N,QM=N`. Raise UsageError if it is malformed or repeats a queue manager."""
+    """Parse --want, such as `QM2=2,QM3=1`. Raise UsageError if it is malformed or has a repeat."""
     by_qmgr: dict[str, int] = {}
     for item in text.split(","):
         name, _, number = (x.strip() for x in item.partition("="))
@@ -262,7 +262,7 @@ def _current_weights(plan: PutPlan, put: PutVolume) -> dict[Channel, int]:
 def _channels_by_host(
     put: PutVolume, ratio: Mapping[str, int], weights: Mapping[Channel, int]
 ) -> dict[str, list[Channel]]:
-    """Group the channels by host. Raise NotAdvisableError unless `ratio` has these hosts."""
+    """Group channels by destination queue manager; raise unless `ratio` lists exactly those."""
     hosts = defaultdict(list)
     for channel in sorted(weights):
         hosts[channel[0]].append(channel)
@@ -280,7 +280,7 @@ def _channels_by_host(
 
 
 def _ratio_error(ratio: Mapping[str, int], weights: Mapping[Channel, int]) -> Fraction:
-    """Return how far some weights miss the requested ratio, as in `Advice.error`."""
+    """Return how far CLWLWGHTs miss a ratio, as the best-served host's lead over the worst."""
     got = dict.fromkeys(ratio, Fraction(0))
     for (host, _), weight in weights.items():
         got[host] += Fraction(1, LARGEST_STEP // weight)
@@ -289,7 +289,7 @@ def _ratio_error(ratio: Mapping[str, int], weights: Mapping[Channel, int]) -> Fr
 
 
 def _first_hop_shares(paths: Paths, puts: Sequence[PutVolume]) -> dict[PutVolume, dict[str, float]]:
-    """Return the first-hop shares by queue manager, for the puts that have routes."""
+    """Return each put's long-run share by next queue manager. Puts without routes are omitted."""
     requests = {x.request(paths.network.snapshot_id): x for x in puts}
     by_put: dict[PutVolume, dict[str, float]] = defaultdict(dict)
     for request, plan in paths.plans_of(requests).items():
@@ -304,7 +304,7 @@ def _compare_shares(
     before: Mapping[PutVolume, dict[str, float]],
     after: Mapping[PutVolume, dict[str, float]],
 ) -> tuple[dict[str, dict[str, float]], list[Row]]:
-    """Return the put's shares before and after, and the other objects that move, most first."""
+    """Return a put's shares before and after new weights, and other objects whose shares move."""
     rows = []
     for other, was in before.items():
         then = after[other]

@@ -49,7 +49,7 @@ class Balance:
 def compute_balance(
     puts: Sequence[PutVolume], snapshot_id: str, topology: TopologyFrames, rules: RuleSet
 ) -> Balance:
-    """Compute the long-run shares of puts that share one queue manager's history.
+    """Compute the long-run share of each route and channel for a mix of puts on one queue manager.
 
     The puts must be distinct, and have whole numbers of messages.
     """
@@ -67,7 +67,7 @@ def compute_balance(
 def _simulate_mix(
     choosing: Sequence[tuple[PutVolume, PutPlan]], *, by_factor: bool
 ) -> tuple[dict[int, list[float]], bool]:
-    """Return the route shares of competing puts by `id(plan)`, and whether they are exact."""
+    """Simulate puts that are balanced together; return (route shares by `id(plan)`, is exact)."""
     if len(choosing) <= 1:
         return {}, True
     limit = choosing[0][1].clwlmruc
@@ -82,13 +82,13 @@ def _simulate_mix(
 
 
 def _makes_one_choice(plan: PutPlan) -> bool:
-    """Return whether a plan makes a single choice that has a remote route."""
+    """Return whether a put has a remote route and needs one workload choice, not one per copy."""
     remote = [row for row in plan.routes if not row[c.IS_LOCAL]]
     return bool(remote) and plan.plan["choices"] == 1
 
 
 def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
-    """Return a put's JSON row, with each route's share within the mix or else by itself."""
+    """Return a put's routes as JSON, with their `shares` among competing puts, or else alone."""
     alone = [row[EXPECTED_SHARE] for row in plan.routes]
     within = alone if shares is None else shares
     routes = [
@@ -106,7 +106,7 @@ def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None)
 
 
 def _messages_without_choice(together: Sequence[tuple[PutVolume, PutPlan]]) -> dict[str, float]:
-    """Count, by destination, the messages that stay local or use a defined transmission queue."""
+    """Count by destination the messages that bypass balancing: local, or sent to a named XMITQ."""
     by_qmgr = defaultdict[str, float](float)
     for put, plan in together:
         if plan.plan[c.REASON] == 0 and not plan.routes:

@@ -57,14 +57,14 @@ class PutVolume:
         jms.expand_uri(self)
 
     def request(self, snapshot_id: str) -> Request:
-        """Return the request that plans this put in a snapshot."""
+        """Return the key under which this put's routes are computed in a snapshot."""
         return Request(
             snapshot_id, self.qmgr, self.object_type, self.object_name, self.object_qmgr, self.via
         )
 
 
 def count_lake_traffic(lake: TableSource, snapshot_id: str) -> DataFrame:
-    """Count the lake's messages by request, as if all were put while one snapshot is in force.
+    """Count the lake's messages by distinct put, as if all were put under one snapshot.
 
     Messages that routing would reject are left out, and so are rejected duplicates.
 
@@ -78,7 +78,7 @@ def count_lake_traffic(lake: TableSource, snapshot_id: str) -> DataFrame:
 
 
 def routable_messages(lake: TableSource, snapshot_id: str) -> DataFrame:
-    """Return the messages that routing would accept, each with its request in one snapshot."""
+    """Return the lake's valid, non-duplicate messages, all assigned to one snapshot for routing."""
     messages = with_requests(
         lake.read(MESSAGES.name), [SnapshotRef(snapshot_id, _BEGINNING_OF_TIME)]
     )
@@ -92,7 +92,7 @@ def rejected_duplicates(lake: TableSource) -> DataFrame:
 
 
 def _without_duplicates(lake: TableSource, messages: DataFrame) -> DataFrame:
-    """Keep only the first copy of each message that routing rejected a duplicate of."""
+    """Keep only the earliest copy of each message that `rejected_messages` lists as a duplicate."""
     duplicates = rejected_duplicates(lake)
     if duplicates.isEmpty():
         return messages
@@ -121,17 +121,17 @@ _ROUTE: Final = (
 
 
 def as_routes(rows: Iterable[Row]) -> list[Route]:
-    """Convert rows of routes to the tuples that the share calculations take."""
+    """Convert rows to `Route` tuples of destination, channel, locality and CLWLWGHT."""
     return [Route(x[c.DEST_QMGR], x[c.CHANNEL], x[c.IS_LOCAL], x[c.CLWLWGHT]) for x in rows]
 
 
 def taken_channel() -> Column:
-    """Return the channel of a row of `route_shares`, or null for a local route, as in outcomes."""
+    """Return a Spark column with a route's channel, or null if the route is local."""
     return F.when(~F.col(c.IS_LOCAL), F.col(c.CHANNEL)).alias(c.CHANNEL)
 
 
 def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return where the messages of some plans go in the long run, from an empty history.
+    """Return the long-run share of each route of some puts as a DataFrame, from zeroed counters.
 
     Grain: one row per plan, choice and end. An end is a route (even with share 0), a local queue, a
     transmission queue or a reason code. Each choice's shares sum to 1. A local route has the
@@ -171,14 +171,14 @@ def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFram
 
 
 def clwlmruc_of_senders(plans: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return (snapshot_id, qmgr, clwlmruc) for the plans' queue managers that are defined."""
+    """Return (snapshot_id, qmgr, clwlmruc) for each putting queue manager that is defined."""
     senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     qmgrs = local_rows(senders, topology.queue_managers, ())
     return qmgrs.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC)
 
 
 def _choice_shape() -> Column:
-    """Encode everything that a choice's shares depend on as a string, which few choices differ in.
+    """Encode a put's route weights and CLWLMRUC as a string column, a cache key for its shares.
 
     `R50,R50,L20|2|1,1,2` has each route's locality and CLWLWGHT, the number of remote routes that
     CLWLMRUC keeps, and the routes that share a channel (blank if none do).
@@ -198,7 +198,7 @@ def _choice_shape() -> Column:
 
 @lru_cache(maxsize=100_000)
 def shares_of_shape(shape: str) -> list[float]:
-    """Return the long-run share of each route in a string from `_choice_shape`, in route order."""
+    """Return each route's long-run share, given weights and CLWLMRUC encoded as `R50,L20|2|`."""
     weights, mruc, channels = shape.split("|")
     if not weights:  # Spark also calls this for a choice without routes, and drops the result.
         return []
@@ -212,12 +212,12 @@ def shares_of_shape(shape: str) -> list[float]:
 
 
 def _shares_column(shape: Column) -> Column:
-    """Apply `shares_of_shape` to a column, as a UDF."""
+    """Compute the routes' long-run shares from a column of encoded weights, with a Python UDF."""
     return F.udf(shares_of_shape, "array<double>", useArrow=True)(shape)
 
 
 def _route_columns(route: Column, share: Column) -> tuple[Column, ...]:
-    """Return the output columns for a route. A failing one has a share but no destination."""
+    """Return a route's reason, destination, status and share columns. A failing one has nulls."""
     works = route[c.PUT_REASON].isNull()
     # If every route of the choice fails, nothing is chosen and the lowest reason applies (R5).
     lowest = F.col("_lowest_reason")
@@ -233,7 +233,7 @@ def _route_columns(route: Column, share: Column) -> tuple[Column, ...]:
 
 
 def _no_route_columns() -> tuple[Column, ...]:
-    """Return the output columns for a choice without routes: local, via an XMITQ, or failed."""
+    """Return the destination columns of a put that stays local, uses a named XMITQ or fails."""
     ends_here = F.col(c.KIND).isin(PlanKind.LOCAL.value, PlanKind.XMITQ.value)
     ends_well = ends_here & (F.col("plan_reason") == 0)
     reason = (
@@ -281,7 +281,10 @@ def plan_traffic(
     rules: RuleSet,
     materialize: Materialize = checkpoint,
 ) -> Baseline:
-    """Plan the distinct requests of one snapshot, given as (plan_id, *REQUEST, messages)."""
+    """Compute the routes and long-run shares of one snapshot's distinct puts, as DataFrames.
+
+    `traffic` has the columns (plan_id, *REQUEST, messages).
+    """
     return plan_traffic_for_rule_sets(traffic, topology, [rules], materialize)[0]
 
 
@@ -291,9 +294,10 @@ def plan_traffic_for_rule_sets(
     rule_sets: Sequence[RuleSet],
     materialize: Materialize = checkpoint,
 ) -> list[Baseline]:
-    """Resolve the traffic's names once, and plan it under each rule set of the same edition.
+    """Compute the puts' routes and shares under each rule set, resolving their names only once.
 
-    `materialize` is applied to the frames that several steps read.
+    The rule sets must have the same edition. `materialize` is applied to the frames that several
+    steps read.
     """
     traffic = materialize(traffic)
     requests = traffic.select(c.PLAN_ID, *REQUEST)

@@ -71,7 +71,7 @@ def mixed_shares(
     by_factor: bool = False,
     choices: int = _MAX_CHOICES,
 ) -> MixShares:
-    """Return the long-run share of each request's routes, starting from an empty history.
+    """Simulate balancing of puts that compete for channels; return each route's long-run share.
 
     Args:
         streams: the requests, each with at least one route and one message.
@@ -102,7 +102,7 @@ def mixed_shares(
 
 
 def _period_counts(messages: Sequence[int], limit: int) -> tuple[list[int], bool]:
-    """Return each request's messages per period, and whether the proportions are exact.
+    """Reduce message counts to a small repeating cycle; return it and whether its ratio is exact.
 
     They total about `limit` at most, but every request gets at least one.
     """
@@ -113,7 +113,10 @@ def _period_counts(messages: Sequence[int], limit: int) -> tuple[list[int], bool
 
 
 def _interleave(counts: Sequence[int]) -> NDArray[np.int32]:
-    """Return the request of each message in a period. Message k of n is at (k + 1/2) / n."""
+    """Spread each put's messages evenly over a cycle, and return the put index of each message.
+
+    Message k of n is at (k + 1/2) / n.
+    """
     position = np.concatenate([(np.arange(n) + 0.5) / n for n in counts])
     request = np.concatenate([np.full(n, at, dtype=np.int32) for at, n in enumerate(counts)])
     ordered: NDArray[np.int32] = request[np.lexsort((request, position))]
@@ -121,7 +124,7 @@ def _interleave(counts: Sequence[int]) -> NDArray[np.int32]:
 
 
 def _counts_to_shares(streams: Sequence[RequestStream], counts: Longs) -> list[list[Fraction]]:
-    """Convert the number of choices per route to shares within each request."""
+    """Convert how often each route was chosen to its share of its own put's messages."""
     shares, start = [], 0
     for stream in streams:
         chosen = counts[start : start + len(stream.routes)]
@@ -169,7 +172,7 @@ class _Simulation:
         )
 
     def play(self, periods: int) -> Longs:
-        """Route some periods, and return how often each route was chosen."""
+        """Balance `periods` more cycles of the puts, and return how often each route was chosen."""
         size = len(self._order) * periods
         puts = Puts(
             np.tile(self._order, periods),
@@ -184,7 +187,7 @@ class _Simulation:
         return np.bincount(chosen, minlength=self.routes).astype(np.int64)
 
     def state(self) -> tuple[tuple[int, ...], Longs]:
-        """Return a key for all that the next period depends on, and the factor gaps capped in it.
+        """Return a key of the balancing counters, to detect a cycle, and the gaps capped in it.
 
         Only the order of sequence numbers matters, and the gaps between the factors of competing
         channels. A gap that one period cannot close is capped. Two states with the same key are
@@ -206,7 +209,7 @@ class _Simulation:
 def _competing_channels(
     streams: Sequence[RequestStream], keys: dict[ChannelKey, int]
 ) -> list[Longs]:
-    """Group the channels that compete, directly or through other requests' channels."""
+    """Group the channels that are balanced against each other, directly or through other puts."""
     group_of = list(range(len(keys)))
     for stream in streams:
         together = {group_of[keys[route.key]] for route in stream.routes}

@@ -107,7 +107,7 @@ class Moves:
     unread: Sequence[Row]
 
     def to_json(self) -> Row:
-        """Return its part of the document of `clwl what-if --json`."""
+        """Return the counts of moved, failed and waiting messages, for `clwl what-if --json`."""
         return {
             "outcomes": {BEFORE: self.before, AFTER: self.after},
             "moved": self.moved,
@@ -138,7 +138,7 @@ def compare_by_replay(
     options: RouteOptions,
     progress: OnProgress,
 ) -> Moves:
-    """Route the lake's messages on both sides of a change, and compare the outcomes."""
+    """Route the lake's messages before and after a change in temporary lakes, and compare them."""
     both = [ReplaySide(BEFORE, sides.before), ReplaySide(AFTER, sides.after, sides.down)]
     puts = [x.put for x in flows]
     with replay_in_temporary_lakes(lake, both, options, puts=puts, progress=progress) as (
@@ -164,7 +164,7 @@ def summarize_moves(
     flows: Sequence[FlowChange],
     unchanged: pa.Table | None = None,
 ) -> Moves:
-    """Summarize a table of `ENDS`: the messages that move, fail, wait or have no reader.
+    """Summarize first-hop counts before and after a change: moved, failed, waiting and unread.
 
     Args:
         ends: the rows of requests that may have changed. Each row counts on only one side.
@@ -199,7 +199,7 @@ def summarize_moves(
 
 
 def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
-    """Mark the waits that plans do not show, because the channel is not a cluster channel."""
+    """Set `waits` on the rows of puts whose non-cluster sender channel is down."""
     key = attrgetter(*_REQUEST)
     waiting = {(*key(x.put), True) for x in flows if waits_for_sender(x.before)}
     waiting |= {(*key(x.put), False) for x in flows if waits_for_sender(x.after)}
@@ -212,7 +212,10 @@ def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
 
 
 def _count_outcomes(lake: TableSource, side: str) -> pa.Table:
-    """Count outcomes by request and end. A publication's topic object is not a destination."""
+    """Count a lake's outcomes by put and destination, in the column `before` or `after`.
+
+    A publication's topic object is not a destination.
+    """
     queue = F.when(F.col(c.OBJECT_TYPE) != ObjectType.TOPIC.value, F.col(c.DEST_OBJECT))
     ends = (c.REASON, c.DEST_QMGR, queue.alias(c.DEST_OBJECT), c.CHANNEL, c.IS_LOCAL)
     outcomes = lake.read(OUTCOMES.name)
@@ -239,7 +242,7 @@ def _sum_by(ends: pa.Table, keys: Sequence[str], counts: Sequence[str] = _SIDES)
 
 
 def _largest_changes(ends: pa.Table, keys: Sequence[str]) -> list[Row]:
-    """Sum the counts by some columns, and list the largest changes first."""
+    """Sum the before and after message counts by `keys`, and list the largest differences first."""
     sums = _sum_by(ends, keys)
     return _largest_first(
         sums, pc.round(pc.abs(pc.subtract(sums[AFTER], sums[BEFORE])), _DIGITS), keys
@@ -260,7 +263,10 @@ def _nulls_first(column: pa.ChunkedArray) -> pa.ChunkedArray:
 
 
 def _count_moved(ends: pa.Table) -> float:
-    """Count the messages that move between a request's destinations. Waiting is not a move."""
+    """Count the messages that a change moves to another first-hop destination or reason code.
+
+    Waiting for a channel is not a move.
+    """
     sums = _sum_by(ends, (*_REQUEST, *_DESTINATION))
     change = pc.subtract(sums[AFTER], sums[BEFORE])
     sums = sums.append_column("gained", pc.max_element_wise(change, 0))
@@ -272,7 +278,7 @@ def _count_moved(ends: pa.Table) -> float:
 
 
 def _stranded_requests(ends: pa.Table) -> list[Row]:
-    """List the requests that had a working route before, and have none after."""
+    """List the puts that had a working route before a change, and only fail or wait after it."""
     works = pc.and_(pc.equal(ends[c.REASON], 0), pc.invert(ends[WAITS]))
     for side in _SIDES:
         ends = ends.append_column(f"sent_{side}", pc.if_else(works, ends[side], 0))
@@ -284,7 +290,7 @@ def _stranded_requests(ends: pa.Table) -> list[Row]:
 
 
 def _unread_counts(ends: pa.Table, networks: Sequence[Network]) -> pa.Table:
-    """Keep the message counts of the queues that have no reader, on each side."""
+    """Sum the messages sent to each queue without a reader, before and after a change."""
     ends = _sum_by(ends.filter(pc.field(c.DEST_OBJECT).is_valid()), (c.DEST_QMGR, c.DEST_OBJECT))
     queues = [*zip(ends[c.DEST_QMGR].to_pylist(), ends[c.DEST_OBJECT].to_pylist(), strict=True)]
     for at, side in enumerate(_SIDES):
@@ -307,7 +313,7 @@ def _queues_without_reader(
 
 
 def _busiest_channel(channels: Sequence[Row], side: str) -> Row | None:
-    """Return the channel with the most messages on one side, or None if none has any."""
+    """Return the channel with the most messages `before` or `after` a change; None if all idle."""
     return max(
         (x for x in channels if x[side]), key=lambda x: (x[side], x[c.CHANNEL]), default=None
     )

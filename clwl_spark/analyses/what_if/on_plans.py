@@ -50,7 +50,7 @@ class Basis(StrEnum):
 
     @property
     def is_traffic(self) -> bool:
-        """Whether the puts are real traffic, and not just possible ones."""
+        """Whether the compared puts are real traffic, and not inferred from the definitions."""
         return self in (Basis.MESSAGES, Basis.PUTS)
 
 
@@ -65,11 +65,12 @@ class Workload:
 
     @cached_property
     def flows(self) -> dict[Put, Flow]:
+        """Each put's path across all queue managers, before any change."""
         return self.paths.flows(self.messages)
 
     @cached_property
     def requests(self) -> dict[Request, float]:
-        """The messages by request, without the probes that name no queue."""
+        """The message count of each distinct put, without generated ones that name no queue."""
         counts: dict[Request, float] = defaultdict(float)
         for put, count in self.messages.items():
             if self.basis.is_traffic or put.object_name != ANY_QUEUE:
@@ -86,7 +87,10 @@ def maxmsgl_limits(*snapshots: Snapshot) -> tuple[int, ...]:
 
 
 def count_lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) -> dict[Put, float]:
-    """Count the lake's messages by put. The longest in each range of `limits` stands for all."""
+    """Count the lake's routable messages by put, bind option, persistence and range of length.
+
+    `limits` separate the ranges. The longest message in each range stands for all of them.
+    """
     length = F.coalesce(c.MSG_LENGTH, F.lit(0))
     exceeded = F.size(F.filter(F.array(*map(F.lit, (0, *limits))), lambda x: length > x))
     rows = to_arrow(
@@ -107,7 +111,7 @@ def count_lake_puts(lake: TableSource, snapshot_id: str, limits: Sequence[int]) 
 
 
 def possible_workload(effect: Effect) -> Workload:
-    """Return one message for each put that a change can affect, or for all in a small network."""
+    """Generate one message for each put that a change can affect, or all in a small network."""
     network, puts = effect.before.network, effect.possible_puts()
     if len(network.defined) > SMALL_NETWORK_QMGRS:
         return Workload(Basis.AFFECTED, one_message_each(puts), effect.before)
@@ -152,7 +156,7 @@ class PlanDetails:
     rows: Sequence[ChangedRow]
 
     def to_json(self) -> dict[str, Any]:
-        """Return its part of the document of `clwl what-if --json`."""
+        """Return the counts of compared puts and the changed objects, for `clwl what-if --json`."""
         return {
             "basis": str(self.basis),
             "requests": {"total": self.requests, "replanned": self.replanned},
@@ -163,7 +167,7 @@ class PlanDetails:
 def compare_plans(
     effect: Effect, workload: Workload, flows: Sequence[FlowChange]
 ) -> tuple[Moves, PlanDetails]:
-    """Compare the expected first hops of a workload before and after a change."""
+    """Compare the first hops of puts before and after a change by long-run shares, not a replay."""
     numbered = dict(enumerate(workload.requests.items()))
     old = workload.memo.get("ends", lambda: _expected_first_hops(workload.paths, numbered))
     touched = {at: x for at, x in numbered.items() if effect.affects(x[0])}
@@ -181,7 +185,7 @@ def compare_plans(
 
 
 def _expected_first_hops(paths: Paths, requests: Mapping[int, tuple[Request, float]]) -> pa.Table:
-    """Return the expected number of messages per first hop, for some numbered requests."""
+    """Return an Arrow table of each put's expected message count per first-hop destination."""
     in_snapshot = {
         x: x._replace(snapshot_id=paths.network.snapshot_id) for x, _ in requests.values()
     }
@@ -195,7 +199,10 @@ def _expected_first_hops(paths: Paths, requests: Mapping[int, tuple[Request, flo
 
 
 def first_hops(put: PutPlan) -> dict[FirstHop, float]:
-    """Return a plan's outcomes per message. The shares of each choice add up to 1."""
+    """Return the share of a put's messages per first-hop destination or reason code.
+
+    The shares add up to 1, for each copy if the put is a publication.
+    """
     plan = put.plan
     is_queue = plan[c.OBJECT_TYPE] != ObjectType.TOPIC
     if plan[c.REASON] == 0 and plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
@@ -230,6 +237,6 @@ def first_hops(put: PutPlan) -> dict[FirstHop, float]:
 
 
 def _as_side_counts(ends: pa.Table, *sides: str) -> pa.Table:
-    """Put the expected messages in the count columns named by `sides`, and 0 in the other."""
+    """Put expected message counts in the columns in `sides` (`before`, `after`), else 0."""
     counts = {x: pc.multiply(ends[MESSAGE_COUNT], float(x in sides)) for x in (BEFORE, AFTER)}
     return pa.table({x: ends[x] for x in ENDS.names} | counts)

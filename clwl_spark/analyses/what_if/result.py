@@ -30,9 +30,10 @@ MAX_NEW_HOSTS: Final = 3
 def advise_added_hosts(
     lake: TableSource, snapshot_id: str, sides: Sides, by_object: Sequence[Row], rules: RuleSet
 ) -> list[NewHost]:
-    """Return what each new instance of an existing cluster queue needs, for its busiest sender.
+    """Return what else the first few queue instances that a change adds need to get messages.
 
-    `by_object` is `Moves.by_object`.
+    Only existing cluster queues count, each for its busiest sender in `by_object`, which is
+    `Moves.by_object`.
     """
     put_to = {x[c.OBJECT_NAME] for x in by_object}
     before, after = (_cluster_queue_instances(x, put_to) for x in (sides.original, sides.changed))
@@ -106,7 +107,7 @@ class WhatIf:
 
     @property
     def method(self) -> WhatIfMethod:
-        """How the result was computed."""
+        """Whether the what-if replayed the lake's messages or used long-run shares."""
         return WhatIfMethod.REPLAY if self.plans is None else WhatIfMethod.PLANS
 
     def to_json(self) -> dict[str, Any]:

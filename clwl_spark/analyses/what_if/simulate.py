@@ -76,7 +76,7 @@ class Proposal:
 def simulate_change(
     context: Context, proposal: Proposal, puts: Sequence[PutVolume], method: str
 ) -> WhatIf:
-    """Compare whole flows before and after a change. The lake is not changed.
+    """Predict how an MQ configuration change affects the paths of puts. The lake is not changed.
 
     The first-hop figures come from a replay of the lake's messages by default. If puts are given
     or the lake has no messages, they come from long-run shares.
@@ -146,7 +146,7 @@ def _review_proposal(
     workload: Workload,
     only: FlowComparison | None,
 ) -> Review:
-    """Judge the change as `clwl review` does, reusing the plans that the what-if has made."""
+    """Judge a what-if's change as `clwl review` does, reusing the routes already computed."""
     network, run = effect.before.network, None
     if proposal.to is None:
         scripts = read_script_files([*map(Path, proposal.scripts)])
@@ -168,7 +168,10 @@ def _review_proposal(
 
 
 def _assessment(review: Review, flows: FlowComparison, *, counts_flows: bool) -> Assessment:
-    """Return the review's verdict, worded as the compared flows' verdict if the two agree."""
+    """Return a what-if's verdict: the review's, or the path comparison's if the two agree.
+
+    With `counts_flows`, the comparison's verdict also wins if it is worse.
+    """
     compared, reviewed = flows.assessment, review.assessment
     order = [*Verdict].index
     if counts_flows and order(compared.verdict) <= order(reviewed.verdict):
@@ -177,13 +180,13 @@ def _assessment(review: Review, flows: FlowComparison, *, counts_flows: bool) ->
 
 
 def lake_version(context: Context) -> LakeVersion:
-    """Return the lake's current snapshots, from the cache if the context is long-lived."""
+    """Return the lake's current list of snapshots, cached if the context is long-lived."""
     cached = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
     return cached or LakeVersion(snapshot_catalog(context.source))
 
 
 def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]:
-    """Return the snapshot before and after a change, and the change's effect on flows.
+    """Apply a what-if's MQSC to a snapshot in memory; return both versions and their comparison.
 
     A long-lived context keeps the results of recent changes.
     """
@@ -221,7 +224,7 @@ def apply_proposal(context: Context, proposal: Proposal) -> tuple[Sides, Effect]
 
 
 def _unchanged_paths(snapshot: Snapshot, rule_set: RuleSet) -> tuple[Paths, Memo]:
-    """Return the paths before any change, and the cache for what is derived from them."""
+    """Return a snapshot's cached path engine, and the cache for what-if changes made to it."""
     network = open_network(snapshot, snapshot.snapshot_id)
     fresh = Paths(network, rule_set), Memo(_MAX_CHANGES)
     # An exit may answer differently each time.
@@ -240,7 +243,7 @@ def _has_messages(lake: Lake) -> bool:
 def traffic_workload(
     lake: Lake, paths: Paths, puts: Sequence[PutVolume], changed: Snapshot
 ) -> Workload | None:
-    """Return the given puts, else the lake's messages if it has any."""
+    """Return a what-if's message counts by put: `puts`, else the lake's messages, else None."""
     snapshot, name = paths.network.snapshot, paths.network.snapshot_id
     counts: dict[Put, float] = defaultdict(float)
     for put in puts:
