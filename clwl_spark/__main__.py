@@ -5,7 +5,7 @@ import signal
 
 
 def run() -> None:
-    """Run `clwl` as this process. While it is still loading, a signal ends it without a stack."""
+    """Run the `clwl` command line. A signal during the imports exits without a traceback."""
     for number in (signal.SIGINT, signal.SIGTERM):
         if signal.getsignal(number) is not signal.SIG_IGN:
             signal.signal(number, lambda number, _: os._exit(128 + number))

@@ -253,7 +253,7 @@ def is_cannot_write(error: BaseException) -> bool:
 
 
 def did_you_mean(name: str, names: Iterable[str]) -> str:
-    """Suggest the closest name, or list the first few valid names."""
+    """Return an error hint that suggests the closest valid name, or lists the first few."""
     known = sorted(names)
     matches = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
     if matches:
@@ -264,12 +264,12 @@ def did_you_mean(name: str, names: Iterable[str]) -> str:
 
 
 def first_names(names: Sequence[str]) -> str:
-    """List the first few names and count the rest."""
+    """Join the first few names for an error message, followed by `and N more`."""
     more = len(names) - _MOST_NAMES
     return ", ".join(names[:_MOST_NAMES]) + (f" and {more:,} more" if more > 0 else "")
 
 
 def near_names(wanted: str, names: Sequence[str]) -> str:
-    """List the names that differ only in case, or else the first few names."""
+    """Join the names that equal `wanted` ignoring case, or else the first few, for an error."""
     near = [x for x in names if x.upper() == wanted.upper()] or names[:_MOST_NAMES]
     return ", ".join(near) + (", ..." if len(names) > len(near) else "")

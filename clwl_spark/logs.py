@@ -22,7 +22,7 @@ OnProgress = Callable[[str, int, int], None]
 
 
 def ignore_progress(_stage: str, _done: int, _of: int) -> None:
-    """Do nothing: the `OnProgress` for work that shows no progress."""
+    """Do nothing: the progress callback for work that shows no progress."""
 
 
 class LogFormat(StrEnum):
@@ -44,7 +44,7 @@ class Loudness(StrEnum):
 def start_logs(
     command: str, form: str, *, quiet: bool, verbose: bool = False, with_spark: bool = True
 ) -> None:
-    """Set up a command's logs, and PySpark's if it uses Spark. `form` is a `LogFormat`."""
+    """Configure a command's logging, and PySpark's if it uses Spark. `form` is a `LogFormat`."""
     loudness = Loudness.NORMAL
     if quiet or verbose:
         loudness = Loudness.QUIET if quiet else Loudness.VERBOSE
@@ -120,7 +120,7 @@ def _sentence_first(_logger: object, name: str, event: EventDict) -> EventDict:
 
 
 def _lowest_level(loudness: Loudness, *, quiet_terminal: bool) -> int:
-    """Return the lowest level that is logged."""
+    """Return the lowest log level to print for --quiet, --verbose or neither."""
     if loudness is Loudness.NORMAL:
         return logging.WARNING if quiet_terminal else logging.INFO
     return logging.ERROR if loudness is Loudness.QUIET else logging.DEBUG

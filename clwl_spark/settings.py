@@ -97,7 +97,7 @@ def _duration_setting(value: object) -> timedelta:
 
 
 def _matching(pattern: str, advice: str) -> AfterValidator:
-    """Return a validator that accepts '' and matching texts, and rejects others with `advice`."""
+    """Return a pydantic validator that accepts '' or a regex match, or fails with `advice`."""
 
     def check(text: str) -> str:
         if text and not re.fullmatch(pattern, text):
@@ -176,7 +176,7 @@ class Settings(BaseModel):
 
     @property
     def wanted(self) -> SemanticsOptions:
-        """The semantics that the settings request."""
+        """The routing `algorithm`, `edition` and `null_open_id` settings; None where blank."""
         return SemanticsOptions(
             Algorithm(self.algorithm) if self.algorithm else None,
             Edition(int(self.edition)) if self.edition else None,
@@ -193,7 +193,7 @@ class _Source:
     text: str = ""
 
     def where(self, key: str) -> str:
-        """Return the source's name for an error about a key, with the key's line if it has one."""
+        """Return the file and line, or the option, that set a key, for an error message."""
         match = re.search(rf"(?m)^[ \t]*[\"']?{re.escape(key)}[\"']?[ \t]*[=.\]]", self.text)
         if match is None:
             return self.name
@@ -258,7 +258,7 @@ def _option_name(setting: str) -> str:
 
 
 def _merge_and_validate(sources: Sequence[_Source]) -> Settings:
-    """Merge the sources, of which later ones win, and validate the result."""
+    """Merge the settings from defaults, file and options, later ones winning, and validate them."""
     values: dict[str, Any] = {"spark": {}}
     origin: dict[str, str] = {}
     for source in sources:
@@ -294,14 +294,14 @@ def _merge_and_validate(sources: Sequence[_Source]) -> Settings:
 
 
 def _override(before: Any, key: str, value: Any) -> Any:  # noqa: ANN401  (whatever TOML has)
-    """Return a setting's new value. The values of a table are overridden one by one."""
+    """Return a setting's value after an override. TOML tables are merged key by key."""
     if not isinstance(value, Mapping) or not isinstance(before, Mapping):
         return value
     return {**before, **(_spark_settings(value) if key == "spark" else value)}
 
 
 def require_allowed_module(settings: Settings, name: str, origin: str) -> None:
-    """Raise `SettingsError` if an exit's module is not in `allowed_modules`."""
+    """Raise `SettingsError` if a user exit's Python module is not in `allowed_modules`."""
     module = str(getattr(settings, name)).partition(":")[0]
     allowed = settings.allowed_modules
     names = {module.rsplit(".", at)[0] for at in range(module.count(".") + 1)}
@@ -315,7 +315,7 @@ def require_allowed_module(settings: Settings, name: str, origin: str) -> None:
 
 
 def _reject_unknown(source: _Source) -> None:
-    """Raise for the first name that is not a setting, and suggest a similar one."""
+    """Raise `SettingsError` for the first unknown setting name, and suggest a similar one."""
     for key in source.values:
         if key not in Settings.model_fields:
             names = did_you_mean(key, Settings.model_fields)
@@ -330,7 +330,7 @@ def _reject_unknown(source: _Source) -> None:
 
 
 def _clear_other_location(source: _Source, values: dict[str, Any]) -> None:
-    """If a source sets `lake` or `catalog`, clear both in the earlier values."""
+    """Clear the earlier `lake` and `catalog` settings if a source sets one; fail if both."""
     specified = [key for key in _PLACES if source.values.get(key)]
     if len(specified) > 1:
         raise SettingsError(f"{source.name}: both lake and catalog are set; remove one of them")
@@ -338,6 +338,6 @@ def _clear_other_location(source: _Source, values: dict[str, Any]) -> None:
 
 
 def _advice(error: Mapping[str, Any]) -> str:
-    """Return pydantic's message without its prefix, starting in lower case."""
+    """Return a pydantic error's message without the `Value error` prefix or initial capital."""
     message = str(error["msg"]).removeprefix("Value error, ")
     return message[:1].lower() + message[1:]

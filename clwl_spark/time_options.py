@@ -28,7 +28,7 @@ def parse_time_option(option: str, given: TimeOption) -> datetime:
 
 
 def parse_time_or_age(option: str, given: TimeOption) -> datetime:
-    """As `parse_time_option`, but also accept a UTC date, or an age such as 2d."""
+    """Parse an option's timestamp, UTC date, or age such as 2d, which is counted back from now."""
     if isinstance(given, str) and "-" not in given:
         try:
             return datetime.now(UTC) - parse_duration(given)
@@ -57,14 +57,14 @@ def option_micros(option: str, given: TimeOption) -> int:
 
 
 def optional_micros(option: str, given: TimeOption | None) -> int | None:
-    """As `option_micros`, but None stays None."""
+    """Parse an option's timestamp into microseconds since 1970; None stays None."""
     return None if given is None else option_micros(option, given)
 
 
 def micros_before(option: str, given: TimeOption, last: int) -> int:
-    """As `option_micros`, but a time of day such as 14:00 means its last occurrence up to `last`.
+    """Parse an option's timestamp or time of day (14:00) into microseconds since 1970.
 
-    `last` is in microseconds since 1970. A time of day without a zone is in UTC.
+    A time of day means its last occurrence up to `last`, in microseconds; without a zone it is UTC.
     """
     if not isinstance(given, str) or not _OF_A_DAY.fullmatch(given):
         return option_micros(option, given)

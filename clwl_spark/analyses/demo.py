@@ -41,10 +41,10 @@ _STATE_PARTITIONS: Final = 2
 def build_demo_lake(
     context: Context, *, two_days: bool = False
 ) -> tuple[IngestSummary, RunSummary, ValidationReport | None]:
-    """Ingest and route the samples, and validate the faulty change. Return the result of each.
+    """Ingest and route the sample cluster's traffic, then validate a faulty MQSC change.
 
-    Running it again on the same lake adds nothing. With `two_days`, a channel weight changes
-    overnight and the same messages are put again.
+    Returns the results of these three steps. Running it again on the same lake adds nothing. With
+    `two_days`, a channel weight changes overnight and the same messages are put again.
 
     Raises:
         LakeStateError: the lake has other snapshots than the demo's.
@@ -88,7 +88,7 @@ def _append_messages(lake: Lake, path: Path, day: int) -> None:
 
 
 def _check_night(lake: Lake, script: Path) -> ValidationReport | None:
-    """Ingest and validate the faulty change, unless it is already quarantined."""
+    """Ingest and validate the demo's faulty overnight MQSC; None if already quarantined."""
     statuses = {x.snapshot_id: x.status for x in snapshot_catalog(lake).ordered}
     if statuses.get(NIGHT) == SnapshotStatus.QUARANTINED.value:
         return None

@@ -27,13 +27,13 @@ class FixCheck:
 
     @classmethod
     def failed(cls, commands: Sequence[str], error: ClwlError) -> "FixCheck":
-        """Return the check of commands that could not be simulated."""
+        """Return an UNKNOWN verdict for suggested MQSC that could not be simulated."""
         text = f"the result is unknown, because clwl could not apply it: {error}"
         return cls(commands, Assessment(Verdict.UNKNOWN, text))
 
     @property
     def text(self) -> str:
-        """The result in one sentence."""
+        """A sentence that says whether the suggested MQSC fixes the problem."""
         result = "is not enough" if self.assessment.verdict == Verdict.HARM else "was simulated"
         return f"The suggested MQSC {result}. Afterwards, {self.assessment.summary}"
 
@@ -43,9 +43,9 @@ class FixCheck:
 
 
 def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
-    """Apply the commands that the harmed flows suggest, and return the worst verdict after them.
+    """Simulate the MQSC suggested for puts that do not arrive, and return the verdict after it.
 
-    The result is None if no fix has a complete command.
+    The worst verdict of those puts counts. The result is None if no fix has a complete command.
     """
     fixes = [(flow.put, x.fix) for flow in flows for x in flow.problems if x.is_harm]
     suggested = [(put, x) for put, fix in fixes for x in extract_commands(paths.network, fix)]
@@ -59,7 +59,7 @@ def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
 
 
 def extract_commands(network: Network, fix: str) -> list[str]:
-    """Return the complete commands in the text of a fix, as `what-if --change` takes them."""
+    """Extract `COMMAND ON 'QM'` MQSC from a fix's advice text, for known queue managers only."""
     return [
         f"{command} ON '{qmgr}'"
         for command, qmgrs in _COMMAND.findall(fix)
@@ -69,7 +69,7 @@ def extract_commands(network: Network, fix: str) -> list[str]:
 
 
 def paths_after_commands(paths: Paths, commands: Iterable[str]) -> Paths:
-    """Return a path engine for the snapshot as it would be after some MQSC commands."""
+    """Apply MQSC to a snapshot in memory, and return a `Paths` that follows puts through it."""
     # Most answers suggest no fix, and importing the MQSC parser would slow them down.
     from clwl_spark.paths.changes.apply import apply_changes  # noqa: PLC0415
     from clwl_spark.paths.changes.parser import parse_change  # noqa: PLC0415
@@ -80,5 +80,5 @@ def paths_after_commands(paths: Paths, commands: Iterable[str]) -> Paths:
 
 
 def worst_assessment(flows: Iterable[Flow]) -> Assessment:
-    """Return the worst verdict on any of the flows."""
+    """Judge whether each put's messages arrive, and return the worst verdict."""
     return min(map(assess, flows), key=lambda x: [*Verdict].index(x.verdict))

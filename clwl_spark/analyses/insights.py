@@ -93,7 +93,7 @@ class _Attribute:
 
 
 def attribute_effects(base: Baseline, candidates: DataFrame, topology: TopologyFrames) -> list[Row]:
-    """Report how much traffic each non-default attribute decides, the least first.
+    """Count the puts whose route each non-default workload attribute decides, the fewest first.
 
     Grain: one row per attribute in use: (attribute, set_on, requests_decided, messages_decided).
     """
@@ -119,7 +119,7 @@ def attribute_effects(base: Baseline, candidates: DataFrame, topology: TopologyF
 
 
 def _decided_totals(base: Baseline, decided: DataFrame) -> dict[str, Row]:
-    """Count the requests and messages that each attribute decides, in one query."""
+    """Count the distinct puts and the messages whose route each workload attribute decides."""
     messages = F.when(F.col("of") == AS_Q_DEF, F.col(AS_Q_DEF)).otherwise(F.col(MESSAGE_COUNT))
     plans = base.plans.join(decided.distinct(), c.PLAN_ID).where(messages > 0)
     rows = plans.groupBy("attribute").agg(F.count(F.lit(1)), F.sum(messages)).collect()
@@ -127,7 +127,7 @@ def _decided_totals(base: Baseline, decided: DataFrame) -> dict[str, Row]:
 
 
 def _definitions(topology: TopologyFrames, table: str) -> DataFrame:
-    """Return a table's objects as their owners define them, without other observers' views."""
+    """Return a topology table's rows as their owners define them, not as others cache them."""
     if table == "queue_managers":
         return effective_qmgr_rows(topology.queue_managers)
     rows: DataFrame = getattr(topology, table)
@@ -135,12 +135,12 @@ def _definitions(topology: TopologyFrames, table: str) -> DataFrame:
 
 
 def _is_set(table: str, column: str) -> Column:
-    """True where an attribute differs from MQ's default."""
+    """True where an MQ object's attribute differs from MQ's default."""
     return F.col(column) != F.lit(TOPOLOGY_DEFAULTS[table][column])
 
 
 def _count_objects_set(rows: DataFrame, table: str) -> Row:
-    """Count, for each attribute, the objects of a table on which it differs from the default."""
+    """Count, for each workload attribute, the MQ objects on which it is not MQ's default."""
     columns = dict.fromkeys(x.column for x in _ATTRIBUTES if x.table == table)
     name = F.concat_ws(" ", *_OBJECT_KEYS[table])
     counts = rows.agg(
@@ -150,7 +150,7 @@ def _count_objects_set(rows: DataFrame, table: str) -> Row:
 
 
 def _candidates_using(candidates: DataFrame, having: DataFrame, table: str) -> DataFrame:
-    """Return the candidates that use one of the queues or channels in `having`.
+    """Keep the candidate destinations that use one of the queues or channels in `having`.
 
     An alias is matched by its queue manager. A queue manager's attributes match no candidates,
     because they apply where it puts.
@@ -168,7 +168,11 @@ def _candidates_using(candidates: DataFrame, having: DataFrame, table: str) -> D
 
 
 def _decided_by_rules(*rules: int) -> Decides:
-    """Return a function that finds requests which use the attribute and lose to these rules."""
+    """Return a function that finds the puts whose route an attribute such as NETPRTY decides.
+
+    Such a put has a candidate destination with the attribute set, and loses a candidate to one of
+    these numbered workload balancing rules.
+    """
 
     def decided(usage: _AttributeUse) -> DataFrame:
         acted = usage.judged.where(F.col(c.ELIMINATED_BY).isin(*rules)).select(c.PLAN_ID)
@@ -178,18 +182,18 @@ def _decided_by_rules(*rules: int) -> Decides:
 
 
 def _decided_by_put_disabled(usage: _AttributeUse) -> DataFrame:
-    """Find the requests that lose a candidate to PUT(DISABLED), or fail on it before a choice."""
+    """Find the puts that lose a destination to PUT(DISABLED), or fail as put-inhibited."""
     ended = usage.base.plans.where(F.col(c.REASON) == Reason.PUT_INHIBITED.value)
     return _decided_by_rules(PUT_ENABLED)(usage).select(c.PLAN_ID).union(ended.select(c.PLAN_ID))
 
 
 def _decided_by_queue_clwluseq(usage: _AttributeUse) -> DataFrame:
-    """Find the requests whose local instance sets its own CLWLUSEQ."""
+    """Find the puts whose local instance of the queue sets its own CLWLUSEQ."""
     return usage.touched.where(c.IS_LOCAL)
 
 
 def _decided_by_qmgr_clwluseq(usage: _AttributeUse) -> DataFrame:
-    """Find the requests whose local instance competes because of the queue manager's CLWLUSEQ."""
+    """Find the puts whose local queue competes with remote ones due to the qmgr's CLWLUSEQ."""
     queues = _definitions(usage.base.topology, "queues").where(_is_set("queues", c.CLWLUSEQ))
     of_queues = usage.base.plans.where(F.col(c.KIND) == PlanKind.QUEUE.value).select(c.PLAN_ID)
     local = usage.judged.where(F.col(c.IS_LOCAL) & ~F.col(c.USES_LOCAL))
@@ -202,12 +206,12 @@ def _decided_by_qmgr_clwluseq(usage: _AttributeUse) -> DataFrame:
 
 
 def _decided_by_clwlmruc(usage: _AttributeUse) -> DataFrame:
-    """Find the requests that a non-default CLWLMRUC limits."""
+    """Find the puts that have more remote routes than their sender's non-default CLWLMRUC."""
     return choices_over_clwlmruc(usage.base, usage.having)
 
 
 def choices_over_clwlmruc(base: Baseline, qmgrs: DataFrame) -> DataFrame:
-    """Return the choices that have more remote routes than the CLWLMRUC in `qmgrs`.
+    """Find the puts that have more remote routes than their sender's CLWLMRUC in `qmgrs`.
 
     Grain: one row per plan and choice: (qmgr, plan_id, choice, routes, clwlmruc).
     """
@@ -218,7 +222,7 @@ def choices_over_clwlmruc(base: Baseline, qmgrs: DataFrame) -> DataFrame:
 
 
 def _decided_by_clwlwght(usage: _AttributeUse) -> DataFrame:
-    """Find the choices whose routes differ in 1000 div CLWLWGHT."""
+    """Find the puts whose routes are weighted unequally, comparing 1000 div CLWLWGHT."""
     step = F.floor(F.lit(LARGEST_STEP) / F.col(c.CLWLWGHT))
     used = _surviving_routes(usage.base).where(F.col(SHARE) > 0)
     steps = used.groupBy(c.PLAN_ID, c.CHOICE).agg(F.count_distinct(step).alias("steps"))
@@ -226,7 +230,7 @@ def _decided_by_clwlwght(usage: _AttributeUse) -> DataFrame:
 
 
 def _decided_by_defbind(usage: _AttributeUse) -> DataFrame:
-    """Find the requests with several routes whose DEFBIND differs from MQ's default."""
+    """Find the puts that have several routes and a DEFBIND other than MQ's default."""
     used = _surviving_routes(usage.base).where(F.col(SHARE) > 0)
     routes = used.groupBy(c.PLAN_ID, c.CHOICE).agg(F.count(F.lit(1)).alias("routes"))
     usual = TOPOLOGY_DEFAULTS["queues"][c.DEFBIND]
@@ -235,7 +239,7 @@ def _decided_by_defbind(usage: _AttributeUse) -> DataFrame:
 
 
 def _surviving_routes(base: Baseline) -> DataFrame:
-    """Return the routes that the rules leave, with their shares."""
+    """Return each put's routes that the workload balancing rules leave, with their shares."""
     return base.ends.where(F.col(c.CHANNEL).isNotNull())
 
 
@@ -271,7 +275,7 @@ _PUT_COLUMNS: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
 
 
 def balancing_moves(base: Baseline, topology: TopologyFrames, edition: Edition) -> list[Row]:
-    """Return the requests that the other MQ release would balance differently, most moved first.
+    """Return the puts that MQ 7 and MQ 9 spread differently over the same routes, most first.
 
     MQ 9 takes turns if all weights are 50, while MQ 7 always balances by the factor. They differ
     where one sender's requests share some of their channels but not all. In the first edition of
@@ -293,7 +297,7 @@ def balancing_moves(base: Baseline, topology: TopologyFrames, edition: Edition) 
 
 
 def _busiest_senders_routes(base: Baseline) -> DataFrame:
-    """Return the routes of the busiest senders' single-choice requests, in route order."""
+    """Return the sorted routes of the busiest senders' puts, except those with several copies."""
     putting = base.plans.groupBy(c.QMGR).agg(F.sum(MESSAGE_COUNT).alias("_put"))
     senders = putting.orderBy(F.desc("_put"), c.QMGR).limit(BALANCING_SENDERS).select(c.QMGR)
     routes = base.ends.where(F.col(c.CHANNEL).isNotNull() & (F.col("choices") == 1))
@@ -305,13 +309,13 @@ def _busiest_senders_routes(base: Baseline) -> DataFrame:
 
 
 def _channels_overlap(requests: Sequence[_RequestRoutes]) -> bool:
-    """Return whether two requests share some of their channels but not all."""
+    """Return whether any two puts' routes share some of their channels but not all."""
     channels = {frozenset((x[c.DEST_QMGR], x[c.CHANNEL]) for x in rows) for rows in requests}
     return any(one & other for one in channels for other in channels if one != other)
 
 
 def _sender_balancing_moves(requests: Sequence[_RequestRoutes], mruc: int) -> Iterable[Row]:
-    """Yield one sender's requests whose shares differ between MQ 7's and MQ 9's balancing."""
+    """Yield one sender's puts that MQ 7 and MQ 9 balance differently, with the messages moved."""
     streams = [
         RequestStream(as_routes(rows), max(round(rows[0][MESSAGE_COUNT]), 1)) for rows in requests
     ]
@@ -337,7 +341,7 @@ def _sender_balancing_moves(requests: Sequence[_RequestRoutes], mruc: int) -> It
 def _share_differences(
     rows: _RequestRoutes, one: Sequence[Fraction], other: Sequence[Fraction]
 ) -> Mapping[tuple[Any, ...], Fraction]:
-    """Return the difference between two sets of shares by route. Local routes count as one."""
+    """Subtract two splits of a put's messages, route by route. Local routes count as one."""
     by_route: dict[tuple[Any, ...], Fraction] = defaultdict(Fraction)
     for row, x, y in zip(rows, one, other, strict=True):
         route = () if row[c.IS_LOCAL] else tuple(row[name] for name in ROUTE_ORDER)
@@ -382,7 +386,7 @@ class Insights:
 def find_insights(
     traffic: DataFrame, topology: TopologyFrames, rules: RuleSet, views: Sequence[Row]
 ) -> Insights:
-    """Plan the traffic under both MQ releases' rules, and report what decides its routes.
+    """Report which rules and attributes decide the traffic's routes, and how MQ 7 and 9 differ.
 
     Args:
         traffic: (plan_id, *REQUEST, messages, as_q_def) of one snapshot.
@@ -409,7 +413,10 @@ def find_insights(
 def _plan_in_parts(
     traffic: DataFrame, topology: TopologyFrames, rule_sets: Sequence[RuleSet]
 ) -> list[Baseline]:
-    """Plan the traffic under each rule set, in parts on Sail, whose joins cannot spill to disk."""
+    """Compute every put's possible routes under each rule set.
+
+    On the Sail engine, whose joins cannot spill to disk, the puts are processed in parts.
+    """
     if capabilities(traffic.sparkSession).spills_joins:
         return plan_traffic_for_rule_sets(traffic, topology, rule_sets)
     traffic = checkpoint(traffic)
@@ -426,6 +433,7 @@ def _plan_in_parts(
 
 
 def _union_baselines(one: Baseline, other: Baseline) -> Baseline:
+    """Union the routes computed for two parts of the traffic."""
     return replace(
         one,
         plans=one.plans.unionByName(other.plans),
@@ -435,14 +443,14 @@ def _union_baselines(one: Baseline, other: Baseline) -> Baseline:
 
 
 def _failing_requests(base: Baseline) -> list[Row]:
-    """Return the requests that fail with a reason code, the most messages first."""
+    """Return the distinct puts that fail with an MQ reason code, the most messages first."""
     request = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
     rows = base.plans.where(F.col(c.REASON) != 0).select(*request, c.REASON, MESSAGE_COUNT)
     return _collect_rows(rows.orderBy(F.desc(MESSAGE_COUNT), *_PUT_COLUMNS, c.OBJECT_TYPE, c.VIA))
 
 
 def _deciding_rules(base: Baseline, candidates: DataFrame, topology: TopologyFrames) -> list[Row]:
-    """Count the messages by the last rule that eliminated one of their destinations.
+    """Count the messages by the last workload rule that eliminated one of their destinations.
 
     Rule 15 is the last for any choice that has more remote routes than CLWLMRUC.
     """
@@ -521,12 +529,12 @@ def _false_availability(base: Baseline, candidates: DataFrame) -> list[Row]:
 
 
 def _survives_rules(*rules: int) -> Column:
-    """1 if a group has a candidate that none of these rules eliminated, otherwise 0."""
+    """Aggregate candidate destinations to 1 if any survives these workload rules, else 0."""
     return F.max(F.when(F.col(c.ELIMINATED_BY).isin(*rules), 0).otherwise(1))
 
 
 def _rule_order_moves(base: Baseline, other: Baseline) -> list[Row]:
-    """Return the requests that the other release's rules route differently, most moved first."""
+    """Return the puts that MQ 7's and MQ 9's rule order route differently, most moved first."""
     keys = [c.PLAN_ID, c.CHOICE, c.REASON, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL]
     sides = [
         x.ends.select(*keys[:-1], taken_channel(), (F.col(SHARE) * sign).alias("difference"))
@@ -544,4 +552,5 @@ def _rule_order_moves(base: Baseline, other: Baseline) -> list[Row]:
 
 
 def _collect_rows(frame: DataFrame) -> list[Row]:
+    """Collect a DataFrame as a list of dictionaries."""
     return [row.asDict() for row in frame.collect()]

@@ -17,7 +17,7 @@ _MAX_PUTS: Final = 20_000
 
 
 def snapshot_paths(context: Context, snapshot: str | None, changes: Sequence[str] = ()) -> Paths:
-    """Return the path engine of a snapshot, after any changes in the syntax of `clwl what-if`."""
+    """Return a `Paths` that follows puts through a snapshot, after any what-if MQSC changes."""
     lake, rule_set = context.source, context.rule_set()
     if changes:
         sides, _ = apply_proposal(context, Proposal(changes, snapshot=snapshot))
@@ -33,7 +33,11 @@ def snapshot_paths(context: Context, snapshot: str | None, changes: Sequence[str
 def flows_through(
     paths: Paths, recorded: Iterable[Put], kind: str, name: str, *, possible: bool = False
 ) -> tuple[dict[Put, Flow], bool, int]:
-    """Return an object's flows, whether possible puts were followed, and how many were not."""
+    """Find the puts whose messages use a queue, channel or queue manager, with their paths.
+
+    With `possible`, or if no recorded put uses it, the puts that the definitions allow are tried
+    too. Also returns whether they were, and how many of them were skipped as too many.
+    """
     scope = puts_through(paths.network, kind, name)
 
     def users(puts: Sequence[Put]) -> dict[Put, Flow]:
@@ -51,14 +55,14 @@ def flows_through(
 
 
 def eventual_steps(paths: Paths, flow: Flow) -> Sequence[Step]:
-    """Return a flow's steps, including those beyond a channel that is down."""
+    """Return the hops of a put's messages, including those beyond a channel that is down."""
     if flow.eventual is flow.endings:
         return flow.steps
     return build_flow(flow.put, paths.steps, paths.network, MAX_HOPS, waits=False).steps
 
 
 def _objects_used(paths: Paths, flow: Flow) -> Iterator[tuple[str, str]]:
-    """Yield what a flow and its STREAMQ copies use."""
+    """Yield (kind, name) of each queue, channel and qmgr that a put or its STREAMQ copies use."""
     for one in (flow, *paths.flows(x for x, _ in paths.streams(flow)).values()):
         yield from ((c.QUEUE, x.queue) for x in one.eventual)
         for step in eventual_steps(paths, one):

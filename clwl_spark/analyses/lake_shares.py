@@ -84,7 +84,7 @@ class TrafficSharesResult:
 def put_shares(
     context: Context, snapshot_id: str, qmgr: str, objects: Mapping[str, int]
 ) -> SharesResult:
-    """Return the exact long-run shares of a mix of puts, which share the channels' counters."""
+    """Return each route's long-run share when one queue manager puts to a mix of queues."""
     rule_set = context.rule_set()
     topology = read_checked_topology(context.source, [snapshot_id])
     check_qmgr(qmgr, defined_qmgr_names(topology), snapshot_id)
@@ -103,7 +103,7 @@ def put_shares(
 
 
 def lake_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResult:
-    """Return the expected load if all the lake's messages were routed on one snapshot."""
+    """Return the expected messages per destination and channel if one snapshot routed them all."""
     context.lake.expect(MESSAGES.name)
     paths, warnings = Paths(open_network(context.lake, snapshot_id), context.rule_set()), []
     try:
@@ -124,7 +124,7 @@ def lake_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResu
 
 
 def _balance_separately(context: Context, paths: Paths) -> replay.Replay:
-    """Use long-run shares, for a Spark session that has no folder to route in."""
+    """Estimate the messages per route from each put's long-run shares, when a replay fails."""
     traffic = count_lake_traffic(context.source, paths.network.snapshot_id)
     base = plan_traffic(traffic, paths.network.topology, paths.rule_set)
     expected = (F.col(MESSAGE_COUNT) * F.col(SHARE)).alias(replay.EXPECTED)
@@ -136,7 +136,7 @@ def _balance_separately(context: Context, paths: Paths) -> replay.Replay:
 
 
 def _sum_expected(routes: Sequence[Row], keys: tuple[str, ...]) -> list[Row]:
-    """Sum the expected messages by `keys`, largest first, and add each row's share."""
+    """Sum the routes' expected messages by `keys`, largest first, with each share of the total."""
     sums: dict[tuple[Any, ...], float] = defaultdict(float)
     for row in routes:
         sums[tuple(row[x] for x in keys)] += row[replay.EXPECTED]

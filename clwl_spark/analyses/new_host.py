@@ -110,7 +110,7 @@ class CurrentPath:
 
 
 def classify_design(path: CurrentPath, rows: Sequence[Row]) -> Design:
-    """Identify the `Design` from the path and the queue definitions in `rows`."""
+    """Classify how a put reaches a queue's hosts: cluster queue, alias, named host or unshared."""
     if path.asked_qmgr in path.hosts or _remotes_naming_a_host(path, rows):
         return Design.ONE_HOST_NAMED
     on_hosts = _host_definitions(path, rows)
@@ -125,7 +125,7 @@ def classify_design(path: CurrentPath, rows: Sequence[Row]) -> Design:
 
 
 def queue_needs(path: CurrentPath, rows: Sequence[Row], new: str) -> list[Need]:
-    """Return the queue definitions that the new host needs in order to match the current hosts.
+    """Return the MQSC steps that give a queue's new host the same queues as its current hosts.
 
     If the hosts differ in a name's type or alias target, the new host follows the majority.
     """
@@ -156,7 +156,7 @@ def _match_queue(
     hosts: Collection[str],
     every: Sequence[Row],
 ) -> Iterator[Need]:
-    """Yield the steps that define or alter one queue on the new host, namelists first.
+    """Yield the MQSC steps that make one queue on a new host match the current hosts' queue.
 
     Args:
         existing: the new host's rows for the name.
@@ -190,7 +190,7 @@ def _match_queue(
 def _alter_existing_queue(
     new: str, existing: Sequence[Row], models: Sequence[Row]
 ) -> Iterator[Need]:
-    """Yield the ALTER commands without which the new host's existing queue gets no messages."""
+    """Yield the ALTERs that a queue already on a new host needs in order to get messages."""
     queue, qtype = models[0][c.QUEUE], models[0][c.QTYPE]
     if existing and qtype == QueueType.QALIAS and existing[0][c.TARGET] != models[0][c.TARGET]:
         why = f"its current target is {existing[0][c.TARGET]}: check which applications use it"
@@ -213,19 +213,19 @@ def cluster_attributes(clusters: Sequence[str]) -> tuple[dict[str, str], list[st
 
 
 def _majority_rows(rows: Sequence[Row]) -> list[Row]:
-    """Return the definitions that have the most common queue type and alias target."""
+    """Keep the queue definitions that have the most common queue type and alias target."""
     counts = Counter((row[c.QTYPE], row[c.TARGET]) for row in rows)
     best = min(counts, key=lambda x: (-counts[x], *map(str, x)))
     return [row for row in rows if (row[c.QTYPE], row[c.TARGET]) == best]
 
 
 def _host_definitions(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
-    """Return the current hosts' definitions of the names on the path."""
+    """Keep the queue definitions that a put's current hosts have for the names that it resolves."""
     return [row for row in rows if row[c.QMGR] in path.hosts and row[c.QUEUE] in path.names]
 
 
 def needs_elsewhere(path: CurrentPath, rows: Sequence[Row]) -> list[Need]:
-    """Return the changes that other queue managers or the application need for a new host."""
+    """Return what other queue managers or the application must change to reach a new queue host."""
     needs = [
         Need(
             row[c.QMGR],
@@ -249,7 +249,7 @@ def needs_elsewhere(path: CurrentPath, rows: Sequence[Row]) -> list[Need]:
 
 
 def _remotes_naming_a_host(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
-    """Return the QREMOTEs of other queue managers on the path whose RQMNAME is a current host."""
+    """Return the QREMOTEs on a put's path whose RQMNAME names one host of the final queue."""
     return [
         row
         for row in rows
@@ -261,7 +261,7 @@ def _remotes_naming_a_host(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
 
 
 def _define_command(models: Sequence[Row], new: str, sharing: Mapping[str, str]) -> str:
-    """Return the DEFINE command that copies the hosts' queue to the new host."""
+    """Return the MQSC DEFINE that copies a queue from its current hosts to a new queue manager."""
     first = models[0]
     target = {}
     if first[c.QTYPE] == QueueType.QALIAS:
@@ -279,12 +279,12 @@ def _define_command(models: Sequence[Row], new: str, sharing: Mapping[str, str])
 
 
 def _attributes_to_copy(qtype: str) -> list[tuple[str, str]]:
-    """Return the attributes to copy for a queue type. Only local queues have CLWLUSEQ."""
+    """Return (MQSC name, column) of the workload attributes that a copy of a queue must have."""
     return [x for x in _COPIED_ATTRIBUTES if x[1] != c.CLWLUSEQ or qtype == QueueType.QLOCAL]
 
 
 def _value_to_copy(models: Sequence[Row], column: str) -> object:
-    """Return the hosts' highest rank or priority, or their most common value of anything else."""
+    """Pick an attribute's value from queue definitions: highest rank or priority, else the mode."""
     if column in (c.CLWLRANK, c.CLWLPRTY):
         return max(row[column] for row in models)
     counts = Counter(row[column] for row in models)
@@ -292,7 +292,7 @@ def _value_to_copy(models: Sequence[Row], column: str) -> object:
 
 
 def _likeness_text(models: Sequence[Row], hosts: Collection[str], every: Sequence[Row]) -> str:
-    """Describe whose definition is copied, and how the hosts differ from each other."""
+    """Say which hosts a new queue definition is copied from, and how their definitions differ."""
     names = sorted({str(row[c.QMGR]) for row in models})
     more = " ..." if len(names) > _MAX_LISTED_HOSTS else ""
     text = f"as on {', '.join(names[:_MAX_LISTED_HOSTS])}{more}"
@@ -312,7 +312,7 @@ def channel_needs(
     channels: Sequence[Row],
     senders: Sequence[Row] = (),
 ) -> list[Need]:
-    """Return the channels that the new host needs to join the clusters as an equal member.
+    """Return the MQSC steps that give a queue's new host cluster channels equal to the hosts'.
 
     Args:
         channels: the CLUSRCVRs in these clusters, and all of the new host's.
@@ -339,7 +339,7 @@ def channel_needs(
 
 
 def _alter_existing_channel(existing: Sequence[Row], host_rows: Sequence[Row]) -> Iterator[Need]:
-    """Yield the commands that make an existing member's best channel equal to the hosts'.
+    """Yield the MQSC that raises a new host's CLUSRCVR to the other hosts' rank and priority.
 
     One good channel is enough. The member is resumed if any of its channels shows it as suspended.
     """
@@ -362,7 +362,7 @@ def _alter_existing_channel(existing: Sequence[Row], host_rows: Sequence[Row]) -
 
 
 def _higher_attributes(host_rows: Sequence[Row], channel: Row) -> dict[str, int]:
-    """Return the hosts' CLWLRANK and CLWLPRTY where they exceed a channel's, or the default."""
+    """Return the hosts' highest CLWLRANK and CLWLPRTY, each only if it exceeds `channel`'s."""
     best = {x: max((row[x] for row in host_rows), default=0) for _, x in RANKING_ATTRIBUTES}
     return {name: best[x] for name, x in RANKING_ATTRIBUTES if best[x] > channel.get(x, 0)}
 
@@ -379,7 +379,7 @@ def _unused_channel_name(cluster: str, new: str, taken: Collection[str]) -> str:
 def _cluster_sender_needs(
     new: str, clusters: Sequence[str], channels: Sequence[Row], senders: Sequence[Row]
 ) -> Iterator[Need]:
-    """Yield the CLUSSDRs that connect the new host to a full repository of each cluster."""
+    """Yield the MQSC for CLUSSDRs from a new member to a full repository of each cluster."""
     to: dict[tuple[str, str, str], list[str]] = {}
     for cluster in clusters:
         full = sorted(
@@ -410,7 +410,7 @@ _NOT_SEEN_AS_HOST: Final = "no queue manager on the route sees it as a host"
 def simulate_new_host(
     lake: TableSource, request: TraceRequest, new: str, commands: Sequence[str]
 ) -> tuple[float, str]:
-    """Apply MQSC on the new host, and return its share of the put, with the reason if that is 0.
+    """Simulate MQSC on a queue's new host; return its share of a put's messages, and why if 0.
 
     Raises:
         InputError: MQ would reject a command.
@@ -434,7 +434,7 @@ def simulate_new_host(
 
 
 def _reasons_for_no_messages(flow: Flow, new: str, paths: Paths) -> Iterator[str]:
-    """Yield the failures on the new host, and then the rules that eliminate it on the way."""
+    """Yield why a new host gets none of a put's messages: failures, then eliminating rules."""
     yield from (x.detail for x in flow.eventual if x.is_harm and x.qmgr == new)
     for request in (x.request(paths.network.snapshot_id) for x in paths.steps):
         plan = paths.plans[request]
@@ -562,7 +562,7 @@ def advise_new_host(
 
 
 def _distinct_needs(needs: Sequence[Need]) -> list[Need]:
-    """Drop repeated steps, because MQ rejects a second DEFINE of the same namelist."""
+    """Drop repeated MQSC steps, because MQ rejects a second DEFINE of the same namelist."""
     first: dict[str, Need] = {}
     for need in needs:
         first.setdefault(need.command or need.why, need)
@@ -577,7 +577,7 @@ def _owners_rows(table: DataFrame, name: str) -> list[Row]:
 
 
 def _current_path(traced: Trace) -> CurrentPath:
-    """Extract the hosts, the resolved names and the other queue managers from a trace."""
+    """Extract a traced put's final hosts, the names it resolves, and the other qmgrs it visits."""
     put = traced.request.place
     ends = [x for x in traced.ends if x.end == End.QUEUE]
     hosts = frozenset(x.qmgr for x in ends)

@@ -68,10 +68,11 @@ def replay_in_temporary_lakes(
     prefers_temp_folder: bool = False,
     progress: OnProgress = ignore_progress,
 ) -> Iterator[list[tuple[Lake, int]]]:
-    """Yield each side's temporary lake and the number of messages routed in it, then delete them.
+    """Route a lake's messages on each of several snapshots (`sides`), each in a temporary lake.
 
-    A side's snapshot applies to every message, whenever it was put. If the lake has rejected
-    duplicates, so do the sides. The lake itself does not change.
+    Yields those lakes with their numbers of routed messages, and deletes them afterwards. A side's
+    snapshot applies to every message, whenever it was put. If the lake has rejected duplicates, so
+    do the sides. The lake itself does not change.
 
     Args:
         puts: the messages' distinct puts, if known, so that all sides can be planned at once.
@@ -129,7 +130,7 @@ def _working_folder(lake: Lake, *, prefers_temp_folder: bool) -> Iterator[str]:
 
 
 def _write_sides(common: Lake, sides: Sequence[ReplaySide]) -> None:
-    """Validate and write the topology of all sides together, each as a snapshot of its name."""
+    """Validate and write the topologies to be replayed into one lake, each as its own snapshot."""
     snapshots = [
         {
             SNAPSHOTS.name: snapshot_frame(common, SnapshotRow(name, EPOCH, "replay")),
@@ -146,7 +147,7 @@ def _write_sides(common: Lake, sides: Sequence[ReplaySide]) -> None:
 def _plan_sides(
     common: Lake, sides: Sequence[ReplaySide], puts: Collection[Put], options: RouteOptions
 ) -> None:
-    """Plan all sides in one pass, which costs little more than one. Routing finds these plans."""
+    """Store the puts' possible routes for all replayed snapshots in one pass, before routing."""
     rules = RuleSet(options.wanted.or_those(NEWEST), load_exit(options.exit_function))
     requests = {x.request(y.name) for y in sides for x in puts if x.qmgr not in y.left_out}
     common.create([ROUTE_PLANS, ROUTE_CANDIDATES])

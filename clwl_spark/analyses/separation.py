@@ -73,13 +73,13 @@ _LAYOUT_SCHEMA: Final = pa.schema([(x, pa.string()) for x in (*VIEW_KEY, _LAYOUT
 
 @dataclass(frozen=True, slots=True)
 class PlanningScope:
-    """The requests to plan, and how stand-ins map to real queues and queue managers.
+    """The puts to plan, and how stand-ins map to real queues and queue managers.
 
     Attributes:
         topology: the snapshot, with stand-ins.
         planned_as: (snapshot_id, viewer, planned_as): each queue manager's stand-in, or its own
             name if it has its own view.
-        facts: `facts.senders` of the queue managers.
+        facts: the queue managers' rows of `sender_attributes`.
         requests: (plan_id, *REQUEST), distinct.
         kinds: (kind, queue).
         exceptions: (viewer, queue), distinct: queues that it defines or has in its own view.
@@ -96,7 +96,11 @@ class PlanningScope:
 def planning_scope(
     view_keys: DataFrame, topology: TopologyFrames, edition: Edition
 ) -> PlanningScope:
-    """Create stand-ins and requests for the queue managers, given as (snapshot_id, viewer)."""
+    """Reduce the puts from every queue manager to every queue to one put per equivalent group.
+
+    Each group of equivalent queues or queue managers gets a synthetic stand-in. `view_keys` has the
+    queue managers, as (snapshot_id, viewer).
+    """
     facts = checkpoint(sender_attributes(view_keys, topology))
     planned_as = checkpoint(_with_qmgr_stand_ins(describe_viewers(view_keys, topology), facts))
     shared = topology.queues.where(
@@ -122,12 +126,15 @@ def planning_scope(
 
 
 def is_stand_in(name: str) -> Column:
-    """True where the column `name` holds the name of a stand-in."""
+    """True where column `name` holds a synthetic name for equivalent queues or queue managers."""
     return F.col(name).startswith(STAND_IN)
 
 
 def _with_qmgr_stand_ins(observers: DataFrame, facts: DataFrame) -> DataFrame:
-    """Add each queue manager's stand-in, or its own name if it has its own view."""
+    """Add `planned_as`, a name shared by queue managers with the same clusters and xmitqs.
+
+    A queue manager that has its own DISPLAY output of the cluster keeps its name.
+    """
     layouts = facts.mapInArrow(_layout_batches, from_arrow_schema(_LAYOUT_SCHEMA))
     has_default_view = (F.col(QUEUES_SEEN_BY) == DEFAULT_OBSERVER) & (
         F.col(CHANNELS_SEEN_BY) == DEFAULT_OBSERVER
@@ -140,12 +147,12 @@ def _with_qmgr_stand_ins(observers: DataFrame, facts: DataFrame) -> DataFrame:
 
 
 def _stand_in_name(text: Column) -> Column:
-    """Hash a description of equivalent objects into the name of their stand-in."""
+    """Hash what equivalent queues or queue managers have in common into a name for their group."""
     return F.concat(F.lit(STAND_IN), F.xxhash64(text).cast("string"))
 
 
 def _layout_batches(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Map rows of `facts.senders` to each queue manager's `_xmitq_layout`."""
+    """Map each queue manager's row to its transmission queue settings as JSON, in `mapInArrow`."""
     for batch in batches:
         rows = [
             {**{x: row[x] for x in VIEW_KEY}, _LAYOUT: _xmitq_layout(transmission_queues(row))}
@@ -166,7 +173,7 @@ def _xmitq_layout(queues: TransmissionQueues) -> str:
 
 
 def _queue_kinds(shared: DataFrame) -> DataFrame:
-    """Return (kind, queue), where queues of one kind have equivalent cluster instances."""
+    """Group cluster queues with the same hosts, clusters, PUT, rank and priority: (kind, queue)."""
     row = F.concat_ws("|", c.QMGR, c.CLUSTER, c.PUT_ENABLED, c.CLWLRANK, c.CLWLPRTY)
     rows = F.array_sort(F.collect_list(row))
     grouped = shared.groupBy(c.QUEUE).agg(F.concat_ws(" ", rows).alias("rows"))
@@ -174,7 +181,7 @@ def _queue_kinds(shared: DataFrame) -> DataFrame:
 
 
 def _stand_in_queues(shared: DataFrame, kinds: DataFrame) -> DataFrame:
-    """Return the definitions of one queue of each kind, renamed to the kind."""
+    """Return the definitions of one queue per group of equivalent queues, renamed to the group."""
     first = kinds.groupBy(KIND).agg(F.min(c.QUEUE).alias(c.QUEUE))
     return (
         shared.join(first, c.QUEUE)
@@ -185,7 +192,7 @@ def _stand_in_queues(shared: DataFrame, kinds: DataFrame) -> DataFrame:
 
 
 def _with_stand_in_channels(planned_as: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return the CLUSRCVRs, plus one for each stand-in queue manager in each of its clusters."""
+    """Return the CLUSRCVRs, plus a synthetic one per cluster for each group of equivalent qmgrs."""
     table = topology.cluster_channels
     members = planned_as.where(is_stand_in(_PLANNED_AS)).select(
         c.SNAPSHOT_ID, _PLANNED_AS, F.explode(CLUSTERS).alias(c.CLUSTER)
@@ -203,7 +210,7 @@ def _with_stand_in_channels(planned_as: DataFrame, topology: TopologyFrames) -> 
 
 
 def _exception_queues(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
-    """Return the queues that each queue manager defines or has in its own view."""
+    """Return the queues that each queue manager defines or has in its own DISPLAY output."""
     is_owner = F.col(c.QMGR) == F.col(VIEWER)
     is_observer = F.col(c.OBSERVER) == F.col(VIEWER)
     default_view = queues.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER).withColumn(
@@ -218,7 +225,7 @@ def _exception_queues(view_keys: DataFrame, queues: DataFrame) -> DataFrame:
 
 
 def _puts_to_kinds(planned_as: DataFrame, topology: TopologyFrames, edition: Edition) -> DataFrame:
-    """Return (snapshot_id, viewer, name) for each kind of queue that a planned sender can see."""
+    """Pair each sender (`viewer`) with each group of equivalent queues (`name`) that it can see."""
     view_keys = planned_as.select(c.SNAPSHOT_ID, F.col(_PLANNED_AS).alias(VIEWER)).distinct()
     observers = with_first_opens(describe_viewers(view_keys, topology), topology, edition)
     kinds = replace(topology, queues=topology.queues.where(is_stand_in(c.QUEUE)))
@@ -226,13 +233,13 @@ def _puts_to_kinds(planned_as: DataFrame, topology: TopologyFrames, edition: Edi
 
 
 def _puts_to_exceptions(rows: DataFrame) -> DataFrame:
-    """Return (snapshot_id, viewer, name) for queues planned by name, except unshared local ones."""
+    """Return the distinct (snapshot_id, viewer, name) of queue rows, without unshared QLOCALs."""
     is_local = (F.col(c.QTYPE) == QueueType.QLOCAL.value) & (F.col(c.CLUSTER) == "")
     return rows.where(~is_local).select(*VIEW_KEY, F.col(c.QUEUE).alias(NAME)).distinct()
 
 
 def _as_requests(rows: DataFrame) -> DataFrame:
-    """Convert (snapshot_id, viewer, name) to requests for local puts to those queues."""
+    """Convert (snapshot_id, viewer, name) rows to puts on qmgr `viewer` to queue `name`."""
     request = rows.select(
         c.SNAPSHOT_ID,
         F.col(VIEWER).alias(c.QMGR),
@@ -272,7 +279,7 @@ class PossibleRoutes:
 
 
 def find_possible_routes(scope: PlanningScope, rules: RuleSet) -> PossibleRoutes:
-    """Plan the scope's requests without the workload exit, and return their possible routes."""
+    """Return the channels and xmitqs that each put can use, whatever the channel status or exit."""
     materialize = materializer_for(scope.requests.count())
     planner = Planner(scope.topology, replace(rules, exit_function=None), materialize)
     planned = planner.plan(scope.requests, (ObjectType.QUEUE.value,))
@@ -280,13 +287,13 @@ def find_possible_routes(scope: PlanningScope, rules: RuleSet) -> PossibleRoutes
 
 
 def _is_possible_candidate() -> Column:
-    """True for candidates that are used, or would be if others were down."""
+    """True for a put's candidate destinations that are used, or would be if others were down."""
     number = F.col(c.ELIMINATED_BY)
     return number.isNull() | ~number.isin(*CONFIGURED)
 
 
 def _routes_of_plans(planned: Plans, scope: PlanningScope) -> DataFrame:
-    """Return the plans' possible routes, with their current and next transmission queue."""
+    """Return each put's possible remote routes, with the xmitq now and after a channel restart."""
     sender = F.col(c.QMGR).alias(_PLANNED_AS)
     unit = F.col(c.OBJECT_NAME).alias(UNIT)
     of_plan = planned.plans.select(c.PLAN_ID, sender, unit)
@@ -312,9 +319,10 @@ def _routes_of_plans(planned: Plans, scope: PlanningScope) -> DataFrame:
 
 
 def _with_xmitqs(channels: DataFrame, scope: PlanningScope) -> DataFrame:
-    """Add `xmitq` and `next_xmitq` to distinct (planned_as, channel, dest_qmgr) rows.
+    """Add each sender channel's transmission queue, now and after the channel's next start.
 
-    All queue managers of a stand-in have the same layout, so any of them can represent it.
+    `channels` has distinct (planned_as, channel, dest_qmgr). All queue managers of a stand-in have
+    the same transmission queues, so any of them can represent it.
     """
     stood_for = scope.planned_as.groupBy(_PLANNED_AS).agg(F.min(VIEWER).alias(VIEWER))
     themselves = scope.planned_as.select(F.col(VIEWER).alias(_PLANNED_AS), VIEWER)
@@ -371,7 +379,7 @@ def count_queues_by_route(possible: PossibleRoutes) -> DataFrame:
 
 
 def _count_queues(possible: PossibleRoutes, key: Sequence[str]) -> DataFrame:
-    """Count each queue manager's queues by some route columns: (viewer, *key, queues)."""
+    """Count the queues that each qmgr can send to, by `key` columns such as the channel."""
     routes = possible.routes.select(_PLANNED_AS, UNIT, *key).distinct()
     sizes = possible.scope.kinds.groupBy(F.col(KIND).alias(UNIT)).agg(
         F.count(F.lit(1)).alias(QUEUES)
@@ -389,19 +397,22 @@ def _count_queues(possible: PossibleRoutes, key: Sequence[str]) -> DataFrame:
 
 
 def _exception_corrections(possible: PossibleRoutes) -> DataFrame:
-    """Return (viewer, unit, queues), with a negative count of the exceptions in each kind."""
+    """Count, negated, the queues that each qmgr routes individually, per group of equivalents.
+
+    Adding these (viewer, unit, queues) to the groups' sizes avoids counting a queue twice.
+    """
     kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
     exceptions = possible.scope.exceptions.join(kinds, c.QUEUE).groupBy(VIEWER, UNIT)
     return exceptions.agg((-F.count(F.lit(1))).alias(QUEUES))
 
 
 def _exception_routes(routes: DataFrame) -> DataFrame:
-    """Keep the routes of queues that were planned by name, and add their `viewer`."""
+    """Keep the routes of single queues, not groups of equivalents; add the sender as `viewer`."""
     return routes.where(~is_stand_in(UNIT)).withColumn(VIEWER, F.col(_PLANNED_AS))
 
 
 def _with_queue_names(possible: PossibleRoutes, selected: DataFrame) -> DataFrame:
-    """Add the first few queue names to selected rows of `count_queues_by_route`."""
+    """Add to each selected route the first few names of the queues whose messages can use it."""
     planned_as = selected.select(VIEWER, *_ROUTE).join(
         possible.scope.planned_as.select(VIEWER, _PLANNED_AS), VIEWER
     )
@@ -417,7 +428,7 @@ def _with_queue_names(possible: PossibleRoutes, selected: DataFrame) -> DataFram
 
 
 def _expand_kinds(possible: PossibleRoutes, units: DataFrame) -> DataFrame:
-    """Replace each kind with its queues, without the exceptions: (viewer, route, queue)."""
+    """Expand the routes of groups of equivalent queues to each queue not routed individually."""
     kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
     rows = units.join(kinds, UNIT).select(VIEWER, *_ROUTE, c.QUEUE)
     return rows.join(possible.scope.exceptions, [VIEWER, c.QUEUE], "left_anti").select(
@@ -465,7 +476,7 @@ def _queue_neighbours(
 
 
 def _queues_by_unit(possible: PossibleRoutes) -> DataFrame:
-    """Return (unit, queue) for all queues of a single queue manager."""
+    """Map each queue that one qmgr sends to onto a `unit`: its group of equivalents, or itself."""
     kinds = possible.scope.kinds.select(F.col(KIND).alias(UNIT), c.QUEUE)
     others = kinds.join(possible.scope.exceptions, c.QUEUE, "left_anti")
     exceptions = possible.routes.where(~is_stand_in(UNIT)).select(UNIT, F.col(UNIT).alias(c.QUEUE))
@@ -545,7 +556,7 @@ def _read_xmitq_configs(qmgrs: Iterable[str], network: Network) -> dict[str, Tra
 
 
 def _routes_with_standbys(plan: PutPlan) -> list[Row]:
-    """Return a route with an equal share for each candidate that the definitions allow."""
+    """Return a put's routes, with equal shares, including those used only if others are down."""
     rows = [x for x in plan.candidates if x[c.ELIMINATED_BY] not in CONFIGURED]
     return [
         {**x, c.CLUSTER: x[c.CHANNEL_CLUSTER], c.XMITQ: "", EXPECTED_SHARE: 1 / len(rows)}
@@ -554,7 +565,7 @@ def _routes_with_standbys(plan: PutPlan) -> list[Row]:
 
 
 def _hop_legs(hop: Hop, queues: TransmissionQueues) -> Iterator[Leg]:
-    """Yield the transmission queues of a hop's channels, now and after their next start."""
+    """Yield each (xmitq, channel) by which a put can leave a qmgr, now and after a restart."""
     qmgr, plan = hop.place.qmgr, hop.plan
     if plan[c.REASON] == 0 and plan[c.KIND] == PlanKind.XMITQ:
         to = next((x.qmgr for x, _ in hop.onward), plan[c.RESOLVED_QMGR])
@@ -654,7 +665,7 @@ def analyse_separation(
 
 
 def _selected_qmgrs(topology: TopologyFrames, qmgr: str) -> DataFrame:
-    """Return (snapshot_id, viewer) for the queue manager, or for all if `qmgr` is blank."""
+    """Return (snapshot_id, viewer) for one defined queue manager, or for all if `qmgr` is blank."""
     defined = defined_qmgrs(topology).withColumnRenamed(c.QMGR, VIEWER)
     return defined.where(F.col(VIEWER) == qmgr) if qmgr else defined
 
@@ -662,7 +673,10 @@ def _selected_qmgrs(topology: TopologyFrames, qmgr: str) -> DataFrame:
 def _collect_neighbours(
     possible: PossibleRoutes, by_route: DataFrame, question: SeparationQuestion
 ) -> list[Row]:
-    """Collect the sorted `_queue_neighbours`; fail if a requested queue has no remote route."""
+    """Collect, for each queue, the others that share its channels or transmission queues.
+
+    Raises UnknownQueueError if a requested queue has no remote route.
+    """
     rows = _collect_rows(
         _queue_neighbours(possible, by_route, question.objects, min(question.limit, MAX_LIMIT))
     )
@@ -680,4 +694,5 @@ def _collect_neighbours(
 
 
 def _collect_rows(frame: DataFrame) -> list[Row]:
+    """Collect a DataFrame as a list of dictionaries."""
     return [row.asDict() for row in frame.collect()]

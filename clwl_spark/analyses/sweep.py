@@ -83,11 +83,11 @@ class OutageCost:
 
     @property
     def cost(self) -> tuple[float, float, float, OutageCase]:
-        """The sort key, which puts the worst case first."""
+        """A sort key for outages: the most waiting, then not put, then moved messages first."""
         return -self.messages_waiting, -self.messages_not_put, -self.messages_moved, self.case
 
     def to_json(self) -> dict[str, Any]:
-        """Return its part of an element of `cases` in `clwl what-if --sweep --json`."""
+        """Return an outage's first-hop figures for `cases` in `clwl what-if --sweep --json`."""
         return {**asdict(self), "case": [str(outage) for outage in self.case]}
 
 
@@ -132,7 +132,7 @@ class FirstHopCosts:
         self._shifts: dict[OutageCase, Loads] = defaultdict(lambda: defaultdict(float))
 
     def add(self, paths: Paths, requests: Mapping[Request, float]) -> None:
-        """Add the messages of some requests to the usual load and to each failure's cost."""
+        """Add a batch of puts to the normal channel loads, and to each outage's first-hop cost."""
         groups = self._group_requests(paths, requests)
         for group in groups:
             self._add_baseline(group)
@@ -144,7 +144,7 @@ class FirstHopCosts:
                 self._add_failure(case, group, first_hops(plan))
 
     def finish(self) -> None:
-        """Count the queue managers that are down, and find each case's busiest channel."""
+        """Add the puts lost on stopped queue managers; find each outage's busiest channel."""
         usual: Loads = defaultdict(float)
         for sender_loads in self._loads.values():
             for channel, load in sender_loads.items():
@@ -168,7 +168,7 @@ class FirstHopCosts:
     def _group_requests(
         self, paths: Paths, requests: Mapping[Request, float]
     ) -> list[_RequestGroup]:
-        """Group the requests that have the same candidates, so that each group is tested once."""
+        """Group the puts with the same candidate destinations, to test each group only once."""
         is_per_sender = any(y.on for x in self._hits.values() for y in x)
         groups: dict[Hashable, _RequestGroup] = {}
         for request, plan in paths.plans_of(requests).items():
@@ -188,7 +188,7 @@ class FirstHopCosts:
         return [*groups.values()]
 
     def _add_baseline(self, group: _RequestGroup) -> None:
-        """Count a group's messages and channel loads before any failure."""
+        """Add a group of puts to the message counts and channel loads without any outage."""
         choices, messages = _shares_by_choice(group.hops).values(), sum(group.messages.values())
         self.copies += messages * group.plan.plan["choices"]
         self.waiting += messages * sum(x.waiting for x in choices)
@@ -201,7 +201,7 @@ class FirstHopCosts:
     def _affected_groups(
         self, groups: Sequence[_RequestGroup], *, has_exit: bool
     ) -> Iterator[tuple[OutageCase, _RequestGroup, Statuses]]:
-        """Yield each failure with the request groups it can affect, and their new statuses."""
+        """Yield each outage, each group of puts it can affect, and the new channel statuses."""
         users: dict[tuple[str, str], list[tuple[int, int, bool]]] = defaultdict(list)
         for at, group in enumerate(groups):
             for row in (x for x in group.plan.candidates if not x[c.IS_LOCAL]):
@@ -220,7 +220,7 @@ class FirstHopCosts:
     def _add_failure(
         self, case: OutageCase, group: _RequestGroup, hops: Mapping[FirstHop, float]
     ) -> None:
-        """Add the difference between a group's usual first hops and `hops` to a case's cost."""
+        """Add to an outage's cost the messages of some puts that now move, wait or fail."""
         senders = group.messages.keys() - down_qmgrs(case)
         messages = sum(group.messages[x] for x in senders)
         requests = sum(group.requests[x] for x in senders)
@@ -244,7 +244,7 @@ class FirstHopCosts:
 
 
 def _shares_by_choice(hops: Mapping[FirstHop, float]) -> dict[int, _ChoiceShares]:
-    """Sum the waiting, failing, local and sent shares of each choice."""
+    """Split a put's first hop into waiting, failing, local and sent shares, per message copy."""
     by_choice: dict[int, dict[FirstHop, float]] = defaultdict(dict)
     for hop, share in hops.items():
         by_choice[hop.choice][hop] = share
@@ -260,12 +260,12 @@ def _shares_by_choice(hops: Mapping[FirstHop, float]) -> dict[int, _ChoiceShares
 
 
 def _all_wait(choices: Iterable[_ChoiceShares]) -> bool:
-    """Return whether every message of every choice waits on a transmission queue."""
+    """Return whether all of a put's messages and their copies wait on a transmission queue."""
     return min((x.waiting for x in choices), default=0.0) > 1 - _TOLERANCE
 
 
 def _add_load(loads: Loads, hops: Mapping[FirstHop, float], messages: float) -> None:
-    """Add each remote channel's share of `messages` to `loads`."""
+    """Add each channel's share of a put's `messages` to the counts per channel, in place."""
     for hop, share in hops.items():
         if hop.dest_qmgr and hop.channel:
             loads[hop.dest_qmgr, hop.channel] += messages * share
@@ -283,14 +283,14 @@ class ProblemTally:
     puts: dict[Ending, list[Put]] = field(default_factory=lambda: defaultdict(list))
 
     def add(self, put: Put, endings: Endings, messages: float) -> None:
-        """Count a put's messages towards some of its endings."""
+        """Add a put's messages to the count of each way they fail, with the put as an example."""
         for ending, share in endings.items():
             self.messages[ending] += share * messages
             if len(self.puts[ending]) < _MAX_EXAMPLES:
                 self.puts[ending].append(put)
 
     def to_json(self) -> list[Row]:
-        """Return the endings as JSON, the worst first."""
+        """List each way in which messages fail, with its count and example puts, worst first."""
         return [
             {**x.to_json(), "messages": round(n, 6), "puts": [y.to_json() for y in self.puts[x]]}
             for x, n in rank_endings(self.messages)
@@ -317,19 +317,19 @@ class SweepCase:
 
     @property
     def name(self) -> str:
-        """The component that fails."""
+        """The queue manager, channel or cluster that fails, as text."""
         outage = self.survival.case[0]
         return f"{outage.part} {outage.name}{f' to {outage.to}' if outage.to else ''}"
 
     @property
     def verdict(self) -> Verdict:
-        """Whether all messages that arrive now would still arrive."""
+        """Whether all messages that arrive now would still arrive during this outage."""
         return (
             Verdict.HARM if self.new_harm.messages else verdict_on_endings(self.unknowns.messages)
         )
 
     def add(self, change: FlowChange, messages: float) -> None:
-        """Count a flow that the failure can affect."""
+        """Count one put's messages that stop arriving in this outage, or whose fate is unknown."""
         self.new_harm.add(change.put, change.new_harm, messages)
         # A message that waits, and would then fail, has two harmful endings.
         share = min(sum(change.new_harm.values()), sum(change.before.endings.values()))
@@ -405,7 +405,7 @@ class SweepResult:
 
 
 def run_sweep(workload: Workload, kinds: Iterable[OutageKind], progress: OnProgress) -> SweepResult:
-    """Fail each component of some kinds in turn, and rank the failures by their harm."""
+    """Simulate the outage of each queue manager, channel or cluster in turn; rank them by harm."""
     network, rules = workload.paths.network, workload.paths.rule_set
     components = list_components(network)
     costs = FirstHopCosts(components, [(x,) for x in components.outages(kinds)])
@@ -446,7 +446,7 @@ def _count_outage_effects(
     flows: Mapping[Put, Flow],
     workload: Workload,
 ) -> None:
-    """Add the effect of every failure on a batch of flows to `cases`."""
+    """Add to each outage in `cases` the messages of a batch of puts that it stops or delays."""
     messages = workload.messages
     for case, changes in flow_changes_during(paths, flows, [*cases]):
         for change in changes:

@@ -121,7 +121,7 @@ def find_topic_conflicts(definitions: DataFrame) -> DataFrame:
 
 
 def _compared_attributes(definitions: DataFrame) -> tuple[Column, Column]:
-    """Return arrays of the MQ names and text values of the attributes that must agree."""
+    """Return arrays of the names and values on which a cluster topic's definitions must agree."""
     values = {
         "TOPICSTR": F.col(c.TOPICSTR),
         "CLROUTE": F.col(c.CLROUTE),
@@ -134,6 +134,7 @@ def _compared_attributes(definitions: DataFrame) -> tuple[Column, Column]:
 
 
 def _enabled_text(flag: str) -> Column:
+    """Convert a boolean column to MQ's ENABLED or DISABLED."""
     return F.when(F.col(flag), "ENABLED").otherwise("DISABLED")
 
 
@@ -182,7 +183,7 @@ class TopicCost:
         }
 
     def grown_to(self, members: int) -> "TopicCost":
-        """Scale the cost to another cluster size, with the same hosts and proportional strings."""
+        """Scale a topic's proxy subscription and channel counts to another cluster size."""
         hosts = min(self.hosts, members)
         strings = round(self.strings * members / self.members)
         subscribers = round(self.subscribers * members / self.members)
@@ -242,7 +243,7 @@ def topic_costs(definitions: DataFrame, channels: DataFrame, subscriptions: Data
 
 
 def total_topic_costs(costs: DataFrame) -> list[TopicCost]:
-    """Sum the rows of `topic_costs` for each topic, sorted by cluster and topic."""
+    """Sum the proxy subscriptions and channels of each cluster topic over its queue managers."""
     sums = {name: (F.sum(name), F.max(name)) for name in _SUMMED}
     rows = (
         costs.groupBy(c.CLUSTER, c.TOPIC, c.TOPICSTR, c.CLROUTE, MEMBERS)
@@ -274,7 +275,7 @@ _SUMMED: Final = (DIRECT_PROXIES, DIRECT_CHANNELS, HOST_PROXIES, HOST_CHANNELS)
 
 
 def _count_channels_once(counts: tuple[int, int]) -> tuple[int, int]:
-    """Halve the total in (total, maximum), because each channel was counted at both ends."""
+    """Halve the total in channel counts (total, maximum), as each was counted at both ends."""
     total, peak = counts
     return total // 2, peak
 
@@ -415,7 +416,7 @@ def topic_scopes(
 
 
 def _count_local_strings(strings: DataFrame, hosts: DataFrame) -> DataFrame:
-    """Count each topic's subscribed strings: all, those that stay local, and of these on a host.
+    """Count each topic's subscribed strings: all, those SUBSCOPE keeps local, and those on hosts.
 
     The last count matters because a host holds no proxy for its own subscriptions.
     """
@@ -429,7 +430,7 @@ def _count_local_strings(strings: DataFrame, hosts: DataFrame) -> DataFrame:
 
 
 def _defined_scope(definitions: DataFrame, scope: str) -> Column:
-    """Aggregate a topic's definitions to the distinct values of a scope, joined with `and`."""
+    """Aggregate a topic's definitions to their distinct PUBSCOPEs or SUBSCOPEs, joined by `and`."""
     if scope not in definitions.columns:
         return F.max(F.lit(AS_PARENT))
     return F.concat_ws(" and ", F.sort_array(F.collect_set(scope)))
@@ -502,7 +503,7 @@ class TopicDesign:
 
 
 def analyse_topics(lake: Lake, question: TopicQuestion) -> TopicDesign:
-    """Return the conflicts, costs and scopes of a snapshot's cluster topics.
+    """Report a snapshot's cluster topics: conflicting definitions, proxies, channels and scopes.
 
     Raises UsageError if the topic string is invalid or has no topic, or a size is out of range.
     """
@@ -544,7 +545,7 @@ def analyse_topics(lake: Lake, question: TopicQuestion) -> TopicDesign:
 
 
 def save_topic_tables(lake: Lake, snapshot_id: str) -> None:
-    """Replace a snapshot's rows in `topic_costs` and `topic_conflicts`."""
+    """Recompute a snapshot's rows of the Delta tables `topic_costs` and `topic_conflicts`."""
     frames = _read_inputs(lake, snapshot_id, read_topology(lake, [snapshot_id]))
     definitions = checkpoint(cluster_topic_definitions(frames[TOPICS.name]))
     costs = topic_costs(definitions, frames[CLUSTER_CHANNELS.name], frames[SUBSCRIPTIONS.name])
@@ -568,7 +569,7 @@ def _check_question(question: TopicQuestion) -> None:
 
 
 def _read_inputs(lake: Lake, snapshot_id: str, topology: TopologyFrames) -> dict[str, DataFrame]:
-    """Read the topics, channels and subscriptions; user subscriptions get their effective scope.
+    """Read a snapshot's topics, channels and subscriptions, with effective user SUBSCOPEs.
 
     Source: SEMANTICS P39.
     """
@@ -603,6 +604,7 @@ def _nearest_topics(definitions: DataFrame, string: str, snapshot_id: str) -> fr
 
 
 def _topic_name(row: Row) -> _TopicName:
+    """Return a row's (cluster, topic object name)."""
     return row[c.CLUSTER], row[c.TOPIC]
 
 

@@ -48,7 +48,7 @@ def read_snapshots(
     valid_from: datetime | None,
     earlier: Snapshots | None,
 ) -> Snapshots:
-    """Read one snapshot, which follows the `earlier` ones if there are any."""
+    """Read MQ definitions from files or DataFrames as an in-memory snapshot, after `earlier`."""
     empty, tables = MemoryTables(spark, {}, root=_ROOT), Tables()
     if isinstance(inputs, Files):
         parsed, rejects = read_snapshot_tables(inputs, _UNNAMED)
@@ -89,7 +89,7 @@ def lake_snapshots(lake: TableSource, since: datetime | None) -> Snapshots:
 
 
 def _content_hash(tables: Tables) -> str:
-    """Return a name that stays the same wherever the same configuration is read from."""
+    """Hash a snapshot's tables into a default name that does not depend on their source files."""
     digest = xxhash.xxh64()
     for name in (x for x in CONTENT if x in tables):
         rows, columns = tables[name], [x for x in TABLES[name].names if x != c.SOURCE]
@@ -103,6 +103,7 @@ def _content_hash(tables: Tables) -> str:
 
 
 def _with_snapshot_id(rows: pa.Table | DataFrame, name: str) -> pa.Table | DataFrame:
+    """Set the `snapshot_id` column of an Arrow table or DataFrame to `name`."""
     if isinstance(rows, DataFrame):
         return rows.withColumn(c.SNAPSHOT_ID, F.lit(name))
     at = rows.column_names.index(c.SNAPSHOT_ID)
@@ -136,7 +137,7 @@ def _append_to_earlier(
 
 
 def snapshot_periods(snapshots: Snapshots) -> DataFrame:
-    """Return each snapshot with its period. The newest one has no end."""
+    """Return each snapshot's ID, `valid_from` and `valid_until`, which is null for the newest."""
     starts = [from_epoch_micros(x.valid_from) for x in snapshots.refs]
     rows = zip_longest((x.snapshot_id for x in snapshots.refs), starts, starts[1:])
     schema = f"{c.SNAPSHOT_ID} string, {c.VALID_FROM} timestamp, valid_until timestamp"
@@ -144,14 +145,14 @@ def snapshot_periods(snapshots: Snapshots) -> DataFrame:
 
 
 def plans_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
-    """Return rows of `route_plans`; see `Topology.plans`."""
+    """Return how each distinct put resolves (`route_plans`), for given outcomes or known puts."""
     return frame_from_arrow(
         router.snapshots.source.spark, _plan_rows(router, outcomes, ROUTE_PLANS.name)
     )
 
 
 def candidates_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
-    """Return rows of `route_candidates`, with the name of the `rule` that eliminated each."""
+    """Return the puts' candidate destinations, with the name of the `rule` that eliminated each."""
     rows = _plan_rows(router, outcomes, ROUTE_CANDIDATES.name)
     at = pc.index_in(rows[c.ELIMINATED_BY], pa.array([*BY_NUMBER], pa.int32()))
     names = pa.array([x.name for x in BY_NUMBER.values()]).take(at)
@@ -159,7 +160,7 @@ def candidates_frame(router: Router, outcomes: DataFrame | None) -> DataFrame:
 
 
 def _plan_rows(router: Router, outcomes: DataFrame | None, table: str) -> pa.Table:
-    """Return a table's rows for first puts and for later hops, planning what is missing."""
+    """Return `route_plans` or `route_candidates` for all hops, computing any that are missing."""
     first, onward = router.plans(), router.plans(hop=2)
     if outcomes is not None:
         _plan_again(router, outcomes)
@@ -171,7 +172,10 @@ def _plan_rows(router: Router, outcomes: DataFrame | None, table: str) -> pa.Tab
 
 
 def _plan_again(router: Router, outcomes: DataFrame) -> None:
-    """Make the plans that outcomes or hops refer to. Only the plan's ID shows `via` and `scope`."""
+    """Compute the route plans that routed messages refer to by ID, and keep them in `router`.
+
+    The rows lack `via` and `scope`, so each combination is tried until the hash matches the ID.
+    """
     is_hops = AT_QMGR in outcomes.columns
     names = [c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR]
     if missing := [
@@ -204,7 +208,7 @@ def _plan_again(router: Router, outcomes: DataFrame) -> None:
 def validate_snapshots(
     snapshots: Snapshots, name: str | None, gates: Sequence[Path], suite_table: str | None
 ) -> ValidationReport:
-    """Run the gates on one snapshot or on all. Return the first failure, or the newest result."""
+    """Run the quality gates on one or all snapshots; return the first failed or the last report."""
     # Great Expectations takes seconds to import.
     from clwl_spark.checks.gates import validate as checks  # noqa: PLC0415
 
@@ -225,7 +229,7 @@ def check_outcomes(
     *,
     is_first_batch: bool,
 ) -> ValidationReport:
-    """Run the outcome gates on a DataFrame."""
+    """Run the quality gates on a batch DataFrame of routed messages, and return the report."""
     from clwl_spark.checks.gates import validate as checks  # noqa: PLC0415
 
     if not isinstance(outcomes, DataFrame) or outcomes.isStreaming or AT_QMGR in outcomes.columns:
@@ -253,7 +257,7 @@ def check_outcomes(
 
 
 def _log_notes(report: ValidationReport) -> ValidationReport:
-    """Log which gates were not evaluated, and return the report."""
+    """Log which quality gates a validation did not evaluate, and return its report unchanged."""
     for note in report.notes:
         structlog.get_logger().info("gates not evaluated", why=note)
     return report

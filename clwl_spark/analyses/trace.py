@@ -60,7 +60,10 @@ def examine_hops(
     subscriptions: Sequence[Subscription],
     ends: Mapping[RouteEnd, float],
 ) -> TraceFindings:
-    """Collect the causes, caveats and readers of a trace. The first hop is the original put."""
+    """Collect a traced put's failure causes, warnings, and the readers of its final queues.
+
+    The first hop is the original put.
+    """
     # One query for all hops, where the snapshot is too large to hold.
     for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
         snapshot.lookup(table, c.QMGR, (hop.place.qmgr for hop in hops))
@@ -81,7 +84,7 @@ def examine_hops(
 
 
 def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
-    """Convert hops to `PlannedPut`s, each with the channels over which its messages arrive."""
+    """Convert a trace's hops to puts to diagnose, each with the channels that lead to it."""
     puts = [PlannedPut(snapshot, hop.plan, hop.candidates, hop.routes) for hop in hops]
     channels: dict[Put, list[str]] = defaultdict(list)
     for hop, put in zip(hops, puts, strict=True):
@@ -153,7 +156,7 @@ class Trace:
 
     @property
     def assessment(self) -> Assessment:
-        """The verdict on the put and its replies."""
+        """The verdict on whether the put's messages and their replies arrive."""
         return assess(self.flow, [(x.flow, share) for x, share in self.replies])
 
     def to_json(self) -> Row:
@@ -195,11 +198,12 @@ class Trace:
         }
 
     def dead_ends(self) -> list[tuple[RouteEnd, float]]:
-        """Return the endings that are not a queue or topic, the largest share first."""
+        """Return where messages end other than on a queue or topic, the largest share first."""
         dead = [x for x in self.ends.items() if x[0].end not in (End.QUEUE, End.TOPIC)]
         return sorted(dead, key=lambda item: (-item[1], item[0].qmgr, item[0].object_name))
 
     def _hop_json(self, at: int) -> Row:
+        """Return one hop of the traced put as JSON: its name resolution, routes and next hops."""
         hop, visits = self.hops[at], self.chances.visits[at]
         return {
             "hop": self.levels[at],
@@ -232,7 +236,7 @@ class StreamCopy:
     trace: Trace
 
     def to_json(self) -> Row:
-        """Return an element of `copies`: the streaming queue, and the trace of its copies."""
+        """Return, as JSON, a streaming queue and the trace of the copies put to its STREAMQ."""
         put = self.trace.request.place
         names = {"qmgr": put.qmgr, "queue": self.queue, "streamq": put.object_name}
         return {**names, "strmqos": self.strmqos, "share": self.share, **self.trace.to_json()}
@@ -270,7 +274,7 @@ def trace(lake: TableSource, request: TraceRequest) -> Trace:
 
 
 def _build_trace(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
-    """Build the trace of a flow, including the hops that its messages do not reach."""
+    """Build a put's trace: its hops, final shares and warnings, even past a stopped channel."""
     levels, visits = walk_hops(flow.put, lambda x: paths.steps[x].hop.onward, request.most_hops)
     hops, snapshot_id = [paths.steps[x].hop for x in levels], paths.network.snapshot_id
     ends = _ending_shares(hops, levels, visits)
@@ -294,7 +298,7 @@ def _build_trace(paths: Paths, request: TraceRequest, flow: Flow) -> Trace:
 
 
 def _stream_copies(found: Trace, paths: Paths) -> list[StreamCopy]:
-    """Follow the copies of the final queues that have a STREAMQ. Copies are not copied again."""
+    """Trace the STREAMQ copies made by a put's final queues. Copies are not copied again."""
     request, streams = found.request, []
     for end, share in found.ends.items():
         queue = paths.network.queue(end.qmgr, end.object_name) if end.end == End.QUEUE else {}
@@ -315,7 +319,7 @@ def _stream_copies(found: Trace, paths: Paths) -> list[StreamCopy]:
 def _ending_shares(
     hops: Sequence[Hop], position: Mapping[Put, int], odds: ExpectedVisits
 ) -> dict[RouteEnd, float]:
-    """Return the share of the messages that reach each ending."""
+    """Return the share of a put's messages that ends at each final queue, failure or hop limit."""
     ends: dict[RouteEnd, float] = {}
     for hop, visits in zip(hops, odds.visits, strict=True):
         if not isfinite(visits):
@@ -331,6 +335,7 @@ def _ending_shares(
 
 
 def _put_json(put: Put) -> Row:
+    """Return a put's queue manager, object name and object queue manager, as JSON."""
     return {
         "qmgr": put.qmgr,
         "object_name": put.object_name,
@@ -339,6 +344,7 @@ def _put_json(put: Put) -> Row:
 
 
 def _dead_end_json(ending: RouteEnd, share: float, causes: Sequence[PutFailure]) -> Row:
+    """Return, as JSON, where and why a share of a put's messages fails to reach a queue."""
     return {
         "qmgr": ending.qmgr,
         "object_name": ending.object_name,

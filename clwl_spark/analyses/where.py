@@ -90,7 +90,7 @@ class MessageQuery:
 
     @property
     def condition(self) -> Column:
-        """A filter for the message's rows in a table."""
+        """A Spark filter on the MsgId, queue manager and put_seq that identify the message."""
         tests = {c.MESSAGE_ID: self.message_id, c.QMGR: self.qmgr, c.PUT_SEQ: self.put_seq}
         condition = F.lit(True)
         for name, value in tests.items():
@@ -272,7 +272,7 @@ def _local_target_text(hop: MessageHop) -> str:
 
 
 def _describe_route(hop: MessageHop) -> str:
-    """Describe where the message goes from this hop, and how many routes it had."""
+    """Say where a message goes from one queue manager, and how many routes it had."""
     row = hop.row
     if hop.state == MessageState.REJECTED:
         return f"rejected with {row[c.ERROR]}"
@@ -303,7 +303,7 @@ def _describe_move(move: MessageMove, row: Mapping[str, Any]) -> str:
 
 
 def _explain_state(hop: MessageHop) -> str:
-    """Return the evidence for the message's state at this hop."""
+    """Say why a message counts as waiting, sent, arrived or failed on one queue manager."""
     text = _STATE_EXPLANATIONS.get(hop.state)
     if text is not None:
         moved = hop.moved if hop.state == MessageState.ARRIVED else None
@@ -359,7 +359,7 @@ _KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
 
 
 def _later_outcomes(lake: Lake, put: Row) -> dict[int, list[Row]]:
-    """Read a message's outcomes after its first hop, by hop. Events never move these."""
+    """Read how a message was routed after its first hop, by hop. Reallocation never moves these."""
     same = _matches_put(put, {name: F.col(name) for name in _KEY})
     rows = lake.read_or_empty(HOPS.name).where(same & (F.col(HOP) > 1))
     rows = rows.withColumns(
@@ -372,7 +372,7 @@ def _later_outcomes(lake: Lake, put: Row) -> dict[int, list[Row]]:
 
 
 def _later_hops_on_channel(lake: Lake, row: Mapping[str, Any], at: int) -> DataFrame:
-    """Return the later hops of all messages that use a row's channel and were put by a time."""
+    """Return the messages that arrived from other qmgrs and went on to a row's channel by `at`."""
     is_same = (F.col(AT_QMGR) == row[c.QMGR]) & (F.col(c.CHANNEL) == row[c.CHANNEL])
     rows = lake.read(HOPS.name).withColumn(PUT_AT, F.unix_micros(c.PUT_TIME))
     return rows.where(is_same & (F.col(HOP) > 1) & (F.col(PUT_AT) <= at))
@@ -384,7 +384,7 @@ def _matches_put(put: Row, key: Mapping[str, Column]) -> Column:
 
 
 def _rejected_next_hops(lake: Lake, put: Row, last: Sequence[MessageHop]) -> list[MessageHop]:
-    """Return the hops at which the message was rejected, directly after its last routed hops."""
+    """Return the hops, right after a message's last routed ones, at which routing rejected it."""
     if not any(x.state in _DEPARTED for x in last):
         return []
     hop = last[0].number + 1
@@ -405,7 +405,7 @@ def _rejected_next_hops(lake: Lake, put: Row, last: Sequence[MessageHop]) -> lis
 def _is_reached_from(
     row: Row, before: Iterable[MessageHop], states: Collection[MessageState]
 ) -> bool:
-    """Return whether a previous hop in one of the states leads to the row's queue manager.
+    """Return whether a message's previous hop, in one of `states`, leads to the row's qmgr.
 
     A channel outside the cluster may lead to any queue manager.
     """
@@ -421,7 +421,7 @@ _PUT_COLUMNS: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c
 def locate_messages(
     lake: Lake, wanted: MessageQuery, edition: Edition, rule_set: RuleSet | None = None
 ) -> list[Row]:
-    """Return a document for each message that matches the query, with its state and hops.
+    """Find where each message that matches a MsgId or put_seq is, as JSON with its state and hops.
 
     The `messages` table does not record what was routed, so it is searched only if no routed or
     rejected message matches. Later hops are planned with the given rules; the default is the
@@ -448,7 +448,7 @@ def locate_messages(
 
 
 def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> Iterator[Row]:
-    """Add each message's dispositions, which can show a failure that its route does not."""
+    """Add how each located message ends; mark it FAILED if it fails despite having a route."""
     paths_of = paths_by_snapshot(lake, rule_set)
     for document in found:
         counts = DispositionCounts()
@@ -477,7 +477,7 @@ def with_dispositions(lake: Lake, rule_set: RuleSet, found: Iterable[Row]) -> It
 
 
 def _read_first_hops(lake: Lake, query: MessageQuery) -> list[Row]:
-    """Read the matching messages' outcomes, as reallocation left them at the query's time."""
+    """Read where the matching messages were first routed, after reallocations up to `query.at`."""
     rows = lake.read_or_empty(OUTCOMES.name).where(query.condition)
     if rows.isEmpty():
         return []
@@ -486,6 +486,7 @@ def _read_first_hops(lake: Lake, query: MessageQuery) -> list[Row]:
 
 
 def _group_by_message(rows: Iterable[Row]) -> dict[_Key, list[Row]]:
+    """Group routed rows by message: (qmgr, put_seq, message_id)."""
     by_message: dict[_Key, list[Row]] = {}
     for row in rows:
         by_message.setdefault((row[c.QMGR], row[c.PUT_SEQ], row[c.MESSAGE_ID]), []).append(row)
@@ -493,7 +494,7 @@ def _group_by_message(rows: Iterable[Row]) -> dict[_Key, list[Row]]:
 
 
 def _message_document(locator: "_HopLocator", first: Sequence[Row]) -> Row:
-    """Follow a message from its first outcomes, and build its document with all hops."""
+    """Follow one routed message over all hops, and build the JSON that says where it is."""
     lake, query = locator.lake, locator.query
     hops = latest = [locator.locate(1, row) for row in first]
     for hop, rows in _later_outcomes(lake, first[0]).items():
@@ -529,7 +530,7 @@ def _put_fields(row: Mapping[str, Any]) -> Row:
 
 
 def _hop_document(hop: MessageHop) -> Row:
-    """Build an element of a message's `hops` in the JSON output."""
+    """Build the JSON for a message's route and state on one queue manager, for `clwl where`."""
     names = (
         c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.REASON, c.DEST_QMGR,
         c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.IS_LOCAL, c.BOUND,
@@ -553,7 +554,7 @@ def _hop_document(hop: MessageHop) -> Row:
 
 
 def _last_move(row: Mapping[str, Any]) -> MessageMove | None:
-    """Return the outcome's last reallocation, or None if it never moved."""
+    """Return when a message was last reallocated and its original route; None if it never was."""
     return None if row[MOVED_AT] is None else MessageMove(row[MOVED_AT], row[PUT_TO], row[PUT_BY])
 
 
@@ -568,7 +569,7 @@ _STATES_BY_URGENCY: Final = (
 
 
 def _overall_state(hops: Sequence[MessageHop]) -> MessageState:
-    """Return the most urgent state among a message's hops and copies."""
+    """Return the most urgent state, such as waiting or failed, of a message's hops and copies."""
     states = {x.state for x in hops}
     return next(
         (state for state in _STATES_BY_URGENCY if state in states), MessageState.NOT_PUT_YET
@@ -607,7 +608,7 @@ class _HopLocator:
         return self._with_channel_state(found)
 
     def _stored_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
-        """Read the plan and candidates of a first hop from the lake."""
+        """Read the stored route plan and candidate destinations of a message's first hop."""
         plans, candidates = (
             self.lake.rows(x.name, c.PLAN_ID, [row[c.PLAN_ID]])
             for x in (ROUTE_PLANS, ROUTE_CANDIDATES)
@@ -615,12 +616,12 @@ class _HopLocator:
         return plans, candidates
 
     def _later_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
-        """Plan a later hop again, and return its plan and candidates."""
+        """Recompute the route plan and candidate destinations of a message's later hop."""
         (found,) = replan_hops(self.lake, [row], self.rules)
         return ([found.plan], [*found.candidates]) if found else ([], [])
 
     def _with_diagnosis(self, hop: MessageHop, plan: Row, candidates: list[Row]) -> MessageHop:
-        """Add the cause of a failure, and the caveats of the objects on the route taken."""
+        """Add to a message's hop why its put failed, and warnings about the objects it uses."""
         row = hop.row
         hop = replace(hop, topic=topic_string(plan))
         snapshot = self.snapshots.setdefault(
@@ -642,7 +643,7 @@ class _HopLocator:
         return replace(hop, causes=causes, notes=notes, warnings=warnings)
 
     def _with_channel_state(self, hop: MessageHop) -> MessageHop:
-        """Set the hop's state to WAITS or SENT, according to its channel's backlog."""
+        """Mark a message as waiting (WAITS) or SENT, according to its channel's backlog."""
         qmgr, channel = hop.row[c.QMGR], hop.row[c.CHANNEL]
         waits = self.waits.get((qmgr, channel))
         if waits is None:
@@ -687,7 +688,7 @@ class _HopLocator:
 
 
 def _surviving_routes(candidates: Sequence[Row], row: Row) -> list[Row]:
-    """Return the routes that an outcome was chosen from; each copy of a publication has its own."""
+    """Return the routes that workload balancing chose from for a message or publication copy."""
     if not row[c.CHANNEL] and not row[c.IS_LOCAL]:
         return []
     routes = sorted(
@@ -698,7 +699,7 @@ def _surviving_routes(candidates: Sequence[Row], row: Row) -> list[Row]:
 
 
 def _rejected_documents(lake: Lake, query: MessageQuery) -> list[Row]:
-    """Return a document, with the error, for each matching message that routing rejected."""
+    """Return the `clwl where` JSON, with the error, of each matching message that was rejected."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(query.condition)
     return [
         _document_without_hops(
@@ -709,7 +710,7 @@ def _rejected_documents(lake: Lake, query: MessageQuery) -> list[Row]:
 
 
 def _unrouted_documents(lake: Lake, query: MessageQuery) -> list[Row]:
-    """Return a document for each matching message that is loaded but not routed yet."""
+    """Return the `clwl where` JSON of each matching message that is loaded but not routed yet."""
     messages = lake.read_or_empty(MESSAGES.name).where(query.condition)
     route = shlex.join(["clwl", "route", lake.option, lake.root])
     sentence = f"It is in the messages table but has not been routed yet. Run `{route}`."
@@ -718,4 +719,5 @@ def _unrouted_documents(lake: Lake, query: MessageQuery) -> list[Row]:
 
 
 def _document_without_hops(row: Row, state: MessageState, sentence: str) -> Row:
+    """Build the `clwl where` JSON of a message that has no route: rejected or not routed yet."""
     return {**_put_fields(row), "at": None, "state": state.value, "summary": sentence, "hops": []}

@@ -28,7 +28,7 @@ class Actions(Document):
 
 
 def suggest_actions(context: Context, query: Changeable) -> Actions:
-    """List the changes that make a difference after those in `query.change`."""
+    """List what-if commands that would change the state of a queue manager, channel or queue."""
     network = snapshot_paths(context, query.snapshot, query.change).network
     qmgr, queue, channel, sender = query.qmgr, query.queue, query.channel, query.sender
     receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
@@ -63,11 +63,12 @@ def suggest_actions(context: Context, query: Changeable) -> Actions:
 
 
 def _with_on_clause(qmgr: str, command: str) -> str:
+    """Append `ON qmgr` to an MQSC command, as `clwl what-if --change` takes it."""
     return f"{command} ON {quote_name(qmgr)}"
 
 
 def _channel_actions(network: Network, sender: str, channel: str) -> _Actions:
-    """Yield the label and command of each change that applies to a channel's status."""
+    """Yield (label, MQSC) to start or stop a channel, as its current status allows."""
     tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
     statuses = {x[c.STATUS] for y in tables for x in network.rows(y, sender, c.CHANNEL, channel)}
     is_clustered = network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel])
@@ -81,7 +82,7 @@ def _channel_actions(network: Network, sender: str, channel: str) -> _Actions:
 
 
 def _queue_actions(network: Network, qmgr: str, name: str) -> _Actions:
-    """Yield the label and command of each change that applies to a queue and its readers."""
+    """Yield (label, what-if command) to toggle a queue's PUT, and start or stop its consumers."""
     queue = network.queue(qmgr, name)
     label = "Put-disable this instance" if queue[c.PUT_ENABLED] else "Put-enable this instance"
     yield (

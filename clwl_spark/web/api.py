@@ -54,7 +54,7 @@ class Workers:
         self._seconds = seconds
 
     def submit(self, work: Callable[[], _Result]) -> "asyncio.Task[_Result]":
-        """Queue the work, or fail with status 503 if the queue is full.
+        """Queue work for a request on the thread pool, or fail with HTTP 503 if the queue is full.
 
         The task fails with status 504 at the time limit. Work that has not started is then
         dropped. A thread cannot be killed, so work that has started keeps its slot until it ends.
@@ -67,12 +67,12 @@ class Workers:
         return asyncio.create_task(self._limited(asyncio.wrap_future(future)))
 
     def _run(self, work: Callable[[], _Result]) -> _Result:
-        """Call `work`, and then release the queries and cached rows that it left."""
+        """Call `work`, and then release the Spark queries and cached DataFrames that it left."""
         with queries_released(self._spark), releasing():
             return work()
 
     async def _limited(self, future: "asyncio.Future[_Result]") -> _Result:
-        """Await a result, or fail with status 504 at the time limit."""
+        """Await a result, or fail with HTTP 504 at the time limit."""
         try:
             return await asyncio.wait_for(future, self._seconds)
         except TimeoutError:
@@ -104,12 +104,12 @@ class Explorer:
     replays: Workers
 
     async def answer(self, query: Callable[[Context], HasJson], **extra: object) -> Response:
-        """Return the query's document, or the error document."""
+        """Run a query on a worker thread and return its JSON response, or raise `HTTPException`."""
         text = await self.workers.submit(lambda: self.run(query, self.context, **extra))
         return Response(text, media_type="application/json")
 
     def run(self, query: Callable[[Context], HasJson], context: Context, **extra: object) -> str:
-        """Run the query and serialise its result. Any failure becomes an `HTTPException`."""
+        """Run a query on the lake and return JSON text. Any failure becomes an `HTTPException`."""
         try:
             with watching_skipped(context) as skipped:
                 document = query(context).to_json()
@@ -129,6 +129,7 @@ class Explorer:
 
 
 async def _explorer(request: Request) -> Explorer:
+    """Return the web application's lake and worker pools, as a FastAPI dependency."""
     explorer: Explorer = request.app.state.explorer
     return explorer
 
@@ -186,7 +187,7 @@ class _UploadDiagnosis:
     names: tuple[str, ...]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the diagnosis, with `in_upload` on each cause that the files have evidence of."""
+        """Return the diagnosis as JSON, marking the causes that uploaded files show `in_upload`."""
         document = self.diagnosis.to_json()
         # A member of an archive has the archive's name and a separator before its own.
         uploaded = re.compile(rf"(?:{'|'.join(map(re.escape, self.names))})(?![\w.-])")

@@ -47,7 +47,7 @@ class ClusterMap(Document):
 def cluster_map(
     context: Context, snapshot: str | None, around: Sequence[str], cluster: str | None
 ) -> ClusterMap:
-    """Choose the queue managers to show, lay them out by cluster, and connect them.
+    """Lay out a snapshot's queue managers by cluster for the web map, with their channels.
 
     Args:
         around: the queue managers to show of a large snapshot. One is shown with its neighbours.
@@ -83,7 +83,7 @@ def cluster_map(
 
 
 def _choose_centre(objects: Inventory, sent: _Sent, cluster: str | None) -> str:
-    """Prefer a sender that has traffic, then many unhealthy channels, then much traffic."""
+    """Pick the map's central qmgr: one that sends, then most unhealthy channels, then busiest."""
     messages: Counter[str] = Counter()
     for (qmgr, _, _), count in sent.items():
         messages[qmgr] += count
@@ -93,7 +93,10 @@ def _choose_centre(objects: Inventory, sent: _Sent, cluster: str | None) -> str:
 
 
 def _neighbourhood(objects: Inventory, sent: _Sent, around: Sequence[str]) -> list[str]:
-    """Return `around`, the first one's full repositories and, for a single one, its neighbours."""
+    """Pick the queue managers to draw: `around`, and the first one's full repositories.
+
+    A single one also gets its neighbours, those with unhealthy or busy channels first.
+    """
     centre = around[0]
     members = [x for x in objects.members.values() if centre in x]
     repositories = [name for x in members for name in x if x[name]]
@@ -111,7 +114,7 @@ def _neighbourhood(objects: Inventory, sent: _Sent, around: Sequence[str]) -> li
 def _channels_between(
     objects: Inventory, sent: _Sent, these: Collection[str], others: Collection[str]
 ) -> list[Row]:
-    """Return the channels between two sets, in both directions.
+    """Return the channels between two sets of queue managers, with status and message counts.
 
     A channel is known from its status, from routed messages, or from a CLUSSDR definition.
     """

@@ -44,7 +44,7 @@ queue manager that is down.
 
 
 def _put_json(put: Put) -> Row:
-    """Return a put with the options that can change its path."""
+    """Return a put as JSON, with the options that can change its path: via, bind and length."""
     return put.to_json() | {"via": put.via, "bind": put.bind, "length": put.length}
 
 
@@ -70,7 +70,7 @@ class PutPath:
     failing_variants: Sequence[Flow]
 
     def to_json(self) -> Row:
-        """Return the verdict, the dispositions and the diagrams."""
+        """Return, as JSON, whether and how a put's messages arrive, and diagrams of their path."""
         paths, flow = self.paths, self.flow
         return {
             **assess(flow, self.replies).to_json(),
@@ -86,7 +86,7 @@ class PutPath:
 
 
 def put_path(context: Context, options: TraceOptions, changes: Sequence[str] = ()) -> PutPath:
-    """Follow a put as `clwl trace` does, after any changes."""
+    """Follow a put and its replies for the web page's path diagram, after any what-if changes."""
     put = options.put()
     stored = snapshot_paths(context, options.snapshot)
     paths = snapshot_paths(context, options.snapshot, changes) if changes else stored
@@ -122,14 +122,14 @@ class BeforeAndAfter(Generic[_Answer]):
     after: _Answer
 
     def to_json(self) -> dict[str, Any]:
-        """Return both documents."""
+        """Return a put's explanation or trace as JSON twice, as `before` and `after` a change."""
         return {"before": self.before.to_json(), "after": self.after.to_json()}
 
 
 def explain_change(
     context: Context, proposal: Proposal, put: ExplainOptions
 ) -> BeforeAndAfter[Explanation]:
-    """Explain one put before and after a change. The snapshot is the proposal's."""
+    """Explain one put's routing before and after a proposed change to a snapshot."""
     sides, effect = apply_proposal(context, proposal)
     original, changed = sides.original, sides.changed
     before = explain.run(context, replace(put, snapshot=original.snapshot_id, at=None))
@@ -142,7 +142,7 @@ def explain_change(
 
 
 def trace_change(context: Context, proposal: Proposal, put: TraceOptions) -> BeforeAndAfter[Trace]:
-    """Trace one put before and after a change. The snapshot is the proposal's."""
+    """Trace one put over all hops, before and after a proposed change to a snapshot."""
     sides, _ = apply_proposal(context, proposal)
     before, after = (
         trace.run(Context(x, context.settings), replace(put, snapshot=x.snapshot_id, at=None))
@@ -166,7 +166,7 @@ class Dependents:
     not_followed: int
 
     def to_json(self) -> Row:
-        """Return the first flows, and counts of all."""
+        """Return, as JSON, the first puts that depend on an MQ object, and counts of all."""
         return {
             "flows": self.flows[:_MAX_LISTED],
             "flow_count": len(self.flows),
@@ -181,7 +181,7 @@ class Dependents:
 def find_dependents(
     context: Context, kind: str, name: str, snapshot: str | None = None, *, possible: bool = False
 ) -> Dependents:
-    """List the flows through an object, and what the outage of a channel or queue manager does.
+    """List the puts that use an MQ object, and what a channel or qmgr outage does to each.
 
     Args:
         kind: `queue`, `channel` or `qmgr`.
@@ -211,7 +211,7 @@ def find_dependents(
 
 
 def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> dict[Put, str]:
-    """Return what an outage does to each flow, as one of `_OUTAGE_EFFECTS`."""
+    """Classify what an outage does to each put's messages, such as `stops` or `rerouted`."""
     if all(x.name != outage.name for x in list_components(paths.network).outages([outage.part])):
         return dict.fromkeys(flows, "unknown")
     effects = dict.fromkeys(flows, "not_put")
@@ -229,7 +229,7 @@ def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> 
 
 
 def _flow_row(paths: Paths, flow: Flow) -> Row:
-    """Describe a flow for the list of dependents: its put, its relays and its worst ending."""
+    """Describe a put as JSON: the qmgrs that relay its messages, and their worst result."""
     endings = [x for x, _ in rank_endings({**flow.endings, **flow.problems})]
     worst = min(endings, key=lambda x: ending_state(x) == "ok")
     later = eventual_steps(paths, flow)[1:]
@@ -251,7 +251,7 @@ def draw_flows(
     *,
     unfold: bool = False,
 ) -> FlowMap:
-    """Draw all flows, or those of one object or cause.
+    """Build the diagram of senders, queues and hosts, for all puts or those of an object or fault.
 
     Args:
         kind: `queue`, `topic`, `channel`, `qmgr`, `cluster`, `reason` or `cause`; blank for all.
@@ -292,7 +292,7 @@ def draw_flows(
 def _select_flows(
     context: Context, paths: Paths, traffic: Mapping[Put, float], kind: str, name: str
 ) -> Selection:
-    """Select the flows of one object, cause or reason code; all flows if `kind` is blank."""
+    """Select the puts that involve an MQ object, diagnosed fault or reason code, or all puts."""
     network = paths.network
     if kind == "cause":
         causes = diagnose_snapshot(context, network.snapshot_id).causes

@@ -33,11 +33,12 @@ _HEADERS: Final = {
 
 
 def error_response(status: int, message: str) -> JSONResponse:
-    """Return the API's error document."""
+    """Return an HTTP error response with the body `{"error": message}`."""
     return JSONResponse({"error": message}, status)
 
 
 def _parse_ip_address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    """Parse a host as an IP address; None if it is not one."""
     try:
         return ipaddress.ip_address(host)
     except ValueError:
@@ -71,7 +72,7 @@ class Access:
         return cls(hosts, token or secrets.token_urlsafe(24))
 
     def accepts(self, host_header: str) -> bool:
-        """Reject unknown names, which DNS rebinding needs. With a token, any IP address is fine."""
+        """Return whether a Host header is known, against DNS rebinding. A token allows any IP."""
         match = _HOST.fullmatch(host_header.lower())
         name = match[1] or match[2] if match else ""
         return (
@@ -114,7 +115,10 @@ class Guard:
         return None
 
     def _sign_in(self, request: Request) -> Response | None:
-        """Check the token. One in the page's URL moves to a cookie, so that URLs can be shared."""
+        """Return HTTP 401 for a missing or wrong access token, or None to admit the request.
+
+        A token in the page's URL is moved to a cookie by a redirect, so that URLs can be shared.
+        """
         token = self.access.token
         if token is None:
             return None

@@ -58,7 +58,7 @@ _GATE: Final = ("gate", "severity", "title", "why", "remedy", "failing", "error"
 
 
 def snapshot_inventory(context: Context, snapshot: str | None) -> Inventory:
-    """Return the objects of a snapshot; the default is the latest valid one."""
+    """Return a cached index of a snapshot's MQ objects; by default, the latest valid snapshot's."""
     name = _cached_snapshot_catalog(context).chosen(snapshot)
     return context.cached(
         ("inventory", name), SNAPSHOT_TABLES, lambda: Inventory(context.source, name)
@@ -66,6 +66,7 @@ def snapshot_inventory(context: Context, snapshot: str | None) -> Inventory:
 
 
 def _cached_snapshot_catalog(context: Context) -> SnapshotCatalog:
+    """Return the lake's list of snapshots, cached until the `snapshots` table changes."""
     return context.cached("catalog", [SNAPSHOTS.name], lambda: snapshot_catalog(context.source))
 
 
@@ -89,7 +90,7 @@ class LakeContents(Document):
 
 
 def lake_contents(context: Context) -> LakeContents:
-    """Describe the lake, which may be empty. This is cheap enough to poll."""
+    """List a lake's snapshots, and whether it has messages and outcomes; cheap enough to poll."""
     lake = context.source
     states = table_states(lake, [x.name for x in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES)])
     ordered = _cached_snapshot_catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
@@ -137,7 +138,7 @@ class Overview(Document):
 
 
 def snapshot_overview(context: Context, snapshot: str | None = None) -> Overview:
-    """List the unhealthy channels, busiest first, and the unavailable members and instances."""
+    """List a snapshot's unhealthy channels, suspended qmgrs, and put-disabled or unread queues."""
     objects, sent = snapshot_inventory(context, snapshot), first_hop_traffic(context).by_channel
     is_shared = pc.field(c.CLUSTER) != ""
     unread = objects.rows(QUEUE_STATUS, pc.field(c.IPPROCS) == 0)
@@ -182,7 +183,7 @@ def _distinct_per_qmgr(rows: list[Row], column: str) -> list[Row]:
 
 
 def estate_map(context: Context, snapshot: str | None = None) -> EstateMap:
-    """Group the queue managers by their clusters, and mark them with the diagnosis."""
+    """Build the map of all queue managers, grouped by cluster and marked with diagnosed faults."""
     objects = snapshot_inventory(context, snapshot)
     network = snapshot_paths(context, objects.snapshot_id).network
     return map_estate(objects, network, diagnose_snapshot(context, objects.snapshot_id).findings)
@@ -223,7 +224,7 @@ class ObjectDetails(Document):
 
 
 def describe_object(context: Context, name: str, snapshot: str | None = None) -> ObjectDetails:
-    """List the instances of a name. Senders with traffic come first, then its clusters' members."""
+    """List a queue's or topic string's definitions, and its likely senders, the busiest first."""
     objects = snapshot_inventory(context, snapshot)
     queues = objects.with_status(objects.rows(QUEUES, pc.field(c.QUEUE) == name))
     topics = objects.rows(TOPICS, pc.field(c.TOPICSTR) == name)
@@ -247,7 +248,7 @@ class ChannelDetails(Document):
 
 
 def describe_channel(context: Context, name: str, snapshot: str | None = None) -> ChannelDetails:
-    """Describe a channel of any type. The lists are empty if the snapshot does not have it."""
+    """List a channel's definitions, and its status on each sender; empty lists if it is unknown."""
     objects, has_name = snapshot_inventory(context, snapshot), pc.field(c.CHANNEL) == name
     tables = ((CLUSTER_CHANNELS, "CLUSRCVR"), (MESSAGE_CHANNELS, ""), (CLUSTER_SENDERS, "CLUSSDR"))
     definitions = [
@@ -279,7 +280,7 @@ class Findings(Document):
 
 
 def gate_findings(context: Context, snapshot: str | None = None) -> Findings:
-    """Run lint, and add the failures of the snapshot's latest stored validation.
+    """Return the checks that a snapshot fails: lint run now, plus its latest stored validation.
 
     The validation is not repeated, because that would write to the lake.
     """
@@ -291,7 +292,7 @@ def gate_findings(context: Context, snapshot: str | None = None) -> Findings:
 
 
 def _read_findings(context: Context, snapshot_id: str) -> Findings:
-    """Run lint, and combine its failures with those of the stored validation."""
+    """Lint a snapshot, and combine the failed checks with those of its stored validation."""
     stored = _latest_validation(context.source, snapshot_id)
     linted = lint.run(context, lint.LintOptions(snapshot_id)).to_json()["results"]
     by_gate = {x["gate"]: x for x in (*stored, *linted)}
@@ -306,14 +307,14 @@ def _read_findings(context: Context, snapshot_id: str) -> Findings:
 
 
 def _objects_of_failure(row: Row) -> Row:
-    """Return the names of the objects in a gate's failing row, and its other details as text."""
+    """Return the MQ object names in a quality gate's failing row, and its other details as text."""
     names = ":".join(str(row[x]) for x in _OTHER_NAMES if row.get(x))
     detail = ": ".join(str(x) for x in (names, row.get("detail")) if x)
     return {name: row.get(name) or None for name in _OBJECTS} | {"detail": detail or None}
 
 
 def _latest_validation(lake: TableSource, snapshot_id: str) -> list[Row]:
-    """Return each gate's stored result and failing rows from a snapshot's latest validation."""
+    """Read each quality gate's result and failing rows from a snapshot's latest validation."""
     results = lake.in_memory(GATE_RESULTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     if not results:
         return []

@@ -53,11 +53,11 @@ class PutQuery(InSnapshot):
     bind: v.Bind = Field(v.Bind.AS_Q_DEF, description="Bind option of the MQOPEN.")
 
     def for_explain(self) -> ExplainOptions:
-        """Return the options of `clwl explain`."""
+        """Convert the HTTP query parameters to the options of `clwl explain`."""
         return ExplainOptions(**self.model_dump(include=set(PutQuery.model_fields)))
 
     def for_trace(self) -> TraceOptions:
-        """Return the options of `clwl trace`."""
+        """Convert the HTTP query parameters to the options of `clwl trace`."""
         return TraceOptions(**self.model_dump(include=set(PutQuery.model_fields)))
 
 
@@ -71,7 +71,7 @@ class Changes(InSnapshot):
     )
 
     def for_what_if(self, method: str = "plans") -> WhatIfOptions:
-        """Return the options of `clwl what-if`."""
+        """Convert the HTTP query parameters to the options of `clwl what-if`."""
         return WhatIfOptions(change=tuple(self.change), snapshot=self.snapshot, method=method)
 
 
@@ -93,7 +93,7 @@ class RoundTrip(PutQuery, _AfterChanges):
     reply_to_qmgr: str = Field("", description="ReplyToQMgr, if the application sets it.")
 
     def for_trace(self) -> TraceOptions:
-        """Return the options of `clwl trace`."""
+        """Convert the HTTP query parameters to the options of `clwl trace`."""
         return TraceOptions(**self.model_dump(exclude={"change"}))
 
 

@@ -23,7 +23,7 @@ _TYPES: Final[dict[object, str]] = {
 
 
 def _all(shape: object, names: str) -> _Shape:
-    """Give each of the space-separated key names the same shape."""
+    """Map each space-separated JSON key in `names` to the same type, for a response schema."""
     return dict.fromkeys(names.split(), shape)
 
 
@@ -311,12 +311,12 @@ _RESPONSES: Final[_Shape] = {
 
 
 def responses(name: str, media_type: str = "application/json") -> dict[int | str, _Shape]:
-    """Return the `responses` argument of the endpoint /api/NAME."""
+    """Return FastAPI's `responses` argument, with the JSON Schema, for the endpoint /api/NAME."""
     return {200: {"content": {media_type: {"schema": _json_schema(_RESPONSES[name])}}}}
 
 
 def _json_schema(shape: object) -> _Shape:
-    """Convert a shape to JSON Schema."""
+    """Convert a shorthand of Python types, lists, sets (enums) and dicts to JSON Schema."""
     if isinstance(shape, list):
         return {"type": "array", "items": _json_schema(shape[0])}
     if isinstance(shape, set):

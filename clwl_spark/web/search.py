@@ -34,7 +34,7 @@ class Matches(Document):
 
 
 def search(context: Context, text: str, snapshot: str | None = None, kind: str = "") -> Matches:
-    """Find objects, hosts, codes and messages, ignoring letter case."""
+    """Find MQ objects, host names, MQ codes and message IDs that contain a text, ignoring case."""
     objects, upper = snapshot_inventory(context, snapshot), text.upper()
     # Applications log AMQ9202E, and the catalog has no severity letters.
     log_id = _LOG_ID.fullmatch(upper)
@@ -85,7 +85,7 @@ def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
 
 
 def _match_message(objects: Inventory, text: str) -> Iterator[Row]:
-    """Yield the text if it names a message. `clwl where` then finds out whether that exists."""
+    """Yield a search result if the text looks like a MsgId or QM:PUT_SEQ, existing or not."""
     try:
         message = parse_message_identifier(text, 0)
     except UsageError:

@@ -88,6 +88,6 @@ def main(common: LakeOrFiles, options: ServeOptions) -> int:
 
 
 def _has_desktop() -> bool:
-    """Return whether there is a display. Without one, `webbrowser` would start a text browser."""
+    """Return whether stdout is a desktop's terminal; else `webbrowser` may open a text browser."""
     has_display = sys.platform == "darwin" or {"DISPLAY", "WAYLAND_DISPLAY"} & os.environ.keys()
     return sys.stdout.isatty() and bool(has_display)

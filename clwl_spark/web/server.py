@@ -47,7 +47,7 @@ class Limits:
 def create_app(
     context: Context, access: Access, limits: Limits, config: str | Path | None = None
 ) -> Guard:
-    """Build the ASGI application. `config` is the settings file for the commands that it shows."""
+    """Build the web UI's ASGI application. `config` is added to the CLI commands that it shows."""
     # The commands leave out --set, which may hold secrets.
     arguments = [without_secrets(x) for x in context.arguments]
     arguments += ["--config", str(config)] if config else []
@@ -85,7 +85,7 @@ def create_app(
 
 
 def _warm_up(context: Context) -> None:
-    """Diagnose and plan the latest snapshot ahead of the first requests."""
+    """Fill the web server's caches with typical queries on the latest snapshot; ignore errors."""
     with suppress(Exception):  # a request that meets the same problem reports it
         estate_map(context)
         if recorded_puts(context, by_persistence=True):
@@ -99,12 +99,14 @@ def _warm_up(context: Context) -> None:
 
 
 async def _http_error_response(_request: Request, error: HTTPException) -> Response:
+    """Convert an `HTTPException` to a JSON error response, keeping its headers."""
     response = error_response(error.status_code, error.detail)
     response.headers.update(error.headers or {})
     return response
 
 
 async def _invalid_request_response(_request: Request, error: RequestValidationError) -> Response:
+    """Convert FastAPI's parameter validation errors to an HTTP 400 JSON response."""
     problems = (f"invalid parameter {x['loc'][-1]}: {x['msg']}" for x in error.errors())
     return error_response(HTTPStatus.BAD_REQUEST, "; ".join(problems))
 
@@ -132,7 +134,7 @@ def listen(host: str, port: int | None) -> socket.socket:
 
 
 def url_of(listener: socket.socket, access: Access) -> str:
-    """Return the URL to open, with the token if one is required."""
+    """Return the web server's URL, with the access token if one is required."""
     host, port = listener.getsockname()[:2]
     if ip_address(host).is_unspecified:
         host = socket.gethostname()

@@ -68,7 +68,7 @@ class WaitingFilter:
 
     @property
     def is_known(self) -> bool:
-        """True if an option or status indicates a backlog; otherwise the channel was up."""
+        """False if the channel was up and no option sets a backlog, so no message waits."""
         return self.by is not WaitingBy.NONE
 
 
@@ -99,7 +99,7 @@ def senders_frame(spark: SparkSession, senders: Collection[Sender]) -> DataFrame
 
 
 def filter_from_options(since: int | None, backlog: int | None) -> WaitingFilter | None:
-    """Return the waiting filter for --since (microseconds) or --backlog; None if neither is set."""
+    """Turn --since (microseconds) or --backlog into a filter for unsent messages, or None."""
     if since is not None:
         return WaitingFilter(WaitingBy.SINCE, put_from=since + 1)
     if backlog is not None:
@@ -110,7 +110,7 @@ def filter_from_options(since: int | None, backlog: int | None) -> WaitingFilter
 def filter_from_status(
     sender: Sender, snapshots: Sequence[SnapshotRef], statuses: SenderStatuses
 ) -> WaitingFilter:
-    """Derive a channel's waiting filter from its reported backlog, or else from when it went down.
+    """Return a filter for a channel's unsent messages, from its backlog or when it went down.
 
     `snapshots` are the valid ones in order, ending with the one in force.
     """
@@ -128,7 +128,7 @@ def filter_from_status(
 def read_sender_statuses(
     lake: TableSource, senders: Collection[Sender], snapshot_ids: Sequence[str]
 ) -> dict[tuple[str, Sender], SenderStatus]:
-    """Read the channels' status tier and backlog in each snapshot. Older lakes have no backlog."""
+    """Read each CLUSSDR's availability (status tier) and backlog, if known, in each snapshot."""
     if not senders:
         return {}
     keys = senders_frame(lake.spark, senders)
@@ -178,7 +178,7 @@ def check_channels_exist(lake: TableSource, senders: Sequence[tuple[str, str, st
 
 
 def _channels_with_messages(lake: TableSource, senders: DataFrame) -> DataFrame:
-    """Return the senders' (qmgr, channel) that have messages, which can outlive a channel."""
+    """Keep the (qmgr, channel) pairs to which messages were ever routed or reallocated."""
     pairs = senders.select(c.QMGR, c.CHANNEL).distinct()
     outcomes = lake.read(OUTCOMES.name).select(c.QMGR, c.CHANNEL)
     moved = lake.read_or_empty(REALLOCATIONS.name).select(c.QMGR, w.TO_CHANNEL)
@@ -187,7 +187,7 @@ def _channels_with_messages(lake: TableSource, senders: DataFrame) -> DataFrame:
 
 
 def _cluster_senders(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return the queue managers' cluster-sender channels, from their views and channel status."""
+    """List the queue managers' CLUSSDRs: one per CLUSRCVR they see, and those with a status."""
     observers = senders.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     visible = channels_in_view(describe_viewers(observers, topology), topology).where(
         (F.col(c.QMGR) != F.col(VIEWER)) & in_clusters(c.CLUSTER)
@@ -248,7 +248,7 @@ class ChannelEvent:
 
     @property
     def sender(self) -> Sender:
-        """The event's (qmgr, channel)."""
+        """The (qmgr, channel) of the cluster-sender channel that stops."""
         return self.qmgr, self.channel
 
 
@@ -273,7 +273,7 @@ class LakeEvent:
 
 
 def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
-    """Read and validate the channel events in a `tables.CHANNEL_EVENTS` table.
+    """Read and validate a table of channel stops and failed retries (`tables.CHANNEL_EVENTS`).
 
     `table` is the name of one of the lake's tables, or the folder or URI of a Delta table.
     """
@@ -342,7 +342,7 @@ def check_backlog(backlog: int | None, name: str = "--backlog") -> None:
 def resolve_events(
     lake: Lake, requested: Iterable[ChannelEvent], edition: Edition
 ) -> list[LakeEvent]:
-    """Validate and sort new events, and give each its snapshot, number and waiting filter.
+    """Validate, sort and number channel stops; add each one's snapshot and backlog filter.
 
     Raises:
         UsageError: invalid channel status.
@@ -372,7 +372,7 @@ def resolve_events(
 
 
 def _event_sort_key(event: ChannelEvent) -> tuple[object, ...]:
-    """Sort events by time. P30 leaves ties open, so they are broken regardless of input order."""
+    """Order channel stops by time, then by other fields, as SEMANTICS P30 leaves ties open."""
     tie_break = (event.since is None, event.since or 0, event.backlog is None, event.backlog or 0)
     return event.at, event.qmgr, event.channel, event.status, *tie_break
 
@@ -380,7 +380,7 @@ def _event_sort_key(event: ChannelEvent) -> tuple[object, ...]:
 def waiting_filters(
     lake: Lake, events: Sequence[ChannelEvent], edition: Edition
 ) -> list[WaitingFilter]:
-    """Return a filter for the messages waiting at each event, regardless of earlier events.
+    """Return, for each channel stop, a filter for its unsent messages, ignoring earlier stops.
 
     Raises UnknownEventError if a channel status is needed and no snapshot is in force yet.
     """
@@ -394,7 +394,7 @@ def waiting_filters(
 def _unchecked_filters(
     lake: Lake, events: Sequence[ChannelEvent], refs: Sequence[SnapshotRef], edition: Edition
 ) -> list[WaitingFilter]:
-    """Return each event's waiting filter; the caller has checked that a snapshot is in force.
+    """Return each channel stop's filter for unsent messages, assuming a snapshot is in force.
 
     In the first edition, all messages routed to a channel wait unless an option says otherwise.
     """
@@ -416,13 +416,13 @@ def _unchecked_filters(
 
 
 def done_events(lake: Lake) -> DataFrame:
-    """Read the completed events from `reallocation_events`."""
+    """Read the channel stops whose reallocation was stored completely (`reallocation_events`)."""
     events = lake.read_or_empty(REALLOCATION_EVENTS.name)
     return events.where(F.col(w.PROGRESS) == w.Progress.DONE.value)
 
 
 def _snapshot_in_force(event: ChannelEvent, catalog: SnapshotCatalog) -> str:
-    """Return the ID of the snapshot in force at the event, or raise UnknownEventError."""
+    """Return the ID of the snapshot in force when a channel stops, or raise UnknownEventError."""
     in_force = catalog.in_force(event.at)
     if in_force is None:
         first = next(
@@ -441,7 +441,7 @@ def _snapshot_in_force(event: ChannelEvent, catalog: SnapshotCatalog) -> str:
 
 
 def _check_time_order(ordered: Sequence[ChannelEvent], done: DataFrame) -> None:
-    """Reject an event that is older than the last completed one of its queue manager (P30)."""
+    """Reject a channel stop earlier than the last one simulated for its queue manager (P30)."""
     last = done.groupBy(c.QMGR).agg(F.max(F.unix_micros(w.AT)))
     latest: dict[str, int] = {row[0]: row[1] for row in last.collect()}
     for event in ordered:
@@ -458,7 +458,7 @@ def _check_time_order(ordered: Sequence[ChannelEvent], done: DataFrame) -> None:
 def no_backlog_note(
     event: ChannelEvent, snapshot_id: str, consequence: str = "nothing was written"
 ) -> str:
-    """Return the note that a channel was up until the event, so that no messages are waiting."""
+    """Return a warning that a channel was up until it stopped, so that no messages wait for it."""
     return (
         f"{_event_label(event)} was up until then according to snapshot {snapshot_id}, so no "
         f"messages are waiting for it and {consequence}. If messages are waiting, use --since TIME "
@@ -468,7 +468,7 @@ def no_backlog_note(
 
 
 def missing_backlog_note(event: ChannelEvent, missing: int, waiting: int) -> str:
-    """Return the note that a backlog is larger than the number of messages in the lake."""
+    """Return a warning that a channel's backlog exceeds the messages routed to it in the lake."""
     return (
         f"{_event_label(event)} has a backlog of {missing + waiting:,}, but only {waiting:,} "
         "messages had been routed to it by then. Those are treated as waiting; the other "
@@ -478,7 +478,7 @@ def missing_backlog_note(event: ChannelEvent, missing: int, waiting: int) -> str
 
 
 def _event_label(event: ChannelEvent) -> str:
-    """Name an event's time, channel and queue manager, to start a note."""
+    """Return `TIME: channel X on QM`, which starts a warning about a channel stop."""
     return (
         f"{format_timestamp(from_epoch_micros(event.at))}: channel {event.channel} on {event.qmgr}"
     )

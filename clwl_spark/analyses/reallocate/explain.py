@@ -123,7 +123,7 @@ def _already_sent_text(channel: str, waits: WaitingFilter, snapshot_id: str) -> 
 
 
 def describe_outcome(result: EventOutcome) -> list[str]:
-    """Return sentences that explain the result of an event for a message."""
+    """Return sentences that say why a message was or was not reallocated when a channel stopped."""
     if result.outcome == Reallocation.NOT_ELIGIBLE:
         return _describe_not_eligible(result)
     if result.outcome == Reallocation.FAILED:
@@ -140,6 +140,7 @@ def describe_outcome(result: EventOutcome) -> list[str]:
 
 
 def _describe_not_eligible(result: EventOutcome) -> list[str]:
+    """Return sentences that say why a message cannot be reallocated, such as bind-on-open."""
     reason = result.ineligible_reason or ""
     why = _NOT_ELIGIBLE.get(reason)
     if why is None:
@@ -156,6 +157,7 @@ def _describe_not_eligible(result: EventOutcome) -> list[str]:
 
 
 def _describe_move(result: EventOutcome) -> str:
+    """Say to which channel or queue a message was reallocated."""
     if result.to_channel is not None:
         return (
             f"The message was moved to channel {result.to_channel} and is waiting on "
@@ -170,6 +172,7 @@ def _describe_move(result: EventOutcome) -> str:
 
 
 def _describe_still_favoured(result: EventOutcome) -> list[str]:
+    """Return sentences that say which rule made reallocation choose the stopped channel again."""
     rule = result.deciding_rule or 0
     stays = f"Reallocation chose {result.channel} ({result.status}) again: {_RULES[0]}."
     if rule:
@@ -265,14 +268,14 @@ def parse_message_id(text: str) -> bytes:
 
 
 def _read_reallocations(lake: Lake, message_id: bytes) -> list[Row]:
-    """Read a message's `reallocations` in order, with each event's status and snapshot."""
+    """Read a message's reallocations in order, each with its channel status and snapshot."""
     events = done_events(lake).select(w.EVENT_ID, c.STATUS, c.SNAPSHOT_ID)
     rows = done_reallocations(lake).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
     return rows.join(events, w.EVENT_ID).orderBy(w.EVENT_NUMBER).collect()
 
 
 def _explain_outcome(lake: Lake, outcome: Row, rows: Sequence[Row], rules: RuleSet) -> Document:
-    """Build one outcome's document: its current location, a summary, and its events."""
+    """Build the JSON that says where a routed message is, and what each channel stop did to it."""
     history = [row for row in rows if _belongs_to_outcome(row, outcome)]
     candidates = _candidates_by_situation(
         lake, outcome, [row for row in history if row[w.OUTCOME] in _EVALUATED_OUTCOMES], rules
@@ -303,6 +306,7 @@ def _explain_outcome(lake: Lake, outcome: Row, rows: Sequence[Row], rules: RuleS
 
 
 def _belongs_to_outcome(row: Row, outcome: Row) -> bool:
+    """Return whether a row of `reallocations` is about this routed message."""
     keys = (c.QMGR, w.MESSAGE_KEY, w.DUPLICATE)
     return all(row[key] == outcome[key] for key in keys)
 
@@ -310,7 +314,7 @@ def _belongs_to_outcome(row: Row, outcome: Row) -> bool:
 def _why_sent(
     lake: Lake, outcome: Row, channel: str, history: Sequence[Row], rules: RuleSet
 ) -> str | None:
-    """Explain why the last snapshot implies that the message was sent; None if it may be waiting.
+    """Say why the last snapshot implies that a message left its xmitq; None if it may wait.
 
     `channel` is its current channel, and `history` has its rows of `reallocations`, in order.
 
@@ -341,7 +345,7 @@ def _why_sent(
 
 
 def _is_in_backlog(lake: Lake, outcome: Row, sender: Sender, waits: WaitingFilter) -> bool:
-    """Return whether the outcome is in its channel's backlog once all messages have been put."""
+    """Return whether a routed message is in its channel's backlog after the lake's last put."""
     channels = senders_frame(lake.spark, [sender])
     rows = unsent_outcomes(outcomes_on_channels(lake, channels), {sender: waits}, _END_OF_TIME)
     for name in (w.MESSAGE_KEY, w.DUPLICATE):
@@ -375,14 +379,14 @@ def _describe_location(
 
 
 def _situation_key(row: Row) -> Situation:
-    """Return the (snapshot, channel, status) of a reallocation's event."""
+    """Return the (snapshot, stopped channel, its status) under which a message was reallocated."""
     return row[c.SNAPSHOT_ID], row[w.FROM_CHANNEL], row[c.STATUS]
 
 
 def _candidates_by_situation(
     lake: Lake, outcome: Row, reallocations: Sequence[Row], rules: RuleSet
 ) -> dict[Situation, list[Document]]:
-    """Plan the message's put in each situation, and return the candidates with their reasons."""
+    """Return a put's candidate destinations, and why each lost, per (snapshot, channel, status)."""
     if not reallocations:
         return {}
     stops = {(outcome[c.QMGR], *_situation_key(row)) for row in reallocations}
@@ -410,7 +414,7 @@ def _candidates_by_situation(
 
 
 def _event_document(row: Row, outcome: Row, candidates: list[Document]) -> Document:
-    """Build an element of `events`: the stored result, its explanation and its candidates."""
+    """Build the JSON for one channel stop's effect on a message, with reasons and candidates."""
     result = EventOutcome(
         outcome=w.Reallocation(row[w.OUTCOME]),
         channel=row[w.FROM_CHANNEL],

@@ -56,7 +56,7 @@ class PriorHistory:
     resetting: list[str] = field(default_factory=list)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the `past` document that the worker reads."""
+        """Serialize the workload balancing counters for the Spark task that reallocates."""
         return {
             "counter": self.counter,
             "balance": [[*channel, *values] for channel, values in self.balance.items()],
@@ -64,7 +64,7 @@ class PriorHistory:
         }
 
     def add_choices(self, chosen: Sequence[Row], total: int) -> None:
-        """Add an earlier event's rows of `reallocation_choices` and its total number of choices."""
+        """Advance the balancing counters by the routes that an earlier reallocation chose."""
         for row in chosen:
             values = self.balance.setdefault((row[c.DEST_QMGR], row[c.CHANNEL]), [0, 0])
             values[0] = self.counter + row[w.LAST]
@@ -72,7 +72,7 @@ class PriorHistory:
         self.counter += total
 
     def reset(self) -> None:
-        """Set every factor to 0, keeping the sequence numbers and the counter (C1)."""
+        """Zero each channel's destination sequence factor, but not its sequence number (C1)."""
         for values in self.balance.values():
             values[1] = 0
 
@@ -89,7 +89,7 @@ class _EventStep:
 def prior_histories(
     lake: Lake, events: Sequence[LakeEvent], materialize: Materialize
 ) -> dict[str, PriorHistory]:
-    """Return each queue manager's balancing history at the start of the new, sorted events."""
+    """Return each queue manager's workload balancing counters before new, sorted channel stops."""
     qmgrs = sorted({event.what.qmgr for event in events})
     order = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     by_qmgr = _histories_after_routing(lake, qmgrs, order)
@@ -112,7 +112,7 @@ def prior_histories(
 def _histories_after_routing(
     lake: Lake, qmgrs: Sequence[str], order: Sequence[str]
 ) -> dict[str, PriorHistory]:
-    """Read each queue manager's balancing history after the last routed batch.
+    """Read each queue manager's workload balancing counters after the last routed batch.
 
     The counter is the highest sequence number, because each choice is numbered by the counter.
     """
@@ -144,9 +144,9 @@ def _histories_after_routing(
 def _latest_per_run(
     used: set[str], order: Sequence[str], run_snapshots: Sequence[set[str]]
 ) -> set[str]:
-    """Return the latest used snapshot of each run, and the latest that is in no run.
+    """Return the latest of the `used` snapshots that each routing run knew, and that none knew.
 
-    Earlier snapshots imply no further resets.
+    Earlier snapshots imply no further resets of the workload balancing counters.
     """
     groups = [*(used & run for run in run_snapshots), used.difference(*run_snapshots)]
     return {x for group in groups for x in [y for y in order if y in group][-1:]}
@@ -155,11 +155,12 @@ def _latest_per_run(
 def _applied_by_routing(
     snapshot_id: str, order: Sequence[str], run_snapshots: Sequence[set[str]]
 ) -> set[str]:
-    """Return the snapshots whose resets were applied when a message used this snapshot (P21).
+    """Return the snapshots whose balancing resets routing had applied on using this one (P21).
 
-    They are the snapshots up to this one that a run with this snapshot knew. If a snapshot was
-    inserted between two others, and the later one was used both before and after that, the tables
-    do not show whose messages came after. This queue manager's are assumed to.
+    A reset zeroes the destination sequence factors after a configuration change. The result is the
+    snapshots up to this one that a routing run with this snapshot knew. If a snapshot was inserted
+    between two others, and the later one was used both before and after that, the tables do not
+    show whose messages came after. This queue manager's are assumed to.
     """
     if snapshot_id not in order:
         return set()
@@ -169,7 +170,7 @@ def _applied_by_routing(
 
 
 def _choices_by_event(lake: Lake, event_ids: Sequence[str]) -> dict[str, list[Row]]:
-    """Read the rows of `reallocation_choices` for each event."""
+    """Read how often reallocation chose each channel (`reallocation_choices`), by channel stop."""
     by_event: dict[str, list[Row]] = defaultdict(list)
     if event_ids:
         rows = lake.read(REALLOCATION_CHOICES.name)
@@ -185,7 +186,10 @@ def _pending_resets(
     order: Sequence[str],
     materialize: Materialize,
 ) -> set[tuple[str, str]]:
-    """Return the (qmgr, snapshot) pairs that reset a history and that the events may reach."""
+    """Return the (qmgr, snapshot) pairs whose changes zero the workload balancing factors.
+
+    Only snapshots up to the channel stops in `steps` count, and only if not applied yet.
+    """
     before = dict(consecutive_pairs(order))
     needed = {
         (step.qmgr, snapshot, before[snapshot])
@@ -221,7 +225,7 @@ def _pending_resets(
 def _advance_to_snapshot(
     history: PriorHistory, step: _EventStep, order: Sequence[str], resetting: set[tuple[str, str]]
 ) -> bool:
-    """Mark the snapshots up to the event's as applied; return whether any of them resets."""
+    """Mark the snapshots up to a channel stop as applied; True if one zeroes balancing factors."""
     if step.snapshot_id not in order:
         return False
     pending = set(order[: order.index(step.snapshot_id) + 1]) - history.applied_snapshots
@@ -230,4 +234,5 @@ def _advance_to_snapshot(
 
 
 def _only_qmgrs(frame: DataFrame, qmgrs: Sequence[str]) -> DataFrame:
+    """Keep the rows whose `qmgr` is one of these."""
     return frame.where(F.col(c.QMGR).isin(list(qmgrs)))

@@ -75,7 +75,7 @@ class SituationPlans:
 
 
 def situations_frame(spark: SparkSession, rows: Iterable[tuple[str, str, str, str]]) -> DataFrame:
-    """Return the distinct (qmgr, snapshot_id, channel, status) situations as a DataFrame."""
+    """Return distinct (qmgr, snapshot_id, stopped channel, its status) rows as a DataFrame."""
     return frame_from_rows(spark, sorted(set(rows)), _SITUATION_TYPES)
 
 
@@ -87,10 +87,10 @@ def plan_situations(
     rules: RuleSet,
     materialize: Materialize,
 ) -> SituationPlans:
-    """Plan each put request with a stopped channel's new status, for each situation.
+    """Compute each put's possible routes again for each stopped channel, with its new status.
 
     `waiting` has distinct `REQUEST_COLUMNS`, `stops` is a `situations_frame`, and `topology` has
-    the snapshots of the situations.
+    the snapshots of those stops.
     """
     of_snapshot = stops.select(c.QMGR, c.SNAPSHOT_ID).distinct()
     requests = materialize(
@@ -136,7 +136,7 @@ def plan_situations(
 def direct_topic_plans(
     plans: DataFrame, topology: TopologyFrames, rules: RuleSet, materialize: Materialize
 ) -> DataFrame:
-    """Return the plan_id of plans that publish to a CLROUTE(DIRECT) topic, also through an alias.
+    """Return the plan_id of puts that publish to a CLROUTE(DIRECT) topic, also through an alias.
 
     Publications that their scope keeps local are excluded: P31 moves them to the local queue.
     """
@@ -149,7 +149,7 @@ def direct_topic_plans(
 
 
 def situation_facts(planned: SituationPlans, topology: TopologyFrames, rules: RuleSet) -> DataFrame:
-    """Serialize each queue manager's plans, and the situation of each plan, for its worker.
+    """Serialize the puts' routes under each channel stop, for the Spark tasks that reallocate.
 
     Grain: one row per queue manager: (qmgr, facts, situations), the last two as JSON.
     """
@@ -178,7 +178,7 @@ def _read_or_make_plans(
     rules: RuleSet,
     materialize: Materialize,
 ) -> tuple[DataFrame, DataFrame]:
-    """Return the requests' plans and candidates, planning those that the lake does not have."""
+    """Read the puts' route plans and candidates from the lake, and compute those that it lacks."""
     ids = requests.select(c.PLAN_ID)
     columns = [x for x in ROUTE_PLANS.names if x != c.RESET_EPOCH]
     existing = materialize(
@@ -196,7 +196,7 @@ def _read_or_make_plans(
 
 
 def _choice_verdicts(candidates: DataFrame, plans: DataFrame, algorithm: Algorithm) -> DataFrame:
-    """Return (plan_id, choice_reason, deciding_rule) for each plan that has candidates."""
+    """Return, per put, the reason code of its route choice and the deciding workload rule."""
     with_channel = candidates.join(F.broadcast(plans.select(c.PLAN_ID, STOPPED_CHANNEL)), c.PLAN_ID)
     return (
         with_channel.groupBy(*CHOICE_KEY)
@@ -209,7 +209,7 @@ def _choice_verdicts(candidates: DataFrame, plans: DataFrame, algorithm: Algorit
 
 
 def _deciding_rule(algorithm: Algorithm) -> Column:
-    """Aggregate candidates to the rule that eliminated the stopped channel's last rival.
+    """Aggregate a put's candidates to the rule that eliminated the stopped channel's last rival.
 
     A local candidate is always a rival, whatever its channel name. The result is 0 if no rival was
     left from rule 2 on, and 15 if one survived all rules (SEMANTICS 8, `deciding_rule`).
@@ -232,7 +232,7 @@ _REACHED: Final = "reached"
 
 
 def named_qmgr_plans(lake: TableSource, plans: DataFrame, semantics: Semantics) -> DataFrame:
-    """Return the plan_id of plans whose put names one queue manager and so cannot be reallocated.
+    """Return the plan_id of puts that name one queue manager and so cannot be reallocated.
 
     In the first edition, that is every put with a queue manager name.
     """
@@ -251,6 +251,6 @@ def named_qmgr_plans(lake: TableSource, plans: DataFrame, semantics: Semantics) 
 
 
 def _rules_through_exit(algorithm: Algorithm) -> list[int]:
-    """Return the rules that run up to and including the workload exit (P42)."""
+    """Return the numbers of the workload rules up to and including the workload exit (P42)."""
     numbers = rule_numbers_in_order(algorithm)
     return numbers[: numbers.index(EXIT) + 1]

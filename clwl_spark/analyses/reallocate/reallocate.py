@@ -76,7 +76,7 @@ _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 
 
 def reallocation_blocks(lake: Lake, events: Sequence[LakeEvent], rules: RuleSet) -> DataFrame:
-    """Reallocate the messages that wait at the events, without writing anything.
+    """Reallocate stopped channels' messages, and return the results as Arrow blocks, unwritten.
 
     Grain: one row per block of at most 100,000 reallocations: (qmgr, data, figures).
     """
@@ -107,7 +107,7 @@ def reallocation_blocks(lake: Lake, events: Sequence[LakeEvent], rules: RuleSet)
 
 
 def _unpack_blocks(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Expand blocks into rows of `reallocations`, one per message and event."""
+    """Unpack serialized Arrow streams into `reallocations` rows, one per message and stop."""
     for batch in batches:
         for qmgr, data in zip(batch.column(c.QMGR), batch.column(DATA), strict=True):
             rows = from_ipc(data.as_buffer())
@@ -118,13 +118,13 @@ def _unpack_blocks(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch
 
 
 def reallocation_rows(blocks: DataFrame) -> DataFrame:
-    """Convert `reallocation_blocks` to rows of `reallocations`, using all cores."""
+    """Unpack serialized reallocation results into rows of `reallocations`, using all cores."""
     spread = blocks.select(c.QMGR, DATA).repartition(session_cores(blocks.sparkSession))
     return spread.mapInArrow(_unpack_blocks, REALLOCATIONS.schema)
 
 
 def _original_plans(lake: Lake, channels: DataFrame) -> DataFrame:
-    """Return the plans of the original puts of all messages that may wait for the channels."""
+    """Read the `route_plans` rows of all messages routed or reallocated to these channels."""
     pairs = F.broadcast(channels)
     routed = lake.read(OUTCOMES.name).join(pairs, [c.QMGR, c.CHANNEL], "left_semi")
     moved = (
@@ -139,7 +139,7 @@ def _original_plans(lake: Lake, channels: DataFrame) -> DataFrame:
 def _worker_inputs(
     spark: SparkSession, events: Sequence[LakeEvent], histories: dict[str, PriorHistory]
 ) -> DataFrame:
-    """Return (qmgr, events, past): each queue manager's events and balancing history, as JSON."""
+    """Return (qmgr, events, past): each qmgr's channel stops and balancing counters, as JSON."""
     rows = []
     for qmgr, history in histories.items():
         qmgr_events = [
@@ -161,7 +161,7 @@ def _worker_inputs(
 
 
 def _reallocate_by_qmgr(messages: DataFrame, documents: DataFrame) -> DataFrame:
-    """Run one reallocation task per queue manager, on its messages and its row of documents."""
+    """Reallocate in one Spark task per queue manager, given its messages and its JSON inputs."""
     documented = messages.withColumns({x: F.lit(None).cast("string") for x in _DOCUMENTS})
     nulls = {
         x.name: F.lit(None).cast(x.dataType)
@@ -173,7 +173,7 @@ def _reallocate_by_qmgr(messages: DataFrame, documents: DataFrame) -> DataFrame:
 
 
 def _reallocate_qmgr(rows: pa.Table) -> pa.Table:
-    """Sort one queue manager's messages and apply its events; runs in `applyInArrow`."""
+    """Reallocate one queue manager's messages at each of its channel stops, in `applyInArrow`."""
     is_message = pc.is_null(rows[EVENTS])
     (documents,) = rows.filter(pc.invert(is_message)).select(_DOCUMENTS).to_pylist()
     messages = rows.filter(is_message).drop_columns(list(_DOCUMENTS))
@@ -261,9 +261,9 @@ class ReallocationSummary:
 def reallocate(
     lake: Lake, wanted: Sequence[ChannelEvent], rule_set: RuleSet
 ) -> ReallocationSummary:
-    """Apply events in time order, and store the result for each waiting message.
+    """Simulate channel stops in time order, and store where each waiting message is reallocated.
 
-    Nothing is stored for an event whose channel was up and has no specified backlog.
+    Nothing is stored for a stop whose channel was up and has no specified backlog.
 
     Raises:
         MissingLakeError: nothing has been routed yet. See `resolve_events` for invalid events.
@@ -285,16 +285,17 @@ def reallocate(
 
 
 def _iso_timestamp(microseconds: int | None) -> str | None:
+    """Format microseconds since 1970 as ISO 8601; None stays None."""
     return None if microseconds is None else from_epoch_micros(microseconds).isoformat()
 
 
 def _empty_summary(event: LakeEvent) -> EventSummary:
-    """Return zero counts for an event without effect."""
+    """Return zero reallocation counts, for a channel stop at which no message was waiting."""
     return EventSummary(event, dict.fromkeys(_COUNTS, 0), 0, {}, {}, [])
 
 
 def _event_summaries(blocks: DataFrame, events: Sequence[LakeEvent]) -> Iterator[EventSummary]:
-    """Collect each event's counts from its last block, in event order."""
+    """Collect each channel stop's counts of moved, unmoved and failed messages, in order."""
     documents = blocks.where(F.col(FIGURES) != "").select(FIGURES).collect()
     by_event = {row[w.EVENT_ID]: row for row in (json.loads(x[0]) for x in documents)}
     for event in events:
@@ -311,7 +312,7 @@ def _event_summaries(blocks: DataFrame, events: Sequence[LakeEvent]) -> Iterator
 
 
 def _store_results(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) -> None:
-    """Mark the events RUNNING, write their results and choices, and then mark them DONE."""
+    """Write reallocation results to the lake, marking their stops RUNNING first and DONE last."""
     lake.append(REALLOCATION_EVENTS.name, _event_rows(lake, done, w.Progress.RUNNING))
     lake.append(REALLOCATIONS.name, reallocation_rows(blocks))
     chosen = [(x.event.event_id, *row) for x in done for row in x.choices]
@@ -322,7 +323,7 @@ def _store_results(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) 
 
 
 def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: w.Progress) -> pa.Table:
-    """Build the events' rows of `reallocation_events`."""
+    """Build a `reallocation_events` row for each channel stop, with its counts and progress."""
     rows = [
         (
             x.event.event_id,
@@ -345,7 +346,7 @@ def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: w.Progress) 
 
 
 def _delete_unfinished_events(lake: Lake) -> None:
-    """Delete the rows of events that are not DONE. Only one run at a time works on a lake."""
+    """Delete the reallocation rows that a killed run left. Only one run at a time uses a lake."""
     events = lake.read_or_empty(REALLOCATION_EVENTS.name)
     killed = events.where(F.col(w.PROGRESS) != w.Progress.DONE.value).select(w.EVENT_ID).collect()
     if not killed:

@@ -47,7 +47,7 @@ def choose_routes(
     counter: NDArray[np.int64],
     balance: NDArray[np.int64],
 ) -> NDArray[np.int64]:
-    """Choose a route for each message in turn, without bindings, and update the history in place.
+    """Workload-balance each message in turn, without bindings; update the counters in place.
 
     Args:
         plan: (messages,) index of each message's plan.
@@ -105,7 +105,7 @@ class NameCodes:
     names: list[str]
 
     def code(self, name: str | None) -> int:
-        """Return a name's code, assigning one if the name is new."""
+        """Return a channel or queue name's integer code, assigning one if the name is new."""
         if name is None:
             return NOWHERE
         if name not in self.names:
@@ -113,7 +113,7 @@ class NameCodes:
         return self.names.index(name)
 
     def codes(self, column: pa.ChunkedArray) -> NDArray[np.int32]:
-        """Encode a column of names."""
+        """Encode an Arrow column of channel or queue names as integers."""
         encoded = column.combine_chunks().dictionary_encode()
         lookup = np.array([self.code(x) for x in encoded.dictionary.to_pylist()] or [0], np.int32)
         indices = encoded.indices.fill_null(0).to_numpy(zero_copy_only=False)
@@ -121,7 +121,7 @@ class NameCodes:
         return np.where(null, NOWHERE, lookup[indices]).astype(np.int32)
 
     def column(self, codes: NDArray[np.int32]) -> pa.Array:
-        """Decode codes into a column of names."""
+        """Decode integers into an Arrow column of channel or queue names."""
         indices = pa.array(codes, mask=codes == NOWHERE)
         return pa.DictionaryArray.from_arrays(indices, pa.array(self.names, pa.string())).cast(
             pa.string()
@@ -171,9 +171,10 @@ def ineligible_result(reason: str) -> MessageResult:
 def rerouted_result(
     answer: Mapping[str, Any], stopped: str, deciding: Mapping[int, int | None]
 ) -> MessageResult:
-    """Classify a new routing answer (a row of `ANSWER_SCHEMA`) as failed, still favoured or moved.
+    """Classify a message's rerouting as failed, still on the stopped channel, or moved.
 
-    `stopped` is the message's channel. `deciding` has, by plan, the rule that favours that channel.
+    `answer` is a row of `ANSWER_SCHEMA`. `deciding` has, by plan_id, the rule that favours the
+    `stopped` channel.
     """
     if answer[c.REASON] != 0:
         return MessageResult(w.Reallocation.FAILED.value, reason=answer[c.REASON])
@@ -196,7 +197,7 @@ def results_to_columns(
     channels: NameCodes,
     queues: NameCodes,
 ) -> EventResults:
-    """Convert distinct results to columns; `answer` has each message's index into `results`.
+    """Convert distinct reallocation results to arrays; `answer` has each message's index in them.
 
     New channel and queue names are added to `channels` and `queues`.
     """
@@ -213,7 +214,7 @@ def results_to_columns(
 
 
 def count_results(results: EventResults) -> dict[str, Any]:
-    """Count an event's messages by outcome, by ineligible reason and by deciding rule."""
+    """Count a stopped channel's messages by reallocation result, reason and deciding rule."""
     per_answer = np.bincount(results.answer, minlength=results.answers.num_rows).tolist()
     counts: dict[str, Any] = {w.WAITING: len(results.answer), "reasons": {}, "rules": {}}
     counts |= {x.value.lower(): 0 for x in w.Reallocation}
@@ -259,12 +260,12 @@ class Reallocator:
         self._keys, self._request = np.unique(messages[REQUEST_KEY].to_numpy(), return_inverse=True)
 
     def run(self) -> Iterator[EventBlock]:
-        """Apply all events in order, and yield their results in blocks."""
+        """Reallocate at each channel stop in order, and yield the results as Arrow streams."""
         for event in self._events:
             yield from self._apply_event(event)
 
     def _read_plans(self, qmgr: str, documents: dict[str, str | None]) -> None:
-        """Load the plans, index them by situation, and load the history of their channels."""
+        """Load the puts' possible routes for each channel stop, and the balancing counters."""
         facts = parse_facts(documents[FACTS])
         plans = read_facts({qmgr: facts}, sorted(set(facts[PLANS][c.SNAPSHOT_ID])))
         self._index = plans.index
@@ -283,7 +284,7 @@ class Reallocator:
         self._counter = np.array([self._history.get("counter", 0)], dtype=np.int64)
 
     def _apply_event(self, event: dict[str, Any]) -> Iterator[EventBlock]:
-        """Reroute the eligible messages that wait at one event, and yield the results in blocks."""
+        """Reroute the eligible messages of one stopped channel; yield Arrow streams of results."""
         if event[w.EVENT_ID] in self._history.get("resetting", []):
             self._balance[:, 1] = 0
         channel = self._channels.code(event[c.CHANNEL])
@@ -319,7 +320,7 @@ class Reallocator:
             yield EventBlock(to_ipc(block), counts if start == starts[-1] else "")
 
     def _waiting_indexes(self, event: dict[str, Any], channel: int) -> NDArray[np.int64]:
-        """Return the indexes of the messages that wait for the channel at an event, in order."""
+        """Return the indexes of the messages that wait for a channel when it stops, in order."""
         is_waiting = (self._channel == channel) & (self._put_time <= event[w.AT])
         if event.get(w.PUT_FROM) is not None:
             is_waiting &= self._put_time >= event[w.PUT_FROM]
@@ -330,7 +331,7 @@ class Reallocator:
     def _ineligible_codes(
         self, waits: NDArray[np.int64], plans: dict[int, dict[str, Any]]
     ) -> NDArray[np.int8]:
-        """Return each waiting message's code of `INELIGIBLE_REASONS`.
+        """Return why each message cannot be reallocated, as an `INELIGIBLE_REASONS` index or 0.
 
         A publication to a topic that is now CLROUTE(DIRECT) counts as naming a queue manager (P31).
         """
@@ -344,7 +345,7 @@ class Reallocator:
     def _plan_index(
         self, choosing: NDArray[np.int64], plans: dict[int, dict[str, Any]]
     ) -> NDArray[np.int32]:
-        """Return the index of each message's plan, given the situation's plans by request key."""
+        """Return the index of each message's route plan; raise LakeStateError if one has none."""
         index = self._index
         ids = [plans.get(int(x), {}).get(c.PLAN_ID, 0) for x in self._keys]
         of_request = np.array([index.get(x, NOWHERE) for x in ids] or [0], dtype=np.int32)
@@ -365,7 +366,7 @@ class Reallocator:
         stopped: str,
         plans: dict[int, dict[str, Any]],
     ) -> EventResults:
-        """Group the waiting messages' results by distinct (reason, plan, route)."""
+        """Return the messages' reallocation results, storing each distinct result only once."""
         code = -ineligible.astype(np.int64)
         free = np.zeros(len(plan), dtype=np.bool_)
         code[ineligible == 0] = self._answer_codes.codes(plan, None, chosen, free)
@@ -381,7 +382,10 @@ class Reallocator:
         return results_to_columns(answer, results, self._channels, self._queues)
 
     def _choice_totals(self, chosen: NDArray[np.int64]) -> list[list[Any]]:
-        """Return [dest_qmgr, channel, chosen, last, factor] for each chosen channel."""
+        """Sum what a reallocation adds to each chosen channel's workload balancing counters.
+
+        Each row is [dest_qmgr, channel, times chosen, number of its last choice, added factor].
+        """
         routes = chosen[chosen != NOT_CHOSEN]
         channel = self._choices.channel[routes]
         size = len(self._destinations)
@@ -404,7 +408,7 @@ class Reallocator:
         answer: NDArray[np.int64],
         from_xmitq: NDArray[np.int32],
     ) -> pa.Table:
-        """Build a block's rows of `reallocations`, without the `qmgr` column."""
+        """Build the `reallocations` rows of some messages at one channel stop, without `qmgr`."""
         of_message = self._messages.select(
             [c.MESSAGE_ID, c.PUT_SEQ, c.PLAN_ID, w.MESSAGE_KEY, w.DUPLICATE]
         ).take(pa.array(waits))

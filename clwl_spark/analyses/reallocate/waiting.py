@@ -57,7 +57,7 @@ def request_key() -> Column:
 
 
 def outcomes_on_channels(lake: Lake, channels: DataFrame, at: int | None = None) -> DataFrame:
-    """Return the outcomes that are assigned to the channels at a time, sent or not (P27).
+    """Return the routed messages assigned to the channels at a time, sent or not (P27).
 
     Grain: one row per outcome, with its current channel and xmitq. Adds the columns of
     `with_message_keys`; `moved_at` (its last move, or null) and `put_at` (its put time by P27), in
@@ -76,7 +76,7 @@ def outcomes_on_channels(lake: Lake, channels: DataFrame, at: int | None = None)
 
 
 def outcomes_after_events(lake: Lake, outcomes: DataFrame, at: int | None = None) -> DataFrame:
-    """Apply earlier reallocations to all the outcomes of some messages (P27).
+    """Update routed messages with the moves of the reallocations stored up to time `at` (P27).
 
     Grain: as `outcomes_on_channels`. A message moved to a local queue is local and has no channel.
     """
@@ -85,7 +85,7 @@ def outcomes_after_events(lake: Lake, outcomes: DataFrame, at: int | None = None
 
 
 def _apply_moves(outcomes: DataFrame, moves: DataFrame | None) -> DataFrame:
-    """Replace each outcome's destination and put time with those from `_read_moves`, if any."""
+    """Replace each routed message's destination and put time with those after its reallocation."""
     put_at = F.unix_micros(c.PUT_TIME)
     first = {FIRST_PUT_AT: put_at, PUT_TO: F.col(c.DEST_QMGR), PUT_BY: F.col(c.CHANNEL)}
     if moves is None:
@@ -111,7 +111,7 @@ def _apply_moves(outcomes: DataFrame, moves: DataFrame | None) -> DataFrame:
 def unsent_outcomes(
     outcomes: DataFrame, waits: Mapping[Sender, WaitingFilter], at: int
 ) -> DataFrame:
-    """Keep the rows of `outcomes_on_channels` that are waiting at a time, or are put later."""
+    """Keep the routed messages that wait for their channel at time `at`, or are put later."""
     bounds = [
         (*sender, x.put_from if x.is_known else at + 1, x.last) for sender, x in waits.items()
     ]
@@ -137,7 +137,7 @@ def rank_newest_first(outcomes: DataFrame, at: int) -> DataFrame:
 
 
 def messages_to_reallocate(lake: Lake, channels: DataFrame, bound_plans: DataFrame) -> DataFrame:
-    """Return the channels' messages with their order, request key and eligibility.
+    """Return the channels' messages with their xmitq order and eligibility for reallocation.
 
     `bound_plans` has the plan_id of puts that are bound to one queue manager (P23). A message
     that is no longer in `messages` counts as put with AS_Q_DEF, without logical order.
@@ -176,13 +176,13 @@ def sort_nulls_first(rows: pa.Table, *columns: pa.ChunkedArray) -> pa.Table:
 
 
 def done_reallocations(lake: Lake) -> DataFrame:
-    """Read the `reallocations` of completed events; a killed run may have left other rows."""
+    """Read the `reallocations` table, without the rows that a killed run left."""
     rows = lake.read_or_empty(REALLOCATIONS.name)
     return rows.join(done_events(lake).select(w.EVENT_ID), w.EVENT_ID, "left_semi")
 
 
 def _read_moves(lake: Lake, qmgrs: DataFrame, at: int | None) -> DataFrame | None:
-    """Read where earlier events left the messages that they rerouted; None if there are none.
+    """Read where earlier reallocations left the messages that they rerouted; None if none did.
 
     Grain: one row per (qmgr, message_key, duplicate). The `to_...` columns and `moved_at` are null
     for a message that never changed channel.
@@ -208,9 +208,10 @@ def _read_moves(lake: Lake, qmgrs: DataFrame, at: int | None) -> DataFrame | Non
 
 
 def with_message_keys(lake: Lake, outcomes: DataFrame) -> DataFrame:
-    """Add `via`, `identity` (a hash of the message), and the key (`message_key`, `duplicate`).
+    """Add the unique key (`message_key`, `duplicate`) to routed messages.
 
-    Equal outcomes of equal messages are interchangeable, so `duplicate` just numbers them.
+    Also adds `via` and `identity`, a hash of the message. Equal outcomes of equal messages are
+    interchangeable, so `duplicate` just numbers them.
     """
     via = lake.read(ROUTE_PLANS.name).select(c.PLAN_ID, c.VIA)
     keyed = (
@@ -243,7 +244,7 @@ def _message_hash() -> Column:
 
 
 def _ineligible_code() -> Column:
-    """Return the first reason why a message cannot be reallocated, or 0 (SEMANTICS 8, P28).
+    """Return a code for the first reason a message cannot be reallocated, or 0 (SEMANTICS 8, P28).
 
     ON_GROUP with logical order is a reason with or without a group ID.
     """
@@ -267,5 +268,5 @@ def _ineligible_code() -> Column:
 
 
 def is_publication() -> Column:
-    """True where a plan publishes to a topic, directly or through an alias."""
+    """True where a put publishes to a topic, directly or through an alias."""
     return (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value) | F.col(c.TOPICSTR).isNotNull()

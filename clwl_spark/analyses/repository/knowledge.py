@@ -24,7 +24,7 @@ from clwl_spark.tables.timestamps import format_timestamp
 
 
 def describe_where_stopped(owner: str, path: Mapping[str, bool | None], observer: str) -> str:
-    """Say where a definition stopped between its owner, the full repositories and the observer.
+    """Say how far a definition got from its owner, via the full repositories, to `observer`.
 
     `path` says whether each full repository has the object; None = unknown.
     """
@@ -70,7 +70,7 @@ def _lack_it(names: list[str]) -> str:
 
 
 def _overdue_row(cluster: Cluster, node: Node, record: CacheRecord) -> dict[str, Any] | None:
-    """Return MQ's log warning for a cached record that was not republished in time, or None."""
+    """Return MQ's log warning for a cached cluster object not republished in time, or None."""
     expected = record.published + cluster.periods.republish
     if record.key in node.own or expected >= cluster.now:
         return None
@@ -160,7 +160,7 @@ def _missing_records(cluster: Cluster, node: Node) -> list[CacheRecord]:
 
 
 def _key_columns(record: CacheRecord) -> Row:
-    """Return the kind, name, qmgr and qmid that identify a record's object."""
+    """Return the kind, name, qmgr and qmid that identify a cluster object in a repository."""
     return {
         "kind": record.key.kind.value,
         "name": record.key.name,
@@ -170,7 +170,7 @@ def _key_columns(record: CacheRecord) -> Row:
 
 
 def _known_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
-    """Describe a record in the repository: why it is there, since when, and when it expires."""
+    """Describe an object in a cluster repository: why it is there, since when, and its expiry."""
     own = record.key in node.own
     since = cluster.changed[record.key][0][1] if own else node.learned[record.key]
     return _key_columns(record) | {
@@ -183,7 +183,7 @@ def _known_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
 
 
 def _known_reason(node: Node, record: CacheRecord) -> KnownReason:
-    """Return why the repository has this record."""
+    """Return why a cluster repository has an object: its own, full, subscribed or pushed to it."""
     if record.key in node.own:
         return KnownReason.OWN
     if node.full:
@@ -224,7 +224,7 @@ def _missing_reason(
 
 
 def _stale_row(cluster: Cluster, record: CacheRecord) -> Row | None:
-    """Describe how a record differs from its owner's current definition; None if it does not."""
+    """Describe how a cached cluster object differs from its owner's definition, or return None."""
     owner = cluster.nodes[record.key.owner]
     current = owner.own.get(record.key)
     if owner.ended is not None:
@@ -243,12 +243,12 @@ def _stale_row(cluster: Cluster, record: CacheRecord) -> Row | None:
 
 
 def _same_definition(one: CacheRecord, other: CacheRecord) -> bool:
-    """Compare version and attributes, because a restore can cause a version to be used twice."""
+    """Return whether two repository records match in version and (for restores) attributes too."""
     return (one.version, dict(one.attributes)) == (other.version, dict(other.attributes))
 
 
 def _changed_after(cluster: Cluster, key: ObjectKey, version: int) -> datetime | None:
-    """Return when the owner created the next version; None if it was restored to an earlier one."""
+    """Return when a cluster object's owner first created a version above `version`, or None."""
     return next((at for number, at in cluster.changed[key] if number > version), None)
 
 

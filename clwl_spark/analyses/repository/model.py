@@ -97,7 +97,7 @@ class Periods:
     topic_expiry: timedelta = timedelta(days=30)
 
     def of(self, kind: RecordKind) -> timedelta:
-        """Return how long a record of this kind lasts without a renewal."""
+        """Return how long a repository keeps this kind of object unless it is republished."""
         return self.topic_expiry if kind is RecordKind.TOPIC else self.expiry
 
 
@@ -130,7 +130,7 @@ class CacheRecord:
         return self.published + periods.of(self.key.kind)
 
     def interest(self) -> Interest:
-        """Return the subscription subject that matches this record."""
+        """Return the (kind, name) by which a partial repository subscribes to this object."""
         return Interest(self.key.kind, self.key.name)
 
 
@@ -190,7 +190,7 @@ class Node:
         return self.own[ObjectKey(RecordKind.QMGR, self.name, self.qmid)]
 
     def all_known(self) -> Iterator[CacheRecord]:
-        """Yield the records of its own objects and of those in its cache."""
+        """Yield the cluster objects that this queue manager defines or has cached."""
         yield from self.own.values()
         yield from self.cache.values()
 
@@ -272,7 +272,7 @@ class Cluster:
 def send_message(
     cluster: Cluster, kind: MessageKind, parties: tuple[Node, Node], body: object
 ) -> None:
-    """Count and queue a repository message from the first party to the second."""
+    """Count and queue a simulated message between two repositories, given as (sender, receiver)."""
     sender, to = parties
     cluster.sent[kind] += 1
     cluster.wire.append(RepositoryMessage(kind, sender.qmid, to.qmid, body))
@@ -290,7 +290,7 @@ def chosen_repositories(cluster: Cluster, node: Node) -> list[Node]:
 
 
 def set_timer(cluster: Cluster, node: Node, subject: ObjectKey | Interest, due: datetime) -> None:
-    """Schedule the renewal or expiry of a record or subscription, unless it already has a timer."""
+    """Schedule a repository record's or subscription's renewal or expiry, unless already set."""
     if (node.qmid, subject) not in cluster.armed:
         cluster.armed.add((node.qmid, subject))
         heapq.heappush(cluster.timers, (due, next(cluster.tick), node.qmid, subject))
@@ -441,13 +441,13 @@ class Scenario(BaseModel):
         )
 
     def in_order(self) -> list[tuple[datetime, Event]]:
-        """Return (time, event) pairs, sorted by time."""
+        """Return the scenario's (time, event) pairs, sorted by time."""
         timed = [(self.absolute_time(event.at), event) for event in self.events]
         return sorted(timed, key=lambda pair: pair[0])
 
 
 def read_scenario(path: Path) -> Scenario:
-    """Read a scenario from a TOML file; raise RepositoryError if it is missing or invalid."""
+    """Read the cluster events to simulate from a TOML file, or raise RepositoryError."""
     try:
         document, _ = read_toml(path)
     except UsageError as error:
@@ -456,7 +456,7 @@ def read_scenario(path: Path) -> Scenario:
 
 
 def make_scenario(document: dict[str, Any], where: str) -> Scenario:
-    """Validate a scenario's values, or raise a RepositoryError that starts with `where`."""
+    """Build a `Scenario` of cluster events from a dict; a RepositoryError starts with `where`."""
     try:
         scenario = Scenario.model_validate(document)
     except ValidationError as error:

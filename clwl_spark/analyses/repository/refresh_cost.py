@@ -69,12 +69,12 @@ class RefreshCost:
 
     @property
     def at_once(self) -> int:
-        """The number of messages that the command itself causes."""
+        """The number of repository messages that REFRESH CLUSTER itself causes."""
         return self.publications + self.between_full + self.notices + self.welcome
 
     @property
     def total(self) -> int:
-        """The number of messages including those from reopening queues afterwards."""
+        """The repository messages of REFRESH CLUSTER, and of reopening queues afterwards."""
         return self.at_once + self.subscriptions + self.answers
 
     def to_json(self) -> dict[str, Any]:
@@ -112,7 +112,7 @@ def estimate_refresh_cost(case: RefreshCase) -> RefreshCost:
 
 
 def refresh_cost_table(sizes: list[int], full: int = 2, queues: int = 10) -> list[dict[str, Any]]:
-    """Return, for each cluster size, the cost of refreshing one partial repository and all of them.
+    """Count, per cluster size, the messages of REFRESH CLUSTER on one and all partial repositories.
 
     Each partial repository hosts `queues` queues, and opens as many others with one instance each.
     In column `server` all others use the refreshed one, in `client` none does, and `pubsub` is
@@ -124,7 +124,7 @@ def refresh_cost_table(sizes: list[int], full: int = 2, queues: int = 10) -> lis
 
 
 def _cost_row(size: int, full: int, queues: int) -> dict[str, Any]:
-    """Return the client, server and pub/sub refresh costs for one cluster size."""
+    """Count REFRESH CLUSTER's messages at one cluster size, for a client, a server and pub/sub."""
     partials = size - full
     others = max(partials - 1, 0)
     opened = queues if others else 0

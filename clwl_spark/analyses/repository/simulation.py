@@ -54,7 +54,7 @@ from clwl_spark.analyses.repository.model import (
 
 
 def _deliver(cluster: Cluster) -> None:
-    """Deliver all messages in transit, and the replies that they cause.
+    """Deliver all simulated repository messages in transit, and the replies that they cause.
 
     Messages for a stopped or disconnected queue manager wait.
     """
@@ -78,7 +78,7 @@ def _is_disconnected(cluster: Cluster, one: str, other: str) -> bool:
 
 
 def _send_publication(cluster: Cluster, owner: Node, record: CacheRecord) -> None:
-    """Send an owner's record to its two full repositories, or from a full one to all others."""
+    """Send a definition to its owner's full repositories, and a full repository's subscribers."""
     if owner.full:
         for other in cluster.full_repositories(but=owner):
             send_message(cluster, MessageKind.BETWEEN_FULL, (owner, other), record)
@@ -108,7 +108,7 @@ def _drop_record(node: Node, key: ObjectKey, why: UnknownReason, cluster: Cluste
 
 
 def _receive(cluster: Cluster, node: Node, message: RepositoryMessage) -> None:
-    """Process one message on a running queue manager: a removal, a subscription or a record."""
+    """Process a repository message on a queue manager: a removal, subscription or definition."""
     sender = cluster.nodes[message.sender]
     if message.kind is MessageKind.REMOVAL:
         _remove_owner(cluster, node, *message.body)
@@ -133,7 +133,7 @@ def _answer_subscription(cluster: Cluster, full: Node, sender: Node, interest: I
 
 
 def _receive_record(cluster: Cluster, node: Node, sender: Node, message: RepositoryMessage) -> None:
-    """Accept a record if it is newer; on a full repository, also register its publisher."""
+    """Cache a received cluster object if it is newer; a full repository also greets new members."""
     record: CacheRecord = message.body
     direct = node.full and message.kind is MessageKind.PUBLICATION
     is_member = sender.qmid in _current_members(cluster, node)
@@ -151,7 +151,7 @@ def _receive_record(cluster: Cluster, node: Node, sender: Node, message: Reposit
 
 
 def _is_own_or_removed(node: Node, record: CacheRecord) -> bool:
-    """Return whether the record is the node's own, or from an owner removed by RESET CLUSTER."""
+    """Return whether a received object is the receiver's, or its owner's RESET CLUSTER voids it."""
     owner = record.key.owner
     return owner == node.qmid or record.incarnation <= node.removed.get(owner, 0)
 
@@ -171,7 +171,7 @@ def _is_obsolete_answer(node: Node, sender: Node, message: RepositoryMessage) ->
 
 
 def _apply_update(cluster: Cluster, node: Node, message: RepositoryMessage) -> None:
-    """Store a newer record. A full repository distributes it; a partial one looks up its owner."""
+    """Cache a newer cluster object; pass it on (full repository) or look up its owner (partial)."""
     record: CacheRecord = message.body
     first_topic = record.key.kind is RecordKind.TOPIC and not node.knows_topics()
     cached = node.cache.get(record.key)
@@ -189,7 +189,7 @@ def _apply_update(cluster: Cluster, node: Node, message: RepositoryMessage) -> N
 
 
 def _store_record(cluster: Cluster, node: Node, record: CacheRecord) -> None:
-    """Cache a record. A deletion is kept too, so that an older update cannot restore the object."""
+    """Cache a cluster object. A deletion is kept too, so that an older update cannot undo it."""
     if record.deleted:
         node.deleted[record.key] = record
         node.cache.pop(record.key, None)
@@ -205,7 +205,7 @@ def _store_record(cluster: Cluster, node: Node, record: CacheRecord) -> None:
 
 
 def _forward_publication(cluster: Cluster, full: Node, message: RepositoryMessage) -> None:
-    """Forward a publication to the other full repositories, if it is marked for forwarding."""
+    """Forward a member's update to the other full repositories, if it is marked for forwarding."""
     if not message.pass_on:
         return
     for other in cluster.full_repositories(but=full):
@@ -224,7 +224,7 @@ def _notify_subscribers(
 def _recipients(
     cluster: Cluster, full: Node, record: CacheRecord, *, to_all: bool
 ) -> Iterator[Node]:
-    """Return the record's current subscribers, plus all members if it is broadcast.
+    """Return the queue managers that a full repository must tell about an object's update.
 
     Topics and full repositories are broadcast. So are queue managers once there has been a topic:
     members that received one must hear that it left, even after the topic is deleted.
@@ -250,7 +250,7 @@ def _current_members(cluster: Cluster, full: Node) -> list[str]:
 
 
 def _subscribe_to_owner(cluster: Cluster, node: Node, record: CacheRecord) -> None:
-    """Subscribe to the queue manager that owns a record, if its CLUSRCVR is needed.
+    """Subscribe a partial repository to a received object's owner, if it needs that CLUSRCVR.
 
     This includes a demoted full repository, whose record is no longer broadcast.
     """
@@ -273,7 +273,7 @@ def _subscribe_to_owner(cluster: Cluster, node: Node, record: CacheRecord) -> No
 
 
 def _subscribes_to_objects_of(node: Node, owner: CacheRecord) -> bool:
-    """Return whether the node subscribes to a cached queue or topic of this owner."""
+    """Return whether a partial repository subscribes to a cached queue or topic of this owner."""
     keys = (x for x in node.cache if x.owner == owner.key.owner and x.kind is not RecordKind.QMGR)
     return any(Interest(x.kind, x.name) in node.subscriptions for x in keys)
 
@@ -286,7 +286,7 @@ def _is_join_or_refresh(record: CacheRecord, cached: CacheRecord | None) -> bool
 
 
 def _welcome(cluster: Cluster, full: Node, newcomer: Node) -> None:
-    """Cancel the old subscriptions of a member that joined or refreshed, and introduce it."""
+    """On a full repository, drop a (re)joining member's subscriptions and send it initial data."""
     for subscribers in full.subscribers.values():
         subscribers.pop(newcomer.qmid, None)
     _send_broadcast_records(cluster, full, newcomer)
@@ -322,7 +322,7 @@ def _broadcast_members(cluster: Cluster, full: Node) -> None:
 
 
 def _remove_owner(cluster: Cluster, node: Node, owner: str, incarnation: int) -> None:
-    """Apply RESET CLUSTER: drop an owner's records up to an incarnation, and its subscriptions."""
+    """Apply RESET CLUSTER in one repository: drop a queue manager's objects and subscriptions."""
     node.removed[owner] = max(incarnation, node.removed.get(owner, 0))
     for key in [key for key in node.cache if key.owner == owner]:
         if node.cache[key].incarnation <= incarnation:
@@ -333,7 +333,7 @@ def _remove_owner(cluster: Cluster, node: Node, owner: str, incarnation: int) ->
 
 
 def advance_time(cluster: Cluster, until: datetime) -> None:
-    """Advance the clock, running the renewals and expiries that fall due on the way."""
+    """Advance the simulated cluster's clock, running the repository renewals and expiries due."""
     while cluster.timers and cluster.timers[0][0] <= until:
         due, _, qmid, subject = heapq.heappop(cluster.timers)
         cluster.now = due
@@ -346,7 +346,7 @@ def advance_time(cluster: Cluster, until: datetime) -> None:
 
 
 def _renew_or_expire(cluster: Cluster, node: Node, subject: ObjectKey | Interest) -> None:
-    """Renew or expire a record or subscription if it is due; otherwise set its timer again."""
+    """Renew or expire a repository record or subscription if due; otherwise set its timer again."""
     if isinstance(subject, Interest):
         _renew_subscription(cluster, node, subject)
     elif subject in node.own:
@@ -360,7 +360,7 @@ def _renew_or_expire(cluster: Cluster, node: Node, subject: ObjectKey | Interest
 
 
 def _renew_subscription(cluster: Cluster, node: Node, interest: Interest) -> None:
-    """Subscribe again if renewal is due. A stopped queue manager does so when it starts."""
+    """Renew a partial repository's subscription if due. A stopped one does so when it starts."""
     if interest not in node.subscriptions or node.full:
         return
     due = node.subscriptions[interest] + cluster.periods.resubscribe
@@ -371,7 +371,7 @@ def _renew_subscription(cluster: Cluster, node: Node, interest: Interest) -> Non
 
 
 def _renew_publication(cluster: Cluster, node: Node, key: ObjectKey) -> None:
-    """Republish an unchanged object if that is due. A stopped owner does so when it starts."""
+    """Republish an unchanged cluster object if due. A stopped owner does so when it starts."""
     due = node.own[key].published + cluster.periods.republish
     if due > cluster.now:
         set_timer(cluster, node, key, due)
@@ -380,7 +380,7 @@ def _renew_publication(cluster: Cluster, node: Node, key: ObjectKey) -> None:
 
 
 def _publish(cluster: Cluster, node: Node, record: CacheRecord) -> None:
-    """Stamp an owner's record with the current time, publish it, and schedule its renewal."""
+    """Timestamp a cluster object, send it to the full repositories, and schedule its renewal."""
     if not record.deleted:
         stamped = replace(record, published=cluster.now, incarnation=node.incarnation)
         node.own[record.key] = stamped
@@ -394,7 +394,7 @@ CONNAME: Final = "conname"
 
 
 def _running_node(cluster: Cluster, event: Event) -> Node:
-    """Return the event's queue manager, or raise RepositoryError if it is stopped."""
+    """Return a simulated event's queue manager, or raise RepositoryError if it is stopped."""
     node = cluster.node(str(event.qmgr))
     if not node.up:
         raise RepositoryError(
@@ -405,7 +405,7 @@ def _running_node(cluster: Cluster, event: Event) -> Node:
 
 
 def _define_object(cluster: Cluster, event: Event) -> None:
-    """Define and publish a queue or topic. The first topic announces all members to each other."""
+    """Simulate DEFINE of a cluster queue or topic. The first topic announces all members to all."""
     node = _running_node(cluster, event)
     key = ObjectKey(*event.interest, node.qmid)
     if key in node.own:
@@ -421,14 +421,14 @@ def _define_object(cluster: Cluster, event: Event) -> None:
 
 
 def _alter_object(cluster: Cluster, event: Event) -> None:
-    """Publish a new version of an object with the event's attributes; the others are unchanged."""
+    """Simulate ALTER of a cluster queue or topic: publish a version with the event's attributes."""
     node = _running_node(cluster, event)
     key = _defined_key(node, event)
     _publish_new_version(cluster, node, key, {**node.own[key].attributes, **event.attributes})
 
 
 def _delete_object(cluster: Cluster, event: Event) -> None:
-    """Delete the event's queue or topic from its owner."""
+    """Simulate DELETE of a cluster queue or topic, and publish that to the full repositories."""
     node = _running_node(cluster, event)
     _publish_deletion(cluster, node, _defined_key(node, event))
 
@@ -453,7 +453,7 @@ def _open_object(cluster: Cluster, event: Event) -> None:
 def _publish_new_version(
     cluster: Cluster, node: Node, key: ObjectKey, attributes: dict[str, Any]
 ) -> None:
-    """Create and publish the next version of one of the node's objects."""
+    """Publish the next version of a queue manager's cluster object to the full repositories."""
     version = _next_version(cluster, node, key)
     cluster.changed.setdefault(key, []).append((version, cluster.now))
     _publish(
@@ -464,7 +464,7 @@ def _publish_new_version(
 
 
 def _publish_deletion(cluster: Cluster, node: Node, key: ObjectKey) -> None:
-    """Remove one of the node's objects, and publish its deletion as the last version."""
+    """Remove a queue manager's cluster object, and publish that to the full repositories."""
     version = _next_version(cluster, node, key)
     cluster.changed[key].append((version, cluster.now))
     deletion = replace(node.own.pop(key), version=version, deleted=True)
@@ -472,7 +472,7 @@ def _publish_deletion(cluster: Cluster, node: Node, key: ObjectKey) -> None:
 
 
 def _defined_key(node: Node, event: Event) -> ObjectKey:
-    """Return the key of the event's object, or raise RepositoryError if it is not defined."""
+    """Return the key of an event's queue or topic; raise RepositoryError if its qmgr lacks it."""
     key = ObjectKey(*event.interest, node.qmid)
     if key not in node.own:
         raise RepositoryError(
@@ -483,19 +483,19 @@ def _defined_key(node: Node, event: Event) -> ObjectKey:
 
 
 def _next_version(cluster: Cluster, node: Node, key: ObjectKey) -> int:
-    """Return the owner's next version number, which may lag behind others' after a restore."""
+    """Return a cluster object's next version number, which a restore from backup sets back."""
     own = node.own.get(key)
     return (len(cluster.changed.get(key, [])) if own is None else own.version) + 1
 
 
 def _disconnect(cluster: Cluster, event: Event) -> None:
-    """Stop the channels between the event's two queue managers."""
+    """Simulate stopping the channels between two queue managers; repository messages then wait."""
     one, other = _event_nodes(cluster, event)
     cluster.cut.add(frozenset((one.qmid, other.qmid)))
 
 
 def _connect(cluster: Cluster, event: Event) -> None:
-    """Reconnect two queue managers, unless each has an outdated CONNAME for the other."""
+    """Simulate reconnecting two queue managers, unless each has an old CONNAME for the other."""
     one, other = _event_nodes(cluster, event)
     pair = frozenset((one.qmid, other.qmid))
     if pair not in cluster.cut:
@@ -510,7 +510,7 @@ def _connect(cluster: Cluster, event: Event) -> None:
 
 
 def _reconnect_by_manual_senders(cluster: Cluster, node: Node) -> None:
-    """Reconnect the node to those whose new CONNAME it missed, as REFRESH CLUSTER does."""
+    """Reconnect a queue manager to those whose new CONNAME it missed, as REFRESH CLUSTER does."""
     cluster.strangers = {pair for pair in cluster.strangers if node.qmid not in pair}
     _retry_held_messages(cluster)
 
@@ -540,14 +540,14 @@ def _event_nodes(cluster: Cluster, event: Event) -> tuple[Node, Node]:
 
 
 def _has_old_conname(node: Node, other: Node) -> bool:
-    """Return whether the node's record of another queue manager has an outdated CONNAME."""
+    """Return whether one queue manager has cached an outdated CONNAME for another."""
     current = other.qmgr_record()
     cached = node.cache.get(current.key)
     return cached is not None and cached.attributes.get(CONNAME) != current.attributes.get(CONNAME)
 
 
 def _retry_held_messages(cluster: Cluster) -> None:
-    """Resend the messages that waited for a channel; delivery holds them again if necessary."""
+    """Resend the repository messages held for a disconnected channel; they may be held again."""
     cluster.wire.extend(cluster.held)
     cluster.held.clear()
 
@@ -604,12 +604,12 @@ def _recreate_qmgr(cluster: Cluster, event: Event) -> None:
 
 
 def _stop_qmgr(cluster: Cluster, event: Event) -> None:
-    """Stop a queue manager; its messages wait until it starts."""
+    """Stop a simulated queue manager; repository messages for it wait until it starts."""
     _running_node(cluster, event).up = False
 
 
 def _start_qmgr(cluster: Cluster, event: Event) -> None:
-    """Start a queue manager, deliver its waiting messages, and run its overdue renewals."""
+    """Start a simulated qmgr, deliver its waiting repository messages, and run overdue renewals."""
     node = cluster.node(str(event.qmgr))
     if node.up:
         raise RepositoryError(
@@ -629,7 +629,7 @@ def _start_qmgr(cluster: Cluster, event: Event) -> None:
 
 
 def _suspend_or_resume(cluster: Cluster, event: Event) -> None:
-    """Publish the queue manager's record as suspended or resumed."""
+    """Simulate SUSPEND QMGR or RESUME QMGR, and publish that to the full repositories."""
     node = _running_node(cluster, event)
     own = node.qmgr_record()
     _publish_new_version(
@@ -713,7 +713,7 @@ def _back_up_qmgr(cluster: Cluster, event: Event) -> None:
 
 
 def _restore_qmgr(cluster: Cluster, event: Event) -> None:
-    """Restore a queue manager's last backup and start it; it keeps its current incarnation."""
+    """Restore a simulated queue manager's repository from its last backup, and start it."""
     current = cluster.node(str(event.qmgr))
     saved = cluster.backups.get(current.qmid)
     if saved is None:
@@ -744,7 +744,7 @@ def _hand_over_members(cluster: Cluster, node: Node) -> None:
 
 
 def _register_again(cluster: Cluster, node: Node) -> None:
-    """Repeat all the node's publications and subscriptions, with its current full repositories."""
+    """Repeat a qmgr's publications and subscriptions with its current full repositories."""
     node.must_register = False
     for record in list(node.own.values()):
         _publish(cluster, node, record)
@@ -761,13 +761,14 @@ def _copy_full_repository(cluster: Cluster, node: Node) -> None:
 
 
 def _qmtype(node: Node) -> str:
+    """Return a simulated queue manager's QMTYPE: REPOS for a full repository, otherwise NORMAL."""
     return "REPOS" if node.full else "NORMAL"
 
 
 def simulate_scenario(
     story: Scenario, until: datetime | None = None, periods: Periods | None = None
 ) -> Cluster:
-    """Return the cluster's state after a scenario's events up to `until`, or after the last one.
+    """Simulate a cluster's repositories through a scenario's events, up to `until` or the last.
 
     Raises RepositoryError if an event is impossible, or `until` is before the first event.
     """
@@ -788,7 +789,7 @@ def simulate_scenario(
 
 
 def apply_event(cluster: Cluster, event: Event) -> None:
-    """Apply one event now and deliver its messages; raise RepositoryError if it is impossible."""
+    """Apply an event such as a join or REFRESH to a simulated cluster, or raise RepositoryError."""
     _EVENT_HANDLERS[event.do](cluster, event)
     _deliver(cluster)
 

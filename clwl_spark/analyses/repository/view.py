@@ -70,7 +70,7 @@ _DISPLAYED_ATTRIBUTES: Final = {
 
 
 def _read_objects(lake: TableSource, snapshots: Sequence[str], observer: str) -> DataFrame:
-    """Read the snapshots' channels, queues and topics, in the default view and the observer's.
+    """Read the channels, queues and topics as their owners define them and `observer` sees them.
 
     Grain: one row per (snapshot_id, observer, object).
     """
@@ -84,7 +84,7 @@ def _read_objects(lake: TableSource, snapshots: Sequence[str], observer: str) ->
 
 
 def _observer_row(current: DataFrame, snapshot: str, observer: str) -> DataFrame:
-    """Return a queue manager's row of `views.viewers`: its clusters, and whose views it uses.
+    """Return one row with a queue manager's clusters, and whether it has its own DISPLAY output.
 
     `current` has the snapshot's rows of `_read_objects`.
     """
@@ -162,7 +162,7 @@ def _differing_attributes(displayed: Column, defined: Column) -> Column:
 def _read_view_rows(
     lake: TableSource, table: str, snapshots: Sequence[str], observer: str
 ) -> DataFrame:
-    """Read a table's rows in the default view and in the observer's."""
+    """Read a table's MQ objects as their owners define them and as qmgr `observer` sees them."""
     rows = lake.read_or_empty(table, c.SNAPSHOT_ID, snapshots)
     return rows.where(F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, observer))
 
@@ -181,7 +181,7 @@ def _as_objects(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
 
 
 def _complete_kinds(lake: TableSource, snapshot_id: str, qmgr: str) -> frozenset[str]:
-    """Return the kinds of object for which the snapshot has a queue manager's complete view."""
+    """Return the object kinds for which a snapshot has a qmgr's unfiltered DISPLAY output."""
     rows = lake.read_or_empty(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id])
     complete = rows.where((F.col(c.OBSERVER) == qmgr) & F.col(c.WHOLE)).select(c.TABLE).collect()
     tables = {row[0] for row in complete}
@@ -191,7 +191,7 @@ def _complete_kinds(lake: TableSource, snapshot_id: str, qmgr: str) -> frozenset
 def _with_repository_paths(
     lake: TableSource, snapshot: str, observer: str, missing: Sequence[Row], joined: Collection[str]
 ) -> list[Row]:
-    """Add to each missing object which full repositories have it, and where its update stopped.
+    """Add to each object that a qmgr lacks which full repositories have it, and where it stopped.
 
     `path` lists (qmgr, knows), where `knows` is null without a view of that kind of object.
     `stopped` is null if the object's cluster has no full repository, or is not among the
@@ -215,7 +215,7 @@ def _with_repository_paths(
 def _repository_path(
     row: Row, full: Sequence[str], views: "dict[str, _FullRepositoryView]", observer: str
 ) -> Row:
-    """Return `path` and `stopped` for one object, from the other full repositories' views."""
+    """Return which full repositories have an object (`path`), and where its update `stopped`."""
     path = {x: views[x].knows(row) for x in full if x != observer}
     stopped = describe_where_stopped(row[c.QMGR], path, observer) if full else None
     return {"path": [{c.QMGR: x, "knows": y} for x, y in path.items()], "stopped": stopped}
@@ -246,7 +246,7 @@ class _FullRepositoryView:
         self._objects = {tuple(x) for x in matching}
 
     def knows(self, row: Row) -> bool | None:
-        """Return whether it has the object; None if the lake lacks its view of that kind."""
+        """Return whether the full repository has an object; None without its DISPLAY output."""
         if row[c.QMGR] == self._qmgr:
             return True
         if row[c.KIND] not in self._kinds:
@@ -332,10 +332,10 @@ class RepositoryView:
 def repository_view(
     lake: TableSource, qmgr: str, at: datetime | None = None, name: str | None = None
 ) -> RepositoryView:
-    """Return a queue manager's view at a time, by default the start of the last valid snapshot.
+    """Return the cluster objects that a qmgr's repository has, lacks or holds out of date.
 
-    `name` selects the objects with that name or owner, including those that are not shared or are
-    in other clusters.
+    `at` defaults to the start of the last valid snapshot. `name` selects the objects with that name
+    or owner, including those that are not shared or are in other clusters.
 
     Raises:
         MissingSnapshotError: no snapshot is valid yet at that time.
@@ -376,7 +376,7 @@ def repository_view(
 
 
 def _explain_missing(row: Row, clusters: dict[str, str], complete_kinds: Collection[str]) -> str:
-    """Explain why an object is missing, given the queue manager's role in each cluster."""
+    """Say why a full or partial repository lacks a cluster object, and what to check."""
     if clusters.get(row[c.CLUSTER]) != "FULL":
         return _MISSING_TEXTS[row["why"]]
     if row["why"] == NEVER_SEEN and row[c.KIND] not in complete_kinds:
@@ -385,13 +385,13 @@ def _explain_missing(row: Row, clusters: dict[str, str], complete_kinds: Collect
 
 
 def _snapshot_times(lake: TableSource, times: dict[str, datetime]) -> DataFrame:
-    """Return (snapshot_id, _when) as a broadcast DataFrame."""
+    """Return each snapshot's ID and start time (`_when`) as a broadcast DataFrame."""
     schema = f"{c.SNAPSHOT_ID} string, {_WHEN} timestamp"
     return F.broadcast(frame_from_rows(lake.spark, list(times.items()), schema))
 
 
 def _repository_roles(current: DataFrame, observer_row: DataFrame, qmgr: str) -> dict[str, str]:
-    """Return FULL or PARTIAL for each of the queue manager's clusters.
+    """Return whether a queue manager is a FULL or PARTIAL repository in each of its clusters.
 
     Raises RepositoryError if the snapshot has neither its definitions nor its view.
     """
@@ -439,7 +439,7 @@ def _missing_objects(
 def _with_missing_reason(
     unseen: DataFrame, past: DataFrame, qmgr: str, clusters: list[str]
 ) -> DataFrame:
-    """Add to each missing object the reason (`why`), and when the queue manager last saw it."""
+    """Add to each cluster object that a queue manager lacks the reason, and when it last saw it."""
     last = (
         past.where(F.col(c.OBSERVER) == qmgr)
         .groupBy(*_OBJECT_KEY)
@@ -457,7 +457,7 @@ def _with_missing_reason(
 
 
 def _stale_objects(current: DataFrame, past: DataFrame, visible: DataFrame, qmgr: str) -> DataFrame:
-    """Return the objects in a queue manager's own view that differ from their definition.
+    """Return the objects that a queue manager has cached differently from the owner's definition.
 
     An object is compared only if the snapshot defines any object of that kind and owner. `since`
     is the first snapshot after the last one that agreed with the view. If none agreed, it is the
@@ -482,7 +482,7 @@ def _stale_objects(current: DataFrame, past: DataFrame, visible: DataFrame, qmgr
 
 
 def _compare_with_definitions(displayed: DataFrame, rows: DataFrame) -> DataFrame:
-    """Compare displayed objects with their definition in each snapshot, adding `differs`.
+    """Add `differs`: the attributes in which a cached cluster object and its definition differ.
 
     Grain: one row per (object, snapshot that defines any object of its kind and owner).
     """
@@ -498,14 +498,14 @@ def _compare_with_definitions(displayed: DataFrame, rows: DataFrame) -> DataFram
 
 
 def _differences_or_gone() -> Column:
-    """Return the names of the attributes that differ, or only GONE if there is no definition."""
+    """Return the attributes where a cached object and its definition differ; GONE if undefined."""
     return F.when(F.col("defined").isNull(), F.array(F.lit(GONE))).otherwise(
         _differing_attributes(F.col("shown"), F.col("defined"))
     )
 
 
 def _collect_objects(frame: DataFrame, now: datetime) -> list[Row]:
-    """Collect object rows in key order, with timestamps as text and ages in seconds."""
+    """Collect cluster objects as sorted dicts, with timestamps as text and ages in seconds."""
     rows = [row.asDict() for row in frame.collect()]
     rows.sort(key=lambda row: tuple(str(row[x]) for x in _OBJECT_KEY))
     for row in rows:
@@ -522,7 +522,7 @@ def _collect_objects(frame: DataFrame, now: datetime) -> list[Row]:
 def _refresh_costs(
     current: DataFrame, known: Sequence[Row], qmgr: str, clusters: dict[str, str]
 ) -> list[Row]:
-    """Estimate the maximum cost of REFRESH CLUSTER where the queue manager is PARTIAL."""
+    """Estimate REFRESH CLUSTER's worst-case messages where a qmgr is a partial repository."""
     is_own = F.col(c.QMGR) == qmgr
     # Its own row says that it is a partial repository here, whatever other views say.
     is_full = _is_full_repository() & ~is_own
@@ -550,12 +550,12 @@ def _refresh_costs(
 
 
 def _if_kind(kind: RecordKind, column: str) -> Column:
-    """Return the column's value for objects of this kind, and null for others."""
+    """Return a column's value for cluster objects of one kind (qmgr, queue or topic), else null."""
     return F.when(F.col(c.KIND) == kind.value, F.col(column))
 
 
 def _worst_refresh_case(counts: Row, cluster: str, known: Sequence[Row], qmgr: str) -> RefreshCase:
-    """Assume that all members use the queue manager's queues, and it reopens those in its view."""
+    """Build the worst case for REFRESH CLUSTER: all use the qmgr's queues, and it reopens all."""
     queues = [row for row in known if row[c.CLUSTER] == cluster and row[c.KIND] == RecordKind.QUEUE]
     hosted = {row[NAME] for row in queues if row[c.QMGR] == qmgr}
     opened = [row for row in queues if row[c.QMGR] != qmgr and row[c.OBSERVER] == qmgr]
@@ -586,7 +586,7 @@ _DEFINED: Final = "defined"
 
 
 def count_view_mismatches(lake: TableSource, snapshot_id: str) -> list[Row]:
-    """Count the objects in which each queue manager's own view disagrees with the definitions.
+    """Count the cluster objects that each queue manager sees differently from their definitions.
 
     It compares the same attributes as `clwl repository`. Absent objects count only in the
     observer's clusters, and only if it has its own view of that table.
@@ -624,7 +624,7 @@ def _cluster_memberships(lake: TableSource, snapshot_id: str) -> DataFrame:
 
 
 def _count_absent(displayed: DataFrame, defined: DataFrame, clusters: DataFrame) -> DataFrame:
-    """Count the other members' objects that each observer's own view lacks: (observer, absent).
+    """Count the other members' cluster objects that each queue manager's DISPLAY output lacks.
 
     It subtracts counts, to avoid joining every observer with every object.
     """

@@ -80,7 +80,7 @@ class Putter(_FrozenModel):
 
     @property
     def direct_share(self) -> float:
-        """The share of its messages that can go straight to a waiting getter."""
+        """The share of its messages that are nonpersistent and put outside syncpoint."""
         return (1 - self.persistent) * (1 - self.syncpoint)
 
 
@@ -137,7 +137,7 @@ class SharingGroup(_FrozenModel):
 
 
 def read_group_file(path: Path) -> dict[str, Any]:
-    """Read a group's TOML file without validating it; raise SharingGroupError if unreadable."""
+    """Read a queue-sharing group's TOML file without validating it, or raise SharingGroupError."""
     try:
         return read_toml(path)[0]
     except UsageError as error:
@@ -145,7 +145,7 @@ def read_group_file(path: Path) -> dict[str, Any]:
 
 
 def make_group(entries: Mapping[str, Any], where: str) -> SharingGroup:
-    """Validate a group's values, or raise a SharingGroupError that starts with `where`."""
+    """Build a queue-sharing group from a dict; a SharingGroupError starts with `where`."""
     try:
         return SharingGroup.model_validate(entries)
     except ValidationError as error:

@@ -36,7 +36,7 @@ def read_group_members(
 def _check_queue_is_shared(
     lake: TableSource, snapshot: str, members: list[str], queue: str
 ) -> None:
-    """Raise SharingGroupError unless a member defines the queue with QSGDISP(SHARED)."""
+    """Raise SharingGroupError unless a queue-sharing group's member has the queue as SHARED."""
     defined = (
         lake.read_or_empty(QUEUES.name)
         .where(F.col(c.SNAPSHOT_ID) == snapshot)

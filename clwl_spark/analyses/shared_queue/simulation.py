@@ -110,7 +110,7 @@ class RunState(NamedTuple):
 
 @compiled
 def simulate_runs(group: GroupArrays, messages: int, seeds: Uint64s) -> tuple[Longs, Floats]:
-    """Run the simulation once per seed, until all messages have been consumed.
+    """Simulate a shared queue's puts and gets once per seed, until all messages are consumed.
 
     The group needs a getter and a putter. Returns counts (runs, qmgrs, MEASURES) and totals
     (runs, TOTALS).
@@ -129,7 +129,7 @@ def simulate_runs(group: GroupArrays, messages: int, seeds: Uint64s) -> tuple[Lo
 def _initial_state(
     group: GroupArrays, messages: int, seed: np.uint64, counts: Longs, totals: Floats
 ) -> RunState:
-    """Return a state with an empty queue, all getters waiting, and the first puts scheduled."""
+    """Start a shared queue simulation: queue empty, all getters waiting, first puts scheduled."""
     qmgrs = group.service.shape[0]
     random = np.full(1, seed, dtype=np.uint64)
     next_put = np.zeros(group.putter.shape[0])
@@ -151,7 +151,7 @@ def _initial_state(
 
 @compiled
 def _run_events(group: GroupArrays, messages: int, state: RunState) -> None:
-    """Process events in time order until all messages have been consumed."""
+    """Simulate a shared queue's puts, wake-ups and gets in time order, until all are consumed."""
     put, got = 0, 0
     while got < messages:
         done = int(np.argmin(state.done_at))
@@ -170,7 +170,7 @@ def _run_events(group: GroupArrays, messages: int, state: RunState) -> None:
 
 @compiled
 def _put(group: GroupArrays, state: RunState, putter: int) -> int:
-    """Put one message; return 1 if a waiting local getter takes it directly, otherwise 0."""
+    """Simulate a put to a shared queue; return 1 if a waiting local getter takes it directly."""
     now, qmgr = state.next_put[putter], int(group.putter[putter])
     if _uniform(state.random) < group.direct[putter] and state.waiting[qmgr] > 0:
         _occupy_getter(group, state, qmgr, now)
@@ -189,7 +189,7 @@ def _put(group: GroupArrays, state: RunState, putter: int) -> int:
 
 @compiled
 def _notify(group: GroupArrays, state: RunState, now: float) -> None:
-    """Notify every queue manager with a getter, and schedule an answer where one is waiting."""
+    """Tell each qmgr with a getter that the shared queue became non-empty; wake waiting ones."""
     arrives = now + group.notification[0]
     for qmgr in range(state.waiting.shape[0]):
         if group.getter_start[qmgr] == group.getter_start[qmgr + 1]:
@@ -203,14 +203,14 @@ def _notify(group: GroupArrays, state: RunState, now: float) -> None:
 
 @compiled
 def _wake_local(group: GroupArrays, state: RunState, qmgr: int, now: float) -> None:
-    """Schedule the local queue manager's answer to a put, without waiting for a notification."""
+    """Schedule a get from the shared queue on the putting qmgr, if a getter waits there."""
     if state.waiting[qmgr] > 0:
         _schedule_answer(state, qmgr, now + _exponential(group.local[qmgr], state.random), LOCAL)
 
 
 @compiled
 def _schedule_answer(state: RunState, qmgr: int, at: float, how: int) -> None:
-    """Schedule a queue manager's answer, unless an earlier one is pending."""
+    """Schedule a qmgr's wake-up to get from the shared queue, unless one is due earlier."""
     if at < state.answer_at[qmgr]:
         state.answer_at[qmgr] = at
         state.answer_how[qmgr] = how
@@ -218,7 +218,7 @@ def _schedule_answer(state: RunState, qmgr: int, at: float, how: int) -> None:
 
 @compiled
 def _answer(group: GroupArrays, state: RunState, qmgr: int) -> int:
-    """Let a woken queue manager's waiting getters take messages; return how many they take."""
+    """Let a woken queue manager's getters take messages off the shared queue; return how many."""
     now, how = state.answer_at[qmgr], state.answer_how[qmgr]
     state.answer_at[qmgr] = _NEVER
     if state.waiting[qmgr] > 0 and state.line[0] == state.line[1]:
@@ -233,7 +233,7 @@ def _answer(group: GroupArrays, state: RunState, qmgr: int) -> int:
 
 @compiled
 def _finish_message(group: GroupArrays, state: RunState, getter: int) -> int:
-    """Let a getter issue its next MQGET; return 1 if it gets a message, or 0 if it waits."""
+    """Simulate a getter's next MQGET on the shared queue; return 1 for a message, 0 if it waits."""
     qmgr = int(np.searchsorted(group.getter_start, getter, side="right")) - 1
     now = state.done_at[getter]
     state.done_at[getter] = _NEVER
@@ -247,7 +247,7 @@ def _finish_message(group: GroupArrays, state: RunState, getter: int) -> int:
 
 @compiled
 def _take_next(group: GroupArrays, state: RunState, qmgr: int, now: float) -> None:
-    """Give the oldest message on the queue to a waiting getter of this queue manager."""
+    """Give the oldest message on the shared queue to a waiting getter of this queue manager."""
     state.totals[WAITED] += now - state.put_time[state.line[0]]
     state.line[0] += 1
     _occupy_getter(group, state, qmgr, now)
@@ -255,7 +255,7 @@ def _take_next(group: GroupArrays, state: RunState, qmgr: int, now: float) -> No
 
 @compiled
 def _occupy_getter(group: GroupArrays, state: RunState, qmgr: int, now: float) -> None:
-    """Mark a waiting getter of this queue manager as busy for one service time."""
+    """Mark one of a queue manager's waiting MQGET applications as busy processing a message."""
     getter = int(group.getter_start[qmgr])
     while state.done_at[getter] != _NEVER:
         getter += 1
@@ -267,7 +267,7 @@ def _occupy_getter(group: GroupArrays, state: RunState, qmgr: int, now: float) -
 
 @compiled
 def _next_put_interval(group: GroupArrays, putter: int, random: Uint64s) -> float:
-    """Return the time until a putter's next put."""
+    """Return the seconds until a simulated application's next put, fixed or drawn at random."""
     mean = group.interval[putter]
     return mean if group.even[putter] else _exponential(mean, random)
 
@@ -365,7 +365,7 @@ class SharingResult:
 
 
 def simulate_group(group: SharingGroup) -> SharingResult:
-    """Estimate each member's share of a shared queue's messages; results are reproducible."""
+    """Estimate each queue-sharing group member's share of a shared queue's messages, repeatably."""
     counts, totals = simulate_runs(group_to_arrays(group), group.messages, run_seeds(group))
     shares = counts[:, :, : len(GET_CAUSES)] / group.messages
 
@@ -398,7 +398,7 @@ def simulate_group(group: SharingGroup) -> SharingResult:
 
 
 def group_to_arrays(group: SharingGroup) -> GroupArrays:
-    """Convert a group's settings to the kernel's arrays."""
+    """Convert a queue-sharing group's settings to NumPy arrays for the compiled simulation."""
     members = group.queue_managers
     at = {member.name: index for index, member in enumerate(members)}
     return GroupArrays(
@@ -416,7 +416,7 @@ def group_to_arrays(group: SharingGroup) -> GroupArrays:
 
 
 def run_seeds(group: SharingGroup) -> Uint64s:
-    """Derive one seed per run from the group's seed. Adding runs does not change the first ones."""
+    """Derive one random seed per simulation run. Adding runs does not change the first ones."""
     sequence = np.random.SeedSequence(group.seed)
     return sequence.generate_state(group.runs, np.uint64).astype(np.uint64)
 
@@ -446,6 +446,7 @@ def student_quantile(probability: float, freedom: int) -> float:
 
 
 def _member_json(member: MemberResult) -> dict[str, Any]:
+    """Return one queue manager's simulated share of a shared queue's messages, as JSON."""
     return {
         "qmgr": member.qmgr,
         "getters": member.getters,
@@ -457,4 +458,5 @@ def _member_json(member: MemberResult) -> dict[str, Any]:
 
 
 def _shares_by_cause_json(how: Sequence[Estimate]) -> dict[str, dict[str, float]]:
+    """Return, as JSON, the shares of shared queue gets by how the getter received the message."""
     return {name: part.to_json() for name, part in zip(GET_CAUSES, how, strict=True)}

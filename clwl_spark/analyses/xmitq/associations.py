@@ -92,7 +92,7 @@ def _is_dynamic_xmitq(queue: str, channel: str) -> bool:
 def switch_cause(
     current: CurrentXmitq, next_queue: str, matches: Sequence[Match]
 ) -> SwitchCause | None:
-    """Return the change that makes the channel switch queues at its next start, or None.
+    """Return the change that makes a CLUSSDR switch transmission queue at its next start, or None.
 
     `matches` has the (queue, CLCHNAME) of all matching definitions, in order of precedence.
     """
@@ -121,7 +121,7 @@ def switch_cause(
 def _describe_cause(
     cause: SwitchCause, current: CurrentXmitq, next_queue: str, defclxq: str
 ) -> str:
-    """Describe the change that causes a switch, with its number in IBM's list."""
+    """Say what change makes a channel switch transmission queue, with its number in IBM's list."""
     queue = current.queue
     was = f", which was CLCHNAME({current.clchname_before})," if current.clchname_before else ""
     texts = {
@@ -143,7 +143,7 @@ def _describe_cause(
 
 
 def backlog_text(current: CurrentXmitq) -> str:
-    """Say how many messages the channel has on its current queue, and what happens to them."""
+    """Say how many messages a channel has on its old xmitq, and what a switch does with them."""
     queue, backlog = current.queue, current.backlog
     if current.is_gone:
         return f"{queue} does not exist, so there are no messages to move."
@@ -230,7 +230,7 @@ def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[_ChannelKe
 
 
 def _clchnames_before(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[str, str]:
-    """Return each queue's CLCHNAME in the previous valid snapshot; empty for the first snapshot."""
+    """Return each xmitq's CLCHNAME in the previous valid snapshot; empty for the first snapshot."""
     names = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     at = names.index(snapshot_id) if snapshot_id in names else 0
     if at == 0:
@@ -250,7 +250,7 @@ class MessageChannel:
     conname: str
 
     def beside(self, cluster_senders: Iterable[str]) -> str:
-        """Return a warning that this channel shares its queue with these cluster-senders."""
+        """Return a warning that this sender or server channel uses these CLUSSDRs' xmitq."""
         names = sorted(set(cluster_senders))
         others = f" and {len(names) - 1} others" if names[1:] else ""
         return (
@@ -318,7 +318,7 @@ class Association:
 
     @property
     def pending(self) -> bool:
-        """True if the channel switches to another queue at its next start."""
+        """True if the CLUSSDR switches to another transmission queue at its next start."""
         return self.current is not None and self.current != self.next
 
     @property
@@ -328,7 +328,7 @@ class Association:
 
     @property
     def why(self) -> str:
-        """An explanation of the CLCHNAME or DEFCLXQ that selects the next queue."""
+        """A text that says which CLCHNAME or DEFCLXQ selects the channel's next xmitq."""
         if not self.matches:
             text = f"no CLCHNAME matches, and DEFCLXQ is {self.defclxq}"
             dynamic = _is_dynamic_xmitq(self.next, self.channel)
@@ -342,12 +342,12 @@ class Association:
 
     @property
     def cause(self) -> SwitchCause | None:
-        """The change that causes the pending switch; None if no switch is pending."""
+        """The change that makes the channel switch xmitq at its next start, or None."""
         return switch_cause(self.present, self.next, self.matches) if self.pending else None
 
     @property
     def text(self) -> str | None:
-        """An explanation of the pending switch and its backlog; None if no switch is pending."""
+        """A text that explains the channel's pending xmitq switch and its backlog, or None."""
         cause = self.cause
         if cause is None:
             return None
@@ -408,6 +408,7 @@ def _make_association(
     queues: t.TransmissionQueues,
     current: Mapping[_ChannelKey, CurrentXmitq],
 ) -> Association:
+    """Combine a CLUSSDR's current and next transmission queue with the CLCHNAMEs that match it."""
     return Association(
         channel,
         remote_qmgr,

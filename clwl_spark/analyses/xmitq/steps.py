@@ -49,7 +49,7 @@ class Interruptions(NamedTuple):
 def switch_in_steps(
     arrived: Longs, taken_at: Longs, pace: Pace, stopped: Interruptions
 ) -> tuple[Longs, Codes, int, int]:
-    """Simulate a switch, and return how and when each message reaches its final queue.
+    """Simulate a channel's switch of xmitq; return how and when each message reaches its last one.
 
     If the channel restarts while reallocation is still running, both work on the same queue.
     Reallocation takes a message at its time in `taken_at`, unless the switch has or had it by then.
@@ -109,7 +109,7 @@ def _fill_batch(
     skipped: NDArray[np.bool_],
     batch: Longs,
 ) -> tuple[int, int]:
-    """Fill `batch` with the next messages on the old queue, and mark those already reallocated.
+    """Pick the messages that an xmitq switch moves in one transaction, skipping reallocated ones.
 
     Returns the batch size and the index of the first message that was not examined.
     """
@@ -136,7 +136,7 @@ def reallocation_times(arrived: Longs, stop: int, per_second: int) -> Longs:
 
 
 def greatest_depth(arrived: Longs, placed: Longs, start: int) -> tuple[int, int, int]:
-    """Return the old queue's depth at the start, its peak from then on, and the time of the peak.
+    """Return the old xmitq's depth when a switch starts, its later peak, and the time of the peak.
 
     `placed` is when each message left the queue, or NEVER.
     """

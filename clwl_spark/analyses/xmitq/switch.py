@@ -118,12 +118,12 @@ class SwitchRequest:
 
     @property
     def looked_at(self) -> int:
-        """The time at which the backlog is determined; messages put later also wait."""
+        """The time at which the channel's backlog is taken: its stop, or else its start."""
         return self.pace.start if self.stopped_at is None else self.stopped_at
 
 
 def _make_switch_worker(request: SwitchRequest) -> Callable[[pa.Table], pa.Table]:
-    """Return the `applyInArrow` function that simulates the switch on the channel's messages."""
+    """Return the `applyInArrow` function that simulates an xmitq switch on a channel's messages."""
 
     def play(messages: pa.Table) -> pa.Table:
         blocks = _switch_blocks(_sort_for_switch(messages), request) if messages.num_rows else ()
@@ -133,7 +133,7 @@ def _make_switch_worker(request: SwitchRequest) -> Callable[[pa.Table], pa.Table
 
 
 def _sort_for_switch(messages: pa.Table) -> pa.Table:
-    """Sort the messages present at the start in queue order (P27), then later ones by arrival."""
+    """Sort messages for an xmitq switch: the backlog in queue order (P27), then later arrivals."""
     is_later = messages[IS_LATER]
     arrival = pc.if_else(is_later, messages[w.ARRIVED_AT], 0)
     return sort_nulls_first(messages, is_later, arrival, *(messages[x] for x in XMITQ_ORDER))
@@ -151,7 +151,7 @@ class _Placements:
 
 
 def _switch_blocks(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.RecordBatch]:
-    """Simulate the switch on sorted messages, and yield blocks of rows; the last has the counts."""
+    """Simulate an xmitq switch; yield the messages as Arrow streams, the last with the counts."""
     arrived = messages[w.ARRIVED_AT].to_numpy()
     taken_at = np.full(len(arrived), NEVER, dtype=np.int64)
     if request.stopped_at is not None:
@@ -175,7 +175,7 @@ def _switch_blocks(messages: pa.Table, request: SwitchRequest) -> Iterator[pa.Re
 
 
 def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
-    """Return a switch's message counts, the start of step 2, and the depth of the old queue."""
+    """Return an xmitq switch's message counts, when it finished, and the old queue's depth."""
     was_on_old = placement.how != PUT_ON_NEW
     arrived = placement.arrived[was_on_old]
     left = np.where(placement.how == LEFT, NEVER, placement.placed)[was_on_old]
@@ -196,7 +196,7 @@ def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
 def _placement_rows(
     messages: pa.Table, placement: _Placements, association: Association
 ) -> pa.Table:
-    """Build the columns of `switched_messages` that differ from message to message."""
+    """Build a table of how and when each message reached which xmitq in a simulated switch."""
     names = pa.array([_PLACEMENT_NAMES[code] for code in sorted(_PLACEMENT_NAMES)])
     queues = pa.array([association.current, association.next], pa.string())
     on_new = pa.array(
@@ -217,7 +217,7 @@ def _placement_rows(
 
 
 def _metrics_without_messages(request: SwitchRequest) -> dict[str, Any]:
-    """Return the metrics of a switch with no messages: step 2 begins when the channel runs."""
+    """Return zero counts for an xmitq switch with nothing to move, done once the channel runs."""
     end = request.pace.start
     for stop, start in request.interruptions:
         if stop <= end:
@@ -228,7 +228,7 @@ def _metrics_without_messages(request: SwitchRequest) -> dict[str, Any]:
 
 
 def _switched_message_rows(blocks: DataFrame, switch_id: str, request: SwitchRequest) -> DataFrame:
-    """Convert the worker's blocks to rows of `switched_messages`, using all cores."""
+    """Unpack an xmitq switch's serialized results into `switched_messages` rows, on all cores."""
     constants = {
         w.SWITCH_ID: switch_id,
         c.QMGR: request.qmgr,
@@ -270,13 +270,13 @@ class SwitchSummary:
 
     @property
     def outrun(self) -> bool:
-        """True if arrivals made the old queue grow by more than one transaction."""
+        """True if, during the switch, the old xmitq grew by more than one transaction's worth."""
         start = self.figures["depth_at_start"]
         return bool(self.figures["deepest"] > start + self.request.pace.batch)
 
     @property
     def is_short(self) -> bool:
-        """True if the backlog is larger than the number of waiting messages in the lake."""
+        """True if the channel's backlog is larger than its waiting messages in the lake."""
         return bool((self.waits.last or 0) > self.figures[w.WAITING])
 
     def to_json(self) -> dict[str, Any]:
@@ -325,7 +325,7 @@ def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> Sw
 
 
 def _stop_event(request: SwitchRequest) -> ChannelEvent:
-    """Return the channel event that determines which messages are waiting."""
+    """Return the channel stop that determines which messages wait when an xmitq switch begins."""
     return ChannelEvent(
         request.qmgr,
         request.association.channel,
@@ -337,7 +337,7 @@ def _stop_event(request: SwitchRequest) -> ChannelEvent:
 
 
 def _backlog_note(lake: Lake, stop: ChannelEvent, waits: WaitingFilter, waiting: int) -> str | None:
-    """Return a warning if no messages are waiting, or if the lake lacks part of the backlog."""
+    """Return a warning if an xmitq switch has no backlog or the lake lacks part of it."""
     if not waits.is_known:
         snapshot_id = str(snapshot_catalog(lake).in_force(stop.at))
         return no_backlog_note(
@@ -381,7 +381,7 @@ def _messages_to_switch(
 
 
 def _switches_row(summary: SwitchSummary) -> tuple[Any, ...]:
-    """Build the switch's row of the `switches` table."""
+    """Build the `switches` table's row for a simulated transmission queue switch."""
     figures, request = summary.figures, summary.request
     end = figures["step_2_at"]
     values = {
@@ -399,7 +399,7 @@ def _switches_row(summary: SwitchSummary) -> tuple[Any, ...]:
 
 
 def describe_switch(summary: SwitchSummary) -> list[str]:
-    """Return a timeline of the switch, with one entry for each step and interruption."""
+    """Return sentences that tell an xmitq switch in time order, with each step and interruption."""
     end = summary.figures["step_2_at"]
     pairs = summary.request.interruptions
     in_step_1 = [_describe_interruption(x, y) for x, y in pairs if end is None or x < end]
@@ -420,12 +420,12 @@ def describe_switch(summary: SwitchSummary) -> list[str]:
 
 
 def _amq7341_message(channel: str, queue: str) -> str:
-    """Return the message that the queue manager logs at step 2."""
+    """Return the AMQ7341 text that MQ logs when a channel has switched transmission queue."""
     return f"AMQ7341: The transmission queue for channel {channel} is {queue}."
 
 
 def _describe_reallocation(summary: SwitchSummary) -> list[str]:
-    """Say how many messages were reallocated after an earlier stop, if there was one."""
+    """Say how many messages were reallocated before an xmitq switch, if the channel had stopped."""
     request = summary.request
     if request.stopped_at is None:
         return []
@@ -439,6 +439,7 @@ def _describe_reallocation(summary: SwitchSummary) -> list[str]:
 
 
 def _describe_step_1(summary: SwitchSummary) -> str:
+    """Describe the first step of an xmitq switch, which moves the backlog to the new queue."""
     xmitqs = summary.request.association
     figures = summary.figures
     later = figures["arrived_in_step_1"]
@@ -451,7 +452,7 @@ def _describe_step_1(summary: SwitchSummary) -> str:
 
 
 def _describe_interruption(stop: int, start: int | None) -> str:
-    """Describe a stop of the channel during step 1."""
+    """Describe a channel stop that interrupts an xmitq switch while it is moving messages."""
     goes_on = (
         "The channel stays stopped." if start is None else f"Step 1 resumes at {_time_text(start)}."
     )
@@ -459,7 +460,7 @@ def _describe_interruption(stop: int, start: int | None) -> str:
 
 
 def _describe_rollbacks(summary: SwitchSummary) -> list[str]:
-    """Say how many moves the interruptions rolled back, if any."""
+    """Say how many message moves of an xmitq switch were rolled back by channel stops, if any."""
     rolled_back = summary.figures["rolled_back"]
     if not rolled_back:
         return []
@@ -469,7 +470,7 @@ def _describe_rollbacks(summary: SwitchSummary) -> list[str]:
 
 
 def _describe_queue_growth(summary: SwitchSummary) -> list[str]:
-    """Warn if messages arrive faster than the switch moves them, and say whether it can finish."""
+    """Warn if messages arrive faster than an xmitq switch moves them; say if it can finish."""
     if not summary.outrun:
         return []
     figures, pace = summary.figures, summary.request.pace
@@ -498,6 +499,7 @@ def _describe_queue_growth(summary: SwitchSummary) -> list[str]:
 
 
 def _describe_step_2(summary: SwitchSummary) -> str:
+    """Say when an xmitq switch starts putting new messages on the new queue, if it ever does."""
     xmitqs = summary.request.association
     end = summary.figures["step_2_at"]
     if end is None:
@@ -516,4 +518,5 @@ def _describe_step_2(summary: SwitchSummary) -> str:
 
 
 def _time_text(microseconds: int) -> str:
+    """Format microseconds since 1970 as a timestamp."""
     return format_timestamp(from_epoch_micros(microseconds))
