@@ -213,9 +213,9 @@ def parameter_types(function: Callable[..., object]) -> dict[str, Any]:
 
 
 def checked(function: Callable[_P, _R]) -> Callable[_P, _R]:
-    """Raise `UsageError` for an unknown keyword, or a value that does not fit a simple annotation.
+    """Decorate an API function to raise `UsageError` for unknown keywords and wrong types.
 
-    Passing None for an optional parameter selects its default.
+    Only simple annotations are checked. Passing None for an optional parameter selects its default.
     """
     signature, types = inspect.signature(function), parameter_types(function)
     parameters = signature.parameters
@@ -243,7 +243,7 @@ def checked(function: Callable[_P, _R]) -> Callable[_P, _R]:
 
 
 def check_type(name: str, value: object, annotation: object) -> None:
-    """Raise `UsageError` if the annotation has only simple types, and the value has none."""
+    """Raise `UsageError` if an argument does not fit its annotation; skip complex annotations."""
     kinds = get_args(annotation) if isinstance(annotation, UnionType) else (annotation,)
     wanted = [x for x in kinds if x is not NoneType]
     if all(x in _SIMPLE for x in wanted) and not any(
@@ -254,13 +254,13 @@ def check_type(name: str, value: object, annotation: object) -> None:
 
 
 def as_path(path: str | Path) -> Path:
-    """Return a local path. An empty string and a URI are errors."""
+    """Convert an API argument to a local `Path`. An empty string and a URI are errors."""
     check_type("path", path, str | Path)
     return local_path(fspath(path))
 
 
 def optional_path(path: str | Path | None) -> Path | None:
-    """Return a local path, or None."""
+    """Convert an API argument to a local `Path`, and None to None."""
     return None if path is None else as_path(path)
 
 
@@ -298,7 +298,7 @@ def is_pair(value: object) -> bool:
 
 
 def as_text(value: object) -> str:
-    """Return a setting or a duration as it is written on the command line."""
+    """Format a setting's value or a timedelta as it is written on the command line."""
     if isinstance(value, timedelta):
         parts = {"d": value.days, "s": value.seconds, "ms": value.microseconds // 1000}
         return "".join(f"{min(n, _LONGEST_COUNT)}{x}" for x, n in parts.items() if n) or "0s"
@@ -312,7 +312,7 @@ def settings_for(
     config: str | Path | None = None,
     settings: Mapping[str, object] | None = None,
 ) -> Settings:
-    """Read the settings for the arguments of `clwl_spark.lake`."""
+    """Build the settings from a lake's path or catalog, an engine, a TOML file and overrides."""
     if place and catalog:
         raise UsageError(
             f"both a path ({place}) and a catalog ({catalog}) were given. Pass only one"

@@ -41,7 +41,7 @@ class LakeAnswer:
     skipped_snapshots: Sequence["skipped.SkippedSnapshot"] = ()
 
     def _json(self, document: object) -> Any:  # noqa: ANN401  (an object or a list)
-        """Convert a document to plain JSON values, and add any skipped snapshots."""
+        """Convert a result to plain JSON values, and add the quarantined snapshots it skipped."""
         plain = as_json(document)
         if not self.skipped_snapshots:
             return plain
@@ -145,6 +145,7 @@ class CheckResult(Result[_Value]):
 
 
 def _json_list_as_frame(items: Sequence[Any]) -> "pd.DataFrame":
+    """Convert a JSON list to a pandas DataFrame; items that are not objects go in `value`."""
     rows = [x if isinstance(x, dict) else {"value": x} for x in items]
     names = dict.fromkeys(name for row in rows for name in row)
     return rows_to_pandas(({**names, **row} for row in rows), list(names))

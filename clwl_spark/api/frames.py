@@ -39,19 +39,19 @@ _CASE: Final = (
 
 
 def snapshots_frame(result: SnapshotList) -> pd.DataFrame:
-    """Return one row per snapshot, with a column for each table's row count."""
+    """Return a pandas DataFrame of the snapshots, with a column for each table's row count."""
     rows = [{**{x: getattr(one, x) for x in _SNAPSHOT}, **one.rows} for one in result.snapshots]
     return rows_to_pandas(rows, (*_SNAPSHOT, *WRITABLE))
 
 
 def assertions_frame(result: AssertResult) -> pd.DataFrame:
-    """Return one row per assertion."""
+    """Return a pandas DataFrame with the verdict of each routing assertion."""
     frame = rows_to_pandas([x.to_json() for x in result.report.results], _ASSERTION)
     return _with_attrs(frame, summary=assertions_headline(result.report))
 
 
 def shares_frame(result: SharesResult) -> pd.DataFrame:
-    """Return one row per object and route."""
+    """Return a pandas DataFrame with each route's share of the messages put to each queue."""
     rows = [
         {**{x: request[x] for x in _OBJECT}, **route}
         for request in result.balance.requests
@@ -61,7 +61,7 @@ def shares_frame(result: SharesResult) -> pd.DataFrame:
 
 
 def sweep_frame(result: SweepResult) -> pd.DataFrame:
-    """Return one row per failure."""
+    """Return a pandas DataFrame with each simulated outage and its effect on messages."""
     rows = [
         case.to_json() | {"case": str(x), "part": str(x.part), "name": x.name, "to": x.to}
         for case in result.cases
@@ -72,7 +72,7 @@ def sweep_frame(result: SweepResult) -> pd.DataFrame:
 
 
 def answer_frame(answer: Answer) -> pd.DataFrame:
-    """Return the rows of a built-in query."""
+    """Return a built-in query's rows as a pandas DataFrame, with its description in `attrs`."""
     result, question = answer.result, answer.result.question
     frame = rows_to_pandas(
         (dict(zip(result.columns, x, strict=True)) for x in result.rows), result.columns
@@ -87,17 +87,18 @@ def answer_frame(answer: Answer) -> pd.DataFrame:
 
 
 def where_frame(result: WhereResult) -> pd.DataFrame:
-    """Return one row per hop of each message."""
+    """Return a pandas DataFrame with the route and state of each located message at each hop."""
     hops = ({**hop, c.MESSAGE_ID: x[c.MESSAGE_ID]} for x in result.messages for hop in x["hops"])
     return _with_attrs(rows_to_pandas(hops, _HOP), summary=[x["summary"] for x in result.messages])
 
 
 def separation_frame(result: Separation) -> pd.DataFrame:
-    """Return one row per channel and transmission queue."""
+    """Return a pandas DataFrame of the queues that share each channel and transmission queue."""
     frame = pd.DataFrame(result.lines)
     return _with_attrs(frame, lines=result.lines_total, queues=list(result.queues))
 
 
 def _with_attrs(frame: pd.DataFrame, **attrs: object) -> pd.DataFrame:
+    """Add metadata to a pandas DataFrame's `attrs` in place, and return the DataFrame."""
     frame.attrs.update(attrs.items())
     return frame

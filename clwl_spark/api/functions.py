@@ -75,7 +75,7 @@ def review(
 
 
 def review_options(options: Mapping[str, Any]) -> review_command.ReviewOptions:
-    """Convert the arguments of `review` and `OpenLake.review`."""
+    """Convert the Python API's keyword arguments to the options of `clwl review`."""
     values = {x: y for x, y in options.items() if x != "exit_function"}
     values |= {x: as_paths(options.get(x, ())) for x in ("script", "assertions", "traffic")}
     values |= {x: optional_path(options.get(x)) for x in ("back_out", "accept_file", "junit")}
@@ -84,7 +84,7 @@ def review_options(options: Mapping[str, Any]) -> review_command.ReviewOptions:
 
 
 def review_result(result: Review) -> CheckResult[Review]:
-    """Wrap a review with its text."""
+    """Wrap the review of an MQSC change as a printable API result that is true if it passed."""
     return CheckResult(result, [*review_lines(result)], failed=result.failed)
 
 
@@ -198,14 +198,14 @@ def share_queue(**options: Unpack[SharingOptions]) -> Result[SharingResult]:
 
 
 def sharing_options(options: Mapping[str, Any]) -> sharing.ShareQueueOptions:
-    """Convert the arguments of `share_queue` and `OpenLake.share_queue`."""
+    """Convert the Python API's keyword arguments to the options of `clwl share-queue`."""
     values = {**options, "scenario": optional_path(options.get("scenario"))}
     values |= {x: as_dict(x, options[x], "{'QM1': 1}") for x in ("get", "busy") if x in options}
     return sharing.ShareQueueOptions(**values)
 
 
 def collect_options(inventory: str | Path, options: CollectOptions) -> collect.CollectOptions:
-    """Convert the arguments of `collect_files` and `OpenLake.collect`."""
+    """Convert the Python API's keyword arguments to the options of `clwl collect`."""
     values: dict[str, Any] = {**options}
     for name in values.keys() & {"out", "timeout", "deadline", "keep"}:
         values[name] = (as_path if name == "out" else as_text)(values[name])

@@ -1547,7 +1547,7 @@ class OpenLake:
     def _run(
         self, run: Callable[[Context, _Options], _Value], options: _Options, **settings: object
     ) -> _Value:
-        """Run a command on this lake, with any settings overridden. None keeps a setting."""
+        """Run a command on this lake and return its result, overriding settings unless None."""
         with self._use(options.command, options.table_access(), **settings) as context:
             return run(context, options)
 
@@ -1564,14 +1564,14 @@ class OpenLake:
 
     @contextmanager
     def _use(self, command: str, tables: TableAccess, **settings: object) -> Iterator[Context]:
-        """Scope one command, and yield its context."""
+        """Yield the context for one command, and release its cached data and queries afterwards."""
         context = with_overrides(self._context, **settings)
         with queries_released(context.source.spark), command_scope(context, command, tables):
             yield context
 
 
 def _as_puts(puts: Mapping[tuple[str, str], int] | None) -> list[PutVolume]:
-    """Convert message counts by (queue manager, object)."""
+    """Convert {(queue manager, queue): message count} to `PutVolume`s, or raise `UsageError`."""
     volumes = []
     for key, count in as_dict("puts", puts or {}, _PAIRS).items():
         match key:
@@ -1586,6 +1586,7 @@ def _as_puts(puts: Mapping[tuple[str, str], int] | None) -> list[PutVolume]:
 
 
 def _warn_of_rejects(table: str, count: int) -> None:
+    """Log a warning with the number of invalid input records that were skipped, if any were."""
     if count:
         why = (
             f"{count:,} invalid record(s) were skipped. The result's `rejects` gives the file, "
@@ -1595,7 +1596,7 @@ def _warn_of_rejects(table: str, count: int) -> None:
 
 
 def _isolated(generator: Generator[_Item, None, None]) -> Generator[_Item, None, None]:
-    """Give a generator its own context variables, so `command_scope` does not reach the caller."""
+    """Run a generator with its own context variables, so that it cannot change the caller's."""
     variables = copy_context()
     try:
         while (item := variables.run(next, generator, None)) is not None:

@@ -123,7 +123,7 @@ class ExplainResult(LakeAnswer):
         return render_plain_text(render_explanation(self.explanation))
 
     def _repr_html_(self) -> str:
-        """For notebooks: candidates with their verdicts, and routes."""
+        """Return the put's verdict, candidate destinations and routes as HTML for a notebook."""
         plan, explanation = self.explanation.plan, self.explanation
         path = plan[c.RESOLUTION_PATH] or []
         resolution = f", name resolution: {' > '.join(path)}" if len(path) > 1 else ""
@@ -143,6 +143,7 @@ class ExplainResult(LakeAnswer):
 
 
 def _candidates_table(explanation: Explanation) -> HtmlTable:
+    """Return a notebook table of a put's candidate destinations, and why each was eliminated."""
     headings = (
         "destination", "channel", "cluster", "rank", "prty", "netprty", "status", "verdict",
     )  # fmt: skip
@@ -164,6 +165,7 @@ def _candidates_table(explanation: Explanation) -> HtmlTable:
 
 
 def _routes_table(explanation: Explanation) -> HtmlTable:
+    """Return a notebook table of a put's routes, with their shares of messages and weights."""
     headings = ("share", "destination", "channel", "cluster", "transmission queue", "weight")
     rows = [
         (
@@ -180,6 +182,7 @@ def _routes_table(explanation: Explanation) -> HtmlTable:
 
 
 def _destination_label(row: Mapping[str, Any]) -> str:
+    """Return a destination queue manager's name, marked "(local)" or "(alias)" if it is."""
     if row[c.IS_LOCAL]:
         return f"{row[c.DEST_QMGR]} (local)"
     return f"{row[c.DEST_QMGR]} (alias)" if row.get(c.IS_ALIAS) else str(row[c.DEST_QMGR])
@@ -272,7 +275,7 @@ class WhatIfResult(LakeAnswer):
         return render_plain_text(*what_if_parts(self.answer, _SHOWN_ROWS))
 
     def _repr_html_(self) -> str:
-        """For notebooks: the counts that changed."""
+        """Return the message counts that the simulated change alters, as HTML for a notebook."""
         if self.answer.plans is not None:  # Only the text says what the counts are based on.
             return preformatted(repr(self))
         tables = []
@@ -285,7 +288,7 @@ class WhatIfResult(LakeAnswer):
         return notebook_html(self.summary, [], tables)
 
     def _changed_rows(self) -> list[tuple[str, pd.DataFrame]]:
-        """Return the first changed rows of each table that has any, with the table's title."""
+        """Return (title, first changed rows) for each before-and-after table that has any."""
         tables = {
             "by queue manager": self.by_queue_manager,
             "by channel": self.by_channel,
@@ -299,7 +302,7 @@ class WhatIfResult(LakeAnswer):
 
 
 def _format_cell(value: object) -> str:
-    """Format a cell. A null channel means local delivery."""
+    """Format a value for a what-if table. None, a missing channel, becomes "(local)"."""
     if value is None:
         return "(local)"
     return f"{value:,}" if isinstance(value, int) else str(value)
@@ -394,7 +397,7 @@ class TraceResult(LakeAnswer):
         return render_plain_text(trace_text.render_trace(self.trace))
 
     def _repr_html_(self) -> str:
-        """For notebooks: the hops, and the final queues."""
+        """Return the put's hops, final queues and dead ends as HTML tables for a notebook."""
         tables = []
         for name, part in (("hops", self.hops), ("ends", self.ends), ("dead ends", self.dead_ends)):
             shares = part["share"].map(lambda x: "" if pd.isna(x) else f"{x:.1%}")
@@ -552,7 +555,7 @@ class ValidationResult(CheckResult[ValidationReport]):
 
 
 def validation_result(report: ValidationReport, *, failed: bool) -> ValidationResult:
-    """Wrap a report. A gate that could not be evaluated counts as a failure."""
+    """Wrap the quality gates' report as an API result. A gate that could not run fails it."""
     return ValidationResult(
         report, explain_failed_gates(report), failed=failed or bool(report.broken)
     )

@@ -32,7 +32,7 @@ _STARTED: Final[set[ExitStack]] = set()
 def open_lake_context(
     settings: Settings, spark: SparkSession | None, *, may_be_new: bool
 ) -> tuple[Context, Callable[[], None]]:
-    """Open the lake in the given or active session, or start a session for it.
+    """Open the lake in the given or active Spark session, or start a session for it.
 
     Returns:
         The context, and a function that stops the session if it was started here.
@@ -49,7 +49,7 @@ def open_lake_context(
 
 
 def open_files_context(files: Files) -> tuple[Context, Callable[[], None]]:
-    """Read files into a lake in memory, and return what `open_lake_context` does."""
+    """Read MQ configuration files into a lake in memory; return its context and close function."""
     settings, starts_session = settings_for("", ""), running_session() is None
     start_library_logs(settings.log)
     with ExitStack() as stack:
@@ -63,7 +63,7 @@ def open_files_context(files: Files) -> tuple[Context, Callable[[], None]]:
 def open_empty_context(
     settings: Settings, spark: SparkSession | None
 ) -> tuple[Context, Callable[[], None]]:
-    """Return what `open_lake_context` does, but without any tables."""
+    """Return a context with a Spark session but no tables, and a function that closes it."""
     start_library_logs(settings.log)
     stack = ExitStack()
     if (session := spark or running_session()) is None:
@@ -78,7 +78,7 @@ def open_empty_context(
 
 
 def with_overrides(context: Context, **overrides: Any) -> Context:  # noqa: ANN401
-    """Return the context with `exit_function`, `algorithm` or settings overridden, unless None."""
+    """Return a command context with the given settings overridden; None keeps a setting."""
     rules = {x: overrides.pop(x, None) for x in ("exit_function", "algorithm")}
     context = context.using(**rules)
     texts = {x: as_text(y) for x, y in overrides.items() if y is not None}
@@ -91,7 +91,7 @@ def with_overrides(context: Context, **overrides: Any) -> Context:  # noqa: ANN4
 
 
 def _closer(stack: ExitStack, *, starts_session: bool) -> Callable[[], None]:
-    """Return a function that closes the stack. One with a new session is kept alive until then."""
+    """Return a function that closes an `ExitStack`; its new Spark session lives until then."""
     if starts_session:
         _STARTED.add(stack)
 
@@ -103,7 +103,7 @@ def _closer(stack: ExitStack, *, starts_session: bool) -> Callable[[], None]:
 
 
 def reports_skipped(lake_class: _Class) -> _Class:
-    """Decorate a class, so that its public methods log skipped snapshots and mark their results."""
+    """Decorate a class, so that its public methods report the quarantined snapshots they skip."""
     for name, method in inspect.getmembers(lake_class, inspect.isfunction):
         if not name.startswith("_"):
             setattr(lake_class, name, _report_skipped(method))
@@ -111,7 +111,7 @@ def reports_skipped(lake_class: _Class) -> _Class:
 
 
 def _report_skipped(method: Callable[..., object]) -> Callable[..., object]:
-    """Wrap a method, so that it logs the snapshots that it skipped and adds them to its result."""
+    """Wrap a method to log the quarantined snapshots it skips, and add them to its result."""
 
     @wraps(method)
     def call(self: Any, *args: object, **kwargs: object) -> object:  # noqa: ANN401

@@ -124,7 +124,7 @@ class Topology:
         return frame_from_rows(self.spark, [*self._snapshots.endings.values()], HOP_ENDINGS.schema)
 
     def _router(self, **options: object) -> Router:
-        """Return a router with these options; without any, the latest one."""
+        """Return a message router with these settings; without any, the one that was last used."""
         if self._latest is not None and not options:
             return self._latest
         context = with_overrides(self._context, **options)
@@ -332,6 +332,7 @@ def check(  # noqa: PLR0913
 
 
 def _require_topology(value: object) -> Topology:
+    """Return the argument if it is a `Topology`, and otherwise raise `UsageError`."""
     if not isinstance(value, Topology):
         kind = type(value).__name__
         raise UsageError(f"expected a Topology, got {kind}. Use cw.topology() or lake.topology()")
@@ -339,6 +340,7 @@ def _require_topology(value: object) -> Topology:
 
 
 def _check_same_engine(messages: DataFrame, topology: Topology) -> None:
+    """Raise `UsageError` if messages and topology differ in engine, or it cannot run a stream."""
     engine = session_engine(topology.spark)
     if session_engine(messages.sparkSession) is not engine:
         raise UsageError(

@@ -144,7 +144,7 @@ def _print_error(sentence: str) -> None:
 
 
 def _command_name(arguments: Sequence[str]) -> str:
-    """Return the first command among the arguments and a space, or "" if there is none."""
+    """Return the first subcommand name among the arguments plus a space, or "" if none is."""
     from clwl_spark.cli.parser import COMMANDS
 
     return next((f"{x} " for x in arguments if x in COMMANDS), "")

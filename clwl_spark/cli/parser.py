@@ -48,13 +48,13 @@ _PLACEHOLDERS: Final[Mapping[str, str]] = {
 
 
 def command_module(name: str) -> ModuleType:
-    """Import the module that declares a command."""
+    """Import and return the module that implements a `clwl` subcommand."""
     return import_module(_OTHER_MODULES.get(name, f"clwl_spark.commands.{name.replace('-', '_')}"))
 
 
 @cache
 def build_app(*names: str, with_flags: bool = True) -> typer.Typer:
-    """Return the application with these commands, by default all.
+    """Build the typer application with the named subcommands, by default all.
 
     Typer takes a tenth of a second to prepare the flags of all commands, and the list of commands
     in `clwl --help` needs none.
@@ -124,7 +124,7 @@ def _build_options(options_class: type, values: Mapping[str, object]) -> object:
 
 
 def _typer_parameter(option: Field[Any]) -> inspect.Parameter:
-    """Convert a field that `flag` declared to a keyword parameter with typer's annotation."""
+    """Convert an options dataclass's field to a keyword parameter with typer's annotation."""
     declared: Flag = option.metadata[Flag]
     names = [x for x in declared.usage.split() if x.startswith("-")]
     info = (typer.Option if names else typer.Argument)(
@@ -179,7 +179,7 @@ class _Group(TyperGroup):
 
 
 def _with_placeholders(params: list[Any], ctx: Any) -> list[Any]:  # noqa: ANN401
-    """Give each flag without a placeholder that of its type, as MQ's manuals write it."""
+    """Give each flag that lacks a metavar one for its type, such as N or TEXT, for the help."""
     for param in params:
         if isinstance(param, TyperOption) and param.metavar is None:
             param.metavar = _PLACEHOLDERS.get(param.display_type(ctx))

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 
 def _parse_ratio(text: str) -> Mapping[str, int]:
+    """Parse the `QM=N,QM=N` value of --want into each queue manager's part of the messages."""
     from clwl_spark.analyses.shares.advice import parse_share_ratio
 
     return parse_share_ratio(text)
@@ -80,11 +81,12 @@ class AdviseOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology tables and scans `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
 def run(context: Context, options: AdviseOptions) -> Advice | NewHost:
-    """Return the weights closest to `want`, or the definitions that `add_host` needs."""
+    """Advise CLWLWGHT values for a wanted message split, or the MQSC for a new queue host."""
     from clwl_spark.analyses.lake_shares import advise_weights
     from clwl_spark.analyses.new_host import advise_new_host
     from clwl_spark.analyses.shares.expected import PutVolume
@@ -101,7 +103,7 @@ def run(context: Context, options: AdviseOptions) -> Advice | NewHost:
 
 
 def _run_suggesting_explain(context: Context, options: AdviseOptions) -> Advice | NewHost:
-    """Call `run`. If weights cannot give the ratio, add the command that shows why."""
+    """Run `clwl advise`; if no weights give the ratio, add a `clwl explain` hint to the error."""
     from clwl_spark.analyses.shares.advice import NotAdvisableError
 
     try:
@@ -115,6 +117,7 @@ def _run_suggesting_explain(context: Context, options: AdviseOptions) -> Advice 
 
 
 def show(_context: Context, _options: AdviseOptions, result: Advice | NewHost) -> TextParts:
+    """Yield the advised channel weights, or a new queue host's definitions, for a terminal."""
     from clwl_spark.render.what_if import render_advice
 
     yield from render_advice(result)

@@ -81,7 +81,7 @@ class AskOptions(Options):
             )
 
     def question(self) -> Question:
-        """Return the named query with its parameters applied."""
+        """Return the named built-in SQL query, limited by --object, --since and --until."""
         from clwl_spark.render.questions.sql import find_question, with_parameters
         from clwl_spark.time_options import parse_since_until
 
@@ -91,6 +91,7 @@ class AskOptions(Options):
         )
 
     def table_access(self) -> TableAccess:
+        """Declare the tables that the named built-in query reads, or those that all of them do."""
         from clwl_spark.render.questions.sql import all_questions, required_tables
         from clwl_spark.tables import OUTCOMES
 
@@ -101,7 +102,7 @@ class AskOptions(Options):
 
 
 def run(context: Context, options: AskOptions) -> Answer:
-    """Run the named query."""
+    """Run the named built-in SQL query on the routed messages, and return its first rows."""
     from clwl_spark.render.questions.asking import Answer, run_questions
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
@@ -115,13 +116,14 @@ def run(context: Context, options: AskOptions) -> Answer:
 
 
 def show(_context: Context, _options: AskOptions, answer: Answer) -> TextParts:
+    """Yield a built-in query's title, rows and legend for a terminal."""
     from clwl_spark.render.questions.answers import answer_table
 
     yield from answer_table(answer.result)
 
 
 def write_page(context: Context, options: AskOptions) -> AnswerPage:
-    """Run all queries, and write their results to the HTML file `page`."""
+    """Run all built-in SQL queries, and write their results to the --page HTML file."""
     from clwl_spark.render.output_files import write_output_file
     from clwl_spark.render.questions.answers import answers_page
     from clwl_spark.render.questions.asking import AnswerPage, run_questions
@@ -135,6 +137,7 @@ def write_page(context: Context, options: AskOptions) -> AnswerPage:
 
 
 def _show_page(_context: Context, _options: AskOptions, written: AnswerPage) -> Iterator[str]:
+    """Yield a line with the number of query results written, and the HTML file's name."""
     yield f"Wrote {len(written.results)} answers to {written.file}"
 
 
@@ -147,7 +150,7 @@ def require_catalog(settings: Settings) -> None:
 
 
 def list_questions() -> QuestionList:
-    """List the built-in queries."""
+    """List the built-in SQL queries that `clwl ask` can run."""
     from clwl_spark.render.questions.asking import QuestionList
     from clwl_spark.render.questions.sql import all_questions
 
@@ -155,7 +158,7 @@ def list_questions() -> QuestionList:
 
 
 def list_views() -> ViewList:
-    """List the views and their columns."""
+    """List the built-in SQL views over the lake's tables, with their columns."""
     from clwl_spark.render.questions.asking import ViewList
     from clwl_spark.render.questions.sql import all_views
 
@@ -209,6 +212,7 @@ def main(common: Common, options: AskOptions) -> int:
 
 
 def _create_views(common: Common, options: AskOptions) -> None:
+    """Create the built-in SQL views in the lake's catalog schema, and print their names."""
     from clwl_spark.render.questions import running
 
     require_catalog(load_settings(common))
@@ -219,7 +223,7 @@ def _create_views(common: Common, options: AskOptions) -> None:
 
 
 def _print_list(screen: Screen, options: AskOptions) -> None:
-    """Print the views with --views, or else the names of the queries."""
+    """Print the built-in SQL views with --views, or else the names of the built-in queries."""
     from clwl_spark.render.questions.answers import view_parts
     from clwl_spark.render.terminal import Listing
 

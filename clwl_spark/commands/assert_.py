@@ -66,12 +66,12 @@ class AssertResult:
         return self.report.broken
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl assert --json`."""
+        """Return the snapshot's name and each assertion's verdict, for `clwl assert --json`."""
         return {"snapshot_id": self.snapshot_id, **self.report.to_json()}
 
 
 def run(context: Context, options: AssertOptions) -> AssertResult:
-    """Evaluate each assertion, and write the JUnit file if one is named."""
+    """Check the user's routing assertions on a snapshot, and write the --junit file if given."""
     from clwl_spark.analyses.assertions.answering import SnapshotAnswers
     from clwl_spark.analyses.assertions.evaluate import evaluate_assertions
     from clwl_spark.analyses.assertions.results import junit_xml
@@ -91,6 +91,7 @@ def run(context: Context, options: AssertOptions) -> AssertResult:
 
 
 def show(_context: Context, _options: AssertOptions, result: AssertResult) -> TextParts:
+    """Yield a table of the assertions' verdicts, then details of those that did not pass."""
     from clwl_spark.render.assertions import assertions_table, explain_failed_assertions
 
     yield assertions_table(result.report)

@@ -106,7 +106,7 @@ class CollectOptions(Options):
         self.retention()
 
     def retention(self) -> timedelta | None:
-        """Return how long replies are kept; None = always."""
+        """Parse --keep: how long the queue managers' saved replies are kept; None = always."""
         from clwl_spark.settings import parse_duration
 
         try:
@@ -115,7 +115,7 @@ class CollectOptions(Options):
             raise UsageError(f"--keep must be a duration such as 30d, not {self.keep!r}") from None
 
     def limits(self) -> Limits:
-        """Return the parsed limits."""
+        """Parse and check the concurrency, time, retry and size limits for MQ's REST requests."""
         from clwl_spark.snapshots.collect.client import Limits
         from clwl_spark.text.limits import DUMP_BYTES
 
@@ -149,16 +149,16 @@ class Collection:
 
     @property
     def is_unchanged(self) -> bool:
-        """Whether the snapshot was skipped because the latest one has the same state."""
+        """Whether no snapshot was created, because the replies match the latest snapshot."""
         return self.snapshot_id is not None and self.ingest is None
 
     @property
     def failed(self) -> bool:
-        """Whether no queue manager answered, or some did not and gaps are not allowed."""
+        """Whether no queue manager answered, or some did not and --allow-gaps is not set."""
         return not self.replies.answered or bool(self.replies.gaps and not self.options.allow_gaps)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl collect --json`."""
+        """Return which queue managers answered and what was stored, for `clwl collect --json`."""
         replies = self.replies
         return {
             "folder": str(replies.folder),
@@ -177,7 +177,9 @@ class Collection:
 
 
 def run(options: CollectOptions, progress: OnProgress | None = None) -> Collection:
-    """Ask every queue manager in the inventory, and save the replies in a new dated folder.
+    """Send DISPLAY commands to the inventory's queue managers; save replies in a dated folder.
+
+    If any answered, the replies of earlier runs that are older than --keep are deleted.
 
     Raises:
         InputError: the inventory is invalid. No queue manager has been contacted.
@@ -197,13 +199,13 @@ def run(options: CollectOptions, progress: OnProgress | None = None) -> Collecti
 
 
 def ingest_access(collection: Collection) -> TableAccess:
-    """Return the tables that `ingest_collection` uses."""
+    """Return the tables that are read and written to store collected replies as a snapshot."""
     folder = collection.replies.folder
     return ingest.IngestOptions([folder], folder.name).table_access()
 
 
 def ingest_collection(context: Context, collection: Collection) -> Collection:
-    """Create a snapshot from the replies, unless nobody answered or nothing has changed.
+    """Store the queue managers' replies as a snapshot, unless none answered or nothing changed.
 
     Raises:
         UsageError: the lake already has a snapshot of that name.
@@ -238,12 +240,14 @@ def ingest_collection(context: Context, collection: Collection) -> Collection:
 
 
 def _check_range(option: str, value: int, minimum: int, maximum: int) -> int:
+    """Return an option's value, or raise `UsageError` if it is outside the inclusive range."""
     if not minimum <= value <= maximum:
         raise UsageError(f"{option} must be between {minimum} and {maximum}, not {value}")
     return value
 
 
 def _parse_seconds(option: str, text: str) -> float:
+    """Parse a duration such as 40s into seconds; reject it unless above 0 and at most 24h."""
     from clwl_spark.settings import parse_duration
 
     try:
@@ -310,6 +314,7 @@ def _gap_notes(replies: Replies) -> Iterator[str]:
 
 
 def _ingest_and_print(common: Common, collection: Collection) -> None:
+    """Open the lake, store the queue managers' replies as a snapshot, and print a summary."""
     from clwl_spark.render.snapshots import ingest_table
 
     tables = ingest_access(collection)
@@ -327,7 +332,7 @@ def _ingest_and_print(common: Common, collection: Collection) -> None:
 
 
 def _summary_lines(collection: Collection) -> Iterator[str]:
-    """Yield what was collected and stored, or the command that would store it."""
+    """Yield lines on which queue managers answered, and whether or how to create a snapshot."""
     replies = collection.replies
     count = f"{len(replies.answered):,} of {len(replies.qmgrs):,} queue manager(s)"
     yield f"Collected {count} into {replies.folder}"

@@ -63,7 +63,7 @@ class ConformOptions(Options):
             raise UsageError(f"--fail-under must be between 0 and 1, got {self.fail_under}")
 
     def records(self) -> RecordFilter:
-        """Return the filter that selects the puts to compare."""
+        """Return the object, queue manager and period that select the puts to compare."""
         from clwl_spark.analyses.conform.match import RecordFilter
         from clwl_spark.time_options import optional_micros
 
@@ -74,6 +74,7 @@ class ConformOptions(Options):
         return RecordFilter(self.object_name, self.qmgr, since, until)
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads `outcomes` and `observed_routes`."""
         from clwl_spark.tables import OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS
 
         return TableAccess((OUTCOMES.name, OBSERVED_ROUTES.name), needs=SNAPSHOTS.name)
@@ -88,17 +89,17 @@ class ConformResult:
 
     @property
     def failed(self) -> bool:
-        """Whether `fail_under` is set, and fewer messages agree or none could be compared."""
+        """Whether --fail-under is set, and too few predictions were right or none was compared."""
         agree, compared = self.conformity.agree, self.conformity.compared
         return self.fail_under is not None and (not compared or agree / compared < self.fail_under)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl conform --json`."""
+        """Return how well predictions match MQ's recorded routes, for `clwl conform --json`."""
         return self.conformity.to_json()
 
 
 def run(context: Context, options: ConformOptions) -> ConformResult:
-    """Count the records that agree, and diagnose each queue manager's first disagreement."""
+    """Compare predicted with recorded routes, and diagnose each sender's first disagreement."""
     from clwl_spark.analyses.conform.conform import conform
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
@@ -114,7 +115,7 @@ def run(context: Context, options: ConformOptions) -> ConformResult:
 
 
 def write_html(options: ConformOptions, result: ConformResult) -> None:
-    """Write the comparison to the file `html`, if one is named."""
+    """Write the comparison of predicted and recorded routes to the --html file, if given."""
     from clwl_spark.render.conform import conformity_page
     from clwl_spark.render.output_files import write_output_file
 
@@ -123,6 +124,7 @@ def write_html(options: ConformOptions, result: ConformResult) -> None:
 
 
 def show(_context: Context, options: ConformOptions, result: ConformResult) -> TextParts:
+    """Yield tables of how many messages went where predicted, and the first that did not."""
     from clwl_spark.render.conform import render_conformity
 
     yield from render_conformity(result.conformity, options.limit)

@@ -49,7 +49,7 @@ class DdlScript:
 
     @property
     def sql(self) -> str:
-        """All statements, in the order to run them."""
+        """The SQL script that creates the lake's schema, tables and views, in the order to run."""
         from clwl_spark.store.spark_tables import name_in_catalog
 
         use = [self.schema, f"USE {name_in_catalog(*self.lake.split('.'))}"] if self.schema else []
@@ -57,13 +57,13 @@ class DdlScript:
         return "".join(f"{x};\n\n" for x in statements)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl ddl --json`."""
+        """Return the lake's CREATE and ALTER statements, for `clwl ddl --json`."""
         of_catalog = {"schema": self.schema, "views": self.views} if self.schema else {}
         return {"lake": self.lake, "ddl": self.ddl, "alter": self.alter, **of_catalog}
 
 
 def run(settings: Settings, options: DdlOptions) -> DdlScript:
-    """Return the statements for the lake that the settings name."""
+    """Generate the SQL statements that create the lake's tables, without running them."""
     from clwl_spark.commands.base.session import check_lake_location
     from clwl_spark.pipeline.maintenance.creation import create_statements
     from clwl_spark.render.questions.running import view_statements

@@ -34,6 +34,7 @@ class DemoOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
+        """Declare that the demo routes messages, and needs no existing table."""
         return TableAccess(reads=(), routes=True)
 
 
@@ -60,7 +61,7 @@ class DemoResult:
 
     @property
     def night_errors(self) -> ValidationReport | None:
-        """Only the results that quarantined the faulty change."""
+        """The failed quality gates that quarantined the demo's faulty overnight change, if run."""
         from clwl_spark.checks.gates.results import GateVerdict, Severity
 
         if self.night is None:
@@ -70,7 +71,7 @@ class DemoResult:
         )
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl demo --json`."""
+        """Return the result of each step of the demo, for `clwl demo --json`."""
         from clwl_spark.analyses import demo
 
         errors = self.night_errors
@@ -91,7 +92,7 @@ class DemoResult:
 
 
 def run(context: Context, options: DemoOptions) -> DemoResult:
-    """Fill the lake with the samples, write its report and explain one put."""
+    """Ingest a sample cluster, route its messages, write an HTML report and explain one put."""
     from clwl_spark.analyses import demo
     from clwl_spark.analyses.explain.explain import ExplainRequest, explain
     from clwl_spark.render.report.write import write_report
@@ -109,6 +110,7 @@ def run(context: Context, options: DemoOptions) -> DemoResult:
 
 
 def show(context: Context, options: DemoOptions, result: DemoResult) -> TextParts:
+    """Yield the demo's traffic verdict, one explained put, a change review and next steps."""
     from clwl_spark.analyses import demo
     from clwl_spark.analyses.review.inputs import review_snapshots
     from clwl_spark.render.demo import put_parts, review_parts, traffic_parts
@@ -156,6 +158,7 @@ def _next_steps(context: Context, options: DemoOptions, result: DemoResult) -> T
 
 
 def _notes(_options: DemoOptions, result: DemoResult) -> Iterator[str]:
+    """Return a line for each rejected record or warning from ingesting the demo's cluster."""
     return ingest.problem_notes(result.ingest.to_json())
 
 

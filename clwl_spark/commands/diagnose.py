@@ -76,16 +76,18 @@ class DiagnoseOptions(Options):
         return bool(self.paths or self.reason is not None or self.symptom().put_to_explain)
 
     def read_evidence(self) -> AbstractContextManager[EvidenceFiles]:
+        """Return a context manager that reads the given logs, dead letters and definitions."""
         from clwl_spark.analyses.diagnose.files import evidence_files
 
         return evidence_files(self.paths or (), self.observer, self.encoding, self.member)
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology tables and scans `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
 def run(context: Context, options: DiagnoseOptions) -> Diagnosis:
-    """Diagnose a lake's snapshot and traffic, with any further evidence. Nothing is written."""
+    """Find why messages do not arrive, from a snapshot, the lake's messages and given files."""
     from clwl_spark.analyses.diagnose.estate import diagnose_snapshot
 
     snapshot_id = context.snapshot(options.snapshot, options.at)
@@ -96,7 +98,10 @@ def run(context: Context, options: DiagnoseOptions) -> Diagnosis:
 
 
 def run_without_lake(settings: Settings, options: DiagnoseOptions) -> Diagnosis:
-    """Diagnose only the evidence. An engine is started if it has definitions or traffic."""
+    """Find why messages do not arrive, from only the given files and reason code.
+
+    An engine is started only if the files contain definitions or traffic.
+    """
     from clwl_spark.analyses.diagnose.diagnose import diagnose_evidence
     from clwl_spark.analyses.diagnose.sources import Estate
     from clwl_spark.logs import start_spark_logs
@@ -121,6 +126,7 @@ def run_without_lake(settings: Settings, options: DiagnoseOptions) -> Diagnosis:
 def _diagnose_with_engine(
     context: Context, snapshot_id: str | None, files: EvidenceFiles, options: DiagnoseOptions
 ) -> Diagnosis:
+    """Find why messages do not arrive, by tracing puts through the definitions and traffic."""
     from clwl_spark.analyses.diagnose.diagnose import diagnose_evidence
     from clwl_spark.analyses.diagnose.estate import examine_estate
 
@@ -130,6 +136,7 @@ def _diagnose_with_engine(
 
 
 def show(_context: Context | None, options: DiagnoseOptions, result: Diagnosis) -> TextParts:
+    """Yield the verdict and the ranked causes of undelivered messages, with their fixes."""
     from clwl_spark.render.diagnose import render_diagnosis
 
     yield from render_diagnosis(result, options.limit)

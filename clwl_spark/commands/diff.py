@@ -27,19 +27,21 @@ class DiffOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the tables that hold the snapshots' MQ objects."""
         from clwl_spark.snapshots.comparison import WRITABLE
 
         return replace(super().table_access(), reads=WRITABLE)
 
 
 def run(context: Context, options: DiffOptions) -> SnapshotDiff:
-    """Return the rows and attributes that were added, removed or changed."""
+    """Compare two snapshots, and return the objects and attributes added, removed or changed."""
     from clwl_spark.snapshots.diff import compare_snapshots
 
     return compare_snapshots(context.source, options.before, options.after)
 
 
 def show(_context: Context, _options: DiffOptions, result: SnapshotDiff) -> TextParts:
+    """Yield the differences between two snapshots as MQSC, grouped by queue manager."""
     from clwl_spark.render.snapshots import render_diff
 
     yield from render_diff(result)

@@ -35,7 +35,7 @@ class DoctorResult:
         return not healthy(self.checks)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl doctor --json`."""
+        """Return the result of each installation check, for `clwl doctor --json`."""
         from clwl_spark.spark.doctor import doctor_report
 
         document: dict[str, Any] = json.loads(doctor_report(self.checks, as_json=True))
@@ -43,7 +43,7 @@ class DoctorResult:
 
 
 def run(settings: Settings) -> DoctorResult:
-    """Check the libraries, Java and both engines."""
+    """Check the installation: libraries, Java, and that Spark and the embedded engine start."""
     from clwl_spark.spark.doctor import check_embedded, check_spark, for_engine, run_static_checks
 
     engines = [check_embedded(), check_spark()]  # First, because starting Spark fetches its JARs.

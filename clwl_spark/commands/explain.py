@@ -48,7 +48,7 @@ class ExplainOptions(flags.PutOptions):
 
 
 def run(context: Context, options: ExplainOptions) -> Explanation:
-    """Return the put's candidates, the rules that eliminated them, and the remaining routes."""
+    """Explain a put: its candidate destinations, the rules that eliminate them, and its routes."""
     from clwl_spark.analyses.explain.explain import (
         ExplainRequest,
         PlanCache,
@@ -78,6 +78,7 @@ def run(context: Context, options: ExplainOptions) -> Explanation:
 
 
 def show(context: Context, options: ExplainOptions, result: Explanation) -> TextParts:
+    """Yield a put's verdict, candidate destinations and routes for a terminal."""
     from clwl_spark.render.explain import render_explanation
 
     yield render_explanation(result)
@@ -88,7 +89,7 @@ def show(context: Context, options: ExplainOptions, result: Explanation) -> Text
 def _repository_hint(
     context: Context, options: ExplainOptions, plan: Mapping[str, Any]
 ) -> Iterator[str]:
-    """Suggest the `clwl repository` command that shows why the queue manager lacks the name."""
+    """Suggest a `clwl repository` command that shows why the put's target is not known there."""
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.snapshots.table_source import MemoryTables
     from clwl_spark.tables import columns as c

@@ -28,6 +28,7 @@ class ExplainReallocationOptions(Options):
         parse_message_id(self.message_id)
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology, the messages and their routing results."""
         from clwl_spark.tables import OUTCOMES, ROUTED
 
         return TableAccess(ROUTED, needs=OUTCOMES.name)
@@ -40,12 +41,12 @@ class ReallocationExplanation:
     messages: Sequence[Mapping[str, Any]]
 
     def to_json(self) -> list[Mapping[str, Any]]:
-        """Return the document of `clwl explain-reallocation --json`."""
+        """Return each matching message's reallocation events, for the command's `--json`."""
         return list(self.messages)
 
 
 def run(context: Context, options: ExplainReallocationOptions) -> ReallocationExplanation:
-    """Return the candidates and the outcome at each channel event that affected the message."""
+    """Explain why a waiting message stayed or moved to another channel at each channel stop."""
     from clwl_spark.analyses.reallocate.explain import explain_message, parse_message_id
 
     message_id = parse_message_id(options.message_id)
@@ -57,6 +58,7 @@ def run(context: Context, options: ExplainReallocationOptions) -> ReallocationEx
 def show(
     _context: Context, _options: ExplainReallocationOptions, result: ReallocationExplanation
 ) -> TextParts:
+    """Yield what each channel stop did with a waiting message, and the channels considered."""
     from clwl_spark.render.transmission import render_message_reallocation
 
     yield from map(render_message_reallocation, result.messages)

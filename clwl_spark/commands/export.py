@@ -43,6 +43,7 @@ class ExportOptions(Options):
             raise UsageError(f"--format {self.format} is not supported; use mqsc")
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the tables that hold a snapshot's MQ objects."""
         from clwl_spark.snapshots.comparison import WRITABLE
 
         return replace(super().table_access(), reads=WRITABLE)
@@ -57,7 +58,7 @@ class ExportResult:
     summary: ExportSummary
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl export --json`."""
+        """Return the MQSC files written and the rows left out, for `clwl export --json`."""
         return {
             "snapshot_id": self.snapshot_id,
             "format": self.format,
@@ -68,7 +69,7 @@ class ExportResult:
 
 
 def run(context: Context, options: ExportOptions) -> ExportResult:
-    """Export the snapshot, or one of its queue managers."""
+    """Export a snapshot, or one of its queue managers, as MQSC files or, without `out`, text."""
     import structlog
 
     from clwl_spark.snapshots.export import export_snapshot

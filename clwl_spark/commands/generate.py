@@ -189,7 +189,7 @@ class GenerateOptions(Options):
         self.spec()
 
     def spec(self) -> GenerateSpec:
-        """Parse the times, and check that the sizes and shares fit together."""
+        """Return the validated specification of the synthetic cluster and its messages."""
         from clwl_spark.settings import parse_duration, parse_timestamp
         from clwl_spark.traffic.synthetic.spec import GenerateSpec
 
@@ -203,6 +203,7 @@ class GenerateOptions(Options):
         return GenerateSpec(**values)
 
     def table_access(self) -> TableAccess:
+        """Declare whether the command generates many rows, which affects Spark's tuning."""
         from clwl_spark.store.sessions import FEW_ROWS
 
         statuses, queues = self.qmgrs**2 * self.channels, self.queues * self.instances
@@ -220,7 +221,7 @@ class GenerateResult:
     seconds: float
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl generate --json`."""
+        """Return the numbers of synthetic snapshots and messages, for `clwl generate --json`."""
         return asdict(self)
 
 
@@ -253,6 +254,7 @@ def run(context: Context, options: GenerateOptions) -> GenerateResult:
 
 
 def _check_lake_is_unused(lake: TableSource) -> None:
+    """Raise `LakeStateError` if the lake has any messages, or snapshots that are not synthetic."""
     from clwl_spark.tables import MESSAGES, SNAPSHOTS
     from clwl_spark.tables import columns as c
     from clwl_spark.traffic.synthetic.generate import GENERATED
@@ -273,6 +275,7 @@ def _check_lake_is_unused(lake: TableSource) -> None:
 
 
 def show(_context: Context, _options: GenerateOptions, result: GenerateResult) -> TextParts:
+    """Yield a table with the numbers of snapshots, queue managers and messages generated."""
     from clwl_spark.render.snapshots import generated_table
 
     yield generated_table(result.to_json())

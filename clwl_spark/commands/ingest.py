@@ -79,7 +79,7 @@ class IngestOptions(Options):
         self.reading()
 
     def reading(self) -> snapshots.IngestOptions:
-        """Return the parsed options for reading the files."""
+        """Return the parsed options for reading MQ configuration files into a snapshot."""
         from clwl_spark.pipeline.snapshots import ingest as snapshots
         from clwl_spark.time_options import parse_time_option
 
@@ -91,6 +91,7 @@ class IngestOptions(Options):
         )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command writes the snapshot tables, and whether its files are large."""
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
 
@@ -98,7 +99,7 @@ class IngestOptions(Options):
 
 
 def run(context: Context, options: IngestOptions) -> IngestSummary:
-    """Read the files into the snapshot, merging them with what it already contains."""
+    """Read MQSC, dumps and DISPLAY output into a snapshot, merging with what it already has."""
     import structlog
 
     from clwl_spark.pipeline.snapshots import ingest as snapshots
@@ -113,6 +114,7 @@ def run(context: Context, options: IngestOptions) -> IngestSummary:
 
 
 def show(_context: Context, _options: IngestOptions, summary: IngestSummary) -> TextParts:
+    """Yield a table of the rows that an ingest stored or changed in each topology table."""
     from clwl_spark.render.snapshots import ingest_table
 
     yield ingest_table(summary.to_json())
@@ -151,6 +153,7 @@ def problem_notes(summary: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _reject_notes(rejects: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield each rejected input record's file, line, reason and text, then how to retry."""
     for reject in rejects:
         text = " ".join(str(reject["text"]).split())
         yield (f"{reject['file']}:{reject['line']}: {reject['reason']}: {text}")
@@ -159,6 +162,7 @@ def _reject_notes(rejects: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 
 def _notes(_options: IngestOptions, summary: IngestSummary) -> list[str]:
+    """Return an ingest's rejected records, warnings and notes, as lines for standard error."""
     document = summary.to_json()
     return [*problem_notes(document), *document["notes"]]
 

@@ -20,6 +20,7 @@ class InitOptions(Options):
     ddl: bool = switch("--ddl", "Print the SQL that creates the tables, without running it.")
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads no rows, and needs no existing table."""
         return TableAccess(reads=())
 
 
@@ -31,20 +32,21 @@ class InitResult:
     tables: Sequence[Creation]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl init --json`."""
+        """Return which tables were created or gained columns, for `clwl init --json`."""
         from clwl_spark.pipeline.maintenance import creation
 
         return {"lake": self.lake, **creation.to_json(self.tables)}
 
 
 def run(context: Context, _options: InitOptions) -> InitResult:
-    """Create the tables that do not exist yet. Existing tables keep their rows."""
+    """Create the lake's missing Delta tables. Existing tables keep their rows."""
     from clwl_spark.pipeline.maintenance import creation
 
     return InitResult(context.lake.root, creation.create_tables(context.lake))
 
 
 def show(_context: Context, _options: InitOptions, result: InitResult) -> TextParts:
+    """Yield a list of the lake's tables, each marked as created or already existing."""
     from clwl_spark.render.lake import creation_table
 
     yield creation_table(result.lake, result.tables)

@@ -26,6 +26,7 @@ class InsightsOptions(Options):
     exit: str | None = flags.exit_function()
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology tables and `messages`."""
         from clwl_spark.tables import WITH_MESSAGES
 
         return replace(super().table_access(), reads=WITH_MESSAGES)
@@ -41,7 +42,7 @@ class InsightsResult:
     dispositions: DispositionCounts
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl insights --json`."""
+        """Return the findings on what decides routing, for `clwl insights --json`."""
         return {
             "snapshot_id": self.snapshot_id,
             **self.findings.to_json(),
@@ -50,7 +51,7 @@ class InsightsResult:
 
 
 def run(context: Context, options: InsightsOptions) -> InsightsResult:
-    """Analyse a snapshot with the lake's messages: deciding rules, idle attributes, failures."""
+    """Find the workload rules that decide routing, attributes with no effect, and failing puts."""
     from clwl_spark.analyses.diagnose.traffic import count_puts
     from clwl_spark.analyses.insights import find_insights
     from clwl_spark.analyses.repository.view import count_view_mismatches
@@ -75,6 +76,7 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
 
 
 def show(context: Context, options: InsightsOptions, result: InsightsResult) -> TextParts:
+    """Yield the failing puts, the rules that decide routing, and the attributes with no effect."""
     from clwl_spark.render.dispositions import disposition_lines
     from clwl_spark.render.shares import render_failing_puts, render_insights
     from clwl_spark.render.verdicts import verdict_lines
@@ -95,7 +97,7 @@ def show(context: Context, options: InsightsOptions, result: InsightsResult) -> 
 
 
 def _failure_hints(context: Context, findings: Insights, snapshot_id: str) -> Iterator[str]:
-    """Suggest commands that explain the first failure."""
+    """Suggest the `clwl` commands that explain the first put that fails, if any does."""
     from clwl_spark.paths.put_plans import UNKNOWN_NAME_REASONS
     from clwl_spark.tables import columns as c
 

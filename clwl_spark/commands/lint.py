@@ -40,6 +40,7 @@ class LintOptions(Options):
         object.__setattr__(self, "suites", load_gates(GateScope.TOPOLOGY, self.gates).only_lint())
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology tables and scans `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
@@ -58,7 +59,7 @@ class LintResult:
         return bool(self.report.having(GateVerdict.FAILED)) if self.strict else self.report.failed
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl lint --json`."""
+        """Return each lint rule's verdict and failing rows, for `clwl lint --json`."""
         return self.report.to_json()
 
 
@@ -69,13 +70,13 @@ class LintRules:
     rules: Sequence[SqlRule]
 
     def to_json(self) -> list[dict[str, Any]]:
-        """Return the document of `clwl lint --rules --json`."""
+        """Return each lint rule's ID, severity, title, reason and fix, for `--rules --json`."""
         keys = {"id", "severity", "title", "why", "remedy"}
         return [x.words.model_dump(include=keys) for x in self.rules]
 
 
 def run(context: Context, options: LintOptions) -> LintResult:
-    """Apply the lint rules to a snapshot, by default the newest. The lake is not modified."""
+    """Check a snapshot's cluster design against the lint rules, and write any --html file."""
     from clwl_spark.checks.gates.lint import lint_snapshot
     from clwl_spark.render.gates import gates_page
     from clwl_spark.render.output_files import write_output_file
@@ -87,13 +88,14 @@ def run(context: Context, options: LintOptions) -> LintResult:
 
 
 def show(_context: Context, _options: LintOptions, result: LintResult) -> TextParts:
+    """Yield each lint rule that did not pass, with its first failing rows and its fix."""
     from clwl_spark.render.gates import explain_failed_gates
 
     yield from explain_failed_gates(result.report, brief=True)
 
 
 def _exit_code(_options: LintOptions, result: LintResult) -> int:
-    """Return 1 if a rule failed. Raise an error if one could not be evaluated."""
+    """Return 1 if a lint rule failed, else 0. Raise an error if one could not be evaluated."""
     from clwl_spark.checks.gates.evaluate import require_evaluated
 
     require_evaluated(result.report.results)
@@ -101,6 +103,7 @@ def _exit_code(_options: LintOptions, result: LintResult) -> int:
 
 
 def _print_rules(screen: Screen, rules: LintRules) -> None:
+    """Print the lint rules with their reasons and fixes, as text or JSON."""
     from clwl_spark.render.gates import rule_list
 
     screen.document(rules.to_json())

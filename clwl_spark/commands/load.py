@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 
 def _parse_map(pairs: Sequence[str]) -> Mapping[str, str]:
+    """Parse the `COLUMN=FIELD` and `@FILE` values of --map into an input field for each column."""
     from clwl_spark.traffic.tabular.mapping import parse_map_options
 
     return parse_map_options(pairs)
@@ -126,7 +127,7 @@ class LoadOptions(Options):
             )
 
     def reading(self) -> FileOptions:
-        """Return the parsed options for reading the files."""
+        """Return the parsed options for reading files of puts and MQ's traffic records."""
         from clwl_spark.traffic.model import FileOptions
         from clwl_spark.traffic.options import parse_read_options, parse_time_bounds
 
@@ -143,6 +144,7 @@ class LoadOptions(Options):
         )
 
     def table_access(self) -> TableAccess:
+        """Declare the tables that a load writes, none in a dry run, and if its input is large."""
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
         from clwl_spark.tables import LOAD_REJECTS, LOADS, MESSAGES
@@ -170,12 +172,12 @@ class LoadResult:
     save_map_error: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl load --json`."""
+        """Return the counts of loaded files and rows, and the rejects, for `clwl load --json`."""
         return self.summary.to_json()
 
 
 def run(context: Context, options: LoadOptions) -> LoadResult:
-    """Load the files, skipping content that the lake already has."""
+    """Load files of puts and MQ's traffic records into the lake, skipping content it has."""
     from clwl_spark.traffic.load import load
     from clwl_spark.traffic.options import parse_timeline_options
     from clwl_spark.traffic.tabular.mapping import save_map
@@ -194,6 +196,7 @@ def run(context: Context, options: LoadOptions) -> LoadResult:
 
 
 def show(_context: Context, _options: LoadOptions, result: LoadResult) -> TextParts:
+    """Yield the counts of loaded files and rows, and which input field filled each column."""
     from clwl_spark.render.load import load_summary_table, mapping_lines
 
     yield load_summary_table(result.summary)
@@ -201,6 +204,7 @@ def show(_context: Context, _options: LoadOptions, result: LoadResult) -> TextPa
 
 
 def _notes(options: LoadOptions, result: LoadResult) -> Iterator[str]:
+    """Yield a load's rejected records and warnings, and whether --save-map was written."""
     from clwl_spark.render.load_notes import load_notes
 
     if options.save_map is not None:

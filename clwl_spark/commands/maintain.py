@@ -39,6 +39,7 @@ class MaintainOptions(Options):
             parse_expiry(self.expire_before)
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads no rows, unless --expire-before scans `messages`."""
         expires = self.expire_before is not None
         return replace(super().table_access(), reads=(), scans_messages=expires)
 
@@ -55,7 +56,7 @@ class MaintainResult:
     expired: Mapping[str, int] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl maintain --json`."""
+        """Return the files and rows compacted or deleted, for `clwl maintain --json`."""
         from clwl_spark.tables.timestamps import format_timestamp
 
         head = {"lake": self.lake, "keep": self.keep, "dry_run": self.dry_run}
@@ -68,7 +69,7 @@ class MaintainResult:
 
 
 def run(context: Context, options: MaintainOptions) -> MaintainResult:
-    """Maintain all tables, keeping their history for the period `keep`."""
+    """Compact and vacuum the lake's Delta tables, after deleting rows before --expire-before."""
     import structlog
 
     from clwl_spark.pipeline.maintenance import compaction
@@ -88,6 +89,7 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
 
 
 def show(_context: Context, _options: MaintainOptions, result: MaintainResult) -> TextParts:
+    """Yield the numbers of rows expired, and of files compacted or deleted in each table."""
     from clwl_spark.render.lake import maintenance_notes, maintenance_table
 
     if result.expired_before is not None:

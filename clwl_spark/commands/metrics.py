@@ -58,6 +58,7 @@ class MetricsOptions(Options):
                 )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads `runs` and `gate_results`, and scans `messages`."""
         from clwl_spark.tables import GATE_RESULTS, MESSAGES, RUNS
 
         return TableAccess((RUNS.name, GATE_RESULTS.name), scans_messages=True, needs=MESSAGES.name)
@@ -71,13 +72,13 @@ class Metrics:
     text: str
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl metrics --json`."""
+        """Return the lake's metrics and when they were read, for `clwl metrics --json`."""
         figures = [asdict(x) for x in self.figures.figures]
         return {"at": self.figures.at.isoformat(), "figures": figures}
 
 
 def run(context: Context, options: MetricsOptions) -> Metrics:
-    """Read the metrics, and write them to the file `out` if one is named."""
+    """Read the lake's metrics as Prometheus text or OTLP JSON, and write any --out file."""
     from clwl_spark.render.metrics import otlp_request, prometheus_text, read_lake_metrics
     from clwl_spark.render.output_files import write_output_file
 
@@ -131,7 +132,7 @@ def parse_address(text: str) -> tuple[str, int]:
 
 
 def _serve(context: Context, host: str, port: int) -> None:
-    """Answer scrapes until the process is stopped."""
+    """Serve the lake's metrics to Prometheus over HTTP until the process is stopped."""
     from prometheus_client import make_wsgi_app, start_http_server
 
     from clwl_spark.render.metrics import prometheus_registry

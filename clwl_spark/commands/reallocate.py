@@ -42,6 +42,7 @@ class ReallocateOptions(Options):
         _single_event(self)
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads routing's results and writes the reallocation tables."""
         from clwl_spark.analyses.reallocate.reallocate import REALLOCATION_TABLES
         from clwl_spark.tables import OUTCOMES, ROUTED
 
@@ -56,12 +57,12 @@ class ReallocationResult:
     notes: Sequence[str]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl reallocate --json`."""
+        """Return the messages waiting and moved at each channel event, for `--json`."""
         return self.summary.to_json()
 
 
 def run(context: Context, options: ReallocateOptions) -> ReallocationResult:
-    """Choose a new route for each waiting message, and store the results in the lake."""
+    """Simulate how MQ reallocates a stopped channel's waiting messages, and store the results."""
     import structlog
 
     from clwl_spark.analyses.reallocate.events import read_events
@@ -76,7 +77,7 @@ def run(context: Context, options: ReallocateOptions) -> ReallocationResult:
 
 
 def _single_event(options: ReallocateOptions) -> ChannelEvent | None:
-    """Return the event that the options describe, or None if they name a table of events."""
+    """Return the channel status change that the options describe; None if --events is given."""
     from clwl_spark.analyses.reallocate.events import ChannelEvent, check_waiting_options
     from clwl_spark.time_options import option_micros, optional_micros
 
@@ -107,6 +108,7 @@ def _single_event(options: ReallocateOptions) -> ChannelEvent | None:
 
 
 def show(_context: Context, _options: ReallocateOptions, result: ReallocationResult) -> TextParts:
+    """Yield a table of how many waiting messages each channel stop moved, then any notes."""
     from clwl_spark.render.transmission import reallocation_notes, reallocation_table
 
     yield reallocation_table(result.summary)

@@ -30,6 +30,7 @@ class ReportOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology, routing's results and observed routes."""
         from clwl_spark.tables import (
             OBSERVED_ROUTES,
             OUTCOMES,
@@ -43,13 +44,14 @@ class ReportOptions(Options):
 
 
 def run(context: Context, options: ReportOptions) -> ReportResult:
-    """Write report.html into the folder `out`."""
+    """Write an HTML report on the routed messages as report.html in the --out folder."""
     from clwl_spark.render.report.write import write_report
 
     return write_report(context, options.out)
 
 
 def show(_context: Context, _options: ReportOptions, result: ReportResult) -> TextParts:
+    """Yield the HTML report's verdict, message totals, main causes and file name."""
     from clwl_spark.render.report.write import totals_text
     from clwl_spark.render.verdicts import verdict_lines
 

@@ -88,7 +88,7 @@ class RepositorySimulation:
     knowledge: Sequence[Knowledge]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl repository --events --json`."""
+        """Return what each simulated cluster repository knows, for `--events --json`."""
         from clwl_spark.analyses.repository.knowledge import scenario_json
 
         return scenario_json(self.cluster, self.knowledge)
@@ -103,12 +103,12 @@ class RefreshCosts:
     refresh: Sequence[dict[str, Any]]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl repository --refresh-cost --json`."""
+        """Return the messages that REFRESH CLUSTER sends by cluster size, for `--json`."""
         return {"full": self.full, "queues": self.queues, "refresh": list(self.refresh)}
 
 
 def run(context: Context, options: RepositoryOptions) -> RepositoryView:
-    """Compare a queue manager's view of the cluster with the owners' definitions."""
+    """Compare a queue manager's cluster repository with the object owners' definitions."""
     from clwl_spark.analyses.repository.view import repository_view
     from clwl_spark.time_options import parse_time_option
 
@@ -118,6 +118,7 @@ def run(context: Context, options: RepositoryOptions) -> RepositoryView:
 
 
 def show(context: Context, options: RepositoryOptions, view: RepositoryView) -> TextParts:
+    """Yield the cluster objects that a queue manager sees, misses or has out of date."""
     from clwl_spark.analyses.repository.view import NAME
     from clwl_spark.render.repository import render_repository_view
 
@@ -146,7 +147,10 @@ def simulate_events(
     at: str | datetime | timedelta | None = None,
     object_name: str | None = None,
 ) -> RepositorySimulation:
-    """Simulate the events in a file up to `at`, a timestamp or the time since the start."""
+    """Simulate a TOML file of cluster events, and return what each repository then knows.
+
+    `at` is when to stop, as a timestamp or as the time since the start.
+    """
     from clwl_spark.analyses.repository.knowledge import inspect_repository
     from clwl_spark.analyses.repository.model import read_scenario
     from clwl_spark.analyses.repository.simulation import simulate_scenario
@@ -209,6 +213,7 @@ def main(common: Common, options: RepositoryOptions) -> int:
 
 
 def _parse_sizes(text: str) -> list[int]:
+    """Parse the comma-separated cluster sizes of --refresh-cost, or raise `UsageError`."""
     try:
         return [int(size) for size in text.split(",")]
     except ValueError as error:

@@ -30,7 +30,7 @@ class RestateOptions(Options):
         self.start()
 
     def start(self) -> datetime | None:
-        """Parse `since`. A date stands for its start in UTC."""
+        """Parse --from, the put time from which to route again. A date means its start in UTC."""
         from clwl_spark.time_options import parse_time_option
 
         if self.since is None:
@@ -39,6 +39,7 @@ class RestateOptions(Options):
         return parse_time_option("--from", f"{self.since}T00:00:00Z" if is_date else self.since)
 
     def table_access(self) -> TableAccess:
+        """Declare that the command routes messages, and rewrites the outcome and hop tables."""
         from clwl_spark.pipeline.hops.following import HOP_TABLES
         from clwl_spark.pipeline.run import WRITTEN_BY_ROW
         from clwl_spark.tables import DATA_CHANGES, MESSAGES
@@ -57,7 +58,7 @@ class RestateResult:
 
     @property
     def since(self) -> str | None:
-        """The start of the period; None if it covers all messages, or nothing is stale."""
+        """The put time from which messages are routed again; None if all or none of them are."""
         from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
         period = self.restatement.period
@@ -65,7 +66,7 @@ class RestateResult:
         return None if start is None else format_timestamp(from_epoch_micros(start))
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl restate --json`."""
+        """Return why and from when messages were routed again, for `clwl restate --json`."""
         done = self.restatement
         return {
             "lake": self.lake,
@@ -80,7 +81,7 @@ class RestateResult:
 
 
 def run(context: Context, options: RestateOptions) -> RestateResult:
-    """Bring the lake's results in line with its messages and snapshots."""
+    """Route again the messages whose outcomes a late snapshot, late put or unload made stale."""
     import structlog
 
     from clwl_spark.pipeline.maintenance import restate as restating
@@ -102,6 +103,7 @@ def run(context: Context, options: RestateOptions) -> RestateResult:
 
 
 def show(_context: Context, _options: RestateOptions, result: RestateResult) -> Iterator[str]:
+    """Yield why outcomes were stale, and how many messages were or would be routed again."""
     from clwl_spark.tables.timestamps import format_timestamp
 
     done = result.restatement

@@ -102,11 +102,12 @@ class ReviewOptions(Options):
                 )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology tables and scans `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
 def run(context: Context, options: ReviewOptions) -> Review:
-    """Review the change, and write the back-out and the JUnit file if the options name them."""
+    """Check whether an MQSC change stops or diverts messages; write any back-out or JUnit file."""
     from clwl_spark.analyses.assertions.files import load_assertions
     from clwl_spark.analyses.review.inputs import ReviewInputs, count_traffic, review_inputs
     from clwl_spark.analyses.review.result import read_accept_patterns
@@ -144,6 +145,7 @@ def run(context: Context, options: ReviewOptions) -> Review:
 
 
 def _write_back_out(back_out: BackOut, folder: Path) -> None:
+    """Write the MQSC that undoes a change, by queue manager; fail if the folder has other MQSC."""
     from clwl_spark.render.output_files import write_output_file
 
     # MQ also writes & for / in the names of its folders.
@@ -199,6 +201,7 @@ def _report_error(common: Common, options: ReviewOptions, error: ClwlError) -> N
 
 
 def _review_and_print(common: Common, options: ReviewOptions) -> int:
+    """Review an MQSC change, print it in the chosen format, and return 1 if it fails, else 0."""
     from clwl_spark.filesystem.git import SourceLinks
     from clwl_spark.render.review import review_junit, review_lines, review_markdown
 

@@ -70,6 +70,7 @@ class RouteRunOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
+        """Check --hops, and declare that the command routes messages and writes their outcomes."""
         from clwl_spark.pipeline.hops.following import HOP_TABLES
         from clwl_spark.pipeline.run import WRITTEN_BY_ROW
         from clwl_spark.routing.hops import check_hops
@@ -83,13 +84,14 @@ class RouteRunOptions(Options):
 
 
 def run(context: Context, options: RouteRunOptions) -> RouteResult:
-    """Route every message that has not been routed yet."""
+    """Predict and store the destination of every message in the lake that is not routed yet."""
     from clwl_spark.pipeline.route_lake import route_lake
 
     return route_lake(context, options.hops)
 
 
 def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> TextParts:
+    """Yield a routing run's counts and speed, after the verdict on whether messages arrive."""
     from clwl_spark.pipeline.ledger.run_record import own_opens_notes
     from clwl_spark.pipeline.route_lake import stale_note
     from clwl_spark.render.route import hops_table, run_summary_table
@@ -106,7 +108,7 @@ def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> Te
 
 
 def _quick_dispositions(context: Context) -> DispositionCounts | None:
-    """Return how the lake's messages end, or None if that would slow a plain run down much."""
+    """Count the messages that finally arrive or fail; None on Spark or for a large lake."""
     from clwl_spark.pipeline.hops.dispositions import MAX_EXPECTED_SNAPSHOTS
     from clwl_spark.pipeline.route_lake import final_dispositions
     from clwl_spark.store.sessions import Engine
@@ -180,7 +182,7 @@ def main(common: Common, options: RouteRunOptions) -> int:
 
 
 def _follow(context: Context, screen: Screen, hops: int | None) -> None:
-    """Route until a signal arrives. Show each run, and the totals at the end."""
+    """Route new messages until Ctrl-C or SIGTERM. Print each run, or with --json the totals."""
     from clwl_spark.pipeline.route_lake import RouteTotals, follow_lake, warn_of_quarantined
     from clwl_spark.render.route import run_summary_table
 
@@ -196,6 +198,7 @@ def _follow(context: Context, screen: Screen, hops: int | None) -> None:
 
 
 def _quarantine_note(snapshot: QuarantinedSnapshot) -> str:
+    """Return a sentence that names a quarantined snapshot, and the one routing uses instead."""
     name, used = snapshot
     instead = f"so routing uses {used}" if used else "and there is no earlier valid snapshot"
     return f"Snapshot {name} is QUARANTINED, {instead} (see clwl validate --explain)"

@@ -47,7 +47,7 @@ class SeparationOptions(Options):
 
 
 def run(context: Context, options: SeparationOptions) -> Separation:
-    """Return the queues behind each channel and transmission queue. No workload exit is applied."""
+    """Find the queues that share each channel and transmission queue, with no workload exit."""
     from clwl_spark.analyses.separation import SeparationQuestion, read_separation
     from clwl_spark.planning.plans import RuleSet
 
@@ -58,6 +58,7 @@ def run(context: Context, options: SeparationOptions) -> Separation:
 
 
 def show(_context: Context, _options: SeparationOptions, result: Separation) -> TextParts:
+    """Yield tables of the queues that share a channel or a transmission queue."""
     from clwl_spark.render.transmission import render_separation
 
     yield render_separation(result)

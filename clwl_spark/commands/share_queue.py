@@ -139,11 +139,11 @@ class ShareQueueOptions(Options):
 
     @property
     def is_named(self) -> bool:
-        """Whether both the group and the queue are named, so that a lake can be searched."""
+        """Whether both the queue-sharing group and the shared queue are named."""
         return bool(self.entries.get("name") and self.entries.get("queue"))
 
     def check_lookup(self) -> None:
-        """Raise `UsageError` unless the group's members can be looked up in a lake."""
+        """Raise `UsageError` unless both the queue-sharing group and its queue are named."""
         if not self.is_named:
             raise UsageError(
                 "to look up a shared queue in a lake, specify both --group QSG and --queue Q"
@@ -151,7 +151,10 @@ class ShareQueueOptions(Options):
 
 
 def run(context: Context | None, options: ShareQueueOptions) -> SharingResult:
-    """Simulate the group. With a context, its members are read from the lake."""
+    """Simulate how a shared queue's messages spread over a queue-sharing group.
+
+    With a context, the group's queue managers are read from a snapshot.
+    """
     from clwl_spark.analyses.shared_queue.group import make_group
     from clwl_spark.analyses.shared_queue.members import read_group_members
     from clwl_spark.analyses.shared_queue.simulation import simulate_group
@@ -169,6 +172,7 @@ def run(context: Context | None, options: ShareQueueOptions) -> SharingResult:
 
 
 def show(_context: Context | None, _options: ShareQueueOptions, result: SharingResult) -> TextParts:
+    """Yield each queue manager's simulated share of a shared queue's messages."""
     from clwl_spark.render.shared_queue import render_shared_queue
 
     yield render_shared_queue(result)
@@ -203,7 +207,7 @@ def main(common: Common, options: ShareQueueOptions) -> int:
 
 
 def _merge_scenario(options: ShareQueueOptions) -> Entries:
-    """Merge the scenario file with the options, which take precedence. Values are not checked."""
+    """Return the shared queue's TOML scenario, overridden by the options and not yet validated."""
     from clwl_spark.analyses.shared_queue.group import read_group_file
 
     if options.scenario is None and not (options.get and options.put):
@@ -230,7 +234,10 @@ def _merge_scenario(options: ShareQueueOptions) -> Entries:
 def _change_members(
     members: dict[str, Entries], putters: list[Entries], options: ShareQueueOptions
 ) -> None:
-    """Apply the options to the members, adding those that only --get or --put names."""
+    """Apply --get, --put, --busy and --service-ms to a queue-sharing group's members in place.
+
+    A queue manager that only --get or --put names is added.
+    """
     for qmgr, getters in options.get.items():
         members.setdefault(qmgr, {"name": qmgr})["getters"] = getters
     if options.put:
@@ -248,7 +255,7 @@ def _change_members(
 
 
 def _member_entries(members: Sequence[str], entries: Entries) -> list[Entries]:
-    """Return the lake's members, each with its entry from the scenario or options."""
+    """Return the simulation settings of each queue-sharing group member; reject non-members."""
     from clwl_spark.analyses.shared_queue.group import SharingGroupError
 
     by_name = {str(member.get("name")): member for member in entries[_MEMBERS]}
@@ -262,7 +269,7 @@ def _member_entries(members: Sequence[str], entries: Entries) -> list[Entries]:
 
 
 def _toml_tables(entries: Entries, key: str, options: ShareQueueOptions) -> list[Entries]:
-    """Return the scenario's `[[key]]` entries, and reject any other type of value."""
+    """Return a scenario file's `[[key]]` TOML tables, and reject any other type of value."""
     from clwl_spark.analyses.shared_queue.group import SharingGroupError
 
     tables = entries.get(key, [])
@@ -275,6 +282,6 @@ def _toml_tables(entries: Entries, key: str, options: ShareQueueOptions) -> list
 
 
 def _given_options(options: ShareQueueOptions, names: Sequence[str]) -> Entries:
-    """Return those of the named options that are not None."""
+    """Return the values of the named command-line options by name, omitting those not given."""
     values = {name: getattr(options, name) for name in names}
     return {name: value for name, value in values.items() if value is not None}

@@ -27,7 +27,7 @@ def parse_count(text: str) -> tuple[str, int] | None:
 
 
 def _parse_objects(texts: Sequence[str]) -> Counter[str]:
-    """Sum the `NAME[=COUNT]` values of --object by name."""
+    """Parse the `NAME[=COUNT]` values of --object into a total message count for each queue."""
     counts: Counter[str] = Counter()
     for text in map(jms.without_options, texts):
         if not (parsed := parse_count(text)):
@@ -75,6 +75,7 @@ class SharesOptions(Options):
                 )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology tables and, with --traffic, `messages`."""
         from clwl_spark.tables import WITH_MESSAGES
 
         tables = super().table_access()
@@ -90,6 +91,7 @@ def run(context: Context, options: SharesOptions) -> SharesResult:
 
 
 def show(_context: Context, _options: SharesOptions, result: SharesResult) -> TextParts:
+    """Yield a table of each route's long-run share of a queue manager's puts."""
     from clwl_spark.render.shares import render_shares
     from clwl_spark.render.verdicts import verdict_lines
 
@@ -99,7 +101,7 @@ def show(_context: Context, _options: SharesOptions, result: SharesResult) -> Te
 
 
 def run_traffic(context: Context, options: SharesOptions) -> TrafficSharesResult:
-    """Return the expected load if all the lake's messages were routed on one snapshot."""
+    """Return the expected messages per queue manager and channel, for all puts on one snapshot."""
     from clwl_spark.analyses.lake_shares import lake_traffic_shares
 
     return lake_traffic_shares(context, context.snapshot(options.snapshot, options.at))
@@ -108,6 +110,7 @@ def run_traffic(context: Context, options: SharesOptions) -> TrafficSharesResult
 def _show_traffic(
     _context: Context, _options: SharesOptions, load: TrafficSharesResult
 ) -> TextParts:
+    """Yield the expected messages per queue manager and channel, and whether they arrive."""
     from clwl_spark.render.dispositions import disposition_lines
     from clwl_spark.render.shares import render_traffic
     from clwl_spark.render.verdicts import verdict_lines

@@ -24,6 +24,7 @@ class SnapshotsOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the snapshots' tables, and writes them with --drop."""
         from clwl_spark.pipeline.maintenance.deletion import DROPPED_FROM
         from clwl_spark.snapshots.comparison import WRITABLE
         from clwl_spark.tables import DATA_CHANGES, SNAPSHOTS
@@ -47,12 +48,12 @@ class SnapshotList:
     stale: Sequence[StaleCause] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl snapshots --json`."""
+        """Return each snapshot's start, status and row counts, for `clwl snapshots --json`."""
         return {"snapshots": [entry.to_json() for entry in self.snapshots]}
 
 
 def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
-    """Drop the snapshot named `drop`, if any, and list the others with their row counts."""
+    """Delete the --drop snapshot, if given, and list the lake's snapshots with row counts."""
     from clwl_spark.pipeline.ledger.staleness import stale_causes
     from clwl_spark.pipeline.maintenance.deletion import drop_snapshot
     from clwl_spark.pipeline.snapshots.listing import list_snapshots
@@ -66,12 +67,14 @@ def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
 
 
 def show(_context: Context, _options: SnapshotsOptions, result: SnapshotList) -> TextParts:
+    """Yield a table with each snapshot's start time, status and row counts."""
     from clwl_spark.render.snapshots import snapshots_table
 
     yield snapshots_table(result.snapshots)
 
 
 def _drop_notes(options: SnapshotsOptions, result: SnapshotList) -> Iterator[str]:
+    """Yield a line that confirms a snapshot's deletion, and one if outcomes are now stale."""
     from clwl_spark.pipeline.route_lake import stale_note
 
     names = ", ".join(result.based_on_dropped)

@@ -69,6 +69,7 @@ class StateOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command writes routing's tables only for `repair` and `import`."""
         from clwl_spark.pipeline.run import WRITTEN_BY_ROW
         from clwl_spark.tables import MESSAGES
 
@@ -84,7 +85,7 @@ class StateList:
     queue_managers: Sequence[QmgrStateSummary]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl state list --json`."""
+        """Return a summary of each queue manager's routing state, for `clwl state --json`."""
         return {"lake": self.lake, "queue_managers": [x.to_json() for x in self.queue_managers]}
 
 
@@ -97,11 +98,11 @@ class StateVerification:
 
     @property
     def failed(self) -> bool:
-        """Whether the two differ."""
+        """Whether the stored routing state differs from a replay of the outcomes."""
         return bool(self.verdict.differences)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl state verify --json`."""
+        """Return how the stored routing state differs from a replay, for `verify --json`."""
         return {"lake": self.lake, **self.verdict.to_json()}
 
 
@@ -113,7 +114,7 @@ class StateRepair:
     batches: Sequence[RepairedBatch]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl state repair --json`."""
+        """Return the message batches that were routed again, for `clwl state repair --json`."""
         return {"lake": self.lake, "repaired": [x.to_json() for x in self.batches]}
 
 
@@ -125,12 +126,12 @@ class StateTransfer:
     transfer: TransferredState
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl state export --json` and `clwl state import --json`."""
+        """Return a summary of the exported or imported routing state, for `--json`."""
         return {"lake": self.lake, **self.transfer.to_json()}
 
 
 def run(context: Context, options: StateOptions) -> StateList:
-    """Summarise the routing state of one queue manager, or of all."""
+    """Summarise the stored round-robin counters and bindings of one queue manager, or of all."""
     from clwl_spark.pipeline.maintenance.state_export import list_states
     from clwl_spark.tables import MESSAGES
 
@@ -141,6 +142,7 @@ def run(context: Context, options: StateOptions) -> StateList:
 
 
 def show(_context: Context, _options: StateOptions, result: StateList) -> TextParts:
+    """Yield a table of each queue manager's stored round-robin counters and bindings."""
     from clwl_spark.render.lake import state_table
 
     yield state_table(result.queue_managers)
@@ -171,6 +173,7 @@ def verify_state(context: Context, _options: StateOptions) -> StateVerification:
 def _show_verification(
     _context: Context, _options: StateOptions, result: StateVerification
 ) -> TextParts:
+    """Yield the differences between the stored routing state and a replay of the outcomes."""
     from clwl_spark.render.terminal import Listing
 
     verdict = result.verdict
@@ -183,7 +186,7 @@ def _show_verification(
 
 
 def repair_state(context: Context, _options: StateOptions) -> StateRepair:
-    """Route again the batches whose rows are missing from the lake."""
+    """Route completed message batches again, to restore result rows that the lake has lost."""
     from clwl_spark.pipeline.maintenance.repair import repair
     from clwl_spark.routing.options import route_options
 
@@ -192,6 +195,7 @@ def repair_state(context: Context, _options: StateOptions) -> StateRepair:
 
 
 def _show_repair(_context: Context, _options: StateOptions, result: StateRepair) -> TextParts:
+    """Yield a table of the message batches that were routed again to restore lost rows."""
     from clwl_spark.render.terminal import Listing
 
     rows = [[f"{x.batch_id}", f"{x.messages:,}", ", ".join(x.tables)] for x in result.batches]
@@ -200,7 +204,7 @@ def _show_repair(_context: Context, _options: StateOptions, result: StateRepair)
 
 
 def transfer_state(context: Context, options: StateOptions) -> StateTransfer:
-    """Export the routing state to `file`, or import it from there."""
+    """Export the round-robin counters and bindings to a Parquet file, or import them from it."""
     from clwl_spark.pipeline.maintenance.state_export import (
         export_routing_state,
         import_routing_state,
@@ -219,6 +223,7 @@ def transfer_state(context: Context, options: StateOptions) -> StateTransfer:
 def _show_transfer(
     _context: Context, options: StateOptions, result: StateTransfer
 ) -> Iterator[str]:
+    """Yield a line on how many queue managers' routing state was exported or imported."""
     moved = result.transfer
     state = f"the routing state of {moved.queue_managers} queue manager(s)"
     if options.action == StateAction.EXPORT:

@@ -46,6 +46,7 @@ class TopicsOptions(Options):
             check_topic_string(self.topic)
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology, and with --save writes its two results."""
         from clwl_spark.tables import SNAPSHOTS, TOPIC_CONFLICTS, TOPIC_COSTS
 
         saved = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name) if self.save else ()
@@ -53,7 +54,7 @@ class TopicsOptions(Options):
 
 
 def run(context: Context, options: TopicsOptions) -> TopicDesign:
-    """Return the topics. With `save`, also store the snapshot's costs and conflicts in the lake."""
+    """Find conflicting cluster topics and each CLROUTE's cost; with --save, also store them."""
     from clwl_spark.analyses.topics import TopicQuestion, analyse_topics, save_topic_tables
 
     question = TopicQuestion(options.snapshot, options.topic or "", options.qmgr, options.size)
@@ -64,6 +65,7 @@ def run(context: Context, options: TopicsOptions) -> TopicDesign:
 
 
 def show(_context: Context, _options: TopicsOptions, design: TopicDesign) -> TextParts:
+    """Yield tables of the cluster topics' conflicts, proxy subscriptions and channels."""
     from clwl_spark.render.topics import render_topics
 
     yield render_topics(design)

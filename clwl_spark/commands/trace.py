@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def parse_links(texts: Sequence[str]) -> dict[tuple[str, str], str]:
-    """Parse the `QM:XMITQ=QM2` values of --link."""
+    """Parse --link `QM:XMITQ=QM2` values into {(queue manager, xmitq): remote queue manager}."""
     links = {}
     for text in texts:
         origin, _, other = text.partition("=")
@@ -80,7 +80,7 @@ class TraceOptions(flags.PutOptions):
             raise UsageError("--reply-to-qmgr needs --reply-to, the name of the reply queue")
 
     def put(self) -> Put:
-        """Return the put to follow."""
+        """Return the put to trace: its queue manager, target, bind option and message length."""
         from clwl_spark.paths.model import Put
 
         names = (self.qmgr, self.object_name, self.object_qmgr)
@@ -88,7 +88,7 @@ class TraceOptions(flags.PutOptions):
 
 
 def run(context: Context, options: TraceOptions) -> Trace:
-    """Return each hop of the put, and the share of messages that reaches each final queue."""
+    """Follow a put hop by hop, and return the share of messages that reaches each final queue."""
     from clwl_spark.analyses.explain.explain import PlanCache
     from clwl_spark.analyses.trace import TraceRequest, trace
     from clwl_spark.snapshots.snapshot import Snapshot
@@ -112,6 +112,7 @@ def run(context: Context, options: TraceOptions) -> Trace:
 
 
 def show(_context: Context, _options: TraceOptions, result: Trace) -> TextParts:
+    """Yield a traced put's verdict, hops and final queues for a terminal."""
     from clwl_spark.render.trace import render_trace
 
     yield render_trace(result)

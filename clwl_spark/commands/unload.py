@@ -30,6 +30,7 @@ class UnloadOptions(Options):
             raise UsageError("nothing to unload; specify a file or a load's ID")
 
     def table_access(self) -> TableAccess:
+        """Declare that the command scans `messages` and, unless a dry run, deletes loaded rows."""
         from clwl_spark.tables import DATA_CHANGES, LOAD_REJECTS, LOADS
         from clwl_spark.traffic.writing import WITH_LOAD_ID
 
@@ -40,13 +41,14 @@ class UnloadOptions(Options):
 
 
 def run(context: Context, options: UnloadOptions) -> UnloadSummary:
-    """Remove the loads' messages, except those that another load also supplied."""
+    """Delete the messages of the given `clwl load` runs, unless another load supplied them too."""
     from clwl_spark.traffic.unload import unload
 
     return unload(context.lake, options.loads, dry_run=options.dry_run)
 
 
 def show(_context: Context, _options: UnloadOptions, summary: UnloadSummary) -> Iterator[str]:
+    """Yield how many loaded messages were removed or kept, and whether to run `clwl restate`."""
     yield f"{'Removed' if summary.written else 'Would remove'} {summary.removed:,} message(s) of:"
     yield from (f"  {file or 'synthetic puts'} (load {x})" for x, file in summary.loads.items())
     if summary.kept:

@@ -20,6 +20,7 @@ class UpgradeOptions(Options):
     dry_run: bool = switch("--dry-run", "Show what would be done, without changing anything.")
 
     def table_access(self) -> TableAccess:
+        """Declare that the command needs an existing lake, but reads no rows."""
         return replace(super().table_access(), reads=())
 
 
@@ -38,12 +39,12 @@ class UpgradeResult:
     tables: Sequence[SchemaGap]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl upgrade --json`."""
+        """Return the columns and constraints added to each table, for `clwl upgrade --json`."""
         return asdict(self)
 
 
 def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
-    """Upgrade all tables, including those of later hops.
+    """Add this version's missing columns and CHECK constraints to all of the lake's tables.
 
     Raises:
         MissingLakeError: the lake has no tables.
@@ -66,6 +67,7 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
 
 
 def show(_context: Context, _options: UpgradeOptions, result: UpgradeResult) -> TextParts:
+    """Yield the columns and CHECK constraints that were, or would be, added to each table."""
     from clwl_spark.render.terminal import Listing
 
     verb = "would be changed" if result.dry_run else "changed"

@@ -86,7 +86,7 @@ class ValidateOptions(Options):
             raise UsageError("--since and --until apply only to --outcomes; add that option")
 
     def period(self) -> PutPeriod:
-        """Parse `since` and `until`."""
+        """Parse --since and --until into the period of puts whose outcomes are checked."""
         from clwl_spark.checks.gates.outcomes import PutPeriod
         from clwl_spark.time_options import parse_time_or_age
 
@@ -99,6 +99,7 @@ class ValidateOptions(Options):
         return PutPeriod(since, until)
 
     def table_access(self) -> TableAccess:
+        """Declare the tables that the quality gates check, and those that store their results."""
         from clwl_spark.tables import (
             GATE_FAILURES,
             GATE_RESULTS,
@@ -118,10 +119,10 @@ class ValidateOptions(Options):
 
 
 def run(context: Context, options: ValidateOptions) -> ValidationReport:
-    """Run the gates and store their results. A snapshot becomes valid or is quarantined.
+    """Run the quality gates and store their results; quarantine a snapshot that fails them.
 
-    The command line calls the two steps itself and shows the report between them, so that the
-    report is seen even if the page cannot be written.
+    This also writes the --html page and runs the --on-failure command. The command line does that
+    only after it shows the report, so that the report is seen even if the page cannot be written.
     """
     import structlog
 
@@ -135,7 +136,7 @@ def run(context: Context, options: ValidateOptions) -> ValidationReport:
 
 
 def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
-    """Do the first step of `run`: everything except `html` and `on_failure`."""
+    """Run the quality gates on snapshots, outcomes or observed routes, and store the results."""
     import structlog
 
     from clwl_spark.checks.gates import validate as checks
@@ -170,7 +171,7 @@ def _run_gates(context: Context, options: ValidateOptions) -> ValidationReport:
 
 
 def _deliver_report(context: Context, options: ValidateOptions, report: ValidationReport) -> str:
-    """Write the HTML page, and run the `on_failure` command for each report that did not pass.
+    """Write the gates' --html page, and run --on-failure for each report that did not pass.
 
     Returns:
         Why that command failed, or an empty string.
@@ -189,6 +190,7 @@ def _deliver_report(context: Context, options: ValidateOptions, report: Validati
 
 
 def show(_context: Context, options: ValidateOptions, report: ValidationReport) -> TextParts:
+    """Yield the quality gates that did not pass; with --explain, also their rows and fixes."""
     from clwl_spark.render.gates import explain_failed_gates, gates_table
 
     yield from explain_failed_gates(report) if options.explain else [gates_table(report)]

@@ -95,16 +95,17 @@ class WhatIfOptions(Options):
         self.put_volumes()
 
     def proposal(self) -> Proposal:
-        """Return the change, and the snapshot to apply it to."""
+        """Return the configuration change to simulate, and the snapshot to apply it to."""
         from clwl_spark.analyses.what_if.simulate import Proposal
 
         return Proposal(self.change, self.script, self.to, self.snapshot, self.at)
 
     def put_volumes(self) -> list[PutVolume]:
-        """Return `puts`, with any text parsed."""
+        """Return the --put values, parsed into a queue manager, object and message count each."""
         return [_parse_put(x) if isinstance(x, str) else x for x in self.puts]
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology and, without --put, the lake's traffic."""
         from clwl_spark.tables import ROUTED, WITH_MESSAGES
 
         if self.puts:
@@ -115,7 +116,7 @@ class WhatIfOptions(Options):
 
 
 def _parse_put(text: str) -> PutVolume:
-    """Parse `QM:OBJECT[=COUNT]`."""
+    """Parse a --put value, `QM:OBJECT[=COUNT]`, into a sender, an object and a message count."""
     from clwl_spark.analyses.shares.expected import PutVolume
 
     qmgr, _, rest = text.partition(":")
@@ -128,13 +129,14 @@ def _parse_put(text: str) -> PutVolume:
 
 
 def run(context: Context, options: WhatIfOptions) -> WhatIf:
-    """Compare whole flows before and after the change. The lake is not changed."""
+    """Compare where messages end up before and after a simulated change. Nothing is written."""
     from clwl_spark.analyses.what_if.simulate import simulate_change
 
     return simulate_change(context, options.proposal(), options.put_volumes(), options.method)
 
 
 def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
+    """Yield a simulated change's verdict, and the message counts before and after it."""
     from clwl_spark.pipeline.ledger.run_record import count_own_opens, own_opens_notes
     from clwl_spark.render.what_if import what_if_parts
 
@@ -144,7 +146,7 @@ def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
 
 
 def sweep(context: Context, options: WhatIfOptions) -> SweepResult:
-    """Fail each channel, queue manager or cluster in turn, and rank the failures by their cost."""
+    """Simulate an outage of each channel, queue manager or cluster, and rank them by harm."""
     from clwl_spark.analyses.sweep import SWEPT_KINDS, run_sweep
     from clwl_spark.analyses.what_if.on_plans import Basis, Workload, one_message_each
     from clwl_spark.analyses.what_if.simulate import traffic_workload
@@ -162,6 +164,7 @@ def sweep(context: Context, options: WhatIfOptions) -> SweepResult:
 
 
 def _parse_sweep_kind(kind: str) -> SweepTarget:
+    """Parse a --sweep value: channels, queue-managers, clusters or all."""
     if kind not in tuple(SweepTarget):
         raise UsageError(
             f"unknown --sweep {kind!r}: {did_you_mean(kind, [x.value for x in SweepTarget])}"
@@ -170,6 +173,7 @@ def _parse_sweep_kind(kind: str) -> SweepTarget:
 
 
 def _show_sweep(_context: Context, options: WhatIfOptions, result: SweepResult) -> TextParts:
+    """Yield the verdict on the simulated outages, and a table of the worst ones."""
     from clwl_spark.render.what_if import sweep_parts
 
     yield from sweep_parts(result, options.limit)

@@ -37,12 +37,13 @@ class WhereOptions(Options):
         self.query()
 
     def query(self) -> MessageQuery:
-        """Parse the options. Without `at`, the query is about the current time."""
+        """Return which message to locate and at what time, which defaults to now."""
         from clwl_spark.analyses.where import make_message_query
 
         return make_message_query(self.message, self.qmgr, self.at, self.since, self.backlog)
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology, the messages and their routing results."""
         from clwl_spark.tables import ROUTED, SNAPSHOTS
 
         return TableAccess(ROUTED, needs=SNAPSHOTS.name)
@@ -55,12 +56,12 @@ class WhereResult:
     messages: Sequence[dict[str, Any]]
 
     def to_json(self) -> list[dict[str, Any]]:
-        """Return the document of `clwl where --json`."""
+        """Return each matching message with its state and hops, for `clwl where --json`."""
         return list(self.messages)
 
 
 def run(context: Context, options: WhereOptions) -> WhereResult:
-    """Return how far each message with that identifier has come, and the evidence for it."""
+    """Locate a routed message: its route, its transmission queue and whether it was sent."""
     from clwl_spark.analyses.where import locate_messages, with_dispositions
     from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
@@ -73,6 +74,7 @@ def run(context: Context, options: WhereOptions) -> WhereResult:
 
 
 def show(_context: Context, _options: WhereOptions, result: WhereResult) -> TextParts:
+    """Yield where each matching message is, with its state at each hop."""
     from clwl_spark.render.transmission import render_message_hops
 
     yield from map(render_message_hops, result.messages)

@@ -24,7 +24,7 @@ Interruption = tuple[str | datetime, str | datetime | None]
 
 
 def _split_interruptions(texts: Sequence[str]) -> list[Interruption]:
-    """Split the `STOP[/RESTART]` values of --interrupt."""
+    """Split the `STOP[/RESTART]` values of --interrupt into a channel's (stop, restart) times."""
     periods = (x.partition("/") for x in texts)
     return [(stop, restart if slash else None) for stop, slash, restart in periods]
 
@@ -103,6 +103,7 @@ class XmitqOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
+        """Declare that the command reads the topology; a simulated switch also uses traffic."""
         from clwl_spark.analyses.xmitq.switch import SWITCH_TABLES
         from clwl_spark.tables import ROUTED, SNAPSHOTS
 
@@ -120,7 +121,7 @@ class TransmissionQueues:
     channels: Sequence[Association]
 
     def to_json(self) -> list[dict[str, Any]]:
-        """Return the document of `clwl xmitq --json`."""
+        """Return each channel's current and next transmission queue, for `clwl xmitq --json`."""
         return [x.to_json() for x in self.channels]
 
 
@@ -132,12 +133,12 @@ class SwitchResult:
     steps: Sequence[str]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl xmitq --start-at ... --json`."""
+        """Return a simulated transmission queue switch's counts and steps, for `--json`."""
         return {**self.summary.to_json(), "steps": list(self.steps)}
 
 
 def run(context: Context, options: XmitqOptions) -> TransmissionQueues | SwitchResult:
-    """List the channels. With `start_at`, simulate the pending switch and store it in the lake."""
+    """List cluster senders' transmission queues; with --start-at, simulate and store a switch."""
     from clwl_spark.analyses.xmitq.associations import read_associations, shared_xmitq_warnings
     from clwl_spark.analyses.xmitq.switch import describe_switch, simulate_switch
 
@@ -166,6 +167,7 @@ def run(context: Context, options: XmitqOptions) -> TransmissionQueues | SwitchR
 def _select_channel(
     channels: list[Association], options: XmitqOptions, snapshot_id: str
 ) -> list[Association]:
+    """Return the transmission queue details of only --channel; raise an error if it is unknown."""
     from clwl_spark.snapshots.views import UnknownQueueManagerError
 
     matching = [x for x in channels if x.channel == options.channel]
@@ -181,7 +183,7 @@ def _select_channel(
 def _switch_request(
     options: XmitqOptions, snapshot_id: str, association: Association
 ) -> SwitchRequest:
-    """Parse and check the times of a switch, and return the request to simulate it."""
+    """Check the options' times, and return the request to simulate a transmission queue switch."""
     from clwl_spark.analyses.reallocate.events import check_waiting_options
     from clwl_spark.analyses.xmitq.steps import Pace
     from clwl_spark.analyses.xmitq.switch import SwitchRequest
@@ -213,7 +215,7 @@ def _switch_request(
 def _parse_interruptions(
     periods: Sequence[Interruption], start: datetime
 ) -> tuple[tuple[int, int | None], ...]:
-    """Return the (stop, restart) pairs in order, in microseconds."""
+    """Parse --interrupt into a channel's sorted (stop, restart) times, in epoch microseconds."""
     from clwl_spark.tables.timestamps import to_epoch_micros
     from clwl_spark.time_options import parse_time_option
 
@@ -240,6 +242,7 @@ def _parse_interruptions(
 def show(
     _context: Context, _options: XmitqOptions, result: TransmissionQueues | SwitchResult
 ) -> TextParts:
+    """Yield each cluster sender's transmission queues, or the steps of a simulated switch."""
     from clwl_spark.render.transmission import render_switch, render_xmitq_channels
 
     if isinstance(result, SwitchResult):

@@ -32,7 +32,7 @@ def assertions_headline(report: AssertionReport) -> str:
 
 
 def assertions_table(report: AssertionReport) -> Listing:
-    """Return a table with each assertion, its verdict and what was found."""
+    """Return a table with each routing assertion, its verdict and the value that was found."""
     rows = [
         (Text(x.verdict.value, _STYLES[x.verdict]), _assertion_text(x), x.said)
         for x in report.results

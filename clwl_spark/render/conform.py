@@ -54,7 +54,7 @@ def conformity_page(conformity: Conformity) -> str:
 
 
 def conformity_html(conformity: Conformity, level: int = 2) -> str:
-    """Return the comparison's sections as escaped HTML, with headings from `level` down."""
+    """Return the comparison of predicted and observed routes as HTML, headed from `level` down."""
     tables = (
         ("By queue manager", _agreement_html(conformity.by_queue_manager)),
         ("By object", _agreement_html(conformity.by_object)),
@@ -72,14 +72,14 @@ def conformity_html(conformity: Conformity, level: int = 2) -> str:
 
 
 def _disagreement_articles(disagreements: Sequence[Disagreement], level: int) -> str:
-    """Return an HTML article for each of the first disagreements."""
+    """Return an HTML article for each of the first messages that did not go where predicted."""
     return "".join(
         _disagreement_article(x, level) for x in disagreements[:_MAX_HTML_ROWS]
     ) + _more_note(disagreements)
 
 
 def _disagreement_article(item: Disagreement, level: int) -> str:
-    """Return one disagreement as HTML, with its cause and collapsible tables of evidence."""
+    """Return HTML on one message that did not go where predicted, with the cause and evidence."""
     when = f", put {item.put_time}" if item.put_time else ""
     settle = f'<p class="dim">To confirm: {_escaped(item.settle)}</p>' if item.settle else ""
     fewer = f"<p>{_escaped(narrowing)}.</p>" if (narrowing := skipped_channels_note(item)) else ""
@@ -108,7 +108,7 @@ def _disagreement_article(item: Disagreement, level: int) -> str:
 
 
 def _agreement_html(rows: Rows) -> str:
-    """Return rows as an HTML table, with the share of compared messages that agree."""
+    """Return rows as an HTML table, adding the share of messages that went where predicted."""
     return _html_table(
         [{**x, "share": x["agree"] / x["compared"] if x["compared"] else 0.0} for x in rows]
     )
@@ -144,7 +144,7 @@ def _html_cell(name: str, value: Any) -> str:  # noqa: ANN401
 
 
 def _more_note(rows: Sequence[object]) -> str:
-    """Return a paragraph that counts the rows beyond the limit; "" if there are none."""
+    """Return an HTML "and N more" paragraph for the rows a table omits; "" if there are none."""
     return (
         f'<p class="dim">and {len(rows) - _MAX_HTML_ROWS:,} more</p>'
         if len(rows) > _MAX_HTML_ROWS
@@ -158,7 +158,7 @@ def _escaped(value: str) -> str:
 
 
 def render_conformity(conformity: Conformity, limit: int) -> list[RenderableType]:
-    """Render the summary, the tables of agreement, and the first disagreements."""
+    """Render the comparison of predicted and observed routes for a terminal."""
     parts: list[RenderableType] = [Text(conformity_summary(conformity), style="bold")]
     for name, rows in (
         ("queue manager", conformity.by_queue_manager),
@@ -174,7 +174,7 @@ def render_conformity(conformity: Conformity, limit: int) -> list[RenderableType
 
 
 def _agreement_table(rows: Sequence[Mapping[str, Any]], title: str, limit: int) -> RenderableType:
-    """Return a terminal table of how many predictions agree, by queue manager or object."""
+    """Return a table of how many messages went where predicted, by queue manager or object."""
     names = [x for x in (c.QMGR, c.OBJECT_NAME) if x in rows[0]]
     headings = {c.QMGR: "put on", c.OBJECT_NAME: "to"}
     numbers = ("compared", "agree", "share")
@@ -203,7 +203,7 @@ def _channel_table(conformity: Conformity, limit: int) -> list[RenderableType]:
 
 
 def _not_compared_table(conformity: Conformity) -> list[RenderableType]:
-    """Render the numbers of records that could not be compared, by reason."""
+    """Render how many of MQ's route records could not be compared with a prediction, by reason."""
     if not conformity.not_compared:
         return []
     cells = [(row[c.REASON], f"{row['n']:,}") for row in conformity.not_compared]
@@ -211,7 +211,7 @@ def _not_compared_table(conformity: Conformity) -> list[RenderableType]:
 
 
 def _disagreement_lines(item: Disagreement) -> list[RenderableType]:
-    """Render one disagreement for a terminal: both destinations, the cause, and how to confirm."""
+    """Render one message's predicted and observed destinations, and why they differ."""
     when = f", put {item.put_time}" if item.put_time else ""
     title = (
         f"{item.qmgr}:{item.put_seq}{when} to {item.object_name}: {item.cause or 'not diagnosed'}"

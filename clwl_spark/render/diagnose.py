@@ -26,7 +26,7 @@ _LABELS: Final = {
 
 
 def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text]:
-    """Return the verdict, the causes, the counts of other findings, and what was examined."""
+    """Render why messages do not arrive: verdict, causes, lesser findings and what was read."""
     assessment, damage = diagnosis.assessment, diagnosis.damage
     lines = [Text(assessment.sentence, _STYLES[assessment.verdict])]
     lines += [Text(assessment.assumption)] if assessment.assumption else []
@@ -78,7 +78,7 @@ def _split_lines(split: Split, causes: Sequence[Finding], limit: int) -> Iterato
 def cause_lines(
     causes: Sequence[Finding], limit: int, *, has_evidence: bool = True
 ) -> Iterator[Text]:
-    """Yield the first causes, each with its fix and evidence. A limit of 0 shows all."""
+    """Yield up to `limit` causes of delivery problems, with fixes and evidence; 0 shows all."""
     listed = causes[: limit or None]
     for number, x in enumerate(listed, 1):
         notes = ["established" if x.established else "likely", *x.sizes]

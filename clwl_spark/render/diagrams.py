@@ -26,14 +26,14 @@ from clwl_spark.text.lists import join_names
 
 
 def ending_state(ending: Ending) -> str:
-    """Return an ending's colour: `harm`, `unknown`, `ok`, or `warn` if nobody receives it."""
+    """Classify a message's final result as `harm`, `unknown`, `ok`, or `warn` if undelivered."""
     if ending.is_harm or ending.is_unknown:
         return "harm" if ending.is_harm else "unknown"
     return "ok" if ending.disposition == Disposition.DELIVERED else "warn"
 
 
 def path_diagram(paths: Paths, flows: Iterable[tuple[Flow, float]]) -> Row:
-    """Return the `nodes` and `edges` of some flows, each weighted with its share."""
+    """Return a diagram of the puts' paths as JSON: a node per hop, and an edge per route."""
     drawing, is_publication = _Drawing(paths.rule_set.semantics.algorithm), False
     for flow, share in flows:
         drawing.add(flow, share)
@@ -55,7 +55,7 @@ class _Drawing:
         self._endings: dict[int, dict[Ending, float]] = defaultdict(lambda: defaultdict(float))
 
     def add(self, flow: Flow, weight: float) -> None:
-        """Add a flow's hops, routes and endings, with its shares multiplied by `weight`."""
+        """Add one put's hops, routes and final results to the diagram, scaled by `weight`."""
         steps = {x.hop.place: x for x in flow.steps}
         for put, step in steps.items():
             self._node(put).update(_describe_decision(step.hop, self._algorithm), is_reached=True)
@@ -76,7 +76,7 @@ class _Drawing:
     def _connect(
         self, step: Step, visits: float, steps: Mapping[Put, Step]
     ) -> list[tuple[Ending, int, float]]:
-        """Add the arrows out of a step, and return its endings with their nodes and shares."""
+        """Add the edges out of one hop; return (result, node, share) for messages that stop."""
         put, endings = step.hop.place, []
         source = self._node(put)["id"]
         for x in step.transfers:
@@ -108,7 +108,7 @@ class _Drawing:
         return endings
 
     def _node(self, put: Put) -> Row:
-        """Return the node of a put, and create it if it is new."""
+        """Return the diagram's node for a put on a queue manager, creating it if it is new."""
         names = {"id": len(self.nodes), "qmgr": put.qmgr, "target": put.target}
         return self.nodes.setdefault(
             put,
@@ -116,7 +116,7 @@ class _Drawing:
         )
 
     def endings_at(self, node: int) -> list[Row]:
-        """Return the endings at a node as JSON, each with its share and state."""
+        """Return how messages end at a diagram node as JSON, with each share and severity."""
         return [
             x.to_json() | {"share": round(share, 9), "state": ending_state(x)}
             for x, share in self._endings[node].items()
@@ -149,7 +149,7 @@ def _describe_decision(hop: Hop, algorithm: Algorithm) -> Row:
 
 
 def _choice_label(hop: Hop) -> str:
-    """Return a short label for how a hop chooses its route; "" if the put fails."""
+    """Return a diagram label for how a hop picks its route, such as "Local queue"; "" if none."""
     plan, routes = hop.plan, [x.route for x in hop.branches if x.route]
     if plan[c.REASON]:
         return ""
@@ -196,7 +196,9 @@ class _Stream(NamedTuple):
 def build_flow_map(
     network: Network, flows: Weighted, before: Weighted = (), max_nodes: int = MAX_NODES
 ) -> Row:
-    """Return the map's `columns`, the `links` between them, and each disposition's total.
+    """Return a diagram of message volumes from senders to queues to hosts, as JSON.
+
+    It has the three `columns`, the `links` between them, and each disposition's total.
 
     Args:
         flows: what to draw. Each copy of a publication counts as a message.
@@ -239,7 +241,7 @@ def build_flow_map(
 
 
 def _streams(flows: Weighted) -> Iterator[_Stream]:
-    """Yield a stream from sender to queue to host for each ending of each flow."""
+    """Yield (sender, queue, final host) with its message count, for each way that a put ends."""
     for flow, messages in flows:
         put, problems = flow.put, flow.problems
         is_unsure = flow.assumed or any(x.is_unknown and x not in flow.endings for x in problems)
@@ -253,7 +255,7 @@ def _streams(flows: Weighted) -> Iterator[_Stream]:
 
 
 def _cluster_lookup(network: Network, streams: Sequence[_Stream]) -> Callable[[_Node], str]:
-    """Return a function that gives a node one cluster. A queue gets that of its busiest host."""
+    """Return a function from a diagram node to one cluster; a queue gets its busiest host's."""
     network.prefetch({x.nodes[at].name for x in streams for at in (0, 2)})
     hosts = {x.nodes[1]: x.nodes[2] for x in sorted(streams, key=lambda x: (x.amount, x.nodes))}
     return lambda node: min(network.snapshot.clusters(hosts.get(node, node).name), default="")
@@ -262,7 +264,7 @@ def _cluster_lookup(network: Network, streams: Sequence[_Stream]) -> Callable[[_
 def _group_minor_nodes(
     streams: Sequence[_Stream], column: int, cluster_of: Callable[[_Node], str], max_nodes: int
 ) -> dict[_Node, _Node]:
-    """Map each node of a column, from top to bottom, to itself or to the group that shows it."""
+    """Map each node of a diagram column to itself or, if the column is too long, to a group."""
     sizes: dict[_Node, list[float]] = defaultdict(lambda: [0.0] * len(_STATES))
     for x in streams:
         # A host that a change relieves is as interesting as one that it loads.
@@ -297,7 +299,7 @@ def _group_minor_nodes(
 
 
 def _count_groups(groups: Mapping[_Node, _Node], nodes: Iterable[_Node]) -> int:
-    """Count the distinct groups that the nodes belong to."""
+    """Count the distinct groups that some diagram nodes would be merged into."""
     return len({groups[x] for x in nodes})
 
 
@@ -363,7 +365,7 @@ _ASPECT: Final = 1.9
 def layout_clusters(
     clusters: Mapping[str, Sequence[str]], centre: str | None = None
 ) -> tuple[dict[str, Row], list[Row]]:
-    """Return the position of each queue manager, and the rectangles around the clusters.
+    """Lay out the cluster map: return each queue manager's position and the clusters' boxes.
 
     The map is laid out like a Venn diagram, in pixels at normal zoom. Queue managers that are in
     the same clusters form a group. Groups stand side by side, so that a gateway is between its
@@ -391,7 +393,7 @@ def layout_clusters(
 
 
 def _cluster_order(groups: Sequence[_Group]) -> list[str]:
-    """Order the clusters so that overlapping ones are close together."""
+    """Order cluster names for the map, so that those that share queue managers are adjacent."""
     names = sorted({x for group in groups for x in group})
     overlapping = {x: {z for group in groups if x in group for z in group} for x in names}
     names.sort(key=lambda x: len(overlapping[x]))
@@ -405,7 +407,7 @@ def _cluster_order(groups: Sequence[_Group]) -> list[str]:
 
 
 def _ring(names: Sequence[str], centre: str | None) -> dict[str, tuple[float, float]]:
-    """Position one group's queue managers on an ellipse around the origin."""
+    """Return map coordinates that place some queue managers on an ellipse around the origin."""
     has_hub = centre in names and len(names) > _SMALL_GROUP + 1
     shells = [names[:1], names[1:]] if has_hub else [names]
     radius = max(_LEAST_RADIUS * (1.2 if has_hub else 1), len(names) * _SPACING / (2 * pi))
@@ -421,7 +423,10 @@ def _ring(names: Sequence[str], centre: str | None) -> dict[str, tuple[float, fl
 def _outlines(
     order: Sequence[str], spans: Mapping[_Group, tuple[float, float]], reach: float
 ) -> list[Row]:
-    """Draw a rectangle around each run of a cluster's groups. Overlapping ones differ in height."""
+    """Return the map's rectangles around each cluster's adjacent groups of queue managers.
+
+    Overlapping rectangles differ in height.
+    """
     outlines: list[Row] = []
     levels: dict[_Group, set[int]] = {x: set() for x in spans}
     for cluster in order:

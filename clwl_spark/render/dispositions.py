@@ -11,7 +11,7 @@ from clwl_spark.render.wording import counted
 
 
 def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[RenderableType]:
-    """Yield the messages by disposition, and then the largest problems."""
+    """Yield a table of message counts by final result, such as delivered, and the top problems."""
     if not counts.totals:
         return
     heading = "expected messages" if counts.is_expected else "messages"

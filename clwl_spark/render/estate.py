@@ -59,7 +59,7 @@ class Inventory:
         self._tables: dict[str, pa.Table] = {}
 
     def table(self, table: Table) -> pa.Table:
-        """Return all rows of a table, in every queue manager's view."""
+        """Return a topology table's rows for this snapshot as Arrow, from all observers; cached."""
         if table.name not in self._tables:
             names = [x for x in table.names if x not in (c.SNAPSHOT_ID, c.SOURCE, c.ALTERED)]
             rows = self._lake.in_memory(table.name, c.SNAPSHOT_ID, [self.snapshot_id], names=names)
@@ -67,7 +67,7 @@ class Inventory:
         return self._tables[table.name]
 
     def rows(self, table: Table, where: pc.Expression | None = None) -> list[Row]:
-        """Return one row per object, in key order and with MQ's defaults.
+        """Return one row per MQ object in a topology table, sorted, with MQ's defaults added.
 
         The owner's own view takes precedence over its definition, and that over others' views.
         """
@@ -103,7 +103,7 @@ class Inventory:
 
     @cached_property
     def unhealthy(self) -> list[Row]:
-        """The cluster-sender channels that are neither running nor inactive."""
+        """The status rows of the cluster-sender channels that are neither running nor inactive."""
         return self.rows(CHANNEL_STATUS, IS_SENDER & pc.field(c.STATUS).isin(_UNHEALTHY))
 
     def with_status(self, queues: list[Row]) -> list[Row]:
@@ -135,7 +135,7 @@ class EstateMap(Document):
 
 
 def map_estate(objects: Inventory, network: Network, findings: Sequence[Finding]) -> EstateMap:
-    """Group a snapshot's queue managers by their clusters, and mark them with the findings."""
+    """Build the overview map: queue managers grouped by cluster, marked with their problems."""
     senders = sender_channels(network)
     # The findings are ranked, so the worst one of each name is the last to be entered.
     meaning = {x.object: _DOWN_STATES.get(x.impact, "warn") for x in reversed(findings)}
@@ -174,11 +174,12 @@ def map_estate(objects: Inventory, network: Network, findings: Sequence[Finding]
 
 
 def _group_id(group: _Group) -> str:
+    """Return the map's ID for a group of queue managers, such as "gateway:A,B"."""
     return f"{group[0]}:{','.join(group[1])}"
 
 
 def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -> dict[str, _Group]:
-    """Assign each queue manager to a cluster, a gateway group, `outside` or `partner`."""
+    """Map each queue manager to its box on the map: a cluster, gateway, `outside` or `partner`."""
     clusters: dict[str, set[str]] = defaultdict(set)
     for cluster, members in objects.members.items():
         for qmgr in members:
@@ -197,6 +198,7 @@ def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -
 def _worst_state_by_qmgr(
     network: Network, qmgrs: Collection[str], findings: Sequence[Finding], channels: Sequence[Row]
 ) -> dict[str, str]:
+    """Return each queue manager's worst health state, given the findings and its channels."""
     found = {x: {"ok" if network.has_status(x) else "unknown"} for x in qmgrs}
     marks = [(x[c.QMGR], "affected") for x in channels if x["state"] in ("harm", "warn")]
     for x in findings:
@@ -211,7 +213,7 @@ def _worst_state_by_qmgr(
 
 
 def _group_links(group_of: Mapping[str, _Group], channels: Iterable[Row]) -> list[Row]:
-    """Return the lines between groups, each with its sender channels and their worst state."""
+    """Return the map's links between groups of queue managers, with their channels' health."""
     between: dict[frozenset[_Group], list[Row]] = {
         frozenset([group, ("cluster", (cluster,))]): []
         for group in sorted({x for x in group_of.values() if x[0] == "gateway"})
@@ -240,7 +242,7 @@ def _group_links(group_of: Mapping[str, _Group], channels: Iterable[Row]) -> lis
 
 @cached_per_network
 def sender_channels(network: Network) -> list[Row]:
-    """Return the sender and server channels."""
+    """Return a row for each SDR and SVR channel, with its destination, status and backlog."""
     network.prefetch(network.defined)
     rows = []
     for (qmgr, name), (kind, xmitq) in sorted(channel_ends(network.snapshot).items()):
@@ -268,7 +270,7 @@ def sender_channels(network: Network) -> list[Row]:
 
 
 def cluster_sender_row(row: Row) -> Row:
-    """Convert a cluster-sender channel's status to a row like those of `sender_channels`."""
+    """Convert a cluster sender's status to a map row with its destination, backlog and health."""
     state = "warn" if STATUS_TIERS.get(row[c.STATUS], 1) > 1 else "ok"
     items = {x: row.get(x) for x in (c.QMGR, c.CHANNEL, c.CHLTYPE, c.STATUS, c.BACKLOG)}
     return items | {c.DEST_QMGR: row[c.REMOTE_QMGR], "state": state}

@@ -73,7 +73,7 @@ def render_explanation(explanation: Explanation) -> RenderableType:
 
 
 def _ends_elsewhere(explanation: Explanation) -> bool:
-    """Return whether the messages end somewhere that the first hop's routes do not show."""
+    """Return whether a put's messages meet a problem, or end beyond its first-hop routes."""
     flow = explanation.flow
     if explanation.plan[c.REASON]:
         return any(x.is_unknown for x in flow.endings)
@@ -83,7 +83,7 @@ def _ends_elsewhere(explanation: Explanation) -> bool:
 
 
 def explanation_cause_lines(explanation: Explanation) -> Iterator[str]:
-    """Yield what the headline leaves out: routes that fail, the message's fate, and the fix."""
+    """Yield why a put's routes fail, what becomes of the message, and how to fix it."""
     for cause in explanation.causes:
         if explanation.plan[c.REASON] == 0:
             yield f"some routes fail with {reason_text(cause.reason)}: {cause.text}"
@@ -121,14 +121,14 @@ def _describe_destination(explanation: Explanation) -> str:
 
 
 def _resolution_note(plan: Row) -> str:
-    """Return the snapshot's name, and the chain of resolved names if there is one."""
+    """Return a line with the snapshot's name and the names that a put's target resolves to."""
     path = plan[c.RESOLUTION_PATH] or []
     chain = f", name resolution: {' > '.join(path)}" if len(path) > 1 else ""
     return f"snapshot {plan[c.SNAPSHOT_ID]}{chain}"
 
 
 def _candidates_table(explanation: Explanation) -> Listing:
-    """Return a table of the candidates with their ranks, priorities, status and verdict."""
+    """Return a table of a put's candidate destinations: ranks, priorities, status and verdict."""
     rows, numbers = [], ("rank", "prty", "net")
     for row in explanation.candidates:
         survives = row[c.ELIMINATED_BY] is None
@@ -148,14 +148,14 @@ def _candidates_table(explanation: Explanation) -> Listing:
 
 
 def _destination_label(row: Row) -> str:
-    """Return a candidate's queue manager, marked if it is local or an alias."""
+    """Return a destination queue manager's name, marked "(local)" or "(alias)" if it is."""
     if row[c.IS_LOCAL]:
         return f"{row[c.DEST_QMGR]} (local)"
     return f"{row[c.DEST_QMGR]} (alias)" if row[c.IS_ALIAS] else str(row[c.DEST_QMGR])
 
 
 def _cluster_label(row: Row) -> str:
-    """Return a candidate's cluster, or the instance's and the channel's if they differ."""
+    """Return a destination's cluster name, or "queue's/channel's" if the two clusters differ."""
     if row[c.INSTANCE_CLUSTER] == row[c.CHANNEL_CLUSTER]:
         return str(row[c.CHANNEL_CLUSTER])
     return f"{row[c.INSTANCE_CLUSTER]}/{row[c.CHANNEL_CLUSTER]}"

@@ -33,7 +33,7 @@ class Selection:
     def of(
         cls, flows: Mapping[Put, Flow], traffic: Mapping[Put, float], not_followed: int = 0
     ) -> "Selection":
-        """Keep the flows that have recorded messages, or all if none has any."""
+        """Select puts to draw, weighted by recorded messages; if none has any, all equally."""
         recorded = [(flow, traffic[put]) for put, flow in flows.items() if put in traffic]
         return cls(recorded or [(x, 1.0) for x in flows.values()], bool(recorded), not_followed)
 
@@ -53,7 +53,10 @@ class FlowMap:
         queue: str = "",
         max_nodes: int = MAX_NODES,
     ) -> "FlowMap":
-        """Draw a selection. `before` has its flows before a change, and `queue` gets its split."""
+        """Build the sender-queue-host diagram of some puts, and the split of `queue` by host.
+
+        `before` has the same puts' paths before a change.
+        """
         flows = selection.flows
         facts = {
             "snapshot_id": paths.network.snapshot_id,
@@ -64,12 +67,12 @@ class FlowMap:
         return cls(build_flow_map(paths.network, flows, before, max_nodes) | facts)
 
     def to_json(self) -> Row:
-        """Return the document of /api/flows."""
+        """Return the sender-queue-host diagram as the JSON that /api/flows serves."""
         return self.document
 
 
 def all_flows(paths: Paths, traffic: Mapping[Put, float]) -> Selection:
-    """Select the recorded flows, or a sample of the possible ones if there are none."""
+    """Return the paths of all recorded puts to draw or, without any, of sampled possible puts."""
     if traffic:
         return Selection.of(paths.flows(traffic), traffic)
     puts, left_out = sample_puts(entry_points(paths.network, addressed=False))
@@ -77,13 +80,13 @@ def all_flows(paths: Paths, traffic: Mapping[Put, float]) -> Selection:
 
 
 def flows_of_cause(paths: Paths, traffic: Mapping[Put, float], cause: Finding) -> Selection:
-    """Select the flows that a finding affects, with each of their lengths and options."""
+    """Return the paths of the puts that a diagnosed problem affects, with their message counts."""
     names = {x[:4] for x in cause.flows}
     puts = [x for x in traffic if (x.qmgr, x.object_name, x.object_qmgr, x.object_type) in names]
     return Selection.of(paths.flows(puts or [x.put for x in cause.flows]), traffic)
 
 
 def sample_puts(puts: Sequence[Put]) -> tuple[dict[Put, float], int]:
-    """Return evenly spaced puts, each with the weight 1, and the number of the others."""
+    """Return an evenly spaced sample of up to 2,000 puts, weighted 1, and the number omitted."""
     count = min(len(puts), _MAX_POSSIBLE)
     return {puts[at * len(puts) // count]: 1.0 for at in range(count)}, len(puts) - count

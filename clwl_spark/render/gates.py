@@ -110,12 +110,12 @@ def gates_summary(report: ValidationReport) -> str:
 
 
 def _subject(report: ValidationReport) -> str:
-    """Return the name of what was validated, prefixed with "Snapshot" if it is one."""
+    """Return the name of what the quality gates checked, after "Snapshot" if it is one."""
     return f"Snapshot {report.subject}" if report.status else report.subject
 
 
 def _report_css_class(report: ValidationReport) -> str:
-    """Return the CSS class for a report's overall verdict."""
+    """Return the CSS class for the overall verdict of the quality gates."""
     if report.failed:
         return "no"
     return "odd" if report.broken else "yes"
@@ -145,7 +145,7 @@ def _counts_html(report: ValidationReport) -> str:
 
 
 def _gate_article(result: GateResult) -> str:
-    """Return a gate that did not pass as HTML, with its reason, remedy and failing rows."""
+    """Return HTML for a quality gate that did not pass, with its reason, fix and failing rows."""
     details = {
         "Gate": f"<code>{escape(result.gate)}</code> in suite {escape(result.suite)}",
         "Why": escape(result.why),
@@ -187,7 +187,7 @@ def _failing_rows_html(result: GateResult) -> str:
 
 
 def _row_html(names: Sequence[str], row: Row) -> str:
-    """Return a table row whose cells carry their column names, for narrow screens."""
+    """Return an HTML table row whose cells carry their column names, for narrow screens."""
     values = ((x, "" if row.get(x) is None else str(row[x])) for x in names)
     cells = (f'<td data-name="{escape(x)}">{escape(value)}</td>' for x, value in values)
     return f"<tr>{''.join(cells)}</tr>"
@@ -216,7 +216,7 @@ _STYLES: Final = {"no": "bold red", "warn": "yellow", "odd": "magenta", "yes": "
 
 
 def gates_table(report: ValidationReport) -> RenderableType:
-    """Render the verdict, a line for each gate that needs attention, and the largest causes."""
+    """Render a table of the quality gates that did not pass, and the first diagnosed causes."""
     rows = [
         (_verdict_label(x), x.gate, f"{x.found.failing:,}", x.title) for x in _not_passed(report)
     ]
@@ -229,7 +229,7 @@ def gates_table(report: ValidationReport) -> RenderableType:
 
 
 def explain_failed_gates(report: ValidationReport, *, brief: bool = False) -> list[RenderableType]:
-    """Render the verdict, and each gate that needs attention with its failing rows and its fix.
+    """Render each quality gate that did not pass, with its failing rows and its fix.
 
     With `brief`, a warning has fewer rows, and no reason.
     """
@@ -261,18 +261,18 @@ def rule_list(rules: Iterable[SqlRule]) -> RenderableType:
 
 
 def _headline(report: ValidationReport) -> Text:
-    """Return the report's subject and summary in bold."""
+    """Return a bold line with what was validated, and how many quality gates failed."""
     return Text(f"{report.subject}: {gates_summary(report)}", "bold")
 
 
 def _notes(report: ValidationReport) -> Iterator[Text]:
-    """Yield the report's notes, and a summary of each other subject that was checked."""
+    """Yield a validation's notes, and a summary line for each other snapshot that it checked."""
     yield from (Text(x, _STYLES["warn"]) for x in report.notes)
     yield from (Text(f"Also checked {x.subject}: {gates_summary(x)}") for x in report.others)
 
 
 def _not_passed(report: ValidationReport) -> list[GateResult]:
-    """Return the gates that failed or could not be evaluated, in the report's order."""
+    """Return the quality gates that failed or could not be evaluated, most urgent first."""
     return [x for x in sort_by_urgency(report.results) if x.verdict != GateVerdict.PASSED]
 
 
@@ -303,7 +303,7 @@ def _explain_gate(result: GateResult, *, brief: bool) -> Iterator[Text]:
 
 
 def _row_text(row: Row) -> str:
-    """Return a failing row on one line: its identifying columns, then its detail."""
+    """Format a row that failed a quality gate on one line: its key columns, then its detail."""
     location = ", ".join(
         f"{name} {value}" for name, value in row.items() if name != "detail" and value is not None
     )

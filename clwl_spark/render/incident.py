@@ -19,7 +19,10 @@ from clwl_spark.text.lists import join_names
 
 
 def render_incident(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
-    """Render the result, most urgent part first. `diff_command` lists any further changes."""
+    """Render a routing incident: verdict, causes, changed routes, stuck messages and advice.
+
+    `diff_command` is suggested for the configuration changes that are not listed.
+    """
     lost = sum(way.is_lost for x in study.puts for way in x.ways)
     return [
         *verdict_lines(study.assessment),
@@ -56,7 +59,7 @@ def _stuck_messages(study: Incident, limit: int) -> list[RenderableType]:
 
 
 def _advice_lines(study: Incident, limit: int) -> list[RenderableType]:
-    """Render the advice that is not already the fix of a cause."""
+    """Render an incident's numbered "What to do" list, without the fixes already shown."""
     fixes = {x.fix.rstrip(".").lower() for x in study.causes[:limit]}
     advice = [x for x in study.advice if x.rstrip(".").lower() not in fixes]
     lines = [Text("What to do", "bold")] if advice else []
@@ -81,7 +84,7 @@ def _headline(study: Incident, lost: int) -> str:
 
 
 def _snapshots_note(study: Incident) -> str:
-    """Return a line that names the snapshots in force during the period."""
+    """Return a line that names the snapshots in force at an incident's start and end."""
     if not study.between:
         return f"snapshot {study.before} is in force throughout, up to {study.until}"
     more = f", {len(study.between):,} snapshots later" if len(study.between) > 1 else ""
@@ -89,7 +92,7 @@ def _snapshots_note(study: Incident) -> str:
 
 
 def _changed_routes(puts: Sequence[IncidentPut], limit: int) -> Iterator[RenderableType]:
-    """Render the routes of the puts that changed. Puts that changed alike share one table."""
+    """Render a table of routes for each group of puts that an incident changed in the same way."""
     alike: dict[object, list[IncidentPut]] = {}
     for put in filter(_has_changed, puts):
         routes = (replace(x, messages_before=0, messages_after=0, remedy="") for x in put.ways)
@@ -117,7 +120,7 @@ def _has_changed(put: IncidentPut) -> bool:
 
 
 def _describe_target(put: IncidentPut) -> str:
-    """Return the object that a put names, and how its result changed if it did."""
+    """Return the name of a put's target, and how an incident changed its reason code if it did."""
     text = f"{put.object_name} on {put.object_qmgr}" if put.object_qmgr else put.object_name
     if put.via == Via.CLUSTER:
         text += " (messages received over a cluster channel)"
@@ -128,7 +131,7 @@ def _describe_target(put: IncidentPut) -> str:
 
 
 def _routes_table(puts: Sequence[IncidentPut]) -> Listing:
-    """Return a table of the routes that some puts share, with the sums of their messages."""
+    """Return a table of each route's share and messages before and during an incident."""
     rows = [
         (
             route.dest_qmgr or "(failed)",
@@ -157,7 +160,7 @@ def _route_change_text(route: IncidentWay) -> str:
 
 
 def _topology_changes(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
-    """Render the topology changes on the routes, and the command that lists the others."""
+    """Render the configuration changes on an incident's routes, and how to list the others."""
     if not study.between:
         return []
     objects = group_changes_by_object(study.changes)

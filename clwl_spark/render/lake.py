@@ -25,7 +25,7 @@ _UNKNOWN: Final = "?"
 
 
 def maintenance_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
-    """Return a table with a row for each table that maintenance changes, and the totals."""
+    """Return a table of the files compacted or deleted in each Delta table, with totals."""
     rows = [_maintenance_row(x) for x in upkeep.tables if _has_changes(x)]
     if upkeep.checkpoints:
         size = f"{upkeep.checkpoint_bytes:,}"
@@ -46,7 +46,7 @@ def _has_changes(table: TableUpkeep) -> bool:
 
 
 def _maintenance_row(table: TableUpkeep) -> list[str]:
-    """Return the cells for one table's maintenance, with "?" for an unknown count."""
+    """Return one Delta table's file counts and bytes freed as cells, with "?" if unknown."""
     counts = (
         table.files_before,
         table.files_after,
@@ -79,7 +79,7 @@ def creation_table(root: str, creations: Sequence[Creation]) -> Listing:
 
 
 def _status_text(creation: Creation) -> str:
-    """Return "created", or "exists" with any columns that were added."""
+    """Return "created" for a new lake table, or "exists" with any columns that were added."""
     if creation.is_new:
         return "created"
     return f"exists, added {', '.join(creation.added)}" if creation.added else "exists"
@@ -97,7 +97,7 @@ _STATE_NUMBERS: Final = (
 
 
 def state_table(states: Sequence[QmgrStateSummary]) -> Listing:
-    """Return a table with the routing state of each queue manager."""
+    """Return a table of each queue manager's stored round-robin choices, channels and bindings."""
     rows = []
     for state in states:
         document = state.to_json()

@@ -69,11 +69,11 @@ class _Emitter:
         self._server = _catalog_server(lake) if lake.in_catalog else ""
 
     def start(self) -> None:
-        """Send the START event, with the tables that the command is known to read."""
+        """Send OpenLineage's START event, with the tables that the command is known to read."""
         self._emit("START", self._reads, ())
 
     def end(self, state: str, used: TableAccess) -> None:
-        """Send the final event with the tables that were read and written, and close the client."""
+        """Send the last OpenLineage event with the tables read and written; close the client."""
         lake, after = self._lake, _table_versions(self._lake)
         new = [x for x, version in after.items() if version != self._before.get(x)]
         written = [x for x in new if lake.backend.may_have_written(x, used)]
@@ -82,7 +82,7 @@ class _Emitter:
         self._client.close()
 
     def _emit(self, state: str, read: Iterable[str], written: Iterable[str]) -> None:
-        """Send one run event with its input and output tables; only log a failure to send it."""
+        """Send one OpenLineage event with its input and output tables; only log a failure."""
         from openlineage.client import event_v2 as ol  # noqa: PLC0415
 
         kind: RunState = ol.RunState[state]
@@ -110,12 +110,12 @@ class _Emitter:
         return _dataset_name(self._lake, table, self._server)
 
     def _existed(self, table: str) -> bool:
-        """Return whether a table existed at the start. This is assumed for a catalog's tables."""
+        """Return whether a table existed before the command ran; always true in a catalog."""
         return not self._lake.backend.shows_files or self._before.get(table) is not None
 
 
 def _table_versions(lake: Lake) -> Mapping[str, int | None]:
-    """Return each table's latest version, including hop tables; None if missing or in a catalog."""
+    """Return the latest Delta version of each lake table; None if missing or in a catalog."""
     from clwl_spark.pipeline.hops.migration import later_hop_lakes  # noqa: PLC0415  (all of routing)
 
     if not lake.backend.shows_files:

@@ -27,7 +27,7 @@ def load_summary_table(summary: LoadSummary) -> Listing:
 
 
 def mapping_lines(mappings: Mapping[str, Mapping[str, str]]) -> list[str]:
-    """Return a line for each distinct mapping, with the fields named unlike their column."""
+    """Return lines that show which input fields were loaded into differently named columns."""
     by_mapping: dict[tuple[tuple[str, str], ...], str] = {}
     for file, fields in mappings.items():
         renamed = tuple((column, name) for column, name in fields.items() if column != name)

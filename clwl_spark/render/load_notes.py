@@ -73,7 +73,7 @@ def _repeat_notes(summary: LoadSummary) -> Iterator[str]:
 
 
 def _table_notes(summary: LoadSummary) -> Iterator[str]:
-    """Yield the warnings about tables of puts, and their unused fields."""
+    """Yield a load's warnings about tabular files: doubtful rows, unused fields and put_seq."""
     for x in summary.warnings[:MAX_LISTED_FILES]:
         yield (
             f"{x.file}:{x.line}: {x.message}" + (f" ({x.rows:,} such rows)" if x.rows > 1 else "")
@@ -103,7 +103,7 @@ def _table_notes(summary: LoadSummary) -> Iterator[str]:
 
 
 def _timeline_notes(timeline: TimelineSummary) -> Iterator[str]:
-    """Yield notes on events that were not applied, and on clocks that differ."""
+    """Yield notes on MQ events not applied to snapshots, and on queue managers' clock skew."""
     if timeline.elsewhere:
         yield (
             f"{timeline.elsewhere:,} events were ignored because their channels are not in any "
@@ -137,7 +137,7 @@ def _trace_notes(notes: TraceNotes) -> Iterator[str]:
 
 
 def _counter_notes(summary: LoadSummary) -> Iterator[str]:
-    """Yield notes on counters that gave no count, or an incomplete one."""
+    """Yield notes on loaded MQ message counters that were read only once, or were reset."""
     if summary.read_once:
         yield (
             f"{summary.read_once:,} counters have only one reading; load a second reading to "

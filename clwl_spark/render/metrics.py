@@ -78,7 +78,7 @@ class LakeMetrics:
 
 
 def read_lake_metrics(lake: Lake, rule_set: RuleSet | None = None) -> LakeMetrics:
-    """Read a lake's metrics on runs, backlog, staleness, snapshots, gates and dispositions.
+    """Read a lake's monitoring metrics: routing runs, backlog, snapshots, gates and delivery.
 
     `rule_set` is used for expected dispositions; None = the lake's rules, without an exit.
     """
@@ -131,7 +131,7 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
 
 
 def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
-    """Return the gauges for the latest row of `runs`; none if there is no run."""
+    """Return gauges for the latest routing run's times, messages and memory; none without one."""
     if row is None:
         return []
     labels = {"engine": row.get("engine") or "spark"}
@@ -166,7 +166,7 @@ def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
 
 
 def _disposition_metrics(lake: Lake, rule_set: RuleSet) -> list[LakeMetric]:
-    """Return the messages by final disposition, for the snapshot of the latest put.
+    """Return a gauge of messages by final result, for the snapshot of the latest put only.
 
     Using only one snapshot keeps a frequent scrape affordable.
     """
@@ -184,14 +184,14 @@ def _disposition_metrics(lake: Lake, rule_set: RuleSet) -> list[LakeMetric]:
 
 
 def _backlog_metrics(lake: Lake) -> list[LakeMetric]:
-    """Return the number of messages that wait to be routed; no sample if it is unknown."""
+    """Return a gauge of the messages that wait to be routed; it has no sample if unknown."""
     count = count_backlog(lake)
     rows = [] if count is None else [Sample(float(count), {})]
     return [_gauge("clwl_backlog_messages", "Messages waiting to be routed.", rows)]
 
 
 def _staleness_metrics(lake: Lake) -> list[LakeMetric]:
-    """Return whether `clwl restate` is needed, and from which put time."""
+    """Return gauges for whether stored outcomes need routing again, and from which put time."""
     since = [Sample(x.since.timestamp(), {}) for x in all_stale_causes(lake)[:1]]
     return [
         _gauge("clwl_restate_needed", "1 if outcomes are stale.", [Sample(float(len(since)), {})]),
@@ -200,7 +200,7 @@ def _staleness_metrics(lake: Lake) -> list[LakeMetric]:
 
 
 def _snapshot_metrics(lake: Lake) -> list[LakeMetric]:
-    """Return the number of snapshots by status, and when the latest valid one took effect."""
+    """Return gauges of the snapshots by status, and of when the latest valid one took effect."""
     catalog = snapshot_catalog(lake)
     counts = Counter(x.status or "UNKNOWN" for x in catalog.ordered)
     valid = [
@@ -215,7 +215,7 @@ def _snapshot_metrics(lake: Lake) -> list[LakeMetric]:
 
 
 def _gate_metrics(lake: Lake) -> list[LakeMetric]:
-    """Return the verdicts and the failing rows of each scope's latest validation."""
+    """Return gauges of quality gate verdicts and failing rows, from the latest validations."""
     results = lake.read_or_empty(GATE_RESULTS.name)
     newest = results.groupBy("scope").agg(F.max("judged_at").alias("judged_at"))
     rows = _collect_dicts(

@@ -73,12 +73,12 @@ def as_json(document: object) -> Any:  # noqa: ANN401
 
 
 def preformatted(text: str) -> str:
-    """Return the text as HTML that keeps its layout."""
+    """Return text as an escaped HTML `pre` element."""
     return f'<pre style="overflow-x: auto; white-space: pre">{escape(text)}</pre>'
 
 
 def render_plain_text(*parts: RenderableType) -> str:
-    """Return the plain text that a command would print for these parts."""
+    """Render Rich text and tables to a string without colours, as a command would print them."""
     console = Console(
         file=StringIO(), width=PIPED_WIDTH, color_system=None, markup=False, emoji=False
     )

@@ -8,7 +8,7 @@ from clwl_spark.errors import CannotWriteError, UsageError, is_full_disk
 
 
 def html_page(title: str, style: str, body: str) -> str:
-    """Return a page with inline styles, which runs no script and fetches nothing.
+    """Return a whole HTML page with inline styles, which runs no script and fetches nothing.
 
     The caller escapes `title` and `body`.
     """

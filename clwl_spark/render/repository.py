@@ -127,7 +127,7 @@ def _table_with_overflow(headings: str, rows: Sequence[Sequence[str]]) -> list[R
 
 
 def _visible_row(row: Row) -> tuple[str, ...]:
-    """Return the cells for an object that the queue manager sees, with its attributes as MQSC."""
+    """Return table cells for a cluster object that a queue manager sees, with MQSC attributes."""
     table, parameters = _TABLES[row["kind"]], []
     for name, text in row["attributes"].items():
         default = column_default(table, name)
@@ -141,7 +141,7 @@ def _visible_row(row: Row) -> tuple[str, ...]:
 
 
 def _missing_row(row: Row) -> tuple[str, ...]:
-    """Return the cells for an object that the queue manager does not see, with the reason."""
+    """Return table cells for a cluster object that a queue manager does not see, with why."""
     last = f" (last seen {row['last_seen']})" if row["last_seen"] else ""
     where = row.get("stopped") or ""
     stopped = (
@@ -151,7 +151,7 @@ def _missing_row(row: Row) -> tuple[str, ...]:
 
 
 def _stale_row(row: Row) -> tuple[str, ...]:
-    """Return the cells for an out-of-date object: which attributes differ, and since when."""
+    """Return table cells for an outdated repository record: what differs, and since when."""
     keywords = (KEYWORDS[_TABLES[row["kind"]]].get(x, "TYPE") for x in row["differs"])
     what = "no longer defined" if row["differs"] == [GONE] else ", ".join(sorted(keywords))
     age = _duration_text(row["age_seconds"])

@@ -50,7 +50,7 @@ BRIEF_PER_FULL: Final = 4
 
 
 def review_lines(review: Review, limit: int = LIMIT) -> Iterator[Text]:
-    """Yield the report for a terminal. The finding that the verdict states is not repeated."""
+    """Yield the review of an MQSC change for a terminal: its verdict, findings and totals."""
     yield from verdict_lines(review.assessment)
     sections = [*_terminal_sections(review, limit)]
     is_crowded = limit <= LIMIT < len(review.concerns)
@@ -65,7 +65,7 @@ def review_lines(review: Review, limit: int = LIMIT) -> Iterator[Text]:
 
 
 def review_junit(review: Review) -> str:
-    """Return one test case for the verdict, and one for each finding."""
+    """Return a change review as JUnit XML, with a test case for the verdict and each finding."""
     assessment = review.assessment
     suite = ET.Element("testsuite", name="clwl review")
     _add_junit_case(
@@ -98,7 +98,7 @@ def review_junit(review: Review) -> str:
 
 
 def refusal_junit(problem: str, notes: Sequence[str]) -> str:
-    """Return one test case with an error, for a review that could not run."""
+    """Return JUnit XML with one test case in error, for a change review that could not run."""
     counts = {"name": "clwl review", "tests": "1", "failures": "0", "errors": "1", "skipped": "0"}
     root = ET.Element("testsuites", counts)
     suite = ET.SubElement(root, "testsuite", counts)
@@ -143,7 +143,7 @@ def _for_xml(text: str) -> str:
 def _terminal_sections(
     review: Review, limit: int, *, is_crowded: bool = False
 ) -> Iterator[tuple[str, list[str]]]:
-    """Yield headings and their lines. The first has no heading, and continues the verdict."""
+    """Yield (heading, lines) for each section of a change review; the first has no heading."""
     worst, printed = review.worst, set[object]()
     mentioned = {*worst.causes} if worst else set()
     yield "", [*_detail_lines(worst, limit, printed)] if worst else []
@@ -174,7 +174,7 @@ def _terminal_sections(
 
 
 def back_out_lines(undo: BackOut, limit: int) -> list[str]:
-    """Return whether a back-out restores everything, and then what it does not undo."""
+    """Return lines on whether a change's undo scripts restore everything, and what they miss."""
     state = (
         "Running them restores the definitions."
         if undo.verified
@@ -185,7 +185,7 @@ def back_out_lines(undo: BackOut, limit: int) -> list[str]:
 
 
 def accept_advice(review: Review, limit: int) -> tuple[str, str] | None:
-    """Return the options that would accept the failing findings, and the rest of the sentence."""
+    """Return the --accept options that waive a review's failing findings, and a trailing hint."""
     failing = (x for x in review.concerns if review.fails(x.verdict))
     if not (names := dict.fromkeys(name for x in failing for name in x.accept)):
         return None
@@ -195,9 +195,9 @@ def accept_advice(review: Review, limit: int) -> tuple[str, str] | None:
 
 
 def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[str]:
-    """Return one line per finding, with a command that no earlier line mentions if possible.
+    """Summarise review findings in a line each, preferring MQSC commands not yet mentioned.
 
-    The findings' commands are added to `mentioned`.
+    The findings' commands are added to `mentioned`. Harmless findings with no new one share a line.
     """
     lines, repeats = [], []
     for x in concerns:
@@ -217,7 +217,7 @@ def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[s
 
 
 def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterator[str]:
-    """Yield the causes, facts and safe order that follow a finding's summary."""
+    """Yield a review finding's MQSC commands, affected puts, fix and a safe order to run them."""
     yield from first_lines(_cause_lines(concern.causes), limit)
     is_new = ("order", concern.safe_order) not in printed
     yield from (f"{label}: {text}" for label, text in finding_facts(concern, printed))
@@ -227,9 +227,9 @@ def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterato
 
 
 def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str, str]]:
-    """Yield (label, text) for a finding's affected puts, path and fix.
+    """Yield (label, text) for a review finding's affected puts, message path and fix.
 
-    `printed` remembers the safe order that findings share, so that its fix appears only once.
+    `printed` records the safe command orders that findings share, so that each fix appears once.
     """
     if concern.verdict != Verdict.OK and concern.flows:
         names, sizes = (
@@ -248,7 +248,7 @@ def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str,
 
 
 def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
-    """Merge the causes that are one line of a script that several queue managers run."""
+    """Merge a finding's MQSC commands that are one script line run on several queue managers."""
     qmgrs: dict[Cause, list[str]] = {}
     for x in causes:
         qmgrs.setdefault(x.origin, []).append(x.qmgr)
@@ -256,25 +256,25 @@ def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
 
 
 def _cause_lines(causes: Sequence[Cause]) -> list[str]:
-    """Return a line for each distinct command that causes a finding."""
+    """Return a line for each distinct MQSC command that causes a review finding."""
     return [_cause_line(x) for x in distinct_causes(causes)]
 
 
 def _cause_line(cause: Cause) -> str:
-    """Return a cause's file, line and queue manager, followed by its change or command."""
+    """Format the MQSC command behind a finding: its file, line, queue manager and change."""
     qmgr = "" if cause.qmgr in cause.file else f"on {cause.qmgr}"
     location = " ".join(filter(None, (cause.location, qmgr)))
     return ": ".join(filter(None, (location, cause.difference or cause.written)))
 
 
 def first_lines(lines: Sequence[str], limit: int) -> list[str]:
-    """Return the first few lines, and one that counts the rest."""
+    """Return the first `limit` lines and an "and N more" line; all if only one would be cut."""
     more = [f"and {len(lines) - limit:,} more; use --limit or --json to see them"]
     return [*lines[:limit], *more] if len(lines) > limit + 1 else [*lines]
 
 
 def review_totals(review: Review) -> str:
-    """Return the closing line, with the numbers of changed objects, flows and earlier problems."""
+    """Return a review's last line, which counts changed objects, changed paths and old problems."""
     changed = sum(x.is_changed for x in review.flows)
     among = "" if review.is_exhaustive else " in those flows"
     return (
@@ -301,7 +301,10 @@ def review_markdown(review: Review, limit: int, links: SourceLinks) -> str:
 
 
 def refusal_markdown(problem: str, notes: Sequence[str]) -> str:
-    """Return the comment for a review that could not run. `notes` are files to save."""
+    """Return a pull request comment with the error that kept a change review from running.
+
+    `notes` are YAML files for the reader to save.
+    """
     problem = printable(problem)[: _LONGEST_COMMENT // 10]
     lines = textwrap.wrap(problem, 100, break_long_words=False, break_on_hyphens=False)
     texts = [("text", "\n".join(lines)), *(("yaml", printable(x, "\n")) for x in notes)]
@@ -310,7 +313,7 @@ def refusal_markdown(problem: str, notes: Sequence[str]) -> str:
 
 
 def _markdown_blocks(review: Review, limit: int, rows: int, links: SourceLinks) -> Iterator[str]:
-    """Yield the comment's blocks: the verdict, a table of findings, and collapsed details."""
+    """Yield a change review's Markdown paragraphs: verdict, findings table and folded details."""
     assessment = review.assessment
     problems = [x for x in review.concerns if x.verdict != Verdict.OK]
     others = [x for x in review.concerns if x.verdict == Verdict.OK]
@@ -384,7 +387,7 @@ def _markdown_details(
 
 
 def _markdown_cause(cause: Cause, links: SourceLinks) -> str:
-    """Return a cause as Markdown: its location, its command and what it changes."""
+    """Format the MQSC command behind a finding as Markdown, with its location and its effect."""
     texts = (
         cause.written and _code_span(cause.written),
         cause.difference and _markdown_text(cause.difference),
@@ -393,7 +396,7 @@ def _markdown_cause(cause: Cause, links: SourceLinks) -> str:
 
 
 def _markdown_location(cause: Cause, links: SourceLinks) -> str:
-    """Link to a cause's file and line, and name its queue manager if the file does not."""
+    """Return a Markdown link to an MQSC command's file and line, with its queue manager."""
     location = cause.file and _code_span(cause._replace(removed=False).location)
     if url := location and links.url(cause.file, cause.line, is_removed=cause.removed):
         location = f"[{location}]({url})"
@@ -404,7 +407,7 @@ def _markdown_location(cause: Cause, links: SourceLinks) -> str:
 
 
 def _markdown_text(text: str) -> str:
-    """Put each run of words that are not plain English into a code span."""
+    """Make text safe for Markdown, by putting words that are not plain English in code spans."""
     parts = []
     words = [(x, x.rstrip(",.;:")) for x in _shortened(text).split(" ")]
     for is_plain, run in groupby(words, key=lambda x: not x[1] or bool(_PLAIN.fullmatch(x[1]))):

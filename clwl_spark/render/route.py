@@ -13,7 +13,7 @@ from clwl_spark.render.wording import counted
 
 
 def run_summary_table(summary: RunSummary) -> Group:
-    """Render a run's counts, its outcomes by reason code, and its speed."""
+    """Render a routing run's message counts, its outcomes by reason code, and its speed."""
     reasons = sorted((int(x), count) for x, count in summary.by_reason.items())
     counts = {
         "messages": summary.messages,

@@ -45,7 +45,7 @@ class Screen:
         _console(self.out).print(SafeRenderable(Group(*parts)), crop=False)
 
     def document(self, content: Mapping[str, Any] | Sequence[Mapping[str, Any]]) -> None:
-        """With `--json`, print a document, adding the engine's name to each top-level object."""
+        """Print a command's result as JSON with the engine's name, but only with `--json`."""
         if self.as_json:
             if self.engine:
                 content = self._with_engine(content)
@@ -54,7 +54,7 @@ class Screen:
             self.out.flush()
 
     def write(self, text: str) -> None:
-        """Write text unformatted, for another program. A terminal gets no control characters."""
+        """Write raw text to standard output, replacing control characters only on a terminal."""
         self.out.write(printable(text, "\t\n") if self.out.isatty() else text)
 
     def note(self, *lines: str) -> None:
@@ -65,7 +65,7 @@ class Screen:
     def _with_engine(
         self, content: Mapping[str, Any] | Sequence[Mapping[str, Any]]
     ) -> Mapping[str, Any] | list[Mapping[str, Any]]:
-        """Return the document with `extra` and the engine's name in each top-level object."""
+        """Return a JSON result with the engine's name and extra keys in each top-level object."""
         extra = self.extra()
         if isinstance(content, Mapping):
             return {**content, **extra, "engine": content.get("engine") or self.engine}
@@ -82,7 +82,7 @@ class Screen:
 
     @contextmanager
     def progress(self, event: str) -> Iterator[OnProgress]:
-        """Show stages and counts: a bar on a terminal, log lines elsewhere."""
+        """Yield a progress callback that draws a bar on a terminal, and logs lines elsewhere."""
         if self.quiet or not sys.stderr.isatty():
             yield _progress_logger(event)
             return
@@ -101,11 +101,12 @@ class Screen:
 
 
 def note(line: str) -> None:
-    """Print one line on standard error, with any control characters escaped."""
+    """Print one line on standard error, with any control characters replaced."""
     sys.stderr.write(stderr_line(line))
 
 
 def _progress_logger(event: str) -> OnProgress:
+    """Return a progress callback that logs each stage and its counts under the name `event`."""
     logger = structlog.get_logger()
 
     def on_progress(stage: str, done: int, total: int) -> None:

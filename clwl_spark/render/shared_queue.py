@@ -27,7 +27,7 @@ _MIN_SHARE: Final = 0.0005
 
 
 def shared_queue_headline(result: SharingResult) -> str:
-    """Return a sentence on which member gets the most messages, and how most are retrieved."""
+    """Return a sentence on which queue manager gets most of a shared queue's messages, and how."""
     first = max(result.members, key=lambda member: member.share.mean)
     how, part = max(zip(GET_CAUSES, result.how, strict=True), key=lambda pair: pair[1].mean)
     return (
@@ -37,7 +37,7 @@ def shared_queue_headline(result: SharingResult) -> str:
 
 
 def render_shared_queue(result: SharingResult) -> RenderableType:
-    """Render each member's share, how messages were retrieved, and the notifications."""
+    """Render a shared queue simulation: each queue manager's share, and how it got messages."""
     group = result.group
     subtitle = (
         f"{group.runs:,} runs of {group.messages:,} messages, seed {group.seed}; "
@@ -63,13 +63,13 @@ def render_shared_queue(result: SharingResult) -> RenderableType:
 
 
 def _members_table(result: SharingResult) -> Listing:
-    """Return a table with a row for each queue manager of the group."""
+    """Return a table of each queue-sharing group member's share of a shared queue's messages."""
     numbers = ("getters", "share", "", *GET_CAUSES, "notifications", "found empty")
     return Listing(("queue manager", *numbers), [*map(_member_row, result.members)], numbers)
 
 
 def _member_row(member: MemberResult) -> list[str]:
-    """Return a member's getters, share, methods of retrieval and notifications as cells."""
+    """Return table cells for a queue-sharing group member's getters, share and notifications."""
     return [
         member.qmgr,
         str(member.getters),

@@ -46,7 +46,7 @@ def render_shares(shares: Balance, qmgr: str, snapshot_id: str) -> list[Renderab
 def render_traffic(
     snapshot_id: str, messages: float, queue_managers: Sequence[Row], channels: Sequence[Row]
 ) -> Iterator[RenderableType]:
-    """Render the expected load of the busiest queue managers and channels."""
+    """Render the expected message counts of the busiest destinations and channels."""
     title = f"{messages:,.0f} messages on snapshot {snapshot_id}, by first hop"
     for loads, heading in ((queue_managers, "queue manager"), (channels, "channel")):
         rows = [
@@ -59,7 +59,10 @@ def render_traffic(
 
 
 def _route_row(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
-    """Return the cells for one route; with `several` objects, also its share if it were alone."""
+    """Return table cells for a route's channel, weight and share of an object's messages.
+
+    With `several` objects, a last cell has the share if only this object were used.
+    """
     cells = (
         name,
         route[c.DEST_QMGR],
@@ -72,7 +75,7 @@ def _route_row(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
 
 
 def _totals_table(rows: Sequence[Row], grouping: str) -> RenderableType:
-    """Return a table of total shares by queue manager or by channel, largest first."""
+    """Return a table of each queue manager's or channel's share of all messages, largest first."""
     cells = [
         (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row[SHARE]:.2%}")
         for row in sorted(rows, key=lambda row: -row[SHARE])
@@ -103,7 +106,7 @@ def _share_notes(shares: Balance) -> list[RenderableType]:
 def render_insights(
     findings: Insights, snapshot_id: str, algorithm: Algorithm, limit: int
 ) -> list[RenderableType]:
-    """Render the result of `insights`, with one section per kind, including empty ones."""
+    """Render what decides routing: deciding rules, idle attributes, and MQ 7 and 9 differences."""
     put_columns = (c.QMGR, c.OBJECT_NAME)
     rules = [{**row, "rule": _rule_label(row["rule"])} for row in findings.deciding]
     idle = [row for row in findings.idle if not row["messages_decided"]]
@@ -150,21 +153,21 @@ def render_insights(
 
 
 def render_failing_puts(findings: Insights, limit: int) -> list[RenderableType]:
-    """Render the puts that `insights` found to fail, if there are any."""
+    """Render a table of the puts that fail, with reason codes and counts; nothing if none do."""
     rows = [{**x, c.REASON: reason_text(x[c.REASON])} for x in findings.failing]
     names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, MESSAGE_COUNT)
     return _section("Messages that fail", rows, names, "", limit) if rows else []
 
 
 def _no_idle_attributes_text(attributes: Sequence[dict[str, Any]]) -> str:
-    """Return the text for the case that no attribute is set without effect."""
+    """Return the "none" text shown when no workload attribute is set without affecting routing."""
     if not attributes:
         return "none; all attributes have MQ's defaults"
     return "none; every attribute that is set affects routing"
 
 
 def _rule_label(number: int) -> str:
-    """Return a rule's number and title. Number 0 means that no rule decided."""
+    """Return a cluster workload rule's number and title. Number 0 means that no rule decided."""
     if not number:
         return "none: balancing, or one destination"
     return f"{number}: {BY_NUMBER[number].title}"

@@ -43,7 +43,7 @@ def ingest_table(summary: Mapping[str, Any]) -> Listing:
 
 
 def _table_label(table: str) -> str:
-    """Return a table's name, with an explanation if the name is not obvious."""
+    """Return a topology table's name, with its MQ term if the name is not obvious."""
     return _LABELS.get(table, table)
 
 
@@ -134,7 +134,7 @@ def render_diff(difference: d.SnapshotDiff) -> Iterator[Text]:
 
 
 def group_changes_by_object(changes: Iterable[Change]) -> list[list[Change]]:
-    """Group the changes of attributes by the object that they belong to."""
+    """Group the attribute changes between two snapshots by the MQ object that they belong to."""
     objects: dict[object, dict[str, list[Change]]] = defaultdict(lambda: defaultdict(list))
     for x in changes:
         name = (x[d.TABLE], *(value for key, value in x[d.KEY].items() if key != c.CLUSTER))
@@ -143,7 +143,7 @@ def group_changes_by_object(changes: Iterable[Change]) -> list[list[Change]]:
 
 
 def _merge_cluster_move(rows: list[list[Change]]) -> list[list[Change]]:
-    """Show an object that left one cluster and joined another as one change, not two rows."""
+    """Merge an MQ object's removal from one cluster and addition to another into one change."""
     if sorted(x[0][d.CHANGE] for x in rows) != [d.ADDED, d.REMOVED]:
         return rows
     added, removed = sorted(rows, key=lambda x: x[0][d.CHANGE])
@@ -163,7 +163,7 @@ def _merge_cluster_move(rows: list[list[Change]]) -> list[list[Change]]:
 
 
 def change_location(change: Change) -> str:
-    """Return the changed object's queue manager, and the observer if that is another one."""
+    """Return a label for a changed object's queue manager, such as "QM1, as QM2 sees it"."""
     qmgr, observer = change[d.KEY].get(c.QMGR), change[d.KEY].get(c.OBSERVER, DEFAULT_OBSERVER)
     if qmgr and observer not in (DEFAULT_OBSERVER, qmgr):
         return f"{qmgr}, as {observer} sees it"
@@ -171,7 +171,7 @@ def change_location(change: Change) -> str:
 
 
 def _group_by_location(objects: Iterable[list[Change]]) -> dict[str, list[list[Change]]]:
-    """Group changed objects by their queue manager and observer, in order of name."""
+    """Group changed MQ objects by their queue manager and by whose view they are in, sorted."""
     groups = defaultdict(list)
     for x in sorted(objects, key=lambda x: change_location(x[0])):
         groups[change_location(x[0])].append(x)
@@ -179,7 +179,7 @@ def _group_by_location(objects: Iterable[list[Change]]) -> dict[str, list[list[C
 
 
 def object_line(changes: Sequence[Change], where: str = "") -> Text:
-    """Describe the changes of one object. A new or removed one is shown without its defaults."""
+    """Return a line of MQSC-style text on how one MQ object was added, removed or changed."""
     table, key, kind = (changes[0][x] for x in (d.TABLE, d.KEY, d.CHANGE))
     side = d.OLD if kind == d.REMOVED else d.NEW
     values = {} if kind == d.CHANGED else {x[d.ATTRIBUTE]: x[side] for x in changes}
@@ -198,7 +198,7 @@ def object_line(changes: Sequence[Change], where: str = "") -> Text:
 
 
 def attribute_text(table: str, column: str, value: object) -> str:
-    """Write a stored value as an MQSC parameter. Null becomes the value that it stands for."""
+    """Format a stored column value as an MQSC parameter, such as CLWLWGHT(50); null = default."""
     attribute, value = ATTRIBUTES.get(table, {}).get(column), effective_value(table, column, value)
     if column in _NOT_MQSC:
         return f"{'' if value else 'not '}{_NOT_MQSC[column]}"

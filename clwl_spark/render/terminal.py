@@ -129,7 +129,7 @@ class Listing:
         return self.headings[column] in self.numbers
 
     def _column_widths(self, columns: Sequence[int], width: int) -> dict[int, int]:
-        """Return the width of each column, or nothing if they cannot fit."""
+        """Return each table column's width, or an empty dict if they cannot fit in `width`."""
         least, sizes = {}, {}
         for x in columns:
             word, line = map(
@@ -150,7 +150,7 @@ class Listing:
     def _grid_lines(
         self, sizes: Mapping[int, int], width: int, below: int | None = None
     ) -> Iterator[Text]:
-        """Yield the headings and rows in columns. The column `below` goes under each row."""
+        """Yield the table's headings and rows, aligned; column `below` goes under each row."""
         if any(x.strip() for x in self.headings):
             yield from self._row_lines(
                 [Text(x, "dim") for x in self.headings], sizes, is_heading=True
@@ -184,7 +184,7 @@ class Listing:
 
 
 def _record_lines(fields: Sequence[Text], width: int) -> Iterator[Text]:
-    """Put as many whole fields on each line as fit, and indent all lines but the first."""
+    """Pack a table row's "heading: value" texts onto as few lines as fit, indenting later ones."""
     lines = [*fields[:1]]
     for field in fields[1:]:
         joined = lines[-1] + _GAP + field
@@ -266,7 +266,7 @@ _ROWS: Final = "rows"
 
 
 def flatten_document(document: object, path: str = "") -> Iterator[tuple[str, Any]]:
-    """Flatten nested objects into dotted keys. Objects with the same keys become a list of rows."""
+    """Yield (dotted key, value) for nested JSON; sibling objects with equal keys become rows."""
     if not isinstance(document, dict):
         yield path or _ROWS, document
         return

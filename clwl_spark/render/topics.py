@@ -89,7 +89,7 @@ def _topics_table(topics: Sequence[TopicCost]) -> Listing:
 
 
 def _scopes_table(rows: Sequence[dict[str, Any]]) -> Listing:
-    """Return a table of each topic's PUBSCOPE and SUBSCOPE, and the proxies that they save."""
+    """Return a table of each topic's PUBSCOPE and SUBSCOPE, and the proxy subscriptions saved."""
     numbers = ("subscribed", "kept local", *(f"saved {x}" for x in _ROUTES), "current proxies")
     names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE)
     counts = ("asked", STAYS, "saved_direct", "saved_topichost", "held")

@@ -38,7 +38,7 @@ def trace_headline(trace: Trace) -> str:
 
 
 def _ends_text(trace: Trace) -> str:
-    """Describe the number of final queues, and of queue managers that subscribe."""
+    """Return a phrase that counts a traced put's final queues and subscribing queue managers."""
     queues = {(x.qmgr, x.object_name) for x in trace.ends if x.end == End.QUEUE}
     # What is sent to a queue manager was asked for; what stays may be wanted by nobody.
     qmgrs = {x.qmgr for x in trace.subscriptions} | {
@@ -59,7 +59,7 @@ def _is_published(trace: Trace) -> bool:
 
 
 def _is_remote_copy(ending: RouteEnd, hop: Hop) -> bool:
-    """Return whether an ending is a publication's copy that goes to another queue manager."""
+    """Return whether a hop sends this copy of a publication to another queue manager."""
     return ending.end is End.TOPIC and ending.qmgr != hop.place.qmgr
 
 
@@ -76,7 +76,7 @@ def render_trace(trace: Trace) -> RenderableType:
 
 
 def _render_path(trace: Trace) -> RenderableType:
-    """Render one path: its hops, loops, dispositions, subscriptions and notes."""
+    """Render a traced put's hops, loops, final results, subscriptions and notes."""
     parts: list[RenderableType] = [Text(trace_headline(trace), style="bold")]
     parts.append(Padding(_hops_table(trace), (1, 0, 1, 0)))
     parts += [Text(words, style="yellow") for words in _loop_lines(trace)]
@@ -92,7 +92,7 @@ def _render_path(trace: Trace) -> RenderableType:
 
 
 def trace_cause_lines(trace: Trace) -> Iterator[str]:
-    """Yield the cause of each failure, what becomes of the message, and the fix."""
+    """Yield the cause of each failure on a traced put's path, the message's fate, and the fix."""
     for ending, _ in trace.dead_ends():
         for cause in trace.findings.causes.get(ending, ()):
             yield f"{cause.reason} on {ending.qmgr}: {cause.text}"
@@ -114,7 +114,7 @@ def _put_text(put: Put, qmgr: str) -> str:
 
 
 def _hops_table(trace: Trace) -> Listing:
-    """Return a table with a line for each next hop or ending of each hop."""
+    """Return a table of a traced put's hops, with the share that goes to each next destination."""
     rows = []
     for hop, level, visits in zip(trace.hops, trace.levels, trace.chances.visits, strict=True):
         first = (str(level), hop.place.qmgr, _request_text(hop), _visits_text(visits))
@@ -131,12 +131,12 @@ def _request_text(hop: Hop) -> str:
 
 
 def _visits_text(visits: float) -> str:
-    """Format a hop's expected visits as a percentage, or "endless" in a closed loop."""
+    """Format how often a message reaches a hop as a percentage, or "endless" in a closed loop."""
     return f"{visits:.1%}" if isfinite(visits) else "endless"
 
 
 def _hop_rows(hop: Hop) -> list[tuple[str, str, str]]:
-    """Return (share, destination, channel) for each next hop and each ending of a hop."""
+    """Return (share, destination, channel) for each place that a traced hop sends messages to."""
     xmitq = f"transmission queue {hop.plan[c.XMITQ]}" if hop.plan[c.KIND] == PlanKind.XMITQ else ""
     lines = [
         (f"{share:.1%}", put.qmgr, xmitq or _channels_to(hop, put.qmgr))
@@ -157,7 +157,7 @@ def _channels_to(hop: Hop, qmgr: str) -> str:
 
 
 def _ending_text(ending: RouteEnd) -> str:
-    """Describe how a path ends: on a queue, at subscriptions, at an unknown place, or failing."""
+    """Describe where a traced message stops: a queue, subscriptions, unknown, or a reason code."""
     on = f" on {ending.object_qmgr}" if ending.object_qmgr else ""
     texts = {
         End.QUEUE: f"queue {ending.object_name} on {ending.qmgr}",
@@ -170,7 +170,7 @@ def _ending_text(ending: RouteEnd) -> str:
 
 
 def _loop_lines(trace: Trace) -> list[str]:
-    """Return a line for each loop, with its queue managers and the share that enters it."""
+    """Return a line for each routing loop, with its queue managers and share of the messages."""
     lines = []
     for loop in trace.chances.loops:
         names = [trace.hops[at].place.qmgr for at in loop.places]

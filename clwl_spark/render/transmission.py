@@ -75,7 +75,7 @@ def _association_row(x: Association) -> tuple[str, ...]:
 
 
 def _switch_counts_table(summary: SwitchSummary) -> Listing:
-    """Return a table of how many messages a switch moved, rebalanced or left behind."""
+    """Return a table of the messages that a transmission queue switch moved, rerouted or left."""
     names = ("waiting", "switched", "rebalanced", "put_on_new", "left_on_old")
     rows = [(name.replace("_", " "), f"{summary.figures[name]:,}") for name in names]
     return Listing(("messages", "count"), rows, ("count",), f"Switch {summary.switch_id}")
@@ -85,7 +85,7 @@ _MAX_EVENTS: Final = 20
 
 
 def reallocation_table(summary: ReallocationSummary) -> Listing:
-    """Return a table of the latest reallocation events with their message counts, and totals."""
+    """Return a table of how many waiting messages the latest channel stops moved, with totals."""
     counts = ("waiting", "moved", "still_favoured", "failed", "not_eligible")
     numbers = [name.replace("_", " ") for name in counts]
     rows = []
@@ -103,7 +103,7 @@ def reallocation_table(summary: ReallocationSummary) -> Listing:
 
 
 def reallocation_notes(summary: ReallocationSummary) -> list[str]:
-    """Return the first events' notes, such as that no message was waiting."""
+    """Return notes on the first simulated channel stops, such as that no message was waiting."""
     lines = [x.note for x in summary.events if x.note]
     if len(lines) > _MAX_EVENTS:
         lines = [
@@ -114,7 +114,7 @@ def reallocation_notes(summary: ReallocationSummary) -> list[str]:
 
 
 def render_message_reallocation(message: Mapping[str, Any]) -> RenderableType:
-    """Render what each reallocation event did with one message, and its candidates."""
+    """Render what each channel stop did with a waiting message, and the channels considered."""
     head = "{qmgr}, put {put_seq} to {object_name}: {summary}".format_map(message)
     parts: list[RenderableType] = [Text(head, style="bold")]
     for event in message["events"]:
@@ -126,13 +126,13 @@ def render_message_reallocation(message: Mapping[str, Any]) -> RenderableType:
 
 
 def _candidates_table(rows: Sequence[Mapping[str, Any]]) -> RenderableType:
-    """Return an indented table of a reallocated message's candidates and their verdicts."""
+    """Return a table of the channels a waiting message could move to, and why each was not used."""
     cells = [(x["dest_qmgr"], x["channel"], x["status"], _candidate_verdict(x)) for x in rows]
     return Padding(Listing(("to", "channel", "status", "verdict"), cells), (1, 0, 0, 2))
 
 
 def _candidate_verdict(row: Mapping[str, Any]) -> str:
-    """Return "route", or the rule that eliminated a candidate and why."""
+    """Return "route" for a usable destination, or the workload rule that eliminated it and why."""
     if row["eliminated_by"] is None:
         return "route"
     return f"rule {row['eliminated_by']}: {row['why']}"

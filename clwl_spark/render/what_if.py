@@ -30,7 +30,7 @@ _MAX_OBJECTS: Final = 12
 
 
 def render_advice(result: Advice | NewHost) -> Iterator[RenderableType]:
-    """Render the result of `advise`: either channel weights, or the definitions for a new host."""
+    """Render the advised CLWLWGHT values, or the definitions that a queue's new host needs."""
     return new_host_lines(result) if isinstance(result, NewHost) else _weight_advice_parts(result)
 
 
@@ -53,7 +53,7 @@ def new_host_lines(host: NewHost) -> Iterator[RenderableType]:
 
 
 def _closest_weights_note(advice: Advice) -> str:
-    """Return a note that no weights are exact, which names the host with the largest error."""
+    """Return a note that no CLWLWGHT values give the wanted shares, with the largest error."""
     shares = advice.shares
     off = max(shares, key=lambda x: max(x["after"] / x["wanted"], x["wanted"] / x["after"]))
     alike = "" if len(advice.weights) == len(shares) else " (using one weight per host)"
@@ -71,7 +71,7 @@ def _object_label(row: Row) -> str:
 
 
 def _weight_advice_parts(advice: Advice) -> Iterator[RenderableType]:
-    """Render the advised weights, the shares they give, their MQSC and their side effects."""
+    """Render advised CLWLWGHT values, the shares they give, their MQSC and their side effects."""
     put = advice.put
     if advice.flow and advice.flow.problems:
         yield from verdict_lines(assess(advice.flow))
@@ -133,7 +133,7 @@ class _TableLine(NamedTuple):
 
 
 def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
-    """Return the verdict, the problems, and tables of at most `limit` rows that changed."""
+    """Render a simulated change's verdict, problems and before-and-after message counts."""
     parts = [*_flow_parts(answer, limit), *_first_hop_parts(answer, limit)]
     parts += _earlier_problems_note([(x.ending, x.messages) for x in answer.flows.old_problems])
     if answer.plans is not None:
@@ -148,7 +148,7 @@ def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
 
 
 def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
-    """Render a what-if's verdict, and the flows that it harms, repairs or makes unknown."""
+    """Render a simulated change's verdict, and the puts that it breaks, fixes or puts in doubt."""
     flows, verdict = answer.flows, answer.assessment.summary
     yield from verdict_lines(answer.assessment)
     harms = (*flows.new_harm, *flows.unknowns)
@@ -172,7 +172,7 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
 
 
 def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
-    """Yield a finding's fix or check, and a note if no recorded message is affected."""
+    """Yield how to confirm or fix a what-if finding, and a note if no recorded message is hit."""
     if finding.flows and not finding.messages and answer.has_traffic:
         yield "  (no such messages are recorded)"
     if finding.confirm or finding.fix:
@@ -180,7 +180,7 @@ def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
 
 
 def _disposition_changes(flows: FlowComparison) -> Iterator[RenderableType]:
-    """Render the messages by final disposition before and after, if they differ."""
+    """Render message counts by final result before and after a change, if they differ."""
     rows = [_TableLine((x.replace("_", " ").lower(),), *y) for x, y in flows.totals().items()]
     if any(x.before != x.after for x in rows):
         yield _heading("Expected messages at the end of their paths")
@@ -195,7 +195,7 @@ def _disposition_changes(flows: FlowComparison) -> Iterator[RenderableType]:
 def _impact_lines(
     title: str, groups: Sequence[EndingImpact], limit: int, verdict: str
 ) -> Iterator[RenderableType]:
-    """List endings, each with its number of messages and the first of its puts."""
+    """Yield a titled list of delivery problems, each with its message count and an example put."""
     if groups:
         yield _heading(title, len(groups), limit)
     for x in groups[:limit]:
@@ -209,7 +209,7 @@ def _impact_lines(
 
 
 def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator[str]:
-    """Count the problems that exist without the change, and name the largest."""
+    """Yield a line that counts the delivery problems from before a change, with the largest."""
     if problems:
         ending, messages = max(problems, key=lambda x: (x[0].is_harm, x[1]))
         harms = sum(x.is_harm for x, _ in problems)
@@ -255,7 +255,7 @@ def _first_hop_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
 
 
 def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
-    """Return the messages by destination before and after; empty if nothing changes.
+    """Return table rows of messages by destination before and after a change; none if equal.
 
     Every message is in one row, so that both sides add up.
     """
@@ -291,7 +291,7 @@ def _mqsc_lines(answer: WhatIf, limit: int) -> list[str]:
 def _busiest_channel_note(
     sides: tuple[dict[str, Any] | None, dict[str, Any] | None],
 ) -> Iterator[str]:
-    """Describe the busiest channel before and after, unless that is unchanged."""
+    """Yield a line on the busiest channel before and after a change, unless it is the same."""
     texts = [
         f"{x[c.CHANNEL]} with {_messages_text(x[side])}" if x else "none"
         for x, side in zip(sides, (BEFORE, AFTER), strict=True)
@@ -321,7 +321,7 @@ def _change_text(counts: tuple[float, float]) -> str:
 
 
 def _count_text(count: float) -> str:
-    """Format a count. An expected count that is small has up to two decimals."""
+    """Format a message count: whole from 10 up, and with up to two decimals below that."""
     return f"{count:,.0f}" if count >= _WHOLE_FROM else f"{round(count, 2) + 0:g}"
 
 
@@ -336,12 +336,12 @@ _HEADINGS: Final = {
 
 
 def _comparison_rows(found: Iterable[Mapping[str, Any]], keys: Sequence[str]) -> list[_TableLine]:
-    """Convert rows with `before` and `after` to table lines, labelled by the given keys."""
+    """Convert dicts of message counts before and after a change to rows labelled by `keys`."""
     return [_TableLine(tuple(str(x[y] or _NONE) for y in keys), x[BEFORE], x[AFTER]) for x in found]
 
 
 def _column_totals(rows: Iterable[_TableLine]) -> tuple[float, float]:
-    """Return the total messages before and after."""
+    """Sum the messages before a change, and those after it, over some table rows."""
     before, after = 0.0, 0.0
     for x in rows:
         before, after = before + x.before, after + x.after
@@ -351,7 +351,7 @@ def _column_totals(rows: Iterable[_TableLine]) -> tuple[float, float]:
 def _remainder_row(
     names: tuple[str, ...], before: float, after: float, rows: Iterable[_TableLine]
 ) -> _TableLine:
-    """Return a row with the part of the totals that the given rows do not cover."""
+    """Return a table row with the before and after message totals, less those of `rows`."""
     taken = _column_totals(rows)
     return _TableLine(
         names, max(round(before - taken[0], 4), 0), max(round(after - taken[1], 4), 0)
@@ -361,7 +361,7 @@ def _remainder_row(
 def _comparison_table(
     headings: Sequence[str], rows: Sequence[_TableLine], *, has_total: bool = False
 ) -> Listing:
-    """Return a before-and-after table, rounded so that its changes and its total add up."""
+    """Return a table of messages before and after a change, rounded so that it adds up."""
     counts = [y for x in rows for y in (x.before, x.after)]
     digits = 2 if any(x < _WHOLE_FROM and round(x, 2) % 1 for x in counts) else 0
 
@@ -391,7 +391,7 @@ def _comparison_table(
 
 
 def sweep_parts(result: SweepResult, limit: int) -> list[RenderableType]:
-    """Return the verdict, the `limit` worst failures, and the problems that exist without any."""
+    """Render the verdict on simulated outages, the `limit` worst ones, and existing problems."""
     return [
         *verdict_lines(result.assessment),
         Text(
@@ -405,7 +405,7 @@ def sweep_parts(result: SweepResult, limit: int) -> list[RenderableType]:
 
 
 def _failure_cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
-    """Render a table of the simulated failures that affect messages."""
+    """Render a table of the simulated outages that stop or reroute messages."""
     cases = [x for x in result.cases if x.verdict != Verdict.OK or x.survival.messages_moved]
     numbers = ("do not arrive", "not put", "rerouted")
     rows = [
@@ -434,7 +434,7 @@ def _failure_cases(result: SweepResult, limit: int) -> Iterator[RenderableType]:
 
 
 def _peak_load_text(survival: OutageCost) -> str:
-    """Describe the busiest channel, if it gets more messages than before."""
+    """Return the busiest channel and its messages before and during an outage, if they rise."""
     loads = (survival.busiest_before, survival.busiest_after)
     return (
         f"{survival.busiest_channel} {_change_text(loads)}"

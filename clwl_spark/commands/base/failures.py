@@ -103,7 +103,7 @@ _ADVICE: Final[tuple[tuple[str, str, int], ...]] = (
 def explaining_engine_errors(command: str) -> Iterator[None]:
     """Turn a failure of the embedded engine into a `PlanRefusedError` that suggests Spark.
 
-    Errors of this package, and those that `_ADVICE` covers, pass through.
+    Errors of this package, and those with a known fix in `_ADVICE`, pass through.
     """
     try:
         yield
@@ -141,7 +141,7 @@ def describe_failure(error: Exception) -> tuple[str, int]:
 
 
 def _describe_name_error(error: Exception) -> tuple[str, int] | None:
-    """Describe a name that is too long or not UTF-8; return None for any other error."""
+    """Return a message and exit code for an overlong file name or non-UTF-8 text, else None."""
     if isinstance(error, OSError) and error.errno == errno.ENAMETOOLONG:
         return f"{error.filename} is too long for its file system; use a shorter name", BAD_INPUT
     if not isinstance(error, UnicodeEncodeError) or error.encoding != "utf-8":
@@ -151,7 +151,7 @@ def _describe_name_error(error: Exception) -> tuple[str, int] | None:
 
 
 def _describe_disk_error(error: Exception) -> tuple[str, int] | None:
-    """Describe a full disk or denied access; return None for any other error."""
+    """Return a message and exit code for a full disk or denied access, else None."""
     cause = _first_line(str(error))
     if errors.is_full_disk(error):
         return f"a disk is full ({cause}); free some space and run the command again", ANYTHING_ELSE
@@ -178,7 +178,7 @@ def _describe_import_error(error: ImportError) -> str:
 
 
 def _describe_spark_error(error: PySparkException | Py4JJavaError) -> tuple[str, int]:
-    """Describe the error of this package that a Spark error wraps, or else Spark's own."""
+    """Return a one-sentence message and exit code for a Spark error, or a clwl error it wraps."""
     text = str(error)
     if wrapped := _CLWL_ERROR.findall(text):
         return _describe_wrapped_error(wrapped)
@@ -196,6 +196,7 @@ def _describe_spark_error(error: PySparkException | Py4JJavaError) -> tuple[str,
 
 
 def _quote_spark_error(error: PySparkException | Py4JJavaError) -> str:
+    """Return the first line of a Spark error with a hint, without Java class names."""
     message = _without_java_noise(_first_line(str(error)))
     if message.startswith("UNAVAILABLE: failed to connect"):
         return (
@@ -208,7 +209,7 @@ def _quote_spark_error(error: PySparkException | Py4JJavaError) -> str:
 
 
 def _find_advice(text: str) -> tuple[str, int] | None:
-    """Return a known error's line with its advice, and the exit code; None for other errors."""
+    """Return a known Spark or Delta error's line with its fix, and the exit code; else None."""
     for pattern, advice, exit_code in _ADVICE:
         if match := re.search(rf"\b\w*({pattern})\w*", text):
             line = next(x for x in text.splitlines() if match.group() in x)
@@ -237,6 +238,6 @@ def _is_lead_in(line: str) -> bool:
 
 
 def _without_java_noise(line: str) -> str:
-    """Remove a leading Java class name and a trailing SQLSTATE."""
+    """Remove a leading Java class name and a trailing SQLSTATE from an error message."""
     line = re.sub(r"^(: )?([\w$]+\.)+[\w$]+(Exception|Error): ", "", line.strip())
     return re.sub(r"\s*SQLSTATE: \w+.*$", "", line).rstrip(".: ")

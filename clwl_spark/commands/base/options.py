@@ -50,10 +50,10 @@ def flag(  # noqa: PLR0913
     is_setting: bool = False,
     **typer_keywords: object,
 ) -> Any:  # noqa: ANN401  (like `dataclasses.field`, it stands for a value of any type)
-    """Declare a dataclass field that the command line supplies. `Flag` describes the arguments.
+    """Declare a field of an options dataclass as a command-line flag or positional argument.
 
-    `kind` defaults to the type of `default`, or to `str` if there is none. A default of `()` or
-    `{}` declares a string that may be repeated.
+    `Flag` describes the arguments. `kind` defaults to the type of `default`, or to `str` if there
+    is none. A default of `()` or `{}` declares a string that may be repeated.
     """
     if kind is None and isinstance(default, tuple | dict):
         kind = list[str]
@@ -68,12 +68,12 @@ def flag(  # noqa: PLR0913
 
 
 def switch(usage: str, help_text: str, *, panel: str | None = None) -> Any:  # noqa: ANN401
-    """Declare a boolean field that is true if the flag is given."""
+    """Declare a boolean dataclass field that is true if its command-line flag is given."""
     return flag(usage, help_text, default=False, panel=panel)
 
 
 def declared_flags(options_class: type) -> dict[str, Flag]:
-    """Return the flags of an options class, by field name."""
+    """Return the command-line flags that an options dataclass declares, by field name."""
     return {x.name: x.metadata[Flag] for x in fields(options_class) if Flag in x.metadata}
 
 
@@ -83,6 +83,7 @@ def command_name(module: str) -> str:
 
 
 def _topology_tables() -> Collection[str]:
+    """Return the names of the tables that hold the cluster's configuration."""
     from clwl_spark.tables import TOPOLOGY_TABLES
 
     return TOPOLOGY_TABLES
@@ -128,7 +129,10 @@ class Options:
         return command_name(type(self).__module__)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that the command uses. By default it only reads a snapshot."""
+        """Declare the lake tables that the command uses, which decide the engine that runs it.
+
+        By default it reads only the topology tables.
+        """
         from clwl_spark.tables import SNAPSHOTS
 
         return TableAccess(needs=SNAPSHOTS.name)

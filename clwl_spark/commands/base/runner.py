@@ -142,7 +142,7 @@ def execute(  # noqa: PLR0913
 def open_lake(
     common: Common, options: Options, *, tables: TableAccess | None = None, has_lake: bool = True
 ) -> Iterator[tuple[Context, Screen]]:
-    """Start the logs and a session, and yield the lake's context and the command's screen.
+    """Start logging and a Spark session for a command; yield the lake's context and a printer.
 
     Args:
         tables: replaces the `table_access` of the options.
@@ -197,7 +197,7 @@ def open_lake(
 def _reporting_skipped(
     context: Context, screen: Screen, extra: Mapping[str, Any], command: str
 ) -> Iterator[Screen]:
-    """Yield a screen that adds `extra` and any skipped snapshots to JSON; else warn of them."""
+    """Yield a printer that reports skipped quarantined snapshots, in the JSON or as a warning."""
     from clwl_spark.pipeline.skipped import skipped_json, skipped_text, watching_skipped
 
     with watching_skipped(context) as skipped:
@@ -209,7 +209,7 @@ def _reporting_skipped(
 
 @contextmanager
 def showing_progress(context: Context, screen: Screen, event: str) -> Iterator[Context]:
-    """Yield a context whose progress is shown as a bar or logged, unless `event` is blank."""
+    """Yield a command context that shows progress as a bar or logs it, unless `event` is blank."""
     with screen.progress(event) if event else nullcontext(context.progress) as on_progress:
         yield replace(context, progress=on_progress)
 
@@ -234,7 +234,7 @@ def load_settings(common: Common, options: Options | None = None) -> Settings:
 def open_screen(
     common: Common, options: Options, settings: Settings | None = None, *, with_spark: bool = True
 ) -> Screen:
-    """Start the logs, and return the command's screen. This needs no lake and no engine."""
+    """Start logging, and return the `Screen` that prints a command's text or JSON output."""
     from clwl_spark.logs import start_logs
     from clwl_spark.render.screen import Screen
 
@@ -265,7 +265,7 @@ def collector_paused() -> Iterator[None]:
 
 
 def _file_options(common: Common) -> LakeOrFiles | None:
-    """Return the options if they name files to answer from."""
+    """Return the options if --files replaces the lake, else None; reject conflicting flags."""
     if not isinstance(common, LakeOrFiles):
         return None
     if common.files and (common.lake or common.catalog):
@@ -276,7 +276,10 @@ def _file_options(common: Common) -> LakeOrFiles | None:
 
 
 def _read_files(context: Context, given: LakeOrFiles) -> tuple[Context, dict[str, Any]]:
-    """Read --files and warn of rejected records. Return the context, and their JSON key."""
+    """Read --files into tables in memory; return their context, and rejected records as JSON.
+
+    The first rejected records are also printed as warnings.
+    """
     from clwl_spark.pipeline.files import Files, open_files
     from clwl_spark.render.screen import note
 

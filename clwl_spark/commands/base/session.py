@@ -69,7 +69,10 @@ class SessionPlan:
 
     @contextmanager
     def open(self, app_name: str) -> Iterator[Context]:
-        """Yield the lake's context. A session that is started here stops when the block ends."""
+        """Start or reuse the chosen engine's session, and yield the lake's context.
+
+        A session that is started here stops when the block ends.
+        """
         _log_engine_choice(self.choice)
         tuning = _session_settings(
             _count_traffic_rows(self.choice, self.settings, self.tables), self.tables
@@ -85,14 +88,14 @@ class SessionPlan:
 
 
 def plan_without_lake(settings: Settings) -> SessionPlan:
-    """Choose the engine for work in memory. A lake that the settings name is ignored."""
+    """Choose Spark or the embedded engine for work in memory, ignoring any configured lake."""
     settings = settings.model_copy(update={"lake": "", "catalog": "", "lineage": False})
     choice = choose_engine(settings, ())
     return SessionPlan(settings, TableAccess(needs=SNAPSHOTS.name), choice, needs_workers=False)
 
 
 def plan_session(settings: Settings, tables: TableAccess) -> SessionPlan:
-    """Choose the engine for a command that uses these tables.
+    """Choose Spark or the embedded engine for a command that uses these tables.
 
     Raises:
         UsageError: the settings name no lake.
@@ -129,7 +132,9 @@ def open_context(
 
 @contextmanager
 def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[None]:
-    """Scope one command: check the catalog's schema, report lineage, and release cached rows.
+    """Wrap a command: check the catalog schema, send OpenLineage events, then free cached rows.
+
+    If the command creates its own tables, a missing schema is created.
 
     Raises:
         MissingSchemaError: the catalog's schema does not exist and was not created.
@@ -165,7 +170,7 @@ def _is_local_folder(lake: str) -> bool:
 
 
 def _log_engine_choice(choice: EngineChoice) -> None:
-    """Log the choice, as a warning if the embedded engine is not installed properly."""
+    """Log whether Spark or the embedded engine was chosen; warn if the latter is not installed."""
     logger = structlog.get_logger()
     if choice.is_lacking:
         why = (
@@ -180,9 +185,10 @@ def _log_engine_choice(choice: EngineChoice) -> None:
 def _count_traffic_rows(
     choice: EngineChoice, settings: Settings, tables: TableAccess
 ) -> EngineChoice:
-    """Return the choice with a count of all the rows that Spark may handle.
+    """Return the engine choice with its row estimate extended to the messages and outcomes.
 
-    Routing, maintenance and scans process traffic in parts, so their `reads` omits it.
+    This applies only on Spark, to routing, maintenance and scans. They process traffic in parts,
+    so their `reads` omits it.
     """
     meets_traffic = not tables.reads or tables.routes or tables.scans_messages
     if choice.engine is Engine.EMBEDDED or choice.rows is None or not meets_traffic:
@@ -191,7 +197,7 @@ def _count_traffic_rows(
 
 
 def _session_settings(choice: EngineChoice, tables: TableAccess) -> Mapping[str, str]:
-    """Return the Spark settings that suit the work.
+    """Return the Spark configuration that suits a command's tables and number of rows.
 
     Rows in a catalog or an object store are not counted. A query on snapshots is mostly planning
     there too, but keeps the memory and generated code that many rows would need.
@@ -209,6 +215,6 @@ def _session_settings(choice: EngineChoice, tables: TableAccess) -> Mapping[str,
 
 @contextmanager
 def without_lake(settings: Settings, app_name: str) -> Iterator[Context]:
-    """Yield a context with a session and no tables, for one command."""
+    """Yield a context with a Spark session and no tables, for a command that needs no lake."""
     with plan_without_lake(settings).open(app_name) as context, releasing():
         yield context

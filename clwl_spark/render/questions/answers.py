@@ -39,7 +39,7 @@ def format_cell(column: str, value: object) -> str:
 
 
 def answer_document(answer: QueryResult) -> dict[str, Any]:
-    """Return an answer as the document for --json. Shares are fractions; times are ISO 8601."""
+    """Return a built-in query's description and rows for --json, with times in ISO 8601."""
     return {
         "name": answer.question.name,
         "question": answer.question.question,
@@ -55,7 +55,7 @@ def answer_document(answer: QueryResult) -> dict[str, Any]:
 
 
 def questions_document(questions: Iterable[Question]) -> dict[str, Any]:
-    """Return the list of questions for --json, with the views and tables that each reads."""
+    """Return the built-in SQL queries for --json, with the views and tables that each reads."""
     return {
         "questions": [
             {
@@ -71,7 +71,7 @@ def questions_document(questions: Iterable[Question]) -> dict[str, Any]:
 
 
 def views_document(views: Mapping[str, View]) -> dict[str, Any]:
-    """Return the list of views for --json, with their columns and sources."""
+    """Return the built-in SQL views for --json, with their columns and sources."""
     return {
         "views": [
             {
@@ -127,9 +127,9 @@ td.text { white-space: normal; min-width: 18rem; }
 def answers_page(
     lake: str, answers: Sequence[QueryResult], views: Iterable[View], at: datetime
 ) -> str:
-    """Return an HTML page with each question's result and SQL, and then the views.
+    """Return an HTML page with each built-in query's result and SQL, and then the SQL views.
 
-    `lake` is the lake's name, and `at` is when the questions were run, in UTC.
+    `lake` is the lake's name, and `at` is when the queries were run, in UTC.
     """
     links = "".join(
         f'<li><a href="#{escape(x.question.name)}">{escape(x.question.question)}</a></li>'
@@ -145,7 +145,7 @@ def answers_page(
 
 
 def _answer_section(answer: QueryResult) -> str:
-    """Return an HTML section with a question, its result and its SQL."""
+    """Return an HTML section with a built-in query's title, result and SQL."""
     question = answer.question
     note = answer.note and f"<p><strong>Note:</strong> {escape(answer.note)}</p>"
     return (
@@ -157,7 +157,7 @@ def _answer_section(answer: QueryResult) -> str:
 
 
 def _result_html(answer: QueryResult) -> str:
-    """Return an answer's rows as an HTML table, with a note if there are more."""
+    """Return a query's result rows as an HTML table, with a note if there are more."""
     if not answer.rows:
         return "<p>None.</p>"
     more = f'<p class="dim">The first {len(answer.rows):,} rows; there are more.</p>'
@@ -209,7 +209,7 @@ def _columns_html(view: View) -> str:
 
 
 def answer_table(answer: QueryResult) -> list[RenderableType]:
-    """Render a question, its rows and its legend for a terminal."""
+    """Render a built-in query's title, result rows and legend for a terminal."""
     answer = answer.for_readers()
     rows = [dict(zip(answer.columns, row, strict=True)) for row in answer.rows]
     title, legend = answer.question.question, answer.question.answers
@@ -229,7 +229,7 @@ def answer_table(answer: QueryResult) -> list[RenderableType]:
 
 
 def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[RenderableType]:
-    """Render the answer to `failures` as a verdict, followed by a paragraph per row."""
+    """Render the rows of the `failures` query as a count of undelivered messages, then details."""
     total = sum(x["failed"] for x in rows)
     verbs = ("does not arrive", "do not arrive")
     if any(x["is_expected"] for x in rows):
@@ -243,7 +243,7 @@ def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[
 
 
 def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
-    """Yield how one put's messages fail, how many do, and when the last good put was."""
+    """Yield how one sender's puts to an object fail, how many do, and when one last succeeded."""
     x = {name: format_cell(name, value) for name, value in row.items()}
     target = " on ".join(filter(None, (x["object_name"], x["object_qmgr"])))
     count = counted(row["failed"], "expected message" if row["is_expected"] else "message")
@@ -259,7 +259,7 @@ def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
 
 
 def view_parts(view: View) -> list[RenderableType]:
-    """Render a view's title, and a table of its columns."""
+    """Render a SQL view's name and title, and a table of its columns, for a terminal."""
     rows = [[name, meaning] for name, meaning in view.columns.items()]
     head = Text.assemble((view.name, "bold"), f": {view.title}. A row is {view.row}.")
     return [head, Listing(["column", "meaning"], rows), Text()]

@@ -28,7 +28,7 @@ class Answer:
     result: QueryResult
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl ask NAME --json`."""
+        """Return a built-in query's description and rows, for `clwl ask NAME --json`."""
         return answer_document(self.result)
 
 
@@ -40,7 +40,7 @@ class AnswerPage:
     results: Sequence[QueryResult]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl ask --page FILE --json`."""
+        """Return the HTML page's path and each query's row count, for `clwl ask --page --json`."""
         rows = {x.question.name: len(x.rows) for x in self.results}
         return {"page": str(self.file), "rows": rows}
 
@@ -52,7 +52,7 @@ class QuestionList:
     questions: Sequence[Question]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl ask --json`."""
+        """Return the built-in SQL queries and what they read, for `clwl ask --json`."""
         return questions_document(self.questions)
 
 
@@ -63,14 +63,17 @@ class ViewList:
     views: Mapping[str, View]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl ask --views --json`."""
+        """Return the built-in SQL views and their columns, for `clwl ask --views --json`."""
         return views_document(self.views)
 
 
 def run_questions(
     context: Context, questions: Sequence[Question], limit: int, span: _Span = (None, None)
 ) -> list[QueryResult]:
-    """Run queries for up to `limit` rows each. `span` is the period that they are limited to."""
+    """Run built-in SQL queries on the lake, and return up to `limit` rows of each.
+
+    A result gets a note if messages put in the period `span` lack their later hops.
+    """
     if limit < 1:
         raise UsageError(f"the row limit must be at least 1, got {limit}")
     context.lake.read(OUTCOMES.name)  # A missing table is an error, not an empty result.
@@ -87,6 +90,6 @@ def run_questions(
 
 
 def open_view(context: Context, name: str, lifetime: ExitStack) -> DataFrame:
-    """Return a view as a DataFrame, which can be read until `lifetime` is closed."""
+    """Return a built-in SQL view as a DataFrame, which can be read until `lifetime` is closed."""
     frames = lifetime.enter_context(named_frames(context.lake.spark))
     return running.view_frame(context.lake, frames, name, context.routed_rule_set)

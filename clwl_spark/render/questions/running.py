@@ -36,7 +36,7 @@ _MAX_PLANS: Final = 50_000
 
 
 def with_later_plans(lake: Lake, get_rule_set: Callable[[], RuleSet]) -> dict[str, DataFrame]:
-    """Return `route_plans` and `route_candidates` with the plans of later hops added.
+    """Return `route_plans` and `route_candidates` with the possible routes of later hops added.
 
     Views need them to show those hops' candidates and weights. It is empty if none are missing.
     """
@@ -109,7 +109,7 @@ class QueryResult:
     note: str = ""
 
     def for_readers(self) -> "QueryResult":
-        """Leave out the last column, `whole_paths`, if it is true in every row."""
+        """Return the result for display, without its `whole_paths` column if that is all true."""
         if self.columns[-1] != _WHOLE_PATHS or not all(x[-1] for x in self.rows):
             return self
         return replace(self, columns=self.columns[:-1], rows=tuple(x[:-1] for x in self.rows))
@@ -119,7 +119,7 @@ class QueryResult:
 def question_sources(
     lake: Lake, questions: Iterable[Question], get_rule_set: Callable[[], RuleSet] | None = None
 ) -> Iterator[NamedFrames]:
-    """Register the tables and views that the questions read, for the duration of the block.
+    """Register the tables and views that built-in SQL queries read, within a `with` block.
 
     A table that the lake lacks is empty. With `get_rule_set`, the plans of later hops are added,
     and `final_dispositions` has expected rows where `hops` has none.
@@ -147,7 +147,7 @@ def question_sources(
 def view_frame(
     lake: Lake, sources: NamedFrames, name: str, get_rule_set: Callable[[], RuleSet] | None = None
 ) -> DataFrame:
-    """Return a view as a DataFrame, which can be read for as long as `sources` is kept.
+    """Return a built-in SQL view as a DataFrame, readable for as long as `sources` is kept.
 
     Raises:
         UsageError: there is no such view.
@@ -165,7 +165,7 @@ def _register_sources(
     queries: Sequence[str],
     get_rule_set: Callable[[], RuleSet] | None,
 ) -> None:
-    """Add the lake's tables and the views that the queries need to `sources`."""
+    """Register the lake's tables and the SQL views that some queries need, by name."""
     tables = required_tables(*queries)
     frames = dict(zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True))
     needed = {view.name for sql in queries for view in required_views(sql)}
@@ -179,7 +179,7 @@ def _register_sources(
 
 
 def run_question(sources: NamedFrames, question: Question, limit: int) -> QueryResult:
-    """Run a question on the result of `question_sources`, and return up to `limit` rows."""
+    """Run a built-in SQL query on the registered tables, and collect up to `limit` rows."""
     table = to_arrow(sources.query(question.sql).limit(min(limit + 1, MAX_LIMIT)))
     rows = [tuple(row.values()) for row in table.to_pylist()]
     types = zip(table.column_names, map(str, table.schema.types), strict=True)
@@ -189,12 +189,12 @@ def run_question(sources: NamedFrames, question: Question, limit: int) -> QueryR
 
 
 def reads_hops(sql: str) -> bool:
-    """Return whether a query's result depends on the hops that were routed."""
+    """Return whether a SQL query reads the `hops` table, directly or through views."""
     return HOPS.name in required_tables(sql)
 
 
 def hops_note(lake: Lake, since: datetime | None, until: datetime | None) -> str:
-    """Describe the messages of a period whose later hops are missing; "" if there are none."""
+    """Return a warning that counts a period's messages not routed to their last hop, or ""."""
     with named_frames(lake.spark) as sources:
         for name in required_tables(_NOT_FOLLOWED):
             rows, time = lake.read_or_empty(name), F.col(c.PUT_TIME)
@@ -241,7 +241,7 @@ def create_views(lake: Lake) -> list[str]:
 
 
 def _replace_view(lake: Lake, view: View) -> None:
-    """Create or replace a view in one step, which keeps its grants.
+    """Create or replace a SQL view in the lake's catalog in one step, which keeps its grants.
 
     Unity Catalog cannot replace a view, so there it is dropped first.
     """

@@ -106,7 +106,7 @@ def parse_sql_file(content: str, file: str) -> SqlFile:
 
 
 def parse_view(name: str, content: str) -> View:
-    """Parse a view's file; raise `QuestionFileError` without a title, `row` or columns."""
+    """Parse a SQL file into a documented view; raise an error if its header is incomplete."""
     text = parse_sql_file(content, f"{name}.sql")
     columns = {
         key.removeprefix(_COLUMN): meaning
@@ -120,7 +120,7 @@ def parse_view(name: str, content: str) -> View:
 
 
 def parse_question(name: str, content: str) -> Question:
-    """Parse a question's file; raise `QuestionFileError` without `question` or `answers`."""
+    """Parse a SQL file into a built-in query; raise an error if its header is incomplete."""
     text = parse_sql_file(content, f"{name}.sql")
     question, answers = _header_values(text, name, "question", "answers")
     return Question(name, question, answers, text.sql)
@@ -139,12 +139,12 @@ def all_views() -> Mapping[str, View]:
 
 @cache
 def all_questions() -> Mapping[str, Question]:
-    """Return the built-in questions, sorted by name."""
+    """Return the built-in SQL queries of `clwl ask` by name, in alphabetical order."""
     return {name: parse_question(name, content) for name, content in _read_sql_files("asked")}
 
 
 def find_question(name: str) -> Question:
-    """Return the built-in question with this name, or raise `UnknownQuestionError`."""
+    """Return the built-in SQL query with this name, or raise `UnknownQuestionError`."""
     questions = all_questions()
     if name not in questions:
         raise UnknownQuestionError(name, questions)
@@ -172,10 +172,9 @@ def required_tables(*queries: str) -> list[str]:
 
 
 def portable_spark_sql(sql: str, schema: str = "") -> str:
-    """Make a query independent of the Spark session that runs it.
+    """Rewrite SQL so that the Spark session's time zone and temporary views do not affect it.
 
-    Hours are cut in UTC. With a `catalog.schema`, names are qualified, so that a temporary view
-    cannot take a table's place.
+    Hours are truncated in UTC. Table names are qualified only if a `catalog.schema` is given.
     """
 
     def qualified(match: re.Match[str]) -> str:
@@ -190,12 +189,12 @@ def portable_spark_sql(sql: str, schema: str = "") -> str:
 
 
 def _referenced_names(sql: str, names: Iterable[str]) -> set[str]:
-    """Return the names that a query has after FROM or JOIN, out of the given ones."""
+    """Return which of the given table or view names a SQL query has after FROM or JOIN."""
     return set(_SOURCE.findall(_COMMENT_OR_TEXT.sub("", sql))) & set(names)
 
 
 def _header_values(text: SqlFile, name: str, *keys: str) -> list[str]:
-    """Return the values of required header keys; raise `QuestionFileError` if one is missing."""
+    """Return required keys' values from a SQL file's comment header; fail if one is missing."""
     missing = [key for key in keys if key not in text.header]
     if missing:
         raise QuestionFileError(f"{name}.sql", f"{missing[0]!r} is missing")
@@ -203,7 +202,7 @@ def _header_values(text: SqlFile, name: str, *keys: str) -> list[str]:
 
 
 def _read_sql_files(folder: str) -> list[tuple[str, str]]:
-    """Return the name and content of each SQL file in a folder, with the rules filled in."""
+    """Return (name, text) of a folder's SQL files, with MQ's workload rules substituted in."""
     paths = sorted((_FOLDER / folder).glob("*.sql"))
     texts = (path.read_text(encoding="utf-8") for path in paths)
     filled = (text.replace(_RULES_PLACEHOLDER, rules_as_sql_values()) for text in texts)
@@ -216,9 +215,10 @@ _PLAIN: Final = re.compile(r"[\w./%-]*", re.ASCII)
 def with_parameters(
     question: Question, object_name: str | None, since: datetime | None, until: datetime | None
 ) -> Question:
-    """Restrict a question's rows to one object and a period, without changing their values.
+    """Return a built-in SQL query with filters for one MQ object and a period filled in.
 
-    Hours or days are kept if they start at or after `since` and before `until`. None = no limit.
+    They select rows without changing their values. Hours or days are kept if they start at or
+    after `since` and before `until`. None = no limit.
 
     Raises:
         UsageError: the question has no such parameter, or the period is empty.
@@ -236,7 +236,7 @@ def with_parameters(
 
 
 def _fill_parameter(question: Question, kind: str, option: str, condition: str) -> Question:
-    """Replace a question's placeholder of one kind by a condition, or raise `UsageError`."""
+    """Replace a SQL query's object or time placeholder with a condition; fail if it has none."""
     placeholder = re.compile(rf"TRUE /\* {kind}: (\w+) \*/")
     if not placeholder.search(question.sql):
         others = ", ".join(x.name for x in all_questions().values() if placeholder.search(x.sql))
@@ -248,7 +248,7 @@ def _fill_parameter(question: Question, kind: str, option: str, condition: str) 
 
 
 def _name_condition(name: str) -> str:
-    """Return the regex replacement that compares a placeholder's column with a name.
+    """Return a regex replacement for a SQL condition that a column equals an MQ object's name.
 
     Spark and DuckDB escape characters differently, so an unusual name is compared by its bytes.
     """
@@ -258,7 +258,7 @@ def _name_condition(name: str) -> str:
 
 
 def _timestamp_literal(at: datetime) -> str:
-    """Return a time as a SQL TIMESTAMP literal in UTC, the zone in which questions run."""
+    """Return a time as a SQL TIMESTAMP literal in UTC, the zone in which the queries run."""
     return f"TIMESTAMP '{at.astimezone(UTC).replace(tzinfo=None).isoformat(' ')}'"
 
 
@@ -278,7 +278,7 @@ _TYPES: Final[Mapping[str, str]] = {
 
 
 def question_script(question: Question, lake: str = "") -> str:
-    """Return a DuckDB script with a question, and the tables and views that it needs.
+    """Return a DuckDB script with a built-in query, and the tables and views that it needs.
 
     `lake` is a lake's folder or URI. If it is blank, the reader must supply the tables.
     """
@@ -323,7 +323,7 @@ def _table_statements(tables: Iterable[str], lake: str) -> list[str]:
 
 
 def _timeline_warning(tables: Iterable[str], lake: str) -> list[str]:
-    """Return a SQL comment that warns of snapshots stored only as changes, if there may be any."""
+    """Return a SQL comment that DuckDB cannot see snapshots stored as differences, if any are."""
     content = {x.name for x in SNAPSHOT_CONTENT}
     may_have = is_uri(lake) or _table_exists(lake, SNAPSHOT_CHANGES.name)
     if not content.intersection(tables) or not may_have:

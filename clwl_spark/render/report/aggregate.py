@@ -109,7 +109,7 @@ class OutcomeSums:
 
 
 def sum_outcomes(lake: Lake) -> OutcomeSums:
-    """Sum up the lake's outcomes by plan and route, and count them over time.
+    """Count the lake's routing outcomes by put, route and reason code, and by time bucket.
 
     Raises:
         MissingLakeError: there are neither outcomes nor messages.
@@ -177,7 +177,7 @@ PAIR: Final = (c.QMGR, c.OBJECT_NAME)
 
 
 def expected_route_shares(lake: TableSource, aggregate: OutcomeSums) -> DataFrame:
-    """Return each route's long-run share according to the plans that routing used.
+    """Return the long-run share of messages that each route of the routed puts should get.
 
     Each plan is taken by itself, and an object's plans are weighted by their outcomes.
 
@@ -252,13 +252,13 @@ class _TopicOutcomes:
 
     @property
     def place(self) -> Put:
-        """The put that publishes to the topic string."""
+        """The publishing queue manager and the topic string, as a `Put`."""
         _, qmgr, topic = self.key
         return Put(qmgr, topic, object_type=ObjectType.TOPIC.value)
 
     @property
     def outcomes(self) -> int:
-        """The total number of outcomes over all routes."""
+        """The number of publication copies that were routed, over all destinations."""
         return sum(count for _, _, count in self.ways)
 
 
@@ -297,7 +297,7 @@ def _busiest_topics(aggregate: OutcomeSums) -> list[_TopicOutcomes]:
 
 
 def _follow_in_snapshot(paths: Paths, published: Sequence[_TopicOutcomes]) -> Iterator[Publication]:
-    """Combine the routed first hops of one snapshot with the steps of the path engine."""
+    """Yield each topic's routed publications, traced through topic hosts to subscriptions."""
     paths.explore(x.place for x in published)
     for item in published:
         snapshot_id, qmgr, topic = item.key
@@ -311,7 +311,7 @@ def _follow_in_snapshot(paths: Paths, published: Sequence[_TopicOutcomes]) -> It
 def _copies(
     paths: Paths, step: Step, routes: Iterable[tuple[str, str | None, int]]
 ) -> tuple[Copies, ...]:
-    """Return the copies that leave a step, followed by those that topic hosts forward."""
+    """Return a publication's copies per route: the publisher's, then those of topic hosts."""
     qmgr, copies, received = step.hop.place.qmgr, [], Counter[str]()
     hosts = {x.to.qmgr: paths.steps[x.to] for x in step.transfers if x.to and not x.subscription}
     for dest, channel, count in routes:
@@ -327,6 +327,6 @@ def _copies(
 
 
 def _subscriptions_on(step: Step, qmgr: str) -> tuple[Subscription, ...]:
-    """Return the distinct subscriptions on a queue manager that a step delivers to."""
+    """Return the distinct subscriptions on a queue manager that a publication's hop reaches."""
     subscriptions = (x.subscription for x in step.transfers if x.subscription)
     return tuple(dict.fromkeys(x for x in subscriptions if x.qmgr == qmgr))

@@ -57,18 +57,18 @@ _Found = TypeVar("_Found", ChannelFinding, FailedPuts)
 
 
 def _surprise(kind: SurpriseKind, about: str, messages: int, text: str, ask: str = "") -> Finding:
-    """Build a finding about routed messages. The verdict comes from the dispositions, not these."""
+    """Build a report finding about routed messages, as a risk that does not change the verdict."""
     return Finding(kind, "", about, text, "", Impact.RISK, confirm=ask, recorded=messages)
 
 
 def surprise_json(finding: Finding) -> dict[str, Any]:
-    """Return one of the "surprises" in the document of `clwl report --json`."""
+    """Convert a report finding, such as a failed put or idle channel, to JSON for `surprises`."""
     values = (finding.kind, finding.object, finding.messages, finding.summary, finding.confirm)
     return dict(zip(("kind", "about", "messages", "sentence", "ask"), values, strict=True))
 
 
 def first_hop_findings(data: ReportData) -> list[Finding]:
-    """Return the findings at the first hop, those with the most messages first."""
+    """Return the report's failed puts, skewed shares and idle channels, most messages first."""
     ranked = sorted(_all_findings(data), key=lambda x: (finding_sort_key(x), x.summary))
     lake_option = data.head.place
     return [
@@ -78,7 +78,7 @@ def first_hop_findings(data: ReportData) -> list[Finding]:
 
 
 def _all_findings(data: ReportData) -> Iterator[Finding]:
-    """Yield a finding for each failure, reject, deviation, shift and unused channel."""
+    """Yield report findings for failed, rejected or late puts, odd shares and unused channels."""
     newest = data.head.newest
     yield from (
         _failed_puts_finding(_without_default_snapshot(x, newest)) for x in data.failures.rows
@@ -95,7 +95,7 @@ def _all_findings(data: ReportData) -> Iterator[Finding]:
 
 
 def _without_default_snapshot(finding: _Found, newest: str) -> _Found:
-    """Blank a finding's snapshot if it is the newest, which commands use by default."""
+    """Blank a finding's snapshot name if it is the newest, so suggested commands omit it."""
     return replace(finding, snapshot_id="") if finding.snapshot_id == newest else finding
 
 
@@ -136,7 +136,7 @@ _REJECTED: Final = {
 
 
 def why_rejected(error: str) -> str:
-    """Explain an error code of `rejected_messages`; "" if it is not one of clwl's."""
+    """Return why routing rejects a message with this error code; "" for an unknown code."""
     return _REJECTED[RejectError(error)] if error in list(RejectError) else ""
 
 
@@ -248,7 +248,7 @@ def _idle_channel_finding(item: ChannelFinding) -> Finding:
 
 
 def _request_text(item: ChannelFinding) -> str:
-    """Return the object that most of a channel finding's messages were put to."""
+    """Return "OBJECT at QMGR" for the main target of an idle, avoided or down channel's puts."""
     return object_at_qmgr(item.object_name, item.object_qmgr)
 
 
@@ -279,7 +279,7 @@ _ENTRY: Final = "report.js"
 def report_page(
     title: str, documents: Mapping[str, Row], lead: Sequence[str], html: str = ""
 ) -> str:
-    """Return the report's HTML file. Its security policy allows only its own scripts.
+    """Return the routing report as one HTML page, whose policy allows only its own scripts.
 
     Args:
         documents: what the explorer would request, by path and query.
@@ -327,7 +327,7 @@ def report_page(
 
 
 def _import_map() -> dict[str, str]:
-    """Return an import map with the report's script and those that it imports.
+    """Return a JavaScript import map with the report's script and its imports as data URLs.
 
     A browser does not import files from a page on disk, and a data URL has no relative paths.
     """
@@ -349,7 +349,7 @@ def _csp_hash(text: str) -> str:
 
 
 def first_hop_document(data: ReportData, surprises: Sequence[Finding], warning: str) -> Row:
-    """Return what only the report shows: its period, and the shares and rules of the first hop."""
+    """Return the HTML report's JSON on the first hop: totals, findings, shares and rule counts."""
     head = data.head
     return {
         "head": asdict(head),
@@ -364,7 +364,7 @@ def first_hop_document(data: ReportData, surprises: Sequence[Finding], warning: 
 
 
 def _rule_funnel_rows(data: ReportData) -> list[Row]:
-    """Return the candidates that each step of the algorithm eliminates, and those that remain."""
+    """Return how many candidate destinations each workload rule eliminates, and how many remain."""
     left = data.funnel.candidates
     rows = [{"rule": "all candidates", "eliminated": None, "remaining": left}]
     for numbers in ORDER[data.head.algorithm]:
@@ -379,7 +379,7 @@ def _rule_funnel_rows(data: ReportData) -> list[Row]:
 
 
 def conformity_section(data: ReportData) -> str:
-    """Return the comparison with MQ's own records, as `clwl conform --html` shows it."""
+    """Return the report's HTML that compares predicted and observed routes; "" without any."""
     if not data.conformity:
         return ""
     lead = escape(printable(conformity_summary(data.conformity)))

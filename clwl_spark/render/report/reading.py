@@ -64,7 +64,7 @@ _VALID: Final = "valid"
 
 
 def snapshots_used(lake: TableSource, aggregate: OutcomeSums) -> tuple[SnapshotUse, ...]:
-    """Return the snapshots that outcomes were routed with, in order of validity."""
+    """Return the snapshots that messages were routed with, oldest first, with outcome counts."""
     valid = lake.read_or_empty(SNAPSHOTS.name).select(
         c.SNAPSHOT_ID, F.unix_micros(c.VALID_FROM).alias(_VALID)
     )
@@ -82,7 +82,7 @@ def snapshots_used(lake: TableSource, aggregate: OutcomeSums) -> tuple[SnapshotU
 
 
 def outcome_counts(aggregate: OutcomeSums) -> tuple[int, int]:
-    """Return the number of outcomes, and how many of them failed."""
+    """Return the number of routing outcomes, and how many have a nonzero reason code."""
     failing = F.when(F.col(c.REASON) != 0, F.col(COUNT)).otherwise(0)
     ((outcomes, failed),) = aggregate.rows.agg(
         F.sum(COUNT).alias(COUNT), F.sum(failing).alias("failed")
@@ -110,7 +110,7 @@ def messages_over_time(aggregate: OutcomeSums) -> FlowSeries:
 
 
 def read_failures(lake: TableSource, aggregate: OutcomeSums, failed: int) -> Failures:
-    """Return the largest groups of failed puts, the rejects by error, and the late messages."""
+    """Count the most frequent failed puts, rejected messages by error, and out-of-order ones."""
     request = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
     main_snapshot = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
     by_reason = aggregate.rows.groupBy(*request, c.REASON).agg(
@@ -199,7 +199,7 @@ def read_report(lake: Lake, options: RouteOptions = _DEFAULTS) -> ReportData:
 
 
 def _path_fields(lake: Lake, aggregate: OutcomeSums, rule_set: RuleSet) -> Row:
-    """Return the report's fields that need the path engine: dispositions and publications."""
+    """Return the report's fields that follow messages past the first hop, to their final result."""
     paths_of, newest = paths_by_snapshot(lake, rule_set), latest_snapshot(lake)
     return {
         "paths": paths_of(newest) if newest else None,
@@ -222,7 +222,7 @@ def _compare_with_observed(lake: Lake, options: RouteOptions) -> Conformity | No
 
 
 def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
-    """Return the report's totals, failures, shifts and time series, which need no plans."""
+    """Return the report's totals, failures, route changes and time series, from the outcomes."""
     outcomes, failed = outcome_counts(aggregate)
     used, missing = snapshots_used(lake, aggregate), read_failures(lake, aggregate, failed)
     return {
@@ -238,7 +238,7 @@ def _count_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
 
 
 def _plan_fields(lake: Lake, aggregate: OutcomeSums) -> Row:
-    """Return the report's fields that need the plans: the rule funnel and channel findings."""
+    """Return the report's eliminations per rule, and its idle, avoided and down channels."""
     plans = join_plan_traffic(lake, aggregate)
     holding, waiting = holding_channels(lake, aggregate, plans)
     return {

@@ -77,7 +77,7 @@ class PlanTraffic:
 
 
 def join_plan_traffic(lake: TableSource, aggregate: OutcomeSums) -> PlanTraffic:
-    """Join the plans and their candidates with the numbers of messages that used them."""
+    """Join each put's candidate destinations with its message count, and sum these by channel."""
     weights = aggregate.keep(_messages_per_plan(lake, aggregate))
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name)
     weighted = aggregate.keep(candidates.join(weights, c.PLAN_ID))
@@ -100,7 +100,7 @@ def messages_routed(traffic: PlanTraffic) -> int:
 
 
 def rule_funnel(traffic: PlanTraffic) -> Funnel:
-    """Count the candidates that each rule eliminated, once per message that had them."""
+    """Count the candidate destinations that each workload rule eliminated, once per message."""
     rule = F.coalesce(c.ELIMINATED_BY, F.lit(NOT_ELIMINATED)).alias(_RULE)
     counts = traffic.after_rule_15.groupBy(rule).agg(F.sum(_MESSAGES).alias(_MESSAGES)).collect()
     by_rule = {row[_RULE]: round(row[_MESSAGES]) for row in counts}
@@ -130,7 +130,7 @@ def avoided_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
 def holding_channels(
     lake: TableSource, aggregate: OutcomeSums, traffic: PlanTraffic
 ) -> tuple[tuple[ChannelFinding, ...], int]:
-    """Return the channels that were down when messages were put to them, and their total."""
+    """Return the channels that were down when messages were put, and the total messages held."""
     name = F.struct(*_OBJECT, c.SNAPSHOT_ID)
     waiting = aggregate.rows.join(waiting_channels(lake, aggregate.rows), list(SENDER_CHANNEL_KEY))
     main_snapshot = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
@@ -150,7 +150,7 @@ def holding_channels(
 def _top_channel_findings(
     channels: DataFrame, weight: str, name: str, rule: Column
 ) -> tuple[ChannelFinding, ...]:
-    """Collect the channels with the most messages in the column `weight`, as findings."""
+    """Collect the 50 channels with the highest message count in column `weight`, as findings."""
     rows: list[Any] = (
         channels.orderBy(F.desc(weight), *_LINK)
         .limit(TOP_FINDINGS)
@@ -168,7 +168,7 @@ def _top_channel_findings(
 
 
 def _messages_per_plan(lake: TableSource, aggregate: OutcomeSums) -> DataFrame:
-    """Count each plan's messages: its outcomes, divided by the copies of a publication."""
+    """Count the routed messages per `plan_id`; a publication's copies count as one message."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, _CHOICES)
     request = (c.PLAN_ID, c.SNAPSHOT_ID, c.QMGR, *_OBJECT)
     used = aggregate.rows.groupBy(*request).agg(F.sum(COUNT).alias(COUNT))
@@ -185,7 +185,7 @@ def _messages_per_plan(lake: TableSource, aggregate: OutcomeSums) -> DataFrame:
 
 
 def _with_rule_15(lake: TableSource, weighted: DataFrame) -> DataFrame:
-    """Apply rule 15 (CLWLMRUC) to the candidates, using the latest balancing history."""
+    """Mark the candidate destinations that CLWLMRUC eliminates, given the latest channel use."""
     limited = with_clwlmruc(weighted, lake.read_or_empty(QUEUE_MANAGERS.name))
     return keep_most_recently_used(limited, lake.read_or_empty(BALANCE_HISTORY.name))
 
@@ -237,23 +237,23 @@ def _channel_usage(weighted: DataFrame, remote: DataFrame) -> DataFrame:
 
 
 def _busiest_plan(condition: Column) -> Column:
-    """Aggregate the snapshot and rule of the matching plan with the most messages."""
+    """Return a Spark aggregate: the snapshot and rule of the matching row with most messages."""
     example = F.struct(c.SNAPSHOT_ID, _RULE)
     return greatest_by(example, F.round(_MESSAGES, _DIGITS), where=condition)
 
 
 def _example_object(example: str) -> Column:
-    """Return a struct of the object's names and the snapshot in the column `example`."""
+    """Return a struct column of a put's target names, and the snapshot in the struct `example`."""
     return F.struct(*_OBJECT, F.col(example)[c.SNAPSHOT_ID].alias(c.SNAPSHOT_ID))
 
 
 def _from_busiest_object(messages: str, value: Column) -> Column:
-    """Aggregate a value from the object with the most messages; the last one wins a tie."""
+    """Return a Spark aggregate: `value` for the queue or topic with the most messages."""
     return greatest_by(value, F.round(messages, _DIGITS), *_OBJECT, where=F.col(messages) > 0)
 
 
 def _sum_where(condition: Column, messages: Column) -> Column:
-    """Sum the messages of the rows where the condition holds."""
+    """Return a Spark aggregate that sums `messages` over the rows where the condition holds."""
     return F.sum(F.when(condition, messages).otherwise(0.0))
 
 
@@ -279,7 +279,7 @@ _AFTER: Final = "after"
 
 
 def actual_and_expected_shares(aggregate: OutcomeSums, expected: DataFrame) -> DataFrame:
-    """Combine the number of messages on each route with its `expected_route_shares`.
+    """Return each route's routed message count next to its expected share of the messages.
 
     Grain: one row per sender, object, destination and channel: (qmgr, object_name, dest_qmgr,
     channel, outcomes, expected, total); total is the outcomes of the sender and object. An expected
@@ -427,7 +427,7 @@ def _shares_before_and_after(aggregate: OutcomeSums, used: Sequence[SnapshotUse]
 def _object_shares(
     pair: tuple[str, str], total: int, route_count: int, rows: Sequence[Any]
 ) -> ObjectShares:
-    """Build the shares of one sender and object from the collected rows of all pairs."""
+    """Return how one sender's messages to one object split over routes, from collected rows."""
     pair_rows = [row for row in rows if (row[c.QMGR], row[c.OBJECT_NAME]) == pair]
     listed = tuple(
         ReportedShare(x[c.DEST_QMGR], x[c.CHANNEL], x[COUNT], x[EXPECTED]) for x in pair_rows
@@ -436,11 +436,11 @@ def _object_shares(
 
 
 def _most_changed_route(before: str, after: str, by: Column) -> Column:
-    """Aggregate the route whose share differs most. In a tie a gain wins, and then the name."""
+    """Return a Spark aggregate: the route whose share of messages differs most; gains win ties."""
     route = F.struct(c.DEST_QMGR, c.CHANNEL, before, after)
     return greatest_by(route, F.round(F.abs(by), 9), F.round(by, 9))
 
 
 def _object_type() -> Column:
-    """Aggregate a group's object type, QUEUE or TOPIC."""
+    """Return a Spark aggregate for the `object_type` of a group of rows, QUEUE or TOPIC."""
     return F.max(c.OBJECT_TYPE).alias(c.OBJECT_TYPE)

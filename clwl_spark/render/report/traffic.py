@@ -51,7 +51,7 @@ class Traffic:
     failures: Failures = field(default_factory=Failures)
 
     def to_json(self) -> Row:
-        """Return the totals, the time series, the busiest puts and the failures."""
+        """Return the routed messages' totals, time series, busiest puts and failures as JSON."""
         counts = sorted(self.over_time.counts.items(), key=lambda item: item[0][0])
         return {
             "outcomes": self.outcomes,
@@ -73,7 +73,7 @@ class Traffic:
 
 
 def first_hop_traffic(context: Context) -> Traffic:
-    """Summarise the lake's outcomes."""
+    """Return cached counts of the routed messages by time, channel, put and failure."""
     tables = (OUTCOMES.name, REJECTED_MESSAGES.name)
     return context.cached("traffic", tables, lambda: _aggregate_outcomes(context.lake))
 
@@ -91,13 +91,13 @@ class WholePaths:
 
     @property
     def _ranked(self) -> DispositionCounts:
-        """The dispositions, with the backlogs that the diagnosis found, which rank the causes."""
+        """The counts of how messages end, with diagnosed backlogs added to rank their causes."""
         causes = self.diagnosis.causes if self.diagnosis else []
         return replace(self.dispositions, backlogs={x.object: x.held for x in reversed(causes)})
 
     @property
     def assessment(self) -> Assessment:
-        """The verdict on the routed messages, unless only the latest snapshot shows harm."""
+        """Whether the routed messages arrive, unless only the latest snapshot shows harm."""
         routed = self._ranked.assessment_with(self.first_hops.failures.rejected)
         if self.diagnosis and self.diagnosis.assessment.verdict == Verdict.HARM != routed.verdict:
             now, name = self.diagnosis.assessment, self.diagnosis.snapshot_id
@@ -105,7 +105,7 @@ class WholePaths:
         return routed
 
     def to_json(self) -> Row:
-        """Return the traffic with the verdict, `dispositions` and `problems`."""
+        """Return the routed messages' counts, final results, problems and verdict as JSON."""
         by_cause = [
             x[0][0].to_json()
             | {"messages": sum(n for _, n in x), "qmgrs": join_names(y.qmgr for y, _ in x)}
@@ -116,7 +116,7 @@ class WholePaths:
 
 
 def whole_path_traffic(context: Context) -> WholePaths:
-    """Summarise the lake's outcomes, and follow the messages to their end."""
+    """Count the routed messages and how they finally end, and diagnose the latest snapshot."""
     first_hops = first_hop_traffic(context)
     if not first_hops.outcomes:
         return WholePaths(first_hops, DispositionCounts())
@@ -131,6 +131,7 @@ def whole_path_traffic(context: Context) -> WholePaths:
 
 
 def _aggregate_outcomes(lake: Lake) -> Traffic:
+    """Count the lake's outcomes by time, channel, put and failure; empty if nothing is routed."""
     if not lake.exists(OUTCOMES.name):
         return Traffic()
     try:

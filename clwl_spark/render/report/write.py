@@ -51,11 +51,11 @@ class ReportResult:
 
     @property
     def causes(self) -> list[Finding]:
-        """The ranked causes, as `clwl diagnose` lists them."""
+        """The causes of delivery problems in the latest snapshot, most important first."""
         return self.traffic.diagnosis.causes if self.traffic.diagnosis else []
 
     def to_json(self) -> Row:
-        """Return the document of `clwl report --json`."""
+        """Return the report's path, verdict, causes and findings, for `clwl report --json`."""
         found, counts = self.data.conformity, ("seen", "compared", "agree")
         return {
             **self.data.dispositions.to_json(),
@@ -109,7 +109,7 @@ def write_report(context: Context, folder: Path) -> ReportResult:
 def _snapshot_documents(
     context: Context, paths: Paths, puts: Mapping[Put, float], diagnosis: Diagnosis
 ) -> dict[str, Row]:
-    """Return the documents of the explorer's first page, by their requests."""
+    """Return a snapshot's diagnosis and maps as JSON to embed in the report, by request path."""
     network, traffic = paths.network, paths.merged_by_persistence(puts)
     objects = Inventory(context.source, network.snapshot_id)
     selections = {"flows": all_flows(paths, traffic)} | {
@@ -124,7 +124,7 @@ def _snapshot_documents(
 
 
 def totals_text(data: ReportData) -> str:
-    """Return the number of messages, and of their final dispositions, in a sentence or two."""
+    """Return sentences on how many messages were routed, how they ended, and the rejects."""
     head, dispositions = data.head, data.dispositions
     text = f"{counted(head.messages, 'message')} produced {counted(head.outcomes, 'outcome')}."
     if totals := [
