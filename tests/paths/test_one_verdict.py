@@ -15,7 +15,7 @@ from clwl_spark.commands.assert_ import AssertOptions
 from clwl_spark.commands.base.session import without_lake
 from clwl_spark.commands.explain import ExplainOptions
 from clwl_spark.commands.trace import TraceOptions
-from clwl_spark.pipeline.files import Files
+from clwl_spark.pipeline.files import Files, open_files
 from clwl_spark.settings import read_settings
 from clwl_spark.web.flows import put_path
 
@@ -27,13 +27,13 @@ ORDER = ["ok", "unknown", "harm"]
 def opened(spark, tmp_path):  # noqa: ARG001 - the context uses the running session
     with without_lake(read_settings(None, [], {}), "test") as empty:
 
-        def open_files(files):
+        def open_texts(files):
             folder = write(tmp_path / str(len([*tmp_path.iterdir()])), files)
             context, rejects = open_files(empty, Files([folder]))
             assert not rejects
             return context
 
-        yield open_files
+        yield open_texts
 
 
 def agreed_verdict(context, folder, qmgr="SHOP", name="SEND"):

@@ -60,7 +60,7 @@ class SenderEvidence:
             open_id, group_id, `seen_*` and `is_seen`.
         strays: records that match no message: object_name, put_time in microseconds and `seen_*`.
         plans: the `PLAN_COLUMNS` of its `route_plans`.
-        senders: its rows of `planning.facts.senders`, one per snapshot.
+        senders: its rows of `planning.facts.sender_attributes`, one per snapshot.
         snapshots: all snapshots in use, in order. `resets` are those that reset its history.
         in_force: gives the snapshot of a put; None if the put's plan does.
         routing_state: the state before its first message, which is empty unless it was imported.
