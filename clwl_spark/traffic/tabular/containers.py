@@ -88,7 +88,7 @@ class Unpacker:
             with tempfile.NamedTemporaryFile(dir=self.folder, delete=False) as copy:
                 copy.write(head)
                 shutil.copyfileobj(member.stream, copy)
-            # `members` opens every zip file except an Office document.
+            # `read_members` opens every zip file except an Office document.
             if head.startswith(_OLE) or detect_container(head):
                 yield from self._extract_sheets(member.name, Path(copy.name))
             else:

@@ -462,7 +462,7 @@ class _JsonReader:
         except (ValueError, OverflowError, pa.ArrowException):
             return None
         lines = block.count(b"\n") + (not block.endswith(b"\n"))
-        # A row without any value is invalid, and `json_records` reports it.
+        # A row without any value is invalid, and the slower reader reports it.
         has_values = any(not x.null_count for x in rows.columns)
         if rows.num_rows != lines or not has_values or not self._names.issuperset(columns):
             return None
