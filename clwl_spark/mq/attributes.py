@@ -106,7 +106,7 @@ def _delivery(name: str, values: range | Words | Text, default: Value, comment: 
 
 
 def _count(name: str, values: range | Text, comment: str) -> Attribute:
-    """Declare a status value that changes over time, such as a queue's depth."""
+    """Declare an MQ status attribute that changes over time, such as CURDEPTH, and its column."""
     return _declare(Role.COUNT, name, values, -1 if isinstance(values, range) else "", comment)
 
 
@@ -129,7 +129,10 @@ def _unchecked(attribute: Attribute) -> Attribute:
 
 
 def _enum(words: Iterable[str], harmless: str = "") -> Words:
-    """Map an MQ attribute's allowed values to the stored ones: unchanged, or '' if `harmless`."""
+    """Map an MQ attribute's allowed words to the values that its column stores.
+
+    Each is stored unchanged, except that those in `harmless` are stored as ''.
+    """
     names = words.split() if isinstance(words, str) else map(str, words)
     return {**dict.fromkeys(harmless.split(), ""), **{x: x for x in names}}
 
@@ -395,7 +398,10 @@ TABLE_OF: Final = {(x.kind, y): table for table, x in OBJECT_TABLES.items() for 
 
 
 def columns_with_role(table: str, *roles: Role) -> list[str]:
-    """Return a table's columns whose MQ attributes are used in one of these ways, such as COUNT."""
+    """Return the names of a table's columns whose MQ attributes have one of these roles.
+
+    A role says how an attribute is used, such as by a workload rule or only for a warning.
+    """
     return [x.column for x in _DECLARED.get(table, ()) if x.role in roles]
 
 
@@ -551,6 +557,7 @@ def _retries_briefly(other: str) -> Test:
 
 
 def _for_each_keyword(keywords: str, declaration: Declaration) -> dict[str, Declaration]:
+    """Map each blank-separated MQSC keyword to the same declaration of its risk to messages."""
     return dict.fromkeys(keywords.split(), declaration)
 
 
@@ -760,7 +767,7 @@ def attribute_declaration(kind: str, keyword: str) -> Declaration:
 
 
 def steering_keywords(kind: str) -> frozenset[str]:
-    """Return the attributes that can change the path of a put that does not name the object."""
+    """Return an object type's MQSC attributes whose change can reroute puts to other objects."""
     return frozenset(x for x, declaration in _CHANGES[kind].items() if declaration.steers)
 
 

@@ -92,6 +92,7 @@ def command(verb: str, object_type: str, name: object, *flags: str, **attributes
 
 
 def define(object_type: str, name: str, *flags: str, **attributes: object) -> str:
+    """Return the text of an MQSC DEFINE command."""
     return command("DEFINE", object_type, name, *flags, **attributes)
 
 
@@ -101,12 +102,13 @@ def alter(object_type: str, name: str | None = None, /, **attributes: object) ->
 
 
 def display(object_type: str, name: str | None = None, *keywords: str, **filters: object) -> str:
-    """Build a DISPLAY command. The name can be generic, and `keywords` are such as ALL."""
+    """Return the text of an MQSC DISPLAY command. A generic name such as APP.* is not quoted."""
     text = command("DISPLAY", object_type, name, *keywords, **filters)
     return text.replace(quote_value(name), name, 1) if name and _GENERIC.fullmatch(name) else text
 
 
 def start_channel(channel: str) -> str:
+    """Return the text of an MQSC START CHANNEL command."""
     return command("START", "CHANNEL", channel)
 
 

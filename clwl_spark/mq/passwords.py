@@ -56,6 +56,7 @@ def ends_in_secret(text: str) -> bool:
 
 
 def _mask_json_field(match: re.Match[str]) -> str:
+    """Return a matched JSON field, with *** for its value if that is a password or the like."""
     return match[1] + MASK if match[3].strip() and is_secret(match[2].upper()) else match[0]
 
 

@@ -139,7 +139,7 @@ def _row(keywords: str, values: _Values = _ANY, **details: Any) -> _Rows:  # noq
 
 
 def _with(rows: _Rows, **details: Any) -> _Rows:  # noqa: ANN401
-    """Return copies of MQSC parameters' syntax rules with the same fields, such as `on`, set."""
+    """Return copies of MQSC parameters' syntax rules, each with the fields in `details` changed."""
     return [(x, replace(y, **details)) for x, y in rows]
 
 

@@ -63,6 +63,7 @@ def with_valid_utf8(table: pa.Table) -> pa.Table:
 
 
 def _is_text(kind: pa.DataType) -> bool:
+    """Return whether a type is one of Arrow's string types."""
     return kind in (pa.string(), pa.large_string(), pa.string_view())
 
 

@@ -82,7 +82,7 @@ class Column:
 
     @property
     def required(self) -> bool:
-        """Whether the column is NOT NULL: a key, unless a null there only rejects the row."""
+        """Whether the column is NOT NULL in its Delta table, as all keys but nullable ones are."""
         return self.key and not self.nullable_key
 
 

@@ -36,11 +36,11 @@ _FLAGGED_COLUMNS: Final = (c.PUT_SEQ, c.PUT_TIME, c.OPEN_ID)
 
 
 def conform_to_table(frame: DataFrame, table: Table, also: Sequence[str] = ()) -> DataFrame:
-    """Select a table's columns in their declared order and types; missing optional ones are null.
+    """Return a DataFrame cast to a table's declared columns; missing optional ones are null.
 
-    Integers may be wider, and timestamps without a zone are taken as UTC. A `by_anyone` table also
-    gets `unread_` columns where a cast can fail. The columns in `also` are kept. Raise
-    `MissingColumnsError` if a column is missing or has an incompatible type.
+    Integers may be wider, and timestamps without a zone are taken as UTC. A table that other
+    programs write also gets `unread_` columns, which flag failed casts. The columns in `also` are
+    kept. Raise `MissingColumnsError` if a column is missing or has an incompatible type.
     """
     dtypes = dict(frame.dtypes)
     check_column_types(dtypes, table)

@@ -30,7 +30,10 @@ _INT_LIMIT: Final = 2**31
 
 
 def attribute_columns(table: str, *origin: Column) -> tuple[Column, ...]:
-    """Return a table's columns: required MQ attributes, then `origin`, then optional attributes."""
+    """Declare a topology table's columns from its MQ attributes, with optional ones last.
+
+    The extra columns in `origin` go between the required and the optional ones.
+    """
     columns = [_attribute_column(x) for x in ATTRIBUTES[table].values()]
     return (*(x for x in columns if not x.optional), *origin, *(x for x in columns if x.optional))
 
@@ -237,7 +240,10 @@ SNAPSHOT_CHANGES: Final = Table(
 
 
 def parse_changed_row(table: Table, row_key: str, row_values: str | None) -> dict[str, Any]:
-    """Decode a row of `snapshot_changes` into `table`'s columns, without snapshot_id."""
+    """Rebuild a topology table's row from the JSON key and values stored in a snapshot's diff.
+
+    The result has all columns but snapshot_id.
+    """
     content = [x for x in table.names if x != c.SNAPSHOT_ID]
     keys = [x for x in table.keys if x != c.SNAPSHOT_ID]
     row: dict[str, Any] = dict.fromkeys(content)

@@ -178,6 +178,7 @@ class _Unpacker:
             raise self._limit_error(f"{limits.EXPANSION_RATIO} times its size when expanded")
 
     def _limit_error(self, limit: str) -> LimitError:
+        """Build the error for an archive that exceeds a safety limit, such as its unpacked size."""
         return LimitError(
             f"the archive {self.name} exceeds the limit of {limit}; if you trust it, unpack it "
             "yourself and pass the folder"
@@ -194,6 +195,7 @@ class _PrefixedStream(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:  # noqa: ANN401  (any writable buffer)
+        """Fill `buffer` from the bytes already read, then from the stream; return the count."""
         size = min(len(buffer), _BLOCK)
         data, self._head = self._head[:size] or self._read(size), self._head[size:]
         buffer[: len(data)] = data

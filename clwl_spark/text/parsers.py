@@ -150,6 +150,7 @@ class _GuardedLoader(yaml.SafeLoader):
         return node
 
     def _count_against_limits(self, values: int, depth: int, mark: yaml.Mark) -> None:
+        """Add to a YAML document's count of values; raise if it is too large or too deep."""
         self._values += values
         self._deepest = max(self._deepest, depth)
         if depth > limits.NESTING:

@@ -53,7 +53,7 @@ _SCHEMA: Final = pa.schema(
 
 
 def add_frame_puts(file: LoadFile, rows: DataFrame, options: FileOptions) -> None:
-    """Convert a DataFrame's rows to puts and add them to `file`; on executors if they are many.
+    """Convert a user's DataFrame to rows of `messages`, and attach them to the input `file`.
 
     Raises:
         UnreadableFileError: none of it can be used.
@@ -166,7 +166,10 @@ def _merge_warnings(warnings: Sequence[LoadWarning]) -> list[LoadWarning]:
 
 
 def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
-    """Add the executors' puts, rejects and warnings to `file`, with their table row numbers."""
+    """Attach the messages that Spark's executors converted to `file`, and collect their errors.
+
+    Errors and warnings get their row numbers in the source table. Too many errors raise.
+    """
 
     def documents(column: str) -> list[dict[str, Any]]:
         """Collect and parse the JSON values of one column."""

@@ -144,7 +144,7 @@ def ingest_frames(
 
 
 def checked_frames(lake: TableSource, tables: Mapping[str, Frame], snapshot: str) -> Inspection:
-    """Validate a snapshot's topology DataFrames, and compare them with its stored rows."""
+    """Validate topology DataFrames, and return how they differ from the stored snapshot's rows."""
     frames = {name: _topology_frame(lake, name, x, snapshot) for name, x in tables.items()}
     inspection = inspect_snapshots(lake, [snapshot], frames)
     if not any(inspection.rows.values()):
@@ -157,7 +157,7 @@ def checked_frames(lake: TableSource, tables: Mapping[str, Frame], snapshot: str
 
 @releasing()
 def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> FrameLoadResult:
-    """Append messages in one commit, unless exactly these rows were loaded before.
+    """Append a DataFrame to the table `messages` in one commit, unless it was loaded before.
 
     A DataFrame is identified by its content, in any row order, so a job can safely be retried.
     Routing rejects invalid messages, as it does for any producer.
@@ -204,7 +204,10 @@ def load_frame(lake: Lake, messages: Frame, *, keep_repeated: bool = False) -> F
 
 
 def _append_load(lake: Lake, new: NewPuts, content: str) -> FrameLoadResult:
-    """Write a DataFrame's new and repeated puts once, and record the load in the table `loads`."""
+    """Append a DataFrame's prepared messages to Delta idempotently, and return the row counts.
+
+    Duplicates of stored puts go to `repeated_puts`, and the load is recorded in the table `loads`.
+    """
     load_id = derive_load_id(content)
     # The transaction is named after the content, so it also protects against a concurrent retry.
     # Delta remembers a transaction, so the content needs a new one after each unload.
@@ -263,7 +266,9 @@ def read_outcomes(lake: Lake, run: RunSummary | str | None = None) -> DataFrame:
 
 
 def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
-    """Keep the routing outcomes of one load's puts, even those that an earlier load also had.
+    """Filter a DataFrame of predicted destinations to the messages that one `clwl load` supplied.
+
+    That includes its messages that an earlier load had already stored.
 
     Raises:
         UsageError: the load is unknown, or its messages do not carry its ID.
@@ -373,7 +378,10 @@ def _reject_unreadable(frame: DataFrame, name: str) -> None:
 
 
 def _hash_parts() -> list[Column]:
-    """Return two 60-bit parts of a message's hash, whose sums identify a DataFrame in any order."""
+    """Return two Spark columns that each hold 60 bits of a message row's SHA-256.
+
+    Their sums fingerprint a DataFrame whatever its row order.
+    """
     data = (x for x in MESSAGES.columns if x.name != t.LOAD_ID)
     digest = F.sha2(F.to_json(F.struct(*(_as_text(x.name, x.type) for x in data))), 256)
     # As decimals, the sums cannot overflow.

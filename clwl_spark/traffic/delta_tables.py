@@ -27,7 +27,7 @@ _LOG: Final = "_delta_log"
 
 
 def separate_delta_tables(files: Iterable[Path]) -> tuple[list[Path], list[Path]]:
-    """Split paths into ordinary files, and the folders of the Delta tables that hold the others."""
+    """Return the files that are outside any Delta table, and the root folders of the rest."""
     plain: list[Path] = []
     tables: dict[Path, None] = {}
     cache: dict[Path, Path | None] = {}
@@ -70,9 +70,9 @@ def read_delta_folder(
 
 
 def version_hashes(folder: Path) -> dict[int, str]:
-    """Return the hash that identifies a load of each version of a Delta folder; {} if unreadable.
+    """Map version + 1 to a fingerprint for each version of a Delta table; {} if it is unreadable.
 
-    The keys are version + 1.
+    The fingerprints show which versions of this input table were already loaded.
     """
     try:
         return _table_hashes(DeltaTable(folder.absolute()))
@@ -81,12 +81,12 @@ def version_hashes(folder: Path) -> dict[int, str]:
 
 
 def _table_hashes(table: DeltaTable) -> dict[int, str]:
-    """Return the hash that identifies a load of each version of a Delta table, by version + 1."""
+    """Map version + 1 to a fingerprint for each version of a Delta table, to spot loaded ones."""
     return hash_versions(str(table.metadata().id), table.version() + 1)
 
 
 def hash_versions(table_id: str, versions: int) -> dict[int, str]:
-    """Hash a Delta table's ID with each version count from 1 up, to recognize earlier loads."""
+    """Map 1..`versions` to a hash of the number and a Delta table's ID, to spot loaded ones."""
     sizes = range(1, versions + 1)
     return {x: hashlib.sha256(f"delta {table_id} {x}".encode()).hexdigest() for x in sizes}
 

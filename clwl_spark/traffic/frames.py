@@ -125,7 +125,7 @@ def prepare_new_puts(
     keep_repeated: bool,
     earlier_loads: Sequence[str] = (),
 ) -> NewPuts:
-    """Split a DataFrame's puts into repeats of loaded ones and new ones, and assign put_seq.
+    """Return a DataFrame's messages ready to write: duplicates set apart, and put_seq assigned.
 
     Args:
         puts: checkpointed rows with the columns of `messages`. If they also have the column `line`,
@@ -166,9 +166,9 @@ def prepare_new_puts(
 
 
 def _with_order_counts(new: NewPuts, numbered: DataFrame) -> NewPuts:
-    """Return `new` with the counts of newly numbered puts that tie in time or arrived late.
+    """Return `new` with counts of the messages whose generated put_seq may be in the wrong order.
 
-    There must be at least one put.
+    Those share a put time, or are older than a stored message. There must be at least one put.
     """
     days = numbered.groupBy(F.floor(F.col("late_time") / DAY)).agg(
         F.count_if("is_guessed"), F.count("late_time"), F.min("late_time")

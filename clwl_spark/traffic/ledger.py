@@ -47,7 +47,7 @@ class TimeBounds:
 
     @property
     def name(self) -> str:
-        """The load's --since and --until as text, for a partial load's hash; "" = no bounds."""
+        """The --since and --until times as one string, "since/until"; "" if neither is set."""
         times = [x.isoformat() if x else "" for x in (self.since, self.until)]
         return "/".join(times) if any(times) else ""
 
@@ -78,6 +78,7 @@ class TimeBounds:
 
 
 def _timestamp_scalar(time: datetime) -> pa.Scalar:
+    """Convert a datetime to an Arrow timestamp scalar in UTC."""
     return pa.scalar(time, pa.timestamp("us", "UTC"))
 
 
@@ -159,7 +160,10 @@ class LoadedContents:
         return self.new_part(prefix_hashes(data, sizes), bounds)
 
     def new_part(self, hashes: Mapping[int, str], bounds: str) -> NewPart:
-        """Find how much of a file or Delta table is loaded, given its hash at each size."""
+        """Return where an input's not yet loaded content starts, and which loads had the rest.
+
+        `hashes` has the hash of the file's or Delta table's content at each size or version count.
+        """
         loaded = {size: x for size, x in sorted(hashes.items()) if self.has(x, size, bounds)}
         content = hashes[max(hashes)]
         within = _bounded_hash(content, bounds)
@@ -180,7 +184,7 @@ class LoadedContents:
 
 
 def _bounded_hash(content: str, bounds: str) -> str:
-    """Combine a file's hash with a load's time bounds into a new hash; "" without bounds."""
+    """Hash a file's hash with --since and --until, to identify a partial load; "" if unbounded."""
     return hashlib.sha256(f"{content} {bounds}".encode()).hexdigest() if bounds else ""
 
 

@@ -189,7 +189,7 @@ def _read_put_table(
 def _defer_incomplete_record(
     file: LoadFile, data: Bytes, cut_line: int, loaded: LoadedContents, bounds: str
 ) -> None:
-    """Do not count a rejected last record as loaded, because the rest of it may still come."""
+    """Mark a file as loaded only up to its cut-off last record, so a later load rereads that."""
     end = 1 + count_line_feeds(data, 0, start_of_line(data, 0))
     last = min(cut_line or end, end)
     whole = start_of_line(data, end - last)
@@ -261,7 +261,7 @@ def load(
     on_progress: OnProgress,
     timeline: Timeline | None = None,
 ) -> LoadSummary:
-    """Load files of puts, traces, events or statistics into the lake, skipping loaded content.
+    """Parse files of puts, traces, events or statistics, and store what is new in Delta tables.
 
     Args:
         paths: files and folders. Folders are read recursively, without hidden files.
@@ -337,7 +337,7 @@ def _load_large(
     options: FileOptions,
     summary: LoadSummary,
 ) -> LoadSummary:
-    """Write a catalog table's puts to the lake from the executors, and add them to the summary."""
+    """Write the messages from a large catalog table with Spark; return the updated `summary`."""
     assign_load_ids([file])
     puts = file.frames[MESSAGES.name].frame
     new = prepare_new_puts(
@@ -414,7 +414,7 @@ class _NewRows:
 
     @property
     def has_rows(self) -> bool:
-        """Whether the load has a new file or synthetic puts to record."""
+        """Whether this `clwl load` has any new file or generated messages to store."""
         return bool(self.files or self.derived.counts)
 
     @property
@@ -430,7 +430,10 @@ def _prepare_rows(
     options: FileOptions,
     timeline: Timeline | None,
 ) -> _NewRows:
-    """Build all that a load will write: rows, synthetic puts, put_seq and event-based snapshots."""
+    """Compute the table rows and topology snapshots that `clwl load` will store, without writing.
+
+    That includes generating messages from MQ's statistics, and assigning put_seq.
+    """
     tables, from_counters = add_counts_from_readings(lake, _concat_rows_by_table(files))
     if OBSERVED_COUNTS.name in tables:
         grown_files = {x.name for x in files if x.part.start and not x.part.earlier}
@@ -454,7 +457,7 @@ def _write_rows_and_snapshots(
     timeline: Timeline | None,
     on_progress: OnProgress,
 ) -> None:
-    """Write a load's rows to the lake, and then the topology snapshots that its events produce."""
+    """Write the input files' rows to Delta, then the topology snapshots derived from MQ events."""
     on_progress("writing", 0, 1)
     if new.messages.late:
         mark_late(lake, new.messages.late_times)
@@ -472,7 +475,11 @@ def _read_and_deduplicate(
     options: FileOptions,
     on_progress: OnProgress,
 ) -> TraceNotes:
-    """Parse the files' MQ records, drop duplicate and out-of-period rows, and assign load IDs."""
+    """Parse MQ's traces, events and statistics into each file's rows, and drop unwanted rows.
+
+    Those are duplicates, and rows outside --since and --until. Each file also gets its load ID.
+    Return counts for the summary, such as that of the duplicates.
+    """
     earlier = [x.path for x in already_loaded if x.path.is_file()]
     operations = add_earlier_opens(read_record_files(files, on_progress), earlier, options.reading)
     spans = skip_repeated_spans(lake, files, options.bounds)
@@ -533,7 +540,7 @@ class _Inputs:
     _series_puts: int = 0
 
     def add(self, source: PlainFile, file: LoadFile | None) -> None:
-        """Classify an input file as new, incomplete or already loaded (`file` is None).
+        """List an input file as new, incomplete or already loaded (if `file` is None).
 
         Raises:
             LimitError: the series of all files together have too many puts.
@@ -624,7 +631,7 @@ def _check_loadable(
 
 
 def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
-    """Concatenate the messages and assign their put_seq, continuing from the lake's."""
+    """Concatenate Arrow tables of messages, and fill in put_seq after the highest stored one."""
     rows = pa.concat_tables(messages)
     qmgrs = sorted(set(rows[c.QMGR].unique().to_pylist()))
     lowest = None if rows[c.PUT_SEQ].null_count else pa.compute.min(rows[c.PUT_SEQ]).as_py()

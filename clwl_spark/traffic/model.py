@@ -185,7 +185,10 @@ class LoadFile:
         return count
 
     def note_repeats(self, messages: pa.Table, copies: NDArray[np.int64]) -> None:
-        """Copy the duplicate puts (`copies` > 0) to the file's rows for `repeated_puts`."""
+        """Add the messages that duplicate stored ones (`copies` > 0) to a file's pending rows.
+
+        They will be written to the table `repeated_puts`.
+        """
         if copies.any():
             rows = rows_where(messages.append_column(COPIES, pa.array(copies)), copies > 0)
             earlier = self.rows.get(REPEATED_PUTS.name, rows.slice(0, 0))
@@ -226,7 +229,10 @@ class LoadFile:
             self.message_of = np.where(message_of >= 0, new_index[message_of], -1)
 
     def _drop_loaded_before(self, name: str, rows: pa.Table) -> pa.Table:
-        """Return rows without those in a period already loaded from this file, and count those."""
+        """Return `rows` without those in a time range that was already loaded from this file.
+
+        The dropped rows are counted in `loaded_before`.
+        """
         remaining = rows
         for table, bounds in self.part.earlier:
             if any({table, name} <= x for x in _APPENDED):
@@ -236,11 +242,15 @@ class LoadFile:
         return remaining
 
     def drop_written_tables(self) -> None:
-        """Discard the file's rows for tables that a killed load already wrote, and empty ones."""
+        """Discard an input file's pending rows for tables that an interrupted load already wrote.
+
+        Tables with no rows are dropped too.
+        """
         written = self.part.written
         self.rows = {x: y for x, y in self.rows.items() if y.num_rows and x not in written}
         self.frames = {x: y for x, y in self.frames.items() if y.num_rows and x not in written}
 
 
 def _with_row_numbers(first: int, rows: pa.Table) -> pa.Table:
+    """Return an Arrow table with an added column of row numbers that starts at `first`."""
     return rows.append_column(_ROW, pa.array(np.arange(first, first + rows.num_rows)))

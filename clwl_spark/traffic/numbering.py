@@ -223,6 +223,7 @@ def _shift_right(last: int, numbers: NDArray[Any]) -> NDArray[Any]:
 
 
 def _put_time_micros(rows: pa.Table) -> Longs:
+    """Return an Arrow table's put_time column as a NumPy array of epoch microseconds."""
     micros: Longs = rows[c.PUT_TIME].combine_chunks().view(pa.int64()).to_numpy()
     return micros
 
@@ -247,9 +248,10 @@ _NEVER: Final = (0, -1)
 
 
 def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[pa.Table, list[str]]:
-    """Prefix put_seq with the put's minute where a queue manager's numbers restart.
+    """Keep put_seq increasing in Arrow messages whose queue manager restarts its numbering.
 
-    Return the messages, and the queue managers that this affects.
+    Their numbers get the put's minute as leading digits. Return the messages, and the queue
+    managers that this affects.
     """
     keys = rows.select(_KEYS)
     if keys[c.PUT_SEQ].null_count == keys.num_rows:
@@ -278,9 +280,10 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
 def prefix_restarted_frame(
     lake: Lake, messages: DataFrame, last: LastPuts
 ) -> tuple[DataFrame, list[str]]:
-    """Prefix a DataFrame's put_seq with the put's minute where a sender's numbers restart.
+    """Keep put_seq increasing in a DataFrame of messages whose sender restarts its numbering.
 
-    Return the messages, and the queue managers that this affects.
+    Their numbers get the put's minute as leading digits. Return the messages, and the queue
+    managers that this affects.
     """
     periods = _find_restarting_senders(lake, messages.select(*_KEYS), last)
     if not periods:
@@ -297,10 +300,11 @@ def prefix_restarted_frame(
 def _find_restarting_senders(
     lake: Lake, keys: DataFrame, last: LastPuts
 ) -> dict[str, tuple[int, int]]:
-    """Find queue managers whose put_seq restarts, each with the period of its unprefixed puts.
+    """Find the queue managers that reuse put_seq numbers, such as by starting again each day.
 
-    Numbers restart if two puts at least an hour apart share one. Puts within the period that the
-    lake stores with plain numbers stay plain, so that they still match their copies.
+    Numbers restart if two puts at least an hour apart share one. Each queue manager is mapped to
+    the period that is already stored with its original numbers. Puts in that period must keep
+    theirs, so that they still match their copies.
     """
     micros, is_plain = F.unix_micros(c.PUT_TIME), F.col(c.PUT_SEQ) < _PER_MINUTE
     new = keys.where(is_plain).dropna()
@@ -327,13 +331,13 @@ _SAME: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, t.LOAD_ID)
 
 
 def mark_late(lake: Lake, times: Collection[int]) -> None:
-    """Mark routing results as stale from these put times, whose puts were loaded out of order."""
+    """Mark stored route predictions as stale from these times, as older puts arrived late."""
     record_stale(lake, times, _REASON)
 
 
 @releasing()
 def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
-    """Rewrite late-loaded puts' generated put_seq into time order, before they are rerouted.
+    """Update stored messages that were loaded late, so that their put_seq follows put time.
 
     Numbers that the user gave are never changed.
 

@@ -20,7 +20,10 @@ def parse_time_bounds(since: TimeOption | None, until: TimeOption | None) -> Tim
 
 
 def parse_timeline_options(base: str | None, step: str) -> TimelineOptions | None:
-    """Parse --timeline and --step; None without --timeline. The step must be whole seconds."""
+    """Parse --timeline and --step, which ask for topology snapshots to be built from MQ events.
+
+    Return None without --timeline. Raise `UsageError` unless the step is whole seconds.
+    """
     seconds = parse_duration(step).total_seconds()
     if seconds < 1 or seconds != int(seconds):
         raise UsageError(

@@ -45,9 +45,10 @@ _TAIL: Final = 8
 
 
 def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
-    """Move puts that duplicate an earlier load's or file's to `repeated_puts`; return how many.
+    """Set aside the input files' messages that are already stored or in an earlier file.
 
-    Traces and spans have been compared with the lake already, so here they only count as earlier.
+    Return how many. They will be written to `repeated_puts`. Traces and spans have been compared
+    with the stored messages already, so here they only count as earlier.
     """
     sources = sorted(filter(_has_message_ids, files), key=lambda x: bool(x.fields))
     if not any(x.fields for x in sources):
@@ -86,7 +87,9 @@ def has_message_id() -> Column:
 def mark_repeats(
     lake: Lake, puts: DataFrame, period: tuple[int, int], load_id: str, earlier_loads: Sequence[str]
 ) -> DataFrame | None:
-    """Flag a DataFrame's puts that the lake has (`is_repeat`, `copies`); None if it can have none.
+    """Return a DataFrame of puts with `is_repeat` and `copies` added, to flag those already stored.
+
+    The result is None if nothing is stored for their period.
 
     Args:
         period: the first and last microsecond of the puts that have a message ID.
@@ -136,7 +139,10 @@ def _has_message_ids(file: LoadFile) -> bool:
 
 
 def _copies_of_repeats(sources: Sequence[pa.Table]) -> list[Longs]:
-    """For each put that an earlier table also has, count its copies in its own table; else 0."""
+    """Find the puts in each Arrow table that duplicate those of an earlier table in the list.
+
+    Return an array per table: 0 for a new put, or else how often the put occurs in its own table.
+    """
     keys = pa.concat_tables(sources)
     ends = np.cumsum([x.num_rows for x in sources])
     hashes, copies = scratch_array(keys.num_rows), scratch_array(keys.num_rows)

@@ -118,7 +118,7 @@ class FieldContents:
         return any(is_mqi_name(x or "") for x in cells_as_text(first).to_pylist())
 
     def fits(self, column: str, field: str) -> bool:
-        """Return whether an input field's values are plausible for a column of `messages`.
+        """Return whether an input field's values look like those of a `messages` column, to map it.
 
         For put_date, `field` is the time, and the result is whether it needs a date.
         """
@@ -271,7 +271,7 @@ class _PutTable:
         self._series_number = 0
 
     def convert(self) -> None:
-        """Convert an input table's rows to messages, and store them and warnings in its file."""
+        """Convert a user's table of puts to `messages` rows, and attach them to the input file."""
         file, table = self._file, self._table
         puts = TableSpool(MESSAGES.arrow(MESSAGES.names))
         lines_of_keys = TableSpool(pa.schema([(LINES, pa.int64())]))
@@ -323,7 +323,7 @@ class _PutTable:
             yield cells, lines, series
 
     def _warn(self, key: str, lines: Longs, message: str, *, is_loss: bool = False) -> None:
-        """Count these input lines under one load warning per `key`, keeping its first message."""
+        """Record a warning about these input lines; warnings with the same `key` are merged."""
         new = LoadWarning(self._file.name, int(lines[0]), message, 0, is_loss)
         warning = self._warnings.get(key, new)
         self._warnings[key] = replace(warning, rows=warning.rows + len(lines))

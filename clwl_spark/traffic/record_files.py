@@ -50,7 +50,7 @@ _ROW: Final = "row"
 
 
 def skip_repeated_spans(lake: Lake, files: Sequence[LoadFile], bounds: TimeBounds) -> int:
-    """Drop OpenTelemetry spans that the lake or an earlier file has; return how many puts.
+    """Drop OpenTelemetry spans that are stored or in an earlier file; return the puts dropped.
 
     Exports overlap, and exporters resend. Only files with times finer than a millisecond are
     compared, because an application may give all its messages one ID. Spans outside `bounds` are
@@ -86,7 +86,7 @@ def _has_microsecond_times(file: LoadFile) -> bool:
 
 
 def _find_repeats(lake: Lake, name: str, keys: pa.Table, bounds: TimeBounds) -> Mask:
-    """Return a mask of the puts that a lake table has, or that repeat an earlier one in `keys`."""
+    """Return a mask of the puts in `keys` that are already stored, or occur earlier in `keys`."""
     numbered = keys.append_column(_ROW, pa.array(np.arange(keys.num_rows)))
     comparable = bounds.within(name, numbered).drop_null()
     first = comparable.group_by([*IDENTITY]).aggregate([(_ROW, "min")])[f"{_ROW}_min"].to_numpy()
@@ -97,7 +97,10 @@ def _find_repeats(lake: Lake, name: str, keys: pa.Table, bounds: TimeBounds) -> 
 
 
 def is_in_lake(lake: Lake, name: str, keys: pa.Table, to_check: Longs) -> Mask:
-    """Return a mask of the rows of `keys` found in a lake table, checking only those `to_check`."""
+    """Return a mask of the rows of `keys` already stored in the Delta table `name`.
+
+    Only the row indices in `to_check` are looked up.
+    """
     found = np.zeros(keys.num_rows, dtype=np.bool_)
     if not len(to_check) or not lake.exists(name):
         return found
@@ -137,7 +140,10 @@ class TraceNotes:
 
 
 def read_record_files(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.Table:
-    """Parse MQ's records into each file's rows, and return all files' traced MQI calls."""
+    """Parse files of MQ traces, events or statistics, attaching the table rows to each file.
+
+    Return the MQI calls in all the activity traces, as one Arrow table.
+    """
     spool = TableSpool(SCHEMA)
     parts = [part for file in files for part in file.parts]
     for done, (part, rows) in enumerate(read_parts(parts)):
@@ -151,7 +157,10 @@ def read_record_files(files: Sequence[LoadFile], on_progress: OnProgress) -> pa.
 def add_earlier_opens(
     operations: pa.Table, loaded_files: Sequence[Path], options: ReadOptions
 ) -> pa.Table:
-    """Extend traced calls with MQOPENs and MQCLOSEs from loaded files, if a put lacks its open."""
+    """Return activity trace's MQI calls plus the MQOPENs and MQCLOSEs of files loaded before.
+
+    Those files are read only if some MQPUT's MQOPEN is missing.
+    """
     if not loaded_files or not operations.num_rows:
         return operations
     handles = match_puts_to_opens(operations)
@@ -196,7 +205,10 @@ def _add_part_rows(file: LoadFile, part: FilePart, result: RecordedRows) -> pa.T
 
 
 def add_traced_puts(lake: Lake, files: Sequence[LoadFile], operations: pa.Table) -> TraceNotes:
-    """Add activity trace's puts and their destinations to their files, unless the lake has them."""
+    """Derive messages and their destinations from activity trace, and attach them to their files.
+
+    Those already stored are skipped. Return counts for the summary, such as that of duplicates.
+    """
     if not operations.num_rows:
         return TraceNotes()
     trace = derive_traced_puts(operations, [x.name for x in files])
@@ -236,7 +248,7 @@ class _LakeRows:
 def _add_new_traced_rows(
     file: LoadFile, trace: ActivityRows, in_lake: _LakeRows, messages: slice, routes: slice
 ) -> None:
-    """Add a file's traced puts and their destinations to its rows, unless the lake has them."""
+    """Attach a trace file's messages and destinations to it for writing, except stored ones."""
     is_stored, failed = in_lake.messages[messages], in_lake.failures[routes]
     file.repeated += int(np.count_nonzero(is_stored)) + int(np.count_nonzero(failed))
     before = file.rows[MESSAGES.name].num_rows if MESSAGES.name in file.rows else 0
@@ -271,22 +283,22 @@ def _add_new_traced_rows(
 
 
 def _append_rows(file: LoadFile, name: str, rows: pa.Table) -> None:
-    """Append rows to those that an input file will write to the lake table `name`."""
+    """Append Arrow rows to those that an input file will write to the Delta table `name`."""
     if rows.num_rows:
         file.rows[name] = pa.concat_tables([file.rows[name], rows]) if name in file.rows else rows
 
 
 def _puts_in_lake(lake: Lake, trace: ActivityRows) -> Mask:
-    """Return a mask of activity trace's puts that the lake has, by exact time and message ID."""
+    """Return a mask of activity trace's puts that are already stored, by time and message ID."""
     keys = trace.messages.select(IDENTITY)
     is_sure = trace.is_exact & keys[c.MESSAGE_ID].is_valid().to_numpy()
     return is_in_lake(lake, MESSAGES.name, keys, np.flatnonzero(is_sure))
 
 
 def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
-    """Return a mask of the traced destinations that the lake has, or that cannot be identified.
+    """Return a mask of activity trace's destinations that are already stored, or unidentifiable.
 
-    If the lake has none of the `puts`, nothing is looked up and the mask is all true.
+    If none of the `puts` is stored, nothing is looked up and the mask is all true.
     """
     if not puts.any():
         return np.ones(trace.routes.num_rows, dtype=np.bool_)
@@ -298,7 +310,7 @@ def _routes_in_lake(lake: Lake, trace: ActivityRows, puts: Mask) -> Mask:
 
 
 def _failures_in_lake(lake: Lake, trace: ActivityRows) -> Mask:
-    """Return a mask of the traced results that are failed puts or MQOPENs already in the lake."""
+    """Return a mask of activity trace's results that are failed puts or MQOPENs already stored."""
     keys = trace.routes.select(_FAILURE_KEY)
     has_failed = pc.not_equal(keys[c.REASON], 0).to_numpy()
     return is_in_lake(

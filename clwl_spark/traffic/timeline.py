@@ -371,9 +371,9 @@ class Statuses:
 def _sender_keys(
     qmgr: str, channel: str, owners: set[str], existing: Iterable[_StatusKey]
 ) -> list[_StatusKey]:
-    """Return the status keys of a queue manager's CLUSSDRs to those that define this CLUSRCVR.
+    """Return the keys of the status rows for a queue manager's CLUSSDRs of one channel name.
 
-    If it has none yet, there is a new key for each of them.
+    `owners` define the matching CLUSRCVR. If no row exists yet, there is a new key for each owner.
     """
     kind = ChannelType.CLUSSDR.value
     to_owners = [x for x in existing if x[3] in owners]
@@ -551,7 +551,7 @@ class Timeline:
         )
 
     def write_snapshots(self) -> None:
-        """Write to the lake the topology snapshots that were computed from MQ events."""
+        """Store the topology snapshots that were computed from MQ events in the Delta tables."""
         write_timeline(self.lake, self.line, self._moments)
 
     def _read_statuses(self, receivers: Iterable[Row]) -> Statuses:
@@ -583,7 +583,7 @@ class Timeline:
         return [*by_key.values()]
 
     def _precedes_successor(self, event: Mapping[str, Any]) -> bool:
-        """Return whether an event precedes the next full snapshot; True if there is none."""
+        """Return whether an MQ event is older than the next ingested topology snapshot, if any."""
         successor = self.line.successor
         return successor is None or to_epoch_micros(event[AT]) < successor.valid_from
 
@@ -595,7 +595,7 @@ class Timeline:
 
 
 def begin_timeline(lake: Lake, options: TimelineOptions) -> Timeline:
-    """Open the series of snapshots that starts at `options.base`, to extend it with MQ events.
+    """Return a builder that derives topology snapshots from MQ events, starting at `options.base`.
 
     Raises:
         MissingLakeError: the lake has no snapshots.

@@ -106,7 +106,10 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
 
 
 def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
-    """Find the load records for a load ID or path, or raise. Existing files match by content."""
+    """Return the rows of the table `loads` for the file, folder or load ID to unload, or raise.
+
+    A path that still exists is matched by its content, and not by its name.
+    """
     if by_id := [x for x in loads if x[t.LOAD_ID] == target]:
         return by_id
     path = Path(target)
@@ -128,7 +131,10 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
 
 
 def _find_loads_by_content(path: Path, loads: Sequence[Row]) -> Iterator[Row]:
-    """Yield the load records whose hash matches a file under a path, or its earlier content."""
+    """Yield the records of past loads of the files under a path, matched by content hash.
+
+    Loads of a file's start, from before it grew, match too.
+    """
     for name, size, hashes in _file_hashes(path, {x[t.BYTES] for x in loads}):
         starts = [x for x in loads if (x[t.WHOLE] or x[t.CONTENT]) in hashes]
         # A shorter file with another name is another load, although this one starts like it.
@@ -178,7 +184,9 @@ def _check_removable(lake: Lake, rows: Sequence[Row]) -> None:
 
 
 def _find_heirs(rows: Sequence[Row], others: Sequence[Row]) -> dict[str, str]:
-    """Map each load being undone to the later load of the same, grown file that takes its rows.
+    """Map each load ID being unloaded to a later load that must keep its rows.
+
+    A file that grew and was loaded again relies on the earlier load for its first rows.
 
     Raises:
         UsageError: several loads need the rows, or one needs only some of them.
@@ -213,9 +221,9 @@ def _predecessor_chain(load: Row, leaving: Mapping[str, str | None]) -> list[Any
 
 
 def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> DataFrame | None:
-    """Return the messages being unloaded that another load also has, with that load's values.
+    """Return the messages that must survive an unload, because another loaded file has them too.
 
-    The result is None if the lake has no table `repeated_puts`.
+    They carry that file's values. The result is None if the table `repeated_puts` does not exist.
     """
     if not lake.exists(REPEATED_PUTS.name):
         return None
@@ -245,7 +253,10 @@ def _supplied_by_others(lake: Lake, leaving: DataFrame, ids: Sequence[str]) -> D
 def _remove_rows(
     lake: Lake, ids: Sequence[str], staying: DataFrame | None, heirs: Mapping[str, str]
 ) -> None:
-    """Delete these loads' messages and routes, after reassigning those that other loads need."""
+    """Delete the stored messages and observed destinations that have these load IDs.
+
+    Those that another loaded file also supplied are first reassigned to it.
+    """
     tables = [x for x in (OBSERVED_ROUTES, MESSAGES, REPEATED_PUTS) if lake.exists(x.name)]
     lake.create([*tables, LOADS])
     if staying is not None:
@@ -263,7 +274,10 @@ def _remove_rows(
 
 
 def _mark_unloaded(lake: Lake, rows: Sequence[Row], others: Sequence[Row]) -> None:
-    """Mark loads as undone and delete their rejects, so that the files can be loaded again."""
+    """Mark files as unloaded in the table `loads`, so that they can be loaded again.
+
+    Their stored records of rejected lines are deleted.
+    """
     files = {x[t.FILE] for x in rows} - {x[t.FILE] for x in others}
     if files and lake.exists(LOAD_REJECTS.name):
         lake.delete(LOAD_REJECTS.name, t.FILE, *files)

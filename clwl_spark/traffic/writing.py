@@ -70,7 +70,10 @@ class SyntheticPuts:
 def add_counts_from_readings(
     lake: Lake, tables: Mapping[str, pa.Table]
 ) -> tuple[dict[str, pa.Table], ReadingCounts]:
-    """Return a load's tables with message counts derived from its counters, and those counts."""
+    """Derive message counts per interval from the MQ counter readings among a load's tables.
+
+    Return the tables with those counts added, and the counts themselves.
+    """
     by_table = dict(tables)
     if COUNTER_READINGS.name not in by_table:
         return by_table, ReadingCounts(OBSERVED_COUNTS.arrow(OBSERVED_COUNTS.names).empty_table())
@@ -87,10 +90,10 @@ def synthesize_new_puts(
     options: FileOptions,
     split: Sequence[Row] = (),
 ) -> SyntheticPuts:
-    """Generate synthetic puts for the message counts that have none yet, if a seed is set.
+    """Generate synthetic messages to match the put counts in MQ's statistics, if a seed is set.
 
-    `split` has the stored counts that a new reading divides. If one already has its puts, its parts
-    get none.
+    Counts that already have their messages are skipped. `split` has the stored counts whose
+    interval a new reading divides; if one has its messages, its parts get none.
 
     Raises:
         UsageError: the puts would not fit in this machine's memory.
@@ -182,7 +185,7 @@ def write_load(
     synthetic: SyntheticPuts = _NOT_DERIVED,
     split: Sequence[Row] = (),
 ) -> None:
-    """Write input files' rows and rejects to the lake exactly once, and record them as loaded.
+    """Write input files' rows and errors to Delta tables exactly once, and mark them as loaded.
 
     A row of `loads` has no `loaded_at` until its table is written. The `split` counts are deleted
     before the readings are written, so that a retry finds them again.
@@ -217,7 +220,10 @@ def write_rows(
 
 
 def _write_loads(lake: Lake, rows: Sequence[Row], pending: Sequence[str] = ()) -> None:
-    """Record loads in the table `loads`, without `loaded_at` for tables still to be written."""
+    """Upsert records of loaded files into the table `loads`.
+
+    Those for the `pending` tables, which are not written yet, get no `loaded_at`.
+    """
     if loads := [{**x, c.LOADED_AT: None} if x[c.TABLE] in pending else x for x in rows]:
         lake.merge(LOADS.name, pa.Table.from_pylist(loads, lake.arrow_schema(LOADS.name)))
 
@@ -229,7 +235,10 @@ def _write_rejects(lake: Lake, rejects: Sequence[LoadReject], transaction: Trans
 
 
 def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[Row]:
-    """Yield a load's bookkeeping rows: one per file and target table, or per synthesized count."""
+    """Yield the rows of the table `loads` that record which inputs have been stored.
+
+    There is one per file and target table, and one per MQ count that messages were generated for.
+    """
     now = datetime.now(UTC)
     for at, file in enumerate(x for x in files if x.has_valid_content):
         load = {

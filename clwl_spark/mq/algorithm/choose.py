@@ -130,7 +130,7 @@ def load() -> None:
 def _estimate_steps(
     puts: Puts, choices: Choices, history: History, *_: object, **__: object
 ) -> int:
-    """Estimate the work of routing messages, in route comparisons, to decide on compiling."""
+    """Estimate the loop iterations to route these messages, to decide if numba should compile."""
     routes = np.diff(choices.route_start[choices.choice_start]).astype(np.int64)
     # Rule 15 scans the routes once for each one that it keeps.
     scans = np.where(routes > choices.mruc, choices.mruc + 2, 1)
@@ -143,10 +143,10 @@ def _estimate_steps(
 def choose_in_order(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, chosen: Longs, bound: Flags
 ) -> None:
-    """Choose each message's route in order, updating the balancing `history` in place.
+    """Run MQ's workload balancing over messages in put order, updating `history` in place.
 
-    The results go to `chosen` and `bound`, as in `Routed`. A binding expires after `binding_ttl`
-    microseconds without a message.
+    Each message's route index is written to `chosen`, and to `bound` whether it followed an earlier
+    binding. A binding expires after `binding_ttl` microseconds without a message.
 
     Source: SEMANTICS 5 (rule 15, balancing), R3, C1 and P21 (resets), 6 and P15 (binding).
     """
@@ -159,9 +159,10 @@ def choose_in_order(
 def choose_with_overrides(
     puts: Puts, choices: Choices, history: History, binding_ttl: int, routed: Routed
 ) -> None:
-    """Choose each message's route in order, or take its override from `routed.wanted`.
+    """Run workload balancing over messages in order, writing their routes to `routed`.
 
-    An override counts in the history like a route that the algorithm chose.
+    The caller can force a message's route in `routed.wanted`. That counts in the balancing history
+    like a route that the algorithm chose.
     """
     plans, snapshots, keys, times, firsts = puts
     shift, _ = _standing_layout(history.balance.shape[0])
@@ -233,7 +234,10 @@ def _route_without_resets(  # noqa: PLR0915 - one loop; calls that are not inlin
 
 @internal
 def _apply_override(route: int, at: int, overrides: Longs, default: Longs) -> int:
-    """Save the algorithm's route in `default`; return the message's override, else that route."""
+    """Return the route that the caller forces on a message, or else workload balancing's choice.
+
+    Balancing's choice is saved in `default` either way.
+    """
     default[at] = route
     return overrides[at] if route != NOT_CHOSEN and overrides[at] != NOT_CHOSEN else route
 
@@ -305,9 +309,10 @@ def _unpack_standings(
 
 @internal
 def _comparison_masks(route_start: Ints, weight: Longs, low: int, by_factor: bool) -> Longs:  # noqa: FBT001
-    """Return, per choice of route, a bit mask for the packed factor and number that it compares.
+    """Return a bit mask per set of candidate routes that selects what balancing compares.
 
-    The factor counts only if a route has a weight other than the default, or with `by_factor`.
+    A channel's sequence number and balancing factor share one integer. The mask includes the factor
+    only if a route's CLWLWGHT is not 50, or with `by_factor`.
     """
     bits = np.full(route_start.shape[0] - 1, -1 if by_factor else low, dtype=np.int64)
     for choice in range(bits.shape[0]):
@@ -319,7 +324,10 @@ def _comparison_masks(route_start: Ints, weight: Longs, low: int, by_factor: boo
 
 @compiled_unless_small(lambda newest, snapshot, *_: 1 + max(0, snapshot - newest))
 def apply_resets(newest: int, snapshot: int, pending: Flags, balance: Longs) -> None:
-    """Zero all balancing factors if a snapshot in (`newest`, `snapshot`] has a reset pending."""
+    """Zero the channels' balancing factors if a newly reached topology snapshot requires it.
+
+    Those are the snapshots in (`newest`, `snapshot`] that `pending` flags. Their flags are cleared.
+    """
     for position in range(newest + 1, snapshot + 1):
         if pending[position]:
             pending[position] = False
@@ -328,7 +336,10 @@ def apply_resets(newest: int, snapshot: int, pending: Flags, balance: Longs) -> 
 
 @inlined
 def _lowest_route(begin: int, end: int, channel: Ints, standing: Longs, mask: int) -> int:
-    """Return the first route with the lowest packed factor and sequence number, or NOT_CHOSEN."""
+    """Return the route that workload balancing picks next from a range, or NOT_CHOSEN if empty.
+
+    It is the first whose channel has the lowest balancing factor and sequence number under `mask`.
+    """
     best = NOT_CHOSEN
     least = np.iinfo(np.int64).max
     for route in range(begin, end):
@@ -360,9 +371,9 @@ def recent_routes(
 def _lowest_recent_route(
     begin: int, end: int, choices: Choices, mruc: int, standing: Longs, low: int
 ) -> int:
-    """Return the route that balancing picks among the local and CLWLMRUC most recent ones.
+    """Return workload balancing's pick among local routes and the CLWLMRUC last used remote ones.
 
-    Only their weights decide whether the factor counts.
+    Only their weights decide whether the balancing factor counts.
     """
     is_recent = recent_routes(begin, end, choices, mruc, standing, low)
     routes = begin + np.nonzero(is_recent)[0]

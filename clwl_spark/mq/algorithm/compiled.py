@@ -74,6 +74,7 @@ def inlined(loop: Loop) -> Loop:
 
 
 def _compile_lazily(loop: Loop, **options: object) -> Loop:
+    """Wrap a function so that numba compiles it on its first call."""
     return cast("Loop", _LazyDispatcher(loop, options))
 
 

@@ -42,12 +42,12 @@ def replay_choices(
     counter: Longs,
     balance: Longs,
 ) -> None:
-    """Rebuild the balancing history (`counter`, `balance`) in place from past route choices.
+    """Rebuild the channels' workload balancing state in place, from the routes of past messages.
 
     Args:
-        recorded: for each outcome, the chosen channel (NONE_MADE, or LOCAL or FAILED if only that
+        recorded: for each message, the chosen channel (NONE_MADE, or LOCAL or FAILED if only that
             is known), the index of its choice, and what the channel's factor grows by.
-        resets: for each outcome, whether every factor becomes 0 before it.
+        resets: for each message, whether every factor becomes 0 before it.
         choices: `mruc` has one item per choice here, and not per plan.
     """
     chosen, choice, step = recorded
@@ -91,7 +91,7 @@ def _lowest_recent_route(
     balance: Longs,
     local: bool,  # noqa: FBT001
 ) -> int:
-    """Return the route that balancing picks among the local and CLWLMRUC most recent ones."""
+    """Return workload balancing's pick among local and the CLWLMRUC last used remote routes."""
     is_recent = recent_routes(routes[0], routes[1], choices, mruc, balance[:, 0].copy(), -1)
     return _lowest_route(routes, (True, is_recent), choices, balance, local)
 
@@ -257,6 +257,7 @@ def count_mismatches_by_weight_change(
 
 @internal
 def _count_mismatches(verdict: Ints) -> int:
+    """Count the messages whose observed route differs from the predicted one."""
     count = 0
     for one in verdict:
         count += one == DIFFERS
@@ -283,6 +284,7 @@ def with_channel_weight(choices: Choices, channel: int, weight: int) -> Choices:
 
 @internal
 def _copy_history(history: History) -> History:
+    """Return a deep copy of the workload balancing counters and bindings."""
     return History(
         history.counter.copy(),
         history.balance.copy(),
@@ -295,7 +297,7 @@ def _copy_history(history: History) -> History:
 
 @compiled_without_refcounts
 def _advance_to_snapshot(snapshot: int, history: History) -> None:
-    """Apply the pending resets of balancing factors up to a snapshot, if it is the newest yet."""
+    """Move the balancing history on to a newer topology snapshot, zeroing its factors if due."""
     if snapshot > history.brought[0]:
         apply_resets(history.brought[0], snapshot, history.pending, history.balance)
         history.brought[0] = snapshot
@@ -341,9 +343,10 @@ def _compare_message(
 def _assume_unrecorded_choices(
     plan: int, route: int, fits: Flags, choices: Choices, history: History, max_extra: int
 ) -> tuple[int, int]:
-    """Simulate unseen puts until the observed route is next; return it and their number.
+    """Explain a mispredicted route by adding puts that MQ did not record to the balancing history.
 
-    If none fits within `max_extra` choices, restore the history and return (NOT_CHOSEN, 0).
+    Puts are added until the observed route is next. Return that route and their number. If none
+    fits within `max_extra` choices, restore the history and return (NOT_CHOSEN, 0).
     """
     choice, mruc = choices.choice_start[plan], choices.mruc[plan]
     before, counter, assumed = history.balance.copy(), history.counter[0], 0

@@ -48,7 +48,7 @@ class Request(NamedTuple):
 
     @property
     def in_order(self) -> tuple[str, ...]:
-        """The sort key: all fields, with None as blank."""
+        """Return a sort key for a put request: its fields, with None as blank."""
         return tuple(x or "" for x in self)
 
 
@@ -203,7 +203,10 @@ class _Resolver:
         self.path.append(f"{self.name}@{self.qmgr}" if self.qmgr else self.name)
 
     def go_to(self, name: str, qmgr: str) -> Resolution | None:
-        """Continue name resolution with other names. The 17th time, return a 2189 failure (P10)."""
+        """Continue MQ name resolution with a new queue and queue manager name, and return None.
+
+        The 17th redirection counts as a loop, and returns a failure with reason 2189 (P10).
+        """
         if self.steps == MAX_RESOLUTION_STEPS:
             return self._fail_as_loop()
         self.steps += 1
@@ -220,12 +223,14 @@ class _Resolver:
         )
 
     def _fail_as_loop(self) -> Resolution:
+        """Return the failure (reason 2189) of a name resolution that goes round in a loop."""
         return self.fail(Reason.CLUSTER_RESOLUTION_ERROR, FailedStep.LOOP, self.qmgr or self.name)
 
     def _resolve_queue_name(self) -> Resolution | None:
-        """Resolve a queue name for which no other queue manager is named (rows 1 to 6).
+        """Resolve a queue name to a local definition or a cluster queue, or fail with 2085.
 
-        Naming this queue manager excludes the instances elsewhere in the cluster.
+        This applies if no other queue manager is named. Naming this one excludes the instances
+        elsewhere in the cluster. Source: SEMANTICS 2, rows 1 to 6.
         """
         queue = self.view.definitions.get(self.name)
         if queue is not None:
@@ -243,7 +248,7 @@ class _Resolver:
         return not self.qmgr and self.name in self.view.seen_queues
 
     def _resolve_alias(self, alias: QueueDefinition) -> Resolution | None:
-        """Follow a QALIAS to its target, keeping the queue manager name (row 1)."""
+        """Continue name resolution at a QALIAS's target queue or topic (SEMANTICS 2, row 1)."""
         self.note_defbind(alias)
         self._note_if_put_disabled(alias, FailedStep.ALIAS, self.name)
         ended = self.go_to(alias.target, self.qmgr)
@@ -257,6 +262,7 @@ class _Resolver:
         )
 
     def _resolve_alias_target(self) -> Resolution | None:
+        """Resolve the queue that a QALIAS points to; fail if it is unknown or of a wrong type."""
         target = self.view.definitions.get(self.name)
         if target is not None and target.qtype == QueueType.QREMOTE:
             return self._resolve_remote_queue(target)
@@ -278,7 +284,10 @@ class _Resolver:
         return self.end(PlanKind.LOCAL)
 
     def _resolve_remote_queue(self, remote: QueueDefinition) -> Resolution | None:
-        """Follow a QREMOTE (row 3). Reason 2184 takes precedence over put-disabled (P12)."""
+        """Continue name resolution with a QREMOTE's RNAME, RQMNAME and XMITQ.
+
+        Reason 2184 takes precedence over put-disabled. Source: SEMANTICS 2, row 3, and P12.
+        """
         self.note_defbind(remote)
         if remote.is_qmgr_alias or self.passed_remote:
             return self.fail(Reason.REMOTE_Q_NAME_ERROR, FailedStep.REMOTE_QUEUE, self.name)
@@ -290,7 +299,7 @@ class _Resolver:
         return self.go_to(remote.rname, remote.rqmname)
 
     def _targets_this_qmgr(self) -> bool:
-        """Return whether the object queue manager is blank or stands for this one (row 6)."""
+        """Return whether a put's ObjectQMgrName is blank or means the local queue manager."""
         view, queue = self.view, self.view.definitions.get(self.name)
         if self.qmgr in ("", view.qmgr, view.qsgname):
             return True
@@ -299,7 +308,7 @@ class _Resolver:
         return is_shared and ignores and self.qmgr in view.members
 
     def _resolve_qmgr_name(self) -> Resolution | None:
-        """Resolve an object queue manager name that is not this one's (rows 7 to 10)."""
+        """Resolve a remote ObjectQMgrName to an alias, a transmission queue or a cluster member."""
         queue = self.view.definitions.get(self.qmgr)
         if queue is None or (queue.qtype == QueueType.QALIAS and not self.steps):
             return self._resolve_undefined_qmgr()
@@ -314,7 +323,7 @@ class _Resolver:
         return self.fail(Reason.XMIT_Q_USAGE_ERROR, FailedStep.QMGR_NAME, self.qmgr)
 
     def _resolve_qmgr_alias(self, alias: QueueDefinition) -> Resolution | None:
-        """Follow a queue manager alias (row 8)."""
+        """Continue name resolution with a queue manager alias's RQMNAME and XMITQ."""
         self._note_if_put_disabled(alias, FailedStep.QMGR_ALIAS, self.qmgr)
         if alias.xmitq:
             self.qmgr = alias.rqmname
@@ -324,7 +333,10 @@ class _Resolver:
         return self.go_to(self.name, alias.rqmname)
 
     def _resolve_undefined_qmgr(self) -> Resolution:
-        """Reach a queue manager through the cluster, IGQ or DEFXMITQ (rows 9 and 10)."""
+        """Resolve a queue manager name that has no local definition, or fail with 2087.
+
+        The cluster is tried, then intra-group queuing, then DEFXMITQ (SEMANTICS 2, rows 9 and 10).
+        """
         if self.qmgr in self.view.seen_qmgrs:
             return self.end(PlanKind.QMGR)
         if self.view.igq and self.qmgr in self.view.members:

@@ -177,6 +177,7 @@ ORDER: Final[dict[Algorithm, tuple[tuple[int, ...], ...]]] = {
 
 
 def rule_numbers_in_order(algorithm: Algorithm) -> list[int]:
+    """Return the numbers of MQ's workload rules in the order that this version applies them."""
     return [number for numbers in ORDER[algorithm] for number in numbers]
 
 
@@ -222,21 +223,21 @@ class Semantics:
 
     @property
     def by_factor(self) -> bool:
-        """Whether balancing compares factors even if all weights are the default (R3)."""
+        """Whether workload balancing uses channels' factors even if every CLWLWGHT is 50 (R3)."""
         return self.algorithm == Algorithm.V7 and self.edition >= Edition.SECOND
 
     @property
     def shares_null_opens(self) -> bool:
-        """Whether messages without an open_id share one open."""
+        """Whether messages without an open_id are treated as put through one MQOPEN handle."""
         return self.null_open_id == NullOpenId.SHARED
 
     @property
     def wanted(self) -> "SemanticsOptions":
-        """The options that request exactly this variant of the workload algorithm."""
+        """These workload algorithm settings (version, edition, null_open_id) as user options."""
         return SemanticsOptions(self.algorithm, self.edition, self.null_open_id)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the algorithm's variant as a dict for JSON, without a default `null_open_id`."""
+        """Return the workload algorithm's settings as a dict, without a default `null_open_id`."""
         shared = {"null_open_id": self.null_open_id.value} if self.shares_null_opens else {}
         return {"algorithm": self.algorithm.value, "edition": self.edition.value, **shared}
 
@@ -257,7 +258,7 @@ class SemanticsOptions:
     null_open_id: NullOpenId | None = None
 
     def or_those(self, others: Semantics) -> Semantics:
-        """Return the requested variant of the algorithm, with unset options from `others`."""
+        """Return the user's workload algorithm settings, with unset ones taken from `others`."""
         return Semantics(
             self.algorithm or others.algorithm,
             self.edition or others.edition,
@@ -271,6 +272,7 @@ class SemanticsOptions:
 
 
 def _format_semantics(values: Mapping[str, Any]) -> str:
+    """Format workload algorithm settings as "name value, ..." for a message; "any" if none."""
     return ", ".join(f"{name} {value}" for name, value in values.items()) or "any"
 
 

@@ -115,6 +115,7 @@ def _choice_key(
 
 
 def _channel_keys(routes: Sequence[Route], kept: Sequence[int]) -> frozenset[ChannelKey]:
+    """Return the (queue manager, channel) pairs of the routes at the indexes `kept`."""
     return frozenset(routes[at].key for at in kept)
 
 

@@ -186,6 +186,7 @@ def _parse_messages(passage: Passage, cursor: _Cursor) -> Iterator[_Message]:
 
 
 def _starts_next_message(token: re.Match[str], message: _Message) -> bool:
+    """Return whether a token of amqsbcg or dmpmqmsg output begins another message."""
     if token.lastgroup in ("start", "bare") or token["code"] == "VER":
         return True
     return message.has_data and bool(token["code"] or token["offset"] == "00000000")

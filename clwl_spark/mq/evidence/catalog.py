@@ -63,12 +63,14 @@ class ClientCause(NamedTuple):
 
 @cache
 def _load_catalog() -> dict[str, Any]:
+    """Load the bundled catalog.yml, which explains MQ's message IDs and reason codes."""
     text = (files(__package__) / "catalog.yml").read_text(encoding="utf-8")
     return dict(load_yaml(text, trusted=True)[1])
 
 
 @cache
 def _meanings_by_id() -> dict[str, Meaning]:
+    """Map each known MQ message ID, such as AMQ9202, to its explanation and fix."""
     every = [Meaning(kind, **fields) for kind, fields in _load_catalog()["messages"].items()]
     return {message_id: x for x in every for message_id in x.ids}
 
@@ -91,7 +93,10 @@ def reason_code(code: int) -> ReasonCode:
 
 
 def searchable_codes() -> dict[str, str]:
-    """Map each known reason code and message ID to its search text, with any MQRC name."""
+    """Map each known MQ reason code and message ID to the text that a search matches it by.
+
+    That is the code itself, followed by its name if it is a reason code.
+    """
     reasons = {str(x): f"{x} {name}" for x, (name, *_) in _load_catalog()["reasons"].items()}
     return reasons | {x: x for x in _meanings_by_id()}
 
@@ -132,7 +137,7 @@ def errno_text(number: int) -> str:
 
 
 def fill_template(template: str, values: Mapping[str, str]) -> str:
-    """Substitute {name} in a catalog text, and drop each [optional part] that lacks a value."""
+    """Fill in an MQ error explanation's {name} fields; drop [optional text] that lacks a value."""
 
     def optional(part: re.Match[str]) -> str:
         return part[1] if all(values.get(x.lower()) for x in _VALUE.findall(part[1])) else ""

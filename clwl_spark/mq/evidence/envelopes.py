@@ -142,6 +142,7 @@ def _has_wrapped_lines(lines: list[str]) -> bool:
 
 
 def _is_json_envelope(line: str) -> bool:
+    """Return whether a line is a log tool's JSON object that wraps the original log line."""
     return line.startswith("{") and _remove_envelopes(_Record(0, line))[0].text != line
 
 
@@ -262,6 +263,7 @@ def _mq_entry(fields: Mapping[str, object]) -> dict[str, object] | None:
 
 
 def _join_origins(outer: str, inner: str | None) -> str:
+    """Join the names of a log record's nested sources, such as a host and a pod, with a slash."""
     return "/".join(filter(None, (outer, inner)))[-200:]
 
 
@@ -298,6 +300,7 @@ def _is_stamped(lines: list[str]) -> bool:
 
 
 def _is_mostly_descending(times: Iterable[str]) -> bool:
+    """Return whether a sequence of ISO timestamps goes backwards more often than forwards."""
     return sum((a > b) - (a < b) for a, b in pairwise(filter(None, times))) > 0
 
 

@@ -64,7 +64,7 @@ class LogEvent:
 
     @property
     def evidence(self) -> Evidence:
-        """The file, line and summary of the latest entry, quoting only MQ's own fields."""
+        """A citation of a repeated error log entry: its last file and line, summary and count."""
         fields = ", ".join(f"{name} {value}" for name, value in self.values.items() if value)
         notes = [f"{self.count:,} times" if self.count > 1 else "", format_log_time(self.order[0])]
         note = ", last at ".join(filter(None, notes))

@@ -173,6 +173,7 @@ class FailedCalls:
         return self.count > before
 
     def _count_call(self, call: Call, occurrence: Occurrences) -> None:
+        """Add a failed MQ call from an application's log to the tally of identical calls."""
         self.count += 1
         if earlier := self.groups.get(call):
             occurrence = max(occurrence, earlier)._replace(total=earlier.total + 1)
@@ -327,7 +328,7 @@ def _parse_call(trace: _Trace) -> Call:
 
 
 def _denied_calls(text: str) -> Iterator[tuple[int, str, Call]]:
-    """Yield line index, blank time and call for runmqsc's failed connections and RACF denials."""
+    """Find runmqsc's failed connections and RACF denials in a log; yield (line index, '', call)."""
     for pattern in (_MQSC, _RACF):
         index = done = 0
         for found in pattern.finditer(text):

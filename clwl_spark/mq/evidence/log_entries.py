@@ -144,7 +144,10 @@ def _fill_from_text(
 
 
 def _fill_missing(values: dict[str, str], names: Iterable[str], found: Iterable[str]) -> None:
-    """Pair `names` with `found` to fill gaps in `values`, skipping ???? and invalid MQ names."""
+    """Add values found in an error log entry to the dict `values`, under names that it lacks.
+
+    MQ's ???? placeholders, and invalid channel or queue names, are skipped.
+    """
     for name, raw in zip(names, found, strict=False):
         if name == "_" or name in values or not (value := raw.strip("? \xa0")):
             continue
@@ -354,10 +357,12 @@ class LogSplitter:
         yield from self._parse_line_range(lines, start, len(lines))
 
     def _parse_line_range(self, lines: list[str], start: int, stop: int) -> Iterator[Entry]:
+        """Yield the MQ error log entries in `lines[start:stop]`."""
         self._index = start
         return self._parse_mixed("\n".join(lines[start:stop]))
 
     def _parse_and_cache_line(self, line: str, index: int, key: str) -> list[Entry]:
+        """Return the MQ error log entries on one line, caching a single entry under `key`."""
         self._index = index
         entries = [*self._parse_mixed(line)]
         if key and len(entries) == 1:
@@ -390,6 +395,7 @@ class LogSplitter:
         yield from self._parse_text_entries(text[done:])
 
     def _parse_json_entry(self, message_id: str, fields: Mapping[str, Any]) -> Entry:
+        """Build an error log entry from the fields of one record of MQ's JSON log."""
         get = fields.get
         inserts = [
             f"{name}({x})" for name, new, old in _JSON_INSERTS if (x := get(new) or get(old))
@@ -444,6 +450,7 @@ class LogSplitter:
         self._index += before.count("\n")
 
     def _parse_headerless_entry(self, message_id: str, before: str, text: str) -> Entry:
+        """Parse an error log message without MQ's usual header, as in a z/OS or container log."""
         prefix = before[max(before.rfind("\n") + 1, len(before) - 200) :]
         iso = _ISO.search(prefix)
         time = f"{iso[1]}T{iso[2]}" if iso else self._undated_time(prefix)
@@ -476,7 +483,7 @@ class LogSplitter:
         host: str = "",
         thread: str = "",
     ) -> Entry:
-        """Return an error log entry's line, time, thread and content, which repeats share."""
+        """Return (line, time, thread, content) for an error log entry; repeats share a content."""
         time, meaning = time or self._passage.time_at(self._index), message_meaning(message_id)
         if not time and _WITHOUT_SEVERITY.fullmatch(message_id):
             meaning = meaning or UNKNOWN  # Someone pasted it, so it can be an error.
@@ -498,6 +505,7 @@ class LogSplitter:
         return self._passage.lines[self._index], time, thread, content
 
     def _report_damage(self, problem: str, later_lines: int = 0) -> None:
+        """Record the file, line and problem of an error log entry that cannot be read."""
         self._damage.add(self._source.file, self._passage.lines[self._index + later_lines], problem)
 
     def _report_headers(self, text: str) -> None:
@@ -576,7 +584,10 @@ def _parse_local_date(written: str, day_first: bool) -> str:  # noqa: FBT001
 
 
 def _is_day_first(dates: set[str]) -> bool:
-    """Guess whether dates have the day first, by which order makes more valid, then closer."""
+    """Guess whether a log's numeric dates are day/month rather than month/day.
+
+    The order that makes more dates valid wins, and then the one that puts them closer together.
+    """
 
     def oddness(day_first: bool) -> tuple[int, int, bool]:  # noqa: FBT001
         days = [date.fromisoformat(day) for x in dates if (day := _parse_local_date(x, day_first))]

@@ -55,7 +55,7 @@ _CLUSTER_KEYWORDS: Final = {
 
 
 def _objects_in_several_files(states: Sequence[FileState]) -> Iterator[tuple[Key, list[FileState]]]:
-    """Yield each MQ object that several files define, with those files, ignoring stored rows."""
+    """Yield the key of each MQ object that several input files define, with those files."""
     files: dict[Key, list[FileState]] = {}
     for state in states:
         for key, definition in state.objects.items():
@@ -70,9 +70,9 @@ def _altered_at(definition: Definition) -> str:
 
 
 def complete_clusters(states: Sequence[FileState]) -> None:
-    """Fill in a displayed object's missing CLUSTER or CLUSNL from another file, in place.
+    """Fill in the CLUSTER or CLUSNL that DISPLAY output omits from another file, in place.
 
-    A blank CLUSTER does not, for example, because the object may have a CLUSNL.
+    A blank CLUSTER counts as incomplete, because the object may have a CLUSNL.
     """
     for state in states:
         for key, this in state.objects.items():
@@ -88,7 +88,7 @@ def complete_clusters(states: Sequence[FileState]) -> None:
 
 
 def override_base_repositories(states: Sequence[FileState], namelists: Namelists) -> None:
-    """Replace the base snapshot's REPOS and REPOSNL by those of later files, in place.
+    """Overwrite a queue manager's previously stored REPOS and REPOSNL with those of new files.
 
     A file with an older ALTDATE, or with an unknown namelist, replaces nothing.
     """
@@ -162,9 +162,10 @@ def reconcile_clusters(states: Sequence[FileState], namelists: Namelists) -> Non
 
 
 def _adopt_clusters(state: FileState, winner: FileState, key: Key, lists: Namelists) -> None:
-    """Overwrite an object's clusters in one file with those in the file `winner`, or drop it.
+    """Make one MQSC file agree with the file `winner` on an object's clusters, in place.
 
-    A disagreement that no ALTDATE explains becomes a reject.
+    The losing definition is corrected, or else dropped. If no ALTDATE shows that it is the older
+    one, the disagreement is also recorded as an error.
     """
     this, other = state.objects[key], winner.objects[key]
     mine, others = (
@@ -188,7 +189,10 @@ def _adopt_clusters(state: FileState, winner: FileState, key: Key, lists: Nameli
 
 
 def _cluster_attributes(definition: Definition) -> Attributes:
-    """Return a definition's CLUSTER and CLUSNL, or REPOS and REPOSNL; one blanks the other."""
+    """Return an object's CLUSTER and CLUSNL, or a queue manager's REPOS and REPOSNL.
+
+    An omitted one is blank, unless a partial definition, such as DISPLAY output, sets neither.
+    """
     keywords = _CLUSTER_KEYWORDS.get(definition.kind, ())
     stated = {x: definition.attributes[x] for x in keywords if x in definition.attributes}
     in_part = (definition.shown or definition.is_change) and not any(stated.values())
@@ -210,9 +214,10 @@ _OBJECT_NAME: Final = re.compile(r"\w+ \w+ ?\( ?'?([^')]*[^') ])", re.ASCII)
 
 
 def assemble_rows(states: Sequence[FileState]) -> tuple[list[SourcedRow], list[Reject]]:
-    """Convert one queue manager's parsed files to snapshot rows and rejects; `states` is kept.
+    """Convert one queue manager's parsed MQSC files to topology table rows, and rejected lines.
 
     Namelists and topics apply across files. A key has several rows if files repeat each other.
+    `states` is not modified.
     """
     states = reconcile_files(states)
     context, rejects = build_context(states)
@@ -375,7 +380,7 @@ def _file_rows(
 
 
 def _action_row(state: FileState, script: Script) -> SourcedRow:
-    """Build the row of `actions` for a REFRESH or RESET command."""
+    """Build the table row that records an MQSC REFRESH or RESET command found in a file."""
     command = " ".join(script.text.split())
     match = _OBJECT_NAME.match(command)
     row: dict[str, object] = {
@@ -388,7 +393,10 @@ def _action_row(state: FileState, script: Script) -> SourcedRow:
 
 
 def _complete_view_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
-    """Yield a `views` row for each table that a file's unfiltered cluster DISPLAY fully covers."""
+    """Yield rows that record that a file lists all cluster queues or members a queue manager sees.
+
+    That needs an unfiltered DISPLAY QCLUSTER or CLUSQMGR. The rows go to the table `views`.
+    """
     display_lines = {x.kind: x.asked for x in reversed(state.views) if x.asked}
     for kind, table in TABLES_OF_VIEWS.items():
         if kind in display_lines and kind not in unread and table not in state.refused:
@@ -397,7 +405,10 @@ def _complete_view_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[
 
 
 def _refused_views(states: Sequence[FileState], rows: Sequence[SourcedRow]) -> list[SourcedRow]:
-    """Return `views` rows that mark a table incomplete if its DISPLAY failed and no file has it."""
+    """Return rows that record a queue manager's view of the cluster as incomplete.
+
+    There is one `views` row per table whose DISPLAY failed, unless another file lists it in full.
+    """
     complete = {row.values["table"] for row in rows if row.table == "views"}
     refused = {table: (x, line) for x in states for table, line in x.refused.items()}
     return [

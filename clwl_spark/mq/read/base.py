@@ -81,9 +81,10 @@ def _definition_rows_of_qmgr(
 
 
 def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) -> FileState:
-    """Rebuild a queue manager's definitions from a snapshot's rows, given by table.
+    """Rebuild a queue manager's MQSC object definitions from the rows of a stored snapshot.
 
-    Only rows with the observer `*` count. They appear to come from line 0 of the file `source`.
+    Only its own definitions (observer `*`) count, and not other members' DISPLAY output. They
+    appear to come from line 0 of the file `source`.
 
     Source: CONTRACT, 9.
     """
@@ -134,7 +135,10 @@ def _restore_object(
 def _restore_clusters(
     state: FileState, owner: str, clusters: list[str], keywords: tuple[str, str], kept: Attributes
 ) -> Attributes:
-    """Return CLUSTER or CLUSNL (REPOS or REPOSNL) for the clusters, adding a namelist if needed."""
+    """Express a list of clusters as a CLUSTER or CLUSNL (or REPOS or REPOSNL) attribute.
+
+    For several clusters, a namelist is added to `state` unless the original one still fits.
+    """
     namelist = state.objects.get(
         ("namelist", unquote_value(kept.get(values.PREFIX + keywords[1], "")))
     )

@@ -68,7 +68,7 @@ _REFUSED: Final = (
 
 
 def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
-    """Yield parsed runmqsc output, adding a reject and a marker after each DISPLAY MQ refused.
+    """Pass on parsed runmqsc output, adding an error record after each DISPLAY that MQ refused.
 
     A DEFINE or ALTER that failed is not reported: the queue manager does not have that change.
     """
@@ -94,7 +94,10 @@ def with_refusals(events: Iterable[Event]) -> Iterator[Event]:
 def _classify_failure(
     failure: CommandFailure, table: str | None, *, is_display: bool
 ) -> Iterator[Event]:
-    """Classify a failed DISPLAY: yield an empty result, a refusal, or nothing for a typo."""
+    """Yield records that say whether a failed DISPLAY found nothing or was refused by MQ.
+
+    A mistyped command yields nothing.
+    """
     if table is None or failure.reason == _SUMMARY:
         return
     if failure.reason in _EMPTY_REASONS or (not failure.reason and _NOT_FOUND.search(failure.text)):
@@ -133,7 +136,10 @@ _REQUESTS: Final = frozenset({"runCommand", "runCommandJSON"})
 
 
 def mark_complete_displays(events: Iterable[Event]) -> Iterator[Event]:
-    """Yield parsed runmqsc output, marking unfiltered cluster DISPLAY results and refusals."""
+    """Pass on parsed runmqsc output, flagging objects from an unfiltered cluster-wide DISPLAY.
+
+    Those are DISPLAY CLUSQMGR and QCLUSTER. A DISPLAY that MQ refused gets an error record.
+    """
     display = _LastDisplay(PARTIAL_VIEW)
     for event in with_refusals(events):
         if isinstance(event, DisplayObject):
@@ -153,7 +159,7 @@ class _LastDisplay(NamedTuple):
 
 
 def _display_after(display: _LastDisplay, event: Event) -> _LastDisplay:
-    """Return the DISPLAY command that output belongs to after one more parsed line or command."""
+    """Track the current DISPLAY command in a runmqsc transcript: return it as of the next item."""
     if isinstance(event, Script):
         return _LastDisplay(requested_kind(event.text) or PARTIAL_VIEW, event.line, by_script=True)
     if isinstance(event, OtherLine | QmgrHint):
@@ -167,9 +173,9 @@ def _display_after(display: _LastDisplay, event: Event) -> _LastDisplay:
 
 
 def requested_kind(command: str) -> str | None:
-    """Return the kind of cluster object that a DISPLAY command lists without a filter.
+    """Return "clusqmgr" or "queue" if a command is an unfiltered DISPLAY CLUSQMGR or QCLUSTER.
 
-    It is a key of `TABLES_OF_VIEWS`, `PARTIAL_VIEW` for any other DISPLAY, or None for no DISPLAY.
+    Any other DISPLAY gives `PARTIAL_VIEW`, and any other command None.
     """
     match = _DISPLAY.match(command.strip())
     return _complete_view_kind(match) if match else None
@@ -306,7 +312,7 @@ _PIPED: Final = re.compile(r"\brunmqsc\b[^|]*+\|(?!\||\s*+(?:tee|cat|more|less)\
 
 
 def dump_capture(line: int, command: str) -> Captured:
-    """Return a marker of whether the dmpmqcfg command in a dump's header lists all objects."""
+    """Return a record of whether a dump is complete: its dmpmqcfg command had no filter."""
     return Captured(line, DUMP, whole=not _DUMP_FILTER.search(command))
 
 
@@ -319,9 +325,9 @@ class _Request(NamedTuple):
 
 
 def with_captures(events: Iterable[Event]) -> Iterator[Event]:
-    """Yield parsed runmqsc output, adding markers of what was listed in full or refused.
+    """Pass on parsed runmqsc output, adding records of which object types it lists in full.
 
-    The objects of a filtered DISPLAY are marked as such.
+    Refused DISPLAYs get a record too, and the objects of a filtered DISPLAY are flagged.
     """
     request = _Request()
     awaited = in_session = False

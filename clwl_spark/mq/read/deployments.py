@@ -209,6 +209,7 @@ def split_ini(text: str, source: str) -> tuple[Ini | None, list[Reject], str | N
 
 
 def _has_used_stanza(text: str) -> bool:
+    """Return whether a text has qm.ini's AutoCluster or Variables stanza."""
     return "=" in text and _USED_STANZA.search(text) is not None
 
 
@@ -371,4 +372,5 @@ def with_repository_names(
 
 
 def _addresses_without_default_port(conname: str) -> set[str]:
+    """Return the set of addresses in a CONNAME, with any "(1414)" removed for comparison."""
     return {x.removesuffix("(1414)") for x in split_conname(conname)} - {""}

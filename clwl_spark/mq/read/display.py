@@ -219,6 +219,7 @@ def _end_of_block(lines: Sequence[str], index: int) -> int:
 
 @lru_cache(maxsize=4096)
 def _is_attribute_or_blank(line: str) -> bool:
+    """Return whether a line of DISPLAY output is blank or starts with an attribute."""
     return not line.strip() or bool(_PLAIN.match(line))
 
 
@@ -265,6 +266,7 @@ def _find_resumption(lines: Sequence[str], index: int) -> int | None:
 
 
 def _has_keyword(lines: Iterable[str], key: str) -> bool:
+    """Return whether any of these lines of DISPLAY output has the attribute `key`."""
     return any(key in KEY.findall(line) for line in lines)
 
 
@@ -316,6 +318,7 @@ def _end_of_value(lines: Sequence[str], index: int) -> int:
 
 
 def _begins_attribute(line: str) -> bool:
+    """Return whether a line's first word is a known MQSC attribute keyword."""
     word = _FIRST_WORD.match(line)
     return word is not None and word[1] in EVERY_KEYWORD
 

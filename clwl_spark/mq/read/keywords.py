@@ -32,11 +32,15 @@ _CLUSQMGR: Final = (
 
 
 def _keyword_set(text: str) -> frozenset[str]:
+    """Split blank-separated MQSC keywords into a frozenset."""
     return frozenset(text.split())
 
 
 def _object_keywords(kind: str, subtype: str = "") -> frozenset[str]:
-    """Return an object type's MQSC keywords, with DISPLAY's, as scripts can be pasted output."""
+    """Return the keywords that MQSC's DEFINE, ALTER, DELETE or DISPLAY take for an object type.
+
+    DISPLAY's are included because a script may have been pasted from its output.
+    """
     return syntax.keywords(kind, "DEFINE ALTER DELETE DISPLAY", subtype) | _COMMON_KEYWORDS
 
 

@@ -48,9 +48,10 @@ def merge_rows_by_key(rows: Iterable[SourcedRow]) -> tuple[list[SourcedRow], lis
 
 
 def _group_by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
-    """Group snapshot rows by table and key, in file order.
+    """Group topology rows from several files by table and primary key, keeping file order.
 
-    A row whose DISPLAY omitted the cluster joins each of its object's groups, or else is unshared.
+    A row whose DISPLAY omitted the cluster is copied to each cluster that its object is in, or else
+    counts as not clustered.
     """
     keys: dict[Key, list[SourcedRow]] = {}
     waiting: list[SourcedRow] = []
@@ -70,6 +71,7 @@ def _group_by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
 
 
 def _row_key(row: SourcedRow) -> Key:
+    """Return a topology row's table name and primary key values, as one tuple."""
     return (row.table, *map(row.values.__getitem__, KEYS[row.table]))
 
 
@@ -89,6 +91,7 @@ def _merge_group(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
 
 
 def _merge_in_order(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
+    """Merge several files' rows for one MQ object into one; add conflicts to `rejects`."""
     merged, *others = rows
     for row in others:
         merged = _merge_pair(merged, row, rejects)

@@ -309,7 +309,7 @@ def _hides_a_secret(command: Command) -> bool:
 
 
 def _parse_dumped_define(text: str) -> Command | None:
-    """Parse a dump's DEFINE through a cache, because most of them differ only in their names."""
+    """Parse a DEFINE from dmpmqcfg quickly, reusing the parse of one that differs only in name."""
     head = _DUMPED.match(text)
     model = _parse_cached(f"{head[1]}X{text[head.end() :]}") if head else None
     if head is None or model is None:

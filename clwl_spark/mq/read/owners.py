@@ -168,9 +168,10 @@ class Owners:
         members: Mapping[str, str],
         known: Mapping[str, Owner] | None = None,
     ) -> "Owners":
-        """Assign scripts to queue managers from deployments, uniform clusters and file names.
+        """Work out which queue manager each MQSC script is for, and reparse it; return self.
 
-        `known` has the owners in another version of the files.
+        The evidence is deployment files, uniform cluster settings and file names. `known` has the
+        assignments from another version of the files.
         """
         if not (observer or members):
             self._assign_owners(self._owners_by_mounts())
@@ -238,7 +239,10 @@ class Owners:
         return {y for x in self.inferred.values() if x.is_guess for y in x.qmgrs}
 
     def name_from_senders(self, script: FileReading) -> str:
-        """Infer a script's queue manager from the RQMNAME sent to its receivers, or return ''."""
+        """Guess which queue manager an MQSC script is for, from who sends to it; '' = unclear.
+
+        It is the RQMNAME that other scripts route over the channels that this script receives on.
+        """
         defined = file_objects(script)
         receivers = {x.name for x in defined if x.subtype in ("RCVR", "RQSTR")}
         names: set[str] = set()
@@ -258,7 +262,10 @@ class Owners:
         return names.pop() if len(names) == 1 else ""
 
     def trial(self, reading: FileReading) -> FileReading:
-        """Return a parsed script, reparsed under a dummy name if its queue manager is unknown."""
+        """Return a parsed MQSC script whose objects can be inspected even without a queue manager.
+
+        A script whose queue manager is unknown is parsed again under a dummy name.
+        """
         if not _is_nameless(reading):
             return reading
         if reading.source not in self._trials:
@@ -415,7 +422,10 @@ class Owners:
         return not any(are_peers(x, y) for x, y in pairs if x.source in scripts)
 
     def _has_unexplained_names(self) -> bool:
-        """Return whether an RQMNAME or DESTQMGR is unknown, so a guessed name may be wrong."""
+        """Return whether the scripts send to a queue manager (RQMNAME, DESTQMGR) that none is for.
+
+        That suggests that a queue manager name guessed for a script is wrong.
+        """
         objects = [(x.qmgr, y) for z in self.readings for x in z.states for y in x.objects.values()]
         explained = {qmgr for qmgr, _ in objects}
         explained |= {
@@ -444,7 +454,10 @@ def _addressed_qmgrs(objects: Iterable[Definition]) -> Iterator[str]:
 
 
 def are_named_by_subject(files: Iterable[str]) -> bool:
-    """Return whether files are in one folder and named by subject, as in 20-queues.mqsc."""
+    """Return whether MQSC files share a folder and are named by content, as 20-queues.mqsc is.
+
+    Such names suggest the scripts of one queue manager, and not one script for each.
+    """
     paths = [*map(PurePath, files)]
     words = (y for x in paths for y in file_name_words(x))
     return len({x.parent for x in paths}) == 1 and all(map(_SUBJECT.fullmatch, words))
@@ -463,7 +476,10 @@ def other_qmgr_in(file: str, name: str, others: Collection[str] = ()) -> str:
 
 
 def are_peers(one: FileReading, other: FileReading) -> bool:
-    """Return whether two files have the two ends of a channel, or each join the same cluster."""
+    """Return whether two MQSC files must be for different queue managers.
+
+    They are if they define opposite ends of a channel, or different CLUSRCVRs in one cluster.
+    """
     mine, theirs = ([y for y in file_objects(x) if y.kind == "channel"] for x in (one, other))
     ends = {x.name: x.subtype for x in mine if x.subtype not in ("SVRCONN", "CLNTCONN")}
     joined = {x.attributes.get("CLUSTER"): x.name for x in mine if x.subtype == "CLUSRCVR"}
@@ -481,7 +497,7 @@ def defined_in(reading: FileReading) -> dict[tuple[str, str], Mapping[str, str]]
 
 
 def observer_notes(readings: Sequence[FileReading], observer: str | None) -> list[str]:
-    """Return a warning if --observer gave one queue manager scripts that seem to be for several."""
+    """Return a warning if --observer names one queue manager but the scripts seem for several."""
     if not observer or "{" in observer:
         return []
     plain = {x.source: x for x in readings if x.script and not x.is_named}

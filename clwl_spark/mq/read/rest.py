@@ -434,6 +434,7 @@ def _end_of_response(lines: Sequence[str], index: int) -> int:
 
 
 def _item_events(located: JsonItem, line: int) -> Iterator[Event]:
+    """Yield the MQ objects, commands or failures that one item of REST API JSON describes."""
     item = located.item
     if isinstance(item, UnreadableText):
         yield UnreadableText(line, item.text, item.reason)
@@ -496,7 +497,7 @@ def _command_failure(item: Mapping[str, object], line: int) -> CommandFailure:
 
 
 def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
-    """Yield the MQ objects in a REST reply or flat JSON, after any queue manager it names."""
+    """Yield the MQ objects in a REST API reply, after a marker of its queue manager, if named."""
     name = item.get("qmgr")
     if isinstance(name, str) and name.strip():
         yield SessionStart(line, name.strip(), "json")

@@ -134,6 +134,7 @@ def resolve_namelist(namelist: str, keyword: str, context: QmgrContext) -> list[
 
 
 def missing_namelist_error(namelist: str, keyword: str, qmgr: str) -> StatementError:
+    """Build the error for a CLUSNL or REPOSNL that names a namelist which no file defines."""
     return StatementError(
         f"{keyword}({namelist}) refers to a namelist that none of the files for {qmgr} defines. "
         "Add its DEFINE NAMELIST command, or ingest a full dmpmqcfg dump"
@@ -144,13 +145,14 @@ BuiltRows = Iterator[tuple[str, dict[str, object]]]
 
 
 def _qmgr_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
+    """Yield the table name and row for a queue manager's own attributes (ALTER QMGR)."""
     table = "queue_managers"
     keys = {"observer": EVERYONE, "qmgr": context.qmgr}
     yield table, {**keys, **values.convert_attributes(table, definition.attributes)}
 
 
 def _queue_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
-    """Yield a queue definition's row of `queues` for each of its clusters; '' if it has none."""
+    """Yield a queue definition's table rows: one per cluster, or one if it is not clustered."""
     table = "queues"
     clusters = definition_clusters(definition, context)
     queue = values.check_name(table, "queue", definition.name)
@@ -164,7 +166,7 @@ def _queue_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
 
 
 def _channel_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
-    """Yield a cluster channel's row for each of its clusters, or a message channel's one row."""
+    """Yield a channel definition's table rows: one per cluster, or one for an SDR, RCVR etc."""
     if definition.subtype in MESSAGE_CHANNEL_TYPES:
         yield _message_channel_row(definition, context)
         return
@@ -196,6 +198,7 @@ def _message_channel_row(
 
 
 def _topic_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
+    """Yield a topic definition's table rows: one per cluster, or one if it is not clustered."""
     table = "topics"
     topic = values.check_name(table, "topic", definition.name)
     for cluster in definition_clusters(definition, context):
@@ -229,6 +232,7 @@ def _subscription_rows(definition: Definition, context: QmgrContext) -> BuiltRow
 
 
 def _listener_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
+    """Yield the table name and row for an MQ listener's definition."""
     table = "listeners"
     keys = {"qmgr": context.qmgr, "listener": values.check_name(table, "listener", definition.name)}
     yield table, {**keys, **values.convert_attributes(table, definition.attributes)}
@@ -369,6 +373,7 @@ def _status_columns(attributes: Attributes, table: str = "channel_status") -> di
 
 
 def _channel_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
+    """Yield the table name and row for a DISPLAY CHSTATUS record, unless it is saved status."""
     if attributes.get("CHLTYPE") not in STORED_CHANNEL_TYPES or "SAVED" in attributes:
         # Saved status describes an instance that no longer runs.
         return
@@ -391,6 +396,7 @@ def _channel_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
 
 
 def _listener_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
+    """Yield the table name and row for a DISPLAY LSSTATUS record."""
     table = "listeners"
     name = values.check_name(table, "listener", attributes.get("LISTENER", ""))
     row = values.convert_attributes(table, attributes)
@@ -400,6 +406,7 @@ def _listener_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
 
 
 def _cluster_queue_rows(attributes: Attributes, observer: str) -> BuiltRows:
+    """Yield the table name and row for a cluster queue instance from DISPLAY QCLUSTER."""
     table = "queues"
     qtype = attributes.get("CLUSQT") or attributes.get("TYPE", "").replace("QCLUSTER", "")
     row = values.convert_attributes(table, attributes)
@@ -423,6 +430,7 @@ def _cluster_queue_rows(attributes: Attributes, observer: str) -> BuiltRows:
 
 
 def _queue_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
+    """Yield the table name and row for a queue's displayed status, such as its depth."""
     table = "queue_status"
     name = attributes.get("QUEUE") or attributes.get("QSTATUS", "")
     keys = {"qmgr": observer, "queue": values.check_name(table, "queue", name)}
@@ -430,6 +438,7 @@ def _queue_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
 
 
 def _application_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
+    """Yield the table name and row for a DISPLAY APSTATUS record; raise if it is incomplete."""
     table, status_type = "application_status", attributes["TYPE"].upper()
     if status_type not in values.SUBJECTS or not attributes.get("APPLNAME"):
         reason = "the DISPLAY APSTATUS record needs APPLNAME and a TYPE of APPL, QMGR or LOCAL"
@@ -444,6 +453,7 @@ def _application_status_rows(attributes: Attributes, observer: str) -> BuiltRows
 
 
 def _cluster_topic_rows(attributes: Attributes, observer: str) -> BuiltRows:
+    """Yield the table name and row for a cluster topic from DISPLAY TCLUSTER."""
     table = "topics"
     yield (
         table,

@@ -293,6 +293,7 @@ def _without_split_secrets(events: Iterable[Event]) -> Iterator[Event]:
 
 
 def _binary_file_reason(text: str) -> str:
+    """Return an error message that says why a binary file is not readable MQSC, and what to do."""
     by = detect_compression(text)
     if by == "ZIP":
         return "this is an Office document or another ZIP file; save its contents as plain text"
@@ -341,12 +342,18 @@ def _read_line(lines: Lines, index: int, match: Match | None, kind: str) -> Scan
 
 
 def _read_unknown(lines: Lines, index: int) -> ScanResult:
-    """Read a line that is not MQSC: a pipeline into runmqsc, or any other text."""
+    """Parse a non-MQSC line for MQSC that it pipes into runmqsc, or for a queue manager's name.
+
+    Return what was found, and the index of the next line.
+    """
     return _read_piped(lines, index) or (_read_other_line(lines, index), index + 1)
 
 
 def _read_piped(lines: Lines, index: int) -> ScanResult | None:
-    """Parse MQSC that a shell line pipes into runmqsc; None if it is echoed or changes nothing."""
+    """Parse the MQSC in a shell line such as `echo ... | runmqsc`; also return the next index.
+
+    Return None if runmqsc's output follows and repeats it, or if it changes nothing.
+    """
     scripts, end = piped_scripts(lines, index)
     following = next((x for x in lines[end : end + 3] if x.strip()), "")
     if not scripts or _OUTPUT.search(following):
@@ -393,6 +400,7 @@ def _read_other_line(lines: Lines, index: int) -> list[Event]:
 
 
 def _skip_line(_lines: Lines, index: int, _match: Match) -> ScanResult:
+    """Ignore a line of an MQSC file: return no parsed items, and the next line's index."""
     return [], index + 1
 
 
@@ -409,7 +417,10 @@ def _read_dump_command(_lines: Lines, index: int, match: Match) -> ScanResult:
 
 
 def _read_captures(_lines: Lines, index: int, match: Match) -> ScanResult:
-    """Parse `clwl export`'s comment on which object types were listed in full; `!` = failed."""
+    """Parse the comment in `clwl export`'s MQSC that says which object types it lists in full.
+
+    A leading `!` marks a type whose listing failed. The next line's index is also returned.
+    """
     subjects = [x for x in match["captured"].split() if x.lstrip("!") in (DUMP, SCRIPT, *KINDS)]
     return [
         Captured(index + 1, x.lstrip("!"), x[0] != "!") for x in (f"!{DUMP}", *subjects)
@@ -417,6 +428,7 @@ def _read_captures(_lines: Lines, index: int, match: Match) -> ScanResult:
 
 
 def _read_session_end(_lines: Lines, index: int, _match: Match) -> ScanResult:
+    """Return an end-of-session marker for runmqsc's closing line, and the next line's index."""
     return [SessionEnd(index + 1)], index + 1
 
 

@@ -256,6 +256,7 @@ def _stray_line_reason(line: str) -> str:
 
 
 def _line_reject(source: str, event: OtherLine | QmgrHint | Script, reason: str) -> Reject:
+    """Build the record of a rejected line of an MQSC file: its location, text and the reason."""
     return Reject(source, event.line, event.text.strip()[:MAX_REJECT_TEXT], reason)
 
 
@@ -330,7 +331,7 @@ def _split_into_sections(events: Iterable[Event]) -> list[Section]:
 
 
 def _section_after_end(current: Section, event: Event) -> Section | None:
-    """Return a new file section if a line starts runmqsc again after a typed END, or None."""
+    """Start a new section of a transcript if a line reruns runmqsc after END; else return None."""
     if not isinstance(event, QmgrHint | OtherLine) or not opens_session(event.text):
         return None
     if isinstance(event, QmgrHint):
@@ -340,7 +341,10 @@ def _section_after_end(current: Section, event: Event) -> Section | None:
 
 
 def _section_started_by(current: Section, event: Event, number: int) -> Section | None:
-    """Return a new file section if a parsed line changes session or queue manager, or None."""
+    """Start a new section of a transcript if its runmqsc session or queue manager changes here.
+
+    Return None if the current section continues.
+    """
     if isinstance(event, SessionStart):
         return Section(event.qmgr, event.origin, (), event.terminator)
     if isinstance(event, Script):
@@ -355,7 +359,7 @@ def _section_started_by(current: Section, event: Event, number: int) -> Section 
 
 
 def _section_of_other_qmgr(current: Section, displayed: DisplayObject) -> Section | None:
-    """Return a new file section if DISPLAY QMGR output shows another queue manager, or None."""
+    """Start a new transcript section if DISPLAY QMGR shows another queue manager; else None."""
     name = (
         displayed.attributes.get("QMNAME", current.qmgr)
         if displayed.kind == "qmgr"
@@ -372,7 +376,10 @@ def _ends_run(run: Section, event: Event) -> bool:
 
 
 def _without_prose(sections: list[Section], source: str) -> tuple[list[Section], list[Reject]]:
-    """Drop a transcript's commands that are not runmqsc's echo, and reject stray MQSC lines."""
+    """Remove a runmqsc transcript's typed commands, so that only runmqsc's echo of each counts.
+
+    Also return error records for MQSC that is misspelt or outside any runmqsc session.
+    """
     events = [event for section in sections for event in section.events]
     echoed = any(isinstance(event, Script) and event.number for event in events)
     if not (echoed or _is_transcript(sections, events)):

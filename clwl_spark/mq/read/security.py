@@ -220,6 +220,7 @@ def _enumerated_value(attributes: Attributes, keyword: str, allowed: Sequence[st
 
 
 def _format_list(items: Iterable[str]) -> str:
+    """Format names as a sorted, comma-separated MQSC list, without blanks or duplicates."""
     return ",".join(quote_value(x) for x in sorted({*items} - {""}))
 
 
@@ -238,6 +239,7 @@ def applies_to_rule(change: RuleChange, name: str) -> bool:
 
 
 def _rule_from_row(row: Mapping[str, object]) -> RuleChange:
+    """Convert a stored CHLAUTH rule to the SET CHLAUTH ACTION(REPLACE) that recreates it."""
     return RuleChange(0, "REPLACE", str(row["subtype"]), json.loads(str(row["attributes"])))
 
 

@@ -115,6 +115,7 @@ def _depends_on_deferred(state: FileState, command: Command) -> bool:
 
 
 def _defer_command(state: FileState, command: Command, script: Script) -> None:
+    """Set an MQSC command aside until all files are read, as another may define its object."""
     state.open.append(script)
     if command.verb == "DEFINE":
         state.pending.add((command.kind, command.name))
@@ -194,7 +195,7 @@ def _check_namelist(command: Command, defined: set[Key], qmgr: str) -> None:
 def _apply_deferred_define(
     state: FileState, owners: Sequence[FileState], command: Command, script: Script
 ) -> None:
-    """Apply a DEFINE that had to wait for other files. LIKE copies from the last that has it."""
+    """Apply a postponed MQSC DEFINE, copying its LIKE object from the last file that defines it."""
     like = command.attributes.get("LIKE", "")
     if like and not owners:
         raise _undefined_object_error(f"LIKE({like})", command.kind)
@@ -205,6 +206,7 @@ def _apply_deferred_define(
 
 
 def _undefined_object_error(what: str, kind: str) -> StatementError:
+    """Build the error for an MQSC ALTER or LIKE of an object that no file has defined yet."""
     reason = (
         f"{what} cannot be applied, because the object is not defined in this file or an earlier "
         "one"
@@ -333,7 +335,7 @@ def _replaces_existing(new: Definition, old: Definition, command: Command) -> bo
 
 
 def _is_master(one: Definition, other: Definition) -> bool:
-    """Return whether `one` is the z/OS group definition that `other` is a copy of."""
+    """Return whether `one` has z/OS's QSGDISP(GROUP) and `other` does not, so is its local copy."""
     mine, others = (part.attributes.get("QSGDISP", "QMGR").upper() for part in (one, other))
     return mine == "GROUP" and others != "GROUP"
 
@@ -459,7 +461,10 @@ def action_name(text: str) -> str:
 
 
 def _describe_skipped(event: Event) -> str | None:
-    """Name the kind of MQSC command or output that is not stored; '' = trivial, None = stored."""
+    """Return a label for an MQSC command or output that ingest ignores, for reporting to the user.
+
+    It is '' if that is not worth reporting, and None if it is not ignored.
+    """
     if isinstance(event, SkippedOutput):
         return event.what
     if isinstance(event, DisplayObject):
@@ -468,7 +473,7 @@ def _describe_skipped(event: Event) -> str | None:
 
 
 def _describe_skipped_object(record: DisplayObject) -> str | None:
-    """Name the kind of a displayed object that snapshots do not store; None if they may."""
+    """Return a label for a type of DISPLAY output that ingest ignores; None if it may be stored."""
     chltype = record.attributes.get("CHLTYPE", "")
     qtype = record.attributes.get("TYPE", "")
     if record.kind == "status" and "SAVED" in record.attributes:
@@ -492,7 +497,10 @@ def _is_default_channel(record: DisplayObject) -> bool:
 
 
 def _describe_skipped_command(script: Script) -> str | None:
-    """Name the kind of an MQSC command that changes nothing stored; '' = trivial, None = it may."""
+    """Return a label, such as "NAMELIST", for an MQSC command that produces no table row.
+
+    It is '' if that is not worth reporting, as for a DISPLAY, and None if it may produce a row.
+    """
     verb, word = verb_and_object_type(script.text)
     if not word or verb in _ASKING:
         return ""
@@ -610,7 +618,7 @@ _NO_ATTRIBUTES: Final = "this DISPLAY message is not followed by the object's at
 
 
 def _add_displayed(state: FileState, record: DisplayObject) -> None:
-    """Store a displayed object in a file's state: as a definition if local, else as observed."""
+    """Add one object from DISPLAY output to a file's parsed definitions or status records."""
     if record.unread:
         is_head = record.unread.startswith("AMQ")
         raise StatementError(_NO_ATTRIBUTES if is_head else _MALFORMED_OUTPUT)

@@ -126,6 +126,7 @@ def _invalid_values(command: ParsedCommand) -> Iterator[str]:
 
 
 def _is_system_object(command: ParsedCommand) -> bool:
+    """Return whether an MQSC command is for an object named SYSTEM.*."""
     return command.name.startswith("SYSTEM.")
 
 

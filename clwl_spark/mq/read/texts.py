@@ -171,7 +171,10 @@ def _read_events(events: Sequence[Event], source: str, observer: str | None) -> 
 
 
 def _count_unowned_records(events: Sequence[Event]) -> dict[str, int]:
-    """Count the skipped records of a file without a queue manager; {} if any is needed."""
+    """Count by kind what is ignored in an MQSC file whose queue manager is unknown.
+
+    The result is {} if the file has any object that must be stored.
+    """
     return count_skipped_content(
         SkippedOutput(x.line, f"{name} {_UNOWNED}") if (name := describe_supplement(x)) else x
         for x in events

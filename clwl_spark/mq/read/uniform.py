@@ -72,6 +72,7 @@ class _File:
 
     @cached_property
     def commands(self) -> list[Script]:
+        """The MQSC commands in the file."""
         text = self.reading.script
         return [x for x in scan_events(text) if isinstance(x, Script)] if text else []
 
@@ -87,7 +88,10 @@ class _File:
 
     @cached_property
     def role(self) -> str:
-        """What the file sets for one cluster member: CONNAME, a CLUSRCVR (its verb), or ''."""
+        """Which member-specific setting a uniform cluster's file has, if any.
+
+        It is CONNAME for that ini variable, the MQSC verb for a CLUSRCVR command, or else ''.
+        """
         if CONNAME in self.ini.variables:
             return CONNAME
         return next((x.verb for x in self.channels if channel_type(x) == "CLUSRCVR"), "")
@@ -147,7 +151,10 @@ def apply_to_members(
 
 
 def _without_repeated_reports(reading: FileReading, earlier: Sequence[FileReading]) -> FileReading:
-    """Drop a parsed script's rejects and counts if another cluster member already reported them."""
+    """Clear a shared MQSC script's errors and counts if it was already read for another member.
+
+    A uniform cluster's script is parsed once per member, but should be reported only once.
+    """
     is_repeat = any(x.source == reading.source for x in earlier)
     return replace(reading, rejects=(), needless={}, actions={}) if is_repeat else reading
 
@@ -217,7 +224,7 @@ def _names_like(files: Sequence[_File], names: Sequence[str]) -> Iterator[str]:
 
 
 def _check_one_cluster(files: Sequence[_File], shared: Sequence[_File]) -> None:
-    """Raise `IngestError` if files are shared, but describe several uniform clusters."""
+    """Raise `IngestError` if there are several uniform clusters and a file could belong to any."""
     clusters = sorted({x.ini.cluster for x in files} - {""})
     common = [*shared, *(x for x in files if x.ini.cluster and not x.owner)]
     if clusters[1:] and common:
@@ -281,7 +288,10 @@ def _read_as_member(member: UniformMember, scripts: Sequence[_File]) -> list[Fil
 def _auto_cluster_reading(
     member: UniformMember, source: _File | None, readings: Sequence[FileReading]
 ) -> list[FileReading]:
-    """Build a parsed file with the ALTER QMGR that qm.ini's AutoCluster implies for a member."""
+    """Return the ALTER QMGR that qm.ini's AutoCluster stanza implies, as a list of parsed files.
+
+    It sets a member's uniform cluster, and REPOS if it is a full repository. The list may be empty.
+    """
     states = [y for x in readings for y in x.states if y.qmgr == member.name]
     objects = [y for x in states for y in x.objects.values()]
     cluster = member.variables.get(AUTOCL)

@@ -117,7 +117,7 @@ def to_mqsc_value(column: str, value: object) -> str:
 
 
 def alteration_time(attributes: Attributes, *prefixes: str) -> str:
-    """Return "date time" from the first prefix with a date, such as ALT for ALTDATE; else ''."""
+    """Return an object's "ALTDATE ALTTIME", or the first such pair among `prefixes`; '' if none."""
     for prefix in prefixes:
         date = attributes.get(f"{prefix}DATE", "")
         if date:
@@ -126,7 +126,7 @@ def alteration_time(attributes: Attributes, *prefixes: str) -> str:
 
 
 def is_count(value: str) -> bool:
-    """Return whether a value is a valid count, or blank."""
+    """Return whether a displayed MQ value, such as a queue depth, is a whole number or blank."""
     return not value or bool(_NUMBER.fullmatch(value))
 
 
@@ -200,7 +200,10 @@ _FEWEST_OF_ALL: Final = {"QLOCAL": 20, "QMODEL": 20, "channel": 12, "qmgr": 20, 
 
 @cache
 def _keywords_not_kept(kind: str, subtype: str) -> frozenset[str]:
-    """Return the keywords that are not stored in `definitions` for a type of object."""
+    """Return the MQSC keywords to leave out of an object's stored JSON of extra attributes.
+
+    They mostly have their own table columns, or are read-only.
+    """
     columns = KEYWORDS.get(TABLE_OF.get((kind, subtype), ""), {}).values()
     dynamic = [] if subtype == "QMODEL" else ["DEFTYPE"]
     skipped = {*_NEVER_KEPT.split(), *syntax.read_only(kind, subtype), *columns, *dynamic}
@@ -210,7 +213,10 @@ def _keywords_not_kept(kind: str, subtype: str) -> frozenset[str]:
 def uninterpreted_from_command(
     kind: str, subtype: str, parameters: Mapping[str, str]
 ) -> Attributes:
-    """Select an MQSC command's attributes that have no column, for storage without secrets."""
+    """Return an MQSC command's attributes that have no table column, with secrets left out.
+
+    They are stored as JSON, so that the definition can be exported whole.
+    """
     skipped = _keywords_not_kept(kind, subtype)
     return dict(
         [_stored_attribute(x, text[1:-1]) for x, text in parameters.items() if x not in skipped]
@@ -218,7 +224,10 @@ def uninterpreted_from_command(
 
 
 def uninterpreted_from_display(kind: str, subtype: str, attributes: Attributes) -> Attributes:
-    """Select a displayed object's attributes that have no column, quoted as in a command."""
+    """Return the attributes in DISPLAY output that have no table column, quoted as in MQSC.
+
+    They are stored as JSON, without secrets, so that the definition can be exported whole.
+    """
     skipped = _keywords_not_kept(kind, subtype)
     return dict(
         [
@@ -231,6 +240,7 @@ def uninterpreted_from_display(kind: str, subtype: str, attributes: Attributes) 
 
 @lru_cache(maxsize=4096)
 def _quote_displayed(keyword: str, value: str) -> str:
+    """Add MQSC quotes to a value from DISPLAY output where needed, item by item for a list."""
     items = (x.strip() or " " for x in (value.split(",") if keyword in syntax.LISTS else [value]))
     return ",".join(x if _PLAIN.fullmatch(x) else "'" + x.replace("'", "''") + "'" for x in items)
 
@@ -275,7 +285,10 @@ def definition_row(definition: Definition, qmgr: str, file: str, stamp: str) -> 
 def _serialise_kept(
     kind: str, subtype: str, keys: tuple[str, ...], texts: tuple[str, ...]
 ) -> tuple[str, bool]:
-    """Return JSON of the attributes without a column, and whether they suggest a DISPLAY ALL."""
+    """Encode an MQ object's attributes that have no table column as JSON.
+
+    Also return whether there are enough of them to have come from DISPLAY ... ALL.
+    """
     skipped = _keywords_not_kept(kind, subtype)
     kept = {
         x[1:]: _JSON.get(text, text)
@@ -290,7 +303,10 @@ def _serialise_kept(
 
 
 def restore_uninterpreted(row: Mapping[str, object] | None) -> Attributes:
-    """Decode an object's attributes that have no column from its `definitions` row, if any."""
+    """Decode the extra MQSC attributes, such as DESCR, stored as JSON in a `definitions` row.
+
+    The result is marked as incomplete if the row is None or only partial.
+    """
     kept = json.loads(str(row["attributes"] or "{}")) if row else {}
     attributes = {PREFIX + x: _FROM_JSON.get(value, value) for x, value in kept.items()}
     return attributes if row and row["whole"] else {**attributes, INCOMPLETE: ""}

@@ -164,7 +164,10 @@ def normalize_field_name(name: str) -> str:
 
 @lru_cache(_MAX_SHAPES)
 def _field_getter(names: tuple[str, ...]) -> Callable[[Document], tuple[Any, ...]]:
-    """Build a getter of the needed fields from a traced MQI call; a missing one reads key ''."""
+    """Build an itemgetter for the fields that clwl uses from an activity trace's MQI call.
+
+    `names` are the call's keys. A field that is not among them is read from the key ''.
+    """
     by_normalized = {normalize_field_name(name): name for name in reversed(names)}
     return itemgetter(*(by_normalized.get(x, "") for x in FIELDS))
 
@@ -215,6 +218,7 @@ def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent
 
 
 def _parse_sequence_number(value: object) -> int:
+    """Parse an activity trace record's sequenceNumber; 0 for None. Raise if it is invalid."""
     try:
         number = int(str(value if value is not None else 0))
     except ValueError as error:
@@ -286,4 +290,5 @@ def _to_amqsevt_document(record: str) -> dict[str, Any]:
 
 
 def _unquote(word: str) -> str:
+    """Remove the single quotes around a value, if it has them."""
     return word[1:-1] if len(word) > 1 and word[0] == word[-1] == "'" else word

@@ -102,7 +102,7 @@ OTHERS: Final = SkippedRecord("metric other than cluster-sender messages or queu
 
 
 def metric_items(text: str) -> Items:
-    """Yield the line and counter reading, or problem, of each Prometheus sample of MQ messages."""
+    """Parse Prometheus text for MQ message counters; yield (line, table row or error) for each."""
     headings = Headings(text)
     counters: dict[str, bool] = {}
     others = False
@@ -177,7 +177,10 @@ def identify_counter(name: str, labels: Mapping[str, str]) -> Counter | None:
 
 
 def metric_reading(counter: Counter, at: Moment, value: int, *, is_counter: bool) -> Record:
-    """Build a metric sample's `counter_readings` row. A gauge counts since the previous sample."""
+    """Build the table row for one sample of an MQ message counter from Prometheus or OTLP.
+
+    A gauge's value is usually taken as the messages since the previous sample.
+    """
     match = _NAME.match(counter.counter)
     since_last = not is_counter and (match is None or match[1] not in _CUMULATIVE)
     return counter_reading(counter, at, value, since_last=since_last)
@@ -197,6 +200,7 @@ def parse_metric_count(value: object) -> int:
 
 
 def _required_label(labels: Mapping[str, str], *names: str) -> str:
+    """Return a metric sample's value for the first of these labels that it has, or raise."""
     label = next((labels[x] for x in names if labels.get(x)), "")
     if not label:
         raise RecordError(f"the metric sample has no {names[0]} label, which is required")
@@ -281,6 +285,7 @@ def metric_records(document: Document) -> Iterator[Record | RecordError]:
 def _metric_point_records(
     metric: Document, shared: dict[str, Any]
 ) -> Iterator[Record | RecordError]:
+    """Yield a table row, or an error, per point of an OpenTelemetry metric of MQ messages."""
     name = str(metric.get("name", "")).replace(".", "_")
     for form in ("sum", "gauge"):
         data = metric.get(form)

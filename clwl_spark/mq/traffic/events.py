@@ -97,6 +97,7 @@ def parse_config_change(reason: int, document: Document, data: Document) -> Iter
 
 
 def _config_change(kind: str, name: str, change: str, data: Document) -> Document:
+    """Build a dict of the object, action and routing attributes in an MQ configuration event."""
     attributes = {} if change == DELETED else dict(_config_columns(data))
     return {"object_type": kind, "object_name": name, "change": change, "attributes": attributes}
 
@@ -125,6 +126,7 @@ def _config_columns(data: Document) -> Iterator[tuple[str, Any]]:
 
 
 def _check_range(field: str, value: int, low: int, high: int) -> int:
+    """Return a number from an MQ configuration event, or raise `RecordError` if out of range."""
     if isinstance(value, bool) or not low <= value <= high:
         raise RecordError(
             f"the MQ configuration event has an invalid value: {field} must be from {low} to "
@@ -134,6 +136,7 @@ def _check_range(field: str, value: int, low: int, high: int) -> int:
 
 
 def _required_config_field(data: Document, field: str) -> str:
+    """Return a text field of an MQ configuration event, or raise `RecordError` if it is blank."""
     name = text_field(data, field)
     if not name:
         raise RecordError(f"the MQ configuration event has no {field} field, which is required")
@@ -141,6 +144,7 @@ def _required_config_field(data: Document, field: str) -> str:
 
 
 def _is_cluster_receiver(channel_type: str) -> bool:
+    """Return whether an MQ event's channel type is CLUSRCVR, in any of its spellings."""
     return channel_type.upper().replace(" ", "") in ("CLUSRCVR", "CLUSTERRCVR", "CLUSTERRECEIVER")
 
 
@@ -353,6 +357,7 @@ def _event_qmgr(document: Document, data: Document) -> str:
 
 
 def _event_reason(document: Document) -> int:
+    """Return an amqsevt event's numeric reason code; 0 if it has none."""
     reason = document.get("eventReason")
     value = reason.get("value") if isinstance(reason, dict) else None
     return value if isinstance(value, int) else 0
@@ -384,6 +389,7 @@ def _statistics_interval(document: Document, data: Document) -> Document:
 
 
 def _read_local_time(data: Document, date: str, time: str) -> LocalTime:
+    """Parse an MQ event's named date and time fields as a local time, or raise `RecordError`."""
     try:
         return parse_local_time(text_field(data, date), text_field(data, time))
     except RecordError as error:
@@ -426,7 +432,7 @@ _AMQSMON_FIELDS: Final = {
 
 
 def monitoring_items(text: str) -> Items:
-    """Yield the line and message count row, or problem, of each record in amqsmon's output."""
+    """Parse amqsmon's output into message counts; yield (line, table row or error) for each."""
     for line, kind, data in _parse_amqsmon(text):
         if kind not in _TYPES:
             yield line, InvalidRecord(f"MonitoringType: {kind}", "unknown MonitoringType")

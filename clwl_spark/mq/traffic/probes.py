@@ -82,7 +82,7 @@ def probe_records(document: Document) -> Iterator[Record]:
 
 
 def probe_items(output: str) -> Items:
-    """Yield the line and observed route, or problem, of each put in dspmqrte's output."""
+    """Parse dspmqrte's output; yield (line, row or error) for the destination of each put."""
     operations = list(_parse_text_operations(output))
     for operation in operations:
         if operation.kind in _PUT and not operation.qmgr:
@@ -106,6 +106,7 @@ def probe_items(output: str) -> Items:
 
 
 def _route_records(operations: list[Operation]) -> Iterator[Record]:
+    """Yield a table row with the actual destination of each put of a trace-route message."""
     for at, operation in enumerate(operations):
         record = _route_record(operation, _operations_after(operations, at))
         if record is not None:
@@ -137,6 +138,7 @@ def _route_record(operation: Operation, later: Iterator[Operation]) -> Record | 
 
 
 def _is_remote(operation: Operation) -> bool:
+    """Return whether a trace-route operation is addressed to another queue manager."""
     return bool(operation.remote_qmgr) and operation.remote_qmgr != operation.qmgr
 
 
@@ -176,6 +178,7 @@ def _feedback_reason(feedback: str) -> int | None:
 
 
 def _parse_json_operation(one: Document) -> Operation:
+    """Parse one trace-route operation, such as a put or a send, from dspmqrtj's JSON."""
     raw_details = one.get("details")
     details: Document = raw_details if isinstance(raw_details, dict) else {}
     milliseconds = one.get("epochMilliSec")
@@ -250,6 +253,7 @@ def _parse_text_operations(output: str) -> Iterator[Operation]:
 
 
 def _build_operation(fields: dict[str, str], line: int) -> Operation:
+    """Build a trace-route operation, such as a put or a send, from dspmqrte's text fields."""
     members = {
         _OPERATION_FIELDS[name]: value
         for name, value in fields.items()
@@ -265,6 +269,7 @@ def _build_operation(fields: dict[str, str], line: int) -> Operation:
 
 
 def _local_time_or_none(date: str, time: str) -> Moment | None:
+    """Parse a date and a time as MQ's tools write them; None if they are invalid."""
     try:
         return parse_local_time(date, time)
     except RecordError:
@@ -272,6 +277,7 @@ def _local_time_or_none(date: str, time: str) -> Moment | None:
 
 
 def _parse_message_id(digits: str) -> bytes | None:
+    """Decode a hexadecimal MsgId from dspmqrte; None if it is empty or invalid."""
     try:
         return bytes.fromhex(digits) or None
     except ValueError:

@@ -198,7 +198,7 @@ class TextRecords(NamedTuple):
 
 
 def has_mq_records(data: bytes) -> bool:
-    """Return whether a file starts like MQ's trace, events, statistics, metrics or probes."""
+    """Return whether a file starts like MQ trace, event, statistics, metric or dspmqrte output."""
     head = decode(data[:_HEAD_BYTES])
     signs = (_JSON, activity.STARTS)
     return any(x.search(head) for x in signs) or _find_text_reader(head) is not None
@@ -273,7 +273,7 @@ def _collect_documents(documents: Iterator[JsonItem], text: str, first_line: int
 
 
 def _add_document(document: Document, line: int, recorded: TextRecords) -> None:
-    """Add a JSON MQ record's rows or traced calls to `recorded`, or reject or skip it."""
+    """Parse an MQ tool's JSON record, and add its rows, errors or skip count to `recorded`."""
     count = len(recorded.records) + len(recorded.refused)
     try:
         if is_event(document) and is_trace(document):

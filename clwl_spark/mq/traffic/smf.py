@@ -50,7 +50,7 @@ def smf_records(document: Document) -> Iterator[Record]:
 
 
 def smf_items(text: str) -> Items:
-    """Yield the line and message count row, or problem, of each SMF 116 record in a CSV.
+    """Parse a CSV of SMF 116 records into message counts; yield (line, row or error) for each.
 
     Blank lines are skipped, and so are repeated headers, as in concatenated files.
     """
@@ -162,6 +162,7 @@ def _read_interval(
 
 
 def _required_cell(cells: Cells, field: str) -> str:
+    """Return a field of an SMF record, or raise `RecordError` if it is blank."""
     if not cells.get(field):
         raise RecordError(f"the SMF record has no {field} field, which is required")
     return cells[field]

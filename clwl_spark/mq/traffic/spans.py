@@ -99,6 +99,7 @@ def _int_if_possible(content: object) -> object:
 
 
 def _text_or_none(value: object) -> str | None:
+    """Return a string without trailing blanks; None if it is blank or not a string."""
     return value.rstrip() or None if isinstance(value, str) else None
 
 
@@ -111,6 +112,7 @@ def otlp_time(owner: Document, field: str, problem: str) -> datetime:
 
 
 def _parse_message_id(value: object) -> bytes | None:
+    """Decode an OpenTelemetry span's hexadecimal MsgId; None if absent. Raise if it is invalid."""
     try:
         return bytes.fromhex(value) if isinstance(value, str) else None
     except ValueError as error:

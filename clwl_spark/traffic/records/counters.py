@@ -207,7 +207,10 @@ def _is_same_run(before: Row, after: Row) -> bool:
 def _count_row(
     reading: Row, begin: datetime, messages: int, source: str
 ) -> Iterator[dict[str, Any]]:
-    """Yield a message count row from `begin` to a counter reading's time, unless that is empty."""
+    """Yield a row that counts an MQ object's messages from `begin` until a counter was read.
+
+    Nothing is yielded if that interval is empty.
+    """
     if begin < reading[t.AT]:
         yield {
             **{x: reading[x] for x in _OBJECT},

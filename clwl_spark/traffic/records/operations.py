@@ -318,7 +318,7 @@ class Connections:
         self._codes: dict[tuple[str | None, str | None], int] = {}
 
     def codes(self, operations: pa.Table) -> Longs:
-        """Number each traced MQI call's connection, consistently across single-chunk tables."""
+        """Return a connection number per traced MQI call, consistent across slices of a trace."""
         qmgrs, names = (operations[x].combine_chunks() for x in (QMGR, CONNECTION))
         both = (_dictionary_codes(qmgrs) << 32) | (_dictionary_codes(names) + 1)
         distinct, first, code = np.unique(both, return_index=True, return_inverse=True)

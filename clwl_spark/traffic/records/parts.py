@@ -54,7 +54,7 @@ class RecordedRows:
 def rows_from_records(
     text: str, file: str, options: ReadOptions, first_line: int = 1, head: str = ""
 ) -> RecordedRows:
-    """Parse a text of MQ traces, events or statistics into rows of the lake's tables.
+    """Parse a text of MQ traces, events or statistics into Arrow rows, by target table.
 
     Records without a queue manager or a time zone are rejected, unless `options` supplies it.
 
@@ -130,7 +130,7 @@ def _to_utc(when: datetime, zone: ZoneInfo) -> datetime:
 def _build_valid_rows(
     name: str, rows: list[tuple[int, dict[str, Any]]], rejects: list[RejectedRecord]
 ) -> pa.Table:
-    """Build a lake table's Arrow rows from (line, row) pairs; mistyped ones go to `rejects`."""
+    """Convert (line, row) pairs to Arrow for the table `name`; mistyped ones go to `rejects`."""
     try:
         return _rows_to_arrow(name, [x for _, x in rows])
     except _CONVERSION_ERRORS:
@@ -153,7 +153,7 @@ def _build_valid_rows(
 
 
 def _rows_to_arrow(name: str, rows: list[dict[str, Any]]) -> pa.Table:
-    """Convert rows to Arrow with the schema of the lake table `name`."""
+    """Convert dict rows to Arrow with the schema of the Delta table `name`."""
     table = TABLES[name]
     cells = [{x: row.get(x) for x in table.names} for row in rows]
     return pa.Table.from_pylist(cells, table.arrow(table.names))
@@ -220,7 +220,7 @@ def convert_to_utf8(data: Bytes) -> Bytes:
 
 
 def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
-    """Split a file of MQ's records into byte ranges of whole records, for parallel parsing.
+    """Split a file of MQ traces, events or statistics into byte ranges to parse in parallel.
 
     `file.start` is where its new content begins. The content before that is included if it may hold
     the MQOPENs of later puts.
@@ -251,7 +251,7 @@ def split_into_parts(data: Bytes, file: FilePart) -> Iterator[FilePart]:
 
 
 def loaded_trace_parts(path: Path, options: ReadOptions) -> Iterator[FilePart]:
-    """Yield byte ranges of an already loaded activity trace, to search for later puts' MQOPENs."""
+    """Split an already loaded activity trace file into byte ranges, to reread its MQOPENs."""
     data = read_or_map(path)
     if not is_text(data[:HEAD_BYTES]):
         return
@@ -265,7 +265,7 @@ def loaded_trace_parts(path: Path, options: ReadOptions) -> Iterator[FilePart]:
 
 
 def read_parts(parts: Sequence[FilePart]) -> Iterator[tuple[FilePart, RecordedRows]]:
-    """Parse byte ranges of MQ's records, in worker processes if large; yield each with its rows."""
+    """Parse chunks of MQ trace, event or statistics files, in parallel; yield (chunk, rows)."""
     size = sum(x.stop - x.start for x in parts)
     if size < IN_PROCESS_BYTES or len(parts) < 2:  # noqa: PLR2004  (no two to share out)
         yield from zip(parts, map(read_part, parts), strict=True)

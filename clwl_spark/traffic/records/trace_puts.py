@@ -102,9 +102,10 @@ class _HandleWalk:
         self._last_time: dict[int, int] = {}
 
     def advance(self, part: pa.Table, rows: Longs) -> None:
-        """Match the next slice of traced MQPUTs to their MQOPENs, and count clock setbacks.
+        """Record the MQOPEN of each MQPUT in the next slice of an activity trace.
 
-        `part` has one chunk, and `rows` are its indices among all calls.
+        Puts whose time goes backwards are also counted. `part` has one chunk, and `rows` are its
+        indices among all calls.
         """
         code = self._connections.codes(part)
         is_new = ~self._is_duplicate[rows]
@@ -394,6 +395,7 @@ def slice_or_filter(table: pa.Table, mask: Mask) -> pa.Table:
 
 
 def _is_not_null(column: pa.ChunkedArray) -> Mask:
+    """Return a NumPy mask of an Arrow column's non-null values."""
     is_valid: Mask = column.is_valid().to_numpy()
     return is_valid
 
@@ -475,6 +477,7 @@ _DESTINATION_COLUMNS: Final = ("resolvedqname", "resolvedqmgr", "resolvedlocalqn
 
 
 def _string_column(table: pa.Table, name: str) -> pa.ChunkedArray:
+    """Return an Arrow table's column cast to plain strings."""
     return table[name].cast(pa.string())
 
 

@@ -148,7 +148,10 @@ def suggested_column(field: str) -> tuple[str, _Match] | None:
 
 
 def rival_fields(field: str, fields: Iterable[str]) -> list[str]:
-    """Return other input fields that could equally be this one's queue manager or queue column."""
+    """Return the input fields whose names are as likely as `field` to mean queue or queue manager.
+
+    The caller uses them to detect an ambiguous column mapping.
+    """
     meaning = suggested_column(field)
     if meaning is None or meaning[0] not in _RIVALS:
         return []

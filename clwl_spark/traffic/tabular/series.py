@@ -82,7 +82,7 @@ def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
 def expand_series(
     firsts: pa.Table, series: Sequence[Series], given: Collection[str]
 ) -> Iterator[tuple[pa.Table, Longs]]:
-    """Expand rows of count and interval into single puts; yield slices with their row indices.
+    """Expand input rows that each stand for many evenly spaced puts; yield (puts, source rows).
 
     Args:
         firsts: the first put of each series, with the columns of `messages`.
@@ -115,7 +115,10 @@ def expand_series(
 
 
 def _open_or_group_numbers(number: Longs, index: Longs, per: Longs) -> pa.Array:
-    """Give each run of `per` generated puts an MQOPEN or group number; null where `per` is 0."""
+    """Return an open_id or group number for generated puts, shared by each `per` consecutive ones.
+
+    It is null where `per` is 0.
+    """
     return pa.array(number * _PER_LINE + index // np.maximum(per, 1), mask=per == 0)
 
 
